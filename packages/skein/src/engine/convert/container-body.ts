@@ -32,7 +32,7 @@ const deviceList = <Item>(item: z.ZodType<Item>) =>
     .nullish()
     .transform((list) => list ?? []);
 /** null means Docker's default, and [] means none. */
-const optionalStrings = goStrings.nullish().transform((list) => list ?? undefined);
+const optionalStrings = z.array(z.string()).optional();
 
 const restartPolicy = goStruct({ Name: goString, MaximumRetryCount: integer });
 

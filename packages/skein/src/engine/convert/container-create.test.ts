@@ -94,3 +94,12 @@ test('a health check keeps its values, its start interval only since API 1.44, a
   refused({ StartInterval: 1000 }, 'StartInterval in Healthcheck cannot be less than 1ms');
   refused({ Retries: -1 }, 'Retries in Healthcheck cannot be negative');
 });
+
+test('absent and null lists of protected paths mean the defaults, and only an empty list means none', () => {
+  for (const field of ['MaskedPaths', 'ReadonlyPaths'] as const) {
+    const stored = [undefined, null, [], ['/a']].map(
+      (list) => convert({ HostConfig: { [field]: list } }).hostConfig[field],
+    );
+    assert.deepEqual(stored, [undefined, undefined, [], ['/a']]);
+  }
+});
