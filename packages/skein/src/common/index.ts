@@ -3,7 +3,6 @@
  * folder.
  */
 export { type Clock, delay, longestTimeoutMs, systemClock, type Timer, unlessAborted } from './clock.ts';
-export { Collection } from './collection.ts';
 export { parseDuration } from './duration.ts';
 export { type ErrorCode, errorText, RpcError, SkeinError } from './errors.ts';
 export { type EngineEvent, EventBus } from './events.ts';

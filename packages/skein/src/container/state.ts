@@ -2,7 +2,7 @@
 import { mkdir, readdir, readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { KeyedQueue, type Logger, SkeinError } from '../common/index.ts';
-import { writeFileDurably } from './files.ts';
+import { writeDurably } from '../state/index.ts';
 import type { ContainerMount } from './mounts-requested.ts';
 import type { ResolvedConfig } from './oci/process.ts';
 import { zeroTime } from './time.ts';
@@ -79,7 +79,7 @@ export class ContainerStore {
     await this.#queue.run(id, async () => {
       const directory = this.directoryOf(id);
       await mkdir(directory, { recursive: true, mode: 0o710 });
-      await writeFileDurably(join(directory, fileName), contents, 0o600);
+      await writeDurably(join(directory, fileName), contents);
     });
   }
 

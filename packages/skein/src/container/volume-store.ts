@@ -5,7 +5,7 @@
 import { type FileHandle, lstat, mkdir, open, readdir, readFile, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { type EventBus, KeyedQueue, newHexId, SkeinError } from '../common/index.ts';
-import { writeFileDurably } from './files.ts';
+import { writeDurably } from '../state/index.ts';
 import { isMountPoint, mountsBelow, unmount } from './mounts.ts';
 import { volumePath } from './oci/mounts.ts';
 import { at, entriesOf, openDirectoryAt } from './root-directory.ts';
@@ -56,7 +56,7 @@ export class VolumeStore implements Volumes {
       };
       try {
         await mkdir(volumePath(this.#directory, name), { recursive: true, mode: 0o755 });
-        await writeFileDurably(join(this.#directory, name, recordFile), JSON.stringify(record), 0o600);
+        await writeDurably(join(this.#directory, name, recordFile), JSON.stringify(record));
       } catch (error) {
         await rm(join(this.#directory, name), { recursive: true, force: true });
         throw error;

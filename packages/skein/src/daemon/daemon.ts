@@ -27,6 +27,7 @@ import { createOverlayDriver, HostGuard, NodeNetworks, type OverlayDriver } from
 import { ClusterNetwork, ContainerNamespaces, ContainerNetwork, defaultDataPathPort } from '../sandbox/index.ts';
 
 import { type LocalContainers, openLocalContainers } from '../standalone/index.ts';
+import { layoutOf, migrate, migrations } from '../state/index.ts';
 import { managerPlugins } from '../swarm/manager/index.ts';
 import { type HostExecutorFactory, openSwarmNode } from '../swarm/node/index.ts';
 import { DaemonDiagnosis } from './diagnosis.ts';
@@ -103,6 +104,8 @@ async function runParts(
   protectDirectories(options, socketPath);
   explainFullDisks([options.dataRoot, options.execRoot]);
   parts.use(lockDataRoot(options.dataRoot));
+  const layout = layoutOf(options.dataRoot);
+  await migrate({ ...options, logger: logger.child({ component: 'state' }) }, migrations);
   parts.use(new IdleCollector());
   const loop = parts.use(new LoopMonitor(logger.child({ component: 'daemon' })));
   const { pidfile } = settings;
@@ -129,7 +132,7 @@ async function runParts(
   const guard = parts.use(
     new HostGuard({
       host,
-      stateDirectory: join(options.dataRoot, 'network', 'guard'),
+      stateDirectory: layout.guard,
       separatesLinks: !settings['ip-forward-no-drop'],
       logger: logger.child({ component: 'network' }),
     }),
@@ -138,7 +141,7 @@ async function runParts(
   const discovery = parts.use(
     createDiscovery({
       logger: logger.child({ component: 'discovery' }),
-      namesFile: join(options.dataRoot, 'names.json'),
+      namesFile: layout.names,
       usesPrograms: settings['connect-time'] === 'auto',
     }),
   );
@@ -161,7 +164,7 @@ async function runParts(
     new NodeNetworks({
       host,
       guard,
-      stateDirectory: join(options.dataRoot, 'network', 'bridges'),
+      stateDirectory: layout.nodeNetworks,
       defaultId: predefinedId({ host: { id } }, 'bridge'),
       defaultNetwork: { address: settings.bip, mtu: settings.mtu },
       addressPools: settings['default-address-pools'],
@@ -171,7 +174,7 @@ async function runParts(
   );
   const network = parts.use(
     new ContainerNetwork({
-      stateDirectory: join(options.dataRoot, 'sandbox'),
+      stateDirectory: layout.sandboxes,
       host,
       namespaces,
       overlay,
@@ -202,7 +205,7 @@ async function runParts(
   );
   const swarm = parts.use(
     await openSwarmNode({
-      stateDirectory: join(options.dataRoot, 'swarm'),
+      stateDirectory: layout.swarm,
       logger: logger.child({ component: 'swarm' }),
       createExecutor: executorFactory({
         runtime,
@@ -248,7 +251,7 @@ async function runParts(
   );
   const local: LocalContainers = parts.use(
     openLocalContainers({
-      stateDirectory: join(options.dataRoot, 'local'),
+      stateDirectory: layout.standalone,
       runtime,
       network,
       attacher: {
@@ -279,7 +282,7 @@ async function runParts(
       networking: overlay,
       local,
       builder: new ImageBuilder({
-        directory: join(options.dataRoot, 'build'),
+        directory: layout.build,
         cgroupParent: settings['cgroup-parent'] ?? defaultCgroupParent,
         registries: () => registrySettings(live.current),
         runtime,
@@ -343,7 +346,8 @@ function openRuntime(options: Paths, live: LiveSettings, events: EventBus, logge
   const { containerd, 'cgroup-parent': cgroupParent } = live.current;
   const managed = managedContainerd(options);
   return openContainerRuntime({
-    stateDirectory: join(options.dataRoot, 'containers'),
+    stateDirectory: layoutOf(options.dataRoot).containers,
+    volumeDirectory: layoutOf(options.dataRoot).volumes,
     runDirectory: join(options.execRoot, 'containers'),
     containerd: containerd ? { address: containerd } : { managed },
     events,
@@ -358,7 +362,7 @@ function openRuntime(options: Paths, live: LiveSettings, events: EventBus, logge
 function openOverlay(settings: Settings, guard: HostGuard, events: EventBus, logger: Logger): OverlayDriver {
   const options = pathsOf(settings);
   return createOverlayDriver({
-    stateDirectory: join(options.dataRoot, 'network'),
+    stateDirectory: layoutOf(options.dataRoot).overlay,
     namespaceDirectory: join(options.execRoot, 'netns'),
     guard,
     events,

@@ -4,17 +4,13 @@ import { join } from 'node:path';
 import { makePrivateDirectory } from '../common/index.ts';
 import type { Settings } from '../configuration/index.ts';
 import type { ManagedContainerd } from '../container/index.ts';
+import { dataNames, layoutOf } from '../state/index.ts';
 
 /** As dockerd's data root since 2021 (moby, CVE-2021-41091): containers can put setuid programs into volumes. */
 const dataRootMode = 0o710;
 /** Clients can reach an API socket below the directory, but not list it. */
 const passageMode = 0o711;
 
-/** The daemon creates these entries in its data root. Other programs may have files there, for example in /srv. */
-export const dataNames = [
-  ...['build', 'containerd', 'containers', 'engine-id', 'local', 'names.json', 'network', 'sandbox', 'skeind.pid'],
-  ...['swarm', 'volumes'],
-];
 /** The package keeps the program there, and a file system its lost files. */
 const otherNames = /^(program(\..*)?|lost\+found)$/;
 
@@ -35,7 +31,7 @@ export function protectDirectories({ dataRoot, execRoot }: Paths, socketPath: st
 }
 
 export const managedContainerd = ({ dataRoot, execRoot }: Paths): ManagedContainerd => ({
-  root: join(dataRoot, 'containerd'),
+  root: layoutOf(dataRoot).containerd,
   state: join(execRoot, 'containerd'),
   socket: join(execRoot, 'containerd.sock'),
 });

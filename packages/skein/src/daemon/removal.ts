@@ -6,8 +6,8 @@ import { type ContainerRuntime, isMountPoint, mountsBelow, unmount } from '../co
 import type { OverlayDriver } from '../network/index.ts';
 import type { ContainerNetwork } from '../sandbox/index.ts';
 import type { LocalContainers } from '../standalone/index.ts';
+import { dataNames } from '../state/index.ts';
 import type { SwarmNode } from '../swarm/node/index.ts';
-import { dataNames } from './paths.ts';
 
 interface Parts {
   readonly swarm: SwarmNode;

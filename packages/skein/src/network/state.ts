@@ -5,7 +5,8 @@
  */
 import { join } from 'node:path';
 import * as z from 'zod';
-import { Collection, type Logger } from '../common/index.ts';
+import type { Logger } from '../common/index.ts';
+import { Collection } from '../state/index.ts';
 import type { Ipv6Subnet, OverlayNetwork, SandboxSpec } from './types.ts';
 
 /** An endpoint as it was created. */

@@ -1,6 +1,7 @@
 /** The state of containers' networks on disk. It is written before anything is created, so that a killed daemon leaves nothing unknown. */
 import * as z from 'zod';
-import { Collection, type Logger } from '../common/index.ts';
+import type { Logger } from '../common/index.ts';
+import { Collection } from '../state/index.ts';
 import type { ContainerNetworkSpec, NetworkPlace, NodeEndpoint, PublishedPort } from './types.ts';
 
 export interface SandboxRecord {

@@ -1,6 +1,7 @@
 /** The records of this host's standalone containers, in memory and on disk. Changes of a container run one at a time. */
 import * as z from 'zod';
-import { Collection, KeyedQueue, type Logger, SkeinError } from '../common/index.ts';
+import { KeyedQueue, type Logger, SkeinError } from '../common/index.ts';
+import { Collection } from '../state/index.ts';
 import type { PlainRecord } from './record.ts';
 
 /** Members that every record has. */

@@ -9,7 +9,7 @@ import { connect } from 'node:net';
 import { dirname, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { errorText, type Logger, makePrivateDirectory, SkeinError } from '../../common/index.ts';
-import { writeFileDurably } from '../files.ts';
+import { writeDurably } from '../../state/index.ts';
 
 /** Paths of a supervised containerd: its data on disk, its runtime state, its socket. */
 export interface ManagedContainerd {
@@ -80,7 +80,7 @@ async function start(paths: ManagedContainerd, signal: AbortSignal): Promise<voi
   for (const path of [paths.root, paths.state]) makePrivateDirectory(path);
   await mkdir(dirname(paths.socket), { recursive: true });
   const configPath = join(paths.state, 'containerd.toml');
-  await writeFileDurably(configPath, configuration(paths), 0o600);
+  await writeDurably(configPath, configuration(paths), 0o600);
   const logFile = await openLog(join(paths.root, 'containerd.log'));
   try {
     const child = spawn('containerd', ['--config', configPath], {
@@ -100,7 +100,7 @@ async function start(paths: ManagedContainerd, signal: AbortSignal): Promise<voi
     });
     failed.catch(() => undefined);
     child.unref();
-    if (child.pid !== undefined) await writeFileDurably(pidPath(paths), `${child.pid}\n`, 0o644);
+    if (child.pid !== undefined) await writeDurably(pidPath(paths), `${child.pid}\n`, 0o644);
     await Promise.race([failed, untilListening(paths.socket, signal)]);
   } finally {
     await logFile.close();

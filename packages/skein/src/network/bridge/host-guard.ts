@@ -19,8 +19,9 @@ import {
   writeSysctl,
 } from '@skein/netlink';
 import * as z from 'zod';
-import { Collection, type Logger, SkeinError } from '../../common/index.ts';
+import { type Logger, SkeinError } from '../../common/index.ts';
 import { ManagedTable, TableKeeper } from '../../nftables/index.ts';
+import { Collection } from '../../state/index.ts';
 import { ensureIpv6Forwarding } from '../ipv6.ts';
 import { bridgeGroup, type GuardRules, guardObjects, separatedLinks } from './guard-rules.ts';
 import { IptablesPassage } from './iptables-passage.ts';

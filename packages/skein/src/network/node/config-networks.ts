@@ -2,7 +2,8 @@
  * Config-only networks: named settings, from which other networks are created. Each host of a swarm has its own under the
  * same name, for example with its own parent link and address range.
  */
-import { Collection, type Logger, newHexId, SkeinError } from '../../common/index.ts';
+import { type Logger, newHexId, SkeinError } from '../../common/index.ts';
+import { Collection } from '../../state/index.ts';
 import type { NetworkConfig } from './types.ts';
 
 export interface ConfigNetwork extends NetworkConfig {

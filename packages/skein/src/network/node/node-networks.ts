@@ -2,7 +2,8 @@
 import { join } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import { type NetworkNamespace, normalizeAddress, Prefix, RouteSocket } from '@skein/netlink';
-import { Collection, type EventBus, errorText, type Logger, newHexId, SkeinError } from '../../common/index.ts';
+import { type EventBus, errorText, type Logger, newHexId, SkeinError } from '../../common/index.ts';
+import { Collection } from '../../state/index.ts';
 import { BridgeDriver } from '../bridge/bridge-driver.ts';
 import type { HostGuard } from '../bridge/host-guard.ts';
 import { allowsDirect, bridgeSettings, defaultBridgeOptions, mtuOption, plainMtu } from '../bridge/options.ts';

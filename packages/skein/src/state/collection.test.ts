@@ -4,8 +4,8 @@ import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
+import { silentLogger } from '../common/index.ts';
 import { Collection } from './collection.ts';
-import { silentLogger } from './index.ts';
 
 test('where a value does not fit on the disk the one before it stays', () => {
   const directory = mkdtempSync(join(tmpdir(), 'skein-state-'));

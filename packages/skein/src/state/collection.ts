@@ -1,19 +1,9 @@
 /** State on disk: folders of JSON files. */
-import {
-  closeSync,
-  fsyncSync,
-  mkdirSync,
-  openSync,
-  readdirSync,
-  readFileSync,
-  renameSync,
-  rmSync,
-  writeFileSync,
-} from 'node:fs';
+import { readdirSync, readFileSync, renameSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import * as z from 'zod';
-import { errorText } from './errors.ts';
-import type { Logger } from './logger.ts';
+import { errorText, type Logger } from '../common/index.ts';
+import { makeDirectoryDurably, removeDurably, writeDurablySync } from './writer.ts';
 
 const suffix = '.json';
 
@@ -30,31 +20,20 @@ export class Collection<T> {
     this.#directory = directory;
     this.#shape = shape;
     this.#logger = logger;
-    mkdirSync(directory, { recursive: true, mode: 0o700 });
+    makeDirectoryDurably(directory);
   }
 
   /** Writes the value so that a crash leaves the old one or the new one. */
   put(key: string, value: T): void {
     const text = JSON.stringify(value);
     if (this.#written.get(key) === text) return;
-    const path = this.#path(key);
-    const file = openSync(`${path}.new`, 'w', 0o600);
-    try {
-      writeFileSync(file, text);
-      fsyncSync(file);
-    } catch (error) {
-      rmSync(`${path}.new`, { force: true });
-      throw error;
-    } finally {
-      closeSync(file);
-    }
-    renameSync(`${path}.new`, path);
+    writeDurablySync(this.#path(key), text);
     this.#written.set(key, text);
   }
 
   delete(key: string): void {
     this.#written.delete(key);
-    rmSync(this.#path(key), { force: true });
+    removeDurably(this.#path(key));
   }
 
   /** Reads all values. An unreadable file is reported and set aside: its objects are then removed as unknown. */

@@ -1,0 +1,20 @@
+/**
+ * state: the files in the data root. It owns their layout, the durable writer, reading with schemas, the format version and
+ * migrations. Each other folder defines the content of its own files.
+ */
+export { Collection } from './collection.ts';
+export { type Damage, DamagedState } from './damage.ts';
+export { hostFormat } from './format.ts';
+export { dataNames, type Layout, layoutOf } from './layout.ts';
+export { migrate } from './migrate.ts';
+export { migrations } from './migrations/index.ts';
+export { json, namesIn, readStored } from './reader.ts';
+export {
+  makeDirectoryDurably,
+  removeDurably,
+  renameDurably,
+  unfinishedSuffix,
+  writeCache,
+  writeDurably,
+  writeDurablySync,
+} from './writer.ts';

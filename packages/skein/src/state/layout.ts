@@ -1,0 +1,36 @@
+/** The layout of the data root. docs/state.md describes the files. */
+import { join } from 'node:path';
+import { unfinishedSuffix } from './writer.ts';
+
+/** @returns the place of each part's files. */
+export function layoutOf(dataRoot: string) {
+  const at = (path: string): string => join(dataRoot, path);
+  return {
+    format: at('format.json'),
+    migration: at('migration.json'),
+    backups: at('migration-backups'),
+    lock: at('skeind.pid'),
+    engineId: at('engine-id'),
+    build: at('build'),
+    containerd: at('containerd'),
+    containers: at('containers'),
+    volumes: at('volumes'),
+    standalone: at('local'),
+    names: at('names.json'),
+    overlay: at('network'),
+    guard: at('network/guard'),
+    nodeNetworks: at('network/bridges'),
+    sandboxes: at('sandbox'),
+    swarm: at('swarm'),
+  } as const;
+}
+
+export type Layout = ReturnType<typeof layoutOf>;
+
+const relative = layoutOf('');
+
+/** The daemon creates these entries in its data root. Other programs may have files there, for example in /srv. */
+export const dataNames: readonly string[] = [
+  ...Object.values(relative).filter((path) => !path.includes('/')),
+  ...[relative.format, relative.migration, relative.engineId, relative.names].map((name) => name + unfinishedSuffix),
+];
