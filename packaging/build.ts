@@ -9,11 +9,13 @@ import { dirname, join, resolve } from 'node:path';
 import { gzipSync } from 'node:zlib';
 import { commandTable, completions } from './completions.ts';
 import { manualPage } from './manual.ts';
+import { type BuildVersion, versionFile } from './version.ts';
 
 const root = resolve(import.meta.dirname, '..');
 const cache = join(root, 'node_modules/.cache/package');
 const debian = join(import.meta.dirname, 'debian');
-const { version } = JSON.parse(readFileSync(join(root, 'packages/skein/package.json'), 'utf8')) as { version: string };
+if (!existsSync(join(root, versionFile))) throw new Error(`${versionFile} is missing: run npm run build`);
+const { version, debianVersion } = JSON.parse(readFileSync(join(root, versionFile), 'utf8')) as BuildVersion;
 /** Debian's architecture → Node's. */
 const architectures: Readonly<Record<string, string>> = { amd64: 'x64', arm64: 'arm64' };
 const home = 'usr/lib/skein';
@@ -77,7 +79,7 @@ async function buildPackage(architecture: string): Promise<string> {
   put('usr/share/doc/skein/copyright', readFileSync(join(root, 'LICENSE')));
   mkdirSync(join(tree, 'etc/skein'), { recursive: true });
   const kilobytes = execFileSync('du', ['-sk', tree], { encoding: 'utf8' }).split('\t')[0] ?? '';
-  const fields = { VERSION: version, ARCHITECTURE: architecture, SIZE: kilobytes };
+  const fields = { VERSION: debianVersion, ARCHITECTURE: architecture, SIZE: kilobytes };
   const control = readFileSync(join(debian, 'control'), 'utf8').replace(
     /@(\w+)@/g,
     (_, name: keyof typeof fields) => fields[name],
@@ -86,7 +88,8 @@ async function buildPackage(architecture: string): Promise<string> {
   for (const script of ['postinst', 'prerm', 'postrm'])
     put(`DEBIAN/${script}`, readFileSync(join(debian, script)), 0o755);
 
-  const output = join(root, 'dist', `skein_${version}_${architecture}.deb`);
+  // The file is named after the release alone, so each build replaces the one before.
+  const output = join(root, 'dist', `skein_${version.split('+')[0]}_${architecture}.deb`);
   mkdirSync(dirname(output), { recursive: true });
   const compression = { DPKG_DEB_COMPRESSOR_TYPE: 'zstd', DPKG_DEB_COMPRESSOR_LEVEL: '9' };
   const env = { ...compression, ...process.env };

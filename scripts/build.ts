@@ -3,10 +3,10 @@
  * as it brings a native library), the page of `skein dashboard` beside them, and the two packages that stand alone into their `dist` as ESM with types. BPF
  * programs are compiled beside their source, where a run of the source tree finds them, and copied.
  */
-import { execFileSync, spawnSync } from 'node:child_process';
-import { copyFileSync, cpSync, existsSync, globSync, readFileSync, rmSync } from 'node:fs';
+import { execFileSync } from 'node:child_process';
+import { copyFileSync, cpSync, existsSync, globSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { basename, join, resolve } from 'node:path';
-import { build } from 'esbuild';
+import { buildVersion, versionFile } from '../packaging/version.ts';
 
 const root = resolve(import.meta.dirname, '..');
 const programs = [
@@ -23,8 +23,8 @@ const headers = { x64: 'x86_64-linux-gnu', arm64: 'aarch64-linux-gnu' }[process.
 /** Characters of a line of the bundle: a stack without source maps still leads to a place that can be read. */
 const LINE_LENGTH = 120;
 
-/** Installs npm packages that a pull has added. `scripts/setup.sh` does so, too, and installs everything again. */
-function installMissing(): void {
+/** Ends the build if npm packages are missing, for example after a pull. */
+function requirePackages(): void {
   const wanted = globSync(['package.json', 'packages/*/package.json'], { cwd: root }).flatMap((file) => {
     const { dependencies = {}, devDependencies = {} } = JSON.parse(readFileSync(join(root, file), 'utf8')) as Record<
       string,
@@ -32,9 +32,10 @@ function installMissing(): void {
     >;
     return Object.keys({ ...dependencies, ...devDependencies });
   });
-  if (wanted.every((name) => existsSync(join(root, 'node_modules', name)))) return;
-  const options = ['--ignore-scripts', '--no-save', '--no-audit', '--no-fund', '--loglevel=error'];
-  execFileSync('npm', ['install', ...options], { cwd: root, stdio: 'inherit' });
+  const missing = new Set(wanted.filter((name) => !existsSync(join(root, 'node_modules', name))));
+  if (missing.size === 0) return;
+  console.error(`npm packages are missing: ${[...missing].join(', ')}. Run: sh scripts/setup.sh`);
+  process.exit(1);
 }
 
 function compilePrograms(): void {
@@ -47,6 +48,7 @@ function compilePrograms(): void {
 
 async function bundleSkein(): Promise<void> {
   const outdir = join(root, 'packages/skein/dist');
+  const version = buildVersion(root);
   rmSync(outdir, { recursive: true, force: true });
   await build({
     entryPoints: [join(root, 'packages/skein/src/main.ts')],
@@ -65,14 +67,16 @@ async function bundleSkein(): Promise<void> {
     legalComments: 'linked',
     logLevel: 'warning',
     define: {
-      'process.env.SKEIN_BUILD_COMMIT': JSON.stringify(commit()),
-      'process.env.SKEIN_BUILD_TIME': JSON.stringify(new Date().toISOString()),
+      'process.env.SKEIN_BUILD_VERSION': JSON.stringify(version.version),
+      'process.env.SKEIN_BUILD_COMMIT': JSON.stringify(version.gitCommit),
+      'process.env.SKEIN_BUILD_TIME': JSON.stringify(version.buildTime),
     },
     // Some dependencies are CommonJS and call require for Node's own modules.
     banner: {
       js: "import { createRequire as skeinRequire } from 'node:module'; const require = skeinRequire(import.meta.url);",
     },
   });
+  writeFileSync(join(root, versionFile), `${JSON.stringify(version)}\n`);
   for (const program of programs) copyFileSync(`${program}.o`, join(outdir, `${basename(program)}.o`));
 }
 
@@ -101,12 +105,6 @@ async function bundleDashboard(): Promise<void> {
   for (const file of ['index.html', 'icon.svg']) copyFileSync(join(source, file), join(outdir, file));
 }
 
-/** The checkout's commit; '' outside a checkout. */
-function commit(): string {
-  const { status, stdout } = spawnSync('git', ['rev-parse', '--short', 'HEAD'], { cwd: root, encoding: 'utf8' });
-  return status === 0 ? stdout.trim() : '';
-}
-
 function emitPackage(name: string): void {
   const directory = join(root, 'packages', name);
   rmSync(join(directory, 'dist'), { recursive: true, force: true });
@@ -119,7 +117,9 @@ function emitPackage(name: string): void {
   }
 }
 
-installMissing();
+requirePackages();
+// A static import would fail before the check.
+const { build } = await import('esbuild');
 compilePrograms();
 await bundleSkein();
 await bundleDashboard();
