@@ -7,6 +7,7 @@ import { NetworkNamespace, RouteSocket } from '@skein/netlink';
 import { Container } from './container.ts';
 import { type DebianRelease, DebianServer } from './debian.ts';
 import type { Machine } from './machine.ts';
+import { StockKernelMachine } from './stock-kernel.ts';
 import { UserModeMachine } from './user-mode.ts';
 
 type Member = AsyncDisposable & { readonly name: string };
@@ -26,6 +27,11 @@ export class Ethernet implements AsyncDisposable {
   /** Boots the next machine: node1 with the address 10.99.0.1, and so on. */
   boot(): Promise<UserModeMachine> {
     return this.#start((name, address) => new UserModeMachine(name, address, this.#namespace));
+  }
+
+  /** Boots Debian's kernel with this machine's files. */
+  bootStockKernel(): Promise<StockKernelMachine> {
+    return this.#start((name, address) => new StockKernelMachine(name, address, this.#namespace));
   }
 
   /** Boots a server with its own kernel and files. */

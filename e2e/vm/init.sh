@@ -1,5 +1,5 @@
 #!/bin/sh
-# The first process of a test machine that shares this machine's files. The kernel's command line sets name and address.
+# The first process of a test machine that shares this machine's files. The kernel's command line sets the variables.
 # The root is the host's file system, read-only, below a layer in memory.
 mount -t proc proc /proc
 mount -t tmpfs -o size=6g layer /mnt
@@ -10,17 +10,27 @@ mount -t proc proc proc
 mount -t sysfs sysfs sys
 mount -t cgroup2 cgroup2 sys/fs/cgroup
 mount -t devtmpfs dev dev
-mkdir -p dev/pts dev/shm var/lib/skein var/lib/containerd var/lib/docker
+mkdir -p dev/pts dev/shm var/lib/skein var/lib/skein-lab var/lib/containerd var/lib/docker
 mount -t devpts devpts dev/pts
 # Snapshots of containers need a file system that is no overlay itself.
-for folder in dev/shm run tmp var/lib/skein var/lib/containerd var/lib/docker; do mount -t tmpfs -o mode=755 tmpfs $folder; done
+for folder in dev/shm run tmp var/lib/skein var/lib/skein-lab var/lib/containerd var/lib/docker; do mount -t tmpfs -o mode=755 tmpfs $folder; done
 mkdir tmp/share
-# Linux 6.12 names the option, and Linux 6.1 does not.
-mount -t hostfs -o "hostfs=$share" share tmp/share || mount -t hostfs -o "$share" share tmp/share
+# The new /tmp hides a checkout that lies there.
+[ -d ".$checkout" ] || mount --mkdir --bind "$checkout" ".$checkout"
+if [ -n "$modules" ]; then
+  link=eth0
+  mount -t 9p -o trans=virtio,msize=512000 share tmp/share
+  mount --mkdir --bind "$modules" usr/lib/modules
+  mount -t securityfs securityfs sys/kernel/security
+else
+  link=vec0
+  # Linux 6.12 names the option, and Linux 6.1 does not.
+  mount -t hostfs -o "hostfs=$share" share tmp/share || mount -t hostfs -o "$share" share tmp/share
+fi
 hostname "$name"
 ip link set lo up
-ip address add "$address" dev vec0
-ip link set vec0 up
+ip address add "$address" dev $link
+ip link set $link up
 # Processes that enter a container's mount namespace would find the first root, if it were not replaced.
 mount --move . /
 export PATH="$path" HOME=/root

@@ -32,6 +32,7 @@ export class UserModeMachine extends Machine {
       `init=${join(import.meta.dirname, 'init.sh')}`,
       `name=${name}`,
       `address=${address}/24`,
+      `checkout=${root}`,
       `share=${share}`,
       `path=${join(root, 'packages/skein/bin')}:${systemPath}`,
       ...withoutIoUring,

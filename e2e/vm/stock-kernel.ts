@@ -1,0 +1,30 @@
+/**
+ * Debian 13's own kernel under QEMU, with its modules and AppArmor. Like user-mode Linux, it sees this machine's files under
+ * a layer in memory. It is slower, but nothing has to be compiled: `stock-kernel.sh` unpacks it.
+ */
+import { join, resolve } from 'node:path';
+import { Machine, systemPath } from './machine.ts';
+import { qemu } from './qemu.ts';
+
+const root = resolve(import.meta.dirname, '../..');
+const folder = join(root, 'node_modules/.cache/vm/stock-kernel');
+
+export class StockKernelMachine extends Machine {
+  constructor(name: string, address: string, ethernet: string) {
+    const parameters = [
+      `start="${join(import.meta.dirname, 'init.sh')}"`,
+      `name=${name}`,
+      `address=${address}/24`,
+      `checkout="${root}"`,
+      `modules="${join(folder, 'usr/lib/modules')}"`,
+      `path="${join(root, 'packages/skein/bin')}:${systemPath}"`,
+      // The check of the timer fails if this machine is busy.
+      'no_timer_check',
+    ].join(' ');
+    super(name, address, ethernet, (share) => [
+      ...qemu({ name, address, share, folder, parameters }),
+      ...['-virtfs', 'local,path=/,mount_tag=host,security_model=none,readonly=on,multidevs=remap'],
+      '-no-reboot',
+    ]);
+  }
+}
