@@ -1,6 +1,6 @@
 #!/bin/sh
 # Installs what this project needs and the machine lacks: Debian packages (apt) and npm packages, Node 24 among them.
-# Usage: scripts/setup.sh [--demo | --test | --vm | --bench | --build]   Says what it installs; installs nothing that is there.
+# Usage: scripts/setup.sh [--demo | --test | --full | --vm | --bench | --build]   Says what it installs; installs nothing that is there.
 set -eu
 cd "$(dirname "$0")/.."
 purpose="${1:---build}"
@@ -8,7 +8,6 @@ purpose="${1:---build}"
 # Compose v2: where Debian's package has it, and where this script unpacks it.
 compose=/usr/libexec/docker/cli-plugins/docker-compose
 compose_directory=node_modules/.cache/docker-compose
-buildx_directory=node_modules/.cache/docker-buildx
 
 missing=""
 need_command() { command -v "$1" >/dev/null 2>&1 || missing="$missing $2"; }
@@ -44,11 +43,16 @@ if [ "$purpose" = "--vm" ]; then
   need_file /usr/include/stdio.h libc6-dev
   need_command debootstrap debootstrap
   need_command mkfs.ext4 e2fsprogs
-  need_command qemu-system-x86_64 qemu-system-x86
   # The machines run some of the other tests.
-  purpose=--test
+  purpose=--full
 fi
-if [ "$purpose" = "--test" ]; then
+if [ "$purpose" = "--full" ]; then
+  # For the test machine with Debian's kernel.
+  need_command qemu-system-x86_64 qemu-system-x86
+  need_command depmod kmod
+  need_command apparmor_parser apparmor
+fi
+if [ "$purpose" = "--test" ] || [ "$purpose" = "--full" ]; then
   need_command dockerd docker.io
   need_command tcpdump tcpdump
   need_command ip iproute2
@@ -129,33 +133,19 @@ if [ ! -x node_modules/.bin/node ] || [ "$(cat node_modules/.skein-lock 2>/dev/n
   printf '%s\n' "$lock" >node_modules/.skein-lock
 fi
 
-# Unpacks a package of Debian 13 in a directory, for tests on Debian 12. Arguments: name, directory, file below pool/main
-# without "_ARCHITECTURE.deb", and its SHA-256 for amd64 and for arm64.
-unpack_package() {
-  architecture="$(dpkg --print-architecture)"
-  case "$architecture" in
-    amd64) sum="$4" ;;
-    arm64) sum="$5" ;;
-    *) echo "skein setup: the tests need $1, which they only have for amd64 and arm64" >&2 && exit 1 ;;
-  esac
-  echo "skein setup: unpacking Debian 13's $1 in $2"
-  rm -rf "$2"
-  mkdir -p "$2.new"
-  # apt's own download uses its proxy and checks the sum. Its unprivileged user cannot write here.
-  /usr/lib/apt/apt-helper -qq -o APT::Sandbox::User=root download-file \
-    "http://deb.debian.org/debian/pool/main/$3_$architecture.deb" "$2.new/package.deb" "SHA256:$sum"
-  dpkg-deb --extract "$2.new/package.deb" "$2.new"
-  rm "$2.new/package.deb"
-  mv "$2.new" "$2"
+# Unpacks packages of Debian 13 below node_modules/.cache, once. Arguments: the directory's name, and the packages.
+unpack() {
+  directory="node_modules/.cache/$1"
+  shift
+  [ ! -e "$directory" ] || return 0
+  echo "skein setup: unpacking Debian 13's $* in $directory"
+  sh scripts/debian-archive.sh unpack trixie "$directory" "$@"
 }
-if [ "$purpose" = "--test" ] && [ ! -x "$compose" ] && [ ! -x "$compose_directory$compose" ]; then
-  unpack_package "Compose v2" "$compose_directory" d/docker-compose/docker-compose_2.26.1-4 \
-    47681197cb2b1ab88206b42a1a92fc75f50d9530a6322d03494a473eed0408ea \
-    bbafaa666f3e7fa00ad36f2a8bab889f1c791ca8743d674e7267a3d07203869c
+if [ "$purpose" = "--test" ] || [ "$purpose" = "--full" ]; then
+  [ -x "$compose" ] || unpack docker-compose docker-compose
+  unpack docker-buildx docker-buildx
+  # Debian 12's dockerd is too old to compare Skein with.
+  unpack dockerd docker.io containerd
 fi
-if [ "$purpose" = "--test" ] && [ ! -e "$buildx_directory" ]; then
-  unpack_package buildx "$buildx_directory" "d/docker-buildx/docker-buildx_0.13.1+ds1-3" \
-    fcf8c48204d1603c8f209451d7827eb91bf30759578baf7704e9e1a87e5f1d7f \
-    6cf361ab892b55753b728adcbd1a99f0616711df853dba64a5297a4a676d96b0
-fi
+if [ "$purpose" = "--full" ]; then sh e2e/vm/stock-kernel.sh; fi
 echo "skein setup: ready (node $(node_modules/.bin/node --version))"

@@ -19,7 +19,8 @@ tree=$new/tree
 rm -rf "$new"
 mkdir -p "$new"
 tools=systemd-sysv,udev,initramfs-tools,iproute2,nftables,busybox-static
-debootstrap --variant=minbase --include=$tools "$release" "$tree" http://deb.debian.org/debian >&2
+mirror=$(sh "$here/../../scripts/debian-archive.sh" mirror)
+debootstrap --variant=minbase --include=$tools "$release" "$tree" "$mirror" >&2
 
 echo 'share /tmp/share 9p trans=virtio,version=9p2000.L,msize=524288 0 0' >"$tree/etc/fstab"
 # After the boot, so that the first command finds a server that is ready.

@@ -15,18 +15,9 @@ if [ ! -x "$kernel" ]; then
     *) echo "no Debian release has kernel $version" >&2; exit 1 ;;
   esac
   work=$cache/build-$version
-  rm -rf "$work"
-  mkdir -p "$work/lists/partial" "$work/archives/partial"
+  sh "$here/../../scripts/debian-archive.sh" unpack "$release" "$work" "linux-source-$version"
   cd "$work"
-  # The sources of another release, without touching this machine's settings.
-  echo "deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] http://deb.debian.org/debian $release main" >sources.list
-  apt() {
-    apt-get -qq -o Dir::Etc::SourceList="$work/sources.list" -o Dir::Etc::SourceParts=/dev/null \
-      -o Dir::State::Lists="$work/lists" -o Dir::State::Status=/dev/null -o Dir::Cache="$work" -o APT::Sandbox::User=root "$@" >&2
-  }
-  apt update
-  apt download "linux-source-$version"
-  dpkg-deb --fsys-tarfile linux-source-*.deb | tar -x --wildcards --to-stdout "*/linux-source-$version.tar.xz" | tar -xJ
+  tar -xJf "usr/src/linux-source-$version.tar.xz"
   cd "linux-source-$version"
   make -s ARCH=um defconfig >&2
   cat "$here/kernel.config" >>.config
