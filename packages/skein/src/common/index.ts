@@ -15,6 +15,7 @@ export { jsonText } from './json-text.ts';
 export { KeyedQueue } from './keyed-queue.ts';
 export { createAdjustableLogger, createLogger, type Logger, silentLogger } from './logger.ts';
 export { compileGlob, compilePattern, type TextMatcher } from './patterns.ts';
+export { printable, requirePrintable } from './printable.ts';
 export { makePrivateDirectory } from './private-directory.ts';
 export { RepeatedMessages } from './repeats.ts';
 export { uniqueLocalSubnets } from './unique-local.ts';

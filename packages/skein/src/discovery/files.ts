@@ -1,5 +1,9 @@
-/** Writes /etc/resolv.conf and /etc/hosts of containers, as Docker does. */
+/**
+ * Writes /etc/resolv.conf and /etc/hosts of containers, as Docker does. Control characters are escaped: the API rejects
+ * them, but stored containers and the tasks of other managers may have some.
+ */
 import { isIP } from 'node:net';
+import { printable } from '../common/index.ts';
 import type { ResolvConfOptions } from './types.ts';
 
 /** Address of the embedded DNS server in every container (libnetwork resolver_unix.go). */
@@ -33,7 +37,7 @@ export function formatResolvConf({ nameservers, search, options }: ResolvConf): 
     ...nameservers.map((address) => `nameserver ${address}`),
     ...(options.length > 0 ? [`options ${options.join(' ')}`] : []),
   ];
-  return lines.map((line) => `${line}\n`).join('');
+  return lines.map((line) => `${printable(line)}\n`).join('');
 }
 
 /**
@@ -90,5 +94,5 @@ export function hostsFile({ hostname, names, addresses, extra }: HostsFile): str
 
 /** @returns lines of a hosts file. */
 export function hostsLines(lines: HostsFile['extra']): string {
-  return lines.map(({ address, names }) => `${address}\t${names.join(' ')}\n`).join('');
+  return lines.map(({ address, names }) => `${printable(address)}\t${printable(names.join(' '))}\n`).join('');
 }
