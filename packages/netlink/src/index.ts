@@ -116,6 +116,15 @@ export type {
   WireguardPeerSpec,
 } from './wireguard/codec.ts';
 export { Wireguard } from './wireguard/wireguard.ts';
-export type { Aead, XfrmDirection, XfrmPolicy, XfrmPolicySpec, XfrmState, XfrmStateSpec } from './xfrm/codec.ts';
+export type {
+  Aead,
+  XfrmDirection,
+  XfrmPolicy,
+  XfrmPolicySpec,
+  XfrmSelection,
+  XfrmState,
+  XfrmStateSpec,
+} from './xfrm/codec.ts';
+export { watchXfrmPolicies, type XfrmPolicyHandlers } from './xfrm/monitor.ts';
 export { readXfrmStatistics } from './xfrm/statistics.ts';
 export { Xfrm } from './xfrm/xfrm.ts';

@@ -2,9 +2,9 @@
  * Encodes and decodes the messages of NETLINK_XFRM (linux/xfrm.h): ESP security associations ("states") and the policies
  * that choose packets for them. The structs end with the padding that C adds on 64-bit hosts.
  */
-import { type Family, formatAddress, parseAddress } from '../ip.ts';
+import { type Family, formatAddress, Prefix, parseAddress } from '../ip.ts';
 import { familyName, familyNumber } from '../route/names.ts';
-import { attributes, bytes, type Codec, structure } from '../wire/attributes.ts';
+import { attributes, bytes, type Codec, structure, u32 } from '../wire/attributes.ts';
 import { struct } from '../wire/struct.ts';
 
 export const XFRM_MSG_NEWSA = 0x10;
@@ -13,6 +13,7 @@ export const XFRM_MSG_GETSA = 0x12;
 export const XFRM_MSG_DELPOLICY = 0x14;
 export const XFRM_MSG_GETPOLICY = 0x15;
 export const XFRM_MSG_UPDPOLICY = 0x19;
+export const XFRM_MSG_GETDEFAULT = 0x28;
 
 /** IPPROTO_ESP */
 const ESP = 50;
@@ -144,6 +145,7 @@ const xfrmAttributes = attributes({
   template: [5, bytes],
   aead: [18, aead],
   mark: [21, structure(struct({ value: 'u32', mask: 'u32' }))],
+  interfaceId: [31, u32],
 });
 
 /** An ESP security association in transport mode. */
@@ -191,6 +193,26 @@ export interface XfrmPolicy extends Omit<XfrmPolicySpec, 'spi' | 'requestId'> {
   readonly requestId?: number | undefined;
 }
 
+/** The packets that any program's policy selects, and what it does with them. */
+export interface XfrmSelection {
+  readonly direction: XfrmDirection;
+  /** `protect` passes packets through IPsec, and `allow` exempts them. */
+  readonly action: 'protect' | 'allow' | 'block';
+  readonly source: Prefix;
+  readonly destination: Prefix;
+  /** IPPROTO_*, or 0 for all. */
+  readonly protocol: number;
+  /** A mask of 0 selects all ports. */
+  readonly sourcePort: { readonly value: number; readonly mask: number };
+  readonly destinationPort: { readonly value: number; readonly mask: number };
+  /** The xfrm interface that the policy is limited to, or 0. */
+  readonly interfaceId: number;
+  /** That of the first template. */
+  readonly requestId: number | undefined;
+}
+
+/** XFRM_POLICY_BLOCK and XFRM_USERPOLICY_BLOCK */
+const BLOCK = 1;
 const ALL_BITS = 0xffffffff;
 const FULL_PORT = 0xffff;
 const UDP = 17;
@@ -306,4 +328,33 @@ export function decodePolicy(payload: Uint8Array): XfrmPolicy | undefined {
     spi,
     requestId,
   };
+}
+
+/** Returns undefined for the policy of a socket. */
+export function decodeSelection(payload: Uint8Array): XfrmSelection | undefined {
+  const header = policyHeader.decode(payload);
+  const direction = directions[header.direction];
+  if (direction === undefined) return undefined;
+  const family = familyName(header.selectorFamily);
+  const { template: first, interfaceId = 0 } = xfrmAttributes.decode(payload.subarray(policyHeader.size));
+  const unblocked = first === undefined ? 'allow' : 'protect';
+  return {
+    direction,
+    action: header.action === BLOCK ? 'block' : unblocked,
+    source: Prefix.of(addressIn(header.selectorSource, family), header.sourceLength),
+    destination: Prefix.of(addressIn(header.selectorDestination, family), header.destinationLength),
+    protocol: header.selectorProtocol,
+    sourcePort: { value: header.sourcePort, mask: header.sourcePortMask },
+    destinationPort: { value: header.destinationPort, mask: header.destinationPortMask },
+    interfaceId,
+    requestId: first && template.decode(first).requestId,
+  };
+}
+
+/** struct xfrm_userpolicy_default */
+export const defaultPolicies = struct({ in: 'u8', forward: 'u8', out: 'u8' });
+
+export function decodeBlockedDirections(payload: Uint8Array): XfrmDirection[] {
+  const actions = defaultPolicies.decode(payload);
+  return directions.filter((direction) => actions[direction] === BLOCK);
 }

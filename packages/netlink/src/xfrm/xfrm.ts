@@ -1,29 +1,37 @@
+import { hasCode } from '../errors.ts';
 import { familyOf } from '../ip.ts';
 import type { NetworkNamespace } from '../namespace.ts';
 import { NETLINK_XFRM, NetlinkConnection } from '../route/connection.ts';
 import { ignoring } from '../route/links.ts';
 import { NLM_F_CREATE, NLM_F_EXCL } from '../wire/message.ts';
 import {
+  decodeBlockedDirections,
   decodePolicy,
+  decodeSelection,
   decodeState,
+  defaultPolicies,
   encodePolicy,
   encodePolicyKey,
   encodeState,
   encodeStateKey,
   XFRM_MSG_DELPOLICY,
   XFRM_MSG_DELSA,
+  XFRM_MSG_GETDEFAULT,
   XFRM_MSG_GETPOLICY,
   XFRM_MSG_GETSA,
   XFRM_MSG_NEWSA,
   XFRM_MSG_UPDPOLICY,
+  type XfrmDirection,
   type XfrmPolicy,
   type XfrmPolicySpec,
+  type XfrmSelection,
   type XfrmState,
   type XfrmStateSpec,
 } from './codec.ts';
 
 const HEXADECIMAL = 16;
 const nothing = new Uint8Array(0);
+const allPolicies = { type: XFRM_MSG_GETPOLICY, payload: nothing, operation: 'XFRM_MSG_GETPOLICY' };
 
 /** IPsec in a namespace: ESP security associations in transport mode, and the policies that use them. */
 export class Xfrm implements Disposable {
@@ -63,8 +71,28 @@ export class Xfrm implements Disposable {
 
   /** Lists all policies, also those of other programs. Equivalent to `ip xfrm policy`. */
   listPolicies(): XfrmPolicy[] {
-    const request = { type: XFRM_MSG_GETPOLICY, payload: nothing, operation: 'XFRM_MSG_GETPOLICY' };
-    return this.#connection.dump(request).flatMap(({ payload }) => decodePolicy(payload) ?? []);
+    return this.#connection.dump(allPolicies).flatMap(({ payload }) => decodePolicy(payload) ?? []);
+  }
+
+  /** Lists the same policies with their subnets, protocols and actions. */
+  listSelections(): XfrmSelection[] {
+    return this.#connection.dump(allPolicies).flatMap(({ payload }) => decodeSelection(payload) ?? []);
+  }
+
+  /** Lists the directions in which packets without a policy are dropped. Equivalent to `ip xfrm policy getdefault`. */
+  blockedByDefault(): XfrmDirection[] {
+    const request = {
+      type: XFRM_MSG_GETDEFAULT,
+      payload: defaultPolicies.encode({}),
+      operation: 'XFRM_MSG_GETDEFAULT',
+    };
+    try {
+      return this.#connection.request(request).flatMap(({ payload }) => decodeBlockedDirections(payload));
+    } catch (error) {
+      // Older kernels do not know the request, and have no such setting.
+      if (hasCode(error, 'EINVAL')) return [];
+      throw error;
+    }
   }
 
   /** Adds a policy, or replaces that of the same packets without a gap. Equivalent to `ip xfrm policy update`. */

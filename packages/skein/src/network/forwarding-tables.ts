@@ -111,7 +111,8 @@ export class ForwardingTables {
       return inspectPeerRows(sandbox, position, rowsOfSubnet(network, rows, position), !this.#keepsUnknownRows);
     });
     const wrong = this.#host.fastPath.wrongEntries(network.id).map((key) => ({ table: 'fast path', key }) as const);
-    return { networkId: network.id, differences: [...differences, ...wrong], repairs: this.#repairs };
+    const fastPathHosts = this.#host.fastPath.hosts(network.id);
+    return { networkId: network.id, differences: [...differences, ...wrong], repairs: this.#repairs, fastPathHosts };
   }
 
   /** Stops programming. The rows stay. */

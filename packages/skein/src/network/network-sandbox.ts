@@ -43,7 +43,7 @@ const ipv6Forwarding = 'net.ipv6.conf.all.forwarding';
  * choose packets without the help of a firewall, and nothing leaves unencrypted if somebody deletes all its rules.
  */
 export const encryptedPorts = { first: 0xf000, last: 0xffff } as const;
-const plainPorts = { first: 32_768, last: encryptedPorts.first - 1 } as const;
+export const plainPorts = { first: 32_768, last: encryptedPorts.first - 1 } as const;
 /** Frames to unknown MACs go to the tunnel, whose forwarding database decides. No MACs are learned from it. */
 const tunnelPort = { learning: false, unicastFlood: true } as const;
 

@@ -141,6 +141,8 @@ export interface RowDifference {
 /** Rows of one network that are wrong now, and when others were repaired. */
 export interface ForwardingReport {
   readonly networkId: string;
+  /** VTEPs of the hosts with which the fast path exchanges the network's packets. */
+  readonly fastPathHosts?: readonly string[];
   readonly differences: readonly RowDifference[];
   /** Times at which other programs had changed rows; milliseconds since the epoch. */
   readonly repairs: readonly number[];

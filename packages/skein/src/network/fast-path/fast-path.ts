@@ -1,6 +1,8 @@
 /** The fast path of a host whose kernel supports it. */
 import { detachFromLink, type NetworkNamespace, Prefix, supportedAttachment } from '@skein/netlink';
 import { errorText, type Logger } from '../../common/index.ts';
+import type { TunnelEnd } from '../network-sandbox.ts';
+import { HostPolicies } from './host-policies.ts';
 import { NetworkPath } from './network-path.ts';
 import { NoFastPath } from './no-fast-path.ts';
 import { HostPrograms, programNames } from './programs.ts';
@@ -13,6 +15,8 @@ export type FastPathMode = 'auto' | 'clsact' | 'off';
 
 /** Link 0 means that the programs encapsulate nothing. */
 const noTunnel = hostValue('0.0.0.0', 0, 0, Prefix.parse('0.0.0.0'));
+/** The status counts hosts instead of listing more than these. */
+const mostListedHosts = 3;
 
 /** @returns the host's fast path. If it is off or not supported, the result removes what an earlier daemon attached. */
 export function openFastPath(
@@ -32,13 +36,15 @@ export function openFastPath(
 }
 
 class KernelFastPath implements FastPath {
-  readonly status: string;
   readonly takesLargeSegments: boolean;
   readonly #host: NetworkNamespace;
   readonly #programs: HostPrograms;
   readonly #logger: Logger;
   /** By network ID. BOUNDED by the networks of this host's containers. */
   readonly #networks = new Map<string, NetworkPath>();
+  readonly #policies: HostPolicies;
+  /** Undefined before the first network. */
+  #tunnel: TunnelEnd | undefined;
   /** Index of the underlay's link, which has the receiving program. */
   #underlay: number | undefined;
 
@@ -46,14 +52,27 @@ class KernelFastPath implements FastPath {
     this.#host = host;
     this.#programs = programs;
     this.#logger = logger;
-    this.status = programs.attachment;
+    this.#policies = new HostPolicies(host, () => this.#reviewPeers());
     this.takesLargeSegments = carriesLargeSegments(host);
+  }
+
+  get status(): string {
+    const hosts = new Set(this.#networks.values().flatMap((path) => path.hosts()));
+    const exceptions = [...Map.groupBy(hosts, (vtep) => this.#obstacle(vtep))].flatMap(([reason, vteps]) => {
+      const named = vteps.length > mostListedHosts ? `${vteps.length} hosts` : vteps.sort().join(', ');
+      return reason === undefined ? [] : `off to ${named} (${reason})`;
+    });
+    return [this.#programs.attachment, ...exceptions].join(', ');
   }
 
   reconcile(sandbox: NetworkNamespace, plan: NetworkPlan): void {
     try {
+      this.#tunnel = { vtep: plan.vtep, dataPathPort: plan.dataPathPort };
+      this.#policies.follow();
       const link = this.#followUnderlay(plan);
-      const path = this.#networks.get(plan.networkId) ?? new NetworkPath(this.#host, this.#programs);
+      const path =
+        this.#networks.get(plan.networkId) ??
+        new NetworkPath(this.#host, this.#programs, (vtep) => this.#obstacle(vtep) === undefined);
       this.#networks.set(plan.networkId, path);
       path.reconcile(sandbox, plan, link);
       if (link !== undefined) this.#programs.attach(this.#host, link, this.#programs.receive);
@@ -87,12 +106,19 @@ class KernelFastPath implements FastPath {
     return this.#networks.get(networkId)?.wrongEntries() ?? [];
   }
 
+  hosts(networkId: string): readonly string[] {
+    const path = this.#networks.get(networkId);
+    return path?.hosts().filter((vtep) => path.carries(vtep)) ?? [];
+  }
+
   forget(networkId: string): void {
     using path = this.#networks.get(networkId);
     if (path === undefined) return;
     this.#networks.delete(networkId);
     path.clear();
-    if (this.#networks.size === 0) this.#leaveUnderlay();
+    if (this.#networks.size > 0) return;
+    this.#policies[Symbol.dispose]();
+    this.#leaveUnderlay();
   }
 
   release(vtep: string): void {
@@ -105,7 +131,22 @@ class KernelFastPath implements FastPath {
   [Symbol.dispose](): void {
     for (const path of this.#networks.values()) path[Symbol.dispose]();
     this.#networks.clear();
+    this.#policies[Symbol.dispose]();
     this.#programs[Symbol.dispose]();
+  }
+
+  #obstacle(peer: string): string | undefined {
+    return this.#tunnel && this.#policies.obstacle(this.#tunnel, peer);
+  }
+
+  #reviewPeers(): void {
+    for (const [networkId, path] of this.#networks) {
+      try {
+        path.reviewPeers();
+      } catch (error) {
+        this.#giveUp(networkId, error);
+      }
+    }
   }
 
   /** Configures the link that has the VTEP's address, and detaches from the one that had it before. */

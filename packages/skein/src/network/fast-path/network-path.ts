@@ -32,9 +32,14 @@ export class NetworkPath implements Disposable {
   #gate = 0;
   /** VTEP → whether the underlay's link leads to it. BOUNDED by the network's hosts since the last full reconciliation. */
   readonly #reached = new Map<string, boolean>();
+  /** Address → peer, also of hosts that the kernel serves. BOUNDED by the network's endpoints. */
+  readonly #planned = new Map<string, RemoteEndpoint>();
+  readonly #isAllowed: (vtep: string) => boolean;
   #isWhole = false;
 
-  constructor(host: NetworkNamespace, shared: HostPrograms) {
+  /** @param isAllowed whether the programs may exchange packets with a host. */
+  constructor(host: NetworkNamespace, shared: HostPrograms, isAllowed: (vtep: string) => boolean) {
+    this.#isAllowed = isAllowed;
     this.#host = host;
     this.#shared = shared;
     this.#own = shared.forNetwork();
@@ -61,13 +66,15 @@ export class NetworkPath implements Disposable {
     this.#link = link;
     this.#mtu = plan.mtu;
     this.#reached.clear();
+    this.#planned.clear();
+    for (const peer of plan.peers) this.#planned.set(peer.address, peer);
     const residents = residentsOf(sandbox, plan.endpoints);
     const gate = ensureGate(this.#host, sandbox, plan.networkId);
     this.#gate = gate.outside;
     this.#own.sandbox.set(indexKey(0), sandboxValue(gate.inside, plan.mtu));
     this.#residents.reconcile(residents);
     this.#ports.reconcile(residents);
-    this.#peers.reconcile(this.#reachedOf(plan.peers));
+    this.#peers.reconcile(this.#carriedOf(plan.peers));
     this.#shared.attach(this.#host, gate.outside, this.#shared.leave);
     this.#shared.attach(sandbox, gate.inside, this.#own.enter);
     this.#attach(sandbox, residents);
@@ -86,8 +93,25 @@ export class NetworkPath implements Disposable {
   }
 
   /** Replaces the peers with these addresses. */
-  changePeers(addresses: Iterable<string>, peers: readonly RemoteEndpoint[]): void {
-    this.#peers.change(addresses, this.#reachedOf(peers));
+  changePeers(addresses: ReadonlySet<string>, peers: readonly RemoteEndpoint[]): void {
+    for (const address of addresses) this.#planned.delete(address);
+    for (const peer of peers) this.#planned.set(peer.address, peer);
+    this.#peers.change(addresses, this.#carriedOf(peers));
+  }
+
+  /** Asks again which hosts are allowed. Both directions need a peer's entry, so removing it hands both to the kernel. */
+  reviewPeers(): void {
+    this.#peers.change(this.#planned.keys(), this.#carriedOf([...this.#planned.values()]));
+  }
+
+  /** @returns the VTEPs of all peers. */
+  hosts(): string[] {
+    return [...new Set(this.#planned.values().map(({ vtep }) => vtep))];
+  }
+
+  /** @returns whether the programs exchange packets with a peer's host. */
+  carries(vtep: string): boolean {
+    return this.#reached.get(vtep) === true && this.#isAllowed(vtep);
   }
 
   /** @returns the addresses whose entries another program has changed or removed. */
@@ -99,6 +123,7 @@ export class NetworkPath implements Disposable {
   /** Removes all entries, so that the kernel handles the network's packets. */
   clear(): void {
     this.#isWhole = false;
+    this.#planned.clear();
     for (const entries of [this.#endpoints, this.#peers, this.#ports, this.#residents]) entries.reconcile([]);
   }
 
@@ -107,12 +132,13 @@ export class NetworkPath implements Disposable {
     this.#own[Symbol.dispose]();
   }
 
-  #reachedOf(peers: readonly RemoteEndpoint[]): RemoteEndpoint[] {
+  #carriedOf(peers: readonly RemoteEndpoint[]): RemoteEndpoint[] {
     if (this.#link === undefined) return [];
-    const unknown = new Set(peers.map(({ vtep }) => vtep)).difference(this.#reached);
+    const allowed = new Set(new Set(peers.map(({ vtep }) => vtep)).values().filter(this.#isAllowed));
+    const unknown = allowed.difference(this.#reached);
     const reached = reachedOver(this.#host, this.#link, this.#mtu, unknown);
     for (const vtep of unknown) this.#reached.set(vtep, reached.has(vtep));
-    return peers.filter(({ vtep }) => this.#reached.get(vtep));
+    return peers.filter(({ vtep }) => allowed.has(vtep) && this.#reached.get(vtep));
   }
 
   #attach(sandbox: NetworkNamespace, residents: readonly Resident[]): void {

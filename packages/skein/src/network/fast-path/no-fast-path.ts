@@ -46,6 +46,10 @@ export class NoFastPath implements FastPath {
     return [];
   }
 
+  hosts(): readonly string[] {
+    return [];
+  }
+
   #clear(sandbox: NetworkNamespace, { vtep }: NetworkPlan): void {
     using route = RouteSocket.open(sandbox);
     const links = route.links.list().filter(({ kind }) => kind === 'veth');

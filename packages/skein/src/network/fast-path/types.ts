@@ -23,7 +23,7 @@ export interface NetworkPlan {
 
 /** Carries packets past the bridge and the VXLAN device, or does nothing. Its failures never stop a packet. */
 export interface FastPath extends Disposable {
-  /** How the programs are attached, or why there are none: 'tcx', 'off (--fast-path=off)'. */
+  /** How the programs are attached, or why there are none: 'tcx', 'tcx, off to 10.0.0.2 (…)', 'off (--fast-path=off)'. */
   readonly status: string;
   /** Whether this host accepts tunnel packets of more than 64 KB, whose length fields are 0. */
   readonly takesLargeSegments: boolean;
@@ -46,6 +46,8 @@ export interface FastPath extends Disposable {
   ): boolean;
   /** @returns the addresses of a network whose map entries another program has changed or removed. */
   wrongEntries(networkId: string): readonly string[];
+  /** @returns the VTEPs of the hosts with which the programs exchange a network's packets. */
+  hosts(networkId: string): readonly string[];
   /** Forgets a network that leaves this host. The caller removes its links. Safe to repeat. */
   forget(networkId: string): void;
   /** Detaches from the link that has the VTEP. Does nothing while networks use it. */
