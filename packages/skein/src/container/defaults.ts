@@ -41,7 +41,9 @@ export function withDefaults(host: HostConfig, defaults: ContainerDefaults): Hos
   const optionName = (option: string): string => option.replace(/[=:].*/s, '');
   const names = new Set(host.SecurityOpt.map(optionName));
   const limits = new Set(host.Ulimits.map(({ Name }) => Name));
-  const securityOptions = host.Privileged ? [] : defaults.securityOptions;
+  const securityOptions = defaults.securityOptions.filter(
+    (option) => !host.Privileged || optionName(option) !== 'seccomp',
+  );
   return {
     ...host,
     LogConfig: logConfigOf(host.LogConfig, defaults.logConfig),
@@ -51,6 +53,7 @@ export function withDefaults(host: HostConfig, defaults: ContainerDefaults): Hos
     ...(defaults.ipcMode !== 'private' && { IpcMode: host.IpcMode || defaults.ipcMode }),
     ...(defaults.cgroupnsMode !== '' && { CgroupnsMode: host.CgroupnsMode || defaults.cgroupnsMode }),
     SecurityOpt: [...host.SecurityOpt, ...securityOptions.filter((option) => !names.has(optionName(option)))],
+    ...((host.MaskedPaths?.length === 0 || host.ReadonlyPaths?.length === 0) && { keepsEmptyPaths: true }),
     Runtime: host.Runtime || defaults.runtime,
   };
 }

@@ -3,13 +3,15 @@ import { join } from 'node:path';
 import type { Container } from './container.ts';
 import { driverName } from './images/documents.ts';
 import { commandOf } from './oci/process.ts';
-import { cgroupnsMode, maskedPaths, readonlyPaths } from './oci/spec.ts';
+import { protectedPaths } from './oci/protected-paths.ts';
+import { cgroupnsMode } from './oci/spec.ts';
 import type { ContainerRecord } from './state.ts';
 import type { ContainerInspect, HostConfig } from './types.ts';
 
 /** @returns Docker's HostConfig: the fields that Skein supports, and Docker's defaults for the others. */
 function fullHostConfig(host: HostConfig, cgroupVersion: '1' | '2'): Record<string, unknown> {
   const orNull = <Item>(list: readonly Item[]): readonly Item[] | null => (list.length > 0 ? list : null);
+  const { maskedPaths, readonlyPaths } = protectedPaths(host);
   return {
     Binds: host.Binds?.length ? host.Binds : null,
     ContainerIDFile: '',
@@ -77,8 +79,8 @@ function fullHostConfig(host: HostConfig, cgroupVersion: '1' | '2'): Record<stri
     IOMaximumIOps: 0,
     IOMaximumBandwidth: 0,
     ...(host.Mounts.length > 0 && { Mounts: host.Mounts }),
-    MaskedPaths: host.Privileged ? null : (host.MaskedPaths ?? maskedPaths),
-    ReadonlyPaths: host.Privileged ? null : (host.ReadonlyPaths ?? readonlyPaths),
+    MaskedPaths: host.Privileged ? null : maskedPaths,
+    ReadonlyPaths: host.Privileged ? null : readonlyPaths,
     ...(Object.keys(host.Annotations ?? {}).length > 0 && { Annotations: host.Annotations }),
     Init: host.Init,
   };

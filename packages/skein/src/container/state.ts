@@ -30,6 +30,8 @@ export interface ContainerRecord {
   networkNamespace: string;
   /** Set by the last start: the container whose shim it uses (`Shim.leader`). */
   shim?: string;
+  /** Set by the last start: the AppArmor profile of its processes. */
+  appArmorProfile?: string | undefined;
   /** While the main process is being created. */
   starting?: true;
   restartCount: number;

@@ -1,6 +1,7 @@
 /** Connects the diagnosis with the daemon's components and with the host's membership in a swarm. */
 import type { Logger } from '../common/index.ts';
 import type { ContainerRuntime } from '../container/index.ts';
+import { missingProtections } from '../container/index.ts';
 import {
   announcementOf,
   BackgroundDoctor,
@@ -58,7 +59,10 @@ export class DaemonDiagnosis implements Diagnosis, Disposable {
       nodes: () => this.queries.nodes(),
       cluster: () => this.#membership,
     };
-    this.#facts = (reached) => collectFacts(sources, reached);
+    this.#facts = async (reached) => ({
+      confinement: await confinementOf(parts.runtime),
+      ...(await collectFacts(sources, reached)),
+    });
     this.#doctor = new Doctor({
       queries: this.queries,
       node: () => this.node(),
@@ -173,6 +177,16 @@ export class DaemonDiagnosis implements Diagnosis, Disposable {
       manager: this.#swarm?.status().controlAvailable ?? false,
     };
   }
+}
+
+async function confinementOf(runtime: ContainerRuntime): Promise<NonNullable<HostFacts['confinement']>> {
+  const exposed = [];
+  for (const { Name, State, Config, given } of await runtime.list()) {
+    const lacks = State.Running ? await missingProtections(given.hostConfig, State.Pid) : [];
+    const service = Config.Labels['com.docker.swarm.service.name'] ?? '';
+    if (lacks.length > 0) exposed.push({ name: Name.slice(1), service, lacks });
+  }
+  return { exposed };
 }
 
 async function startTimes(runtime: ContainerRuntime): Promise<ReadonlyMap<string, number>> {

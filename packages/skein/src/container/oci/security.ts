@@ -1,5 +1,6 @@
 /** Parses `--security-opt`. */
 import { SkeinError } from '../../common/index.ts';
+import type { HostConfig } from '../types.ts';
 import { defaultSeccomp } from './seccomp.ts';
 import { customSeccomp, type SeccompProfile } from './seccomp-profile.ts';
 import type { SeccompSpec } from './types.ts';
@@ -51,6 +52,11 @@ function seccompOf(option: string, value: string): SecurityOptions['seccomp'] {
 
 function invalid(option: string, why: string): SkeinError {
   return new SkeinError('InvalidArgument', `invalid --security-opt "${option.slice(0, 60)}": ${why}`);
+}
+
+/** `--privileged` turns off the default profile, but not one that the user asks for. */
+export function seccompProfileOf({ Privileged, SecurityOpt }: HostConfig): SecurityOptions['seccomp'] {
+  return securityOptions(Privileged ? ['seccomp=unconfined', ...SecurityOpt] : SecurityOpt).seccomp;
 }
 
 /** @param capabilities the container's, such as `CAP_SYS_ADMIN`. @returns undefined if all system calls are allowed. */

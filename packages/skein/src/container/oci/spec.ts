@@ -6,33 +6,16 @@ import type { HostConfig } from '../types.ts';
 import { capabilitiesOf } from './capabilities.ts';
 import type { GivenDevices } from './devices.ts';
 import { commandOf, environmentOf, type ResolvedConfig, resourceLimits } from './process.ts';
+import { protectedPaths } from './protected-paths.ts';
 import { resourcesOf } from './resources.ts';
-import { seccompSpec, securityOptions } from './security.ts';
+import { seccompProfileOf, seccompSpec, securityOptions } from './security.ts';
 import type { KernelLimits } from './supported-limits.ts';
 import type { OciBlockIo, OciMount, OciSpec, OciUser } from './types.ts';
 
+export { maskedPaths, readonlyPaths } from './protected-paths.ts';
+
 /** The latest version that runc 1.1 supports completely. */
 const ociVersion = '1.0.2';
-/** moby daemon/pkg/oci: defaultLinuxMaskedPaths, as of 20.10. */
-export const maskedPaths: readonly string[] = [
-  '/proc/asound',
-  '/proc/acpi',
-  '/proc/kcore',
-  '/proc/keys',
-  '/proc/latency_stats',
-  '/proc/timer_list',
-  '/proc/timer_stats',
-  '/proc/sched_debug',
-  '/proc/scsi',
-  '/sys/firmware',
-];
-export const readonlyPaths: readonly string[] = [
-  '/proc/bus',
-  '/proc/fs',
-  '/proc/irq',
-  '/proc/sys',
-  '/proc/sysrq-trigger',
-];
 /**
  * With its own network namespace, a container may ping and bind low ports without privileges (moby daemon/oci_linux.go,
  * since 20.10).
@@ -92,7 +75,7 @@ export function containerSpec(options: {
   const capabilities = capabilitiesOf(host);
   const held = user.uid === 0 ? capabilities : [];
   const security = securityOptions(host.SecurityOpt);
-  const seccomp = host.Privileged ? undefined : seccompSpec(security, capabilities);
+  const seccomp = seccompSpec({ ...security, seccomp: seccompProfileOf(host) }, capabilities);
   const [height = 0, width = 0] = host.ConsoleSize ?? [];
   return {
     ociVersion,
@@ -123,8 +106,7 @@ export function containerSpec(options: {
         ...(config.Domainname && host.UTSMode !== 'host' && { 'kernel.domainname': config.Domainname }),
         ...host.Sysctls,
       },
-      maskedPaths: host.Privileged ? [] : (host.MaskedPaths ?? [...maskedPaths]),
-      readonlyPaths: host.Privileged ? [] : (host.ReadonlyPaths ?? [...readonlyPaths]),
+      ...protectedPaths(host),
       ...(seccomp && { seccomp }),
     },
   };

@@ -118,6 +118,11 @@ export interface HostConfig {
   /** Paths that are hidden or read-only; undefined means Docker's default. */
   MaskedPaths?: string[];
   ReadonlyPaths?: string[];
+  /**
+   * Not in Docker's: an empty list above was asked for. Without this mark it means the default, because Skein 0.1.0 also
+   * stored an empty list where the request had none.
+   */
+  keepsEmptyPaths?: true;
   /** Initial size of the terminal: height and width. */
   ConsoleSize?: number[];
   /** The fields below are stored and shown here; the caller that creates the container implements them. */

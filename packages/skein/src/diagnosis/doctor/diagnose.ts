@@ -1,6 +1,7 @@
 /** Runs the checks on a snapshot. Pure. */
 import { checkAddresses } from './checks/addresses.ts';
 import { checkBalancing } from './checks/balancing.ts';
+import { checkConfinement } from './checks/confinement.ts';
 import { checkControl } from './checks/control.ts';
 import { checkEncryption } from './checks/encryption.ts';
 import { checkHost } from './checks/host.ts';
@@ -20,7 +21,7 @@ import { allChecks, type CheckName, type DoctorReport, type Finding } from './ty
 import { View } from './view.ts';
 
 const checks: Readonly<Partial<Record<CheckName, (view: View) => Finding[]>>> = {
-  host: checkHost,
+  host: (view) => [...checkHost(view), ...checkConfinement(view)],
   control: checkControl,
   tunnel: (view) => [...checkWireguard(view), ...checkTunnel(view), ...checkEncryption(view)],
   mtu: checkMtu,

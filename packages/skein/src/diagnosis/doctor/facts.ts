@@ -30,6 +30,13 @@ export type HostFacts = {
   readonly peers: readonly PeerFacts[];
   readonly networks: readonly NetworkFacts[];
   readonly containers: readonly ContainerFacts[];
+  /** Earlier versions do not report it. */
+  readonly confinement?: {
+    /** Running containers without protections that a new start would give them. `service` is '' for standalone ones. */
+    readonly exposed: readonly { readonly name: string; readonly service: string; readonly lacks: readonly string[] }[];
+    /** The kernel has AppArmor, but the program that loads profiles is not installed. */
+    readonly lacksAppArmorParser?: boolean;
+  };
   /** Published ports that another program has. */
   readonly blocked: readonly PortFacts[];
   /** Rules of other programs that drop packets to published ports. */

@@ -169,7 +169,7 @@ function hostConfig(flags: Flags): JsonObject {
     PidMode: flags.text('pid'),
     Privileged: flags.on('privileged'),
     ReadonlyRootfs: flags.on('read-only'),
-    SecurityOpt: flags.list('security-opt').map(securityOption),
+    ...security(flags.list('security-opt')),
     Tmpfs: Object.fromEntries(flags.list('tmpfs').map((text) => splitOnce(text, ':'))),
     ShmSize: bytes('shm-size'),
     Sysctls: keyValues(flags.list('sysctl')),
@@ -269,6 +269,15 @@ export function restartPolicy(text: string): JsonObject {
   const [Name, count] = splitOnce(text, ':');
   if (count !== '' && !/^\d+$/.test(count)) throw new CommandError('maximum retry count must be an integer');
   return { Name, MaximumRetryCount: Number(count || '0') };
+}
+
+/** The daemon does not know `systempaths=unconfined`: clients send empty lists of paths instead. */
+function security(options: readonly string[]): Record<string, string[]> {
+  const others = options.filter((option) => option !== 'systempaths=unconfined');
+  return {
+    SecurityOpt: others.map(securityOption),
+    ...(others.length < options.length && { MaskedPaths: [], ReadonlyPaths: [] }),
+  };
 }
 
 /** Replaces `seccomp=<file>` by the file's JSON. */
