@@ -2,6 +2,7 @@ import { closeSync, openSync } from 'node:fs';
 import { DatabaseSync, type StatementSync } from 'node:sqlite';
 import { crc32 } from 'node:zlib';
 import { errorText, SkeinError } from '../../common/index.ts';
+import { writeDurablySync } from '../../state/index.ts';
 import type { Sealer } from '../keys/index.ts';
 import type { Note, TableName } from './types.ts';
 
@@ -167,7 +168,7 @@ function openDatabase(path: string, sealer: Sealer): DatabaseSync {
     if (path !== ':memory:') closeSync(openSync(path, 'a', ownerOnly));
     database = new DatabaseSync(path);
     database.exec('PRAGMA locking_mode = EXCLUSIVE; PRAGMA journal_mode = WAL; PRAGMA synchronous = FULL;');
-    prepareLayout(database, sealer);
+    prepareLayout(database, path, sealer);
     return database;
   } catch (error) {
     database?.close();
@@ -176,7 +177,7 @@ function openDatabase(path: string, sealer: Sealer): DatabaseSync {
 }
 
 /** Creates the layout in a new file, or checks the version and integrity of an existing one. */
-function prepareLayout(database: DatabaseSync, sealer: Sealer): void {
+function prepareLayout(database: DatabaseSync, path: string, sealer: Sealer): void {
   const pragma = (name: string) => Object.values(database.prepare(`PRAGMA ${name}`).get() ?? {})[0];
   const tables = database.prepare('SELECT count(*) AS n FROM sqlite_schema').get()?.n;
   if (tables === 0) {
@@ -190,7 +191,10 @@ function prepareLayout(database: DatabaseSync, sealer: Sealer): void {
     database.exec(`BEGIN IMMEDIATE; ${noteLayout} PRAGMA user_version = ${layoutWithoutEncryption}; COMMIT;`);
   if (pragma('user_version') === layoutWithoutEncryption)
     rewriteBodies(database, (body, context) => sealer.seal(body, context), layoutWithRemnants);
-  if (pragma('user_version') === layoutWithRemnants) removeRemnants(database);
+  if (pragma('user_version') === layoutWithRemnants) {
+    keepBackup(database, `${path}.backup`);
+    removeRemnants(database);
+  }
   if (pragma('user_version') !== layoutVersion)
     throw new Error(
       `the file has layout version ${pragma('user_version')}, but this program supports version ${layoutVersion}`,
@@ -216,6 +220,16 @@ function rewriteBodies(
   } finally {
     if (database.isTransaction) database.exec('ROLLBACK');
   }
+}
+
+/**
+ * Keeps the objects as the earlier version wrote them, before this one changes any. The copy follows the encryption,
+ * because an earlier one would leave all secrets readable.
+ */
+function keepBackup(database: DatabaseSync, path: string): void {
+  // SQLite fills an empty file, and keeps its mode.
+  writeDurablySync(path, '', ownerOnly);
+  database.prepare('VACUUM INTO ?').run(path);
 }
 
 /** Rebuilds the file, and empties the log, so that both contain only what is stored now. */

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { existsSync, readFileSync, writeFileSync } from 'node:fs';
+import { existsSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
 import { test } from 'node:test';
@@ -40,6 +40,11 @@ for (const layout of [1, 2] as const) {
       using again = onDisk(path);
       assert.equal(again.view((tx) => tx.get('network', 'new'))?.spec?.annotations?.name, 'plain-text-new');
       assert.deepEqual([...again.notes()], [['k', 'v']]);
+      assert.equal(readable(`${path}.backup`), 0);
+      assert.equal(statSync(`${path}.backup`).mode & 0o777, 0o600);
+      using backup = onDisk(`${path}.backup`);
+      assert.equal(backup.version, 7n);
+      assert.equal(backup.view((tx) => tx.list('network')).length, 180);
     });
   });
 }
