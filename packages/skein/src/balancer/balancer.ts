@@ -96,6 +96,10 @@ class Balancer implements LoadBalancer {
     void this.#meshPorts.forgetAdopted().catch((error) => this.#report('cannot close ports', error));
   }
 
+  releasePortsTo(address: string): Promise<void> {
+    return this.#meshPorts.forgetAdopted(address);
+  }
+
   attach(spec: BalancedClient): void {
     this.#clients.attach(spec);
   }

@@ -313,6 +313,8 @@ export class ContainerNetwork implements Disposable {
     if (!isIsolated(record.spec) && NetworkNamespace.exists(namespaces.path(containerId))) {
       await this.#serve(record, overlay.sandbox(containerId));
     }
+    const target = this.#topology.portTarget(record, 'ipv4');
+    if (target) await this.#options.balancer.releasePortsTo(target.address);
     await this.#ports.resume(record);
   }
 
