@@ -6,7 +6,7 @@ const skein = 'packages/skein/src';
 /** Folder → folders that it may import, besides itself and packages. */
 const folders = {
   common: [],
-  state: ['common'],
+  state: ['common', 'swarm/gen'],
   nftables: ['common'],
   template: ['common'],
   configuration: ['common'],

@@ -24,12 +24,14 @@ export interface MigrationContext {
   readonly logger: Logger;
 }
 
-/** The step from one format to the next. Its functions only read. */
+/** The step from one format to the next. Its functions change no stored file. */
 export interface Migration {
   readonly from: number;
   /** @returns whether a data root without a format file has the format `from`. */
   detect(context: MigrationContext): boolean;
   plan(context: MigrationContext): readonly FileChange[] | Promise<readonly FileChange[]>;
+  /** Adds to the exec root what the new files refer to. It must be safe to repeat, and must not disturb the old version. */
+  prepare?(context: MigrationContext): Promise<void>;
 }
 
 const planShape = z.object({
@@ -53,6 +55,7 @@ export async function migrate(context: MigrationContext, migrations: readonly Mi
     for (const { path } of plan.changes) {
       if (existsSync(join(dataRoot, path))) write(join(backup, path), readFileSync(join(dataRoot, path)));
     }
+    await migration.prepare?.(context);
     writeDurablySync(layoutOf(dataRoot).migration, JSON.stringify(plan));
     apply(dataRoot, plan);
     logger.info({ from, to: plan.to, files: plan.changes.length, backup }, 'migrated the stored state');
