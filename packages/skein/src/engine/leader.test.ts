@@ -11,6 +11,7 @@ const settled: ManagerGroup = {
   losses: 0,
   current: async () => {},
   settled: async () => {},
+  lockApplied: async () => {},
   connectLeader: async () => undefined,
 };
 const serviceSpec = { Name: 'web', TaskTemplate: { ContainerSpec: { Image: 'nginx' } } };

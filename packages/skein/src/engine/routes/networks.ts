@@ -60,7 +60,10 @@ export function networkRoutes(engine: Engine): Route[] {
     get('/networks/', list),
     get('/networks/:id', (call) => inspect(engine, call)),
     post('/networks/create', (call) => createNetwork(engine, call)),
-    remove('/networks/:id', (call) => removeNetwork(engine, pathParameter(call, 'id'))),
+    // Another manager never means a network of this host, which may have the same name.
+    remove('/networks/:id', (call) =>
+      removeNetwork(engine, pathParameter(call, 'id'), call.isForwarded ? 'swarm' : ''),
+    ),
     post('/networks/:id/connect', (call) => connect(engine, call)),
     post('/networks/:id/disconnect', (call) => disconnect(engine, call)),
     post('/networks/prune', (call) => prune(engine, call)),
@@ -261,8 +264,8 @@ function managerOf({ swarm }: Engine): ReturnType<Engine['swarm']['control']> {
   }
 }
 
-async function removeNetwork(engine: Engine, term: string): Promise<Reply> {
-  const view = findNetwork(engine, term);
+async function removeNetwork(engine: Engine, term: string, scope = ''): Promise<Reply> {
+  const view = findNetwork(engine, term, scope);
   if (view.predefined) {
     throw new SkeinError('PermissionDenied', `${view.name} is a pre-defined network and cannot be removed`);
   }

@@ -11,7 +11,7 @@ import { invalid } from '../errors.ts';
 import { flagParameter, versionParameter } from '../parameters.ts';
 import { empty, get, json, post, stream } from '../reply.ts';
 import { decodeBody, goBool, goString, goStrings, goStruct, goUint32 } from '../schema.ts';
-import { copyOutput, write } from '../streams.ts';
+import { copyOutput } from '../streams.ts';
 import type { Call, Engine, Reply, Route } from '../types.ts';
 
 const initBody = goStruct({
@@ -66,7 +66,7 @@ export function swarmRoutes(engine: Engine): Route[] {
     }),
     get('/swarm', () => json(swarm(node.control().cluster()))),
     post('/swarm/update', (call) => update(engine, call)),
-    get('/swarm/unlockkey', () => unlockKey(engine)),
+    get('/swarm/unlockkey', () => json({ UnlockKey: confirmedKey(engine) })),
     post('/swarm/unlock', async (call) => {
       const { UnlockKey } = decodeBody(unlockBody, await call.json(), 'UnlockRequest');
       await node.unlock(UnlockKey);
@@ -101,6 +101,7 @@ async function initialise(engine: Engine, call: Call): Promise<Reply> {
     subnetSize: body.SubnetSize,
     spec: body.Spec === undefined && !body.AutoLockManagers ? undefined : spec,
   });
+  if (spec.encryptionConfig?.autoLockManagers) await applyLock(engine, call);
   return json(nodeId);
 }
 
@@ -111,23 +112,31 @@ async function update(engine: Engine, call: Call): Promise<Reply> {
   const control = engine.swarm.control();
   const current = control.cluster();
   const spec = mergeClusterSpec(body, 'Spec', current.spec);
+  const formerKey = control.unlockKey();
   await control.updateCluster(version, spec, {
     workerToken: flagParameter(call, 'rotateWorkerToken'),
     managerToken: flagParameter(call, 'rotateManagerToken'),
     unlockKey: flagParameter(call, 'rotateManagerUnlockKey'),
   });
+  if (control.unlockKey() !== formerKey) await applyLock(engine, call);
   return empty(200);
 }
 
-/** Shows the unlock key. The managers use it once the client has it, because nobody could unlock them otherwise. */
-function unlockKey({ swarm: node }: Engine): Reply {
-  const key = node.control().unlockKey();
-  // Docker returns an empty key if the managers are not locked.
-  if (key === '') return json({ UnlockKey: key });
-  return stream('application/json', async (response, signal) => {
-    const isSent = await write(response, `${JSON.stringify({ UnlockKey: key })}\n`, signal);
-    if (isSent) node.control().confirmUnlockKey(key);
-  });
+/**
+ * @returns the unlock key, or '' without autolock. If the managers do not use the key yet, they do from now on.
+ * @throws NotLeader only in that case.
+ */
+function confirmedKey({ swarm: node }: Engine): string {
+  const control = node.control();
+  const key = control.unlockKey();
+  if (key !== '') control.confirmUnlockKey(key);
+  return key;
+}
+
+/** Puts a changed lock into effect before the client hears of it. A client need not ask for the key. */
+async function applyLock(engine: Engine, call: Call): Promise<void> {
+  confirmedKey(engine);
+  await engine.swarm.managerGroup()?.lockApplied(call.signal);
 }
 
 /** '' means vxlan. @throws SkeinError InvalidArgument `invalid DataPath: "x"`. */

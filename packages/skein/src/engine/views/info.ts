@@ -3,6 +3,7 @@ import { readdirSync } from 'node:fs';
 import { errorText } from '../../common/index.ts';
 import { logDrivers } from '../../container/index.ts';
 import { NodeRole } from '../../swarm/gen/types_pb.js';
+import { unlockKeyOf } from '../../swarm/manager/index.ts';
 import { clusterInfo } from '../convert/cluster.ts';
 import type { JsonObject } from '../json.ts';
 import { apiVersion, minApiVersion } from '../router.ts';
@@ -20,7 +21,7 @@ export async function systemInfo(engine: Engine, eventListeners: number): Promis
   const { settings } = host;
   const facts = await runtime.info();
   const machine = readMachine();
-  const warnings = engine.diagnosis.warnings();
+  const warnings = [...engine.diagnosis.warnings(), ...lockWarnings(engine)];
   const commit = (id: string): JsonObject => ({ ID: id, Expected: id });
   return {
     ID: host.id,
@@ -83,6 +84,15 @@ export async function systemInfo(engine: Engine, eventListeners: number): Promis
     CDISpecDirs: [],
     Warnings: warnings.length > 0 ? warnings : null,
   };
+}
+
+/** The swarm's spec says that autolock is on even while its key is not in use. */
+function lockWarnings({ swarm }: Engine): string[] {
+  if (!swarm.status().controlAvailable) return [];
+  const [lock] = swarm.control().store.view((transaction) => transaction.list('cluster').map(unlockKeyOf));
+  return lock?.isKnown === false
+    ? ['WARNING: the managers are not locked with the current unlock key: run "docker swarm unlock-key", and save it']
+    : [];
 }
 
 /** Registries on loopback may do without TLS. */

@@ -6,8 +6,8 @@ import type { Store } from '../store/index.ts';
 import type { KeyExchange } from './group/index.ts';
 import { type DataKeyPhase, dataKeyOf, unlockKeyOf, withDataKey } from './unlock-key.ts';
 
-/** Pause before the managers are asked again, or a failed step is repeated. */
-const retryMs = 500;
+/** Pause before the managers are asked again, or a failed step is repeated. It starts short, because a client waits. */
+const retryMs = { first: 10, longest: 500 } as const;
 
 export interface DataKeyRotationOptions {
   readonly store: Store;
@@ -29,6 +29,7 @@ export class DataKeyRotation implements AsyncDisposable {
   readonly #unwatch: () => void;
   readonly #running: Promise<void>;
   #timer: NodeJS.Timeout | undefined;
+  #pauseMs: number = retryMs.first;
 
   constructor(options: DataKeyRotationOptions) {
     this.#options = options;
@@ -49,7 +50,8 @@ export class DataKeyRotation implements AsyncDisposable {
   async #run(): Promise<void> {
     while (await this.#wakeup.next(this.#closing.signal)) {
       try {
-        if (!(await this.#step())) this.#later();
+        if (await this.#step()) this.#pauseMs = retryMs.first;
+        else this.#later();
       } catch (error) {
         if (this.#closing.signal.aborted) return;
         this.#options.logger.warn(
@@ -62,7 +64,9 @@ export class DataKeyRotation implements AsyncDisposable {
   }
 
   #later(): void {
-    if (!this.#closing.signal.aborted) this.#timer = setTimeout(() => this.#wakeup.notify(), retryMs);
+    clearTimeout(this.#timer);
+    if (!this.#closing.signal.aborted) this.#timer = setTimeout(() => this.#wakeup.notify(), this.#pauseMs);
+    this.#pauseMs = Math.min(2 * this.#pauseMs, retryMs.longest);
   }
 
   /** Takes the next step. Recording it wakes this loop again. @returns false if the step has to wait. */

@@ -1,4 +1,5 @@
-import { type Logger, unlessAborted } from '../../common/index.ts';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { type Logger, SkeinError, unlessAborted } from '../../common/index.ts';
 import { type NodeIdentity, Wakeup } from '../identity/index.ts';
 import type { ManagerKeys } from '../keys/index.ts';
 import type { Store } from '../store/index.ts';
@@ -9,6 +10,8 @@ import { dataKeyOf, unlockKeyOf } from './unlock-key.ts';
 const retryMs = 500;
 /** Longest wait until the cluster object is safe. */
 const settleTimeoutMs = 3_000;
+/** Longest wait of a request for a changed lock, and the pause between its checks. */
+const applied = { timeoutMs: 15_000, pollMs: 10 } as const;
 
 export interface LockKeeperOptions {
   readonly store: Store;
@@ -20,8 +23,7 @@ export interface LockKeeperOptions {
 
 /**
  * Encrypts and locks this manager's files as the cluster object says: autolock turned on or off, a new unlock key, a new data key.
- * Every manager runs it. A crash at any moment leaves files that open with the former unlock key or with the new one, which
- * somebody knows.
+ * Every manager runs it. A crash at any moment leaves files that open with the former unlock key or with the new one.
  */
 export class LockKeeper implements AsyncDisposable {
   readonly #options: LockKeeperOptions;
@@ -119,5 +121,27 @@ export class LockKeeper implements AsyncDisposable {
     if (keys.isLockedWith(wanted?.key)) return;
     keys.lock(wanted?.key);
     logger.info({ locked: wanted !== undefined }, "the lock of this manager's files was changed");
+  }
+}
+
+/**
+ * Waits until a manager's files have the cluster's lock. It also waits for the new data key, whose steps raise the cluster's
+ * version and would fail the client's next update. If only they take too long, they continue in the background.
+ * @throws SkeinError Unavailable if the lock has not changed in time.
+ */
+export async function lockApplied(store: Store, keys: ManagerKeys, signal: AbortSignal): Promise<void> {
+  const deadline = performance.now() + applied.timeoutMs;
+  for (;;) {
+    const [cluster] = store.view((tx) => tx.list('cluster'));
+    const lock = cluster && unlockKeyOf(cluster);
+    const isLate = performance.now() > deadline;
+    if (keys.isLockedWith(lock?.key) && (!lock || isLate || dataKeyOf(cluster)?.phase === 'alone')) return;
+    if (isLate) {
+      throw new SkeinError(
+        'Unavailable',
+        'the swarm was updated, but its leader could not change the lock of its files yet: see its log, and save the key that "docker swarm unlock-key" shows',
+      );
+    }
+    await sleep(applied.pollMs, undefined, { signal });
   }
 }

@@ -12,7 +12,7 @@ import { replaceExpiredCertificate } from './ca/index.ts';
 import { type ControlOptions, createControl } from './control/index.ts';
 import { KeyExchange, LeaderWatch, Peers, requestInvitation, requestRemoval } from './group/index.ts';
 import { Leader } from './leader.ts';
-import { LockKeeper } from './lock-keeper.ts';
+import { LockKeeper, lockApplied } from './lock-keeper.ts';
 import type { LocalRoute } from './loops.ts';
 import { createClusterObjects } from './predefined.ts';
 import { commonServices, Forwarder, ManagerPort } from './server/index.ts';
@@ -187,6 +187,11 @@ export class Manager implements AsyncDisposable {
   /** Resolves when everything that was written here is safe. @throws SkeinError Unavailable if something was lost since `since`. */
   settled(since: number): Promise<void> {
     return this.#replication.store.settled(since);
+  }
+
+  /** Resolves when this manager's files are locked as the cluster says. @throws SkeinError Unavailable if that fails. */
+  lockApplied(signal: AbortSignal): Promise<void> {
+    return lockApplied(this.#replication.store, this.#options.keys, signal);
   }
 
   /**

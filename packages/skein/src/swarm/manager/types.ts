@@ -30,7 +30,7 @@ export interface Control {
 
   /** The key that unlocks restarted managers, in Docker's form; '' if they are not locked. */
   unlockKey(): string;
-  /** Call it after somebody has got the unlock key. Only then do the managers use it. */
+  /** Lets the managers use a new unlock key. Writes nothing if they use it already. */
   confirmUnlockKey(key: string): void;
 
   findNode(reference: string): Node;

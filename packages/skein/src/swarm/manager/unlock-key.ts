@@ -6,8 +6,8 @@ import { newUnlockKey } from '../keys/index.ts';
 
 /**
  * The key that unlocks restarted managers is in the cluster object, under the managers' role (swarmkit ca/server.go). Its
- * Lamport time is 0 until somebody has read it, and then 1. Only a known key locks the managers: otherwise, a crash right
- * after it was created would lock them with a key that nobody has.
+ * Lamport time is 0 until it is confirmed, and then 1. Only a confirmed key locks the managers. An interrupted request or an
+ * earlier release can leave a key that nobody has; reading it confirms it.
  */
 const unknown = 0n;
 const known = 1n;

@@ -64,6 +64,8 @@ export interface ManagerGroup {
    * @param since `losses` when the request began. @throws SkeinError Unavailable if something was lost since then.
    */
   settled(since: number): Promise<void>;
+  /** Resolves when this manager's files are locked as the cluster says. @throws SkeinError Unavailable if that fails. */
+  lockApplied(signal: AbortSignal): Promise<void>;
   /**
    * Connects to the leader's engine. Waits for a leader until `signal` aborts.
    * @returns undefined if this manager leads. @throws RpcError, with Docker's message, without a leader.

@@ -45,11 +45,10 @@ export function clusterControl({
       const found = unlockKeyOf(store.view(theCluster));
       return found ? formatUnlockKey(found.key) : '';
     },
-    confirmUnlockKey: (shown) =>
-      store.update((tx) => {
-        const cluster = withKnownKey(theCluster(tx), parseUnlockKey(shown));
-        if (cluster) tx.update('cluster', cluster);
-      }),
+    confirmUnlockKey: (shown) => {
+      const cluster = withKnownKey(store.view(theCluster), parseUnlockKey(shown));
+      if (cluster) store.update((tx) => tx.update('cluster', cluster));
+    },
   };
 }
 
