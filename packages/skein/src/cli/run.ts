@@ -7,6 +7,7 @@ import { CommandError, FlagError, SilentExit, usageExitCode } from './command/er
 import { type Flags, flagTable, type ParsedLine, parseLine } from './command/flags.ts';
 import { commandHelp, entryLines, flagLines, groupHelp, usageLine } from './command/help.ts';
 import { interruptedExitCode } from './command/interruption.ts';
+import { escaping } from './output/terminal.ts';
 import { program } from './program.ts';
 import { findCommand, groups, shortcutOnly, shortcuts } from './tree.ts';
 import { clientVersion } from './version.ts';
@@ -47,12 +48,12 @@ export async function run(
   streams: Streams,
   extras: readonly ExtraCommand[] = [],
 ): Promise<number> {
-  let configured = streams;
+  let configured = { ...streams, out: escaping(streams.out), err: escaping(streams.err) };
   try {
     const globals = withUsage(`${program} [OPTIONS] COMMAND [ARG...]`, program, () =>
       parseLine(argv, globalFlags, false),
     );
-    configured = { ...streams, environment: environmentOf(globals.flags, streams.environment) };
+    configured = { ...configured, environment: environmentOf(globals.flags, streams.environment) };
     return await dispatch(globals, configured, extras);
   } catch (error) {
     return report(error, configured);

@@ -9,6 +9,8 @@ import { isList, isObject, isTrue, printValue, sortedKeys, type Value } from './
 export interface FieldPolicy {
   /** The text of Go's error after `at <.Field>: `. */
   missing(field: string, of: Value): string;
+  /** Changes the text of each printed value. The template's own text stays. */
+  readonly filter?: ((text: string) => string) | undefined;
 }
 
 /** Raw JSON with `missingkey=error`, which `docker inspect` falls back to. */
@@ -109,7 +111,8 @@ class Evaluation {
         return undefined;
       case 'print': {
         const value = this.#pipeline(node.pipeline, dot);
-        if (node.pipeline.variables.length === 0) this.#out += printValue(value);
+        const { filter = String } = this.#policy;
+        if (node.pipeline.variables.length === 0) this.#out += filter(printValue(value));
         return undefined;
       }
       case 'break':

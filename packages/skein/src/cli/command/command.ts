@@ -7,6 +7,7 @@ import { type FlagSpec, type Flags, flagTable } from './flags.ts';
 export interface Context {
   /** Connects and negotiates the API version with the first request. */
   readonly client: Client;
+  /** Both streams escape control characters in strings, but not in bytes (`output/terminal.ts`). */
   readonly out: Writable;
   readonly err: Writable;
   readonly stdin: Readable;

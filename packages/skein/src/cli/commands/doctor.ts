@@ -13,7 +13,8 @@ import type { Value } from '../../template/index.ts';
 import { type Context, command } from '../command/command.ts';
 import { CommandError, SilentExit } from '../command/errors.ts';
 import type { Flags } from '../command/flags.ts';
-import { applyTemplate, readTemplate } from '../output/index.ts';
+import { printTemplate, readTemplate } from '../output/index.ts';
+import { printableData } from '../output/terminal.ts';
 
 /** 0 = healthy, 1 = findings. */
 const cannotCheckExitCode = 2;
@@ -42,7 +43,7 @@ export const doctor = command(
       throw new CommandError(`skein: ${error.message}`, cannotCheckExitCode, { cause: error });
     }
     if (format === 'json') context.out.write(`${jsonText(report)}\n`);
-    else if (template) context.out.write(`${applyTemplate(template, withAllFields(report))}\n`);
+    else if (template) printTemplate(context.out, template, withAllFields(report));
     else context.out.write(reportText(report));
     if (report.findings.some(({ severity }) => severity !== 'note')) throw new SilentExit(1);
   },
@@ -83,7 +84,7 @@ function diagnoseFile(flags: Flags): DoctorReport {
 
 /** @returns one line if everything is healthy. */
 export function reportText(report: DoctorReport): string {
-  const { findings, checks, counted, worker, durationMs } = report;
+  const { findings, checks, counted, worker, durationMs } = printableData(report);
   const [problems, notes] = [
     findings.filter(({ severity }) => severity !== 'note'),
     findings.filter(({ severity }) => severity === 'note'),

@@ -8,6 +8,7 @@ import { CommandError } from '../command/errors.ts';
 import type { Flags } from '../command/flags.ts';
 import { parseDuration } from '../command/units.ts';
 import { humanSize } from '../output/index.ts';
+import { printableData } from '../output/terminal.ts';
 import { filterQuery } from './filters.ts';
 
 const nanosecondsPerSecond = 1e9;
@@ -35,8 +36,8 @@ export const flows = command(
     const { client, out, err } = context;
     const answer = await client.text('GET', '/skein/flows', { query: { ...queryOf(flags), seconds } });
     const report = JSON.parse(answer) as FlowsReport;
-    out.write(format === 'json' ? `${jsonText(report, true)}\n` : flowsTable(report));
-    if (format === '') err.write(missingText(report));
+    out.write(format === 'json' ? `${jsonText(report, true)}\n` : flowsTable(printableData(report)));
+    if (format === '') err.write(missingText(printableData(report)));
   },
 );
 
@@ -50,7 +51,7 @@ async function follow({ client, out, err }: Context, flags: Flags): Promise<void
   const { body } = await client.call('GET', '/skein/flows', { query });
   let missing = '';
   for await (const line of createInterface({ input: body })) {
-    const report = parseJson(line) as unknown as FlowsReport;
+    const report = printableData(parseJson(line)) as unknown as FlowsReport;
     if (missing !== missingText(report)) err.write(missingText(report));
     missing = missingText(report);
     if (flags.text('format') === 'json') out.write(`${line}\n`);

@@ -1,7 +1,9 @@
 import { createInterface } from 'node:readline';
 import type { Readable, Writable } from 'node:stream';
+import { printable } from '../../common/index.ts';
 import { asNumber, asObject, asText, at, type JsonObject, parseJson } from '../client/json.ts';
 import { CommandError } from '../command/errors.ts';
+import { verbatim } from '../output/terminal.ts';
 
 /**
  * Shows the daemon's progress messages (pull, load, import), one JSON object per line. On a terminal the line of each
@@ -30,7 +32,11 @@ export async function showMessages(source: Readable, out: Writable): Promise<voi
     const index = rows.indexOf(id);
     const up = index < 0 ? 0 : rows.length - index;
     if (index < 0) rows.push(id);
-    out.write(`${up > 0 ? `\u001b[${up}A` : ''}\r\u001b[2K${text}${up > 1 ? `\u001b[${up - 1}B` : ''}`);
+    out.write(
+      verbatim(
+        `${up > 0 ? `\u001b[${up}A` : ''}\r\u001b[2K${printable(text, '\n')}${up > 1 ? `\u001b[${up - 1}B` : ''}`,
+      ),
+    );
   }
 }
 

@@ -2,6 +2,7 @@ import { asList, asObject, asText, asTexts, at, type JsonObject } from '../clien
 import { type Context, command } from '../command/command.ts';
 import { CommandError } from '../command/errors.ts';
 import { inspectAll, type Listing, printList } from '../output/index.ts';
+import { printableData } from '../output/terminal.ts';
 import { forEachName, keyValues } from './each.ts';
 import { filterQuery } from './filters.ts';
 import { filterFlag, formatFlag, inspectFlag } from './flags.ts';
@@ -100,7 +101,7 @@ const inspect = command(
     const fetch = async (name: string) =>
       await context.client.text('GET', nodePath(await nodeReference(context, name)));
     if (!flags.on('pretty')) return await inspectAll(context, names, flags.text('format'), fetch);
-    for (const name of names) context.out.write(prettyNode(asObject(JSON.parse(await fetch(name)))));
+    for (const name of names) context.out.write(prettyNode(printableData(asObject(JSON.parse(await fetch(name))))));
   },
 );
 

@@ -5,6 +5,7 @@ import { asList, asObject, asText, asTexts, at, type JsonObject } from '../clien
 import { type Command, type Context, command } from '../command/command.ts';
 import { CommandError } from '../command/errors.ts';
 import { ago, goTime, inspectAll, type Listing, printList } from '../output/index.ts';
+import { printableData, valueFilter, verbatim } from '../output/terminal.ts';
 import { forEachName, keyValues, labelText } from './each.ts';
 import { filterQuery } from './filters.ts';
 import { filterFlag, formatFlag, inspectFlag } from './flags.ts';
@@ -97,7 +98,11 @@ export function objectCommands(kind: 'secret' | 'config'): Command[] {
     async (context, flags, names) => {
       const fetch = (name: string) => context.client.text('GET', `${path}/${encodeURIComponent(name)}`);
       if (!flags.on('pretty')) return await inspectAll(context, names, flags.text('format'), fetch);
-      for (const name of names) context.out.write(pretty(asObject(JSON.parse(await fetch(name))), kind));
+      for (const name of names) {
+        const page = pretty(printableData(asObject(JSON.parse(await fetch(name)))), kind);
+        // The page ends with a config's contents.
+        context.out.write(verbatim(valueFilter(context.out)(page)));
+      }
     },
   );
   const remove = command(

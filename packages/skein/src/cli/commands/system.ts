@@ -1,11 +1,12 @@
 import { createInterface } from 'node:readline';
-import { jsonText } from '../../common/index.ts';
+import { jsonText, printable } from '../../common/index.ts';
 import type { Value } from '../../template/index.ts';
 import { EngineError } from '../client/client.ts';
 import { asNumber, asObject, asText, asTexts, at, type Json, type JsonObject, parseJson } from '../client/json.ts';
 import { type Context, command } from '../command/command.ts';
 import { CommandError } from '../command/errors.ts';
-import { applyTemplate, inspectAll, readTemplate, timestampOf } from '../output/index.ts';
+import { inspectAll, printTemplate, readTemplate, timestampOf } from '../output/index.ts';
+import { printableData } from '../output/terminal.ts';
 import { clientApiVersion, clientVersion } from '../version.ts';
 import { diskUsage } from './disk-usage.ts';
 import { doctor } from './doctor.ts';
@@ -50,7 +51,7 @@ const version = command(
     const client = await clientFacts(context, !failure);
     const data = { Client: client, Server: server };
     if (format === 'json') context.out.write(`${jsonText(data, true)}\n`);
-    else if (template) context.out.write(`${applyTemplate(template, data as Value)}\n`);
+    else if (template) printTemplate(context.out, template, data as Value);
     else context.out.write(versionText(client, server));
     if (failure) throw failure;
   },
@@ -114,10 +115,10 @@ const info = command('info [OPTIONS]', 'Display system-wide information', inspec
   if (format === 'json') context.out.write(`${jsonText({ ...asObject(value), ClientInfo: client }, true)}\n`);
   else if (template) {
     if (failure) throw failure;
-    context.out.write(`${applyTemplate(template, { ...asObject(value), ClientInfo: client } as Value)}\n`);
+    printTemplate(context.out, template, { ...asObject(value), ClientInfo: client } as Value);
   } else {
     context.out.write(`Client:\n Version:    ${clientVersion}\n Context:    default\n Debug Mode: false\n\nServer:\n`);
-    if (!failure) context.out.write(`${infoText(asObject(value))}\n`);
+    if (!failure) context.out.write(`${infoText(printableData(asObject(value)))}\n`);
     for (const warning of (at(value, 'Warnings') ?? []) as string[]) context.err.write(`${warning}\n`);
   }
   if (failure) throw failure;
@@ -144,7 +145,8 @@ const events = command(
         if (line.trim() === '') continue;
         const event = parseJson(line);
         if (format === 'json') context.out.write(`${jsonText(event, true)}\n`);
-        else context.out.write(`${template ? applyTemplate(template, event as Value) : eventText(asObject(event))}\n`);
+        else if (template) printTemplate(context.out, template, event as Value);
+        else context.out.write(`${printable(eventText(asObject(event)))}\n`);
       }
     } catch (error) {
       // Ctrl-C is the normal way to end this command.

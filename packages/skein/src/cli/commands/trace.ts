@@ -3,6 +3,7 @@ import { jsonText } from '../../common/index.ts';
 import { asList, asNumber, asObject, asText, type Json, type JsonObject } from '../client/json.ts';
 import { command } from '../command/command.ts';
 import { CommandError, SilentExit } from '../command/errors.ts';
+import { printableData } from '../output/terminal.ts';
 
 /** As `skein doctor`: 1 = something fails, 2 = the trace could not run. */
 const failedExitCode = 1;
@@ -57,7 +58,8 @@ async function orUnable(ask: () => Promise<Json>): Promise<Json> {
   }
 }
 
-export function reportText(report: JsonObject): string {
+export function reportText(answer: JsonObject): string {
+  const report = printableData(answer);
   const tasks = asList(report.tasks).map(asObject);
   const lines = [asText(report.resolution), ...(report.cause ? failureLines('', asObject(report.cause)) : [])];
   const working = tasks.filter(({ state }) => state === 'ok');

@@ -1,9 +1,11 @@
+import type { Writable } from 'node:stream';
 import { GoTime, mapPolicy, type Template, TemplateError, type Value } from '../../template/index.ts';
 import { EngineError } from '../client/client.ts';
 import { indentJson, type Json, parseJson } from '../client/json.ts';
 import type { Context } from '../command/command.ts';
 import { CommandError } from '../command/errors.ts';
 import { readTemplate } from './listing.ts';
+import { valueFilter, verbatim } from './terminal.ts';
 
 /** Exit code of `inspect` if the template is invalid (docker/cli: StatusError in inspect). */
 const badTemplateExitCode = 64;
@@ -48,7 +50,7 @@ function writeByTemplate({ out }: Context, template: Template, found: readonly s
   if (found.length === 0) out.write('\n');
   for (const text of found) {
     try {
-      out.write(`${applyTemplate(template, withTimes(parseJson(text)))}\n`);
+      printTemplate(out, template, withTimes(parseJson(text)));
     } catch (error) {
       out.write('\n');
       throw error;
@@ -56,10 +58,15 @@ function writeByTemplate({ out }: Context, template: Template, found: readonly s
   }
 }
 
+/** Prints an object with the user's template. @throws CommandError in docker's words. */
+export function printTemplate(out: Writable, template: Template, data: Value): void {
+  out.write(verbatim(`${applyTemplate(template, data, valueFilter(out))}\n`));
+}
+
 /** Applies a template to an object. @throws CommandError in docker's words. */
-export function applyTemplate(template: Template, data: Value): string {
+export function applyTemplate(template: Template, data: Value, filter?: (text: string) => string): string {
   try {
-    return template.run(data, mapPolicy);
+    return template.run(data, { ...mapPolicy, filter });
   } catch (error) {
     if (!(error instanceof TemplateError)) throw error;
     throw new CommandError(`template parsing error: ${error.message}`, 1, { cause: error });

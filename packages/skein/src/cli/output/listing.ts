@@ -1,4 +1,5 @@
 import type { Writable } from 'node:stream';
+import { printable } from '../../common/index.ts';
 import {
   allFunctions,
   headerFunctions,
@@ -10,6 +11,7 @@ import {
 } from '../../template/index.ts';
 import { CommandError } from '../command/errors.ts';
 import { alignTabs } from './tab-writer.ts';
+import { valueFilter, verbatim } from './terminal.ts';
 
 /** A placeholder: its header and its value in a row. */
 export interface Column<Row> {
@@ -38,18 +40,23 @@ export interface Listing<Row> {
 export interface ListOptions {
   readonly format: string;
   readonly quiet?: boolean;
+  /** For values outside of tables. The cells of a table are always escaped. */
+  readonly filter?: (text: string) => string;
 }
 
 /** Prints rows as a table, as JSON lines or with a Go template. */
 export function printList<Row>(out: Writable, listing: Listing<Row>, rows: readonly Row[], options: ListOptions): void {
-  out.write(renderList(listing, rows, options));
+  out.write(verbatim(renderList(listing, rows, { ...options, filter: valueFilter(out) })));
 }
 
 /** @returns the output of {@link printList}. */
 export function renderList<Row>(listing: Listing<Row>, rows: readonly Row[], options: ListOptions): string {
   const { isTable, source } = chosenFormat(listing, options);
   const template = readTemplate(source);
-  const lines = rows.map((row) => runTemplate(template, rowOf(listing, row), listing));
+  // A template may print its own tabs and line breaks, as in `{{printf "%s\t" .ID}}` or `{{println}}`.
+  const kept = /{{[^}]*(\t|\n|println)/.test(source) ? '\t\n' : '';
+  const filter = isTable ? (text: string) => printable(text, kept) : options.filter;
+  const lines = rows.map((row) => runTemplate(template, rowOf(listing, row), listing, filter));
   if (!isTable) return lines.map((line) => `${line}\n`).join('');
   const titles = new Template(source, { ...allFunctions, ...headerFunctions });
   const header = runTemplate(titles, headersOf(listing), listing);
@@ -99,9 +106,14 @@ export function readTemplate(source: string, prefix = 'failed to parse template'
   }
 }
 
-function runTemplate<Row>(template: Template, data: ValueObject, listing: Listing<Row>): string {
+function runTemplate<Row>(
+  template: Template,
+  data: ValueObject,
+  listing: Listing<Row>,
+  filter?: ListOptions['filter'],
+): string {
   try {
-    return template.run(data, structPolicy(listing.goType));
+    return template.run(data, { ...structPolicy(listing.goType), filter });
   } catch (error) {
     if (!(error instanceof TemplateError)) throw error;
     throw new CommandError(`${listing.executionPrefix ?? 'template parsing error'}: ${error.message}`, 1, {

@@ -1,5 +1,6 @@
 import { asList, asNumber, asText, at } from '../../client/json.ts';
 import { command } from '../../command/command.ts';
+import { printableData } from '../../output/terminal.ts';
 
 /** Letters for the API's kinds of changes: modified, added, deleted (moby pkg/archive: ChangeType). */
 const kinds = ['C', 'A', 'D'];
@@ -10,7 +11,7 @@ export const diff = command(
   '',
   async (context, _flags, [name = '']) => {
     const changes = asList(await context.client.json('GET', `/containers/${encodeURIComponent(name)}/changes`));
-    for (const change of changes) {
+    for (const change of printableData(changes)) {
       context.out.write(`${kinds[asNumber(at(change, 'Kind'))] ?? '?'} ${asText(at(change, 'Path'))}\n`);
     }
   },

@@ -2,6 +2,7 @@ import { asList, asObject, asText, at, type Json } from '../../client/json.ts';
 import { command } from '../../command/command.ts';
 import { CommandError } from '../../command/errors.ts';
 import { alignTabs, inspectAll } from '../../output/index.ts';
+import { printableData } from '../../output/terminal.ts';
 import { inspectFlag } from '../flags.ts';
 
 export const inspect = command(
@@ -30,7 +31,9 @@ export const top = command(
       query: { ps_args: options.join(' ') },
     });
     const rows = [at(list, 'Titles'), ...asList(at(list, 'Processes'))];
-    const text = rows.map((row) => asList(row).map(asText).join('\t')).join('\n');
+    const text = printableData(rows)
+      .map((row) => asList(row).map(asText).join('\t'))
+      .join('\n');
     context.out.write(`${alignTabs(text, topMinimumWidth)}\n`);
   },
   { interspersed: false, arity: { min: 0 } },

@@ -3,7 +3,8 @@ import { EngineError } from '../../client/client.ts';
 import { asList, asText, at, parseJson } from '../../client/json.ts';
 import { type Context, command } from '../../command/command.ts';
 import { CommandError } from '../../command/errors.ts';
-import { bytesSize, humanSize, type Listing, renderList, shortId } from '../../output/index.ts';
+import { bytesSize, humanSize, type Listing, printList, renderList, shortId } from '../../output/index.ts';
+import { valueFilter, verbatim } from '../../output/terminal.ts';
 import { formatFlag } from '../flags.ts';
 import { type Usage, usageOf } from './usage.ts';
 
@@ -78,11 +79,11 @@ export const stats = command(
       const isNamed = names.length > 0;
       const samples = (await listed()).map((container) => sampleOnce(context, { container, full }, isNamed));
       const rows = (await Promise.all(samples)).filter((row) => row !== undefined);
-      context.out.write(renderList(listing, rows, { format }));
+      printList(context.out, listing, rows, { format });
       return;
     }
     await using board = new Board(context, full, names.length > 0);
-    await board.show(listed, (rows) => renderList(listing, rows, { format }));
+    await board.show(listed, (rows) => renderList(listing, rows, { format, filter: valueFilter(context.out) }));
   },
 );
 
@@ -123,7 +124,7 @@ class Board implements AsyncDisposable {
       if (this.#failure !== undefined) throw this.#failure;
       const rows = [...this.#rows.values()].map(({ row }) => row);
       const lines = render(rows).replaceAll('\n', `${terminal.clearLine}\n`);
-      out.write(`${terminal.home}${lines}${terminal.clearBelow}`);
+      out.write(verbatim(`${terminal.home}${lines}${terminal.clearBelow}`));
       if (rows.length === 0 && this.#isNamed) return;
     }
   }

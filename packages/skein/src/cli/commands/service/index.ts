@@ -4,6 +4,7 @@ import { command } from '../../command/command.ts';
 import { CommandError } from '../../command/errors.ts';
 import { syntaxError } from '../../command/values.ts';
 import { inspectAll } from '../../output/index.ts';
+import { printableData } from '../../output/terminal.ts';
 import { program } from '../../program.ts';
 import { forEachName } from '../each.ts';
 import { inspectFlag } from '../flags.ts';
@@ -37,7 +38,7 @@ const inspect = command(
     const byId = new Map(networks.map((network) => [asText(at(network, 'Id')), asText(at(network, 'Name'))]));
     for (const name of names) {
       const service = asObject(parseJson(await fetch(name, { insertDefaults: 'true' })));
-      context.out.write(prettyService(service, byId));
+      context.out.write(prettyService(printableData(service), byId));
     }
   },
 );

@@ -1,3 +1,4 @@
+import { printable } from '../../../common/index.ts';
 import { EngineError } from '../../client/client.ts';
 import { copy, demultiplex, writeTo } from '../../client/demultiplex.ts';
 import { asNumber, asObject, asText, at, type Json } from '../../client/json.ts';
@@ -5,6 +6,7 @@ import { type Context, command } from '../../command/command.ts';
 import { CommandError } from '../../command/errors.ts';
 import type { Flags } from '../../command/flags.ts';
 import { shortId, timestampOf } from '../../output/index.ts';
+import { verbatim } from '../../output/terminal.ts';
 import { NameResolver } from '../tasks.ts';
 
 /**
@@ -44,7 +46,7 @@ export const logs = command(
     const formatter = raw ? undefined : new LineFormatter(context, flags, source.slotWidth);
     await demultiplex(body, async (stream, piece) => {
       const target = stream === 'stdout' ? context.out : context.err;
-      await writeTo(target, formatter ? await formatter.format(piece.toString()) : piece);
+      await writeTo(target, formatter ? verbatim(await formatter.format(piece.toString())) : piece);
     });
   },
 );
@@ -117,7 +119,7 @@ class LineFormatter {
             .sort()
             .join(',')} `
         : '';
-    return `${stamped ? `${stamp} ` : ''}${task}    | ${shown}${text}`;
+    return printable(`${stamped ? `${stamp} ` : ''}${task}    | ${shown}`) + text;
   }
 
   #task(id: string, node: string): Promise<string> {

@@ -1,5 +1,7 @@
 import type { Writable } from 'node:stream';
+import { printable } from '../../../common/index.ts';
 import { ellipsis } from '../../output/index.ts';
+import { verbatim } from '../../output/terminal.ts';
 import { type ServiceProgress, stateNumber, type TaskProgress } from './progress-state.ts';
 
 /** Above this number of tasks, only the overall progress is shown (docker/cli service/progress). */
@@ -37,20 +39,21 @@ export class ProgressBoard {
     if (!this.#out) return;
     const isOld = this.#lines.get(name) === text;
     if (isOld && (this.#isTerminal || this.#last === name)) return;
-    if (this.#isTerminal) this.#redraw(name, text);
-    else this.#out.write(`${name && `${name}: `}${text}\n`);
+    const line = printable(`${name && `${name}: `}${text}`);
+    if (this.#isTerminal) this.#redraw(name, line);
+    else this.#out.write(`${line}\n`);
     this.#lines.set(name, text);
     this.#last = name;
   }
 
-  #redraw(name: string, text: string): void {
+  #redraw(name: string, line: string): void {
     const names = [...this.#lines.keys()];
     const index = names.indexOf(name);
     const up = index < 0 ? 0 : names.length - index;
     // Move up to the line, clear and rewrite it, and return below the last line.
     const move = up > 0 ? `\u001b[${up}A` : '';
     const back = up > 1 ? `\u001b[${up - 1}B` : '';
-    this.#out?.write(`${move}\r\u001b[2K${name && `${name}: `}${text}\n${back}`);
+    this.#out?.write(verbatim(`${move}\r\u001b[2K${line}\n${back}`));
   }
 
   /** Shows the overall progress and the state of each task. */

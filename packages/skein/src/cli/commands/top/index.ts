@@ -7,6 +7,7 @@ import type { FlowsUpdate } from '../../../traffic/types.ts';
 import { asObject, parseJson } from '../../client/json.ts';
 import type { Context } from '../../command/command.ts';
 import { CommandError } from '../../command/errors.ts';
+import { printableData, verbatim } from '../../output/terminal.ts';
 import { reportText } from '../doctor.ts';
 import { reportText as traceText } from '../trace.ts';
 import { type Action, type Data, keysIn, type Model, press, start, updateFlows } from './model.ts';
@@ -59,7 +60,7 @@ class Screen implements AsyncDisposable {
     const { body } = await this.#context.client.call('GET', '/skein/live', { signal });
     this.#isOpen = true;
     this.#input.setRawMode?.(true);
-    this.#output.write(terminal.open);
+    this.#output.write(verbatim(terminal.open));
     this.#output.on('resize', this.#redraw);
     this.#input.on('data', this.#onKeys).resume();
     try {
@@ -80,11 +81,11 @@ class Screen implements AsyncDisposable {
     this.#input.off('data', this.#onKeys).pause();
     this.#output.off('resize', this.#redraw);
     this.#input.setRawMode?.(false);
-    this.#output.write(terminal.close);
+    this.#output.write(verbatim(terminal.close));
   }
 
   #take(name: string, text: string): void {
-    const value = asObject(parseJson(text)) as unknown;
+    const value = printableData(asObject(parseJson(text))) as unknown;
     if (name === 'cluster') this.#data = { ...this.#data, cluster: value as Data['cluster'] };
     if (name === 'findings') this.#data = { ...this.#data, ...(value as Pick<Data, 'findings'>) };
     if (name === 'flows') {
@@ -132,7 +133,7 @@ class Screen implements AsyncDisposable {
   }
 
   #show(title: string, text: string): void {
-    this.#model = { ...this.#model, page: { title, lines: text.trimEnd().split('\n'), scroll: 0 } };
+    this.#model = { ...this.#model, page: { title, lines: printableData(text.trimEnd().split('\n')), scroll: 0 } };
     this.#draw();
   }
 
@@ -141,6 +142,6 @@ class Screen implements AsyncDisposable {
     const { columns: width = usualSize.columns, rows: height = usualSize.rows } = this.#output;
     const isColoured = !this.#context.environment.NO_COLOR;
     const lines = draw(this.#model, this.#data, { width, height }, isColoured);
-    this.#output.write(`${terminal.home}${lines.map((line) => `${line}${terminal.end}`).join('\r\n')}`);
+    this.#output.write(verbatim(`${terminal.home}${lines.map((line) => `${line}${terminal.end}`).join('\r\n')}`));
   }
 }
