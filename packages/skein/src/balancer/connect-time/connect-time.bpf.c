@@ -24,7 +24,7 @@ struct address {
 	u32 words[4];
 };
 
-/* Types of map entries. records.ts has the same. */
+/* Types of map entries. records.ts has the same. A change, also of a field's meaning, needs a new version: layout.ts. */
 
 struct service_key {
 	/* Cookie of the network namespace. */

@@ -12,6 +12,7 @@ import {
   hasCode,
   NetworkNamespace,
 } from '@skein/netlink';
+import { kernelName, type MapName, mapNames } from './layout.ts';
 import { type Services, servicesInMaps } from './namespace-maps.ts';
 
 /** Names in connect-time.bpf.c, in the order of attachment. Those that record connections come last. */
@@ -27,8 +28,6 @@ const programNames = {
   skein_connect4: 'connect4',
 } as const satisfies Record<string, CgroupProgramKind>;
 const kinds = Object.entries(programNames);
-const mapNames = ['services', 'tasks', 'connections', 'flows', 'senders'] as const;
-type MapName = (typeof mapNames)[number];
 /** In the same folder as this file, both in the source tree and in the bundle. */
 const objectPath = fileURLToPath(new URL('./connect-time.bpf.o', import.meta.url));
 
@@ -42,21 +41,22 @@ export class ConnectPrograms implements Disposable {
 
   private constructor(cgroup: string, formerCgroup: string, object: BpfObject, opened: DisposableStack) {
     this.#cgroup = cgroup;
-    const fresh = mapNames.map((name) => opened.use(object.createMap(name)));
+    const fresh = mapNames.map((name) => [name, opened.use(object.createMap(kernelName(name)))] as const);
     const earlier = [...new Set([cgroup, formerCgroup])].flatMap((each) => earlierMaps(each, opened));
-    const inherited = new Map(fresh.map(({ spec }) => [spec.name, earlier.find((map) => isAlike(map.spec, spec))]));
+    const inherited = new Map(fresh.map(([name, { spec }]) => [name, earlier.find((map) => isAlike(map.spec, spec))]));
     // They belong together.
     if (!inherited.get('services') || !inherited.get('tasks'))
-      for (const name of ['services', 'tasks']) inherited.delete(name);
-    const all = new Map(fresh.map((map) => [map.spec.name, inherited.get(map.spec.name) ?? map]));
-    this.maps = Object.fromEntries(all) as Record<MapName, BpfMap>;
+      for (const name of ['services', 'tasks'] as const) inherited.delete(name);
+    const chosen = fresh.map(([name, map]) => [name, inherited.get(name) ?? map] as const);
+    this.maps = Object.fromEntries(chosen) as Record<MapName, BpfMap>;
+    const all = new Map(chosen.map(([name, map]) => [kernelName(name), map]));
     this.#programs = kinds.map(([name, kind]) => [opened.use(object.loadProgram(name, all, kind)), kind]);
     this.#opened = opened;
   }
 
   /**
    * Loads the programs and attaches them to the cgroup, which is created if necessary. They replace those of an earlier
-   * daemon and take over its maps, if the format is the same.
+   * daemon and take over its maps, if the layout is the same.
    * @param formerCgroup has the programs of earlier versions, which stay attached.
    * @throws Error if the programs are not built, or the kernel does not support them.
    */
@@ -105,8 +105,8 @@ export function balancedServices(cgroup: string): ReadonlyMap<bigint, Services> 
   using opened = new DisposableStack();
   try {
     const maps = earlierMaps(cgroup, opened);
-    const services = maps.find(({ spec }) => spec.name === 'services');
-    const tasks = maps.find(({ spec }) => spec.name === 'tasks');
+    const services = maps.find(({ spec }) => spec.name === kernelName('services'));
+    const tasks = maps.find(({ spec }) => spec.name === kernelName('tasks'));
     return services && tasks ? servicesInMaps({ services, tasks }) : new Map();
   } catch (error) {
     // The kernel does not support such programs.
