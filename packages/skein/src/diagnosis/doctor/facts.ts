@@ -45,6 +45,7 @@ export type HostFacts = {
   readonly outwardDrops?: readonly { readonly bridge: string; readonly rule: string }[];
   /** Rules of other programs that drop packets to the ports of the swarm, as `UDP 4789`. */
   readonly swarmDrops?: readonly { readonly port: string; readonly rule: string }[];
+  readonly skippedRules?: SkippedRules;
   /** nft tables of Skein that other programs had changed, and when. */
   readonly repairs: readonly RepairFacts[];
   /** Queries for names outside of the cluster, in the last minutes. */
@@ -65,6 +66,18 @@ export type HostFacts = {
   readonly wireguard?: readonly WireguardFacts[];
   /** Probes over the tunnels to other hosts. */
   readonly tunnels?: readonly TunnelFacts[];
+};
+
+/** Firewall rules of other programs that packets skip. */
+export type SkippedRules = {
+  /** VTEPs of the hosts with which the fast path exchanges packets. */
+  readonly fastPathHosts: readonly string[];
+  /** Rules that restrict the tunnels' port. A selective one drops some packets of a tunnel, and the others all or none. */
+  readonly tunnel: readonly { readonly rule: string; readonly isSelective: boolean }[];
+  /** Commands whose chain DOCKER-USER has rules, but is not called: `iptables-legacy`. */
+  readonly userChains: readonly string[];
+  /** Errors of commands that list rules. */
+  readonly unread: readonly string[];
 };
 
 export type WireguardFacts = {

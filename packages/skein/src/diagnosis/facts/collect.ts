@@ -24,6 +24,7 @@ import { leftoversOf } from './leftovers.ts';
 import { portsOf } from './ports.ts';
 import { reach } from './reach.ts';
 import { announcedOf, digestOf, recordsOf } from './records.ts';
+import { skippedRulesOf } from './skipped-rules.ts';
 import { probeTunnels } from './tunnels.ts';
 
 /** RFC 7348 */
@@ -99,6 +100,8 @@ async function inspectHost(
     };
   });
   await turn();
+  const dataPathPort = sources.node().dataPathPort ?? defaultDataPathPort;
+  const fastPathHosts = new Set(rows.values().flatMap((each) => each.fastPathHosts ?? []));
   const certificate = cluster?.identity.credentials;
   return {
     version: factsVersion,
@@ -113,7 +116,7 @@ async function inspectHost(
     blocks: sources.blocks(),
     networks,
     containers,
-    ...portsOf(host, balanced, reports, sources.node().dataPathPort ?? defaultDataPathPort),
+    ...portsOf(host, balanced, reports, dataPathPort),
     repairs: [
       ...repairsOf('balancing', balanced.repairs),
       ...repairsOf('names', names.repairs),
@@ -122,6 +125,7 @@ async function inspectHost(
     outsideNames: names.outside,
     ...encryptionOf(overlay),
     leftovers: leftoversOf({ ...sources, containers: reports }),
+    skippedRules: await skippedRulesOf(host, dataPathPort, [...fastPathHosts]),
   };
 }
 

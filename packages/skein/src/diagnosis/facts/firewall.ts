@@ -8,11 +8,11 @@ import { type NetworkNamespace, Nftables, type NftObject, type NftRule, type Nft
 const ours = 'skein';
 
 /** @returns the tables of other programs that can drop IP packets. */
-export function foreignTables(namespace: NetworkNamespace): NftObject[] {
+export function foreignTables(namespace: NetworkNamespace, families = ['ip', 'ip6', 'inet']): NftObject[] {
   using nft = Nftables.open(namespace);
   return nft
     .tables()
-    .filter(({ family, name }) => ['ip', 'ip6', 'inet'].includes(family) && !name.startsWith(ours))
+    .filter(({ family, name }) => families.includes(family) && !name.startsWith(ours))
     .flatMap((table) => nft.list(table));
 }
 
@@ -23,7 +23,7 @@ export function dropRule(object: NftObject): string[] {
   return [placeOf(object.rule)];
 }
 
-const placeOf = ({ family, table, chain, handle }: NftRule): string =>
+export const placeOf = ({ family, table, chain, handle }: NftRule): string =>
   `table ${family} ${table}, chain ${chain}, handle ${handle}`;
 
 /** A new connection as a firewall sees it. */
@@ -149,7 +149,8 @@ function equal(op: string, right: unknown, value: string | number): Answer {
   return isIn === (op !== '!=') ? 'yes' : 'no';
 }
 
-function includes(right: unknown, value: string | number): boolean | undefined {
+/** @returns undefined if the right-hand side is a named set or a pattern. */
+export function includes(right: unknown, value: string | number): boolean | undefined {
   if (typeof right === 'string' && /^@|\*$/.test(right)) return undefined;
   if (typeof right !== 'object' || right === null) return right === value;
   if (Array.isArray(right)) return right.includes(value);

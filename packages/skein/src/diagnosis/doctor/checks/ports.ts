@@ -2,6 +2,7 @@
 import type { Finding } from '../types.ts';
 import { shortName, type View } from '../view.ts';
 import { repairFindings } from './repairs.ts';
+import { checkUserChains } from './skipped-rules.ts';
 
 export function checkPorts(view: View): Finding[] {
   const findings = view.hosts.flatMap(({ node: { hostname }, blocked, drops, outwardDrops = [] }) => [
@@ -54,5 +55,5 @@ export function checkPorts(view: View): Finding[] {
         };
       }),
   );
-  return [...findings, ...inside, ...repairFindings(view, 'ports', 'published ports')];
+  return [...findings, ...inside, ...checkUserChains(view), ...repairFindings(view, 'ports', 'published ports')];
 }

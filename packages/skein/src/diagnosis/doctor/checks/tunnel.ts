@@ -4,6 +4,7 @@ import type { HostFacts, TunnelFacts } from '../facts.ts';
 import { tunnelOverhead, wireguardOverhead } from '../overhead.ts';
 import type { Finding } from '../types.ts';
 import { between, type View } from '../view.ts';
+import { checkBypassedRules, withBypass } from './skipped-rules.ts';
 
 export interface Pair {
   readonly host: HostFacts;
@@ -15,6 +16,7 @@ export function checkTunnel(view: View): Finding[] {
     ...mixedFamilies(view),
     ...pairs(view, (tunnel, host) => isBlocked(view, tunnel, host)).map((pair) => blocked(view, pair)),
     ...pairs(view, (tunnel, host) => isFastPathAlone(view, tunnel, host)).map((pair) => withoutFastPath(view, pair)),
+    ...checkBypassedRules(view),
   ];
 }
 
@@ -49,7 +51,7 @@ function blocked(view: View, { host: { node, reached = [] }, tunnel }: Pair): Fi
   const hasTcp = reached.some(({ address, tcp }) => view.host(address) === there && tcp === '');
   const drop = view.swarmDrop(port, [node.dataPath, tunnel.address]);
   const guess = hasTcp ? `TCP 7946 works, so a firewall probably drops ${port}` : 'the hosts cannot reach each other';
-  return {
+  return withBypass(view, [node.dataPath, tunnel.address], {
     check: 'tunnel',
     severity: 'fail',
     subject: `${between(here, there)}: ${port} does not arrive`,
@@ -58,7 +60,7 @@ function blocked(view: View, { host: { node, reached = [] }, tunnel }: Pair): Fi
     remedy: drop
       ? `on ${drop.hostname}, accept ${port} before this rule: nft -a list ruleset`
       : `open ${port} between ${node.dataPath} and ${tunnel.address}`,
-  };
+  });
 }
 
 /**
