@@ -32,13 +32,14 @@ export const endpointProbes: Probes = {
     also: {
       'HostConfig.NetworkMode': 'bridge',
       [`${prefix}DriverOpts`]: {
-        'com.docker.network.endpoint.ifname': 'lan0',
+        // `$&` is a pattern of String.replace.
+        'com.docker.network.endpoint.ifname': 'lan$&',
         'com.docker.network.endpoint.sysctls': 'net.ipv4.conf.IFNAME.log_martians=1',
       },
     },
     prepare: create,
-    run: 'ip route | grep default; cat /proc/sys/net/ipv4/conf/lan0/log_martians',
-    prints: /^default via 172.30.0.1 dev lan0 *\n1$/,
+    run: 'ip route | grep default; cat /proc/sys/net/ipv4/conf/lan??/log_martians',
+    prints: /^default via 172.30.0.1 dev lan\$& *\n1$/,
     group: 'second endpoint',
   },
   [`${prefix}DriverOpts`]: `${prefix}GwPriority`,

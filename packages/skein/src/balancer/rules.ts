@@ -3,6 +3,7 @@
  */
 import { createHash } from 'node:crypto';
 import { type NftChain, type NftExpression, type NftObject, type NftStatement, Prefix } from '@skein/netlink';
+import { exactLink } from '../nftables/index.ts';
 import type { TableName } from './dispatch.ts';
 import type { PortProtocol } from './types.ts';
 
@@ -51,12 +52,13 @@ const icmpType = { ip: 'icmp', ip6: 'icmpv6' } as const;
 
 /** @param text an address or subnet. */
 const familyOfText = (text: string): AddressFamily => (text.includes(':') ? 'ip6' : 'ip');
-export const incoming = (name: string): NftStatement => equals({ meta: { key: 'iifname' } }, name);
-export const incomingOther = (name: string): NftStatement => compare('!=', { meta: { key: 'iifname' } }, name);
+export const incoming = (name: string): NftStatement => equals({ meta: { key: 'iifname' } }, exactLink(name));
+export const incomingOther = (name: string): NftStatement =>
+  compare('!=', { meta: { key: 'iifname' } }, exactLink(name));
 /** Compares the index, which is cheaper than the name. That of `lo` is the same in all namespaces. */
 export const notFromLoopback = compare('!=', { meta: { key: 'iif' } }, 'lo');
 export const notToLoopback = compare('!=', { meta: { key: 'oif' } }, 'lo');
-export const outgoing = (name: string): NftStatement => equals({ meta: { key: 'oifname' } }, name);
+export const outgoing = (name: string): NftStatement => equals({ meta: { key: 'oifname' } }, exactLink(name));
 export const toAddress = (address: string): NftStatement => equals(payload(familyOfText(address), 'daddr'), address);
 const loopback = { prefix: { addr: '127.0.0.0', len: 8 } };
 export const toLoopback = equals(payload('ip', 'daddr'), loopback);

@@ -5,5 +5,6 @@
  * a second. Other tables are neither read nor changed.
  */
 export { fingerprint } from './fingerprint.ts';
+export { exactLink, isMatchableLink, matchedLink } from './link-names.ts';
 export { ManagedTable, type TableShape } from './managed-table.ts';
 export { TableKeeper, type TableRepair } from './table-keeper.ts';

@@ -134,7 +134,8 @@ function setInterfaces(
   for (const place of networks) {
     const { sysctls } = endpointSettings(place.kind === 'bridge' ? place.request.options : place.options);
     for (const { name, value } of sysctls) {
-      const setting = name.replace('IFNAME', names.get(networkIdOf(place)) ?? '');
+      // A string would expand `$&` in the interface's name.
+      const setting = name.replace('IFNAME', () => names.get(networkIdOf(place)) ?? '');
       try {
         writeSysctl(namespace, setting, value);
       } catch (cause) {

@@ -42,9 +42,9 @@ export class BridgeDriver implements NodeDriver, Disposable {
   }
 
   check({ options, internal, ipv6 }: NodeNetworkCreate, id: string): string {
-    checkBridgeOptions(options, { internal, hasIpv6: ipv6 !== undefined });
     const { link = `br-${id.slice(0, 12)}` } = bridgeSettings(options);
     if (link.length > maximumLinkName) throw new SkeinError('InvalidArgument', `bridge name ${link} is too long`);
+    checkBridgeOptions(options, { internal, hasIpv6: ipv6 !== undefined });
     refuseExistingLink(this.#host, link, `choose another name with --opt ${linkOption}`);
     return link;
   }

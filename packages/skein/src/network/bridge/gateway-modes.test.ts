@@ -4,6 +4,7 @@ import { test } from 'node:test';
 import { Conntrack, RouteSocket } from '@skein/netlink';
 import { TestNode } from '../node/testing.ts';
 import { reaches, show } from '../testing.ts';
+import { bridgeSettings } from './options.ts';
 
 const option = (name: string, value: string) => ({ [`com.docker.network.bridge.${name}`]: value });
 const modes = (mode: string) => ({ ...option('gateway_mode_ipv4', mode), ...option('gateway_mode_ipv6', mode) });
@@ -15,6 +16,8 @@ const cases = {
   routed: [modes('routed'), true, false],
   'a trusted link': [option('trusted_host_interfaces', 'eth0:eth9'), true, false],
   'another trusted link': [option('trusted_host_interfaces', 'eth9'), false, false],
+  'a trusted link with an asterisk': [option('trusted_host_interfaces', 'eth*'), false, false],
+  'a bridge with an asterisk': [option('name', 'e*'), false, false],
 } as const;
 
 test('gateway modes and trusted links open containers to direct connections, and nothing else does', async (context) => {
@@ -108,4 +111,31 @@ test('with enable_icc=false, containers of an internal network do not reach each
       assert.equal(isReached, name === 'together', `${address}\n${show(node.host.path, 'nft', 'list', 'ruleset')}`);
     }
   }
+});
+
+test('names that the kernel or nft would take for something else are refused, and are not trusted if stored', (context) => {
+  using node = new TestNode(context, 'names');
+  const links = (): string[] | null => show(node.host.path, 'ip', '-o', 'link').match(/^\d+: \S+/gm);
+  const before = links();
+  for (const name of [
+    '@set',
+    'br%d',
+    'a\0b',
+    '../all',
+    'all',
+    'a b',
+    'a\x1b',
+    'e\\*',
+    'fourteen-bytes*',
+    'é'.repeat(8),
+  ])
+    for (const key of ['name', 'trusted_host_interfaces'])
+      assert.throws(() => node.create({ options: option(key, name) }), /invalid interface name/, `${key}=${name}`);
+  assert.throws(
+    () => node.create({ options: { 'com.docker.network.container_iface_prefix': 'e%d' } }),
+    /invalid interface name/,
+  );
+  assert.throws(() => node.create({ driver: 'macvlan', options: { parent: 'eth0\0x' } }), /invalid interface name/);
+  assert.deepEqual(links(), before);
+  assert.deepEqual(bridgeSettings(option('trusted_host_interfaces', '@set:eth1')).trustedLinks, ['eth1']);
 });

@@ -1,6 +1,7 @@
 /** The content of the nft tables `skein-guard`. Pure functions. */
 import { GOSSIP_PORT } from '@skein/gossip';
 import type { NftObject, NftStatement } from '@skein/netlink';
+import { matchedLink } from '../../nftables/index.ts';
 import {
   accept,
   drop,
@@ -62,7 +63,7 @@ export const separatedLinks = (objects: readonly NftObject[]): string[] =>
   objects.flatMap((object) => {
     const [statement] = 'rule' in object && object.rule.chain === 'separated' ? object.rule.expr : [];
     const name = (statement?.match as { readonly right?: unknown } | undefined)?.right;
-    return typeof name === 'string' ? [name] : [];
+    return typeof name === 'string' ? [matchedLink(name)] : [];
   });
 
 function swarmRules(table: TableBuilder, family: TableFamily, dataPathPort: number): NftObject[] {

@@ -2,8 +2,9 @@
 import { isIP, isIPv4, isIPv6 } from 'node:net';
 import { normalizeAddress } from '@skein/netlink';
 import { SkeinError } from '../../common/index.ts';
+import { isMatchableLink } from '../../nftables/index.ts';
 import { defaultBridgeName } from '../names.ts';
-import { checkInterfaceName } from '../node/endpoint-options.ts';
+import { checkInterfaceName, isLinkName } from '../node/endpoint-options.ts';
 
 const prefix = 'com.docker.network.';
 const optionNames = {
@@ -71,7 +72,7 @@ export interface BridgeSettings {
 
 /** By option: returns why a value is invalid, '' if it is valid. */
 const problemOf: Readonly<Record<string, (value: string) => string>> = {
-  [optionNames.link]: () => '',
+  [optionNames.link]: (value) => (value === '' ? '' : linkProblem(value)),
   [optionNames.mtu]: (value) => (value === '' || Number(value) === 0 || isMtu(Number(value)) ? '' : 'invalid MTU'),
   [optionNames.connections]: booleanProblem,
   [optionNames.masquerade]: booleanProblem,
@@ -79,7 +80,7 @@ const problemOf: Readonly<Record<string, (value: string) => string>> = {
   [optionNames.hostAddress]: (value) => (isIP(value) ? '' : 'nil ip'),
   [optionNames.ipv4Mode]: modeProblem,
   [optionNames.ipv6Mode]: modeProblem,
-  [optionNames.trustedLinks]: () => '',
+  [optionNames.trustedLinks]: (value) => linksIn(value).map(linkProblem).find(Boolean) ?? '',
   [optionNames.interfacePrefix]: (value) => (value.length <= longestPrefix ? '' : 'too long'),
   [optionNames.ipv4Source]: (value) => (isIPv4(value) ? '' : 'nil ip'),
   [optionNames.ipv6Source]: (value) => (isIPv6(value) ? '' : 'nil ip'),
@@ -88,6 +89,13 @@ const problemOf: Readonly<Record<string, (value: string) => string>> = {
 
 function booleanProblem(value: string): string {
   return booleans.has(value) ? '' : `strconv.ParseBool: parsing "${value}": invalid syntax`;
+}
+
+const linksIn = (list: string): string[] => list.split(':').filter(Boolean);
+
+function linkProblem(name: string): string {
+  const isUsable = isLinkName(name) && isMatchableLink(name) && !/\p{Cc}/u.test(name);
+  return isUsable ? '' : 'invalid interface name: use up to 15 letters, digits, dots, hyphens and underscores';
 }
 
 function modeProblem(value: string): string {
@@ -156,7 +164,8 @@ export function bridgeSettings(options: Readonly<Record<string, string>>): Bridg
     hostAddress: address(optionNames.hostAddress),
     modes: { ipv4: mode(optionNames.ipv4Mode), ipv6: mode(optionNames.ipv6Mode) },
     noHostAddress: isOn(optionNames.noHostAddress) === true,
-    trustedLinks: (options[optionNames.trustedLinks] ?? '').split(':').filter(Boolean),
+    // Earlier versions stored any text, and one name that nft refuses would fail the rules of all networks.
+    trustedLinks: linksIn(options[optionNames.trustedLinks] ?? '').filter(isMatchableLink),
     interfacePrefix: interfacePrefixOf(options),
     sources: { ipv4: address(optionNames.ipv4Source), ipv6: address(optionNames.ipv6Source) },
   };

@@ -1,5 +1,6 @@
 /** Statements and objects of the nft tables of bridges, written as the kernel lists them. Pure functions. */
 import { type NftExpression, type NftObject, type NftStatement, Prefix } from '@skein/netlink';
+import { exactLink } from '../../nftables/index.ts';
 
 export type TableFamily = 'ip' | 'ip6';
 type Hook = 'prerouting' | 'input' | 'forward' | 'postrouting';
@@ -14,7 +15,7 @@ export const link = (
   key: 'iifname' | 'oifname' | 'iifgroup' | 'oifgroup',
   value: string | number,
   op: '==' | '!=' = '==',
-): NftStatement => match(op, { meta: { key } }, value);
+): NftStatement => match(op, { meta: { key } }, typeof value === 'string' ? exactLink(value) : value);
 export const connection = (key: 'state' | 'status', right: string | string[]): NftStatement =>
   match('in', { ct: { key } }, right);
 export const header = (protocol: string, field: string, right: NftExpression): NftStatement =>

@@ -21,6 +21,9 @@ export function checkParentOptions(driver: ParentDriverName, options: Options): 
     if ([...commonOptions, ...ownOptions[driver]].includes(name)) continue;
     throw new SkeinError('InvalidArgument', `${driver} networks do not support the option ${name}=${value}`);
   }
+  // The kernel would end the name there, and so find another link.
+  if (options.parent?.includes('\0'))
+    throw new SkeinError('InvalidArgument', `invalid interface name: ${JSON.stringify(options.parent)}`);
   checkCommonOptions(options);
 }
 

@@ -25,10 +25,13 @@ export function endpointSettings(options: Readonly<Record<string, string>> = {})
   return { interfaceName, sysctls: (options[optionNames.sysctls] ?? '').split(',').filter(Boolean).map(parseSysctl) };
 }
 
-/** The kernel's rules (dev_valid_name). @throws SkeinError InvalidArgument. */
+/** The kernel's rules (dev_valid_name). It would also end the name at a zero byte, and replace `%d` by a number. */
+export const isLinkName = (name: string): boolean =>
+  /^[^\s/:%\0]+$/.test(name) && Buffer.byteLength(name) <= longestName && !['.', '..', 'all', 'default'].includes(name);
+
+/** @throws SkeinError InvalidArgument unless a container can have an interface of this name. */
 export function checkInterfaceName(name: string): void {
-  if (/^[^\s/:]+$/.test(name) && name.length <= longestName && !['.', '..', 'lo', 'all', 'default'].includes(name))
-    return;
+  if (isLinkName(name) && name !== 'lo') return;
   throw new SkeinError('InvalidArgument', `invalid interface name: ${name}`);
 }
 
