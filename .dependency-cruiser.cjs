@@ -13,7 +13,7 @@ const folders = {
   network: ['common', 'state', 'nftables'],
   discovery: ['common', 'state', 'nftables'],
   container: ['common', 'state'],
-  balancer: ['common', 'nftables', 'network', 'discovery'],
+  balancer: ['common', 'state', 'nftables', 'network', 'discovery'],
   sandbox: ['common', 'state', 'nftables', 'network', 'discovery', 'balancer'],
   standalone: ['common', 'state', 'container', 'sandbox'],
   build: ['common', 'container', 'sandbox'],
