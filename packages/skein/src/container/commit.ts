@@ -1,9 +1,6 @@
 /** `docker commit`: makes an image from a container's changes. */
-import { randomUUID } from 'node:crypto';
-import { SkeinError } from '../common/index.ts';
 import type { Container } from './container.ts';
 import { layersOf } from './container-root.ts';
-import { applyTimeoutMs, fromContainerd } from './containerd/client.ts';
 import type { Context } from './context.ts';
 import { type Lease, openLease, readDocument } from './images/content.ts';
 import { applyChanges } from './images/instructions.ts';
@@ -15,6 +12,7 @@ import {
   parseImageConfig,
   parseManifest,
 } from './images/manifest.ts';
+import { type PackedLayer, packDifference } from './images/pack.ts';
 import { storeImage } from './images/record.ts';
 import { mergeConfig } from './oci/process.ts';
 import { nowText } from './time.ts';
@@ -80,29 +78,9 @@ async function whilePaused<T>(container: Container, pause: boolean, action: () =
   });
 }
 
-async function packChanges(
-  context: Context,
-  id: string,
-  lease: Lease,
-): Promise<{ diffId: string; archive: LayerArchive }> {
+async function packChanges(context: Context, id: string, lease: Lease): Promise<PackedLayer> {
   const { upper, lower } = await layersOf(context, id);
-  try {
-    const { diff } = await context.containerd.diff.diff(
-      {
-        left: readOnly(lower),
-        right: readOnly([upper, ...lower]),
-        mediaType: mediaTypes.ociLayerGzip,
-        ref: `skein-${randomUUID()}`,
-      },
-      { ...lease.options, timeoutMs: applyTimeoutMs },
-    );
-    const { info } = await context.containerd.content.info({ digest: diff?.digest ?? '' });
-    const diffId = info?.labels['containerd.io/uncompressed'];
-    if (!diff || diffId === undefined) throw new SkeinError('Internal', `containerd did not pack container ${id}`);
-    return { diffId, archive: { mediaType: diff.mediaType, digest: diff.digest, size: Number(diff.size) } };
-  } catch (error) {
-    throw fromContainerd(error);
-  }
+  return await packDifference(context.containerd, lease, readOnly(lower), readOnly([upper, ...lower]));
 }
 
 /**

@@ -204,7 +204,7 @@ export class ImageStore implements Images {
     const images = await Promise.all(
       [...chosen].map(async ([id, tags]) => ({ image: await this.#portable(id), tags: [...tags] })),
     );
-    for (const { id } of images.map(({ image }) => image)) this.#publish('save', id, id);
+    for (const id of chosen.keys()) this.#publish('save', id, id);
     return saveImages(this.#containerd, images, signal);
   }
 

@@ -10,7 +10,7 @@ import type { Descriptor } from './manifest.ts';
 /** Enough to identify a compression. */
 const headBytes = 8;
 /** containerd's label for the digest of an archive's uncompressed contents. */
-const diffIdLabel = 'containerd.io/uncompressed';
+export const diffIdLabel = 'containerd.io/uncompressed';
 
 /** The archive of a layer, compressed or not. */
 export type LayerArchive = Pick<Descriptor, 'mediaType' | 'digest' | 'size'>;
