@@ -2,7 +2,8 @@
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { eventually } from '../../packages/skein/src/common/testing.ts';
-import { buildLaterPackage, buildPackage } from '../support/package.ts';
+import { buildPackage } from '../support/package.ts';
+import { releasePackage } from '../support/releases.ts';
 import { writeUbuntuRootfs } from '../support/ubuntu.ts';
 
 /** A server with systemd that runs shell scripts. */
@@ -17,17 +18,16 @@ export interface Server {
 }
 
 export interface ServerFiles {
-  /** Two versions of the package. */
+  /** The package of this checkout, and that of the last release. */
   readonly current: string;
-  readonly later: string;
+  readonly released: string;
   /** For `docker import`. */
   readonly image: string;
 }
 
 /** Writes the files to a folder. */
 export async function buildServerFiles(folder: string): Promise<ServerFiles> {
-  const files = { current: buildPackage(), later: join(folder, 'later.deb'), image: join(folder, 'ubuntu.tar') };
-  buildLaterPackage(files.current, files.later);
+  const files = { current: buildPackage(), released: releasePackage('6ed207d'), image: join(folder, 'ubuntu.tar') };
   await writeUbuntuRootfs(files.image);
   return files;
 }
@@ -86,19 +86,19 @@ async function untilRunning(manager: Server, names: readonly string[]): Promise<
 /** @param log receives a line for each step. */
 export async function liveOnServers(
   [first, second]: readonly [Server, Server],
-  { current, later, image }: ServerFiles,
+  { current, released, image }: ServerFiles,
   log: (line: string) => void,
 ): Promise<void> {
   const servers = [first, second];
   const both = (script: string): Promise<string[]> => Promise.all(servers.map((server) => server.run(script)));
   for (const server of servers) {
     server.give(current, 'skein.deb');
-    server.give(later, 'later.deb');
+    server.give(released, 'released.deb');
     server.give(image, 'ubuntu.tar');
   }
-  await both(install('skein.deb'));
+  await Promise.all([first.run(install('released.deb')), second.run(install('skein.deb'))]);
   for (const state of await both('systemctl is-active skein')) assert.equal(state.trim(), 'active');
-  assert.match(await first.run(help), /^completes create$/m);
+  assert.match(await second.run(help), /^completes create$/m);
   log('installed');
 
   await first.run(`docker swarm init --advertise-addr ${first.address}`);
@@ -125,10 +125,10 @@ export async function liveOnServers(
 
   const address = async (server: Server): Promise<string> =>
     (await server.run(`docker inspect -f '{{.NetworkSettings.Networks.net.IPAddress}}' ${web}`)).trim();
-  const changeVersion = async (file: string): Promise<void> => {
+  const changeVersion = async (file: string, options = ''): Promise<void> => {
     await first.run(watch(await address(second)));
     await second.run(watch(await address(first)));
-    await both(install(file, '--allow-downgrades'));
+    await both(install(file, options));
     for (const lost of await both(losses)) {
       log(`${file}: ${lost.trim().replaceAll('\n', ', ')} lookups`);
       const [, sent, received] = /^(\d+) packets transmitted, (\d+) /.exec(lost) ?? [];
@@ -136,7 +136,8 @@ export async function liveOnServers(
       assert.equal(lost.trim().split('\n').length, 2, lost);
     }
   };
-  await changeVersion('later.deb');
+  await changeVersion('skein.deb');
+  await changeVersion('released.deb', '--allow-downgrades');
   await changeVersion('skein.deb');
 
   await second.run(request);

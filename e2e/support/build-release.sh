@@ -1,0 +1,30 @@
+#!/bin/sh
+# build-release.sh COMMIT TARGET: builds an earlier commit, and keeps its bundle and its Debian package in TARGET.
+set -eu
+commit=$1 target=$2
+[ ! -e "$target" ] || exit 0
+root=$(realpath "$(dirname "$0")/../..")
+PATH="$root/node_modules/.bin:$PATH"
+# Node runs no TypeScript below node_modules, where TARGET is.
+tree=$(mktemp -d)
+trap 'rm -rf "$tree"' EXIT
+git -C "$root" archive "$commit" | tar -x -C "$tree"
+cd "$tree"
+
+# The commit uses its own workspaces, and this checkout's copies of all other npm packages.
+mkdir -p node_modules/@skein
+for module in "$root"/node_modules/*; do [ -e "node_modules/${module##*/}" ] || ln -s "$module" node_modules/; done
+for workspace in packages/*; do
+  ln -s "../../$workspace" node_modules/@skein/
+  [ ! -d "$root/$workspace/node_modules" ] || ln -s "$root/$workspace/node_modules" "$workspace/"
+done
+node scripts/build.ts --bundle-only
+
+rm -rf "$target.new"
+mkdir "$target.new"
+cp -a packages/skein/bin packages/skein/dist packages/skein/package.json "$target.new"
+if [ -d packaging ]; then
+  DPKG_DEB_COMPRESSOR_TYPE=none node --conditions=source packaging/build.ts "$(dpkg --print-architecture)"
+  mv dist/*.deb "$target.new/skein.deb"
+fi
+mv "$target.new" "$target"
