@@ -1,5 +1,5 @@
 import type { Duration } from '@bufbuild/protobuf/wkt';
-import { errorText, parseUserId } from '../common/index.ts';
+import { errorText, parseUserId, printable } from '../common/index.ts';
 import type { ContainerConfig, ContainerFile, Healthcheck, HostConfig } from '../container/types.ts';
 import type { Dependencies } from '../swarm/agent/types.ts';
 import type { Task } from '../swarm/gen/objects_pb.js';
@@ -44,7 +44,7 @@ export function stopGraceSeconds(spec: ContainerSpec): number {
  * container's ID. In the host's network, the default is the host's name.
  */
 export function hostnameOf(spec: ContainerSpec, containerId: string, context: TemplateContext): string {
-  if (spec.hostname !== '') return expandTemplate('hostname', spec.hostname, context);
+  if (spec.hostname !== '') return printable(expandTemplate('hostname', spec.hostname, context));
   const host = usesHostNetwork(context.task) ? context.node.description?.hostname : undefined;
   return host ?? containerId.slice(0, 12);
 }

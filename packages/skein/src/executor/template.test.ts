@@ -150,3 +150,8 @@ test("a task's DNS settings and hosts are in HostConfig, as dockerd puts them th
   assert.deepEqual([Dns, DnsSearch, DnsOptions], [['9.9.9.9'], ['example.org'], undefined]);
   assert.deepEqual(ExtraHosts, ['one:10.0.0.1', 'two:10.0.0.1', 'host.docker.internal:host-gateway']);
 });
+
+test("a stored template cannot break a task's hostname into lines", () => {
+  const spec = create(ContainerSpecSchema, { hostname: '{{println .Service.Name}}bank' });
+  assert.equal(containerConfig(spec, 'id', context).Hostname, 'web\\nbank');
+});

@@ -1,4 +1,7 @@
 /** Rejects options of a new container that Skein does not support, or that contradict each other. */
+
+import { isIP } from 'node:net';
+import { requirePrintable } from '../../common/index.ts';
 import { invalid, unsupportedError } from '../errors.ts';
 import type { ContainerCreateBody as Body } from './container-body.ts';
 
@@ -56,5 +59,25 @@ function refuseEndpoints(endpoints: Body['NetworkingConfig']['EndpointsConfig'])
       throw invalid('invalid endpoint settings: user specified IP address is supported on user defined networks only');
     if (['host', 'none', 'bridge', 'default'].includes(network) && (settings?.Aliases.length ?? 0) > 0)
       throw invalid('invalid endpoint settings: network-scoped aliases are only supported for user-defined networks');
+  }
+}
+
+/** Checks the text that goes into a container's /etc/hostname, /etc/hosts and resolv.conf. @throws SkeinError InvalidArgument. */
+export function checkNames({ Hostname, Domainname, HostConfig: host }: Body): void {
+  requirePrintable('hostname', [Hostname]);
+  requirePrintable('domain name', [Domainname]);
+  requirePrintable('link', host.Links);
+  requirePrintable('DNS setting', [...host.Dns, ...host.DnsSearch, ...host.DnsOptions]);
+  checkExtraHosts(host.ExtraHosts);
+}
+
+/** @param entries `name:address`. @throws SkeinError InvalidArgument in dockerd's words (moby opts: ValidateExtraHost). */
+export function checkExtraHosts(entries: readonly string[]): void {
+  requirePrintable('extra host', entries);
+  for (const entry of entries) {
+    const [, address] = /^[^:]+:(.*)$/.exec(entry) ?? [];
+    if (address === undefined) throw invalid(`bad format for add-host: "${entry}"`);
+    if (address !== 'host-gateway' && isIP(address.trim()) === 0)
+      throw invalid(`invalid IP address in add-host: "${address}"`);
   }
 }

@@ -103,3 +103,11 @@ test('absent and null lists of protected paths mean the defaults, and only an em
     assert.deepEqual(stored, [undefined, undefined, [], ['/a']]);
   }
 });
+
+test('an extra host has names and an address', () => {
+  const withHost = (entry: string) => convert({ HostConfig: { ExtraHosts: [entry] } }).hostConfig.ExtraHosts;
+  for (const entry of ['db cache:192.0.2.1', 'six:::1', 'host:host-gateway'])
+    assert.deepEqual(withHost(entry), [entry]);
+  assert.throws(() => withHost('db:192.0.2.1 bank'), { message: 'invalid IP address in add-host: "192.0.2.1 bank"' });
+  assert.throws(() => withHost(':192.0.2.1'), { message: 'bad format for add-host: ":192.0.2.1"' });
+});

@@ -1,13 +1,14 @@
 /** Parses the body of POST /containers/create: the container's config, host config and network endpoints. */
 import { isIPv6 } from 'node:net';
 import type * as z from 'zod';
+import { requirePrintable } from '../../common/index.ts';
 import type { ContainerConfig, Healthcheck, HostConfig } from '../../container/types.ts';
 import { endpointSettings as checkEndpointOptions } from '../../network/index.ts';
 import type { EndpointRequest } from '../../sandbox/types.ts';
 import type { PlainContainerCreate } from '../../standalone/types.ts';
 import { invalid } from '../errors.ts';
 import type { ContainerCreateBody, endpointSettings, healthcheck } from './container-body.ts';
-import { refuseConflicts, refuseUnsupported } from './container-checks.ts';
+import { checkNames, refuseConflicts, refuseUnsupported } from './container-checks.ts';
 import { mountSpec } from './container-mounts.ts';
 
 type Body = ContainerCreateBody;
@@ -19,6 +20,7 @@ export function endpointRequest(settings: z.infer<typeof endpointSettings> | nul
   if (ipv6Address !== '' && !isIPv6(ipv6Address)) throw invalid(`invalid IPv6 address: ${ipv6Address}`);
   const { DriverOpts: options = {}, GwPriority: gatewayPriority = 0 } = settings ?? {};
   checkEndpointOptions(options);
+  requirePrintable('network alias', settings?.Aliases ?? []);
   return {
     aliases: settings?.Aliases ?? [],
     ipv4Address: settings?.IPAMConfig.IPv4Address ?? '',
@@ -43,6 +45,7 @@ export function plainContainer(name: string, body: Body, apiVersion: number): Pl
   // Without a mode, the container is only on the networks that are named.
   body.HostConfig.NetworkMode ||= named[0]?.[0] ?? '';
   body.HostConfig.Links.push(...named.flatMap(([, settings]) => settings?.Links ?? []));
+  checkNames(body);
   const networks = new Map(named.map(([network, settings]) => [network, endpointRequest(settings, body.MacAddress)]));
   const first = body.HostConfig.NetworkMode || 'default';
   if (body.MacAddress !== '' && !networks.has(first)) networks.set(first, endpointRequest(null, body.MacAddress));

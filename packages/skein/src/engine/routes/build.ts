@@ -2,6 +2,7 @@
 import * as z from 'zod';
 import type { BuildRequest } from '../../build/index.ts';
 import type { RegistryAuth } from '../../container/types.ts';
+import { checkExtraHosts } from '../convert/container-checks.ts';
 import { invalid, unsupportedError } from '../errors.ts';
 import { flagParameter, numberParameter } from '../parameters.ts';
 import { json, post } from '../reply.ts';
@@ -51,6 +52,8 @@ function buildRequest(call: Call): BuildRequest {
   for (const [name, sentence] of Object.entries(unsupported))
     if (!['', '[]', 'null'].includes(text(name))) throw unsupportedError(sentence);
   if (!['', 'default'].includes(text('isolation'))) throw invalid(`unsupported isolation: ${text('isolation')}`);
+  const extraHosts = call.query.getAll('extrahosts').flatMap((hosts) => hosts.split(',').filter(Boolean));
+  checkExtraHosts(extraHosts);
   return {
     tags: call.query.getAll('t').filter(Boolean),
     dockerfile: text('dockerfile'),
@@ -62,7 +65,7 @@ function buildRequest(call: Call): BuildRequest {
     pull: flagParameter(call, 'pull'),
     squash: flagParameter(call, 'squash'),
     network: text('networkmode'),
-    extraHosts: text('extrahosts').split(',').filter(Boolean),
+    extraHosts,
     cgroupParent: text('cgroupparent'),
     memory: number('memory'),
     memorySwap: number('memswap'),

@@ -1,5 +1,5 @@
 import { create } from '@bufbuild/protobuf';
-import { objectIdLength } from '../../common/index.ts';
+import { objectIdLength, requirePrintable } from '../../common/index.ts';
 import { Template } from '../../template/index.ts';
 import { TaskSchema } from '../gen/objects_pb.js';
 import type { ContainerSpec, ServiceSpec } from '../gen/specs_pb.js';
@@ -16,7 +16,7 @@ const longestHostname = 63;
 export function checkContainerTemplates(container: ContainerSpec, service: ServiceSpec): void {
   const context = imaginaryTask(service);
   for (const variable of container.env) expandTemplate('env', variable, context);
-  expandTemplate('hostname', container.hostname, context);
+  requirePrintable('hostname', [expandTemplate('hostname', container.hostname, context)]);
   for (const { source, target } of container.mounts)
     for (const path of [source, target]) expandTemplate('mounts', path, context);
 }

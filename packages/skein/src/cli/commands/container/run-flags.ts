@@ -161,7 +161,7 @@ function hostConfig(flags: Flags): JsonObject {
     Dns: flags.list('dns'),
     DnsOptions: flags.list('dns-option'),
     DnsSearch: flags.list('dns-search'),
-    ExtraHosts: flags.list('add-host').map((host) => host.replace('=', ':')),
+    ExtraHosts: flags.list('add-host').map((host) => host.replace('=', ':').replace(/\[(.*)\]$/, '$1')),
     GroupAdd: flags.list('group-add'),
     IpcMode: flags.text('ipc'),
     Links: flags.list('link'),

@@ -1,6 +1,6 @@
 import type { Duration } from '@bufbuild/protobuf/wkt';
 import { durationMs } from '@bufbuild/protobuf/wkt';
-import { errorText, parseUserId, RpcError } from '../../../common/index.ts';
+import { errorText, parseUserId, RpcError, requirePrintable } from '../../../common/index.ts';
 import {
   type ContainerSpec,
   ContainerSpec_Isolation,
@@ -45,7 +45,7 @@ export function checkServiceSpec(spec: ServiceSpec): void {
   checkName(spec.annotations);
   checkFailover(spec);
   checkTaskSpec(spec.task);
-  checkTemplates(spec);
+  checkText(spec);
   checkMode(spec);
   checkUpdateConfig(spec.update);
   checkUpdateConfig(spec.rollback);
@@ -95,10 +95,22 @@ function checkTaskSpec(spec: TaskSpec | undefined): void {
   }
 }
 
-function checkTemplates(spec: ServiceSpec): void {
+/** Checks templates, and the names that go into the tasks' /etc files and DNS records. */
+function checkText(spec: ServiceSpec): void {
   if (spec.task?.runtime.case !== 'container') return;
+  const { hosts, dnsConfig } = spec.task.runtime.value;
+  const { nameservers = [], search = [], options = [] } = dnsConfig ?? {};
   try {
     checkContainerTemplates(spec.task.runtime.value, spec);
+    requirePrintable(
+      'extra host',
+      hosts.map((line) => line.trim().replaceAll('\t', ' ')),
+    );
+    requirePrintable('DNS setting', [...nameservers, ...search, ...options]);
+    requirePrintable(
+      'network alias',
+      spec.task.networks.flatMap(({ aliases }) => aliases),
+    );
   } catch (error) {
     throw new RpcError('InvalidArgument', errorText(error), { cause: error });
   }
