@@ -55,11 +55,15 @@ function missing(shape: Shape, value: unknown, path: string): string[] {
   if (typeof shape === 'string') return [];
   if (Array.isArray(shape)) {
     if (!Array.isArray(value)) return [`${path} is no list`];
-    return value.length === 0 || shape[0] === undefined ? [] : missing(shape[0], value[0], `${path}[0]`);
+    const [element] = shape;
+    if (element === undefined) return [];
+    if (value.length === 0) return [`${path} is empty`];
+    return missing(element, value[0], `${path}[0]`);
   }
   if (value === null || typeof value !== 'object') return [`${path} is ${JSON.stringify(value)}`];
   const object = value as Record<string, unknown>;
   return Object.entries(shape as Record<string, Shape>).flatMap(([key, inner]) => {
+    if (key === '*' && Object.keys(object).length === 0) return [`${path} is empty`];
     if (key === '*') return Object.entries(object).flatMap(([name, each]) => missing(inner, each, `${path}.${name}`));
     if (gone.has(key)) return [];
     return key in object ? missing(inner, object[key], `${path}.${key}`) : [`${path}.${key}`];

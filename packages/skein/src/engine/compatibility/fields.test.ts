@@ -41,9 +41,6 @@ test("the list has exactly the fields of Docker's API 1.51", () => {
   }
 });
 
-/** What the fakes answer to a request that passed all checks. */
-const passed = /the fake has no|must not change networks/;
-
 test('a rejected field is rejected with an explanation', async () => {
   await using cluster = new TestCluster();
   await using engine = await FakeEngine.start();
@@ -59,7 +56,7 @@ test('a rejected field is rejected with an explanation', async () => {
       assert.ok(request, `no example of ${name}`);
       const body = withField(request.body, path, field.sample, request.key);
       const { status, text } = await engine.request('POST', request.path, body);
-      if (status < 400 || status === 404 || passed.test(text) || text.length < 30)
+      if (status !== 501 || !/Skein does not support .+: .+/.test(text))
         wrong.push(`${name} ${path}: ${status} ${text.trim()}`);
     }
   assert.deepEqual(wrong, []);

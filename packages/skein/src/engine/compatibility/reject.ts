@@ -1,4 +1,6 @@
 /** Rejects the fields that the list calls rejected. */
+
+import { isDeepStrictEqual } from 'node:util';
 import { unsupportedError } from '../errors.ts';
 import { isObject, member } from '../json.ts';
 import { requests } from './index.ts';
@@ -11,7 +13,10 @@ export function rejectUnsupportedFields(request: string, body: unknown): void {
   for (const [path, field] of Object.entries(requests[request] ?? {})) {
     if (field.state !== 'rejected') continue;
     const given = valuesAt(body, path.split('.'));
-    if (!given.some((value) => isSet(value) && value !== field.standard)) continue;
+    // Some options are an empty object, as their sample shows.
+    const isRejected = (value: unknown) =>
+      isDeepStrictEqual(value, field.sample) || (isSet(value) && value !== field.standard);
+    if (!given.some(isRejected)) continue;
     throw unsupportedError(`Skein does not support ${field.flag || path.split('.').at(-1)}: ${field.note}.`);
   }
 }
