@@ -26,8 +26,10 @@ export function goStruct<S extends z.ZodRawShape>(shape: S) {
 
 export const goString = z.string().default('');
 export const goBool = z.boolean().default(false);
-export const goStrings = z.array(z.string()).default(() => []);
-export const goMap = z.record(z.string(), z.string()).default(() => ({}));
+/** In a list or a map, Go reads null as the empty string. */
+const element = z.preprocess((value) => value ?? '', z.string());
+export const goStrings = z.array(element).default(() => []);
+export const goMap = z.record(z.string(), element).default(() => ({}));
 export const goUint32 = z
   .number()
   .int()

@@ -83,7 +83,7 @@ function healthcheck(health: HealthConfig): Healthcheck {
 
 /** @returns Docker's `HostConfig` for a task's container. @throws SkeinError for an unsupported mount type. */
 export function hostConfig(spec: ContainerSpec, context: TemplateContext): HostConfig {
-  const { limits, reservations, swapBytes } = context.task.spec?.resources ?? {};
+  const { limits, reservations, swapBytes, memorySwappiness } = context.task.spec?.resources ?? {};
   const log = context.task.spec?.logDriver ?? context.task.logDriver;
   return {
     Mounts: spec.mounts.map((mount) => mountSpec(mount, context)),
@@ -93,7 +93,10 @@ export function hostConfig(spec: ContainerSpec, context: TemplateContext): HostC
     ExtraHosts: spec.hosts.flatMap(extraHosts),
     Memory: Number(limits?.memoryBytes ?? 0n),
     MemoryReservation: Number(reservations?.memoryBytes ?? 0n),
-    ...(swapBytes === undefined ? {} : { MemorySwap: Number(limits?.memoryBytes ?? 0n) + Number(swapBytes) }),
+    ...(swapBytes !== undefined && {
+      MemorySwap: swapBytes < 0n ? -1 : Number((limits?.memoryBytes ?? 0n) + swapBytes),
+    }),
+    ...(memorySwappiness !== undefined && { MemorySwappiness: Number(memorySwappiness) }),
     NanoCpus: Number(limits?.nanoCpus ?? 0n),
     PidsLimit: Number(spec.pidsLimit),
     CapAdd: spec.capabilityAdd,

@@ -155,3 +155,15 @@ test("a stored template cannot break a task's hostname into lines", () => {
   const spec = create(ContainerSpecSchema, { hostname: '{{println .Service.Name}}bank' });
   assert.equal(containerConfig(spec, 'id', context).Hostname, 'web\\nbank');
 });
+
+test('a task has the default swap if none is given, no swap for 0, and unlimited swap for -1', () => {
+  const limitsFor = (value: bigint | undefined) => {
+    const resources = { limits: { memoryBytes: 100n }, swapBytes: value, memorySwappiness: value };
+    const task = create(TaskSchema, { spec: { resources } });
+    const { MemorySwap, MemorySwappiness } = hostConfig(create(ContainerSpecSchema), { ...context, task });
+    return [MemorySwap, MemorySwappiness];
+  };
+  assert.deepEqual(limitsFor(undefined), [undefined, undefined]);
+  assert.deepEqual(limitsFor(0n), [100, 0]);
+  assert.deepEqual(limitsFor(-1n), [-1, -1]);
+});

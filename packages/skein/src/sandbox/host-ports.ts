@@ -102,7 +102,7 @@ export function requestedPorts(
   }
   if (!publishAll) return requests;
   for (const key of exposed) {
-    if (bindings[key] !== undefined) continue;
+    if (bindings[key]?.length) continue;
     const { protocol, port: containerPort } = parsePort(key);
     requests.push({ protocol, containerPort, hostAddress: defaultAddress, firstHostPort: 0, lastHostPort: 0 });
   }

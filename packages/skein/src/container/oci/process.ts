@@ -42,7 +42,10 @@ function withExposedPorts(ports: Record<string, object> | undefined): Pick<Conta
   return ports ? { ExposedPorts: ports } : {};
 }
 
-/** Merges an image's config into a container's (moby daemon/commit.go: merge). The entrypoint `[""]` removes the image's. */
+/**
+ * Merges an image's config into a container's (moby daemon/commit.go: merge). The entrypoint `[]` removes the image's, and
+ * `[""]` also its command.
+ */
 export function mergeConfig(own: ContainerConfig, image: ImageProcessConfig): ResolvedConfig {
   const cleared = own.Entrypoint?.length === 1 && own.Entrypoint[0] === '';
   const hasEntrypoint = filled(own.Entrypoint) !== null && !cleared;
@@ -53,7 +56,7 @@ export function mergeConfig(own: ContainerConfig, image: ImageProcessConfig): Re
     ...own,
     User: own.User || image.User || '',
     Env: [...own.Env, ...(image.Env ?? []).filter((variable) => !names.has(nameOf(variable)))],
-    Entrypoint: hasEntrypoint ? own.Entrypoint : cleared ? null : filled(image.Entrypoint),
+    Entrypoint: cleared ? null : (own.Entrypoint ?? filled(image.Entrypoint)),
     Cmd: filled(own.Cmd) ?? (hasEntrypoint || cleared ? null : filled(image.Cmd)),
     WorkingDir: own.WorkingDir || image.WorkingDir || '',
     Labels: { ...image.Labels, ...own.Labels },

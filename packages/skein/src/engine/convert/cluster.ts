@@ -108,7 +108,7 @@ const clusterSpec = table(ClusterSpecSchema, [
 export function mergeClusterSpec(json: unknown, path: string, initial = create(ClusterSpecSchema)): ClusterSpec {
   const given = clusterSpec.decode(json, path);
   const merged = clone(ClusterSpecSchema, initial);
-  merged.annotations = mergeAnnotations(merged.annotations, given.annotations);
+  merged.annotations = mergeAnnotations(merged.annotations, given.annotations, json);
   if (isGiven(json, 'Orchestration', 'TaskHistoryRetentionLimit')) merged.orchestration = given.orchestration;
   if (given.raft !== undefined) merged.raft = mergeRaft(merged.raft, given.raft, json);
   const heartbeat = given.dispatcher?.heartbeatPeriod;
@@ -119,10 +119,14 @@ export function mergeClusterSpec(json: unknown, path: string, initial = create(C
   return merged;
 }
 
-function mergeAnnotations(current: Annotations | undefined, given: Annotations | undefined): Annotations {
+function mergeAnnotations(
+  current: Annotations | undefined,
+  given: Annotations | undefined,
+  json: unknown,
+): Annotations {
   const merged = current ?? create(AnnotationsSchema);
   if (given !== undefined && given.name !== '') merged.name = given.name;
-  if (given !== undefined && Object.keys(given.labels).length > 0) merged.labels = given.labels;
+  if (given !== undefined && isObject(json) && member(json, 'Labels') !== undefined) merged.labels = given.labels;
   return merged;
 }
 

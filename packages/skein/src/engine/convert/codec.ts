@@ -114,3 +114,22 @@ export function inline<K extends string, D extends DescMessage>(
     },
   };
 }
+
+/** A plain value in Go that may be unset in swarmkit: zero is the same as unset, so the default applies. */
+export function unlessZero<K extends string, T>(
+  name: string,
+  key: K,
+  value: Value<T>,
+): Field<{ [P in K]?: T | undefined }> {
+  const plain = optional(name, key, value);
+  const isSet = (present: T | undefined): boolean => present !== undefined && !value.isZero(present);
+  return {
+    encode: (message, json) => {
+      if (isSet(message[key])) plain.encode(message, json);
+    },
+    decode: (message, json, path) => {
+      plain.decode(message, json, path);
+      if (!isSet(message[key])) delete message[key];
+    },
+  };
+}

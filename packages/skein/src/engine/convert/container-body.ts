@@ -4,7 +4,7 @@ import { goBool, goInt, goMap, goString, goStrings, goStruct } from '../schema.t
 import { mount } from './container-mounts.ts';
 
 const integer = goInt.default(0);
-/** As in Go, null and [] are the same; null means the image's value. */
+/** null means the image's value. So does [], except that it removes an entrypoint. */
 const command = z
   .union([z.string().transform((word) => [word]), z.array(z.string())])
   .nullish()
@@ -78,7 +78,7 @@ const hostConfig = goStruct({
   CpuQuota: integer,
   CpusetCpus: goString,
   CpusetMems: goString,
-  MemorySwappiness: goInt.nullish().transform((value) => value ?? undefined),
+  MemorySwappiness: goInt.nullish().transform((value) => (value === -1 ? undefined : (value ?? undefined))),
   OomKillDisable: z
     .boolean()
     .nullish()
@@ -111,7 +111,7 @@ const hostConfig = goStruct({
     .number()
     .int()
     .nullish()
-    .transform((limit) => limit ?? 0),
+    .transform((limit) => Math.max(limit ?? 0, 0)),
   Ulimits: z
     .array(goStruct({ Name: goString, Soft: integer, Hard: integer }))
     .nullish()

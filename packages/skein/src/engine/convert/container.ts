@@ -25,30 +25,18 @@ import {
 } from '../../swarm/gen/types_pb.js';
 import { unsupportedError } from '../errors.ts';
 import { isObject, type JsonObject, member, typeError } from '../json.ts';
-import { always, field, optional, table } from './codec.ts';
+import { always, field, optional, table, unlessZero } from './codec.ts';
 import { mount } from './mount.ts';
 import { bytes, duration, flag, int32, int64, list, map, strings, text, uint32, type Value, words } from './values.ts';
 
 const health = table(HealthConfigSchema, [
   field('Test', 'test', strings),
-  optionalDuration('Interval', 'interval'),
-  optionalDuration('Timeout', 'timeout'),
-  optionalDuration('StartPeriod', 'startPeriod'),
-  optionalDuration('StartInterval', 'startInterval'),
+  unlessZero('Interval', 'interval', duration),
+  unlessZero('Timeout', 'timeout', duration),
+  unlessZero('StartPeriod', 'startPeriod', duration),
+  unlessZero('StartInterval', 'startInterval', duration),
   field('Retries', 'retries', int32),
 ]);
-
-/** A time.Duration with omitempty: zero is the same as unset. */
-function optionalDuration<K extends string>(name: string, key: K) {
-  const plain = optional(name, key, duration);
-  return {
-    ...plain,
-    encode: (message: Parameters<typeof plain.encode>[0], json: JsonObject) => {
-      const value = message[key];
-      if (value !== undefined && !duration.isZero(value)) plain.encode(message, json);
-    },
-  };
-}
 
 const dns = table(ContainerSpec_DNSConfigSchema, [
   field('Nameservers', 'nameservers', strings),

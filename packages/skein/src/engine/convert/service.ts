@@ -21,7 +21,7 @@ import {
   VersionSchema,
 } from '../../swarm/gen/types_pb.js';
 import { isObject, type JsonObject, member, typeError } from '../json.ts';
-import { always, type Field, field, optional, struct, table } from './codec.ts';
+import { always, type Field, field, optional, struct, table, unlessZero } from './codec.ts';
 import { annotations, meta, version } from './common.ts';
 import { endpoint, endpointSpec } from './endpoint.ts';
 import { networkAttachmentConfig, taskTemplate } from './task-spec.ts';
@@ -29,7 +29,7 @@ import { duration, float, formatTime, list, text, time, uint64, words } from './
 
 const updateConfig = table(UpdateConfigSchema, [
   always('Parallelism', 'parallelism', uint64),
-  optional('Delay', 'delay', { ...duration }),
+  unlessZero('Delay', 'delay', duration),
   field(
     'FailureAction',
     'failureAction',
@@ -38,7 +38,7 @@ const updateConfig = table(UpdateConfigSchema, [
       (word) => `unrecognized update failure action ${word}`,
     ),
   ),
-  optional('Monitor', 'monitor', duration),
+  unlessZero('Monitor', 'monitor', duration),
   always('MaxFailureRatio', 'maxFailureRatio', float),
   always(
     'Order',

@@ -151,19 +151,22 @@ const updateBody = goStruct({
   CpusetMems: goString,
   MemoryReservation: goInt.optional(),
   MemorySwap: goInt.optional(),
-  PidsLimit: goInt.nullish(),
+  PidsLimit: goInt.optional(),
   RestartPolicy: goStruct({ Name: goString, MaximumRetryCount: goInt.default(0) }),
 });
 
-/** Values that are zero or empty stay unchanged (moby container/container_unix.go: UpdateContainer). */
+/** Older clients send a `PidsLimit` of 0 with every update. */
+const pidsLimitSince = 40;
+
+/** Values that are zero or empty stay unchanged, except for `PidsLimit` (moby container/container_unix.go: UpdateContainer). */
 async function update({ runtime, local }: Engine, id: string, call: Call): Promise<Reply> {
   if (!local.isPlain(id)) throw taskContainerError(id, '--limit-cpu and --limit-memory');
   const body = await call.json();
   rejectUnsupportedFields('container update', body);
   const { RestartPolicy, ...limits } = decodeBody(updateBody, body, 'UpdateConfig');
-  const given = Object.entries(limits).filter(
-    ([, value]) => value !== undefined && value !== null && value !== 0 && value !== '',
-  );
+  // runc removes the limit for -1, and keeps it for 0.
+  if (limits.PidsLimit === 0 && call.apiVersion >= pidsLimitSince) limits.PidsLimit = -1;
+  const given = Object.entries(limits).filter(([, value]) => value !== undefined && value !== 0 && value !== '');
   const changes = Object.fromEntries(given);
   if (given.length > 0) await runtime.update(id, changes);
   if (RestartPolicy.Name !== '') await local.setRestartPolicy(id, RestartPolicy);

@@ -13,7 +13,7 @@ import { terminalSize } from './containers.ts';
 import { joinOutput, joinSession } from './session.ts';
 
 /** Rows and columns. */
-const consoleSize = z.array(goInt).length(2).optional();
+const consoleSize = z.array(goInt).optional();
 
 const createBody = goStruct({
   User: goString,

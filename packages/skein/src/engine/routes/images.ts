@@ -28,7 +28,9 @@ export function imageRoutes(engine: Engine): Route[] {
       const shown = found.filter(({ Created }) => Number(Created) * 1000 < end);
       return json(shown.map((image) => namesFor(call.apiVersion, image)));
     }),
-    post('/images/create', (call) => (call.query.has('fromSrc') ? importImage(engine, call) : pullImage(engine, call))),
+    post('/images/create', (call) =>
+      call.query.has('fromSrc') && !call.query.get('fromImage') ? importImage(engine, call) : pullImage(engine, call),
+    ),
     post('/images/load', async (call) => {
       const options = { platform: platformParameter(call), signal: call.signal };
       return progressLines(images.load(call.body(), options)[Symbol.asyncIterator]());

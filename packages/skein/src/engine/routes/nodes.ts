@@ -5,6 +5,7 @@ import { NodeSpec_Membership as Membership } from '../../swarm/gen/specs_pb.js';
 import { NodeRole } from '../../swarm/gen/types_pb.js';
 import { node, nodeSpec } from '../convert/node.ts';
 import { matches, matchesLabels, parseFilters } from '../filters.ts';
+import { isObject, member } from '../json.ts';
 import { flagParameter, pathParameter, versionParameter } from '../parameters.ts';
 import { empty, get, json, post, remove } from '../reply.ts';
 import type { Engine, Route } from '../types.ts';
@@ -20,10 +21,17 @@ export function nodeRoutes({ swarm }: Engine): Route[] {
     }),
     get('/nodes/:id', (call) => json(node.encode(swarm.control().findNode(pathParameter(call, 'id'))))),
     post('/nodes/:id/update', async (call) => {
-      const spec = nodeSpec.decode(await call.json(), 'NodeSpec');
+      const body = await call.json();
+      const spec = nodeSpec.decode(body, 'NodeSpec');
       const version = versionParameter(call);
       const control = swarm.control();
-      control.updateNode(control.findNode(pathParameter(call, 'id')).id, version, spec);
+      const { id, spec: current } = control.findNode(pathParameter(call, 'id'));
+      // The zero values would demote a manager and activate a drained node.
+      if (current && isObject(body)) {
+        if (!member(body, 'Role')) spec.desiredRole = current.desiredRole;
+        if (!member(body, 'Availability')) spec.availability = current.availability;
+      }
+      control.updateNode(id, version, spec);
       return empty(200);
     }),
     remove('/nodes/:id', (call) => {

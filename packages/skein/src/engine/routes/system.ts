@@ -44,7 +44,8 @@ const credentials = goStruct({ username: goString, password: goString, serveradd
 
 function followEvents(engine: Engine, call: Call, listeners: { count: number }): Reply {
   const filters = parseFilters(call.query.get('filters'), eventFilters);
-  const since = timeParameter(call, 'since');
+  // Only an absent time leaves out past events.
+  const since = call.query.get('since') === '0' ? 0n : timeParameter(call, 'since');
   const until = timeParameter(call, 'until');
   const wanted = (event: EngineEvent): boolean =>
     (until === undefined || event.timeNano <= until) && eventMatches(event, filters);

@@ -84,3 +84,9 @@ test('parses devices with a path in the container and permissions', () => {
   assert.throws(() => parseDevice('/dev/a:/dev/b:x'), { message: 'bad mode specified: x' });
   assert.throws(() => parseDevice('/dev/a:b'), { message: 'b is not an absolute path' });
 });
+
+test("an empty --health-cmd keeps the image's check, and --add-host takes an IPv6 address in brackets", () => {
+  const { Healthcheck, HostConfig } = body('--health-cmd=', '--add-host=six=[::1]', 'image');
+  assert.doesNotMatch(JSON.stringify(Healthcheck), /Test/);
+  assert.deepEqual(HostConfig.ExtraHosts, ['six:::1']);
+});

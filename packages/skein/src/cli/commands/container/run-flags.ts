@@ -352,7 +352,7 @@ function healthcheckOf(flags: Flags): JsonObject | undefined {
   if (!given) return undefined;
   const duration = (name: string): number => (flags.changed(name) ? parseDuration(flags.text(name)) : 0);
   return {
-    ...(flags.changed('health-cmd') && { Test: ['CMD-SHELL', flags.text('health-cmd')] }),
+    ...(flags.text('health-cmd') !== '' && { Test: ['CMD-SHELL', flags.text('health-cmd')] }),
     Interval: duration('health-interval'),
     Timeout: duration('health-timeout'),
     StartPeriod: duration('health-start-period'),

@@ -130,8 +130,9 @@ function applyHealth(spec: JsonObject, flags: Flags): void {
 
 function applyLogging(spec: JsonObject, flags: Flags): void {
   if (!flags.changed('log-driver') && !flags.changed('log-opt')) return;
-  inside(spec, 'TaskTemplate').LogDriver = {
-    Name: flags.text('log-driver'),
+  const template = inside(spec, 'TaskTemplate');
+  template.LogDriver = {
+    Name: flags.changed('log-driver') ? flags.text('log-driver') : asText(asObject(template.LogDriver).Name),
     Options: keyValues(flags.list('log-opt')),
   };
 }
