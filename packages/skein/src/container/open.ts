@@ -1,6 +1,7 @@
 /** Starts the runtime: connects to containerd, prepares directories, and adopts containers of an earlier daemon. */
 
 import { dirname, join } from 'node:path';
+import { ConnectError } from '@connectrpc/connect';
 import {
   type EventBus,
   errorText,
@@ -24,6 +25,7 @@ import type { OpenDatagrams } from './remote-logs/index.ts';
 import { Runtime } from './runtime.ts';
 import { ContainerStore } from './state.ts';
 import type { ContainerRuntime } from './types.ts';
+import { settleUnrecorded } from './unrecorded.ts';
 import { VolumeStore } from './volume-store.ts';
 
 export interface ContainerRuntimeOptions {
@@ -93,12 +95,15 @@ export async function openContainerRuntime(options: ContainerRuntimeOptions): Pr
       managed,
       options.registries ?? (() => defaultRegistrySettings),
     );
+    await settleUnrecorded(context);
     await runtime.adopt(address);
+    for (const { Name, Status } of await runtime.volumes.list())
+      if (Status) options.logger.warn({ volume: Name, error: Status.Error }, 'a volume has no valid record');
     return runtime;
   } catch (error) {
     containerd[Symbol.dispose]();
     supervisor?.[Symbol.dispose]();
-    if (error instanceof SkeinError) throw error;
+    if (!(error instanceof ConnectError)) throw error;
     throw new SkeinError('Unavailable', `containerd at ${address}: ${errorText(error)}`, { cause: error });
   }
 }

@@ -1,15 +1,41 @@
-/** The stored state of each container, in `<directory>/<id>/config.json`. */
-import { mkdir, readdir, readFile, rm } from 'node:fs/promises';
+import { existsSync, statSync } from 'node:fs';
 import { join } from 'node:path';
+import * as z from 'zod';
 import { KeyedQueue, type Logger, SkeinError } from '../common/index.ts';
-import { writeDurably } from '../state/index.ts';
+import {
+  isVacant,
+  makeDirectoryDurably,
+  namesIn,
+  readStored,
+  removeDirectory,
+  writeDurably,
+  writeDurablySync,
+} from '../state/index.ts';
 import type { ContainerMount } from './mounts-requested.ts';
 import type { ResolvedConfig } from './oci/process.ts';
 import { zeroTime } from './time.ts';
 import type { ContainerState, HostConfig, MountPoint } from './types.ts';
 
 const fileName = 'config.json';
+/** This empty file orders the removal of a container, whatever its record says. */
+const givenUpName = 'given-up';
+const directoryMode = 0o710;
 const recordVersion = 1;
+
+/** Members that every record has. */
+const recordShape = z.looseObject({
+  version: z.literal(recordVersion, 'another version of Skein wrote it'),
+  phase: z.enum(['creating', 'ready', 'removing']),
+  id: z.string(),
+  name: z.string(),
+  imageId: z.string(),
+  config: z.looseObject({}),
+  hostConfig: z.looseObject({}),
+  mountPoints: z.array(z.looseObject({})),
+  anonymousVolumes: z.array(z.string()),
+  networkNamespace: z.string(),
+  state: z.looseObject({ Status: z.string(), Running: z.boolean(), Pid: z.number() }),
+});
 
 /** One container. `phase` shows a restarted daemon what a crash interrupted. */
 export interface ContainerRecord {
@@ -80,46 +106,74 @@ export class ContainerStore {
     const contents = JSON.stringify(record);
     await this.#queue.run(id, async () => {
       const directory = this.directoryOf(id);
-      await mkdir(directory, { recursive: true, mode: 0o710 });
+      makeDirectoryDurably(directory, directoryMode);
       await writeDurably(join(directory, fileName), contents);
     });
   }
 
   /** @returns the first process of a running container. @throws SkeinError Conflict if it does not run. */
   async processOf(id: string): Promise<number> {
-    const text = await readFile(join(this.directoryOf(id), fileName), 'utf8').catch(() => '{}');
-    const { state } = JSON.parse(text) as Partial<ContainerRecord>;
+    const state = this.read(id)?.state;
     if (state?.Running) return state.Pid;
     throw new SkeinError('Conflict', `cannot join the namespaces of container ${id}: it is not running`);
   }
 
   async remove(id: string): Promise<void> {
-    await this.#queue.run(id, () => rm(this.directoryOf(id), { recursive: true, force: true }));
+    await this.#queue.run(id, () => removeDirectory(this.directoryOf(id), [fileName, givenUpName]));
   }
 
-  /** @returns all records. A directory without a record was interrupted in its creation or removal, and is removed. */
+  /** @returns the IDs of all containers that have a directory. */
+  ids(): string[] {
+    return namesIn(this.#directory).filter((id) => !id.startsWith('.') && statSync(this.directoryOf(id)).isDirectory());
+  }
+
+  pathOf(id: string): string {
+    return join(this.directoryOf(id), fileName);
+  }
+
+  /** @returns undefined if there is no record. @throws DamagedState */
+  read(id: string): ContainerRecord | undefined {
+    const remedy = `run "touch ${this.givenUpPath(id)}" to give up the container`;
+    return readStored(this.pathOf(id), (text) => withMounts(parseRecord(text)), remedy);
+  }
+
+  /** @returns the records of all containers that were not given up. @throws DamagedState */
   async load(logger: Logger): Promise<ContainerRecord[]> {
-    await mkdir(this.#directory, { recursive: true, mode: 0o710 });
-    const records: ContainerRecord[] = [];
-    for (const id of await readdir(this.#directory)) {
-      const record = await this.#read(id, logger);
-      if (record) records.push(record);
-    }
-    return records;
+    makeDirectoryDurably(this.#directory, directoryMode);
+    return this.ids().flatMap((id) => {
+      if (this.isGivenUp(id)) return [];
+      const record = this.read(id);
+      // Earlier releases did not remove the record last.
+      if (!record)
+        logger.warn({ path: this.pathOf(id) }, 'a directory has no record: remove it unless you need its logs');
+      return record ?? [];
+    });
   }
 
-  async #read(id: string, logger: Logger): Promise<ContainerRecord | undefined> {
-    const path = join(this.directoryOf(id), fileName);
-    try {
-      const record = JSON.parse(await readFile(path, 'utf8')) as ContainerRecord;
-      if (record.version === recordVersion) return withMounts(record);
-      logger.error({ path }, 'ignoring a container record of another version of Skein');
-    } catch (error) {
-      if ((error as NodeJS.ErrnoException).code === 'ENOENT') await this.remove(id);
-      else logger.error({ err: error, path }, 'ignoring an unreadable container record');
-    }
-    return undefined;
+  isVacant(id: string): boolean {
+    return isVacant(this.directoryOf(id), fileName);
   }
+
+  givenUpPath(id: string): string {
+    return join(this.directoryOf(id), givenUpName);
+  }
+
+  isGivenUp(id: string): boolean {
+    return existsSync(this.givenUpPath(id));
+  }
+
+  /** Makes the next runtime remove the container, but not its volumes. */
+  giveUp(id: string): void {
+    makeDirectoryDurably(this.directoryOf(id), directoryMode);
+    writeDurablySync(this.givenUpPath(id), '');
+  }
+}
+
+/** Keeps the order of members, which `docker inspect` shows. */
+function parseRecord(text: string): ContainerRecord {
+  const record: unknown = JSON.parse(text);
+  recordShape.parse(record);
+  return record as ContainerRecord;
 }
 
 /** Skein 0.1 kept the mounts of all options in HostConfig.Mounts. */

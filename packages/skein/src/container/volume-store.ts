@@ -2,10 +2,22 @@
  * The volumes of this host: one directory each, with a record. What a volume's driver options name is mounted while
  * containers that use it run.
  */
-import { type FileHandle, lstat, mkdir, open, readdir, readFile, rm, stat } from 'node:fs/promises';
+
+import { existsSync } from 'node:fs';
+import { type FileHandle, lstat, mkdir, open, readdir, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
+import * as z from 'zod';
 import { type EventBus, KeyedQueue, newHexId, SkeinError } from '../common/index.ts';
-import { writeDurably } from '../state/index.ts';
+import {
+  DamagedState,
+  isVacant,
+  json,
+  namesIn,
+  readStored,
+  removeDirectory,
+  renameDurably,
+  writeDurably,
+} from '../state/index.ts';
 import { isMountPoint, mountsBelow, unmount } from './mounts.ts';
 import { volumePath } from './oci/mounts.ts';
 import { at, entriesOf, openDirectoryAt } from './root-directory.ts';
@@ -18,7 +30,13 @@ const maximumDepth = 500;
 /** Label of volumes without a given name (moby volume/service: AnonymousLabel). */
 export const anonymousLabel = 'com.docker.volume.anonymous';
 
-type VolumeRecord = Pick<Volume, 'CreatedAt' | 'Labels' | 'Options'>;
+/** Begins the name of a volume's directory until it is complete. No volume has such a name. */
+const creatingPrefix = '.creating-';
+const remedy = 'write {} to it, which keeps the data but not the labels and driver options';
+
+const strings = z.record(z.string(), z.string()).nullish();
+const recordShape = z.looseObject({ CreatedAt: z.string().optional(), Labels: strings, Options: strings });
+type VolumeRecord = z.infer<typeof recordShape>;
 
 export class VolumeStore implements Volumes {
   readonly #directory: string;
@@ -54,11 +72,13 @@ export class VolumeStore implements Volumes {
         Labels: request.name ? labels : { ...labels, [anonymousLabel]: '' },
         Options: Object.keys(options).length > 0 ? options : null,
       };
+      const creating = creatingPrefix + newHexId();
       try {
-        await mkdir(volumePath(this.#directory, name), { recursive: true, mode: 0o755 });
-        await writeDurably(join(this.#directory, name, recordFile), JSON.stringify(record));
+        await mkdir(volumePath(this.#directory, creating), { recursive: true, mode: 0o755 });
+        await writeDurably(this.#recordPath(creating), JSON.stringify(record));
+        renameDurably(join(this.#directory, creating), join(this.#directory, name));
       } catch (error) {
-        await rm(join(this.#directory, name), { recursive: true, force: true });
+        await rm(join(this.#directory, creating), { recursive: true, force: true });
         throw error;
       }
       this.#publish('create', name);
@@ -69,7 +89,10 @@ export class VolumeStore implements Volumes {
   /** Mounts what the volume's options name, unless it is mounted. @param user a container, until `release`. */
   async hold(name: string, user: string): Promise<void> {
     await this.#queue.run(name, async () => {
-      const { Options, Mountpoint } = await this.inspect(name);
+      const { Options, Mountpoint, Status } = await this.inspect(name);
+      // The lost options may name a server, and the container would write to this disk instead.
+      // Volumes of earlier releases may have no record at all.
+      if (Status && existsSync(this.#recordPath(name))) throw new SkeinError('FailedPrecondition', Status.Error);
       if (Options === null) return;
       if (!(await isMountPoint(Mountpoint))) await mountVolume(name, Mountpoint, Options);
       this.#holders.set(name, new Set([...(this.#holders.get(name) ?? []), user]));
@@ -89,7 +112,10 @@ export class VolumeStore implements Volumes {
 
   /** Adopts the mounts of an earlier daemon. @param running containers with the names of their volumes. */
   async adopt(running: ReadonlyMap<string, readonly string[]>): Promise<void> {
+    for (const name of namesIn(this.#directory).filter((each) => each.startsWith(creatingPrefix)))
+      await rm(join(this.#directory, name), { recursive: true });
     for (const { Name, Options } of await this.list()) {
+      if (isVacant(join(this.#directory, Name), recordFile)) await this.#delete(Name);
       if (Options === null) continue;
       const users = [...running].filter(([, names]) => names.includes(Name)).map(([id]) => id);
       await this.#queue.run(Name, async () => {
@@ -151,7 +177,7 @@ export class VolumeStore implements Volumes {
     const [mounted] = await mountsBelow(path);
     if (mounted !== undefined)
       throw new SkeinError('Conflict', `remove ${name}: ${mounted} is a mount point: unmount it first`);
-    await rm(path, { recursive: true, force: true });
+    await removeDirectory(path, [recordFile]);
   }
 
   async size(name: string): Promise<number> {
@@ -167,8 +193,7 @@ export class VolumeStore implements Volumes {
     // The path itself is not touched: it may be on a server that does not answer.
     const found = await stat(join(this.#directory, name)).catch(ifAbsent(undefined));
     if (!found?.isDirectory()) return undefined;
-    const text = await readFile(join(this.#directory, name, recordFile), 'utf8').catch(ifAbsent('{}'));
-    const record = JSON.parse(text) as Partial<VolumeRecord>;
+    const { record, error } = this.#readRecord(name);
     return {
       CreatedAt: record.CreatedAt ?? found.birthtime.toISOString(),
       Driver: 'local',
@@ -177,7 +202,23 @@ export class VolumeStore implements Volumes {
       Name: name,
       Options: record.Options ?? null,
       Scope: 'local',
+      ...(error && { Status: { Error: error.message } }),
     };
+  }
+
+  #readRecord(name: string): { record: VolumeRecord; error?: DamagedState } {
+    const path = this.#recordPath(name);
+    try {
+      const record = readStored(path, json(recordShape), remedy);
+      return record ? { record } : { record: {}, error: new DamagedState([{ path, problem: 'is missing', remedy }]) };
+    } catch (error) {
+      if (error instanceof DamagedState) return { record: {}, error };
+      throw error;
+    }
+  }
+
+  #recordPath(name: string): string {
+    return join(this.#directory, name, recordFile);
   }
 
   #publish(action: string, name: string): void {

@@ -24,10 +24,16 @@ import {
 } from '../executor/index.ts';
 
 import { createOverlayDriver, HostGuard, NodeNetworks, type OverlayDriver } from '../network/index.ts';
-import { ClusterNetwork, ContainerNamespaces, ContainerNetwork, defaultDataPathPort } from '../sandbox/index.ts';
+import {
+  ClusterNetwork,
+  ContainerNamespaces,
+  ContainerNetwork,
+  defaultDataPathPort,
+  ingressSandboxId,
+} from '../sandbox/index.ts';
 
 import { type LocalContainers, openLocalContainers } from '../standalone/index.ts';
-import { layoutOf, migrate, migrations } from '../state/index.ts';
+import { layoutOf } from '../state/index.ts';
 import { managerPlugins } from '../swarm/manager/index.ts';
 import { type HostExecutorFactory, openSwarmNode } from '../swarm/node/index.ts';
 import { DaemonDiagnosis } from './diagnosis.ts';
@@ -42,10 +48,11 @@ import { systemdNotifier } from './notify.ts';
 import { managedContainerd, type Paths, pathsOf, protectDirectories } from './paths.ts';
 import { removeDirectories, removeObjects } from './removal.ts';
 import { hostRoutes } from './routes.ts';
+import { openStoredState } from './stored-state/index.ts';
 import { createTracer } from './tracer.ts';
 import { openTraffic } from './traffic.ts';
 import { checkSettings, engineSettings, labelsOf, logLevelOf, registrySettings } from './translate.ts';
-import { engineId, productVersion } from './version.ts';
+import { productVersion } from './version.ts';
 
 /** Checks the configuration as the daemon does when it starts. @throws SkeinError InvalidArgument. */
 export function checkConfiguration(source: ConfigurationSource): void {
@@ -81,7 +88,7 @@ export async function removeEverything(source: ConfigurationSource): Promise<voi
   end.defer(limitExit);
   const settings = readSettings(source);
   const { dataRoot, execRoot } = pathsOf(settings);
-  await runParts(source, removeObjects);
+  await runParts(source, removeObjects, { isPurge: true });
   await stopManagedContainerd(managedContainerd({ dataRoot, execRoot }));
   await removeDirectories({ dataRoot, execRoot });
   // Last, because it fails on hosts that do not permit BPF.
@@ -93,6 +100,7 @@ export async function removeEverything(source: ConfigurationSource): Promise<voi
 async function runParts(
   source: ConfigurationSource,
   work: (parts: Parameters<typeof removeObjects>[0]) => Promise<unknown>,
+  { isPurge = false } = {},
 ): Promise<void> {
   const settings = readSettings(source);
   checkSettings(settings);
@@ -103,9 +111,9 @@ async function runParts(
   const { socketPath, tcp } = listenAddresses(settings);
   protectDirectories(options, socketPath);
   explainFullDisks([options.dataRoot, options.execRoot]);
-  parts.use(lockDataRoot(options.dataRoot));
+  parts.use(lockDataRoot(options.dataRoot, options.execRoot));
   const layout = layoutOf(options.dataRoot);
-  await migrate({ ...options, logger: logger.child({ component: 'state' }) }, migrations);
+  const stored = await openStoredState(options, logger.child({ component: 'state' }), isPurge);
   parts.use(new IdleCollector());
   const loop = parts.use(new LoopMonitor(logger.child({ component: 'daemon' })));
   const { pidfile } = settings;
@@ -115,7 +123,7 @@ async function runParts(
   }
 
   const events = new EventBus();
-  const id = engineId(options.dataRoot);
+  const id = stored.engineId;
   const live = parts.use(
     new LiveSettings({
       source,
@@ -185,7 +193,10 @@ async function runParts(
       logger: logger.child({ component: 'sandbox' }),
     }),
   );
+  await stopContainers(runtime, stored.toStop);
   await network.adopt(await networkedContainers(runtime));
+  // It may depend on a lost record. A member of a swarm creates it again.
+  if (stored.hasLosses) await network.down(ingressSandboxId);
   nodeNetworks.renewDefault(network.nodeEndpoints(predefinedId({ host: { id } }, 'bridge')).length > 0);
   const attachments = new Attachments(logger.child({ component: 'executor' }));
   const diagnosis = parts.use(
@@ -271,6 +282,10 @@ async function runParts(
     // No gossip will tell which names and services of a former swarm are gone.
     discovery.leaveCluster();
     balancer.leaveCluster();
+    if (stored.hasLosses) {
+      await overlay.leaveCluster({ removeGateway: true });
+      await overlay.setTunnel(undefined);
+    }
   }
   parts.use(
     await startEngine({
@@ -370,6 +385,11 @@ function openOverlay(settings: Settings, guard: HostGuard, events: EventBus, log
     fastPath: settings['fast-path'],
     addressPools: settings['default-address-pools'],
   });
+}
+
+async function stopContainers(runtime: ContainerRuntime, ids: ReadonlySet<string>): Promise<void> {
+  const running = (await runtime.list()).filter(({ Id, State }) => ids.has(Id) && State.Running);
+  await Promise.all(running.map(({ Id }) => runtime.stop(Id)));
 }
 
 /** @returns the containers with a network: running ones, and created ones that have not started yet. */

@@ -1,7 +1,8 @@
 /** Keeps names on disk, for the time between the daemon's start and the first reports of its tasks and of gossip. */
-import { readFileSync, renameSync, writeFileSync } from 'node:fs';
+import { readFileSync } from 'node:fs';
 import * as z from 'zod';
 import { errorText, type Logger } from '../common/index.ts';
+import { writeCache } from '../state/index.ts';
 
 /** Changes are written together, in milliseconds. */
 const writeDelayMs = 500;
@@ -54,8 +55,7 @@ export class RememberedNames implements Disposable {
     clearTimeout(this.#timer);
     this.#timer = undefined;
     try {
-      writeFileSync(`${this.#path}.new`, JSON.stringify([...this.#entries.values()]), { mode: 0o600 });
-      renameSync(`${this.#path}.new`, this.#path);
+      writeCache(this.#path, JSON.stringify([...this.#entries.values()]));
     } catch (error) {
       this.#logger.warn({ path: this.#path, error: errorText(error) }, 'cannot store the names of containers');
     }

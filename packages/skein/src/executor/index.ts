@@ -8,4 +8,4 @@
 export { type Attachment, Attachments } from './attachments.ts';
 export { ContainerExecutor, type ContainerExecutorOptions } from './executor.ts';
 export { parseGenericResource } from './generic-resources.ts';
-export { containerIdOf } from './names.ts';
+export { containerIdOf, taskLabel } from './names.ts';

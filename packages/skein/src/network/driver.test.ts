@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { existsSync, mkdirSync, readdirSync, rmdirSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, readdirSync, rmdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -157,14 +157,12 @@ test('a host whose rules cannot be changed joins the cluster, and logs why they 
   host.driver = underlay.driverFor(host);
 });
 
-test('a daemon starts although it cannot read or remove what an earlier one left', async () => {
+test('a daemon starts although it cannot remove what an earlier one left', async () => {
   await using underlay = new TestUnderlay('not-adopted');
   const host = await underlay.addHost();
   const ended = await host.driver.createSandbox(testSandbox('aa', 3, [testNetwork(16)]));
   const running = await host.driver.createSandbox(testSandbox('bb', 4, [testNetwork(17)]));
   await host.driver[Symbol.asyncDispose]();
-  const stranger = `${host.stateDirectory}/sandboxes/cc.json`;
-  writeFileSync(stranger, '{"spec":{"containerId":"cc"}}');
   // Removing a directory in place of a namespace file fails.
   const blocked = join(host.namespaceDirectory, networkNamespaceName(testNetwork(18).id));
   NetworkNamespace.delete(ended.networkNamespace);
@@ -176,7 +174,6 @@ test('a daemon starts although it cannot read or remove what an earlier one left
 
   host.driver = underlay.driverFor(host);
   await host.driver.adopt(new Set([running.containerId]));
-  assert.ok(existsSync(`${stranger}.unreadable`));
   assert.deepEqual(
     host.driver.networks().map(({ network }) => network.name),
     ['net17'],

@@ -27,8 +27,9 @@ export { endpointSettings } from './node/endpoint-options.ts';
 export { gatewayOf, isClosed } from './node/gateways.ts';
 export { addressesOf, defaultNetworkName, NodeNetworks } from './node/node-networks.ts';
 export type { AddressPool } from './node/pools.ts';
+export { nodeNetworkRecords } from './node/records.ts';
 export { decodePeer, peerTable } from './peer-exchange.ts';
-
+export { overlayRecords } from './state.ts';
 export { subnetsOf } from './subnets.ts';
 export type * from './types.ts';
 export { tunnelNamespaceName } from './wireguard/underlay.ts';

@@ -83,6 +83,13 @@ const shapes = {
   gateway: z.looseObject({ id: z.string(), subnet: z.string(), gateway: z.string(), created: z.string() }),
 } as const;
 
+/** The records that running containers depend on. */
+export const overlayRecords = (directory: string) => ({
+  sandboxes: { directory: join(directory, 'sandboxes'), shape: shapes.sandbox },
+  networks: { directory: join(directory, 'networks'), shape: shapes.network },
+  gateway: { directory: join(directory, 'gateway'), shape: shapes.gateway },
+});
+
 export class OverlayState {
   readonly sandboxes: Collection<StoredSandbox>;
   readonly networks: Collection<StoredNetwork>;
@@ -90,9 +97,10 @@ export class OverlayState {
   readonly keyUse: Collection<StoredKeyUse>;
 
   constructor(directory: string, logger: Logger) {
-    this.sandboxes = new Collection(join(directory, 'sandboxes'), logger, shapes.sandbox);
-    this.networks = new Collection(join(directory, 'networks'), logger, shapes.network);
-    this.gateway = new Collection(join(directory, 'gateway'), logger, shapes.gateway);
-    this.keyUse = new Collection(join(directory, 'encryption'), logger, shapes.keyUse);
+    const { sandboxes, networks, gateway } = overlayRecords(directory);
+    this.sandboxes = new Collection(sandboxes.directory, logger, sandboxes.shape);
+    this.networks = new Collection(networks.directory, logger, networks.shape);
+    this.gateway = new Collection(gateway.directory, logger, gateway.shape);
+    this.keyUse = new Collection(join(directory, 'encryption'), logger, shapes.keyUse, { isReplaceable: true });
   }
 }

@@ -15,5 +15,7 @@ export {
   type GossipReport,
 } from './cluster-network.ts';
 export { ContainerNetwork } from './container-network.ts';
-export { ContainerNamespaces } from './namespaces.ts';
+export { ingressSandboxId } from './ingress-entrance.ts';
+export { ContainerNamespaces, containerNamespaceName } from './namespaces.ts';
+export { gatewayKey, sandboxRecords } from './records.ts';
 export type * from './types.ts';

@@ -16,22 +16,22 @@ export class ContainerNamespaces {
 
   /** @returns the namespace's file. */
   path(containerId: string): string {
-    return this.#directory.path(nameOf(containerId));
+    return this.#directory.path(containerNamespaceName(containerId));
   }
 
   /** Opens the namespace, and creates it if necessary. The caller disposes of it. */
   ensure(containerId: string): NetworkNamespace {
-    return this.#directory.ensure(nameOf(containerId));
+    return this.#directory.ensure(containerNamespaceName(containerId));
   }
 
   /** Removes the namespace and its links, if it exists. */
   delete(containerId: string): void {
-    this.#directory.delete(nameOf(containerId));
+    this.#directory.delete(containerNamespaceName(containerId));
   }
 
   /** Removes the namespaces of all other containers. Those that cannot be removed are logged: the next daemon tries again. */
   retain(containerIds: Iterable<string>, logger: Logger): void {
-    const kept = new Set([...containerIds].map(nameOf));
+    const kept = new Set([...containerIds].map(containerNamespaceName));
     for (const namespace of this.#directory.list().filter((name) => !kept.has(name))) {
       try {
         this.#directory.delete(namespace);
@@ -47,4 +47,4 @@ export function sandboxIdOf(containerId: string): string {
   return createHash('sha256').update(`skein sandbox of container ${containerId}`).digest('hex');
 }
 
-const nameOf = (containerId: string): string => sandboxIdOf(containerId).slice(0, nameLength);
+export const containerNamespaceName = (containerId: string): string => sandboxIdOf(containerId).slice(0, nameLength);

@@ -32,6 +32,8 @@ const recordShape = z.looseObject({
   ports: z.array(z.looseObject({ hostPort: z.number() })),
 });
 
+export const sandboxRecords = (directory: string) => ({ directory, shape: recordShape });
+
 export class SandboxRecords {
   readonly #store: Collection<SandboxRecord>;
   /** By container ID. BOUNDED by the containers of this host. */

@@ -1,5 +1,3 @@
-/** Standalone containers: how they are created, started, stopped, restarted and removed. */
-import { join } from 'node:path';
 import {
   type EngineEvent,
   type EventBus,
@@ -16,7 +14,7 @@ import { AttachmentSweep } from './attachment-sweep.ts';
 import { Connections, networksOf } from './connections.ts';
 import { Networking } from './networking.ts';
 import type { NetworkMode, PlainRecord } from './record.ts';
-import { Register } from './register.ts';
+import { Register, standaloneRecords } from './register.ts';
 import { restarts } from './restart.ts';
 import { Restarter } from './restarter.ts';
 import { Starter } from './starter.ts';
@@ -54,7 +52,7 @@ class PlainContainers implements LocalContainers {
   constructor(options: LocalContainersOptions) {
     this.#options = options;
     const { stateDirectory, events, logger } = options;
-    const register = new Register(join(stateDirectory, 'containers'), logger);
+    const register = new Register(standaloneRecords(stateDirectory).directory, logger);
     const networking = new Networking({ ...options, save: (record) => register.save(record) });
     this.#register = register;
     this.#networking = networking;

@@ -6,4 +6,5 @@
  * change on disk first, so that a killed daemon leaves nothing unknown.
  */
 export { type LocalContainersOptions, openLocalContainers } from './containers.ts';
+export { standaloneRecords } from './register.ts';
 export type * from './types.ts';

@@ -6,12 +6,11 @@ import { test } from 'node:test';
 import { silentLogger } from '../common/index.ts';
 import { Register } from './register.ts';
 
-test('a file that is not a record is set aside and does not break anything else', (t) => {
+test('a file that is not a record is named and stays', (t) => {
   const directory = mkdtempSync(join(tmpdir(), 'skein-register-'));
   t.after(() => rmSync(directory, { recursive: true }));
   writeFileSync(join(directory, 'stranger.json'), '{"containerId":"stranger"}');
   const register = new Register(directory, silentLogger());
-  register.load();
-  assert.deepEqual(register.all(), []);
-  assert.deepEqual(readdirSync(directory), ['stranger.json.unreadable']);
+  assert.throws(() => register.load(), /stranger\.json is damaged/);
+  assert.deepEqual(readdirSync(directory), ['stranger.json']);
 });

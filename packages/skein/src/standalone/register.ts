@@ -1,4 +1,6 @@
 /** The records of this host's standalone containers, in memory and on disk. Changes of a container run one at a time. */
+
+import { join } from 'node:path';
 import * as z from 'zod';
 import { KeyedQueue, type Logger, SkeinError } from '../common/index.ts';
 import { Collection } from '../state/index.ts';
@@ -10,6 +12,11 @@ const recordShape = z.looseObject({
   name: z.string(),
   mode: z.looseObject({ kind: z.string() }),
   networks: z.array(z.looseObject({ target: z.string() })),
+});
+
+export const standaloneRecords = (stateDirectory: string) => ({
+  directory: join(stateDirectory, 'containers'),
+  shape: recordShape,
 });
 
 export class Register {

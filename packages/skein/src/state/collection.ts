@@ -1,22 +1,32 @@
-/** State on disk: folders of JSON files. */
-import { readdirSync, readFileSync, renameSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import * as z from 'zod';
-import { errorText, type Logger } from '../common/index.ts';
-import { makeDirectoryDurably, removeDurably, writeDurablySync } from './writer.ts';
+import type { Logger } from '../common/index.ts';
+import { damagedSuffix } from './damage.ts';
+import { json, namesIn, readStored } from './reader.ts';
+import { makeDirectoryDurably, removeDurably, renameDurably, writeDurablySync } from './writer.ts';
 
 const suffix = '.json';
+
+export const recordPath = (directory: string, key: string): string => join(directory, key + suffix);
+
+export const keysIn = (directory: string): string[] =>
+  namesIn(directory).flatMap((name) => (name.endsWith(suffix) ? [basename(name, suffix)] : []));
 
 /** A folder of JSON files, one for each key. */
 export class Collection<T> {
   readonly #directory: string;
   readonly #logger: Logger;
   readonly #shape: z.ZodType;
+  readonly #isReplaceable: boolean;
   /** Key → JSON as it is on disk, so that what has not changed is not written again. BOUNDED by the files. */
   readonly #written = new Map<string, string>();
 
-  /** @param shape what a file must have to be a `T`. */
-  constructor(directory: string, logger: Logger, shape: z.ZodType = z.unknown()) {
+  /**
+   * @param shape what a file must have to be a `T`.
+   * @param options.isReplaceable whether the owner loses nothing without a file. A damaged one is then renamed and logged.
+   */
+  constructor(directory: string, logger: Logger, shape: z.ZodType = z.unknown(), { isReplaceable = false } = {}) {
+    this.#isReplaceable = isReplaceable;
     this.#directory = directory;
     this.#shape = shape;
     this.#logger = logger;
@@ -36,23 +46,25 @@ export class Collection<T> {
     removeDurably(this.#path(key));
   }
 
-  /** Reads all values. An unreadable file is reported and set aside: its objects are then removed as unknown. */
+  /** Reads all values. @throws DamagedState */
   all(): Map<string, T> {
     const values = new Map<string, T>();
-    for (const name of readdirSync(this.#directory)) {
-      if (!name.endsWith(suffix)) continue;
-      const path = join(this.#directory, name);
+    for (const key of keysIn(this.#directory)) {
+      const path = this.#path(key);
       try {
-        values.set(basename(name, suffix), this.#shape.parse(JSON.parse(readFileSync(path, 'utf8'))) as T);
+        const value = readStored(path, json(this.#shape), 'remove it');
+        if (value !== undefined) values.set(key, value as T);
       } catch (error) {
-        this.#logger.error({ path, error: errorText(error) }, 'unreadable state file set aside');
-        renameSync(path, `${path}.unreadable`);
+        if (!this.#isReplaceable) throw error;
+        this.#logger.warn({ path, keptAs: path + damagedSuffix }, 'replacing a damaged file');
+        renameDurably(path, path + damagedSuffix);
+        this.#written.delete(key);
       }
     }
     return values;
   }
 
   #path(key: string): string {
-    return join(this.#directory, `${key}${suffix}`);
+    return recordPath(this.#directory, key);
   }
 }

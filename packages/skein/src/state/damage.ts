@@ -1,10 +1,14 @@
 /** Errors for stored files that cannot be used. */
 import { SkeinError } from '../common/index.ts';
 
+/** Ends the name of a damaged file that the daemon has replaced by itself. */
+export const damagedSuffix = '.damaged';
+
 export interface Damage {
   readonly path: string;
   /** Continues a sentence that begins with the path: `is missing`. */
   readonly problem: string;
+  readonly reason?: string | undefined;
   /** The way on for a user without a backup. */
   readonly remedy: string;
 }
@@ -20,5 +24,5 @@ export class DamagedState extends SkeinError {
   }
 }
 
-const describe = ({ path, problem, remedy }: Damage): string =>
-  `${path} ${problem}. Restore it from a backup, or ${remedy}.`;
+const describe = ({ path, problem, reason, remedy }: Damage): string =>
+  `${path} ${problem}: restore it from a backup, or ${remedy}.${reason ? ` Cause: ${reason}.` : ''}`;

@@ -2,13 +2,17 @@
  * state: the files in the data root. It owns their layout, the durable writer, reading with schemas, the format version and
  * migrations. Each other folder defines the content of its own files.
  */
-export { Collection } from './collection.ts';
-export { type Damage, DamagedState } from './damage.ts';
+
+export { Audit, type Loss } from './audit.ts';
+export { Collection, keysIn, recordPath } from './collection.ts';
+export { type Damage, DamagedState, damagedSuffix } from './damage.ts';
+export { databaseFiles, readDatabase } from './database.ts';
 export { hostFormat } from './format.ts';
 export { dataNames, type Layout, layoutOf } from './layout.ts';
 export { migrate } from './migrate.ts';
 export { migrations } from './migrations/index.ts';
 export { json, namesIn, readStored } from './reader.ts';
+export { isVacant, removeDirectory, setAsideIn } from './removal.ts';
 export {
   makeDirectoryDurably,
   removeDurably,

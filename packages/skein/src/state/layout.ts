@@ -9,6 +9,8 @@ export function layoutOf(dataRoot: string) {
     format: at('format.json'),
     migration: at('migration.json'),
     backups: at('migration-backups'),
+    giveUp: at('give-up-damaged'),
+    setAside: at('set-aside'),
     lock: at('skeind.pid'),
     engineId: at('engine-id'),
     build: at('build'),

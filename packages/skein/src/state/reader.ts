@@ -21,7 +21,7 @@ export function readStored<T>(path: string, parse: Parser<T>, remedy: string): T
     return parse(text);
   } catch (cause) {
     if (isAbsent(cause)) return undefined;
-    throw new DamagedState([{ path, problem: `is damaged (${reasonOf(cause)})`, remedy }], { cause });
+    throw new DamagedState([{ path, problem: 'is damaged', reason: reasonOf(cause), remedy }], { cause });
   }
 }
 

@@ -2,9 +2,10 @@
  * Sends a container's log to a server. It reads the log on the local disk, so that `docker logs` works, containers never
  * wait for the server, and a server that was away gets everything that the disk still has.
  */
-import { readFileSync, renameSync, writeFileSync } from 'node:fs';
+import { readFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { errorText, type RepeatedMessages } from '../../common/index.ts';
+import { writeCache } from '../../state/index.ts';
 import { nowNanoseconds, parseTime } from '../time.ts';
 import type { LogEntry, LogOptions as ReadOptions } from '../types.ts';
 import { type LogTarget, type OpenDatagrams, openTarget } from './target.ts';
@@ -123,8 +124,7 @@ export class LogShipper {
     this.#storedMs = Date.now();
     const { positionFile } = this.#options;
     try {
-      writeFileSync(`${positionFile}.new`, `${this.#position.time} ${this.#position.count}\n`, { mode: 0o600 });
-      renameSync(`${positionFile}.new`, positionFile);
+      writeCache(positionFile, `${this.#position.time} ${this.#position.count}\n`);
     } catch (error) {
       // The container was removed.
       if ((error as NodeJS.ErrnoException).code !== 'ENOENT') this.#report(error, 'cannot store the position of a log');

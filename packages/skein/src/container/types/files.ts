@@ -10,6 +10,8 @@ export interface Volume {
   Name: string;
   Options: Record<string, string> | null;
   Scope: string;
+  /** Present if the volume's record is damaged or missing. Its labels are then unknown, so it must not be pruned. */
+  Status?: { Error: string };
 }
 
 /** Volumes of this host: directories that outlive containers. */

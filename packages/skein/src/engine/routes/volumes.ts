@@ -64,7 +64,8 @@ async function prune({ runtime, logger }: Engine, call: Call): Promise<Reply> {
   const all = call.apiVersion < 42 || booleanFilter(filters, 'all') === true;
   const deleted: string[] = [];
   let space = 0;
-  for (const { Name, Labels } of await volumes.list()) {
+  for (const { Name, Labels, Status } of await volumes.list()) {
+    if (Status?.Error) continue;
     const labels = Labels ?? {};
     if (volumes.users(Name).length > 0 || !(all || anonymousLabel in labels)) continue;
     if (!isPrunable(filters, labels, 0, undefined)) continue;

@@ -34,7 +34,7 @@ const forwardingSetting = { ipv4: 'net.ipv4.ip_forward', ipv6: 'net.ipv6.conf.al
 const uplinkKinds: readonly (string | undefined)[] = [undefined, 'vlan', 'bond', 'team'];
 const stateKey = 'host';
 
-const stored = z.object({
+const stored = z.looseObject({
   /** Identifies the network namespace. Forwarding is off again after a reboot. */
   lifetime: z.string(),
   /** Links that forwarded nothing before Skein turned forwarding on, by family. */
@@ -69,7 +69,7 @@ export class HostGuard implements Disposable {
     this.#host = host;
     this.#separatesLinks = separatesLinks;
     this.#logger = logger;
-    this.#store = new Collection(stateDirectory, logger, stored);
+    this.#store = new Collection(stateDirectory, logger, stored, { isReplaceable: true });
     const open = (family: TableFamily): ManagedTable<GuardRules> =>
       ManagedTable.open(host, {
         table: { family, name: tableName },

@@ -4,6 +4,7 @@
  */
 import { type Logger, newHexId, SkeinError } from '../../common/index.ts';
 import { Collection } from '../../state/index.ts';
+import { configNetworkShape } from './records.ts';
 import type { NetworkConfig } from './types.ts';
 
 export interface ConfigNetwork extends NetworkConfig {
@@ -19,7 +20,7 @@ export class ConfigNetworks {
   readonly #networks: Map<string, ConfigNetwork>;
 
   constructor(stateDirectory: string, logger: Logger) {
-    this.#store = new Collection(stateDirectory, logger);
+    this.#store = new Collection(stateDirectory, logger, configNetworkShape);
     this.#networks = this.#store.all();
   }
 

@@ -1,5 +1,3 @@
-/** The networks of this host: the default one and those that users create. Every method is safe to repeat. */
-import { join } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import { type NetworkNamespace, normalizeAddress, Prefix, RouteSocket } from '@skein/netlink';
 import { type EventBus, errorText, type Logger, newHexId, SkeinError } from '../../common/index.ts';
@@ -13,6 +11,7 @@ import { linkAlias, plainAddresses, vethName } from '../names.ts';
 import { allocateAddress, notOnNetwork } from './addresses.ts';
 import { ConfigNetworks } from './config-networks.ts';
 import { type AddressPool, chooseIpv6Subnet, chooseSubnet, isRoutedElsewhere } from './pools.ts';
+import { nodeNetworkRecords } from './records.ts';
 import type {
   EndpointPlace,
   EndpointRequest,
@@ -68,8 +67,9 @@ export class NodeNetworks implements Disposable {
     this.#pools = options.addressPools;
     this.#host = host;
     this.#defaultId = defaultId;
-    this.#store = new Collection(stateDirectory, logger);
-    this.configs = new ConfigNetworks(join(stateDirectory, 'configs'), logger);
+    const { networks, configs } = nodeNetworkRecords(stateDirectory);
+    this.#store = new Collection(networks.directory, logger, networks.shape);
+    this.configs = new ConfigNetworks(configs.directory, logger);
     this.#events = events;
     this.#logger = logger;
     this.#networks = new Map([...this.#store.all()].map(([id, network]) => [id, withDriver(network)]));

@@ -7,7 +7,7 @@ import { type KnownManager, KnownManagers } from './managers.ts';
 import { SessionKeeper } from './session-keeper.ts';
 import { SessionSettings } from './session-settings.ts';
 import { StatusReporter } from './status-reporter.ts';
-import { TaskDatabase } from './task-database.ts';
+import { openTaskDatabase, type TaskDatabase } from './task-database.ts';
 import type { AttachmentRequest, Executor } from './types.ts';
 import { Worker } from './worker.ts';
 
@@ -103,7 +103,11 @@ export class Agent {
       options.managers,
       options.logger,
     );
-    const agent = new Agent(options, managers, new TaskDatabase(join(options.stateDirectory, taskFile)));
+    const agent = new Agent(
+      options,
+      managers,
+      openTaskDatabase(join(options.stateDirectory, taskFile), options.logger),
+    );
     agent.#worker.start();
     options.identity.startRenewal(() => managers.addresses().map((address) => agent.#route(address)));
     agent.#running = agent.#keeper.run(agent.#closing.signal);

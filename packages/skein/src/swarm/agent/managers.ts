@@ -1,7 +1,7 @@
 import { readFile } from 'node:fs/promises';
 import { errorText, type Logger } from '../../common/index.ts';
+import { writeDurably } from '../../state/index.ts';
 import type { WeightedPeer } from '../gen/types_pb.js';
-import { writeAtomically } from '../identity/index.ts';
 
 /** A manager that this node may connect to. */
 export interface KnownManager {
@@ -13,7 +13,6 @@ export interface KnownManager {
 
 /** Longest accepted list of managers. */
 const maxManagers = 1_000;
-const fileMode = 0o600;
 
 /** The managers that this node knows, stored on disk for the next start. BOUNDED by maxManagers. */
 export class KnownManagers {
@@ -84,7 +83,7 @@ export class KnownManagers {
     const same = JSON.stringify(listed) === JSON.stringify(this.#managers);
     if (listed.length === 0 || same) return;
     this.#managers = listed;
-    await writeAtomically(this.#path, JSON.stringify(listed), fileMode).catch((error: unknown) => {
+    await writeDurably(this.#path, JSON.stringify(listed)).catch((error: unknown) => {
       this.#logger.error({ error: errorText(error) }, 'could not store the list of managers');
     });
   }
@@ -96,7 +95,7 @@ async function read(path: string, logger: Logger): Promise<KnownManager[]> {
     return Array.isArray(parsed) ? parsed.filter(isKnownManager) : [];
   } catch (error) {
     const missing = error instanceof Error && 'code' in error && error.code === 'ENOENT';
-    if (!missing) logger.warn({ error: errorText(error) }, 'could not read the stored list of managers');
+    if (!missing) logger.warn({ path, error: errorText(error) }, 'could not read the stored list of managers');
     return [];
   }
 }

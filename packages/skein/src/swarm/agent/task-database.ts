@@ -1,6 +1,8 @@
+import { existsSync } from 'node:fs';
 import { DatabaseSync } from 'node:sqlite';
 import { fromBinary, toBinary } from '@bufbuild/protobuf';
-import { SkeinError } from '../../common/index.ts';
+import { type Logger, SkeinError } from '../../common/index.ts';
+import { DamagedState, damagedSuffix, databaseFiles, readDatabase, renameDurably } from '../../state/index.ts';
 import { type Task, TaskSchema } from '../gen/objects_pb.js';
 import { type TaskStatus, TaskStatusSchema } from '../gen/types_pb.js';
 
@@ -37,14 +39,7 @@ export class TaskDatabase implements Disposable {
   }
 
   tasks(): RememberedTask[] {
-    return this.#database
-      .prepare('SELECT task, status, assigned FROM task ORDER BY id')
-      .all()
-      .map(({ task, status, assigned }) => {
-        const decoded = fromBinary(TaskSchema, task as Uint8Array);
-        decoded.status = fromBinary(TaskStatusSchema, status as Uint8Array);
-        return { task: decoded, assigned: assigned === 1 };
-      });
+    return tasksIn(this.#database);
   }
 
   /** Stores an assigned task. A known one keeps its status. */
@@ -74,4 +69,28 @@ export class TaskDatabase implements Disposable {
   [Symbol.dispose](): void {
     this.#database.close();
   }
+}
+
+function tasksIn(database: DatabaseSync): RememberedTask[] {
+  return database
+    .prepare('SELECT task, status, assigned FROM task ORDER BY id')
+    .all()
+    .map(({ task, status, assigned }) => {
+      const decoded = fromBinary(TaskSchema, task as Uint8Array);
+      decoded.status = fromBinary(TaskStatusSchema, status as Uint8Array);
+      return { task: decoded, assigned: assigned === 1 };
+    });
+}
+
+/** Replaces a damaged database with an empty one. The manager sends the tasks again, and they find their containers. */
+export function openTaskDatabase(path: string, logger: Logger): TaskDatabase {
+  try {
+    readDatabase(path, tasksIn, 'remove it');
+  } catch (error) {
+    if (!(error instanceof DamagedState)) throw error;
+    const details = { path, reason: error.damages[0]?.reason, keptAs: path + damagedSuffix };
+    logger.warn(details, 'replacing a damaged file');
+    for (const file of databaseFiles(path).filter(existsSync)) renameDurably(file, file + damagedSuffix);
+  }
+  return new TaskDatabase(path);
 }

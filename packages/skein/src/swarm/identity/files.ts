@@ -1,6 +1,8 @@
 import { createPrivateKey, createPublicKey } from 'node:crypto';
-import { mkdir, open, readFile, rename, rm } from 'node:fs/promises';
-import { dirname, join } from 'node:path';
+import { existsSync } from 'node:fs';
+import { readFile, rm } from 'node:fs/promises';
+import { join } from 'node:path';
+import { type Audit, type Loss, makeDirectoryDurably, renameDurably, writeDurably } from '../../state/index.ts';
 import type { Sealer } from '../keys/index.ts';
 import { isSealedKey, openKey, sealKey } from './sealed-key.ts';
 import { parseBundle } from './verification.ts';
@@ -30,11 +32,10 @@ export async function readIdentity(directory: string, sealer?: () => Sealer): Pr
   const [rootCa, certificate, keyContent, next] = await Promise.all(
     [rootCaFile, certificateFile, keyFile, certificateFile + temporarySuffix].map(read),
   );
-  if (rootCa === undefined || keyContent === undefined) return undefined;
+  if (rootCa === undefined || keyContent === undefined || (certificate ?? next) === undefined) return undefined;
   const key = isSealedKey(keyContent) && sealer ? openKey(keyContent, sealer()) : keyContent;
   if (next !== undefined && !belongTogether(certificate, key) && belongTogether(next, key)) {
-    await rename(join(directory, certificateFile + temporarySuffix), join(directory, certificateFile));
-    await syncDirectory(directory);
+    renameDurably(join(directory, certificateFile + temporarySuffix), join(directory, certificateFile));
     return { rootCa, certificate: next, key };
   }
   return certificate === undefined ? undefined : { rootCa, certificate, key };
@@ -46,13 +47,12 @@ export async function readIdentity(directory: string, sealer?: () => Sealer): Pr
  * @param sealer encrypts the key.
  */
 export async function writeIdentity(directory: string, identity: StoredIdentity, sealer?: Sealer): Promise<void> {
-  await mkdir(directory, { recursive: true, mode: 0o700 });
-  await writeAtomically(join(directory, rootCaFile), identity.rootCa, publicMode);
+  makeDirectoryDurably(directory);
+  await writeDurably(join(directory, rootCaFile), identity.rootCa, publicMode);
   const certificatePath = join(directory, certificateFile);
   await writeDurably(certificatePath + temporarySuffix, identity.certificate, publicMode);
-  await writeAtomically(join(directory, keyFile), sealKey(identity.key, sealer), privateMode);
-  await rename(certificatePath + temporarySuffix, certificatePath);
-  await syncDirectory(directory);
+  await writeDurably(join(directory, keyFile), sealKey(identity.key, sealer), privateMode);
+  renameDurably(certificatePath + temporarySuffix, certificatePath);
 }
 
 /** Deletes the identity (`swarm leave`). */
@@ -60,22 +60,22 @@ export async function removeIdentity(directory: string): Promise<void> {
   for (const name of [certificateFile, keyFile, rootCaFile]) await rm(join(directory, name), { force: true });
 }
 
-/** Replaces a file atomically: readers see either the old or the new content, even after a crash. */
-export async function writeAtomically(path: string, content: string, mode: number): Promise<void> {
-  await writeDurably(path + temporarySuffix, content, mode);
-  await rename(path + temporarySuffix, path);
-  await syncDirectory(dirname(path));
-}
+export const hasCertificate = (directory: string): boolean => existsSync(join(directory, certificateFile));
 
-async function writeDurably(path: string, content: string, mode: number): Promise<void> {
-  const handle = await open(path, 'w', mode);
-  try {
-    await handle.chmod(mode);
-    await handle.writeFile(content);
-    await handle.sync();
-  } finally {
-    await handle.close();
-  }
+/** Checks that all three files are complete. @returns whether the key needs a manager's keys. */
+export function auditIdentity(audit: Audit, directory: string, loss: Loss): { isSealed: boolean } {
+  const read = (name: string, check: (pem: string) => unknown): string | undefined => {
+    audit.require(join(directory, name), loss);
+    const parse = (pem: string): string => {
+      if (pem.match(/-----BEGIN /g)?.length !== pem.match(/-----END [A-Z ]+-----/g)?.length)
+        throw new Error('it is incomplete');
+      check(pem);
+      return pem;
+    };
+    return audit.read(join(directory, name), parse, loss);
+  };
+  for (const name of [rootCaFile, certificateFile]) read(name, parseBundle);
+  return { isSealed: isSealedKey(read(keyFile, (pem) => isSealedKey(pem) || createPrivateKey(pem)) ?? '') };
 }
 
 async function readIfPresent(path: string): Promise<string | undefined> {
@@ -91,13 +91,4 @@ function belongTogether(certificate: string | undefined, key: string): boolean {
   if (certificate === undefined || certificate === '') return false;
   const [leaf] = parseBundle(certificate);
   return leaf?.publicKey.equals(createPublicKey(createPrivateKey(key))) ?? false;
-}
-
-async function syncDirectory(path: string): Promise<void> {
-  const handle = await open(path, 'r');
-  try {
-    await handle.sync();
-  } finally {
-    await handle.close();
-  }
 }

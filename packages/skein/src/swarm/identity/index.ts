@@ -20,7 +20,14 @@ export {
 } from './certificates.ts';
 export { clusterRootCa } from './cluster-root.ts';
 export { downloadRootCa, type Proof, type RemoteOptions, requestCertificate } from './enrolment.ts';
-export { readIdentity, removeIdentity, type StoredIdentity, writeAtomically, writeIdentity } from './files.ts';
+export {
+  auditIdentity,
+  hasCertificate,
+  readIdentity,
+  removeIdentity,
+  type StoredIdentity,
+  writeIdentity,
+} from './files.ts';
 export {
   type Credentials,
   type IdentityContext,

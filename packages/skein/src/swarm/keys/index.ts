@@ -3,5 +3,5 @@
  * encrypts that file. It knows nothing of what the files contain.
  */
 export { DataKeys, dataKeyId, MissingKey, type Sealer } from './data-keys.ts';
-export { isLocked, ManagerKeys, removeKeys } from './manager-keys.ts';
+export { isLocked, keysPath, ManagerKeys, removeKeys } from './manager-keys.ts';
 export { formatUnlockKey, newUnlockKey, parseUnlockKey } from './unlock-key.ts';

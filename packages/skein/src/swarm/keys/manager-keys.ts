@@ -1,37 +1,27 @@
 import { randomBytes } from 'node:crypto';
-import {
-  closeSync,
-  existsSync,
-  fsyncSync,
-  mkdirSync,
-  openSync,
-  readFileSync,
-  renameSync,
-  rmSync,
-  writeFileSync,
-} from 'node:fs';
-import { dirname, join } from 'node:path';
+import { join } from 'node:path';
 import * as z from 'zod';
 import { SkeinError } from '../../common/index.ts';
+import { json, makeDirectoryDurably, readStored, removeDurably, writeDurablySync } from '../../state/index.ts';
 import { DataKeys, dataKeyId, keyBytes, MissingKey, type Sealer } from './data-keys.ts';
 
 const fileName = 'keys.json';
-const ownerOnly = 0o600;
 const encoding = 'base64';
 const sealedContext = 'data keys';
 
 /** The file contains either the data keys, or the same list sealed with the unlock key. */
 const fileSchema = z.union([z.object({ keys: z.array(z.string()).min(1) }), z.object({ locked: z.string() })]);
 
+export const keysPath = (directory: string): string => join(directory, fileName);
+
 /** @returns whether the keys in this directory need an unlock key. @throws SkeinError for a damaged file. */
 export function isLocked(directory: string): boolean {
-  const path = join(directory, fileName);
-  return existsSync(path) && 'locked' in readKeyFile(path);
+  return 'locked' in (readKeyFile(keysPath(directory)) ?? {});
 }
 
 /** Deletes the keys of a node that is no longer a manager. */
 export function removeKeys(directory: string): void {
-  rmSync(join(directory, fileName), { force: true });
+  removeDurably(keysPath(directory));
 }
 
 /**
@@ -55,9 +45,9 @@ export class ManagerKeys implements Sealer {
    * @throws SkeinError Unauthenticated, with Docker's message, if the file is locked with another key.
    */
   static open(directory: string, unlockKey?: Uint8Array): ManagerKeys {
-    const path = join(directory, fileName);
-    if (!existsSync(path)) return ManagerKeys.create(directory, [randomBytes(keyBytes)]);
+    const path = keysPath(directory);
     const stored = readKeyFile(path);
+    if (!stored) return ManagerKeys.create(directory, [randomBytes(keyBytes)]);
     if ('keys' in stored) return new ManagerKeys(path, decode(stored.keys), undefined);
     if (!unlockKey) throw wrongUnlockKey();
     return new ManagerKeys(path, unlock(stored.locked, unlockKey), unlockKey);
@@ -65,8 +55,8 @@ export class ManagerKeys implements Sealer {
 
   /** Stores the data keys of a cluster, which a new manager got from another one. */
   static create(directory: string, keys: readonly Uint8Array[]): ManagerKeys {
-    mkdirSync(directory, { recursive: true, mode: 0o700 });
-    const created = new ManagerKeys(join(directory, fileName), new DataKeys(keys), undefined);
+    makeDirectoryDurably(directory);
+    const created = new ManagerKeys(keysPath(directory), new DataKeys(keys), undefined);
     created.adopt(keys);
     return created;
   }
@@ -163,21 +153,13 @@ export class ManagerKeys implements Sealer {
     const content = unlockKey
       ? { locked: Buffer.from(sealWith(unlockKey, JSON.stringify(list))).toString(encoding) }
       : { keys: list };
-    replaceFile(this.#path, JSON.stringify(content));
+    writeDurablySync(this.#path, JSON.stringify(content));
     this.#keys = keys;
     this.#unlockKey = unlockKey;
   }
 }
 
-function readKeyFile(path: string): z.infer<typeof fileSchema> {
-  try {
-    return fileSchema.parse(JSON.parse(readFileSync(path, 'utf8')));
-  } catch (error) {
-    throw new SkeinError('Internal', `${path} is damaged: restore the whole swarm directory from a backup`, {
-      cause: error,
-    });
-  }
-}
+const readKeyFile = (path: string) => readStored(path, json(fileSchema), 'leave the swarm with --force');
 
 const sealWith = (unlockKey: Uint8Array, text: string): Uint8Array =>
   new DataKeys([unlockKey]).seal(Buffer.from(text), sealedContext);
@@ -197,23 +179,4 @@ const decode = (keys: readonly string[]): DataKeys => new DataKeys(keys.map((key
 /** Docker's message for a wrong key (moby daemon/cluster/errors.go: invalidUnlockKey). */
 function wrongUnlockKey(cause?: unknown): SkeinError {
   return new SkeinError('Unauthenticated', 'swarm could not be unlocked: invalid key provided', { cause });
-}
-
-/** Replaces a file durably. A crash leaves the old content or the new one. */
-function replaceFile(path: string, content: string): void {
-  const next = `${path}.new`;
-  const file = openSync(next, 'w', ownerOnly);
-  try {
-    writeFileSync(file, content);
-    fsyncSync(file);
-  } finally {
-    closeSync(file);
-  }
-  renameSync(next, path);
-  const directory = openSync(dirname(path), 'r');
-  try {
-    fsyncSync(directory);
-  } finally {
-    closeSync(directory);
-  }
 }

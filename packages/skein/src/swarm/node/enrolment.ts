@@ -1,5 +1,3 @@
-/** How a node gets its identity: from a new cluster, from the managers of an existing one, or only to leave. */
-import { join } from 'node:path';
 import { newObjectId, SkeinError } from '../../common/index.ts';
 import { type ClusterSpec, NodeSpec_Availability } from '../gen/specs_pb.js';
 import {
@@ -16,6 +14,7 @@ import { checkedAuthority, joinMetadata, type TunnelOffer, tunnelMetadata } from
 import { addressTowards, listensEverywhere } from './addresses.ts';
 import { noManagerAnswers } from './errors.ts';
 import type { ManagerBeginning } from './membership.ts';
+import { leavingDirectory } from './state.ts';
 import type { Availability, InitRequest, JoinRequest } from './types.ts';
 
 /** Time limit of init and join for the first session (moby daemon/cluster: swarmConnectTimeout). */
@@ -85,7 +84,7 @@ export async function leavingIdentity(
   const { nodeId, organization } = stored.credentials;
   const subject = { nodeId, organization, role: workerRole } as const;
   const authority = await createRootCa(Date.now());
-  const directory = join(stateDirectory, 'leaving');
+  const directory = leavingDirectory(stateDirectory);
   return NodeIdentity.issue({ ...context, directory }, authority, subject, minNodeCertificateSeconds);
 }
 

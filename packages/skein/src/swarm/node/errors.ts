@@ -87,3 +87,10 @@ export const lockedManagerLeaves = () =>
   );
 
 export const notLocked = () => new SkeinError('Conflict', 'swarm is not locked');
+
+export const membershipMissing = (path: string): SkeinError =>
+  new SkeinError(
+    'FailedPrecondition',
+    `${path} was missing when skeind started, but this host has other files of a swarm: restore it and restart skeind, ` +
+      'or run "docker swarm leave --force" to delete them',
+  );

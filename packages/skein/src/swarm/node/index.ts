@@ -3,6 +3,8 @@
  * and stops them when the host leaves. It owns the swarm's state directory. Containers and networks are behind the
  * executor that it is given.
  */
+
+export { auditSwarm } from './audit.ts';
 export { openSwarmNode, type SwarmNodeOptions } from './node.ts';
 export type {
   Availability,

@@ -229,7 +229,7 @@ test('a manager that fails right after its vote does not cost the other one its 
   const joinWith = (joinToken: string) =>
     second.node.join({ ...own, remoteAddresses: [address(1)], joinToken, availability: 'active' });
   const describe = t.mock.method(second.executor, 'describe', async () => {
-    mkdirSync(join(second.stateDirectory, 'node.json.tmp'), { recursive: true });
+    mkdirSync(join(second.stateDirectory, 'node.json.new'), { recursive: true });
     return second.executor.description;
   });
   await assert.rejects(joinWith(manager), { code: 'EISDIR' });

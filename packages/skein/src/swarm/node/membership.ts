@@ -1,15 +1,16 @@
-import { existsSync, mkdirSync } from 'node:fs';
+import { existsSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Duplex } from 'node:stream';
 import { type Logger, SkeinError, systemClock } from '../../common/index.ts';
+import { makeDirectoryDurably } from '../../state/index.ts';
 import { Agent } from '../agent/index.ts';
 import { managerRole, type NodeIdentity } from '../identity/index.ts';
 import { type LocalRoute, Manager, type NewClusterOptions } from '../manager/index.ts';
 import { hasVote, killStrayEtcd } from '../replication/index.ts';
 import { formatHostPort, localAddress, tunnelAddress } from './addresses.ts';
 import type { KeyHolder } from './key-holder.ts';
-import { type MembershipState, managerDirectory, removeMembership, writeMembership } from './state.ts';
+import { type MembershipState, managerDirectory, recordRemoving, removeMembership, writeMembership } from './state.ts';
 import { readTunnelKey } from './tunnel-key.ts';
 import type { HostExecutor, HostExecutorFactory } from './types.ts';
 
@@ -167,6 +168,7 @@ export class Membership implements AsyncDisposable {
     await using leaving = new AsyncDisposableStack();
     leaving.defer(() => removeMembership(this.#context.stateDirectory));
     leaving.defer(() => this.identity.remove());
+    leaving.defer(() => recordRemoving(this.#context.stateDirectory));
     leaving.use(manager);
     leaving.defer(() => manager?.resign());
     leaving.defer(() => this.#host.leave());
@@ -187,7 +189,7 @@ export class Membership implements AsyncDisposable {
     const { addresses, managers } = this.#state;
     const known = this.#agent?.status().managers.map(({ address }) => address) ?? managers;
     // Created before the keys and deleted after them: while it exists, a worker may have something to delete.
-    mkdirSync(this.#managerDirectory, { recursive: true, mode: 0o700 });
+    makeDirectoryDurably(this.#managerDirectory);
     this.#manager = await Manager.start({
       directory: this.#managerDirectory,
       keys: keys.open(),

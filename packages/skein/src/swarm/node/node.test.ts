@@ -60,7 +60,7 @@ test('a host leaves the swarm even if its networks cannot be removed, and can cr
 
 test('init fails if the membership cannot be stored, and can be repeated', async (t) => {
   const stateDirectory = mkdtempSync(join(tmpdir(), 'skein-node-'));
-  const inTheWay = join(stateDirectory, 'node.json.tmp');
+  const inTheWay = join(stateDirectory, 'node.json.new');
   const { node, executor } = await openNode(t, { stateDirectory });
   const described = t.mock.method(executor, 'describe', async () => {
     mkdirSync(inTheWay, { recursive: true });

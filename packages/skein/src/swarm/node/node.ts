@@ -1,4 +1,4 @@
-import { join } from 'node:path';
+import { rm } from 'node:fs/promises';
 import type { Duplex } from 'node:stream';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { errorText, SkeinError, systemClock } from '../../common/index.ts';
@@ -18,6 +18,7 @@ import {
   managerLeaves,
   managerNotReady,
   managerUnreachable,
+  membershipMissing,
   notInSwarm,
   notLocked,
   notManagerNoSwarm,
@@ -26,7 +27,19 @@ import {
 } from './errors.ts';
 import { KeyHolder } from './key-holder.ts';
 import { type ManagerBeginning, Membership, type MembershipContext } from './membership.ts';
-import { type MembershipState, managerDirectory, readMembership, removeMembership, writeMembership } from './state.ts';
+import {
+  certificateDirectory,
+  clearIntentions,
+  hasOrphanedFiles,
+  leavingDirectory,
+  type MembershipState,
+  managerDirectory,
+  membershipPath,
+  readMembership,
+  recordJoining,
+  removeMembership,
+  writeMembership,
+} from './state.ts';
 import { createTunnelKey, readTunnelKey } from './tunnel-key.ts';
 import type { InitRequest, JoinRequest, ManagerGroup, SwarmNode, SwarmStatus } from './types.ts';
 
@@ -67,11 +80,16 @@ class Node implements SwarmNode {
 
   async resume(): Promise<void> {
     this.#state = readMembership(this.#context.stateDirectory);
+    if (hasOrphanedFiles(this.#context.stateDirectory)) {
+      this.#failed(membershipMissing(membershipPath(this.#context.stateDirectory)));
+      return;
+    }
     if (!this.#state) {
       // Left behind by a crash during init, join or leave.
       await removeMembership(this.#context.stateDirectory);
       return;
     }
+    clearIntentions(this.#context.stateDirectory);
     removeUnfinishedBackups(this.#context.stateDirectory);
     // A worker may still have keys from an attempt to become a manager.
     this.#isLocked = this.#state.role === 'manager' && this.#keys.isLocked;
@@ -163,6 +181,7 @@ class Node implements SwarmNode {
   leave(force: boolean): Promise<void> {
     if (force) this.#membership?.cancel();
     return this.#exclusively(async () => {
+      if (force && hasOrphanedFiles(this.#context.stateDirectory)) return this.#forget();
       if (!this.#state) throw notInSwarm();
       if (this.#isLocked && !force) throw lockedManagerLeaves();
       if (this.#state.role === 'manager' && !force) throw managerLeaves(this.#membership?.manager?.members);
@@ -295,11 +314,17 @@ class Node implements SwarmNode {
     place: Omit<MembershipState, 'role'>,
     prepare: () => Promise<{ identity: NodeIdentity; beginning: ManagerBeginning }>,
   ): Promise<string> {
-    await removeMembership(this.#context.stateDirectory);
+    const { stateDirectory } = this.#context;
+    // The user may have restored the membership since the start.
+    if (hasOrphanedFiles(stateDirectory) || readMembership(stateDirectory))
+      throw membershipMissing(membershipPath(stateDirectory));
+    await removeMembership(stateDirectory);
+    this.#error = '';
     this.#keys.remove();
     let membership: Membership;
     let state: MembershipState;
     try {
+      recordJoining(stateDirectory);
       const { identity, beginning } = await prepare();
       state = { ...place, role: identity.credentials.role === managerRole ? 'manager' : 'worker' };
       await using started = new AsyncDisposableStack();
@@ -336,12 +361,14 @@ class Node implements SwarmNode {
     const identity = await NodeIdentity.load(this.#identityContext());
     if (!identity)
       throw new Error(
-        `the node's certificates are missing in ${this.#context.stateDirectory}: leave the swarm with --force and join again`,
+        `the node's certificates are missing in ${certificateDirectory(this.#context.stateDirectory)}: restore them from a backup, or leave the swarm with --force and join again`,
       );
     const membership = await Membership.start(this.#context, state, identity, beginning);
     this.#state = state;
     this.#adopt(membership);
     this.#error = '';
+    // An interrupted attempt to leave is over.
+    await rm(leavingDirectory(this.#context.stateDirectory), { recursive: true, force: true });
     return membership;
   }
 
@@ -411,7 +438,7 @@ class Node implements SwarmNode {
 
   #identityContext() {
     return {
-      directory: join(this.#context.stateDirectory, 'certificates'),
+      directory: certificateDirectory(this.#context.stateDirectory),
       clock: systemClock,
       logger: this.#context.logger,
       sealer: () => this.#keys.open(),

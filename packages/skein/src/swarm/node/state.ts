@@ -1,9 +1,21 @@
 /** A node's membership on disk, apart from its certificates. */
-import { existsSync, readFileSync } from 'node:fs';
-import { mkdir, rm } from 'node:fs/promises';
+import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import * as z from 'zod';
-import { writeAtomically } from '../identity/index.ts';
+import {
+  json,
+  makeDirectoryDurably,
+  namesIn,
+  readStored,
+  removeDirectory,
+  removeDurably,
+  renameDurably,
+  unfinishedSuffix,
+  writeDurably,
+  writeDurablySync,
+} from '../../state/index.ts';
+import { killStrayEtcd } from '../replication/index.ts';
+import { tunnelKeyFile } from './tunnel-key.ts';
 
 const hostPort = z.object({ host: z.string(), port: z.number() });
 const schema = z.object({
@@ -13,6 +25,8 @@ const schema = z.object({
   managers: z.array(z.string()),
   /** Whether the node chose its address itself. Earlier versions did not store it. */
   choosesAddress: z.boolean().optional(),
+  /** Whether the node has a key for WireGuard. Earlier versions did not store it. */
+  usesWireguard: z.boolean().optional(),
 });
 
 /** A node's membership. */
@@ -20,36 +34,58 @@ export type MembershipState = z.infer<typeof schema>;
 
 /** @returns the directory of a node's manager. */
 export const managerDirectory = (directory: string): string => join(directory, 'manager');
+export const certificateDirectory = (directory: string): string => join(directory, 'certificates');
+/** @returns the directory that exists while a node that could not start leaves the swarm. */
+export const leavingDirectory = (directory: string): string => join(directory, 'leaving');
+export const membershipPath = (directory: string): string => join(directory, 'node.json');
 
-const stateFile = 'node.json';
-const privateMode = 0o600;
+/** Without a membership, each of these files permits the removal of all others. */
+const intention = { joining: 'joining', removing: 'removing' } as const;
+const intentions: readonly string[] = Object.values(intention);
 
-/**
- * @returns the stored membership; undefined if the node is in no swarm. @throws Error with the name of a damaged file.
- */
+/** @returns the stored membership; undefined if there is none. @throws DamagedState */
 export function readMembership(directory: string): MembershipState | undefined {
-  const file = join(directory, stateFile);
-  if (!existsSync(file)) return undefined;
-  try {
-    return schema.parse(JSON.parse(readFileSync(file, 'utf8')));
-  } catch (error) {
-    throw new Error(`${file} is damaged: restore it from a backup, or remove ${directory} and join again`, {
-      cause: error,
-    });
-  }
+  return readStored(membershipPath(directory), json(schema.loose()), `remove ${directory} and join again`);
 }
 
 /** Stores the membership durably. */
 export async function writeMembership(directory: string, state: MembershipState): Promise<void> {
-  await mkdir(directory, { recursive: true, mode: 0o700 });
-  await writeAtomically(join(directory, stateFile), JSON.stringify(state), privateMode);
+  makeDirectoryDurably(directory);
+  const usesWireguard = existsSync(join(directory, tunnelKeyFile));
+  await writeDurably(membershipPath(directory), JSON.stringify({ ...state, ...(usesWireguard && { usesWireguard }) }));
+  clearIntentions(directory);
 }
 
-/** Deletes the state directory. The membership goes first, so a crash in between leaves no half member. */
+/** Call it before the first file of a new membership is written. */
+export function recordJoining(directory: string): void {
+  makeDirectoryDurably(directory);
+  writeDurablySync(join(directory, intention.joining), '');
+}
+
+/** Ends the membership. The rename is one step, and works on a full disk. */
+export function recordRemoving(directory: string): void {
+  const path = membershipPath(directory);
+  if (existsSync(path)) renameDurably(path, join(directory, intention.removing));
+}
+
+export function clearIntentions(directory: string): void {
+  for (const name of intentions) removeDurably(join(directory, name));
+}
+
+/** @returns whether there are files that neither a membership nor an intention explains. */
+export function hasOrphanedFiles(directory: string): boolean {
+  const names = namesIn(directory);
+  if (existsSync(membershipPath(directory)) || names.some((name) => intentions.includes(name))) return false;
+  // The directory may be a file system of its own.
+  return names.some((name) => name !== intention.joining + unfinishedSuffix && name !== 'lost+found');
+}
+
+/** Deletes the state directory. After a crash, the next start continues. */
 export async function removeMembership(directory: string): Promise<void> {
-  await rm(join(directory, stateFile), { force: true });
+  recordRemoving(directory);
+  await killStrayEtcd(managerDirectory(directory));
   try {
-    await rm(directory, { recursive: true, force: true });
+    await removeDirectory(directory, intentions);
   } catch (error) {
     // The directory may be a mount point. It is empty now and can stay.
     if ((error as NodeJS.ErrnoException).code !== 'EBUSY') throw error;

@@ -1,13 +1,10 @@
 /** The node's key pair for WireGuard (X25519). */
 import { createPrivateKey, createPublicKey, generateKeyPairSync, type KeyObject } from 'node:crypto';
-import { existsSync, readFileSync } from 'node:fs';
-import { mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
-import { writeAtomically } from '../identity/index.ts';
+import { makeDirectoryDurably, readStored, writeDurably } from '../../state/index.ts';
 
 /** In the node's state directory. */
 export const tunnelKeyFile = 'wireguard.key';
-const privateMode = 0o600;
 
 export interface TunnelKey {
   /** 32 bytes each. */
@@ -18,19 +15,18 @@ export interface TunnelKey {
 /** Creates the key of a node that joins a swarm. @returns the public key. */
 export async function createTunnelKey(directory: string): Promise<Uint8Array> {
   const { privateKey } = generateKeyPairSync('x25519');
-  await mkdir(directory, { recursive: true, mode: 0o700 });
-  await writeAtomically(
-    join(directory, tunnelKeyFile),
-    `${privateKey.export({ format: 'pem', type: 'pkcs8' })}`,
-    privateMode,
-  );
+  makeDirectoryDurably(directory);
+  await writeDurably(join(directory, tunnelKeyFile), `${privateKey.export({ format: 'pem', type: 'pkcs8' })}`);
   return keyOf(privateKey).publicKey;
 }
 
 /** @returns undefined if the swarm does not use WireGuard. */
 export function readTunnelKey(directory: string): TunnelKey | undefined {
-  const path = join(directory, tunnelKeyFile);
-  return existsSync(path) ? keyOf(createPrivateKey(readFileSync(path))) : undefined;
+  return readStored(
+    join(directory, tunnelKeyFile),
+    (pem) => keyOf(createPrivateKey(pem)),
+    'leave the swarm with --force',
+  );
 }
 
 function keyOf(key: KeyObject): TunnelKey {

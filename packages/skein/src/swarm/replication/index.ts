@@ -2,6 +2,8 @@
  * replication: keeps the stores of several managers equal, with an etcd on each of them. It decides who leads and who is a
  * member. It knows neither the managers' addresses nor what the objects mean.
  */
+
+export { auditReplication } from './audit.ts';
 export { findEtcd } from './etcd-process.ts';
 export { readLine } from './read-line.ts';
 export { killStrayEtcd, openReplication } from './replication.ts';

@@ -1,7 +1,6 @@
-import { mkdirSync } from 'node:fs';
-import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { errorText, SkeinError } from '../../common/index.ts';
+import { databaseFiles, makeDirectoryDurably, removeDurably } from '../../state/index.ts';
 import { openStore, type ReplicaStore } from '../store/index.ts';
 import { findEtcd, killStray, removeEtcdData } from './etcd-process.ts';
 import { Group, type GroupOptions } from './group.ts';
@@ -10,11 +9,13 @@ import { joinTimeoutMs } from './members.ts';
 import { type MembershipAnswer, Peers, type Question } from './peers.ts';
 import { readSavedState, type SavedState, writeSavedState } from './saved-state.ts';
 import { SocketDirectory } from './sockets.ts';
+import { storeVersionPath, writeStoreVersion } from './store-version.ts';
 import { growGroup, recoverCommitted } from './transitions.ts';
 import type { Invitation, Replication, ReplicationMember, ReplicationOptions, ReplicationState } from './types.ts';
 
 const never = new AbortController().signal;
-const storeFiles = ['store.db', 'store.db-wal', 'store.db-shm', 'replication.json'];
+/** Commits within this time share one note of the store's version. */
+const versionDelayMs = 100;
 
 /**
  * Opens a manager's store, alone or as one of several managers.
@@ -23,13 +24,13 @@ const storeFiles = ['store.db', 'store.db-wal', 'store.db-shm', 'replication.jso
  */
 export async function openReplication(options: ReplicationOptions): Promise<Replication> {
   const { directory, nodeId, begin = { kind: 'resume' } } = options;
-  mkdirSync(directory, { recursive: true, mode: 0o700 });
+  makeDirectoryDurably(directory);
   if (begin.kind === 'join') {
     requireEtcd();
     await removeEtcdData(etcdDirectory(directory));
-    for (const name of storeFiles) await rm(join(directory, name), { force: true });
     const { incarnation, managers } = begin.invitation;
     writeSavedState(directory, { format: 1, mode: 'joining', incarnation, managers });
+    for (const path of [storeVersionPath(directory), ...databaseFiles(storePath(directory))]) removeDurably(path);
     await begin.remember?.();
   }
   const saved = readSavedState(directory) ?? { format: 1, mode: 'alone', incarnation: 1, managers: [nodeId] };
@@ -47,7 +48,8 @@ export async function openReplication(options: ReplicationOptions): Promise<Repl
 /** Ends the etcd that a killed daemon left running. @param directory as in `ReplicationOptions`. */
 export const killStrayEtcd = (directory: string): Promise<void> => killStray(etcdDirectory(directory));
 
-const etcdDirectory = (directory: string): string => join(directory, 'etcd');
+export const storePath = (directory: string): string => join(directory, 'store.db');
+export const etcdDirectory = (directory: string): string => join(directory, 'etcd');
 
 class StoreReplication implements Replication {
   readonly store: ReplicaStore;
@@ -64,6 +66,7 @@ class StoreReplication implements Replication {
   /** Aborts when this manager no longer belongs to the others. */
   readonly #expelled = new AbortController();
   #closed = false;
+  #versionTimer: NodeJS.Timeout | undefined;
 
   constructor(options: ReplicationOptions, saved: SavedState) {
     const { directory, logger, sealer, nodeId } = options;
@@ -72,7 +75,7 @@ class StoreReplication implements Replication {
     this.#etcdDirectory = etcdDirectory(directory);
     this.#services = new LeaderServices(logger);
     using opened = new DisposableStack();
-    this.store = opened.use(openStore({ path: join(directory, 'store.db'), logger, sealer }));
+    this.store = opened.use(openStore({ path: storePath(directory), logger, sealer }));
     this.#sockets = opened.use(new SocketDirectory(join(directory, 'sockets')));
     this.#peers = new Peers({
       nodeId,
@@ -84,6 +87,22 @@ class StoreReplication implements Replication {
       onSuperseded: () => this.#expel('the swarm was restored without this manager'),
     });
     opened.move();
+    this.store.watch(() => this.#noteVersionSoon());
+    this.#noteVersionSoon();
+  }
+
+  #noteVersionSoon(): void {
+    const { directory, logger } = this.#options;
+    const note = async (): Promise<void> => {
+      this.#versionTimer = undefined;
+      // With etcd, and on the way there, the version in memory is ahead of the file.
+      if (this.state === 'alone' && !this.#closed) writeStoreVersion(directory, this.store.version);
+    };
+    this.#versionTimer ??= setTimeout(() => {
+      this.#inTurn(note).catch((error: unknown) =>
+        logger.warn({ error: errorText(error) }, "could not note the store's version"),
+      );
+    }, versionDelayMs).unref();
   }
 
   get state(): ReplicationState {
@@ -149,6 +168,8 @@ class StoreReplication implements Replication {
     return this.#inTurn(async () => {
       if (!this.#group) {
         requireEtcd();
+        // etcd's data without this file would look like damage.
+        this.#save(this.#saved);
         this.#group = await growGroup(this.#groupOptions());
       }
       try {
@@ -181,6 +202,8 @@ class StoreReplication implements Replication {
     this.#peers[Symbol.dispose]();
     this.#sockets[Symbol.dispose]();
     this.store[Symbol.dispose]();
+    clearTimeout(this.#versionTimer);
+    removeDurably(storeVersionPath(this.#options.directory));
   }
 
   #groupOptions(): GroupOptions {

@@ -1,6 +1,6 @@
-import { closeSync, fsyncSync, openSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { errorText, SkeinError } from '../../common/index.ts';
+import * as z from 'zod';
+import { json, readStored, writeDurablySync } from '../../state/index.ts';
 
 /**
  * What a manager does after a restart. `alone`: its own file has everything. `joining`: its etcd does not vote yet. `replicated`:
@@ -15,19 +15,18 @@ export interface SavedState {
   readonly managers: readonly string[];
 }
 
-const fileName = 'replication.json';
+const shape = z.looseObject({
+  format: z.literal(1, 'another version of Skein wrote it'),
+  mode: z.enum(['alone', 'joining', 'replicated']),
+  incarnation: z.number(),
+  managers: z.array(z.string()),
+});
 
-/** @returns undefined for a new manager, or one of a release before several managers. @throws SkeinError Internal */
+export const savedStatePath = (directory: string): string => join(directory, 'replication.json');
+
+/** @returns undefined for a new manager, or one of a release before several managers. @throws DamagedState */
 export function readSavedState(directory: string): SavedState | undefined {
-  const path = join(directory, fileName);
-  try {
-    const state = JSON.parse(readFileSync(path, 'utf8')) as SavedState;
-    if (state.format !== 1) throw new Error(`this program supports format 1, not ${state.format}`);
-    return state;
-  } catch (error) {
-    if (error instanceof Error && 'code' in error && error.code === 'ENOENT') return undefined;
-    throw new SkeinError('Internal', `cannot read ${path}: ${errorText(error)}`, { cause: error });
-  }
+  return readStored(savedStatePath(directory), json(shape), 'leave the swarm with --force');
 }
 
 /** @returns whether the manager with this directory has a vote. The others may have no majority without it. */
@@ -35,10 +34,5 @@ export const hasVote = (directory: string): boolean => readSavedState(directory)
 
 /** Replaces the saved state atomically. It is on disk when this returns. */
 export function writeSavedState(directory: string, state: SavedState): void {
-  const path = join(directory, fileName);
-  writeFileSync(`${path}.new`, JSON.stringify(state), { mode: 0o600, flush: true });
-  renameSync(`${path}.new`, path);
-  const handle = openSync(directory, 'r');
-  fsyncSync(handle);
-  closeSync(handle);
+  writeDurablySync(savedStatePath(directory), JSON.stringify(state));
 }
