@@ -29,17 +29,18 @@ export function auditNetworks(
   const usersOf = (network: string): string[] =>
     connected.filter((id) => links.get(id)?.includes(linkAlias(network, id)));
   const isUsed = (network: string): boolean => usersOf(network).length > 0;
-  const lossOf = (what: string, users: readonly string[]): Loss => {
+  const lossOf = (what: string, users: readonly string[], networks: readonly string[] = []): Loss => {
     const stopped = containers.filter(({ id, state }) => users.includes(id) && state.Running);
     return {
       remedy: `give up ${what}${stopped.length > 0 ? ` (this stops ${stopped.map(({ name }) => name).join(', ')})` : ''}`,
       accept: () => {
         for (const { id } of stopped) toStop.add(id);
+        for (const network of networks) removeBridge(network);
       },
     };
   };
   const ofContainer = (id: string): Loss => lossOf("a container's current addresses", [id]);
-  const ofNetwork = (id: string): Loss => lossOf('the network on this host', usersOf(id));
+  const ofNetwork = (id: string): Loss => lossOf('the network on this host', usersOf(id), [id]);
 
   const standalone = running.filter((id) => !tasks.some((task) => task.id === id));
   audit.collection(standaloneRecords(layout.standalone), standalone, (id) =>
@@ -64,10 +65,10 @@ export function auditNetworks(
   const ids = [...nodeNetworks].flatMap(([id, { name, isOfSwarm }]) =>
     name === defaultNetworkName && !isOfSwarm ? [id] : [],
   );
-  const { remedy, accept: stopUsers } = lossOf("the engine's ID and its default network", ids.flatMap(usersOf));
+  const { remedy, accept: disconnect } = lossOf("the engine's ID and its default network", ids.flatMap(usersOf), ids);
   const accept: Loss['accept'] = () => {
     for (const id of ids) setAside(recordPath(node.networks.directory, id));
-    return stopUsers();
+    return disconnect();
   };
   return {
     usesOverlays: onOverlays.some((id) => running.includes(id)),
@@ -91,6 +92,14 @@ function runsIn(pid: number, namespace: string): boolean {
     if (['ENOENT', 'ESRCH', 'EACCES'].includes((error as NodeJS.ErrnoException).code ?? '')) return false;
     throw error;
   }
+}
+
+/** Frees the name and the subnet of a network's bridge on the host, if it has one. */
+function removeBridge(network: string): void {
+  using host = NetworkNamespace.current();
+  using route = RouteSocket.open(host);
+  const bridge = route.links.list().find(({ alias }) => alias === linkAlias(network, 'bridge'));
+  if (bridge) route.links.delete(bridge.index);
 }
 
 function aliasesIn(path: string): string[] {
