@@ -13,6 +13,7 @@ import type { EndpointRequest } from '../sandbox/types.ts';
 import { AttachmentSweep } from './attachment-sweep.ts';
 import { Connections, networksOf } from './connections.ts';
 import { Networking } from './networking.ts';
+import { Reconnector } from './reconnector.ts';
 import type { NetworkMode, PlainRecord } from './record.ts';
 import { Register, standaloneRecords } from './register.ts';
 import { restarts } from './restart.ts';
@@ -42,6 +43,7 @@ class PlainContainers implements LocalContainers {
   readonly #register: Register;
   readonly #starter: Starter;
   readonly #restarter: Restarter;
+  readonly #reconnector: Reconnector;
   readonly #connections: Connections;
   readonly #sweep: AttachmentSweep;
   readonly #unsubscribe: () => void;
@@ -58,6 +60,7 @@ class PlainContainers implements LocalContainers {
     this.#networking = networking;
     this.#starter = new Starter({ ...options, networking, forget: (record) => this.#forget(record) });
     this.#restarter = new Restarter({ ...options, register, start: (record) => this.#starter.start(record) });
+    this.#reconnector = new Reconnector({ ...options, register, starter: this.#starter });
     this.#connections = new Connections({ ...options, register, networking, starter: this.#starter });
     this.#unsubscribe = events.subscribe((event) => this.#take(event));
     this.#sweep = new AttachmentSweep({
@@ -89,7 +92,7 @@ class PlainContainers implements LocalContainers {
     }
     const { hostConfig } = container.given;
     if (container.State.Running) {
-      if (record.mode.kind === 'own') await this.#starter.updateNetwork(record);
+      if (record.mode.kind === 'own') await this.#reconnector.connect(record);
       return;
     }
     await this.#networking.down(record);
@@ -245,6 +248,7 @@ class PlainContainers implements LocalContainers {
     this.#unsubscribe();
     this.#sweep[Symbol.dispose]();
     this.#restarter[Symbol.dispose]();
+    this.#reconnector[Symbol.dispose]();
     await this.#register.settled();
   }
 
