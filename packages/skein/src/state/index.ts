@@ -10,6 +10,7 @@ export { databaseFiles, readDatabase } from './database.ts';
 export { hostFormat } from './format.ts';
 export { dataNames, type Layout, layoutOf } from './layout.ts';
 export { migrate } from './migrate.ts';
+export { guardAgainstDowngrade } from './migrations/format-1/guard.ts';
 export { migrations } from './migrations/index.ts';
 export { json, namesIn, readStored } from './reader.ts';
 export { isVacant, removeDirectory, setAsideIn } from './removal.ts';

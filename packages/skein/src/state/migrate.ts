@@ -22,6 +22,8 @@ export interface MigrationContext {
   readonly dataRoot: string;
   readonly execRoot: string;
   readonly logger: Logger;
+  /** The user has given up all missing files. */
+  readonly givesUp?: boolean;
 }
 
 /** The step from one format to the next. Its functions change no stored file. */

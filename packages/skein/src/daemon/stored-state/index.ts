@@ -6,6 +6,7 @@ import { ContainerStore } from '../../container/state.ts';
 import {
   Audit,
   DamagedState,
+  guardAgainstDowngrade,
   layoutOf,
   migrate,
   migrations,
@@ -56,6 +57,7 @@ export async function openStoredState(paths: Paths, logger: Logger, isPurge = fa
     if (!path.endsWith('-wal')) setAside(path);
   }
   removeDurably(layout.giveUp);
+  guardAgainstDowngrade({ ...paths, logger });
   return { engineId: engineId ?? createEngineId(context), hasLosses: findings.length > 0, toStop: context.toStop };
 }
 
@@ -63,7 +65,7 @@ export async function openStoredState(paths: Paths, logger: Logger, isPurge = fa
 async function migrateReadable(paths: Paths, { givesUp, setAside, logger }: AuditContext): Promise<void> {
   for (;;) {
     try {
-      return await migrate({ ...paths, logger }, migrations);
+      return await migrate({ ...paths, logger, givesUp }, migrations);
     } catch (error) {
       const damages = givesUp && error instanceof DamagedState ? error.damages : [];
       if (!damages.some(({ path }) => existsSync(path))) throw error;
