@@ -142,7 +142,7 @@ test('every probe belongs to a supported field', () => {
   assert.deepEqual(unknown, []);
 });
 
-test('fields of standalone containers have an effect', async () => {
+test('fields of standalone containers have an effect', async (context) => {
   await using cluster = await Cluster.start('options', 1);
   const { socket } = cluster.lab.host('node1').paths;
   const shell = (script: string, variables = '') =>
@@ -154,9 +154,10 @@ test('fields of standalone containers have an effect', async () => {
   for (const { request, probes: known, bring } of ways)
     for (const [group, members] of groupsOf(known)) {
       for (const prepare of new Set(members.map(([, probe]) => probe.prepare ?? ''))) shell(prepare);
-      const id = await bring(socket, fieldsOf(members), group).catch((error: Error) => {
-        if (members.every(([, { unless }]) => unless?.test(error.message))) return;
-        wrong.push(`${request}, ${group}: ${error.message}`);
+      const id = await bring(socket, fieldsOf(members), group).catch(async (error: Error) => {
+        if (members.every(([, { unless }]) => unless?.test(error.message)))
+          await context.test(`${request}: ${group}`, { skip: error.message });
+        else wrong.push(`${request}, ${group}: ${error.message}`);
       });
       if (id === undefined) continue;
       const pid = shell(`docker inspect --format '{{.State.Pid}}' ${id}`).stdout.trim();
