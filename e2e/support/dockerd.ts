@@ -1,10 +1,12 @@
 /** A real dockerd on a lab host, next to skeinds on the others. */
 import { existsSync, readFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { join, resolve } from 'node:path';
 import type { Cluster } from './cluster.ts';
 import { eventually } from './cluster.ts';
 
 const startTimeoutMs = 60_000;
+/** The newer dockerd and containerd that scripts/setup.sh unpacks. */
+const unpacked = resolve(import.meta.dirname, '../../node_modules/.cache/dockerd/usr');
 
 /** Address of dockerd's socket on the host. */
 export const dockerdSocket = 'unix:///run/docker.sock';
@@ -12,13 +14,20 @@ export const dockerdSocket = 'unix:///run/docker.sock';
 /**
  * Starts Debian's dockerd on a host without a skeind. It ends with the lab. Its log is `dockerd.log` in the lab's
  * directory.
+ * @param options.current starts the newer dockerd instead of the installed one.
  */
-export async function startDockerd(cluster: Cluster, name: string): Promise<number> {
+export async function startDockerd(
+  cluster: Cluster,
+  name: string,
+  options: { current?: boolean } = {},
+): Promise<number> {
   const host = cluster.lab.host(name);
   const log = dockerdLog(cluster, name);
   const pid = await host.start(
     [
-      'dockerd',
+      ...(options.current
+        ? ['env', `PATH=${unpacked}/sbin:${unpacked}/bin:${process.env.PATH}`, `${unpacked}/sbin/dockerd`]
+        : ['dockerd']),
       `--data-root=${join(host.paths.data, 'docker')}`,
       '--exec-root=/run/docker',
       '--pidfile=/run/docker.pid',
