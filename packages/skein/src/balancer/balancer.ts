@@ -96,8 +96,10 @@ class Balancer implements LoadBalancer {
     void this.#meshPorts.forgetAdopted().catch((error) => this.#report('cannot close ports', error));
   }
 
-  releasePortsTo(address: string): Promise<void> {
-    return this.#meshPorts.forgetAdopted(address);
+  retainMeshPorts(entrance: string | undefined): Promise<void> {
+    return this.#meshPorts
+      .forgetAdopted(entrance)
+      .catch((error) => this.#report('cannot close ports of an earlier daemon', error));
   }
 
   attach(spec: BalancedClient): void {

@@ -60,9 +60,11 @@ export class MeshPorts implements Disposable {
     return this.#inOrder(() => this.#synchronize());
   }
 
-  /** Closes the ports of an earlier daemon that no record has mentioned. @param target only those that lead to this address. */
-  forgetAdopted(target?: string): Promise<void> {
-    const ports = [...this.#adopted].filter(([, { address }]) => target === undefined || address === target);
+  /** Closes the ports of an earlier daemon that no record has mentioned. @param entrance the mesh's ports to it stay. */
+  forgetAdopted(entrance?: string): Promise<void> {
+    const ports = [...this.#adopted].filter(
+      ([, port]) => port.address !== entrance || port.targetPort !== port.publishedPort,
+    );
     if (ports.length === 0) return Promise.resolve();
     for (const [key] of ports) this.#adopted.delete(key);
     return this.#inOrder(() => this.#synchronize());

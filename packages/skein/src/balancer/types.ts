@@ -111,8 +111,11 @@ export interface LoadBalancer extends AsyncDisposable {
   /** Follows the endpoint records in this gossip. */
   joinCluster(gossip: NetworkDB): void;
   leaveCluster(): void;
-  /** Releases inherited ports that lead to a container: commit 1eadc96 had tasks' own ports in the mesh's table. */
-  releasePortsTo(address: string): Promise<void>;
+  /**
+   * Releases inherited ports that do not lead to the entrance: commit 1eadc96 had tasks' own ports in the mesh's table.
+   * @param entrance its plain address on docker_gwbridge, if there is an entrance.
+   */
+  retainMeshPorts(entrance: string | undefined): Promise<void>;
   /** Starts to balance the container's connections, or updates its settings. It takes effect before this returns. */
   attach(client: BalancedClient): void;
   /** Stops balancing. Call it before the namespace is deleted, because the balancer keeps the namespace alive. */

@@ -9,7 +9,7 @@ import type { LoadBalancer } from '../balancer/types.ts';
 import { errorText, type Logger, SkeinError } from '../common/index.ts';
 import type { ResolvConf } from '../discovery/index.ts';
 import type { Discovery, Resolver } from '../discovery/types.ts';
-import { defaultNetworkName, type NodeNetworks, plainAddresses } from '../network/index.ts';
+import { defaultNetworkName, type NodeNetworks, plainAddress, plainAddresses } from '../network/index.ts';
 import type { OverlayDriver, SandboxState } from '../network/types.ts';
 import type { TableRepair } from '../nftables/index.ts';
 import { ContainerInterfaces } from './container-interfaces.ts';
@@ -88,6 +88,8 @@ export class ContainerNetwork implements Disposable {
     const { namespaces, overlay, nodeNetworks, logger } = this.#options;
     await overlay.adopt(new Set([...running, ingressSandboxId]));
     nodeNetworks.ensureAll();
+    const entrance = overlay.sandbox(ingressSandboxId)?.gateway;
+    await this.#options.balancer.retainMeshPorts(entrance && plainAddress(entrance.address));
     for (const record of this.#records.all()) {
       const { containerId, containerName: container } = record.spec;
       try {
@@ -313,8 +315,6 @@ export class ContainerNetwork implements Disposable {
     if (!isIsolated(record.spec) && NetworkNamespace.exists(namespaces.path(containerId))) {
       await this.#serve(record, overlay.sandbox(containerId));
     }
-    const target = this.#topology.portTarget(record, 'ipv4');
-    if (target) await this.#options.balancer.releasePortsTo(target.address);
     await this.#ports.resume(record);
   }
 
