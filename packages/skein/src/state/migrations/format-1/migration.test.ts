@@ -55,7 +55,8 @@ test('a volume that a mount created gets a record, and other records stay', asyn
 });
 
 test('a missing or emptied guard is written again', (context) => {
-  for (const files of [{}, { [downgradeGuard.path]: '' }]) {
+  const roots: Record<string, string>[] = [{}, { [downgradeGuard.path]: '' }];
+  for (const files of roots) {
     const host = hostWith(context, files);
     guardAgainstDowngrade(host);
     assert.equal(readFileSync(join(host.dataRoot, downgradeGuard.path), 'utf8'), downgradeGuard.content);
