@@ -1,5 +1,6 @@
 /** Collects all damage in a data root, so that one error can name it. An audit changes nothing. */
 import { existsSync } from 'node:fs';
+import { parse as parsePath } from 'node:path';
 import type * as z from 'zod';
 import { keysIn, recordPath } from './collection.ts';
 import { type Damage, DamagedState } from './damage.ts';
@@ -16,9 +17,15 @@ export interface Loss {
 export class Audit {
   /** By path. */
   readonly #findings = new Map<string, Damage & Loss>();
+  readonly #expected: string[] = [];
 
   get findings(): readonly (Damage & Loss)[] {
     return [...this.#findings.values()];
+  }
+
+  /** Makes `collection` miss a record that was set aside before the audit, so that its objects are given up too. */
+  expect(path: string): void {
+    this.#expected.push(path);
   }
 
   /** Only the first problem of a file counts. */
@@ -54,7 +61,10 @@ export class Audit {
     lossOf: (key: string) => Loss,
   ): Map<string, T> {
     const records = new Map<string, T>();
-    for (const key of new Set([...keysIn(directory), ...required])) {
+    const expected = this.#expected
+      .map((path) => parsePath(path))
+      .flatMap(({ dir, name }) => (dir === directory ? [name] : []));
+    for (const key of new Set([...keysIn(directory), ...required, ...expected])) {
       const [path, loss] = [recordPath(directory, key), lossOf(key)];
       // Earlier releases renamed a file that they could not read, and continued without it.
       if (!existsSync(`${path}.unreadable`)) this.require(path, loss);

@@ -62,16 +62,22 @@ export async function openStoredState(paths: Paths, logger: Logger, isPurge = fa
 }
 
 /** A migration stops at the first file that it cannot read, and starts again if that file is given up. */
-async function migrateReadable(paths: Paths, { givesUp, setAside, logger }: AuditContext): Promise<void> {
+async function migrateReadable(
+  paths: Paths,
+  { audit, layout, givesUp, setAside, logger }: AuditContext,
+): Promise<void> {
   for (;;) {
     try {
       return await migrate({ ...paths, logger, givesUp }, migrations);
     } catch (error) {
-      const damages = givesUp && error instanceof DamagedState ? error.damages : [];
+      if (!(error instanceof DamagedState)) throw error;
+      if (!givesUp) throw refusal(error, layout.giveUp);
+      const { damages } = error;
       if (!damages.some(({ path }) => existsSync(path))) throw error;
       for (const { path, problem } of damages) {
         logger.warn({ path, problem }, 'giving up a stored file');
         setAside(path);
+        audit.expect(path);
       }
     }
   }
