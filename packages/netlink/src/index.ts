@@ -25,6 +25,7 @@ export { attachRawTracepoint } from './bpf/raw-tracepoint.ts';
 export { decodeFrame, type Layer } from './capture/decode.ts';
 export { type CapturedFrame, type CaptureOptions, PacketSocket } from './capture/packet-socket.ts';
 export { encodePcap, pcapFileHeader, pcapRecord } from './capture/pcap.ts';
+export * from './deprecated.ts';
 export { errnoName, hasCode, NetlinkError, SystemError } from './errors.ts';
 export {
   addressBits,

@@ -7,6 +7,7 @@ import {
   type Random,
   sample,
   silentLogger,
+  sleep,
   systemClock,
   systemRandom,
   type Timer,
@@ -33,6 +34,9 @@ import { type Member, toPushNodeState, VSN } from './member.ts';
 import { isLiving, type MemberEvents, Membership } from './membership.ts';
 import { Prober } from './prober.ts';
 import { WireChannel } from './wire-channel.ts';
+
+/** After the first answer, `join` waits this long for the others, in ms. A dead address takes `streamTimeout` to fail. */
+const JOIN_GRACE = 500;
 
 /** The application on top of memberlist. The handlers do not throw. */
 export interface Delegate {
@@ -262,18 +266,28 @@ export class Memberlist {
   }
 
   /**
-   * Exchanges states with each address (`host` or `host:port`; this node's port by default). Resolves when the first one has
-   * answered, because it names all others. Rejects with an AggregateError if none does.
+   * Exchanges states with each address (`host` or `host:port`; this node's port by default). Resolves to the number
+   * that have answered, at most `grace` ms after the first one, which names all other members. Slower exchanges go on.
+   * Rejects with an AggregateError if no address answers.
    */
-  async join(addresses: readonly string[], defaultPort = this.self.address.port): Promise<void> {
-    const exchange = async (address: string): Promise<void> =>
-      this.#pushPull(await resolve(parseAddress(address, defaultPort)), true);
+  async join(addresses: readonly string[], defaultPort = this.self.address.port, grace = JOIN_GRACE): Promise<number> {
+    let answered = 0;
+    const exchanges = addresses.map(async (address) => {
+      await this.#pushPull(await resolve(parseAddress(address, defaultPort)), true);
+      answered++;
+    });
     try {
-      await Promise.any(addresses.map(exchange));
+      await Promise.any(exchanges);
     } catch (error) {
       const failures = error instanceof AggregateError ? error.errors : [error];
       throw new AggregateError(failures, `could not join ${addresses.join(', ')}: ${describe(failures[0])}`);
     }
+    if (grace > 0 && answered < exchanges.length) {
+      const settled = new AbortController();
+      void Promise.allSettled(exchanges).then(() => settled.abort());
+      await sleep(this.#clock, grace, settled.signal);
+    }
+    return answered;
   }
 
   async #pushPull(to: Address, join: boolean): Promise<void> {

@@ -40,7 +40,8 @@ export class Rejoiner {
     for (;;) {
       if (this.#bootstrap.length === 0 || this.#stop.signal.aborted) return false;
       try {
-        await this.#link.memberlist.join(this.#bootstrap);
+        // The count is not needed, so a dead address causes no delay.
+        await this.#link.memberlist.join(this.#bootstrap, undefined, 0);
         if (!this.#stop.signal.aborted) this.#link.announceNode('join');
         return true;
       } catch (error) {

@@ -35,7 +35,7 @@ function sizeOf(table: string, key: string, value: Uint8Array): number {
 export interface TableStoreOptions {
   /** This node's name. */
   readonly self: string;
-  readonly config: Pick<NetworkDBConfig, 'maxBytesPerNetwork' | 'maxValueSize'>;
+  readonly config: Pick<NetworkDBConfig, 'maxBytesPerNetwork' | 'maxValueSize' | 'maxEntriesPerNetwork'>;
   isReachable(owner: string): boolean;
   emit(change: TableChange): void;
 }
@@ -64,11 +64,13 @@ export class TableStore {
 
   /**
    * Makes room for an entry. A full network loses entries of the owner that takes most, so that one owner cannot keep
-   * the others from writing. Returns false if the value is too large, or this node's own entries fill the network.
+   * the others from writing. Returns false if the value is too large, this node's own entries fill the network, or a
+   * new key exceeds `maxEntriesPerNetwork`.
    */
   makeRoom(networkId: string, table: string, key: string, value: Uint8Array): boolean {
-    const { maxBytesPerNetwork, maxValueSize } = this.#options.config;
+    const { maxBytesPerNetwork, maxValueSize, maxEntriesPerNetwork = Number.POSITIVE_INFINITY } = this.#options.config;
     if (value.length > maxValueSize) return false;
+    if (this.size(networkId) >= maxEntriesPerNetwork && !this.get(networkId, table, key)) return false;
     for (;;) {
       const before = this.get(networkId, table, key);
       const added = sizeOf(table, key, value) - (before ? sizeOf(table, key, before.value) : 0);
