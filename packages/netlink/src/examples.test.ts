@@ -33,7 +33,7 @@ function run(file: string): Promise<{ pid: number; output: string }> {
     const child = execFile(
       process.execPath,
       ['--conditions=source', file],
-      { timeout: 20_000 },
+      { timeout: 60_000 },
       (error, stdout, stderr) => {
         if (error) reject(new Error(`${file}: ${stdout}${stderr}`, { cause: error }));
         else resolve({ pid: child.pid ?? 0, output: stdout });

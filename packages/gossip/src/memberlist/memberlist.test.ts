@@ -277,21 +277,26 @@ test('members with unusable addresses or overlong names do not stop the gossip',
       socket.send(bytes, observer.self.address.port, '127.0.0.1', (error) => (error ? reject(error) : resolve()));
     });
   };
-  await send({ node: 'v6', addr: new Uint8Array(16).fill(1) });
+  await send({ node: 'v6', addr: new Uint8Array(16).fill(1, 15) });
   await send({ node: 'zero', port: 0 });
   await send({ node: 'three', addr: new Uint8Array(3) });
   for (let count = 0; count < 10; count++)
     await send({ node: `${count}`.repeat(1_370), addr: Uint8Array.of(127, 0, 0, 1), port: 9 });
   await new Promise((resolve) => setTimeout(resolve, 100));
   await send({ node: 'late', addr: Uint8Array.of(127, 0, 0, 1), port: 9 });
-  await new Promise((resolve) => setTimeout(resolve, 100));
+  for (let tries = 0; tries < 3_000 && !observer.member('late'); tries++)
+    await new Promise((resolve) => setTimeout(resolve, 10));
   assert.ok(observer.member('late'), JSON.stringify(observer.drops.snapshot()));
   assert.equal(observer.drops.get('malformed'), 12);
 });
 
 test('a host answers even if nobody listens at the port, and the check is not counted as bad input', async (t) => {
   const open = async (name: string): Promise<Memberlist> => {
-    const memberlist = new Memberlist({ name, transport: await NetTransport.open({ host: '127.0.0.1', port: 0 }) });
+    const memberlist = new Memberlist({
+      name,
+      config: { hostTimeout: 60_000 },
+      transport: await NetTransport.open({ host: '127.0.0.1', port: 0 }),
+    });
     t.after(() => memberlist.close());
     memberlist.start();
     return memberlist;

@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { setTimeout as sleep, setImmediate as turn } from 'node:timers/promises';
-import { Counters, silentLogger, systemClock, systemRandom } from '../runtime/index.ts';
+import { setImmediate as turn } from 'node:timers/promises';
+import { Counters, silentLogger, systemRandom } from '../runtime/index.ts';
+import { VirtualClock } from '../simulation/index.ts';
 import type { Stream, Transport } from '../transport/index.ts';
 import { decodeFrame, encodeFrame, FRAME_HEADER_SIZE, Keyring, MAX_FRAME, MessageType } from '../wire/index.ts';
 import { POOL_CAPACITY } from './stream-pool.ts';
@@ -19,11 +20,12 @@ test('incomplete large frames of strangers take a limited amount of memory, and 
       accept = handler;
     },
   } as unknown as Transport;
+  const clock = new VirtualClock();
   const drops = new Counters();
   const channel = new WireChannel({
     transport,
     keyring,
-    clock: systemClock,
+    clock,
     random: systemRandom,
     logger: silentLogger,
     drops,
@@ -87,6 +89,6 @@ test('incomplete large frames of strangers take a limited amount of memory, and 
     const frame = decodeFrame(answered.subarray(0, FRAME_HEADER_SIZE), answered.subarray(FRAME_HEADER_SIZE), keyring);
     assert.equal(frame.type, 'ackResp');
   }
-  await sleep(streamTimeout + 50);
+  await clock.advance(streamTimeout + 50);
   assert.equal(held, 0);
 });

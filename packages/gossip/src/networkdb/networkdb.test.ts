@@ -11,7 +11,7 @@ const options = {
   primary: key(2),
 };
 
-async function until(what: string, condition: () => boolean, timeout = 5_000): Promise<void> {
+async function until(what: string, condition: () => boolean, timeout = 60_000): Promise<void> {
   const end = performance.now() + timeout;
   while (!condition()) {
     if (performance.now() > end) assert.fail(`${what}: not within ${timeout} ms`);

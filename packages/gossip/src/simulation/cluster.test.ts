@@ -8,6 +8,8 @@ import { encodePacket, formatAddress, Keyring, toPart } from '../wire/index.ts';
 import { type BytePort, ByteTransport } from './byte-transport.ts';
 import { SimulatedCluster, type SimulatedNetwork } from './index.ts';
 
+fc.configureGlobal({ seed: Number(process.env.GOSSIP_SEED ?? 2026) });
+
 const key = (byte: number): Uint8Array => new Uint8Array(16).fill(byte);
 const KEYS = { keys: [key(1), key(2), key(3)], primary: key(2) };
 const TABLE = 'endpoint_table';

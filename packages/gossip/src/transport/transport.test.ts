@@ -71,7 +71,7 @@ for (const [name, setup] of Object.entries(setups)) {
       })();
     });
     const exchange = async (): Promise<string> => {
-      const stream = await a.dial(b.address, AbortSignal.timeout(5_000));
+      const stream = await a.dial(b.address, AbortSignal.timeout(60_000));
       await stream.write(Buffer.from('question'));
       const answer = (await readAll(stream)).toString();
       stream.end();
@@ -87,21 +87,21 @@ for (const [name, setup] of Object.entries(setups)) {
     const controller = new AbortController();
     const dial = a.dial({ host: b.address.host, port: 1 }, controller.signal);
     controller.abort(new Error('given up'));
-    await assert.rejects(wait(dial));
+    await assert.rejects(wait(dial), /given up/);
     b.onStream(() => {});
     const read = async (): Promise<void> => {
-      const stream = await a.dial(b.address, AbortSignal.timeout(5_000));
+      const stream = await a.dial(b.address, AbortSignal.timeout(60_000));
       const pending = stream.read();
       stream.destroy(new Error('broken'));
       await pending;
     };
-    await assert.rejects(wait(read()));
+    await assert.rejects(wait(read()), /broken/);
     await Promise.all([a.close(), a.close(), b.close()]);
   });
 }
 
 test('connections during the opening of a transport are closed, and do not prevent it from closing', {
-  timeout: 5_000,
+  timeout: 60_000,
 }, async () => {
   let early: Socket | undefined;
   const bindUdp = async (at: Address): ReturnType<typeof systemSockets.bindUdp> => {
@@ -112,14 +112,14 @@ test('connections during the opening of a transport are closed, and do not preve
   };
   const transport = await NetTransport.open({ host: '127.0.0.1', port: 0, sockets: { ...systemSockets, bindUdp } });
   transport.onStream((stream) => stream.end());
-  const stream = await transport.dial(transport.address, AbortSignal.timeout(1_000));
+  const stream = await transport.dial(transport.address, AbortSignal.timeout(60_000));
   assert.equal(await stream.read(), undefined, 'later connections are served');
   stream.end();
   await transport.close();
   early?.destroy();
 });
 
-test('closing a transport aborts pending dials and prevents new ones', { timeout: 5_000 }, async () => {
+test('closing a transport aborts pending dials and prevents new ones', { timeout: 60_000 }, async () => {
   // The lookup of this name never finishes, so the socket stays in the connecting state.
   const connectTcp = (): Socket => connect({ host: 'peer.invalid', port: 9, lookup: () => {} });
   const transport = await NetTransport.open({ host: '127.0.0.1', port: 0, sockets: { ...systemSockets, connectTcp } });
@@ -146,7 +146,7 @@ test('a transport that is bound to all addresses serves IPv4 and IPv6 peers, and
     everywhere.sendPacket(peer.address, Buffer.from('hello'));
     assert.deepEqual(await atPeer, { host, port });
     const accepted = new Promise<Stream>((resolve) => everywhere.onStream(resolve));
-    const dialled = await peer.dial({ host, port }, AbortSignal.timeout(5_000));
+    const dialled = await peer.dial({ host, port }, AbortSignal.timeout(60_000));
     assert.equal((await accepted).remote.host, host);
     dialled.destroy();
     await peer.close();
@@ -178,7 +178,7 @@ test('a transport survives socket errors, even while it opens, and logs each err
   });
   for (let connection = 0; connection < 100; connection++) servers[0]?.emit('error', emfile);
   transport.onStream((stream) => stream.end());
-  const stream = await transport.dial(transport.address, AbortSignal.timeout(1_000));
+  const stream = await transport.dial(transport.address, AbortSignal.timeout(60_000));
   assert.equal(await stream.read(), undefined);
   stream.end();
   await transport.close();

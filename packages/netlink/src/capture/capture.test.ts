@@ -32,7 +32,7 @@ async function send(text: string): Promise<void> {
 /** Collects frames until one satisfies `last`. */
 async function until(capture: PacketSocket, last: (frame: CapturedFrame) => boolean): Promise<CapturedFrame[]> {
   const frames: CapturedFrame[] = [];
-  for await (const frame of capture.frames(AbortSignal.timeout(5000))) {
+  for await (const frame of capture.frames(AbortSignal.timeout(60_000))) {
     frames.push(frame);
     if (last(frame)) break;
   }

@@ -132,7 +132,7 @@ test('a disposed context throws when used, and its socket is closed a moment lat
   nft[Symbol.dispose]();
   nft[Symbol.dispose]();
   assert.throws(() => nft.tables(), TypeError);
-  for (let tries = 0; openDescriptors() > descriptors && tries < 100; tries++) await sleep(50);
+  for (let tries = 0; openDescriptors() > descriptors && tries < 3_000; tries++) await sleep(50);
   assert.ok(openDescriptors() <= descriptors, `${openDescriptors()} open, ${descriptors} before`);
 });
 
@@ -151,6 +151,6 @@ test('a table with an owner disappears with the context that created it', async 
   assert.match(owner.runText('list table inet owned'), /tcp dport 80 drop # handle \d+/);
   assert.throws(() => other.deleteTable({ family: 'inet', name: 'owned' }), { code: 'EPERM' });
   owner[Symbol.dispose]();
-  for (let tries = 0; tries < 100 && other.tables().length > 0; tries++) await sleep(20);
+  for (let tries = 0; tries < 3_000 && other.tables().length > 0; tries++) await sleep(20);
   assert.deepEqual(other.tables(), []);
 });

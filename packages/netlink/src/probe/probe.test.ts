@@ -17,14 +17,21 @@ after(() => namespaces[Symbol.dispose]());
 const [client, server] = namespaces.pair('client', 'server');
 const sourcePort = 61_234;
 
-async function replies(socket: ProbeSocket, count: number): Promise<ProbeReply[]> {
-  const found: ProbeReply[] = [];
-  for (let tries = 0; tries < 100 && found.length < count; tries++) {
-    found.push(...socket.replies());
-    await sleep(2);
+/** Reads until the items are complete, or for 30 s. */
+async function collect<T>(read: () => T[], isComplete: (found: T[]) => boolean): Promise<T[]> {
+  const found: T[] = [];
+  for (let tries = 0; tries < 1_500 && !isComplete(found); tries++) {
+    await sleep(20);
+    found.push(...read());
   }
   return found;
 }
+
+const replies = (socket: ProbeSocket, count: number): Promise<ProbeReply[]> =>
+  collect(
+    () => socket.replies(),
+    ({ length }) => length >= count,
+  );
 
 for (const [source, destination] of [
   ['10.99.0.1', '10.99.0.2'],
@@ -52,9 +59,12 @@ for (const [source, destination] of [
         { index: 2, kind: 'reset' },
       ],
     );
-    await sleep(20);
+    const captured = await collect(
+      () => capture.drain(),
+      ({ length }) => length >= 7,
+    );
     const isTcp = (layer: Layer) => layer.type === 'tcp';
-    const frames = capture.drain().map(({ data, length, direction }) => {
+    const frames = captured.map(({ data, length, direction }) => {
       const tcp = decodeFrame(data).find(isTcp);
       const number = probeOf(marks, tcp?.sequence ?? 0) ?? probeOf(marks, tcp?.acknowledgement ?? 0);
       return `${direction} ${number} ${length >= 1500 ? 'full' : 'small'}`;
@@ -85,7 +95,7 @@ test('a program that blocks in accept() does not wake up', async () => {
     output += data.toString();
   });
   try {
-    for (let tries = 0; tries < 500 && !output.includes('ready'); tries++) await sleep(10);
+    for (let tries = 0; tries < 3_000 && !output.includes('ready'); tries++) await sleep(10);
     using probes = ProbeSocket.open(client, '10.99.0.1', newProbeMarks());
     probes.send({ index: 0, kind: 'syn', destination: '10.99.0.2', destinationPort: 8022, sourcePort });
     assert.deepEqual(await replies(probes, 1), [{ index: 0, kind: 'accepted' }]);
@@ -115,8 +125,10 @@ test('a trace names the rule that drops a packet', async () => {
   using trace = PacketTrace.open(server);
   using probes = ProbeSocket.open(client, '10.99.0.1', newProbeMarks());
   probes.send({ index: 0, kind: 'syn', destination: '10.99.0.2', destinationPort: 8033, sourcePort });
-  await sleep(20);
-  const steps = trace.drain();
+  const steps = await collect(
+    () => trace.drain(),
+    (found) => found.some(({ verdict }) => verdict === 'drop'),
+  );
   const dropped = steps.find(({ verdict }) => verdict === 'drop');
   assert.deepEqual(
     { ...dropped, packet: 0 },

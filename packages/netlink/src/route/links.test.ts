@@ -175,7 +175,9 @@ test('an error has the operation, a code and the explanation of the kernel', () 
 
 test('a link is deleted again if its settings cannot be applied', () => {
   using socket = RouteSocket.open(namespaces.create('rollback'));
-  assert.throws(() => socket.links.create({ kind: 'bridge', name: 'br0', bridgePort: { hairpin: true } }));
+  assert.throws(() => socket.links.create({ kind: 'bridge', name: 'br0', bridgePort: { hairpin: true } }), {
+    code: 'EOPNOTSUPP',
+  });
   assert.equal(socket.links.get('br0'), undefined);
 });
 

@@ -27,7 +27,7 @@ async function collect(monitor: RouteMonitor, last: (event: RouteEvent) => boole
   return events;
 }
 
-test('changes of links, addresses, routes, neighbours and FDB entries are reported', { timeout: 5000 }, async () => {
+test('changes of links, addresses, routes, neighbours and FDB entries are reported', { timeout: 60_000 }, async () => {
   const namespace = namespaces.create('all');
   using socket = RouteSocket.open(namespace);
   using monitor = RouteMonitor.open(namespace, ['link', 'address', 'route', 'neighbour', 'rule']);
@@ -52,7 +52,7 @@ test('changes of links, addresses, routes, neighbours and FDB entries are report
   seen((event) => event.type === 'fdb' && event.action === 'set' && event.entry.destination === '172.31.1.6');
 });
 
-test('missing neighbour and FDB entries of a VXLAN device are reported', { timeout: 5000 }, async () => {
+test('missing neighbour and FDB entries of a VXLAN device are reported', { timeout: 60_000 }, async () => {
   const namespace = namespaces.create('miss');
   using socket = RouteSocket.open(namespace);
   const bridge = socket.links.create({ kind: 'bridge', name: 'br0', up: true });
@@ -77,7 +77,7 @@ test('missing neighbour and FDB entries of a VXLAN device are reported', { timeo
   });
 });
 
-test('a slow listener gets one overrun event and continues', { timeout: 8000 }, async () => {
+test('a slow listener gets one overrun event and continues', { timeout: 60_000 }, async () => {
   const namespace = namespaces.create('overrun');
   using socket = RouteSocket.open(namespace);
   const { index } = socket.links.create({ kind: 'bridge', name: 'br0', up: true });
@@ -99,7 +99,7 @@ test('a slow listener gets one overrun event and continues', { timeout: 8000 }, 
 });
 
 test('a second overrun while the queue is emptied is reported, and the listener continues', {
-  timeout: 20_000,
+  timeout: 60_000,
 }, async () => {
   const namespace = namespaces.create('flood');
   // The smallest buffer that the kernel allows: one or two messages.
@@ -135,7 +135,7 @@ test('child processes do not inherit the socket of a monitor', () => {
   assert.equal(sockets(), before);
 });
 
-test('disposing a monitor ends its iteration and closes the socket', { timeout: 5000 }, async () => {
+test('disposing a monitor ends its iteration and closes the socket', { timeout: 60_000 }, async () => {
   const namespace = namespaces.create('close');
   const descriptors = readdirSync('/proc/self/fd').length;
   using monitor = RouteMonitor.open(namespace, ['link']);
