@@ -211,7 +211,7 @@ test('standalone containers work with the docker command', async (context) => {
       assert.match(refused('node1', 'volume', 'rm', 'store'), /volume is in use/);
       docker('node1', 'cp', file, 'files:/a/b');
       docker('node1', 'cp', file, 'files:/out/skein-escape');
-      assert.throws(() => readFileSync('/tmp/skein-escape'));
+      assert.throws(() => readFileSync('/tmp/skein-escape'), { code: 'ENOENT' });
       docker('node1', 'cp', 'files:/tmp/skein-escape', join(directory, 'back'));
       assert.equal(readFileSync(join(directory, 'back'), 'utf8'), 'from the host\n');
       assert.match(docker('node1', 'diff', 'files'), /^A \/a$\n^A \/a\/b$/m);

@@ -92,6 +92,8 @@ test('a flood of clients at one port takes no descriptors from the clients of an
     const client = await connectTcpIn(host, { address: '::1', port });
     open.push({ close: () => client.destroy() });
     client.on('error', () => undefined);
+    // A refused client sees a reset or an orderly end, depending on whether its question had arrived.
+    client.on('end', () => client.destroy(Object.assign(new Error('closed by the relay'), { code: 'EPIPE' })));
     const answer = once(client, 'data', { signal: AbortSignal.timeout(3000) });
     client.write('question');
     return String((await answer)[0]);
@@ -102,7 +104,11 @@ test('a flood of clients at one port takes no descriptors from the clients of an
     const relayed = readdirSync('/proc/self/fd').length - before - 60;
     assert.ok(relayed <= 20, `${relayed} descriptors for UDP clients`);
     for (let count = 0; count < 10; count++) assert.equal(await askByTcp(7001), 'question', `TCP client ${count}`);
-    await assert.rejects(Promise.all(Array.from({ length: 20 }, () => askByTcp(7001))), 'all TCP clients are served');
+    await assert.rejects(
+      Promise.all(Array.from({ length: 20 }, () => askByTcp(7001))),
+      { code: /^(ECONNRESET|EPIPE)$/ },
+      'all TCP clients are served',
+    );
     assert.equal(await askByUdp(7002), 'question');
     assert.equal(await askByTcp(7002), 'question');
   } finally {

@@ -618,7 +618,10 @@ describe('container runtime', { timeout: 120_000 }, () => {
       const { mounts } = await containerd.snapshots.mounts({ snapshotter: 'overlayfs', key: id });
       const request = { containerId: id, rootfs: mounts, terminal: false, ...pipes };
       // Nobody reads the pipes, so the shim waits for a reader until its client has gone.
-      await assert.rejects(containerd.tasks.create(request, { signal: AbortSignal.timeout(500) }));
+      await assert.rejects(
+        containerd.tasks.create(request, { signal: AbortSignal.timeout(500) }),
+        /aborted due to timeout/,
+      );
     }
     const sockets = (await Promise.all(shimsOf(id).map(socketsOfShim))).flat();
     assert.ok(sockets.length > 0 && sockets.every(existsSync), sockets.join());
@@ -641,7 +644,7 @@ describe('container runtime', { timeout: 120_000 }, () => {
     await runtime[Symbol.asyncDispose]();
     const [execs, execId] = [join(directory, 'run', id, 'execs'), newHexId()];
     const pipes = await makeFifos(join(execs, execId), { stdin: false, stdout: true, stderr: true });
-    const process = { terminal: false, user: { uid: 0, gid: 0 }, args: ['echo', 'late'], env: [], cwd: '/' };
+    const process = { terminal: false, user: { uid: 0, gid: 0 }, args: ['echo', 'late'], env: ['PATH=/bin'], cwd: '/' };
     const spec = {
       typeUrl: 'types.containerd.io/opencontainers/runtime-spec/1/Process',
       value: Buffer.from(JSON.stringify(process)),
@@ -651,7 +654,7 @@ describe('container runtime', { timeout: 120_000 }, () => {
       await containerd.tasks.exec({ containerId: id, execId, ...pipes, spec });
       // Nobody reads the pipes, so the shim waits for a reader and blocks all other starts.
       const start = containerd.tasks.start({ containerId: id, execId }, { signal: AbortSignal.timeout(500) });
-      await assert.rejects(start);
+      await assert.rejects(start, /aborted due to timeout/);
     }
     runtime = await open();
     assert.equal(await health(), 'healthy');

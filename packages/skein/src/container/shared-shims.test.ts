@@ -371,7 +371,10 @@ describe('shared shims', { timeout: 180_000 }, () => {
     const [first, starting] = [await start(), await create()];
     const pid = await pidOf(first);
     const { reached, end } = await hold('create', starting);
-    const failing = assert.rejects(runtime.start(starting));
+    const failing = assert.rejects(runtime.start(starting), {
+      name: 'SkeinError',
+      code: /^(Canceled|Aborted|Unavailable)$/,
+    });
     await reached();
     process.kill(containerdPid(), 'SIGKILL');
     await failing;

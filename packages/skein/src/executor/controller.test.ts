@@ -94,7 +94,7 @@ test('an interrupted start keeps the sandbox for the next attempt', async () => 
   };
   const { controller, sandboxes } = scene({ runtime: { start } });
   await controller.prepare(never);
-  await assert.rejects(controller.start(ending.signal));
+  await assert.rejects(controller.start(ending.signal), /the daemon ends/);
   assert.equal(sandboxes.size, 1);
 });
 

@@ -155,7 +155,7 @@ test('connections to a task on a dead host are counted as unanswered ones to its
   using route = RouteSocket.open(inDatabase);
   route.links.set(route.links.get('eth0')?.index ?? 0, { up: false });
   underlay.gossip.lose(two.node, 'unreachable');
-  await assert.rejects(connectTcpIn(inWeb, { address: '10.77.1.3', port: 9, timeoutMs: 1_500 }));
+  await assert.rejects(connectTcpIn(inWeb, { address: '10.77.1.3', port: 9, timeoutMs: 1_500 }), { code: 'ETIMEDOUT' });
   const { flows } = await manager.report(60, all, signal);
   assert.deepEqual(
     flows.map(({ client, server, connections }) => [client, server, connections.attempts, connections.unanswered]),

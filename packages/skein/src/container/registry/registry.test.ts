@@ -110,7 +110,10 @@ test('reading an endless config or token from a registry stops', async () => {
   try {
     for (challenge of [false, true]) {
       sent = 0;
-      await assert.rejects(resolveReference(parseReference(`${host}/any:tag`), defaultRegistrySettings));
+      await assert.rejects(
+        resolveReference(parseReference(`${host}/any:tag`), defaultRegistrySettings),
+        challenge ? /document that is too large/ : /verification failed for digest/,
+      );
       assert.ok(sent < maximumDocumentBytes * 4, `${sent} bytes were taken`);
     }
   } finally {

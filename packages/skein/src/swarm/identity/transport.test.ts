@@ -98,8 +98,13 @@ test('a connection leaves nothing at the signal, whether it fails or not', async
   const to = { host: '127.0.0.1', port: Number(address.split(':')[1]) };
   const { signal } = new AbortController();
   (await connectTls(to, { rootCa: credentials.rootCa, serverName: managerRole }, signal)).destroy();
-  await assert.rejects(connectTls(to, { rootCa: credentials.rootCa, serverName: 'another' }, signal));
-  await assert.rejects(connectTls({ ...to, port: 1 }, { rootCa: undefined, serverName: managerRole }, signal));
+  await assert.rejects(
+    connectTls(to, { rootCa: credentials.rootCa, serverName: 'another' }, signal),
+    /certificate is valid for .*, not another/,
+  );
+  await assert.rejects(connectTls({ ...to, port: 1 }, { rootCa: undefined, serverName: managerRole }, signal), {
+    code: 'ECONNREFUSED',
+  });
   await eventually('no listener is left', () => getEventListeners(signal, 'abort').length === 0);
 });
 

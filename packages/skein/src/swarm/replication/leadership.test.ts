@@ -17,12 +17,12 @@ test('a read without an answer is a sign of a lost leader, until a while after i
   now = 500;
   assert.equal(leadership.hasSlowReads, true);
   ended.abort();
-  await assert.rejects(read);
+  await assert.rejects(read, { name: 'AbortError' });
   head.reject(new Error('leader changed'));
   await new Promise(setImmediate);
   now = 1_400;
   assert.equal(leadership.hasSlowReads, true);
-  await assert.rejects(leadership.current(AbortSignal.abort()));
+  await assert.rejects(leadership.current(AbortSignal.abort()), { name: 'AbortError' });
   now = 1_600;
   assert.equal(leadership.hasSlowReads, false);
 });

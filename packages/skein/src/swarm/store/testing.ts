@@ -148,13 +148,15 @@ export function testStore(journal: string, open: (options: StoreOptions) => Repl
     const before = content(store);
     const told: unknown[] = [];
     store.watch((events) => told.push(events));
-    assert.throws(() =>
-      store.update((tx) => {
-        tx.create('network', network('n2', 'two'));
-        tx.delete('network', 'n1');
-        tx.create('network', network('n3', 'one'));
-        throw new Error('no');
-      }),
+    assert.throws(
+      () =>
+        store.update((tx) => {
+          tx.create('network', network('n2', 'two'));
+          tx.delete('network', 'n1');
+          tx.create('network', network('n3', 'one'));
+          throw new Error('no');
+        }),
+      { message: 'no' },
     );
     assert.equal(content(store), before);
     assert.deepEqual(told, []);

@@ -105,7 +105,7 @@ test('connections without an answer are seen after one second', async (context) 
   const index = route.links.get('eth0')?.index ?? 0;
   route.addresses.delete({ index, address: '10.77.1.3', prefixLength: 24 });
   const attempts = ['10.77.1.3', '198.51.100.1'].map((address) =>
-    assert.rejects(connectTcpIn(inClient, { address, port: 80, timeoutMs: 1_500 })),
+    assert.rejects(connectTcpIn(inClient, { address, port: 80, timeoutMs: 1_500 }), { code: 'ETIMEDOUT' }),
   );
   await Promise.all(attempts);
   const { pairs } = counters.read();

@@ -167,7 +167,7 @@ test('a node is DOWN early if its host does not answer, but not if only the goss
   lost.add(node()?.status?.addr ?? '');
   await pass(5_000);
   assert.equal(node()?.status?.state, NodeStatus_State.READY, 'its daemon answers on its connection');
-  const ended = assert.rejects(async () => await messages.next());
+  const ended = assert.rejects(async () => await messages.next(), /connection closed/);
   connection[Symbol.dispose]();
   await ended;
   await pass(2_000);

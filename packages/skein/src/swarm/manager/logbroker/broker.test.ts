@@ -33,7 +33,7 @@ async function setUp(t: Parameters<typeof startTestCluster>[0]) {
     await client.publishLogs(stream()).catch((error: unknown) => Promise.reject(connection.error(error)));
   };
   // Calls on one connection arrive in order, so the broker has received ListenSubscriptions when this call fails.
-  await assert.rejects(publish('', []));
+  await assert.rejects(publish('', []), /missing subscription ID/);
   return { ...cluster, nodeId, subscriptions, first, publish };
 }
 

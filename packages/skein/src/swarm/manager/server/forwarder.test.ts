@@ -78,7 +78,7 @@ test('a node joins and has its session through a manager that does not lead', as
   await dispatcher.heartbeat({ sessionId: value?.sessionId ?? '' });
   await assert.rejects(dispatcher.heartbeat({ sessionId: 'unknown' }), { rawMessage: 'session invalid' });
   ended.abort();
-  await assert.rejects(session.next());
+  await assert.rejects(session.next(), /operation was aborted/);
 });
 
 test('calls that were passed on end when another manager leads, but not before', async (t) => {

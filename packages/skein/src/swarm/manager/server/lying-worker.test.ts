@@ -108,12 +108,12 @@ test('a new session, assignments or subscriptions call of a worker ends the prev
   };
   const session = await open(dispatcher.session({}, options));
   const sessionId = session.first?.sessionId ?? '';
-  const ended = assert.rejects(session.messages.next());
+  const ended = assert.rejects(session.messages.next(), /node must disconnect/);
   await open(dispatcher.session({ sessionId }, options));
   await ended;
 
   const assignments = await open(dispatcher.assignments({ sessionId }, options));
-  const listEnded = assert.rejects(assignments.messages.next());
+  const listEnded = assert.rejects(assignments.messages.next(), /dispatcher is stopped/);
   await open(dispatcher.assignments({ sessionId }, options));
   await listEnded;
 

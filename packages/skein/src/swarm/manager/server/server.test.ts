@@ -238,7 +238,10 @@ test('a client certificate from another root ends the connection, even for calls
   const subject = { organization: cluster.clusterId, role: managerRole, nodeId: 'x' } as const;
   const certificate = await signNodeCertificate(stranger, csr, subject, 3600, Date.now());
   const connection = connectAs(t, cluster, { certificate, key });
-  await assert.rejects(createClient(CA, connection.transport).getRootCACertificate({}, { timeoutMs: 5_000 }));
+  await assert.rejects(
+    createClient(CA, connection.transport).getRootCACertificate({}, { timeoutMs: 5_000 }),
+    /stream closed with error code CANCEL|ECONNRESET|EPIPE/,
+  );
 });
 
 test('the server offers h2, and nothing below TLS 1.2', async (t) => {
@@ -259,7 +262,9 @@ test('the server offers h2, and nothing below TLS 1.2', async (t) => {
       });
     });
   assert.equal(await handshake({}), 'h2');
-  await assert.rejects(handshake({ minVersion: 'TLSv1', maxVersion: 'TLSv1.1' }));
+  // At its default security level, the client itself would refuse to offer these versions.
+  const outdated = { minVersion: 'TLSv1', maxVersion: 'TLSv1.1', ciphers: 'DEFAULT:@SECLEVEL=0' };
+  await assert.rejects(handshake(outdated), { code: 'ERR_SSL_TLSV1_ALERT_PROTOCOL_VERSION' });
 });
 
 test("a node renews its certificate with the old one, and new connections get the manager's renewed one", async (t) => {
