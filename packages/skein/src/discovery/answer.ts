@@ -20,8 +20,14 @@ import type { Resolver } from './types.ts';
 export const timeToLive = 5;
 
 /**
- * @returns an authoritative reply, or undefined if the name is not in the table. If the name exists but has no record
- * of the requested type, the reply has no answers (NODATA, RFC 2308 section 2.2).
+ * The types that a name of the cluster answers itself, as in Docker (libnetwork resolver.go). The name may also be a public
+ * domain, whose other records stay visible. An empty answer for MX makes mail go to the address (RFC 5321 section 5.1).
+ */
+const ownTypes: readonly number[] = [recordType.A, recordType.AAAA, recordType.MX, recordType.ANY];
+
+/**
+ * @returns an authoritative reply, or undefined if upstream servers have to answer. If the name has no address of the
+ * requested family, the reply has no answers (NODATA, RFC 2308 section 2.2).
  */
 export function answerQuestion(
   question: Question,
@@ -45,16 +51,19 @@ function findAnswers(
   const wants = (type: number): boolean => question.type === type || question.type === recordType.ANY;
   const reverse = addressOfReverseName(question.name);
   if (reverse !== undefined) {
-    const name = table.nameOf(reverse, networks);
-    if (name === undefined) return undefined;
-    return wants(recordType.PTR) ? [{ type: 'PTR', name }] : [];
+    const name = wants(recordType.PTR) ? table.nameOf(reverse, networks) : undefined;
+    return name === undefined ? undefined : [{ type: 'PTR', name }];
   }
+  if (!ownTypes.includes(question.type)) return undefined;
   const linked = links?.targets.get(question.name.toLowerCase().replace(/\.$/, ''));
   const addresses =
     linked === undefined ? table.addresses(question.name, networks) : table.addresses(linked, links?.networks ?? []);
   if (addresses === undefined) return undefined;
   return addresses.map(answerOf).filter(({ type }) => wants(recordType[type]));
 }
+
+/** @returns whether the question asks for addresses. Only then does a missing answer mean that the name is unknown. */
+export const asksForAddress = ({ type }: Question): boolean => type === recordType.A || type === recordType.AAAA;
 
 function answerOf(address: string): Answer {
   return isIPv6(address) ? { type: 'AAAA', address } : { type: 'A', address };

@@ -3,11 +3,11 @@ import { type NetworkDB, NetworkDBError, type TableChange } from '@skein/gossip'
 import { type BpfProgram, NetworkNamespace } from '@skein/netlink';
 import { errorText, KeyedQueue, type Logger, SkeinError } from '../common/index.ts';
 import { TableKeeper } from '../nftables/index.ts';
-import { answerQuestion } from './answer.ts';
+import { answerQuestion, asksForAddress } from './answer.ts';
 import { resolverAddress } from './files.ts';
 import { Forwarder, type ForwardResult, type Transport, type Upstream } from './forwarder.ts';
 import type { EndpointRecord } from './gen/agent_pb.js';
-import { type Query, responseCode, responseCodeOf } from './message.ts';
+import { type Query, type Question, responseCode, responseCodeOf } from './message.ts';
 import { NameTable } from './names.ts';
 import { QueryHistory } from './query-history.ts';
 import { decodeRecord, encodeRecord, endpointTable, recordOf } from './records.ts';
@@ -286,7 +286,7 @@ class NameService implements Discovery {
       this.#history.count('own');
       return { type: 'reply', reply };
     }
-    if ((attachment?.resolver.ndots ?? 0) > 0 && !query.question.name.includes('.')) {
+    if ((attachment?.resolver.ndots ?? 0) > 0 && asksForAddress(query.question) && !query.question.name.includes('.')) {
       this.#history.unknown(containerId, query.question.name);
       this.#history.count('unknown');
       return ownReply(responseCode.noError);
@@ -294,18 +294,19 @@ class NameService implements Discovery {
     if (attachment === undefined) return ownReply(responseCode.serverFailure);
     const upstreams = this.#upstreams(attachment);
     return this.#forwarder.forward(containerId, query, message, upstreams, transport).then((result) => {
-      this.#remember(attachment.resolver, query.question.name, result);
+      this.#remember(attachment.resolver, query.question, result);
       return outcomeOf(result);
     });
   }
 
-  #remember({ containerId, internalOnly, search = [] }: Resolver, name: string, result: ForwardResult): void {
+  #remember({ containerId, internalOnly, search = [] }: Resolver, question: Question, result: ForwardResult): void {
+    const { name } = question;
     const kind = resultOf(result);
     this.#history.count(kind);
     // Containers on internal networks are not meant to reach the servers, so a failure says nothing about these.
     if (!internalOnly) this.#history.forwarded(name, result.type);
     if (kind === 'outside') this.#history.known(containerId, name, search);
-    else if (result.type !== 'busy') this.#history.unknown(containerId, name);
+    else if (result.type !== 'busy' && asksForAddress(question)) this.#history.unknown(containerId, name);
   }
 
   #upstreams({ resolver, namespace }: Attachment): Upstream[] {

@@ -106,20 +106,21 @@ test('invalid records are ignored, and replace valid ones', () => {
   assert.equal(table.addresses('test', [uber]), undefined);
 });
 
-test('known names get an authoritative answer for every record type, and unknown names get none', () => {
+test('known names answer for addresses and mail; other record types and unknown names are left to upstream servers', () => {
   const table = tableOf(['n1', 'a', endpoint({})]);
   const ask = (name: string, type: number, dnsClass = 1) =>
     answerQuestion({ name, type, class: dnsClass }, table, [uber], (items) => items);
   const base = { code: 0, authoritative: true, timeToLive };
   assert.deepEqual(ask('test', recordType.A), { ...base, answers: [{ type: 'A', address: '10.0.1.3' }] });
   assert.deepEqual(ask('test', recordType.ANY), { ...base, answers: [{ type: 'A', address: '10.0.1.3' }] });
-  for (const type of [recordType.AAAA, recordType.MX, 33, 65])
-    assert.deepEqual(ask('test', type), { ...base, answers: [] });
+  for (const type of [recordType.AAAA, recordType.MX]) assert.deepEqual(ask('test', type), { ...base, answers: [] });
+  const others = { NS: 2, CNAME: 5, SOA: 6, PTR: 12, TXT: 16, SRV: 33, DNSKEY: 48, HTTPS: 65, CAA: 257 };
+  for (const [name, type] of Object.entries(others)) assert.equal(ask('test', type), undefined, name);
   assert.deepEqual(ask('3.1.0.10.in-addr.arpa', recordType.PTR), {
     ...base,
     answers: [{ type: 'PTR', name: 'test.1.abc.uber-net' }],
   });
-  assert.deepEqual(ask('3.1.0.10.in-addr.arpa', recordType.A), { ...base, answers: [] });
+  assert.equal(ask('3.1.0.10.in-addr.arpa', others.SOA), undefined);
   assert.equal(ask('example.com', recordType.A), undefined);
   assert.equal(ask('9.9.0.10.in-addr.arpa', recordType.PTR), undefined);
   assert.equal(ask('test', recordType.A, 3), undefined);
