@@ -120,7 +120,9 @@ export class ContainerNetwork implements Disposable {
       return { networkNamespace, ...isolatedFiles(name, this.#filesOptions(spec.settings)) };
     }
     const own = this.#topology.endpoints(record).filter(({ isIngress }) => !isIngress);
-    const addresses = (own.length > 0 ? own : sandbox?.gateway ? [sandbox.gateway] : []).flatMap(plainAddresses);
+    // Nobody asked for the gateway's IPv6 address, and scripts expect one address from `hostname -i`.
+    const gateway = sandbox?.gateway ? plainAddresses(sandbox.gateway).slice(0, 1) : [];
+    const addresses = own.length > 0 ? own.flatMap(plainAddresses) : gateway;
     const files = sandboxFiles(name, addresses, this.#filesOptions(spec.settings));
     return { networkNamespace, ...files };
   }

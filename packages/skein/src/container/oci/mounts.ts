@@ -28,7 +28,7 @@ function defaultMounts({ ShmSize, Privileged, IpcMode }: HostConfig, sharedMemor
   function devShm(): OciMount {
     const shared = IpcMode === 'host' ? '/dev/shm' : sharedMemory;
     return shared !== undefined
-      ? bind(shared, '/dev/shm', [])
+      ? bind(shared, '/dev/shm', ['rprivate'])
       : special('/dev/shm', 'tmpfs', [...secure, 'mode=1777', `size=${ShmSize}`], 'shm');
   }
 }
@@ -106,7 +106,8 @@ export function containerMounts(wanted: WantedMounts): OciMount[] {
 /** @returns the mounts of the user and the daemon, outer ones first. */
 export function addedMounts(wanted: WantedMounts): OciMount[] {
   const own = wanted.mounts.map((mount) => userMount(mount, wanted));
-  const etc = [...wanted.etc].map(([source, target]) => bind(source, target, ['rprivate']));
+  const etcAccess = wanted.hostConfig.ReadonlyRootfs ? 'ro' : 'rw';
+  const etc = [...wanted.etc].map(([source, target]) => bind(source, target, [etcAccess, 'rprivate']));
   const files = [...wanted.files].map(([source, target]) => bind(source, target, ['ro', 'rprivate']));
   const replaced = new Set(own.map((mount) => mount.destination));
   const added = [...etc, ...own, ...files].filter((mount) => own.includes(mount) || !replaced.has(mount.destination));
