@@ -290,7 +290,11 @@ test('clients reach services by virtual IP, by the routing mesh and by ports of 
     for (const host of ['node1', 'node2']) {
       await eventually(`no published port is left on ${host}`, () => {
         // The default bridge stays once it exists.
-        const tables = cluster.must(host, 'nft list tables').replace('table ip skein-local\n', '').trim().split('\n');
+        const tables = cluster
+          .must(host, 'nft list tables')
+          .replaceAll(/table (ip skein-local|ip6? filter)\n/g, '')
+          .trim()
+          .split('\n');
         if (tables.sort().join() !== 'table ip skein,table ip skein-guard,table ip6 skein,table ip6 skein-guard')
           throw new Error(cluster.must(host, 'nft list ruleset'));
         return true;

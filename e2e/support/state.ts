@@ -11,7 +11,8 @@ export function hostState(cluster: Cluster, host: string): Record<string, string
     addresses: lines(['ip', '-o', 'addr', 'show']).map((line) => line.split(/\s+/).slice(1, 4).join(' ')),
     // `linkdown` appears while a bridge has no active port.
     routes: lines(['ip', 'route', 'show']).map((line) => line.replace(' linkdown', '').trim()),
-    nftTables: lines(['nft', 'list', 'tables']),
+    // The tables of iptables stay, because users have rules in DOCKER-USER.
+    nftTables: lines(['nft', 'list', 'tables']).filter((table) => !table.endsWith(' filter')),
     namespaceFiles: listing(`/proc/${holder}/root/run/skein/netns`),
     mounts: mountsOf(holder ?? 0),
     processes: processesOf(holder ?? 0),

@@ -57,11 +57,12 @@ zcat /usr/share/man/man8/skein.8.gz | grep -q SIGHUP
 bash -c '. /usr/share/bash-completion/completions/skein; COMP_WORDS=(skein service cr); COMP_CWORD=2; _skein; echo "completes $COMPREPLY"'
 if command -v dockerd >/dev/null; then docker --context skein ps; fi`;
 
-/** Everything that Skein may leave behind. The table `skein-guard` stays until a restart, because IP forwarding does. */
+/** Everything that Skein may leave behind. The table `skein-guard` and the chain DOCKER-USER stay until a restart. */
 const remains = `
 for path in /etc/skein /var/lib/skein /usr/lib/skein /run/skein /run/skein.sock; do [ ! -e $path ] || echo $path; done
 ip -o link | sed 's/^[0-9]*: //; s/[:@].*//' | grep -vE '^(lo|vec0|eth0|sit0)$'
-nft list tables | grep -v skein-guard
+nft list tables | grep -vE 'skein-guard| filter$'
+nft list ruleset | grep SKEIN
 pgrep -fa '^(containerd|/usr/bin/containerd-shim|/(usr|var)/lib/skein)'
 grep skein /proc/mounts
 find /sys/fs/cgroup -type d -name 'skein*'

@@ -145,6 +145,7 @@ async function runParts(
       logger: logger.child({ component: 'network' }),
     }),
   );
+  guard.keepUserChain();
   const overlay = parts.use(openOverlay(settings, guard, events, logger));
   const discovery = parts.use(
     createDiscovery({

@@ -387,3 +387,35 @@ test('packets of containers pass a FORWARD chain of iptables that drops all othe
   guard.release();
   assert.doesNotMatch(rules(), /SKEIN/);
 });
+
+test('DOCKER-USER exists without dockerd, and is called first whatever happens to FORWARD', async (context) => {
+  const crossroads = new Crossroads(context, 'user-chain');
+  const { host } = crossroads;
+  crossroads.neighbour(1);
+  crossroads.neighbour(2, { deviceGroup: bridgeGroup });
+  using guard = crossroads.guard();
+  guard.keepUserChain();
+  guard.forward('ipv4');
+  guard.forward('ipv6');
+  const both = (rule: string): string[] =>
+    ['iptables', 'ip6tables'].map((command) => show(host.path, command, ...rule.split(' ')).trim());
+  const untilForward = (...lines: string[]) =>
+    eventually(
+      () => both('-S').join('\n'),
+      () => both('-S FORWARD').every((rules) => rules === lines.join('\n')),
+    );
+  const [user, own] = ['-A FORWARD -j DOCKER-USER', '-A FORWARD -j SKEIN-FORWARD'];
+  assert.deepEqual(await crossroads.passes(1, 2), all);
+  both('-I DOCKER-USER -o br2 -j DROP');
+  assert.deepEqual(await crossroads.passes(1, 2), none);
+
+  both('-F FORWARD');
+  await untilForward('-P FORWARD ACCEPT', user);
+  both('-P FORWARD DROP');
+  await untilForward('-P FORWARD DROP', user, own);
+  both('-R FORWARD 1 -i br9 -j DOCKER-USER');
+  await untilForward('-P FORWARD DROP', user, '-A FORWARD -i br9 -j DOCKER-USER', own);
+  assert.deepEqual(await crossroads.passes(1, 2), none);
+  both('-F DOCKER-USER');
+  assert.deepEqual(await crossroads.passes(1, 2), all);
+});

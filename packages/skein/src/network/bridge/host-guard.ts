@@ -118,6 +118,11 @@ export class HostGuard implements Disposable {
     else writeSysctl(this.#host, forwardingSetting.ipv4, 1);
   }
 
+  /** Creates the chain DOCKER-USER of iptables. Scripts expect it as soon as the daemon has started. */
+  keepUserChain(): void {
+    for (const family of families) if (this.#isForwarding(family) !== undefined) this.#passages[family].keepUserChain();
+  }
+
   /** Closes the swarm's ports to containers on bridges. They stay closed while no daemon runs. */
   enterSwarm(dataPathPort: number): void {
     this.#save({ dataPathPort });

@@ -1,6 +1,6 @@
 /**
- * Lets containers' packets through the chain FORWARD of iptables. dockerd and ufw make it drop what it does not accept, and no
- * other table can accept a packet again. Skein's own tables still filter.
+ * Leads containers' packets through the chain FORWARD of iptables: first to the user's rules, then past all others. dockerd and
+ * ufw make it drop what it does not accept, and no other table can accept a packet again. Skein's own tables still filter.
  *
  * Rules there come from the commands of iptables, which refuse chains with native nft rules.
  */
@@ -21,7 +21,8 @@ import type { TableFamily } from './statements.ts';
 const chain = 'SKEIN-FORWARD';
 /** dockerd jumps to it first. Users filter containers there. */
 const userChain = 'DOCKER-USER';
-const commands = { ip: 'iptables-restore', ip6: 'ip6tables-restore' } as const;
+/** The plain names may stand for iptables-legacy, whose rules this file cannot read. */
+const commands = { ip: 'iptables-nft-restore', ip6: 'ip6tables-nft-restore' } as const;
 const timeoutMs = 5_000;
 const dockerdBridge = /^(docker0|docker_gwbridge|br-[0-9a-f]{12})$/;
 
@@ -31,10 +32,11 @@ export class IptablesPassage implements Disposable {
   readonly #logger: Logger;
   readonly #generation: RulesetGeneration;
   #isOpen = false;
+  #keepsUserChain = false;
   /** Generation of the ruleset that was checked last. */
   #checked: number | undefined;
-  /** The last error, so that it is logged once. */
-  #failure = '';
+  /** The last error by its consequence, so that it is logged once. */
+  readonly #failures = new Map<string, string>();
 
   constructor(host: NetworkNamespace, family: TableFamily, logger: Logger) {
     this.#host = host;
@@ -44,18 +46,26 @@ export class IptablesPassage implements Disposable {
   }
 
   open(): void {
+    if (!this.#isOpen) this.#checked = undefined;
     this.#isOpen = true;
     this.repair();
   }
 
-  /** Removes the rules. */
+  /** Makes FORWARD call DOCKER-USER from now on. As with dockerd, the chain and its call are never removed. */
+  keepUserChain(): void {
+    this.#keepsUserChain = true;
+    this.#checked = undefined;
+    this.repair();
+  }
+
+  /** Removes Skein's own chain. */
   close(): void {
     this.#isOpen = false;
-    this.#checked = undefined;
     const objects = this.#read();
-    if (!objects.some((object) => 'chain' in object && object.chain.name === chain)) return;
+    if (!chainOf(objects, chain)) return;
     const calls = rulesOf(objects, 'FORWARD').filter((rule) => jumpsTo(rule, chain));
-    this.#restore([...calls.map(() => `-D FORWARD -j ${chain}`), `-F ${chain}`, `-X ${chain}`]);
+    const lines = [...calls.map(() => `-D FORWARD -j ${chain}`), `-F ${chain}`, `-X ${chain}`];
+    this.#restore(lines, `the chain ${chain} stays`);
   }
 
   /**
@@ -64,26 +74,35 @@ export class IptablesPassage implements Disposable {
    */
   repair(): boolean {
     const generation = this.#generation.read();
-    if (!this.#isOpen || generation === this.#checked) return false;
+    if (!(this.#isOpen || this.#keepsUserChain) || generation === this.#checked) return false;
     this.#checked = generation;
-    const objects = this.#read();
-    if (!objects.some((object) => 'chain' in object && object.chain.name === 'FORWARD')) return false;
+    let objects = this.#read();
+    if (this.#keepsUserChain && !callsUserChain(objects)) {
+      // A declaration with a colon would empty a chain that somebody has just filled.
+      const creation = chainOf(objects, userChain) ? [] : [`-N ${userChain}`];
+      this.#restore([...creation, `-I FORWARD 1 -j ${userChain}`], `rules in the chain ${userChain} have no effect`);
+      objects = this.#read();
+    }
+    if (this.#isOpen && mayDrop(objects)) this.#letPass(objects);
+    return false;
+  }
+
+  #letPass(objects: readonly NftObject[]): void {
     const closed = this.#dockerdBridges();
     const forward = rulesOf(objects, 'FORWARD');
     const isCalled = forward.some((rule) => jumpsTo(rule, chain));
-    if (isCalled && isDeepStrictEqual(outputLinks(rulesOf(objects, chain)), [undefined, ...closed, undefined]))
-      return false;
-    const position = forward.findIndex((rule) => jumpsTo(rule, userChain)) + 2;
+    if (isCalled && isDeepStrictEqual(outputLinks(rulesOf(objects, chain)), [undefined, ...closed, undefined])) return;
+    const position = forward.findIndex(isUserCall) + 2;
     const [from, to] = ['src', 'dst'].map((side) => `-A ${chain} -m devgroup --${side}-group ${bridgeGroup}`);
-    this.#restore([
+    const lines = [
       `:${chain} - [0:0]`,
       `${to} -j ACCEPT`,
       // dockerd relies on this chain to protect its containers.
       ...closed.map((name) => `${from} -o ${name} -j RETURN`),
       `${from} -j ACCEPT`,
       ...(isCalled ? [] : [`-I FORWARD ${position} -j ${chain}`]),
-    ]);
-    return false;
+    ];
+    this.#restore(lines, 'the chain FORWARD may drop packets of containers');
   }
 
   /** The rules stay. */
@@ -105,18 +124,36 @@ export class IptablesPassage implements Disposable {
   }
 
   /** Applies all lines or none. */
-  #restore(lines: readonly string[]): void {
+  #restore(lines: readonly string[], consequence: string): void {
     const command = commands[this.#family];
     const input = ['*filter', ...lines, 'COMMIT', ''].join('\n');
     const options = { input, encoding: 'utf8', timeout: timeoutMs } as const;
     const { status, stderr, error } = this.#host.run(() => spawnSync(command, ['--noflush'], options));
     const reason = error ? errorText(error) : stderr.trim();
-    if (status !== 0 && reason !== this.#failure) {
-      this.#logger.error({ error: reason }, `${command} failed: the chain FORWARD may drop packets of containers`);
+    if (status !== 0 && reason !== this.#failures.get(consequence)) {
+      // A host without iptables is not broken.
+      const level = (error as NodeJS.ErrnoException | undefined)?.code === 'ENOENT' ? 'warn' : 'error';
+      this.#logger[level]({ error: reason }, `${command} failed: ${consequence}`);
     }
-    this.#failure = status === 0 ? '' : reason;
+    this.#failures.set(consequence, status === 0 ? '' : reason);
   }
 }
+
+const chainOf = (objects: readonly NftObject[], name: string) =>
+  objects.flatMap((object) => ('chain' in object && object.chain.name === name ? object.chain : []))[0];
+
+/** A call with a condition does not count. */
+const isUserCall = (rule: NftRule): boolean =>
+  jumpsTo(rule, userChain) && rule.expr.every((statement) => 'jump' in statement || 'counter' in statement);
+
+/** A call behind Skein's chain does not count, because that chain accepts. */
+function callsUserChain(objects: readonly NftObject[]): boolean {
+  const first = rulesOf(objects, 'FORWARD').find((rule) => isUserCall(rule) || jumpsTo(rule, chain));
+  return first !== undefined && isUserCall(first);
+}
+
+const mayDrop = (objects: readonly NftObject[]): boolean =>
+  chainOf(objects, 'FORWARD')?.policy === 'drop' || !rulesOf(objects, 'FORWARD').every(isUserCall);
 
 const rulesOf = (objects: readonly NftObject[], name: string): NftRule[] =>
   objects.flatMap((object) => ('rule' in object && object.rule.chain === name ? object.rule : []));
