@@ -1,14 +1,15 @@
 /**
  * kill -9 of skeind at random points of creates, scales, updates, removals and standalone containers. Every request takes
- * effect, and nothing is left behind. `npm run test:kills` kills a hundred times; SKEIN_KILLS and SKEIN_KILLS_SEED set
- * other values. Runs alone: it compares the state of the whole machine.
+ * effect, and nothing is left behind. `npm run test:kills` kills a hundred times; SKEIN_KILLS and SKEIN_SEED set
+ * other values.
  */
 import { test } from 'node:test';
+import { testSeed } from '../packages/skein/src/common/testing.ts';
 import { Cluster } from './support/cluster.ts';
 import { playKills } from './support/kills.ts';
 
 const kills = Number(process.env.SKEIN_KILLS ?? 5);
-const seed = Number(process.env.SKEIN_KILLS_SEED ?? Date.now() % 1_000_000);
+const seed = testSeed();
 /** Time to create the lab, and for each kill on a busy machine. */
 const timeoutMs = 120_000 + kills * 30_000;
 

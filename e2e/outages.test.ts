@@ -1,7 +1,7 @@
 /**
  * Cuts off hosts, and freezes and restarts daemons, at random, while each task holds an exclusive lock on its volume. No
  * two tasks may ever want the same lock, and every service must recover. SKEIN_OUTAGES sets the number of outages,
- * SKEIN_OUTAGES_SEED replays a series.
+ * SKEIN_SEED replays a series.
  */
 import assert from 'node:assert/strict';
 import { mkdtempSync, rmSync } from 'node:fs';
@@ -10,12 +10,13 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { seededRandom } from '../packages/gossip/src/simulation/seeded-random.ts';
+import { testSeed } from '../packages/skein/src/common/testing.ts';
 import { Cluster, eventually } from './support/cluster.ts';
 import { layerOf, programFiles, writeImages, writeLayer } from './support/images.ts';
 import { writeUbuntuRootfs } from './support/ubuntu.ts';
 
 const outages = Number(process.env.SKEIN_OUTAGES ?? 4);
-const seed = Number(process.env.SKEIN_OUTAGES_SEED ?? Date.now() % 1_000_000);
+const seed = testSeed();
 const hosts = ['node1', 'node2', 'node3', 'node4'] as const;
 type Host = (typeof hosts)[number];
 /** More than three missed heartbeats. The shortest outages are not noticed at all. */

@@ -38,3 +38,10 @@ export async function eventually<T>(
 
 /** A fake that has only the members that a test needs. */
 export const partOf = <T>(part: Partial<T>): T => part as T;
+
+/** The seed of random inputs and faults. It is fixed, so that a failure can be repeated. SKEIN_SEED chooses another. */
+export function testSeed(): number {
+  const text = process.env.SKEIN_SEED ?? '2026';
+  if (!/^\d{1,10}$/.test(text)) throw new Error(`SKEIN_SEED is "${text}": use a whole number of up to ten digits`);
+  return Number(text);
+}

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { execFile, spawnSync } from 'node:child_process';
+import { createHash } from 'node:crypto';
 import type { Socket as DatagramSocket } from 'node:dgram';
 import { once } from 'node:events';
 import { closeSync, readdirSync, rmSync } from 'node:fs';
@@ -454,7 +455,7 @@ test('invalid messages do not stop the server', async () => {
   const connection = await connectTcpIn(names.container, { address: '127.0.0.11', port: 53 });
   connection.on('error', () => undefined);
   for (let number = 0; number < 100; number++) {
-    const bytes = Buffer.from(Array.from({ length: number }, () => Math.floor(Math.random() * 256)));
+    const bytes = createHash('shake128', { outputLength: number }).update(String(number)).digest();
     client.send(bytes);
     // A shorter message ends the connection.
     if (number >= 12) connection.write(frame(bytes));

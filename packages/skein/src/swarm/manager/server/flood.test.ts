@@ -48,7 +48,8 @@ async function openSession(t: TestContext, cluster: TestCluster, client: { certi
   const dispatcher = createClient(Dispatcher, connectNode(t, cluster, client).transport);
   const session = dispatcher.session({})[Symbol.asyncIterator]();
   const { value } = await session.next();
-  return () => dispatcher.heartbeat({ sessionId: value?.sessionId ?? '' }, { timeoutMs: 5_000 });
+  // A manager gives a node up after three missed heartbeats.
+  return () => dispatcher.heartbeat({ sessionId: value?.sessionId ?? '' }, { timeoutMs: 15_000 });
 }
 
 const usage = () => ({
