@@ -1,0 +1,34 @@
+/** Whole daemons encrypt their containers' traffic on Debian's own kernel, with cgroup v2 alone. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { Ethernet } from './ethernet.ts';
+import { besideWireguard, capture, formSwarm, inWeb, serveEverywhere, startEngine } from './swarm.ts';
+
+test("two machines with Debian's kernel form encrypted swarms", async (context) => {
+  await using ethernet = new Ethernet();
+  const machines = await Promise.all([ethernet.bootStockKernel(), ethernet.bootStockKernel()]);
+  const [one, two] = machines;
+  await Promise.all(machines.map((machine) => startEngine(machine)));
+
+  await context.test('WireGuard carries all traffic between the nodes', async () => {
+    await formSwarm(one, [two], 'skein swarm init --data-path wireguard --dispatcher-heartbeat 30s');
+    await one.run('docker network create -d overlay net');
+    const packets = await capture(machines, await serveEverywhere(machines));
+    assert.deepEqual(besideWireguard(packets), []);
+    assert.ok(packets.length > 100, packets.join('\n'));
+    await two.run(`${inWeb} wget -q -O /dev/null http://web/busybox`);
+    assert.match(await one.run('docker network inspect net'), /"Protocol": "WireGuard"/);
+  });
+
+  await context.test('an encrypted network sends only ESP', async () => {
+    await Promise.all(machines.map((machine) => machine.run('docker swarm leave --force')));
+    await formSwarm(one, [two], 'docker swarm init --dispatcher-heartbeat 30s');
+    await one.run('docker network create -d overlay --opt encrypted net');
+    const packets = await capture(machines, await serveEverywhere(machines));
+    assert.ok(packets.filter((line) => line.includes('ESP(')).length > 100, packets.slice(0, 20).join('\n'));
+    assert.deepEqual(
+      packets.filter((line) => line === 'plaintext' || line.includes('.4789: ')),
+      [],
+    );
+  });
+});
