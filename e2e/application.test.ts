@@ -1,6 +1,5 @@
 /**
  * Five services as people deploy them (web server, API, database, queue, workers), under load while the cluster changes.
- * Runs beside one other lab at most: it counts failed requests.
  */
 import assert from 'node:assert/strict';
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -12,14 +11,11 @@ import { writeApplicationImages } from './application/images.ts';
 import { type Client, Cluster, CommandError, eventually } from './support/cluster.ts';
 import { assertHealthy } from './support/health.ts';
 import { killHost } from './support/kill-host.ts';
-import type { LoadReport } from './support/load.ts';
+import { answered, assertNoFailure, failed, type NamedReport, summary, underLoad } from './support/under-load.ts';
 
-const load = join(import.meta.dirname, 'support/load.ts');
 const application = join(import.meta.dirname, 'application');
 const addresses = { node1: '172.31.1.5', node2: '172.31.1.6', node3: '172.31.1.7' };
 const requestsPerSecond = 4;
-/** Longer than any test here takes. Each test ends its own load. */
-const loadSeconds = 300;
 const testTimeoutMs = 300_000;
 /** Three missed heartbeats until the manager gives up on a node, plus the start of tasks elsewhere. */
 const deathMs = 40_000;
@@ -105,11 +101,6 @@ test('five services answer requests during an update, a drain and the death of a
     rmSync(directory, { recursive: true });
   }
 });
-
-interface NamedReport {
-  readonly name: string;
-  readonly report: LoadReport;
-}
 
 class Application {
   readonly #cluster: Cluster;
@@ -235,30 +226,22 @@ class Application {
    * ports receive the requests.
    */
   async underLoad(nodes: readonly string[], change: () => Promise<unknown>): Promise<NamedReport[]> {
-    const start = (name: string, host: string, url: string, enter: readonly string[] = []) => {
-      const words = [...enter, process.execPath, load, url, String(loadSeconds), String(requestsPerSecond)];
-      return { name, running: this.#cluster.start(host, words) };
-    };
-    const loads = [
-      ...nodes.map((node) => start(`outside to ${node}`, 'outside', `http://${addresses[node as 'node1']}:8080/`)),
-      start('node1 to itself', 'node1', 'http://127.0.0.1:8080/'),
-      start('a container to a virtual IP', 'node1', `http://${this.#apiAddress}:8000/`, this.#client),
+    const sources = [
+      ...nodes.map((node) => ({
+        name: `outside to ${node}`,
+        host: 'outside',
+        url: `http://${addresses[node as 'node1']}:8080/`,
+      })),
+      { name: 'node1 to itself', host: 'node1', url: 'http://127.0.0.1:8080/' },
+      {
+        name: 'a container to a virtual IP',
+        host: 'node1',
+        url: `http://${this.#apiAddress}:8000/`,
+        enter: this.#client,
+      },
     ];
-    try {
-      await sleep(1000);
-      await change();
-      await sleep(1000);
-    } finally {
-      await Promise.all(loads.map(({ running }) => running.stop()));
-    }
-    const reports: NamedReport[] = [];
-    for (const { name, running } of loads) {
-      const { stdout, stderr } = await running.finished;
-      assert.ok(stdout.startsWith('{'), `${name}: ${stderr}`);
-      const report = JSON.parse(stdout) as LoadReport;
-      this.answered += report.sent - failed(report);
-      reports.push({ name, report });
-    }
+    const reports = await underLoad(this.#cluster, sources, requestsPerSecond, change);
+    this.answered += answered(reports);
     return reports;
   }
 
@@ -278,16 +261,4 @@ class Application {
   #docker(...words: string[]): string {
     return this.#cluster.must('node1', ['docker', ...words]);
   }
-}
-
-const failed = ({ failures }: LoadReport): number => Object.values(failures).reduce((sum, count) => sum + count, 0);
-
-function summary(reports: readonly NamedReport[]): string {
-  const one = ({ name, report }: NamedReport): string =>
-    `${name}: ${failed(report)} of ${report.sent} failed, slowest ${report.slowestMs} ms`;
-  return reports.map(one).join('; ');
-}
-
-function assertNoFailure(reports: readonly NamedReport[]): void {
-  for (const { name, report } of reports) assert.deepEqual(report.failures, {}, `${name}: ${JSON.stringify(report)}`);
 }
