@@ -1,6 +1,5 @@
 /**
  * After the last task and the network are gone, a host looks as it did before. dockerd 20.10 leaves things behind here.
- * Runs alone: it compares the state of the whole machine.
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';

@@ -1,6 +1,5 @@
 /**
  * The life of services, jobs and stacks as a user drives it with docker. All stories share one cluster of two nodes.
- * Runs beside one other lab at most: updates and health checks have deadlines.
  */
 import assert from 'node:assert/strict';
 import { copyFileSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';

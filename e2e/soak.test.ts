@@ -1,7 +1,6 @@
 /**
  * Containers join and leave an overlay network many times over. In the end the host is as it was in the beginning.
  * `npm run test:soak` runs a thousand cycles and checks the daemon's memory as well. SKEIN_SOAK sets another number.
- * Runs alone: it compares the state of the whole machine.
  */
 import assert from 'node:assert/strict';
 import { readdirSync, readFileSync } from 'node:fs';

@@ -1,4 +1,3 @@
-/** Runs alone: it measures when requests arrive. */
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';

@@ -1,0 +1,80 @@
+/** Decides which test files belong to which tier, and how many of them run at a time. */
+import { globSync, statSync } from 'node:fs';
+import { availableParallelism } from 'node:os';
+import { resolve } from 'node:path';
+
+/** `npm test` runs the quick tier, and `npm run test:full` runs the rest. */
+export type Tier = 'quick' | 'full';
+export const isTier = (text: string): text is Tier => text === 'quick' || text === 'full';
+
+interface Group {
+  readonly tier: Tier;
+  readonly atOnce: number;
+  /** Patterns of paths. Files start in the order of the patterns, so the slowest come first. */
+  readonly patterns: readonly string[];
+  /** The group only gets the files that no other group names. */
+  readonly isRest?: true;
+}
+
+const e2e = (...names: string[]): string[] => names.map((name) => `e2e/${name}.test.ts`);
+const skein = (...names: string[]): string[] => names.map((name) => `packages/skein/src/${name}.test.ts`);
+const processors = availableParallelism();
+
+const groups: readonly Group[] = [
+  { tier: 'quick', atOnce: processors, patterns: ['{packages/*/src,scripts}/**/*.test.ts'], isRest: true },
+  { tier: 'quick', atOnce: 2, patterns: e2e('walkthrough', 'confinement') },
+  // Emulated machines, and tests of packages that take more than about ten seconds.
+  {
+    tier: 'full',
+    atOnce: Math.min(processors, 3),
+    patterns: [
+      ...e2e('vm/*'),
+      'packages/gossip/src/simulation/{thousand,cluster}.test.ts',
+      ...skein(
+        'swarm/node/{managers,locked-managers,audit,node,root-rotation}',
+        'swarm/replication/chaos',
+        'swarm/manager/server/flood',
+      ),
+      ...skein('container/{runtime,shared-shims,hostile}', 'network/{driver,fast-path/fast-path}', 'lab/faults/faults'),
+    ],
+  },
+  // Each file builds a lab. More than three labs overload two processors.
+  { tier: 'full', atOnce: 3, patterns: e2e('**/*'), isRest: true },
+  // These count lost requests and packets, or have deadlines.
+  {
+    tier: 'full',
+    atOnce: 2,
+    patterns: e2e('application', 'lifecycle', 'services', 'restart', 'lookups'),
+  },
+  // These compare the state of the whole machine, or measure time.
+  { tier: 'full', atOnce: 1, patterns: e2e('soak', 'leftovers', 'kills', 'deaths', 'support/load') },
+];
+
+export interface Batch {
+  readonly files: readonly string[];
+  readonly atOnce: number;
+}
+
+/**
+ * @param tier undefined selects both.
+ * @param parts selects the files whose path contains one of these. Empty selects all.
+ * @returns batches of files, to be run one after the other.
+ */
+export function planTests(root: string, tier: Tier | undefined, parts: readonly string[]): Batch[] {
+  const size = (file: string): number => statSync(resolve(root, file)).size;
+  const find = (pattern: string): string[] => {
+    const files = globSync(pattern, { cwd: root });
+    if (files.length === 0) throw new Error(`no test file matches ${pattern}: correct scripts/test/plan.ts`);
+    // Large files tend to take longest. They start first, so that none runs alone at the end.
+    return files.sort().sort((a, b) => size(b) - size(a));
+  };
+  const named = new Set(groups.filter(({ isRest }) => !isRest).flatMap(({ patterns }) => patterns.flatMap(find)));
+  const isWanted = (file: string): boolean => parts.length === 0 || parts.some((part) => file.includes(part));
+  return groups
+    .filter((group) => tier === undefined || group.tier === tier)
+    .map(({ patterns, atOnce, isRest }) => ({
+      files: [...new Set(patterns.flatMap(find))].filter((file) => isWanted(file) && !(isRest && named.has(file))),
+      atOnce,
+    }))
+    .filter(({ files }) => files.length > 0);
+}

@@ -1,0 +1,58 @@
+/** Runs test files with Node's runner, and collects their results. */
+import { once } from 'node:events';
+import { resolve } from 'node:path';
+import type { Writable } from 'node:stream';
+import { run } from 'node:test';
+import { spec } from 'node:test/reporters';
+import type { FileResult } from './results.ts';
+import { isListedSkip } from './skips.ts';
+
+/** An end-to-end file builds a cluster and plays a story in it. */
+const fileTimeoutMs = 15 * 60_000;
+
+/** `file` may be a helper that defines the test. Node's types lack `entryFile`, the test file. */
+interface Location {
+  readonly file?: string | undefined;
+  readonly entryFile?: string;
+}
+
+/** @param files relative to `root`. They start in this order. @param report receives each test's outcome. */
+export async function runFiles(
+  root: string,
+  files: readonly string[],
+  atOnce: number,
+  report: Writable,
+): Promise<FileResult[]> {
+  const results = new Map<string, FileResult>(
+    files.map((file) => [resolve(root, file), { file, passed: 0, failures: [], skipped: 0, milliseconds: 0 }]),
+  );
+  const resultOf = ({ file = '', entryFile = file }: Location): FileResult => {
+    const result = results.get(entryFile);
+    if (result === undefined) throw new Error(`a result of an unknown file: ${entryFile}`);
+    return result;
+  };
+  const stream = run({
+    files: [...results.keys()],
+    concurrency: atOnce,
+    timeout: fileTimeoutMs,
+    execArgv: ['--conditions=source', `--import=${import.meta.resolve('./seed-properties.ts')}`],
+  });
+  stream.on('test:pass', (event) => {
+    const result = resultOf(event);
+    const omission = event.skip ?? event.todo;
+    if (omission === undefined || omission === false) {
+      if (event.details.type !== 'suite') result.passed++;
+    } else if (isListedSkip(result.file, event.name)) result.skipped++;
+    else result.failures.push(`${event.name}: skipped (${omission}), but not listed in scripts/test/skips.ts`);
+  });
+  stream.on('test:fail', (event) => {
+    if (event.details.type !== 'suite' || event.nesting === 0) resultOf(event).failures.push(event.name);
+  });
+  stream.on('test:summary', (event) => {
+    if (event.file !== undefined) resultOf(event).milliseconds = event.duration_ms;
+  });
+  const printed = stream.compose(spec());
+  printed.pipe(report, { end: false });
+  await once(printed, 'end');
+  return [...results.values()];
+}

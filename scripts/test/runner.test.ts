@@ -1,0 +1,73 @@
+import assert from 'node:assert/strict';
+import { execFileSync, spawnSync } from 'node:child_process';
+import { mkdtempDisposableSync, readFileSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join, resolve } from 'node:path';
+import { test } from 'node:test';
+import { planTests } from './plan.ts';
+
+const root = resolve(import.meta.dirname, '../..');
+
+/** Runs one test file with this body. Node's runner does not start within a test, so another process has it. */
+function runTest(body: string) {
+  using directory = mkdtempDisposableSync(join(tmpdir(), 'skein-runner-'));
+  const header = `import { appendFileSync } from 'node:fs'; import { describe, test } from 'node:test';
+    import fc from '${import.meta.resolve('fast-check')}'; appendFileSync('runs', 'x');`;
+  writeFileSync(join(directory.path, 'a.test.mjs'), `${header}\n${body}`);
+  const runner = `import { runFiles } from '${import.meta.resolve('./run-files.ts')}';
+    import { closingLines, hasPassed } from '${import.meta.resolve('./results.ts')}';
+    const results = await runFiles('.', ['a.test.mjs'], 1, process.stderr);
+    console.log(closingLines(results).join('\\n').trim());
+    process.exitCode = hasPassed(results) ? 0 : 1;`;
+  writeFileSync(join(directory.path, 'runner.mjs'), runner);
+  const env = { ...process.env, NODE_TEST_CONTEXT: undefined, SKEIN_SEED: undefined };
+  const { stdout, status } = spawnSync(process.execPath, ['runner.mjs'], {
+    cwd: directory.path,
+    encoding: 'utf8',
+    env,
+  });
+  return { lines: stdout.trim().split('\n'), status, runs: readFileSync(join(directory.path, 'runs'), 'utf8').length };
+}
+
+test('a failed test runs once, and fails the run', () => {
+  assert.deepEqual(runTest("test('good', () => {}); test('bad', () => { throw new Error(); });"), {
+    lines: ['FAILED a.test.mjs: bad', '', '1 passed, 1 failed, 0 skipped'],
+    status: 1,
+    runs: 1,
+  });
+});
+
+test('a file that dies after its tests have passed fails the run', () => {
+  const { lines, status } = runTest("test('good', () => {}); process.on('exit', () => process.kill(process.pid, 9));");
+  assert.match(lines.at(-1) ?? '', / 1 failed, 0 skipped$/);
+  assert.equal(status, 1);
+});
+
+test('a skip that is not listed fails the run, in whatever way it is asked for', () => {
+  const { lines, status } = runTest(`test('good', () => {});
+    test('option', { skip: 'no tool' }, () => {}); test('call', (t) => t.skip());
+    describe('suite', { skip: true }, () => {}); test.todo('later');`);
+  assert.match(
+    lines[0] ?? '',
+    /^FAILED a.test.mjs: option: skipped \(no tool\), but not listed in scripts\/test\/skips.ts$/,
+  );
+  assert.equal(lines.at(-1), '1 passed, 4 failed, 0 skipped');
+  assert.equal(status, 1);
+});
+
+test('property tests have a fixed seed', () => {
+  const { lines, status } = runTest(
+    "test('seed', () => { if (fc.readConfigureGlobal().seed !== 2026) throw new Error(); });",
+  );
+  assert.deepEqual({ lines, status }, { lines: ['1 passed, 0 failed, 0 skipped'], status: 0 });
+});
+
+test('each test file of the repository is in exactly one tier', () => {
+  const listing = ['ls-files', '--cached', '--others', '--exclude-standard', '*.test.ts', '*.test.tsx'];
+  const all = execFileSync('git', listing, { cwd: root, encoding: 'utf8' }).trim().split('\n');
+  const [quick, full] = (['quick', 'full'] as const).map((tier) =>
+    planTests(root, tier, []).flatMap(({ files }) => files),
+  );
+  assert.deepEqual([quick, full].flat().sort(), all.sort());
+  for (const file of ['e2e/walkthrough.test.ts', 'e2e/confinement.test.ts']) assert.ok(quick?.includes(file), file);
+});

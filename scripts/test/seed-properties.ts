@@ -1,0 +1,5 @@
+/** Loaded before each test file, so that property tests draw the same values in every run. */
+import fc from 'fast-check';
+import { testSeed } from '../../packages/skein/src/common/testing.ts';
+
+fc.configureGlobal({ seed: testSeed() });

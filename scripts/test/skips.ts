@@ -1,0 +1,16 @@
+/** The tests that may skip. Any other skip fails the run, so a missing tool cannot hide a test. */
+import { kernelFeatureTests } from '../../e2e/vm/kernel-features.ts';
+
+/** The names of the tests, by file. No test machine runs these instead. */
+const otherSkips: Readonly<Record<string, RegExp>> = {
+  // Weights need a disk with the I/O scheduler BFQ, and real-time budgets need cgroups of version 1.
+  'e2e/options.test.ts': /: (block weight|block device weight|real time)$/,
+  // This test needs a kernel without WireGuard.
+  'packages/skein/src/network/wireguard/underlay.test.ts': /^a kernel without WireGuard is refused/,
+  // Debian 12's docker command is too old to compare with.
+  'packages/skein/src/cli/commands/stack/deploy.test.ts': /^stack deploy sends the same requests as docker$/,
+};
+
+export function isListedSkip(file: string, name: string): boolean {
+  return [kernelFeatureTests, otherSkips].some((list) => list[file]?.test(name));
+}
