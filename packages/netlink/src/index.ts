@@ -26,6 +26,7 @@ export { decodeFrame, type Layer } from './capture/decode.ts';
 export { type CapturedFrame, type CaptureOptions, PacketSocket } from './capture/packet-socket.ts';
 export { encodePcap, pcapFileHeader, pcapRecord } from './capture/pcap.ts';
 export * from './deprecated.ts';
+export { copyDescriptor, unixListener } from './descriptors.ts';
 export { errnoName, hasCode, NetlinkError, SystemError } from './errors.ts';
 export {
   addressBits,

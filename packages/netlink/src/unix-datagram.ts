@@ -1,14 +1,9 @@
 /** Datagrams to unix sockets such as the journal's (unix(7)). Node has only stream sockets of that domain. */
 import { closeSync } from 'node:fs';
 import { SystemError } from './errors.ts';
+import { AF_UNIX, SOCK_CLOEXEC, SOCK_DGRAM, SOCK_NONBLOCK } from './kernel/constants.ts';
 import { connect, moveUp, send, socket } from './kernel/libc.ts';
-
-const AF_UNIX = 1;
-const SOCK_DGRAM = 2;
-const SOCK_NONBLOCK = 0o4000;
-const SOCK_CLOEXEC = 0o2000000;
-/** sizeof(sockaddr_un.sun_path), with its terminating zero. */
-const maximumPath = 108;
+import { unixAddress } from './kernel/sockaddr.ts';
 
 export class UnixDatagramClient implements Disposable {
   readonly #descriptor: number;
@@ -16,13 +11,10 @@ export class UnixDatagramClient implements Disposable {
 
   /** Connects to the socket at `path`. @throws SystemError ENOENT, ECONNREFUSED. */
   constructor(path: string) {
-    const name = Buffer.from(`${path}\0`);
-    if (name.length > maximumPath) throw new RangeError(`socket path is too long: ${path}`);
+    const address = unixAddress(path);
     this.#descriptor = moveUp(socket(AF_UNIX, SOCK_DGRAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0));
-    const family = Buffer.alloc(2);
-    family.writeUInt16LE(AF_UNIX);
     try {
-      connect(this.#descriptor, Buffer.concat([family, name]));
+      connect(this.#descriptor, address);
     } catch (error) {
       this[Symbol.dispose]();
       throw error;

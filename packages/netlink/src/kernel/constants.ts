@@ -2,6 +2,7 @@
 
 // bits/socket.h
 export const AF_UNSPEC = 0;
+export const AF_UNIX = 1;
 export const AF_INET = 2;
 /** The kernel's PF_BRIDGE, the family of forwarding databases. */
 export const AF_BRIDGE = 7;

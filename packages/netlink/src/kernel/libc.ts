@@ -146,6 +146,11 @@ export function poll(fd: number, events: number, timeoutMs: number): number {
   return new Int16Array(pollfd.buffer)[3] ?? 0;
 }
 
+/** Returns another descriptor of the same open file. Child processes do not inherit it. */
+export function duplicate(fd: number): number {
+  return moveUp(must('dup', () => c.fcntl(fd, F_DUPFD_CLOEXEC, 0)));
+}
+
 /** Makes `to` refer to the same open file as `from`. Child processes do not inherit it. */
 export function duplicateTo(from: number, to: number): void {
   must('dup3', () => c.dup3(from, to, O_CLOEXEC));

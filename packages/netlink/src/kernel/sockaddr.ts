@@ -1,7 +1,7 @@
 /** Encodes socket addresses (bits/socket.h, netinet/in.h, linux/netlink.h, linux/if_packet.h). */
 import { familyOf, parseAddress } from '../ip.ts';
 import { struct } from '../wire/struct.ts';
-import { AF_INET, AF_INET6, AF_NETLINK, AF_PACKET } from './constants.ts';
+import { AF_INET, AF_INET6, AF_NETLINK, AF_PACKET, AF_UNIX } from './constants.ts';
 
 /** struct sockaddr_in: the address follows the port, then 8 bytes of zeros */
 const sockaddrIn = struct({ family: 'u16', port: 'be16' });
@@ -20,6 +20,18 @@ const sockaddrLl = struct({
   address: 'u64',
 });
 export const SOCKADDR_LL_SIZE = sockaddrLl.size;
+
+/** struct sockaddr_un: the path follows */
+const sockaddrUn = struct({ family: 'u16' });
+/** sizeof(sockaddr_un.sun_path), with its terminating zero. */
+const maximumPath = 108;
+
+/** Encodes a sockaddr_un. @throws RangeError if the path is too long. */
+export function unixAddress(path: string): Uint8Array {
+  const name = Buffer.from(`${path}\0`);
+  if (name.length > maximumPath) throw new RangeError(`socket path is too long: ${path}`);
+  return Buffer.concat([sockaddrUn.encode({ family: AF_UNIX }), name]);
+}
 
 /** Encodes a sockaddr_in or sockaddr_in6. @param scope link index for a link-local IPv6 address. */
 export function inetAddress(address: string, port: number, scope = 0): Uint8Array {

@@ -1,0 +1,33 @@
+/** Descriptors that outlive the process that opened them, because another process has a copy. */
+import { closeSync } from 'node:fs';
+import { AF_UNIX, SOCK_CLOEXEC, SOCK_NONBLOCK, SOCK_STREAM } from './kernel/constants.ts';
+import { bind, duplicate, duplicateFrom, listen, socket } from './kernel/libc.ts';
+import { unixAddress } from './kernel/sockaddr.ts';
+
+/**
+ * Opens a listening unix socket, for the `listen({ fd })` of any server. Unlike with `listen(path)`, its file stays when
+ * the server closes.
+ * @returns the descriptor; the caller closes it unless a server has taken it over.
+ * @throws SystemError EADDRINUSE if the file exists.
+ */
+export function unixListener(path: string, backlog: number): number {
+  const address = unixAddress(path);
+  const fd = socket(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
+  try {
+    bind(fd, address, `bind ${path}`);
+    listen(fd, backlog);
+    return fd;
+  } catch (error) {
+    closeSync(fd);
+    throw error;
+  }
+}
+
+/**
+ * @param pid of the process that has the descriptor; by default, this one.
+ * @returns a copy, which child processes do not inherit.
+ * @throws SystemError ESRCH or EBADF if it is gone, EPERM without the right to trace the process.
+ */
+export function copyDescriptor(fd: number, pid?: number): number {
+  return pid === undefined ? duplicate(fd) : duplicateFrom(pid, fd);
+}
