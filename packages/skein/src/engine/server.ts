@@ -45,7 +45,7 @@ interface Origin {
  */
 export async function startEngine(options: EngineOptions): Promise<EngineServer> {
   const dispatcher = new Dispatcher(options);
-  await claimSocket(options.socketPath);
+  if (options.socketDescriptor === undefined) await claimSocket(options.socketPath);
   const servers: Server[] = [];
   try {
     return await openServers(options, dispatcher, servers);
@@ -60,7 +60,8 @@ export async function startEngine(options: EngineOptions): Promise<EngineServer>
 async function openServers(options: EngineOptions, dispatcher: Dispatcher, servers: Server[]): Promise<EngineServer> {
   servers.push(dispatcher.createServer({ admit: () => {}, isForwarded: false }));
   const failed = (error: Error): void => options.logger.warn({ error: error.message }, 'API listener error');
-  await listen(servers[0] as Server, { path: options.socketPath }, failed);
+  const { socketDescriptor: fd, socketPath: path } = options;
+  await listen(servers[0] as Server, fd === undefined ? { path } : { fd }, failed);
   shareSocket(options.socketPath, options.socketGroup);
   let port: number | undefined;
   for (const { host, port: wanted, tls } of options.tcp ?? []) {

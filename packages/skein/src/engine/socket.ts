@@ -8,6 +8,8 @@ import { SkeinError } from '../common/index.ts';
 /** Mode and group of the socket, as with dockerd. */
 const socketMode = 0o660;
 const defaultGroup = 'docker';
+/** Connections that wait, for example during a restart. The kernel limits it to net.core.somaxconn. */
+const backlog = 4_096;
 
 /**
  * Removes the socket of a dead daemon. @throws SkeinError FailedPrecondition if a running daemon is listening on it.
@@ -51,12 +53,12 @@ function groupId(name: string): number | undefined {
  */
 export function listen(
   server: Server,
-  where: { path: string } | { host: string; port: number },
+  where: { path: string } | { fd: number } | { host: string; port: number },
   failed: (error: Error) => void,
 ): Promise<void> {
   return new Promise((resolve, reject) => {
     server.once('error', reject);
-    server.listen(where, () => {
+    server.listen(where, backlog, () => {
       server.off('error', reject);
       server.on('error', failed);
       resolve();

@@ -83,6 +83,8 @@ export interface LabControls {
 export interface EngineOptions {
   /** Path of the unix socket. Its mode is 0660. */
   readonly socketPath: string;
+  /** A descriptor that already listens at the path. The server takes it over, and leaves the file when it closes. */
+  readonly socketDescriptor?: number | undefined;
   /** Name or number of the unix socket's group; `docker` by default. It may be missing. */
   readonly socketGroup?: string;
   readonly tcp?: readonly TcpListener[];
@@ -124,7 +126,10 @@ export interface EngineOptions {
 }
 
 /** The part of the options that routes have access to. */
-export type Engine = Omit<EngineOptions, 'socketPath' | 'socketGroup' | 'tcp' | 'metrics' | 'headersTimeoutMs'>;
+export type Engine = Omit<
+  EngineOptions,
+  'socketPath' | 'socketDescriptor' | 'socketGroup' | 'tcp' | 'metrics' | 'headersTimeoutMs'
+>;
 
 export interface EngineServer extends AsyncDisposable {
   readonly socketPath: string;

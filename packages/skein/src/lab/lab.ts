@@ -1,11 +1,11 @@
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { connect } from 'node:net';
+import { get } from 'node:http';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { SkeinError } from '../common/errors.ts';
 import { Host } from './host.ts';
 import { type LabPaths, labPaths } from './paths.ts';
-import { endProcesses, isRunning, removeCgroups, removeEmptyCgroup } from './processes.ts';
+import { endProcesses, hasEnded, isRunning, removeCgroups, removeEmptyCgroup } from './processes.ts';
 import {
   connectHost,
   createBridge,
@@ -18,6 +18,7 @@ import {
 /** How long a daemon, including its containerd, may take to open its socket. */
 const daemonTimeoutMs = 60_000;
 const daemonStopTimeoutMs = 15_000;
+const pingTimeoutMs = 2_000;
 const pollMs = 50;
 /** Nodes have the addresses .5 to .254. */
 const maximumNodes = 250;
@@ -165,13 +166,12 @@ export class Lab {
   }
 
   /** Stops the host's skeind; its containers keep running. */
-  async stopDaemon(name: string, signal: 'SIGTERM' | 'SIGKILL'): Promise<void> {
-    const { daemon: pid, paths } = this.host(name);
+  async stopDaemon(name: string, signal: 'SIGTERM' | 'SIGINT' | 'SIGKILL'): Promise<void> {
+    const { daemon: pid } = this.host(name);
     if (pid === undefined) return;
     process.kill(pid, signal);
     const deadline = Date.now() + daemonStopTimeoutMs;
-    // A killed process is a zombie before all its threads have ended and its socket is closed.
-    while (isRunning(pid) || (await answers(paths.socket))) {
+    while (!hasEnded(pid)) {
       if (Date.now() > deadline) throw new Error(`skeind on ${name} (pid ${pid}) did not exit after ${signal}`);
       await sleep(pollMs);
     }
@@ -287,14 +287,12 @@ export class Lab {
   }
 }
 
+/** A connection says nothing, because the socket stays open between two daemons. */
 function answers(socketPath: string): Promise<boolean> {
   return new Promise((resolve) => {
-    const socket = connect(socketPath);
-    socket.once('connect', () => {
-      socket.destroy();
-      resolve(true);
-    });
-    socket.once('error', () => resolve(false));
+    get({ socketPath, path: '/_ping', agent: false, signal: AbortSignal.timeout(pingTimeoutMs) }, (response) => {
+      resolve(response.resume().statusCode === 200);
+    }).on('error', () => resolve(false));
   });
 }
 

@@ -32,6 +32,11 @@ export function isRunning(pid: number): boolean {
   return pid > 0 && !isZombie(pid);
 }
 
+/** @returns whether the process has closed its files. A killed one is a zombie before all its threads have ended. */
+export function hasEnded(pid: number): boolean {
+  return isZombie(pid) && Number(/^Threads:\s*(\d+)/m.exec(read(`/proc/${pid}/status`))?.[1] ?? 0) <= 1;
+}
+
 /**
  * @returns the lab's processes: those with its mark, their descendants, and those in its cgroups, except for the
  * caller.
