@@ -3,23 +3,24 @@ import { type NetworkDB, NetworkDBError, type TableChange } from '@skein/gossip'
 import { type BpfProgram, NetworkNamespace } from '@skein/netlink';
 import { errorText, KeyedQueue, type Logger, SkeinError } from '../common/index.ts';
 import { TableKeeper } from '../nftables/index.ts';
-import { answerQuestion, asksForAddress } from './answer.ts';
-import { resolverAddress } from './files.ts';
-import { Forwarder, type ForwardResult, type Transport, type Upstream } from './forwarder.ts';
+import { Forwarder } from './forwarder.ts';
 import type { EndpointRecord } from './gen/agent_pb.js';
-import { type Query, type Question, responseCode, responseCodeOf } from './message.ts';
 import { NameTable } from './names.ts';
 import { QueryHistory } from './query-history.ts';
 import { decodeRecord, encodeRecord, endpointTable, recordOf } from './records.ts';
 import { RememberedNames } from './remembered.ts';
-import { connectionSlots, DnsServer, type Outcome } from './server.ts';
+import { resolveQuery } from './resolve.ts';
+import { connectionSlots, DnsServer, type Handler } from './server.ts';
+import { ServerList } from './server-list.ts';
 import { loadPortProgram } from './server-port.ts';
-import type { Discovery, DiscoveryReport, PublishedEndpoint, QueryResult, Resolver } from './types.ts';
+import type { Discovery, DiscoveryReport, PublishedEndpoint, Resolver } from './types.ts';
 
 export interface DiscoveryOptions {
   readonly logger: Logger;
   /** File for all names, which a restarted daemon knows before its tasks and gossip tell it. */
   readonly namesFile?: string;
+  /** File that lists the DNS servers, for `stand-in.ts`. */
+  readonly serversFile?: string;
   /** The namespace from which the host's DNS servers are asked; by default that of this process. */
   readonly hostNamespace?: NetworkNamespace;
   /** Timeout for each upstream server; by default 4 s. */
@@ -32,7 +33,6 @@ export interface DiscoveryOptions {
   readonly auditIntervalMs?: number;
 }
 
-const domainPort = 53;
 /**
  * Time between two checks of the BPF programs. Each waits for the kernel's lock of all links (RTNL), which starting and stopping
  * containers hold for long.
@@ -77,11 +77,12 @@ class NameService implements Discovery {
    * joins a gossip. Some endpoints are of this host, from an earlier daemon.
    */
   readonly #unconfirmed = new Map<string, NodeJS.Timeout | undefined>();
+  readonly #list: ServerList | undefined;
   readonly #rememberMs: number;
   #gossip: { db: NetworkDB; unwatch: () => void } | undefined;
 
   constructor(options: DiscoveryOptions) {
-    const { logger, hostNamespace, forwardTimeoutMs, auditIntervalMs, namesFile } = options;
+    const { logger, hostNamespace, forwardTimeoutMs, auditIntervalMs, namesFile, serversFile } = options;
     this.#logger = logger;
     this.#ownsHost = hostNamespace === undefined;
     this.#host = hostNamespace ?? NetworkNamespace.current();
@@ -94,6 +95,9 @@ class NameService implements Discovery {
       this.#unconfirmed.set(endpointId, undefined);
     }
     this.#rememberMs = options.rememberMs ?? defaultRememberMs;
+    const servers = () =>
+      [...this.#attachments.values()].map(({ resolver, server }) => ({ resolver, ports: server.ports }));
+    this.#list = serversFile === undefined ? undefined : new ServerList(serversFile, servers, logger);
   }
 
   joinCluster(gossip: NetworkDB): void {
@@ -124,6 +128,7 @@ class NameService implements Discovery {
       if (current?.namespace.equals(namespace)) {
         namespace[Symbol.dispose]();
         current.resolver = resolver;
+        this.#list?.changed();
         current.server.ensureRedirect();
         return;
       }
@@ -136,6 +141,7 @@ class NameService implements Discovery {
           logger: this.#logger,
         });
         this.#attachments.set(resolver.containerId, { resolver, namespace, server });
+        this.#list?.changed();
         this.#tables.keep(server, `skein-dns of container ${resolver.containerId}`);
       } catch (error) {
         namespace[Symbol.dispose]();
@@ -152,6 +158,7 @@ class NameService implements Discovery {
         attachment?.server.removeRedirect();
       } finally {
         this.#close(containerId);
+        this.#list?.changed();
       }
     });
   }
@@ -190,6 +197,7 @@ class NameService implements Discovery {
     this.#remembered?.[Symbol.dispose]();
     this.#tables[Symbol.dispose]();
     await this.#pending.settled();
+    this.#list?.[Symbol.dispose]();
     for (const containerId of [...this.#attachments.keys()]) this.#close(containerId);
     this.#portProgram?.[Symbol.dispose]();
     if (this.#ownsHost) this.#host[Symbol.dispose]();
@@ -278,44 +286,9 @@ class NameService implements Discovery {
     this.#learn(endpointId, this.#foreign.get(endpointId) ?? '', undefined);
   }
 
-  #handle(containerId: string, query: Query, message: Uint8Array, transport: Transport): Outcome | Promise<Outcome> {
-    const attachment = this.#attachments.get(containerId);
-    const { networks = [], links } = attachment?.resolver ?? {};
-    const reply = answerQuestion(query.question, this.#names, networks, undefined, links);
-    if (reply !== undefined) {
-      this.#history.count('own');
-      return { type: 'reply', reply };
-    }
-    if ((attachment?.resolver.ndots ?? 0) > 0 && asksForAddress(query.question) && !query.question.name.includes('.')) {
-      this.#history.unknown(containerId, query.question.name);
-      this.#history.count('unknown');
-      return ownReply(responseCode.noError);
-    }
-    if (attachment === undefined) return ownReply(responseCode.serverFailure);
-    const upstreams = this.#upstreams(attachment);
-    return this.#forwarder.forward(containerId, query, message, upstreams, transport).then((result) => {
-      this.#remember(attachment.resolver, query.question, result);
-      return outcomeOf(result);
-    });
-  }
-
-  #remember({ containerId, internalOnly, search = [] }: Resolver, question: Question, result: ForwardResult): void {
-    const { name } = question;
-    const kind = resultOf(result);
-    this.#history.count(kind);
-    // Containers on internal networks are not meant to reach the servers, so a failure says nothing about these.
-    if (!internalOnly) this.#history.forwarded(name, result.type);
-    if (kind === 'outside') this.#history.known(containerId, name, search);
-    else if (result.type !== 'busy' && asksForAddress(question)) this.#history.unknown(containerId, name);
-  }
-
-  #upstreams({ resolver, namespace }: Attachment): Upstream[] {
-    return resolver.upstream.flatMap(({ address, port = domainPort, fromContainer }) => {
-      // The server would forward the query to itself.
-      if (fromContainer && address === resolverAddress && port === domainPort) return [];
-      if (fromContainer) return { address, port, namespace };
-      return resolver.internalOnly ? [] : { address, port, namespace: this.#host };
-    });
+  #handle(containerId: string, ...query: Parameters<Handler>): ReturnType<Handler> {
+    const sources = { names: this.#names, host: this.#host, forwarder: this.#forwarder, history: this.#history };
+    return resolveQuery(sources, containerId, this.#attachments.get(containerId), ...query);
   }
 
   #close(containerId: string): void {
@@ -337,21 +310,4 @@ function openPortProgram(logger: Logger): BpfProgram | undefined {
     logger.warn({ error: errorText(error) }, 'cannot lead queries to DNS servers with BPF, using nftables');
     return undefined;
   }
-}
-
-function resultOf(result: ForwardResult): QueryResult {
-  if (result.type !== 'answer') return 'failed';
-  const code = responseCodeOf(result.message);
-  if (code === responseCode.nameError) return 'unknown';
-  return code === responseCode.noError ? 'outside' : 'failed';
-}
-
-function outcomeOf(result: ForwardResult): Outcome {
-  if (result.type === 'answer') return { type: 'forwarded', message: result.message };
-  return ownReply(result.type === 'busy' ? responseCode.refused : responseCode.serverFailure);
-}
-
-/** A reply without answers that is not authoritative. */
-function ownReply(code: number): Outcome {
-  return { type: 'reply', reply: { code, authoritative: false, answers: [], timeToLive: 0 } };
 }

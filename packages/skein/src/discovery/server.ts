@@ -16,6 +16,7 @@ import {
   truncate,
   udpLimit,
 } from './message.ts';
+import type { ServerPorts } from './redirect.ts';
 import { ProgramRedirect, type ServerRedirect, TableRedirect } from './server-port.ts';
 import { type Answer, serveConnection } from './tcp-connection.ts';
 import { maximumTcpMessageSize } from './tcp-messages.ts';
@@ -94,6 +95,13 @@ export class DnsServer implements Disposable {
     }
   }
 
+  /** Starts a server at the ports of another one, which may still run, and relies on its redirection. */
+  static join(namespace: NetworkNamespace, ports: ServerPorts, options: DnsServerOptions): Promise<DnsServer> {
+    const untouched = (): void => undefined;
+    const redirect = { wanted: ports, apply: untouched, repair: () => false, remove: untouched };
+    return DnsServer.#listen(namespace, { ...redirect, [Symbol.dispose]: untouched }, options);
+  }
+
   /** @param opened is disposed with the server. */
   static async #listen(
     namespace: NetworkNamespace,
@@ -103,9 +111,11 @@ export class DnsServer implements Disposable {
     await using made = new AsyncDisposableStack();
     const redirect = made.use(opened);
     const known = redirect.wanted;
-    const udp = await bindAt(known?.udp, (port) => udpSocketIn(namespace, { address: resolverAddress, port }));
+    // The daemon and its stand-in overlap, so that no query finds the port closed.
+    const shared = { address: resolverAddress, reusePort: true };
+    const udp = await bindAt(known?.udp, (port) => udpSocketIn(namespace, { ...shared, port }));
     made.defer(() => void udp.close());
-    const tcp = await bindAt(known?.tcp, (port) => tcpServerIn(namespace, { address: resolverAddress, port }));
+    const tcp = await bindAt(known?.tcp, (port) => tcpServerIn(namespace, { ...shared, port }));
     made.defer(() => void tcp.close());
     const server = new DnsServer(udp, tcp, redirect, options);
     server.ensureRedirect();
@@ -115,7 +125,11 @@ export class DnsServer implements Disposable {
 
   /** Redirects queries in the namespace to this server, if they are not redirected already. */
   ensureRedirect(): void {
-    this.#redirect.apply({ udp: this.#udp.address().port, tcp: portOf(this.#tcp) });
+    this.#redirect.apply(this.ports);
+  }
+
+  get ports(): ServerPorts {
+    return { udp: this.#udp.address().port, tcp: portOf(this.#tcp) };
   }
 
   removeRedirect(): void {

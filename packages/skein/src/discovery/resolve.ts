@@ -1,0 +1,96 @@
+/** Answers a container's query from the names of the cluster, or forwards it. */
+import type { NetworkNamespace } from '@skein/netlink';
+import { answerQuestion, asksForAddress } from './answer.ts';
+import { resolverAddress } from './files.ts';
+import type { Forwarder, ForwardResult, Transport, Upstream } from './forwarder.ts';
+import { type Query, type Question, responseCode, responseCodeOf } from './message.ts';
+import type { NameTable } from './names.ts';
+import type { QueryHistory } from './query-history.ts';
+import type { Outcome } from './server.ts';
+import type { QueryResult, Resolver } from './types.ts';
+
+const domainPort = 53;
+
+/** Shared by all containers of a host. */
+export interface Sources {
+  readonly names: NameTable;
+  /** The namespace from which the host's DNS servers are asked. */
+  readonly host: NetworkNamespace;
+  readonly forwarder: Forwarder;
+  readonly history: QueryHistory;
+}
+
+/** The container that asks. */
+export interface Asker {
+  readonly resolver: Resolver;
+  readonly namespace: NetworkNamespace;
+}
+
+/** @param asker is undefined while the container's server starts. */
+export function resolveQuery(
+  { names, host, forwarder, history }: Sources,
+  containerId: string,
+  asker: Asker | undefined,
+  query: Query,
+  message: Uint8Array,
+  transport: Transport,
+): Outcome | Promise<Outcome> {
+  const { networks = [], links } = asker?.resolver ?? {};
+  const reply = answerQuestion(query.question, names, networks, undefined, links);
+  if (reply !== undefined) {
+    history.count('own');
+    return { type: 'reply', reply };
+  }
+  if ((asker?.resolver.ndots ?? 0) > 0 && asksForAddress(query.question) && !query.question.name.includes('.')) {
+    history.unknown(containerId, query.question.name);
+    history.count('unknown');
+    return ownReply(responseCode.noError);
+  }
+  if (asker === undefined) return ownReply(responseCode.serverFailure);
+  const upstreams = upstreamsOf(asker, host);
+  return forwarder.forward(containerId, query, message, upstreams, transport).then((result) => {
+    remember(history, asker.resolver, query.question, result);
+    return outcomeOf(result);
+  });
+}
+
+function remember(
+  history: QueryHistory,
+  { containerId, internalOnly, search = [] }: Resolver,
+  question: Question,
+  result: ForwardResult,
+): void {
+  const { name } = question;
+  const kind = resultOf(result);
+  history.count(kind);
+  // Containers on internal networks are not meant to reach the servers, so a failure says nothing about these.
+  if (!internalOnly) history.forwarded(name, result.type);
+  if (kind === 'outside') history.known(containerId, name, search);
+  else if (result.type !== 'busy' && asksForAddress(question)) history.unknown(containerId, name);
+}
+
+function upstreamsOf({ resolver, namespace }: Asker, host: NetworkNamespace): Upstream[] {
+  return resolver.upstream.flatMap(({ address, port = domainPort, fromContainer }) => {
+    // The server would forward the query to itself.
+    if (fromContainer && address === resolverAddress && port === domainPort) return [];
+    if (fromContainer) return { address, port, namespace };
+    return resolver.internalOnly ? [] : { address, port, namespace: host };
+  });
+}
+
+function resultOf(result: ForwardResult): QueryResult {
+  if (result.type !== 'answer') return 'failed';
+  const code = responseCodeOf(result.message);
+  if (code === responseCode.nameError) return 'unknown';
+  return code === responseCode.noError ? 'outside' : 'failed';
+}
+
+function outcomeOf(result: ForwardResult): Outcome {
+  if (result.type === 'answer') return { type: 'forwarded', message: result.message };
+  return ownReply(result.type === 'busy' ? responseCode.refused : responseCode.serverFailure);
+}
+
+/** A reply without answers that is not authoritative. */
+function ownReply(code: number): Outcome {
+  return { type: 'reply', reply: { code, authoritative: false, answers: [], timeToLive: 0 } };
+}
