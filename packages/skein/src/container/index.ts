@@ -4,8 +4,8 @@
  *
  * It owns containerd's namespace `skein`, the cgroups below its parent, and the directories it is given. It does not touch
  * links, addresses or nftables. Containers do not depend on the daemon: containerd and the shims run in their own sessions,
- * the shim keeps the exit code, and the pipe keeps the output (up to 64 KiB, then the process waits). Output is lost only if
- * a process writes it and exits while no daemon is running, as with dockerd's live-restore.
+ * the shim keeps the exit code, and the pipe keeps the output (up to 64 KiB, then the process waits). While no daemon runs,
+ * another process can log the output with `output-stand-in.ts`.
  */
 /*
  * Protection from containerd's garbage collection: a container's record protects its snapshot, and the snapshot its layers.

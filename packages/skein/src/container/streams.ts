@@ -10,7 +10,7 @@ import { SkeinError } from '../common/index.ts';
 import { unlessNotFound } from './containerd/client.ts';
 import type { Context } from './context.ts';
 import { type FifoPaths, initPipes, makeFifos, openFifos, presentFifos } from './process/fifos.ts';
-import { logAttributes, logSettings, logTag } from './process/log-config.ts';
+import { logAttributes, logFileName, logSettings, logTag } from './process/log-config.ts';
 import { LogFile } from './process/log-file.ts';
 import { type AttachedClient, ProcessOutput } from './process/output.ts';
 import { LogShipper, remoteDrivers } from './remote-logs/index.ts';
@@ -72,8 +72,7 @@ export class ContainerStreams {
   }
 
   get logPath(): string {
-    const name = this.#record.hostConfig.LogConfig.Type === 'local' ? 'local.log' : `${this.#record.id}-json.log`;
-    return join(this.#context.store.directoryOf(this.#record.id), name);
+    return join(this.#context.store.directoryOf(this.#record.id), logFileName(this.#record));
   }
 
   /**

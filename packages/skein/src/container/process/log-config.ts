@@ -93,6 +93,11 @@ export function logSettings({ Type, Config }: LogConfig): LogSettings {
   };
 }
 
+/** @returns the name of the log in the container's directory. */
+export function logFileName({ id, hostConfig }: ContainerRecord): string {
+  return hostConfig.LogConfig.Type === 'local' ? 'local.log' : `${id}-json.log`;
+}
+
 /** @returns the labels, variables and tag that the options add to each line, for `docker logs --details`. */
 export async function logAttributes(record: ContainerRecord): Promise<Record<string, string>> {
   const { Type, Config } = record.hostConfig.LogConfig;
