@@ -31,6 +31,8 @@ export interface MemberlistConfig {
   readonly suspicion: number;
   /** How long a suspect has to refute before its host is checked. If the host is silent, the suspect is dead. */
   readonly silentSuspicion: number;
+  /** How long a suspect stays a member after it has announced a restart, as long as its host answers. */
+  readonly restartSuspicion: number;
   /** How long to wait for an answer of a suspect's host. */
   readonly hostTimeout: number;
   /** An unconfirmed suspicion takes this many times longer. */
@@ -69,6 +71,7 @@ export const lanConfig: MemberlistConfig = {
   retransmitMult: 4,
   suspicion: 4_000,
   silentSuspicion: 600,
+  restartSuspicion: 120_000,
   hostTimeout: 300,
   suspicionMaxTimeoutMult: 6,
   confirmations: 2,

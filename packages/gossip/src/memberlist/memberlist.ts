@@ -389,8 +389,21 @@ export class Memberlist {
     const body = { incarnation, node: this.name, from: this.name };
     const part = toPart({ type: 'dead', body });
     this.#membership.dead(body, part);
-    if (!someoneListens) return;
-    await new Promise<void>((resolve) => {
+    if (someoneListens) await this.#spread(part, timeout);
+  }
+
+  /**
+   * Broadcasts that this node is about to restart, and waits up to `timeout` ms for that to spread. Members then suspect it
+   * for `restartSuspicion` before they declare it dead.
+   */
+  async announceRestart(timeout: number): Promise<void> {
+    if (this.#state !== 'running' || this.#membership.leaving) return;
+    const part = this.#membership.markRestart();
+    if (part && this.#membership.others().length > 0) await this.#spread(part, timeout);
+  }
+
+  #spread(part: Part, timeout: number): Promise<void> {
+    return new Promise<void>((resolve) => {
       const timer = this.#clock.setTimeout(resolve, timeout);
       this.#memberBroadcasts.push(this.name, part, () => {
         this.#clock.clearTimeout(timer);

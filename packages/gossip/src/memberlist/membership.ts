@@ -13,6 +13,7 @@ import type { Awareness } from './awareness.ts';
 import { Candidates } from './candidates.ts';
 import type { MemberlistConfig } from './config.ts';
 import { isAcceptableVsn, type Member, type MutableMember, newMember, pushedState } from './member.ts';
+import { hasRestartMark, withRestartMark } from './restart.ts';
 import { Suspicion, type SuspicionTimes, suspicionTimeout } from './suspicion.ts';
 
 /** Called when members change. The handlers do not throw. */
@@ -105,9 +106,21 @@ export class Membership {
 
   /** Broadcasts that this node is alive. */
   announce(): void {
+    this.#options.broadcast(this.self.name, this.#alivePart());
+  }
+
+  /** Marks this node as one that restarts. @returns the message to broadcast; undefined if there is nothing to say. */
+  markRestart(): Part | undefined {
+    const meta = withRestartMark(this.self.meta);
+    if (hasRestartMark(this.self.meta) || meta.length > MAX_META) return undefined;
+    this.self.meta = meta;
+    this.self.incarnation++;
+    return this.#alivePart();
+  }
+
+  #alivePart(): Part {
     const { name, incarnation, addr, address, meta, vsn } = this.self;
-    const body = { incarnation, node: name, addr, port: address.port, meta, vsn };
-    this.#options.broadcast(name, toPart({ type: 'alive', body }));
+    return toPart({ type: 'alive', body: { incarnation, node: name, addr, port: address.port, meta, vsn } });
   }
 
   /**
@@ -286,11 +299,18 @@ export class Membership {
     const { config, clock } = this.#options;
     // This node and the suspect cannot confirm.
     const expected = this.list.length - 2 < config.confirmations ? 0 : config.confirmations;
+    const start = clock.now();
     let wasProlonged = false;
     const suspicion = new Suspicion(clock, from, expected, this.#times(config.silentSuspicion), () => {
       void this.#options.hostAnswers(member.address).then((answers) => {
         if (this.#suspicions.get(member.name) !== suspicion) return;
-        if (answers && !wasProlonged) {
+        const elapsed = clock.now() - start;
+        if (answers && hasRestartMark(member.meta) && elapsed < config.restartSuspicion) {
+          // The host may die meanwhile, so it is asked again and again.
+          const next = elapsed + config.silentSuspicion;
+          wasProlonged = true;
+          suspicion.prolong({ min: next, max: next });
+        } else if (answers && !wasProlonged) {
           wasProlonged = true;
           suspicion.prolong(this.#times(config.suspicion));
         } else this.dead({ incarnation: member.incarnation, node: member.name, from: this.self.name });

@@ -1,4 +1,5 @@
 import { type Channel, type Member, Memberlist } from '../memberlist/index.ts';
+import { withoutRestartMark } from '../memberlist/restart.ts';
 import { NetTransport, type Transport } from '../transport/index.ts';
 import { type Address, formatAddress, Keyring } from '../wire/index.ts';
 import { BulkSyncer } from './bulk-sync.ts';
@@ -316,7 +317,7 @@ export class NetworkDB implements AsyncDisposable {
         address: formatAddress(address),
         state: isSuspect ? 'suspect' : state,
         networks: on,
-        meta: Buffer.from(meta).toString(),
+        meta: Buffer.from(withoutRestartMark(meta)).toString(),
         returned,
       };
     });
@@ -361,6 +362,15 @@ export class NetworkDB implements AsyncDisposable {
   async leave(): Promise<void> {
     if (this.#link.isOpen && !this.#closed) await this.#sayGoodbye();
     await this[Symbol.asyncDispose]();
+  }
+
+  /**
+   * Tells the cluster that this node is about to restart, and waits up to 1 s for that to spread. The others then keep its
+   * entries for two minutes, while its host answers. A node that does not know the announcement ends that early.
+   */
+  async announceRestart(): Promise<void> {
+    if (this.#link.isOpen && !this.#closed)
+      await this.#link.memberlist.announceRestart(this.#context.config.leaveTimeout);
   }
 
   async #sayGoodbye(): Promise<void> {

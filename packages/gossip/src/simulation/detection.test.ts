@@ -112,6 +112,22 @@ test("a killed or stopped daemon whose host answers gets upstream's suspicion ti
   }
 });
 
+test('a daemon that has announced its restart stays a member for two minutes, unless its host dies', async () => {
+  for (const isHostDying of [false, true]) {
+    await using cluster = await stableCluster(3, 5);
+    const [victim, ...others] = cluster.nodes;
+    assert.ok(victim);
+    await Promise.all([victim.db.announceRestart(), cluster.clock.advance(SECOND)]);
+    await cluster.crash(victim);
+    cluster.network.refuse(victim.address);
+    await cluster.clock.advance(100 * SECOND);
+    assert.equal(failures(cluster), 0);
+    if (isHostDying) cluster.network.unplug(victim.address);
+    const longest = Math.max(...(await detectionTimes(cluster, others)));
+    assert.ok(isHostDying ? longest < 3 * SECOND : longest > 20 * SECOND && longest < 30 * SECOND, `${longest} ms`);
+  }
+});
+
 test('a node that was cut off for three seconds and declared dead is back within 5 s', async () => {
   await using cluster = await stableCluster(7);
   const [victim, ...others] = cluster.nodes;

@@ -69,6 +69,7 @@ export class SimulatedNetwork<Port> {
 
   unplug(address: Address): void {
     this.#ports.delete(keyOf(address));
+    this.#refusing.delete(keyOf(address));
   }
 
   /** Cuts these addresses off from all others. */

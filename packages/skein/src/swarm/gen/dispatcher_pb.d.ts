@@ -130,6 +130,13 @@ export declare type HeartbeatRequest = Message<"docker.swarmkit.v1.HeartbeatRequ
    * @generated from field: string session_id = 1;
    */
   sessionId: string;
+
+  /**
+   * Skein's own, which swarmkit skips: the daemon is about to restart, and its containers keep running.
+   *
+   * @generated from field: bool restarting = 1000;
+   */
+  restarting: boolean;
 };
 
 /**

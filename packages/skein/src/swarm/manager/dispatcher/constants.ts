@@ -6,6 +6,8 @@ export const heartbeatEpsilonMs = 500;
 /** Missed periods before a node is down. Nodes that a starting manager only knows from its store get twice as many. */
 export const gracePeriods = 3;
 export const unknownGracePeriods = 6;
+/** The same for a daemon that has announced its restart: two minutes. */
+export const restartGracePeriods = 24;
 /** A timer that is this late means that the manager itself was suspended. Nodes then get a new grace period. */
 export const stallMs = 1_000;
 /**
@@ -29,5 +31,6 @@ export const messages = {
   hostGone: 'host does not answer',
   unknownHeartbeatFailure: 'heartbeat failure for node in "unknown" state',
   unknown: 'Node moved to "unknown" state due to leadership change in cluster',
+  restarting: 'daemon is restarting',
   disconnected: 'node is currently trying to find new manager',
 } as const;

@@ -107,6 +107,26 @@ test('a node without heartbeats is DOWN after three periods, and its tasks are O
   assert.equal(store.view((transaction) => transaction.get('task', 't1'))?.status?.state, TaskState.ORPHANED);
 });
 
+test('a daemon that has announced its restart stays READY for two minutes, and once back has three periods again', async (t) => {
+  const { clock, client, node, openSession } = await setUp(t);
+  const status = () => [node()?.status?.state, node()?.status?.message];
+  const restart = async () => {
+    const { sessionId } = await openSession();
+    await client.heartbeat({ sessionId, restarting: true });
+    await client.updateTaskStatus({ sessionId, updates: [] });
+    await clock.advance(119_000);
+    assert.deepEqual(status(), [NodeStatus_State.READY, 'daemon is restarting']);
+  };
+  await restart();
+  await openSession();
+  assert.deepEqual(status(), [NodeStatus_State.READY, '']);
+  await clock.advance(15_100);
+  assert.equal(node()?.status?.state, NodeStatus_State.DOWN);
+  await restart();
+  await clock.advance(1_100);
+  assert.deepEqual(status(), [NodeStatus_State.DOWN, 'heartbeat failure']);
+});
+
 test('a node that dies while the manager cannot write is DOWN as soon as it can', async (t) => {
   const { clock, node, openSession, store } = await setUp(t);
   await openSession();
@@ -231,6 +251,18 @@ test('nodes of a starting manager are UNKNOWN, and DOWN after six periods', asyn
   await clock.advance(1_500);
   assert.equal(status()?.state, NodeStatus_State.DOWN);
   assert.equal(status()?.message, 'heartbeat failure for node in "unknown" state');
+});
+
+test('the next leader gives a restarting node its two minutes, too', async (t) => {
+  const { client, clock, openSession, server, store, node } = await setUp(t);
+  await client.heartbeat({ sessionId: (await openSession()).sessionId, restarting: true });
+  await server.close();
+  const next = new Dispatcher({ store, clusterId: 'c', nodeId: 'm', clock, logger: silentLogger() });
+  t.after(() => next.close());
+  await clock.advance(119_000);
+  assert.equal(node()?.status?.state, NodeStatus_State.READY);
+  await clock.advance(1_500);
+  assert.equal(node()?.status?.state, NodeStatus_State.DOWN);
 });
 
 test('a dispatcher that cannot write when it starts leaves nothing running', async (t) => {

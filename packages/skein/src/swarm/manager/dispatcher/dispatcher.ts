@@ -128,9 +128,13 @@ export class Dispatcher {
   service(): Partial<ServiceImpl<typeof DispatcherService>> {
     return {
       session: (request, context) => this.#session(request, context),
-      heartbeat: ({ sessionId }, { values }) => {
+      heartbeat: ({ sessionId, restarting }, { values }) => {
         this.#checkRunning();
-        return { period: durationFromMs(Math.round(this.#sessions.heartbeat(callerOf(values).nodeId, sessionId))) };
+        const { nodeId } = callerOf(values);
+        if (restarting) this.#sessions.expectRestart(nodeId, sessionId);
+        const periodMs = this.#sessions.heartbeat(nodeId, sessionId);
+        if (restarting) this.#statuses.restarting(nodeId);
+        return { period: durationFromMs(Math.round(periodMs)) };
       },
       updateTaskStatus: (request, { values }) => this.#updateTaskStatus(callerOf(values).nodeId, request),
       updateVolumeStatus: ({ sessionId }, { values }) => {

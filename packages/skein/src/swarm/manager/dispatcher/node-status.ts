@@ -12,7 +12,7 @@ import {
 } from '../../gen/types_pb.js';
 import type { Store } from '../../store/types.ts';
 import { gossipAddress } from '../tunnel.ts';
-import { gracePeriods, messages, orphanAfterMs, unknownGracePeriods } from './constants.ts';
+import { gracePeriods, messages, orphanAfterMs, restartGracePeriods, unknownGracePeriods } from './constants.ts';
 import type { WatchedNode } from './host-watch.ts';
 
 /** Pause before a status is written again. */
@@ -39,7 +39,10 @@ export class NodeStatuses {
     this.#repeats = new RepeatedMessages(logger);
   }
 
-  /** Starts without any heartbeat: nodes that were not DOWN become UNKNOWN and get twice the usual grace period. */
+  /**
+   * Starts without any heartbeat: nodes that were not DOWN become UNKNOWN and get twice the usual grace period. Restarting
+   * nodes keep their status, and get their longer one.
+   */
   start(heartbeatPeriodMs: number): void {
     for (const stored of this.#store.view((transaction) => transaction.list('node'))) {
       const { id, status } = stored;
@@ -48,8 +51,12 @@ export class NodeStatuses {
         else this.#orphanLater(id);
         continue;
       }
-      this.#set(id, { state: NodeStatus_State.UNKNOWN, message: messages.unknown });
-      this.#after(id, heartbeatPeriodMs * unknownGracePeriods, () => this.down(id, messages.unknownHeartbeatFailure));
+      if (isRestarting(stored)) {
+        this.#after(id, heartbeatPeriodMs * restartGracePeriods, () => this.down(id, messages.heartbeatFailure));
+      } else {
+        this.#set(id, { state: NodeStatus_State.UNKNOWN, message: messages.unknown });
+        this.#after(id, heartbeatPeriodMs * unknownGracePeriods, () => this.down(id, messages.unknownHeartbeatFailure));
+      }
       const connected = new AbortController();
       const node = {
         nodeId: id,
@@ -97,8 +104,14 @@ export class NodeStatuses {
     this.#insist(nodeId, () => this.down(nodeId, message));
   }
 
+  /** The node's daemon has announced its restart. The store has it, because another manager may lead by then. */
+  restarting(nodeId: string): void {
+    this.#set(nodeId, { message: messages.restarting });
+  }
+
   /** This manager is shutting down. */
   disconnected(nodeId: string): void {
+    if (isRestarting(this.#store.view((transaction) => transaction.get('node', nodeId)))) return;
     this.#set(nodeId, { state: NodeStatus_State.DISCONNECTED, message: messages.disconnected });
   }
 
@@ -163,6 +176,9 @@ export class NodeStatuses {
     this.#timers.delete(nodeId);
   }
 }
+
+/** @returns whether the node's daemon has announced its restart and is not back yet. */
+export const isRestarting = (node: Node | undefined): boolean => node?.status?.message === messages.restarting;
 
 function sameStatus(a: Node, b: Node): boolean {
   const same = a.status !== undefined && b.status !== undefined && equals(NodeStatusSchema, a.status, b.status);

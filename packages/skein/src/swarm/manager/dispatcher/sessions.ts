@@ -1,5 +1,5 @@
 import { type Clock, newObjectId, RpcError, type Timer } from '../../../common/index.ts';
-import { gracePeriods, heartbeatEpsilonMs, registrationLimit, stallMs } from './constants.ts';
+import { gracePeriods, heartbeatEpsilonMs, registrationLimit, restartGracePeriods, stallMs } from './constants.ts';
 
 /** A node's connection to the manager. */
 export interface Connection {
@@ -24,6 +24,8 @@ interface Entry extends RegisteredNode {
   expiry: Timer | undefined;
   /** Time of the last missed heartbeat in ms since the epoch, which also passes while the host is suspended. */
   expiresAt: number;
+  /** Missed periods that end the session. */
+  periods: number;
   windowStart: number;
   registrations: number;
 }
@@ -68,6 +70,7 @@ export class SessionTable {
       ended: controller.signal,
       expiry: undefined,
       expiresAt: 0,
+      periods: gracePeriods,
       windowStart: sameWindow ? previous.windowStart : now,
       registrations,
     };
@@ -110,6 +113,11 @@ export class SessionTable {
     return periodMs;
   }
 
+  /** Gives the session a longer grace period, for as long as it lasts. */
+  expectRestart(nodeId: string, sessionId: string): void {
+    this.#entry(nodeId, sessionId).periods = restartGracePeriods;
+  }
+
   /** @returns milliseconds until the node's heartbeats count as missed; 0 without a session. */
   graceMs(nodeId: string): number {
     const { clock, heartbeatPeriodMs } = this.#options;
@@ -148,7 +156,7 @@ export class SessionTable {
   #arm(entry: Entry, periodMs: number): void {
     const { clock, expired } = this.#options;
     clock.clearTimeout(entry.expiry);
-    const graceMs = periodMs * gracePeriods;
+    const graceMs = periodMs * entry.periods;
     entry.expiresAt = clock.now() + graceMs;
     entry.expiry = clock.setTimeout(() => {
       if (clock.now() - entry.expiresAt > stallMs) {

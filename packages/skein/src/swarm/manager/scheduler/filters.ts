@@ -3,6 +3,7 @@ import { NodeSpec_Availability } from '../../gen/specs_pb.js';
 import { type Mount, Mount_Type, NodeStatus_State, type Platform, type PluginDescription } from '../../gen/types_pb.js';
 import type { ReadTransaction } from '../../store/index.ts';
 import { type AddressBook, attachedNetworks, knowsSubnet, overlayNetworks } from '../allocator/index.ts';
+import { isRestarting } from '../dispatcher/index.ts';
 import { satisfiesPlacement } from '../tasks.ts';
 import { genericAmounts, hostPortsOf, type NodeLoad } from './node-load.ts';
 
@@ -31,7 +32,9 @@ export const addressFilter: Filter = {
 export const filters: readonly Filter[] = [
   {
     passes: (_task, { node }) =>
-      node.status?.state === NodeStatus_State.READY && (node.spec?.availability ?? 0) === NodeSpec_Availability.ACTIVE,
+      node.status?.state === NodeStatus_State.READY &&
+      !isRestarting(node) &&
+      (node.spec?.availability ?? 0) === NodeSpec_Availability.ACTIVE,
     explain: (count) => `${nodes(count)} not available for new tasks`,
   },
   { passes: hasResources, explain: (count) => `insufficient resources on ${nodes(count)}` },
