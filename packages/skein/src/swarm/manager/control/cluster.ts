@@ -72,6 +72,7 @@ function redacted({ id, meta, spec, rootCa, ...cluster }: Cluster): Cluster {
       subnetSize: cluster.subnetSize || defaultSubnetSize,
       vxlanUdpPort: cluster.vxlanUdpPort || defaultDataPathPort,
       fips: cluster.fips,
+      wireguard: cluster.wireguard,
     }),
   );
   const hidden = new Uint8Array();
