@@ -35,7 +35,12 @@ const groups: readonly Group[] = [
         'swarm/replication/chaos',
         'swarm/manager/server/flood',
       ),
-      ...skein('container/{runtime,shared-shims,hostile}', 'network/{driver,fast-path/fast-path}', 'lab/faults/faults'),
+      ...skein(
+        'container/{runtime,shared-shims,hostile}',
+        'network/{driver,fast-path/fast-path}',
+        'lab/faults/faults',
+        'traffic/{history,kernel/counters}',
+      ),
     ],
   },
   // Each file builds a lab. More than three labs overload two processors.
