@@ -27,6 +27,15 @@ test('images with the docker command', async (context) => {
     assert.notEqual(shell('head -c 700 /dev/urandom | docker load').exitCode, 0);
   });
 
+  await context.test('a client that leaves once it has the status of a load has the image', () => {
+    must('cd /etc; tar -c hostname | docker import - brief:1');
+    must('docker save -o brief.tar brief:1; docker rmi brief:1');
+    const request = `printf 'POST /images/load?quiet=1 HTTP/1.1\\r\\nHost: d\\r\\nContent-Length: %s\\r\\n\\r\\n' $(stat -c %s brief.tar) | cat - brief.tar`;
+    const client = `const s = net.connect(process.env.DOCKER_HOST.slice(7)); process.stdin.pipe(s, { end: false }); s.once("data", () => process.exit())`;
+    must(`${request} | ${process.execPath} -e '${client}'`);
+    must('docker rmi brief:1');
+  });
+
   await context.test('--platform never runs the image of another platform', () => {
     const other = process.arch === 'arm64' ? 'linux/amd64' : 'linux/arm64';
     const { exitCode, stderr } = shell(`docker run --rm --pull never --platform ${other} ubuntu true`);

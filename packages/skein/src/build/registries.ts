@@ -8,6 +8,9 @@ const dockerHub = 'docker.io';
 /** Registries on this machine, which have no certificate. */
 const localRegistry = /(?<![\w.-])(?:localhost|127\.\d+\.\d+\.\d+)(?::\d+)?(?=\/)/g;
 
+/** buildah would put the path of a mirror behind `/v2`, not in front of it. */
+const hasNoPath = (url: string): boolean => /^(\/v2)?\/*$/.test(new URL(url).pathname);
+
 interface Registries {
   /** Undefined to ask the registries only. */
   readonly mirror: ImageMirror | undefined;
@@ -49,7 +52,7 @@ export async function writeRegistries(
     return [
       table('registry', domain, isPlain),
       ...(mirror && own >= 0 ? [table('registry.mirror', `${mirror.address}/${own}`, true)] : []),
-      ...(domain === dockerHub ? settings.mirrors : []).map((url) =>
+      ...(domain === dockerHub ? settings.mirrors.filter(hasNoPath) : []).map((url) =>
         table('registry.mirror', new URL(url).host, url.startsWith('http:')),
       ),
     ].join('\n');

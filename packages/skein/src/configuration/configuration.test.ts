@@ -63,7 +63,7 @@ test('errors name the file, the key, the value and the remedy', () => {
     [{ mtu: '1400' }, /mtu: expected number, received string \(found "1400"\)/],
     [{ dns: ['8.8.8'] }, /dns: 0: is not an IP address \(found \["8.8.8"\]\)/],
     [{ bip: '172.26.0.1' }, /bip: is not a subnet/],
-    [{ 'registry-mirrors': ['https://a/b'] }, /must be a URL of a host only/],
+    [{ 'registry-mirrors': ['https://a/b?c'] }, /must be a URL without user, query and fragment/],
     [{ 'default-address-pools': [{ base: '10.0.0.0/16', size: 8 }] }, /is not a pool such as/],
     [{ 'default-shm-size': 'big' }, /is not a size/],
     [{ proxies: { 'http-proxy': 'ftp://ann:secret@x' } }, /http-proxy: must be a URL.*xxxxx@x/],

@@ -45,7 +45,7 @@ const proxy = text.refine((value) => /^https?:$/.test(URL.parse(value)?.protocol
   error: 'must be a URL such as http://proxy.example.com:3128',
 });
 const mirror = text.refine(isMirror, {
-  error: 'must be a URL of a host only, such as https://mirror.example.com',
+  error: 'must be a URL without user, query and fragment, such as https://mirror.example.com',
 });
 const endpoint = text.refine(isEndpoint, { error: 'must be an address and a port, such as 127.0.0.1:9323' });
 const label = text.refine((value) => /^[^=\s]+(=|$)/.test(value), { error: 'must be formatted as key=value' });
@@ -254,5 +254,5 @@ function isEndpoint(value: string): boolean {
 function isMirror(value: string): boolean {
   const url = URL.parse(value);
   if (url === null || !['http:', 'https:'].includes(url.protocol)) return false;
-  return url.username === '' && url.search === '' && url.hash === '' && url.pathname === '/';
+  return url.username === '' && url.search === '' && url.hash === '';
 }

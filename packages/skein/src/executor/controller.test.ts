@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { mock, test } from 'node:test';
 import { create } from '@bufbuild/protobuf';
 import { RepeatedMessages, SkeinError, silentLogger } from '../common/index.ts';
-import type { ContainerCreate, ContainerRuntime, ContainerState } from '../container/types.ts';
+import type { ContainerCreate, ContainerRuntime, ContainerState, Images } from '../container/types.ts';
 import type { ContainerNetwork } from '../sandbox/index.ts';
 import type { ContainerNetworkSpec } from '../sandbox/types.ts';
 import { type Dependencies, TemporaryError } from '../swarm/agent/types.ts';
@@ -21,7 +21,12 @@ const failure = (why: string) => async (): Promise<never> => {
 
 /** A task on a host whose parts in `broken` fail. */
 function scene(
-  broken: { runtime?: Partial<ContainerRuntime>; network?: Partial<ContainerNetwork> },
+  broken: {
+    runtime?: Partial<ContainerRuntime>;
+    network?: Partial<ContainerNetwork>;
+    images?: Partial<Images>;
+    image?: string;
+  },
   networks: string[] = [],
 ) {
   const sandboxes = new Map<string, ContainerNetworkSpec>();
@@ -41,7 +46,7 @@ function scene(
     ports: () => [],
     ...broken.network,
   };
-  const images = { pull: async function* () {} };
+  const images = partOf<Images>({ pull: async function* () {}, find: async () => 'id', ...broken.images });
   const runtime = partOf<ContainerRuntime>({
     find: (id) => {
       if (created.has(id)) return id;
@@ -50,9 +55,10 @@ function scene(
     create: async (container) => void created.set(container.id, container),
     state: () => ({ Running: false, ExitCode: 0 }) as ContainerState,
     running: () => [],
+    images,
     ...broken.runtime,
   });
-  const value = { image: 'busybox' };
+  const value = { image: broken.image ?? 'busybox' };
   const task = create(TaskSchema, {
     id: 'task',
     spec: { runtime: { case: 'container', value } },
@@ -71,6 +77,26 @@ function scene(
   });
   return { controller, sandboxes, created, joined };
 }
+
+test('a task asks the registry about tags, but not about a local image with a digest or an ID', async () => {
+  const digest = `sha256:${'a'.repeat(64)}`;
+  const pulls = async (image: string, isLocal: boolean): Promise<unknown[]> => {
+    const asked: unknown[] = [];
+    const images: Partial<Images> = {
+      find: async () => (isLocal ? 'id' : Promise.reject(new SkeinError('NotFound', 'No such image'))),
+      pull: async function* (name, { isHurried }) {
+        asked.push(name, isHurried);
+        yield { status: 'Pulling' };
+      },
+    };
+    await scene({ image, images }).controller.prepare(never);
+    return asked;
+  };
+  assert.deepEqual(await pulls(`app:1@${digest}`, true), []);
+  assert.deepEqual(await pulls(digest, true), []);
+  assert.deepEqual(await pulls(`app@${digest}`, false), [`app@${digest}`, false]);
+  assert.deepEqual(await pulls('app', true), ['app:latest', true]);
+});
 
 test('a task that cannot be prepared leaves no sandbox: other tasks may get its addresses', async () => {
   const { controller, sandboxes } = scene({ runtime: { create: failure('no space left') } });

@@ -1,7 +1,8 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { create } from '@bufbuild/protobuf';
 import { errorText, type Logger, type RepeatedMessages, SkeinError, unlessAborted } from '../common/index.ts';
-import type { ContainerRuntime, RegistryAuth } from '../container/types.ts';
+import { decodeRegistryAuth, familiarReference, parseReference, withDefaultTag } from '../container/index.ts';
+import type { ContainerRuntime } from '../container/types.ts';
 import type { ContainerNetwork } from '../sandbox/index.ts';
 import type { ContainerNetworkSpec, StartNetwork } from '../sandbox/types.ts';
 import {
@@ -283,21 +284,32 @@ export class ContainerController implements TaskController {
     });
   }
 
-  /** Always asks the registry, as dockerd does, and falls back to a local image. */
+  /** Asks the registry unless an ID or a digest names a local image, as dockerd does. Falls back to a local image. */
   async #pull(spec: ContainerSpec, signal: AbortSignal): Promise<void> {
-    const auth = registryAuth(spec.pullOptions?.registryAuth ?? '');
+    const isLocal = await this.#hasImage(spec.image);
+    if (isLocal && /(^|@)sha256:[0-9a-f]{64}$/.test(spec.image)) return;
+    const auth = decodeRegistryAuth(spec.pullOptions?.registryAuth);
     try {
-      await this.#context.pulls.pull(spec.image, auth, signal);
+      // A name without a tag would mean all tags.
+      const image = familiarReference(withDefaultTag(parseReference(spec.image)));
+      await this.#context.pulls.pull(image, auth, signal, isLocal);
     } catch (error) {
       signal.throwIfAborted();
-      try {
-        await this.#context.runtime.images.find(spec.image);
-      } catch {
+      if (!(await this.#hasImage(spec.image)))
         throw new SkeinError('NotFound', `No such image: ${spec.image}: ${errorText(error)}`, { cause: error });
-      }
       const reason = errorText(error);
       const fields = { image: spec.image, reason };
       this.#context.repeats.warn(`${spec.image} ${reason}`, fields, 'could not pull image; using the local one');
+    }
+  }
+
+  async #hasImage(image: string): Promise<boolean> {
+    try {
+      await this.#context.runtime.images.find(image);
+      return true;
+    } catch (error) {
+      if (error instanceof SkeinError && error.code === 'NotFound') return false;
+      throw error;
     }
   }
 
@@ -323,17 +335,6 @@ export class ContainerController implements TaskController {
       await sleep(healthPollMs, undefined, { signal });
       if (this.#context.runtime.state(this.containerId).Health?.Status === 'unhealthy') return 'unhealthy';
     }
-  }
-}
-
-function registryAuth(header: string): RegistryAuth | undefined {
-  if (header === '') return undefined;
-  try {
-    return JSON.parse(Buffer.from(header, 'base64url').toString('utf8')) as RegistryAuth;
-  } catch (error) {
-    throw new SkeinError('InvalidArgument', 'invalid registry credentials: X-Registry-Auth is not base64url JSON', {
-      cause: error,
-    });
   }
 }
 

@@ -1,5 +1,7 @@
 import type { Images, RegistryAuth } from '../container/types.ts';
 
+type PullOptions = Parameters<Images['pull']>[1];
+
 /** A running pull, and how many tasks wait for it. */
 interface SharedPull {
   readonly done: Promise<void>;
@@ -22,12 +24,13 @@ export class TaskPulls {
 
   /**
    * Resolves when the image has been pulled. `signal` cancels the pull only if no other task waits for it.
+   * @param isHurried the task can fall back on a local image.
    * @throws the pull's error, or the signal's reason.
    */
-  async pull(image: string, auth: RegistryAuth | undefined, signal: AbortSignal): Promise<void> {
+  async pull(image: string, auth: RegistryAuth | undefined, signal: AbortSignal, isHurried = false): Promise<void> {
     signal.throwIfAborted();
-    const key = JSON.stringify([image, auth]);
-    const shared = this.#pulls.get(key) ?? this.#start(key, image, auth);
+    const key = JSON.stringify([image, auth, isHurried]);
+    const shared = this.#pulls.get(key) ?? this.#start(key, image, { ...(auth && { auth }), isHurried });
     shared.tasks += 1;
     const { promise: left, reject } = Promise.withResolvers<never>();
     const leave = (): void => reject(signal.reason);
@@ -41,9 +44,9 @@ export class TaskPulls {
     }
   }
 
-  #start(key: string, image: string, auth: RegistryAuth | undefined): SharedPull {
+  #start(key: string, image: string, options: PullOptions): SharedPull {
     const ending = new AbortController();
-    const done = this.#follow(image, auth, ending.signal);
+    const done = this.#follow(image, { ...options, signal: ending.signal });
     const shared: SharedPull = { done, ending, tasks: 0 };
     this.#pulls.set(key, shared);
     // Later tasks start a new pull. The tasks that wait handle the error. There may be none left.
@@ -51,8 +54,8 @@ export class TaskPulls {
     return shared;
   }
 
-  async #follow(image: string, auth: RegistryAuth | undefined, signal: AbortSignal): Promise<void> {
-    for await (const _progress of this.#images.pull(image, { ...(auth && { auth }), signal }));
+  async #follow(image: string, options: PullOptions): Promise<void> {
+    for await (const _progress of this.#images.pull(image, options));
   }
 
   #end(key: string, shared: SharedPull): void {

@@ -8,6 +8,9 @@ import { asObject, asText, at, type JsonObject, parseJson } from './json.ts';
 const hub = 'docker.io';
 const hubServer = 'https://index.docker.io/v1/';
 
+/** An entry without any of these only marks that a helper has the credentials. */
+const secrets = ['auth', 'password', 'identitytoken', 'registrytoken'];
+
 type Environment = Readonly<Record<string, string | undefined>>;
 
 /**
@@ -23,14 +26,16 @@ export function registryCredentials(image: string, environment: Environment): st
   const entry = Object.entries(asObject(config.auths)).find(([name]) => hostOf(name) === hostOf(server));
   const found = asObject(entry?.[1]);
   const helper = asText(at(config.credHelpers, server)) || asText(at(config.credHelpers, registry));
-  const isKept = entry !== undefined && asText(found.auth) === '' && asText(found.identitytoken) === '';
+  const isKept = entry !== undefined && secrets.every((name) => asText(found[name]) === '');
   const keeper = helper || (isKept ? asText(config.credsStore) : '');
   if (keeper)
     throw new CommandError(
       `the credentials for ${registry} are stored by the helper docker-credential-${keeper}, which Skein does not support: remove credsStore and credHelpers from ${path} and run docker login again`,
     );
   if (!entry || isKept) return undefined;
-  return Buffer.from(JSON.stringify({ ...login(found, registry, path), serveraddress: server })).toString('base64url');
+  const json = JSON.stringify({ ...login(found, registry, path), serveraddress: server });
+  // Node's base64url has no padding, which dockerd requires.
+  return Buffer.from(json).toString('base64').replaceAll('+', '-').replaceAll('/', '_');
 }
 
 function readConfiguration(path: string): JsonObject {
@@ -52,12 +57,12 @@ function readConfiguration(path: string): JsonObject {
 function login(found: JsonObject, registry: string, path: string): JsonObject {
   const text = Buffer.from(asText(found.auth), 'base64').toString('utf8');
   const colon = text.indexOf(':');
-  const token = asText(found.identitytoken);
-  if (colon < 1 && !token)
+  const given = ['username', 'password', 'identitytoken', 'registrytoken'].filter((name) => asText(found[name]) !== '');
+  if (colon < 1 && given.length === 0)
     throw new CommandError(`"auth" of ${registry} in ${path} is not base64 of user:password: log in again`);
   return {
+    ...Object.fromEntries(given.map((name) => [name, asText(found[name])])),
     ...(colon > 0 && { username: text.slice(0, colon), password: text.slice(colon + 1).replace(/\0+$/, '') }),
-    ...(token && { identitytoken: token }),
   };
 }
 

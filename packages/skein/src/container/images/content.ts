@@ -80,6 +80,23 @@ export async function readDocument(containerd: Containerd, digest: string): Prom
   return Buffer.concat(chunks);
 }
 
+/** @yields the bytes of a blob, as fast as they are taken. A reader that stops early ends the call. */
+export async function* readBlob(
+  containerd: Containerd,
+  digest: string,
+  signal?: AbortSignal,
+): AsyncGenerator<Uint8Array> {
+  const left = new AbortController();
+  const options = { ...noTimeout, signal: AbortSignal.any([left.signal, ...(signal ? [signal] : [])]) };
+  try {
+    for await (const { data } of containerd.content.read({ digest }, options)) yield data;
+  } catch (error) {
+    throw fromContainerd(error);
+  } finally {
+    left.abort();
+  }
+}
+
 async function* requests(
   common: { ref: string; expected: string; total: bigint },
   source: AsyncIterable<Uint8Array>,

@@ -102,6 +102,30 @@ describe('images', { timeout: 60_000 }, () => {
     assert.deepEqual(await images.list({}, { all: true, digests: true }), []);
   });
 
+  test('an image that is up to date costs no download of a manifest, and a moved tag is followed', async () => {
+    await using registry = await startRegistry('token');
+    const reference = `${registry.host}/app:v1`;
+    const first = registry.add('app', 'v1', [bottom]);
+    const asked = async (name: string): Promise<string[]> => {
+      registry.requests.length = 0;
+      await pull(name, credentials);
+      return [...new Set(registry.requests.filter((line) => line.includes('/v2/app/')))];
+    };
+    await pull(reference, credentials);
+    assert.deepEqual(await asked(reference), ['HEAD /v2/app/manifests/v1']);
+    const second = registry.add('app', 'v1', [top]);
+    assert.ok((await asked(reference)).includes('GET /v2/app/manifests/v1'));
+    assert.equal(await images.find(reference), second.config);
+    registry.add('app', 'v1', [bottom]);
+    assert.deepEqual(await asked(reference), ['HEAD /v2/app/manifests/v1']);
+    assert.equal(await images.find(reference), first.config);
+    const otherPlatform = images.pull(reference, { auth: credentials, platform: 'linux/riscv64' });
+    await assert.rejects(otherPlatform[Symbol.asyncIterator]().next(), /no matching manifest for linux\/riscv64/);
+    registry.intercept = ({ method }, response) => method === 'HEAD' && Boolean(response.writeHead(405).end());
+    assert.match((await pull(reference, credentials)).at(-1) ?? '', /up to date/);
+    await clear();
+  });
+
   test('pulls all tags of a repository, and checks credentials', async () => {
     await using registry = await startRegistry('token');
     for (const tag of ['one', 'two', 'three']) registry.add('team/many', tag, [top]);

@@ -24,9 +24,9 @@ import { historyOf, inspectOf, summaryOf, usageOf } from './documents.ts';
 import { matchesFilters, withReferences } from './filters.ts';
 import { importImage } from './import.ts';
 import { loadImages } from './load.ts';
-import { chainIds, type ImageConfig, parseImageConfig } from './manifest.ts';
+import { chainIds, type Descriptor, type ImageConfig, parseImageConfig } from './manifest.ts';
 import { openMirror } from './mirror.ts';
-import { isPlatform, parsePlatform, platformText } from './platform.ts';
+import { parsePlatform, platformText, suitsPlatform } from './platform.ts';
 import { type PortableImage, portableImage } from './portable.ts';
 import { pullImage } from './pull.ts';
 import { pushImage } from './push.ts';
@@ -96,7 +96,7 @@ export class ImageStore implements Images {
   async requirePlatform(reference: string, platform: string): Promise<void> {
     const wanted = parsePlatform(platform);
     const { config } = await this.get(await this.find(reference));
-    if (isPlatform(config, wanted)) return;
+    if (suitsPlatform(config, wanted)) return;
     throw new SkeinError(
       'NotFound',
       `image with reference ${reference} was found but its platform (${platformText(config)}) does not match the specified platform (${platformText(wanted)})`,
@@ -174,12 +174,18 @@ export class ImageStore implements Images {
   }
 
   async #setTag(id: string, reference: Reference): Promise<void> {
-    const record = (await this.#records()).find(({ name }) => name === id);
+    const target = await this.#addName(id, fullReference(reference));
+    await putRecord(this.#containerd, id, id, target, { [lastTagLabel]: nowText() });
+  }
+
+  /** @returns the image's manifest. */
+  async #addName(id: string, name: string): Promise<Descriptor> {
+    const record = (await this.#records()).find((each) => each.name === id);
     if (!record?.target) throw new SkeinError('NotFound', `No such image: ${id}`);
     const { mediaType, digest, size } = record.target;
     const target = { mediaType, digest, size: Number(size) };
-    await putRecord(this.#containerd, fullReference(reference), id, target);
-    await putRecord(this.#containerd, id, id, target, { [lastTagLabel]: nowText() });
+    await putRecord(this.#containerd, name, id, target);
+    return target;
   }
 
   async *load(
@@ -213,10 +219,13 @@ export class ImageStore implements Images {
       const reference = tag === undefined ? undefined : parseReference(tag);
       if (reference?.tag === undefined)
         throw new SkeinError('InvalidArgument', `cannot push ${text}: give the image a name with docker tag first`);
-      yield* pushImage(this.#containerd, { ...reference, tag: reference.tag }, await this.#portable(id), {
+      const image = await this.#portable(id);
+      yield* pushImage(this.#containerd, { ...reference, tag: reference.tag }, image, {
         ...options,
         registries: this.#registries(),
       });
+      // Services are pinned to this digest, and then need no pull on this host.
+      if (image.id === id) await this.#addName(id, `${repositoryName(reference)}@${image.manifest.digest}`);
       this.#publish('push', familiarReference(reference), familiarName(reference));
     }
   }
@@ -266,10 +275,7 @@ export class ImageStore implements Images {
     return id;
   }
 
-  async *pull(
-    text: string,
-    { platform, ...options }: { auth?: RegistryAuth; signal?: AbortSignal; platform?: string },
-  ): AsyncGenerator<PullProgress> {
+  async *pull(text: string, { platform, ...options }: Parameters<Images['pull']>[1]): AsyncGenerator<PullProgress> {
     const reference = parseReference(text);
     const wanted = platform ? { platform: parsePlatform(platform) } : {};
     const registries = this.#registries();

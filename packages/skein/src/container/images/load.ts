@@ -6,12 +6,13 @@ import { extract } from 'tar-stream';
 import * as z from 'zod';
 import { SkeinError } from '../../common/index.ts';
 import type { Containerd } from '../containerd/client.ts';
+import { goObject } from '../go-json.ts';
 import { familiarReference, fullReference, parseReference, withDefaultTag } from '../references.ts';
 import { nowText } from '../time.ts';
 import { decompressed, layerMediaType } from './archive.ts';
 import { type Lease, openLease, readDocument, writeBlob } from './content.ts';
-import { type Descriptor, isIndex, parseImageConfig, parseIndex, parseManifest, selectPlatform } from './manifest.ts';
-import { isPlatform, type Platform, platformText } from './platform.ts';
+import { type Descriptor, isIndex, parse, parseImageConfig, parseIndex, parseManifest } from './manifest.ts';
+import { acceptedPlatforms, type Platform, platformText, selectPlatform, suitsPlatform } from './platform.ts';
 import { lastTagLabel, putRecord, storeImage } from './record.ts';
 
 /** Entries per archive. Real images have far fewer. */
@@ -22,7 +23,9 @@ const cutMessages = new Set(['Unexpected end of data', 'Stream was destroyed']);
 const nameAnnotations = ['io.containerd.image.name', 'org.opencontainers.image.ref.name'];
 
 const saveManifest = z
-  .array(z.object({ Config: z.string(), RepoTags: z.array(z.string()).nullish(), Layers: z.array(z.string()) }))
+  .array(
+    goObject({ Config: z.string(), RepoTags: z.array(z.string()).nullish(), Layers: z.array(z.string()).default([]) }),
+  )
   .max(1024);
 
 type Blob = Omit<Descriptor, 'annotations' | 'platform'>;
@@ -104,9 +107,7 @@ interface Found {
 
 async function imagesOfSave(containerd: Containerd, index: ArchiveIndex, manifest: Blob): Promise<Found[]> {
   const bytes = await readDocument(containerd, manifest.digest);
-  const parsed = saveManifest.safeParse(JSON.parse(bytes.toString('utf8')));
-  if (!parsed.success) throw new SkeinError('InvalidArgument', 'invalid archive: manifest.json is malformed');
-  return parsed.data.map((entry) => ({
+  return parse(saveManifest, bytes, 'invalid archive: manifest.json').map((entry) => ({
     config: index.get(entry.Config),
     layers: entry.Layers.map((path) => index.get(path)),
     tags: entry.RepoTags ?? [],
@@ -126,9 +127,7 @@ async function imagesOfLayout(
     if (isIndex(descriptor.mediaType)) {
       const inner = parseIndex(await readDocument(containerd, index.blob(descriptor.digest).digest));
       const present = inner.manifests.filter(({ digest }) => index.find(`blobs/${digest.replace(':', '/')}`));
-      manifest = platform
-        ? present.find((each) => each.platform && isPlatform(each.platform, platform))
-        : selectPlatform(present);
+      manifest = selectPlatform(present, acceptedPlatforms(platform));
     }
     if (!manifest) throw notForPlatform(name ?? descriptor.digest, platform);
     const { config, layers } = parseManifest(await readDocument(containerd, index.blob(manifest.digest).digest));
@@ -171,7 +170,7 @@ export async function* loadImages(
       mediaType: image.manifest.mediaType,
     };
     const config = parseImageConfig(configBytes);
-    if (platform && !isPlatform(config, platform)) throw notForPlatform(image.tags.join(', '), platform);
+    if (platform && !suitsPlatform(config, platform)) throw notForPlatform(image.tags.join(', '), platform);
     const { id, target } = await storeImage(
       containerd,
       lease,

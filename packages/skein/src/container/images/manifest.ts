@@ -2,6 +2,7 @@
 import { createHash } from 'node:crypto';
 import * as z from 'zod';
 import { SkeinError } from '../../common/index.ts';
+import { goElement, goObject } from '../go-json.ts';
 
 export const mediaTypes = {
   dockerManifest: 'application/vnd.docker.distribution.manifest.v2+json',
@@ -22,86 +23,108 @@ export const maximumDocumentBytes = 4 * 1024 * 1024;
 
 const digest = z.string().regex(/^sha256:[0-9a-f]{64}$/);
 
-const descriptor = z.object({
+const text = z.string().optional();
+const number = z.number().optional();
+const strings = z.array(goElement).nullish();
+const labels = z.record(z.string(), goElement).nullish();
+
+const descriptor = goObject({
   mediaType: z.string().default(''),
   digest,
   size: z.number().int().nonnegative(),
-  platform: z.object({ architecture: z.string(), os: z.string(), variant: z.string().optional() }).loose().optional(),
-  annotations: z.record(z.string(), z.string()).nullish(),
+  platform: goObject({ architecture: z.string().default(''), os: z.string().default(''), variant: text }).optional(),
+  annotations: labels,
 });
-export type Descriptor = z.infer<typeof descriptor>;
+export type Descriptor = Pick<z.infer<typeof descriptor>, 'mediaType' | 'digest' | 'size' | 'platform' | 'annotations'>;
 
-const manifest = z.object({
-  mediaType: z.string().optional(),
-  config: descriptor,
-  layers: z.array(descriptor).max(1024),
-});
+const descriptors = z.array(descriptor).max(1024).default([]);
+const manifest = goObject({ mediaType: text, config: descriptor, layers: descriptors });
 export type Manifest = z.infer<typeof manifest>;
 
-const index = z.object({ mediaType: z.string().optional(), manifests: z.array(descriptor).max(1024) });
+const index = goObject({ mediaType: text, manifests: descriptors });
 export type Index = z.infer<typeof index>;
 
-const strings = z.array(z.string()).nullish();
-const processConfig = z
-  .object({
-    User: z.string().nullish(),
-    Env: strings,
-    Entrypoint: strings,
-    Cmd: strings,
-    WorkingDir: z.string().nullish(),
-    Labels: z.record(z.string(), z.string()).nullish(),
-    Volumes: z.record(z.string(), z.unknown()).nullish(),
-    ExposedPorts: z.record(z.string(), z.unknown()).nullish(),
-    StopSignal: z.string().nullish(),
-    OnBuild: strings,
-    Shell: strings,
-    Healthcheck: z
-      .object({
-        Test: strings,
-        Interval: z.number().optional(),
-        Timeout: z.number().optional(),
-        Retries: z.number().optional(),
-        StartPeriod: z.number().optional(),
-        StartInterval: z.number().optional(),
-      })
-      .nullish(),
-  })
-  .loose();
+const processConfig = goObject({
+  User: z.string().nullish(),
+  Env: strings,
+  Entrypoint: strings,
+  Cmd: strings,
+  WorkingDir: z.string().nullish(),
+  Labels: labels,
+  Volumes: z.record(z.string(), z.unknown()).nullish(),
+  ExposedPorts: z.record(z.string(), z.unknown()).nullish(),
+  StopSignal: z.string().nullish(),
+  OnBuild: strings,
+  Shell: strings,
+  Healthcheck: goObject({
+    Test: strings,
+    Interval: number,
+    Timeout: number,
+    Retries: number,
+    StartPeriod: number,
+    StartInterval: number,
+  }).nullish(),
+});
 /** The process part of an image's config: Docker's `Config`. */
 export type ImageProcessConfig = z.infer<typeof processConfig>;
 
-const history = z.object({
-  created: z.string().optional(),
-  created_by: z.string().optional(),
-  author: z.string().optional(),
-  comment: z.string().optional(),
+const history = goObject({
+  created: text,
+  created_by: text,
+  author: text,
+  comment: text,
   empty_layer: z.boolean().optional(),
 });
 
-const imageConfig = z
-  .object({
-    architecture: z.string().default(''),
-    os: z.string().default('linux'),
-    variant: z.string().optional(),
-    created: z.string().nullish(),
-    author: z.string().optional(),
-    comment: z.string().optional(),
-    container: z.string().optional(),
-    docker_version: z.string().optional(),
-    config: processConfig.nullish(),
-    container_config: z.record(z.string(), z.unknown()).nullish(),
-    rootfs: z.object({ type: z.string(), diff_ids: z.array(digest).max(1024) }),
-    history: z.array(history).nullish(),
-  })
-  .loose();
+const imageConfig = goObject({
+  architecture: z.string().default(''),
+  os: z.string().default('linux'),
+  variant: text,
+  created: z.string().nullish(),
+  author: text,
+  comment: text,
+  container: text,
+  docker_version: text,
+  config: processConfig.nullish(),
+  container_config: z.record(z.string(), z.unknown()).nullish(),
+  rootfs: goObject({ type: z.string().default('layers'), diff_ids: z.array(digest).max(1024).default([]) }),
+  history: z.array(history).nullish(),
+});
 export type ImageConfig = z.infer<typeof imageConfig>;
 
-function parse<T>(schema: z.ZodType<T>, bytes: Uint8Array, what: string): T {
+/** @throws SkeinError InvalidArgument that names the wrong member. */
+export function parse<T>(schema: z.ZodType<T>, bytes: Uint8Array, what: string): T {
   try {
     return schema.parse(JSON.parse(Buffer.from(bytes).toString('utf8')));
   } catch (cause) {
-    throw new SkeinError('InvalidArgument', `${what} is malformed`, { cause });
+    const [issue] = cause instanceof z.ZodError ? cause.issues : [];
+    const reason = issue ? [issue.path.join('.'), issue.message].filter(Boolean).join(': ') : 'it is not JSON';
+    throw new SkeinError('InvalidArgument', `${what} is malformed: ${reason}`, { cause });
   }
+}
+
+const anyManifest = goObject({ schemaVersion: number, mediaType: text, manifests: z.array(z.unknown()).optional() });
+const manifestTypes: readonly unknown[] = [
+  mediaTypes.ociIndex,
+  mediaTypes.dockerManifestList,
+  mediaTypes.ociManifest,
+  mediaTypes.dockerManifest,
+];
+
+/**
+ * Registries that are made of static files send any `Content-Type`.
+ * @returns the media type of a manifest or index. @throws SkeinError InvalidArgument for other documents.
+ */
+export function manifestType(bytes: Uint8Array, contentType: string): string {
+  const declared = contentType.split(';', 1)[0]?.trim() ?? '';
+  const { schemaVersion, mediaType = '', manifests } = parse(anyManifest, bytes, `image manifest (${declared})`);
+  if (schemaVersion === 1)
+    throw new SkeinError(
+      'InvalidArgument',
+      'the image has a manifest of schema 1, which Docker has removed: push it again with a current client',
+    );
+  const known = [declared, mediaType].find((type) => manifestTypes.includes(type));
+  return known ?? (manifests ? mediaTypes.ociIndex : mediaTypes.ociManifest);
 }
 
 export const parseManifest = (bytes: Uint8Array): Manifest => parse(manifest, bytes, 'image manifest');
@@ -132,11 +155,4 @@ export function chainIds(diffIds: readonly string[]): string[] {
 export function hostPlatform(): { os: 'linux'; architecture: string } {
   const names: Partial<Record<NodeJS.Architecture, string>> = { x64: 'amd64', ia32: '386' };
   return { os: 'linux', architecture: names[process.arch] ?? process.arch };
-}
-
-/** @returns the index entry for this machine's platform, or undefined. */
-export function selectPlatform(manifests: readonly Descriptor[]): Descriptor | undefined {
-  const host = hostPlatform();
-  const exact = manifests.find((m) => m.platform?.os === host.os && m.platform.architecture === host.architecture);
-  return exact ?? manifests.find((m) => m.platform === undefined);
 }

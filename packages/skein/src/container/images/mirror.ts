@@ -8,8 +8,9 @@ import type { AddressInfo } from 'node:net';
 import { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { SkeinError } from '../../common/index.ts';
-import { type Containerd, noTimeout } from '../containerd/client.ts';
+import type { Containerd } from '../containerd/client.ts';
 import type { ImageMirror } from '../types.ts';
+import { readBlob } from './content.ts';
 import type { PortableImage } from './portable.ts';
 
 interface Source {
@@ -57,7 +58,7 @@ export async function openMirror({ containerd, domains, find }: Source): Promise
     response.writeHead(200, { 'content-length': size ?? 0 });
     if (size === undefined || isHead) response.end();
     else if (documents.has(name)) response.end(documents.get(name));
-    else await pipeline(Readable.from(contents(containerd, name)), response);
+    else await pipeline(Readable.from(readBlob(containerd, name)), response);
   };
 
   const server = createServer((request, response) => {
@@ -80,8 +81,4 @@ export async function openMirror({ containerd, domains, find }: Source): Promise
       await new Promise<void>((resolve) => server.close(() => resolve()));
     },
   };
-}
-
-async function* contents(containerd: Containerd, digest: string): AsyncGenerator<Uint8Array> {
-  for await (const { data } of containerd.content.read({ digest }, noTimeout)) yield data;
 }

@@ -2,13 +2,14 @@
 import { SkeinError } from '../../common/index.ts';
 import type { Containerd } from '../containerd/client.ts';
 import { familiarName, familiarReference, fullReference, type Reference, repositoryName } from '../references.ts';
-import { type Blob, RepositoryClient } from '../registry/client.ts';
+import { RepositoryClient } from '../registry/client.ts';
 import type { RegistrySettings } from '../registry/settings.ts';
 import { nowText } from '../time.ts';
 import type { PullProgress, RegistryAuth } from '../types.ts';
 import { AsyncQueue } from './async-queue.ts';
 import { hasBlob, keepSnapshot, type Lease, openLease, writeBlob } from './content.ts';
-import { keepLayer } from './layers.ts';
+import { findCurrent, type ImageDocuments } from './current.ts';
+import { findLayer, keepLayer } from './layers.ts';
 import {
   chainIds,
   type Descriptor,
@@ -18,9 +19,8 @@ import {
   parseImageConfig,
   parseIndex,
   parseManifest,
-  selectPlatform,
 } from './manifest.ts';
-import { isPlatform, type Platform, platformText } from './platform.ts';
+import { acceptedPlatforms, type Platform, platformText, selectPlatform } from './platform.ts';
 import { lastTagLabel, putRecord, storeImage } from './record.ts';
 
 /** Interval between the progress lines of a layer, in milliseconds. */
@@ -35,6 +35,7 @@ interface PullOptions {
   readonly signal?: AbortSignal;
   /** Default: this machine's. */
   readonly platform?: Platform;
+  readonly isHurried?: boolean;
 }
 
 const shortId = (digest: string): string => digest.slice('sha256:'.length, 'sha256:'.length + shortIdLength);
@@ -64,19 +65,15 @@ async function pull(containerd: Containerd, reference: Reference, options: PullO
   await using client = new RepositoryClient(reference, options);
   const wanted = reference.digest ?? reference.tag ?? 'latest';
   const repository = repositoryName(reference);
-  const top = await client.manifest(wanted);
-  const topDigest = digestOf(top.bytes);
-  if (reference.digest !== undefined && reference.digest !== topDigest) {
-    throw new SkeinError('InvalidArgument', `manifest verification failed for digest ${reference.digest}`);
-  }
+  const { topDigest, chosen, configBytes } =
+    (await findCurrent(containerd, client, reference, options.platform)) ??
+    (await fetchDocuments(client, reference, options.platform));
   report({
     status: `Pulling from ${reference.domain === 'docker.io' ? reference.path : familiarName(reference)}`,
     id: wanted,
   });
-  const chosen = isIndex(top.mediaType) ? await platformManifest(client, reference, top.bytes, options.platform) : top;
   const manifest = parseManifest(chosen.bytes);
   await using lease = await openLease(containerd);
-  const configBytes = await client.document(manifest.config);
   const config = parseImageConfig(configBytes);
   if (config.rootfs.diff_ids.length !== manifest.layers.length) {
     throw new SkeinError('InvalidArgument', 'the image config and the manifest have different numbers of layers');
@@ -90,10 +87,18 @@ async function pull(containerd: Containerd, reference: Reference, options: PullO
     options,
   );
   const before = await imageIdOf(containerd, fullReference(reference));
+  const layers: Descriptor[] = [];
+  for (const [position, layer] of manifest.layers.entries()) {
+    // As in dockerd, the contents tell the compression. Some tools write the wrong media type.
+    const found = existing.has(layer)
+      ? layer
+      : await findLayer(containerd, config.rootfs.diff_ids[position] ?? '', layer.digest);
+    layers.push(found ?? layer);
+  }
   const { id, target } = await storeImage(
     containerd,
     lease,
-    { config, configBytes, manifest: chosen, layers: manifest.layers },
+    { config, configBytes, manifest: chosen, layers },
     {
       unpacking: (position) => {
         const layer = manifest.layers[position];
@@ -113,6 +118,20 @@ async function pull(containerd: Containerd, reference: Reference, options: PullO
   report({ status: `Status: ${outcome} ${familiarReference(reference)}` });
 }
 
+async function fetchDocuments(
+  client: RepositoryClient,
+  reference: Reference,
+  platform: Platform | undefined,
+): Promise<ImageDocuments> {
+  const top = await client.manifest(reference.digest ?? reference.tag ?? 'latest');
+  const topDigest = digestOf(top.bytes);
+  if (reference.digest !== undefined && reference.digest !== topDigest) {
+    throw new SkeinError('InvalidArgument', `manifest verification failed for digest ${reference.digest}`);
+  }
+  const chosen = isIndex(top.mediaType) ? await platformManifest(client, reference, top.bytes, platform) : top;
+  return { topDigest, chosen, configBytes: await client.document(parseManifest(chosen.bytes).config) };
+}
+
 async function imageIdOf(containerd: Containerd, name: string): Promise<string | undefined> {
   const { images } = await containerd.images.list({ filters: [`name==${JSON.stringify(name)}`] });
   return images[0]?.labels['skein.image-id'];
@@ -124,10 +143,7 @@ async function platformManifest(
   index: Uint8Array,
   wanted: Platform | undefined,
 ): Promise<{ mediaType: string; bytes: Buffer }> {
-  const { manifests } = parseIndex(index);
-  const entry = wanted
-    ? manifests.find(({ platform }) => platform && isPlatform(platform, wanted))
-    : selectPlatform(manifests);
+  const entry = selectPlatform(parseIndex(index).manifests, acceptedPlatforms(wanted));
   if (!entry) {
     const shown = platformText(wanted ?? hostPlatform());
     throw new SkeinError('NotFound', `no matching manifest for ${shown} in the manifest list entries`);
@@ -190,7 +206,6 @@ async function fetchLayer(
   report({ status: 'Download complete', id });
 }
 
-/** @yields the bytes of a blob. An interrupted transfer is resumed where it stopped. */
 async function* download(
   client: RepositoryClient,
   layer: Descriptor,
@@ -198,25 +213,11 @@ async function* download(
 ): AsyncGenerator<Uint8Array> {
   let received = 0;
   let reported = 0;
-  for (let attempt = 1; ; attempt++) {
-    let blob: Blob | undefined;
-    try {
-      blob = await client.blob(layer.digest, received);
-      for await (const chunk of blob.body) {
-        received += chunk.length;
-        if (received > layer.size) break;
-        yield chunk;
-        if (Date.now() - reported < progressIntervalMs) continue;
-        reported = Date.now();
-        progress(received);
-      }
-      if (received >= layer.size) break;
-      throw new SkeinError('Unavailable', `unexpected EOF while downloading ${layer.digest}`);
-    } catch (error) {
-      // A mirror that breaks off gets no second chance.
-      if (!(await blob?.leaveMirror())) await client.retry(error, attempt);
-    }
+  for await (const chunk of client.blob(layer)) {
+    received += chunk.length;
+    yield chunk;
+    if (Date.now() - reported < progressIntervalMs) continue;
+    reported = Date.now();
+    progress(received);
   }
-  if (received > layer.size)
-    throw new SkeinError('InvalidArgument', `${layer.digest} is larger than the manifest says`);
 }

@@ -1,21 +1,21 @@
 /** Sends requests to a registry: to its mirrors first, and by plain HTTP if the registry may do without TLS. */
 import { SkeinError } from '../../common/index.ts';
 import { type Endpoint, endpointsOf } from './endpoints.ts';
+import type { RegistryRequest } from './exchange.ts';
+import { PassingError } from './failures.ts';
 import type { RegistrySettings } from './settings.ts';
 import { Transport } from './transport.ts';
 
 /** Time in which an endpoint must answer whether it is there, in milliseconds. `Transport` limits the other requests. */
 const pingTimeoutMs = 15_000;
 
-export interface RegistryRequest {
-  readonly method?: string;
-  readonly headers?: Record<string, string>;
-  readonly body?: Uint8Array | AsyncIterable<Uint8Array>;
-}
+export type { RegistryRequest };
 
 interface Line {
   readonly endpoint: Endpoint;
   readonly transport: Transport;
+  /** `WWW-Authenticate` of the endpoint's root. */
+  readonly challenge: string | null;
 }
 
 export class RegistryConnection implements AsyncDisposable {
@@ -26,6 +26,8 @@ export class RegistryConnection implements AsyncDisposable {
   /** Those that were used. A download may still use a mirror that another one has given up. */
   readonly #transports = new AsyncDisposableStack();
   #line: Promise<Line> | undefined;
+  /** A registry that has answered before may be restarting. One that never has is reported at once. */
+  #isReached = false;
 
   /** @param domain of an image reference. */
   constructor(domain: string, settings: RegistrySettings, signal: AbortSignal | undefined) {
@@ -37,6 +39,11 @@ export class RegistryConnection implements AsyncDisposable {
   /** @returns the endpoint that answers requests now. */
   async endpoint(): Promise<Endpoint> {
     return (await this.#current()).endpoint;
+  }
+
+  /** @returns how the current endpoint wants clients to authenticate, if it has said so when it was opened. */
+  async challenge(): Promise<string | null> {
+    return (await this.#current()).challenge;
   }
 
   /** Gives up a mirror that failed. @returns false if it was the registry itself. */
@@ -51,8 +58,7 @@ export class RegistryConnection implements AsyncDisposable {
   }
 
   async fetch(url: string, request: RegistryRequest = {}): Promise<Response> {
-    const { endpoint, transport } = await this.#current();
-    return await this.#send(transport, endpoint, url, request);
+    return await this.#send((await this.#current()).transport, url, request);
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
@@ -74,8 +80,9 @@ export class RegistryConnection implements AsyncDisposable {
     if (endpoint === undefined) throw new SkeinError('Internal', 'a registry has no address');
     const transport = this.#transports.use(await Transport.open(endpoint, this.#settings));
     const [, next] = endpoints;
+    let answer: Response;
     try {
-      const answer = await this.#send(transport, endpoint, endpoint.url, {});
+      answer = await this.#send(transport, endpoint.url, { answerMs: pingTimeoutMs });
       await answer.body?.cancel();
     } catch (error) {
       this.#signal?.throwIfAborted();
@@ -83,38 +90,37 @@ export class RegistryConnection implements AsyncDisposable {
       endpoints.shift();
       return await this.#open();
     }
+    this.#isReached ||= !endpoint.isMirror;
     // A registry that has TLS is not used without it.
     if (next?.url === endpoint.url.replace(/^https:/, 'http:')) endpoints.splice(1, 1);
-    return { endpoint, transport };
+    return { endpoint, transport, challenge: answer.headers.get('www-authenticate') };
   }
 
-  async #send(
-    transport: Transport,
-    { url: base }: Endpoint,
-    url: string,
-    { method = 'GET', headers = {}, body }: RegistryRequest,
-  ): Promise<Response> {
+  async #send(transport: Transport, url: string, request: RegistryRequest): Promise<Response> {
+    const { method = 'GET', answerMs } = request;
     const signal = AbortSignal.any([
-      ...(url === base ? [AbortSignal.timeout(pingTimeoutMs)] : []),
+      ...(answerMs === undefined ? [] : [AbortSignal.timeout(answerMs)]),
       ...(this.#signal ? [this.#signal] : []),
     ]);
     try {
-      return await transport.fetch(url, {
-        method,
-        headers,
-        signal,
-        ...(body && { body, duplex: 'half' }),
-      } as RequestInit);
-    } catch (cause) {
+      return await transport.fetch(url, request, signal);
+    } catch (error) {
       this.#signal?.throwIfAborted();
-      throw new SkeinError('Internal', `Get "${base}": ${reason(cause)}`, { cause });
+      if (error instanceof SkeinError) throw error;
+      const cause = error instanceof AggregateError ? error.errors[0] : error;
+      // The query may contain secrets.
+      const message = `${method[0]}${method.slice(1).toLowerCase()} "${url.split('?', 1)[0]}": ${reason(cause)}`;
+      const mayPass = this.#isReached || brokenOff.has((cause as NodeJS.ErrnoException).code);
+      throw new (mayPass && !signal.aborted ? PassingError : SkeinError)('Internal', message, { cause });
     }
   }
 }
 
+/** Codes of a connection that was established and then lost. */
+const brokenOff: ReadonlySet<unknown> = new Set(['ECONNRESET', 'EPIPE', 'UND_ERR_SOCKET']);
+
 /** @returns why a request failed, in the words of Go's HTTP client. */
-function reason(error: unknown): string {
-  const cause = error instanceof Error && error.cause instanceof Error ? error.cause : error;
+function reason(cause: unknown): string {
   const { code, syscall, hostname, address, port } = cause as NodeJS.ErrnoException & {
     hostname?: string;
     address?: string;

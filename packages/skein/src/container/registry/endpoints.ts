@@ -18,22 +18,22 @@ export interface Endpoint {
 
 /** @returns the endpoints for a reference's domain, in the order in which to try them. Pushes skip mirrors. */
 export async function endpointsOf(domain: string, settings: RegistrySettings): Promise<Endpoint[]> {
-  if (domain !== defaultDomain) return await ownEndpoints(domain, settings, false);
-  const mirrors = settings.mirrors.map((mirror) => {
-    const { protocol, host } = new URL(mirror);
-    return { protocol, host };
-  });
+  if (domain !== defaultDomain) return await ownEndpoints(domain, settings);
   const found: Endpoint[] = [];
-  for (const { protocol, host } of mirrors) {
-    if (protocol === 'http:') found.push({ url: `http://${host}/v2/`, isMirror: true, isInsecure: true });
-    else found.push(...(await ownEndpoints(host, settings, true)).filter(({ url }) => url.startsWith('https:')));
+  for (const { protocol, host, origin, pathname } of settings.mirrors.map((mirror) => new URL(mirror))) {
+    const url = `${origin}${pathname.replace(/(\/v2)?\/*$/, '')}/v2/`;
+    found.push({
+      url,
+      isMirror: true,
+      isInsecure: protocol === 'http:' || (await isInsecureHost(host, settings.insecure)),
+    });
   }
   return [...found, { url: `https://${hubHost}/v2/`, isMirror: false, isInsecure: false }];
 }
 
-async function ownEndpoints(host: string, { insecure }: RegistrySettings, isMirror: boolean): Promise<Endpoint[]> {
+async function ownEndpoints(host: string, { insecure }: RegistrySettings): Promise<Endpoint[]> {
   const isInsecure = await isInsecureHost(host, insecure);
-  const secure = { url: `https://${host}/v2/`, isMirror, isInsecure };
+  const secure = { url: `https://${host}/v2/`, isMirror: false, isInsecure };
   return isInsecure ? [secure, { ...secure, url: `http://${host}/v2/` }] : [secure];
 }
 

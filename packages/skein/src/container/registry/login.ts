@@ -3,8 +3,8 @@ import { SkeinError } from '../../common/index.ts';
 import { defaultDomain } from '../references.ts';
 import type { RegistryAuth } from '../types.ts';
 import { authorize } from './auth.ts';
-import { boundedText } from './bounded.ts';
 import { RegistryConnection } from './connection.ts';
+import { PassingError, questionPlan, retrying, statusError } from './failures.ts';
 import type { RegistrySettings } from './settings.ts';
 
 /** Host names that mean Docker Hub, which clients send as `https://index.docker.io/v1/`. */
@@ -15,19 +15,27 @@ export async function checkLogin(auth: RegistryAuth, settings: RegistrySettings,
   const host = (auth.serveraddress ?? '').replace(/^https?:\/\//, '').replace(/\/.*$/, '');
   const domain = hubNames.has(host) ? defaultDomain : host;
   await using connection = new RegistryConnection(domain, { ...settings, mirrors: [] }, signal);
+  await retrying({ ...questionPlan, signal }, () => login(connection, auth));
+}
+
+async function login(connection: RegistryConnection, auth: RegistryAuth): Promise<void> {
   const { url } = await connection.endpoint();
-  const first = await connection.fetch(url);
-  await first.body?.cancel();
-  const challenge = first.headers.get('www-authenticate');
-  if (first.status !== 401 || challenge === null) return;
-  const authorization = await authorize(challenge, {
-    scope: '',
-    auth,
-    fetch: (address, request) => connection.fetch(address, request),
-  });
-  const second = await connection.fetch(url, { headers: { authorization } });
-  const text = await boundedText(second);
-  if (second.ok) return;
-  const reason = second.status === 401 ? 'unauthorized: authentication required' : text.slice(0, 200);
-  throw new SkeinError('Unauthenticated', `login attempt to ${url} failed with status: ${second.status}: ${reason}`);
+  let response = await connection.fetch(url);
+  const challenge = response.headers.get('www-authenticate');
+  if (response.status === 401 && challenge !== null) {
+    await response.body?.cancel();
+    const authorization = await authorize(challenge, {
+      scope: '',
+      auth,
+      fetch: (address, request) => connection.fetch(address, request),
+    });
+    response = await connection.fetch(url, { headers: { authorization } });
+  }
+  if (response.ok) return await response.body?.cancel();
+  const error = await statusError(response, url);
+  if (error instanceof PassingError) throw error;
+  const { status, statusText } = response;
+  const reason = status === 401 ? ': unauthorized: authentication required' : ` ${statusText}`;
+  const code = status === 401 || status === 403 ? 'Unauthenticated' : 'Unknown';
+  throw new SkeinError(code, `login attempt to ${url} failed with status: ${status}${reason}`, { cause: error });
 }

@@ -3,9 +3,11 @@ import { readdir, readFile } from 'node:fs/promises';
 import { isIP } from 'node:net';
 import { join } from 'node:path';
 import { createSecureContext, getCACertificates } from 'node:tls';
-import type { Agent, Dispatcher, ProxyAgent } from 'undici';
+import type { Agent, buildConnector, Dispatcher, ProxyAgent } from 'undici';
 import { errorText, SkeinError } from '../../common/index.ts';
+import { dial } from '../dial.ts';
 import { addressList, type Endpoint } from './endpoints.ts';
+import { exchange, type RegistryRequest } from './exchange.ts';
 import type { RegistrySettings } from './settings.ts';
 
 type Undici = typeof import('undici')['default'];
@@ -15,7 +17,10 @@ type ProxySettings = Pick<RegistrySettings, 'httpProxy' | 'httpsProxy' | 'noProx
  * accepts no more of an upload. It may verify a large upload for minutes.
  */
 const silenceMs = 300_000;
-const limits = { headersTimeout: silenceMs, bodyTimeout: silenceMs } as const;
+/** Challenges and signed addresses can exceed Node's 16 KiB of headers. */
+const limits = { headersTimeout: silenceMs, bodyTimeout: silenceMs, maxHeaderSize: 1024 ** 2 } as const;
+/** Time for a connection, and again for its TLS handshake, in milliseconds. */
+const connectMs = 30_000;
 const defaultPorts: Readonly<Record<string, string>> = { 'http:': '80', 'https:': '443' };
 
 /** Sends requests to one endpoint, and to the hosts to which it redirects. */
@@ -33,7 +38,7 @@ export class Transport implements AsyncDisposable {
     this.#undici = undici;
     this.#settings = settings;
     this.#tls = tls;
-    this.#direct = new undici.Agent({ connect: tls, ...limits });
+    this.#direct = new undici.Agent({ connect: connector(undici, tls), ...limits });
     this.#ways = this.#direct.compose((next) => (request, handler) => {
       const way = this.#wayTo(new URL(String(request.origin)));
       return way === undefined ? next(request, handler) : way.dispatch(request, handler);
@@ -55,10 +60,8 @@ export class Transport implements AsyncDisposable {
     return new Transport(undici, settings, tls);
   }
 
-  async fetch(url: string, options: RequestInit): Promise<Response> {
-    const { fetch } = this.#undici;
-    const init = { ...options, dispatcher: this.#ways } as Parameters<typeof fetch>[1];
-    return (await fetch(url, init)) as unknown as Response;
+  fetch(url: string, request: RegistryRequest, signal: AbortSignal): Promise<Response> {
+    return exchange(this.#ways, url, request, signal);
   }
 
   /** @returns the proxy on the way to a host; undefined for none. */
@@ -75,6 +78,8 @@ export class Transport implements AsyncDisposable {
       // As Go's programs: many proxies refuse tunnels to plain HTTP. TLS always gets one.
       proxyTunnel: false,
       requestTls: this.#tls,
+      // undici dials proxies itself. Go gives each address at least this long.
+      proxyTls: { autoSelectFamilyAttemptTimeout: 2_000 } as buildConnector.BuildOptions,
       ...(username !== '' && { token: `Basic ${Buffer.from(credentials).toString('base64')}` }),
     });
     this.#proxies.set(proxy, agent);
@@ -84,6 +89,17 @@ export class Transport implements AsyncDisposable {
   async [Symbol.asyncDispose](): Promise<void> {
     await Promise.all([this.#direct, ...this.#proxies.values()].map((agent) => agent.destroy()));
   }
+}
+
+function connector(undici: Undici, tls: object): buildConnector.connector {
+  const secure = undici.buildConnector({ ...tls, timeout: connectMs });
+  return (options, done) => {
+    const { hostname, port, protocol } = options;
+    dial(hostname, Number(port || defaultPorts[protocol]), connectMs).then(
+      (httpSocket) => (protocol === 'https:' ? secure({ ...options, httpSocket }, done) : done(null, httpSocket)),
+      (error: Error) => done(error, null),
+    );
+  };
 }
 
 /** @returns the proxy for a request, by the rules of Go's httpproxy; undefined for none. */

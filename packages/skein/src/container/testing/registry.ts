@@ -12,6 +12,8 @@ export interface TestRegistry extends AsyncDisposable {
   readonly host: string;
   /** All requests so far, such as `GET /v2/…`. */
   readonly requests: string[];
+  /** Sees each request first. @returns true if it has answered. */
+  intercept: (request: IncomingMessage, response: ServerResponse) => boolean;
   /** Adds an image. @returns digests of its index, config and layers. */
   add(name: string, tag: string, layers: readonly Buffer[]): { index: string; config: string; layers: string[] };
   /** Replaces the bytes of a blob, so that they no longer match its digest. */
@@ -96,6 +98,7 @@ export async function startRegistry(authentication: 'none' | 'token' | 'basic'):
   const server: Server = createServer((request, response) => {
     const url = request.url ?? '';
     requests.push(`${request.method} ${url}`);
+    if (registry.intercept(request, response)) return undefined;
     if (url.startsWith('/token')) return giveToken(request, response);
     if (!authorized(request, response)) return undefined;
     if (['POST', 'PATCH', 'PUT'].includes(request.method ?? '')) {
@@ -111,7 +114,9 @@ export async function startRegistry(authentication: 'none' | 'token' | 'basic'):
     const [, name = '', kind = '', reference = ''] = /^\/v2\/(.+)\/(manifests|blobs)\/(.+)$/.exec(url) ?? [];
     const document = documents.get(`${name}/${reference}`);
     if (kind === 'manifests' && document) {
-      response.writeHead(200, { 'content-type': document.mediaType }).end(document.bytes);
+      response
+        .writeHead(200, { 'content-type': document.mediaType, 'docker-content-digest': digestOf(document.bytes) })
+        .end(document.bytes);
       return undefined;
     }
     const blob = blobs.get(reference);
@@ -123,7 +128,8 @@ export async function startRegistry(authentication: 'none' | 'token' | 'basic'):
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
   host = `127.0.0.1:${(server.address() as AddressInfo).port}`;
 
-  return {
+  const registry: TestRegistry = {
+    intercept: () => false,
     host,
     requests,
     add: (name, tag, layers) => {
@@ -146,6 +152,7 @@ export async function startRegistry(authentication: 'none' | 'token' | 'basic'):
       await new Promise<void>((resolve) => server.close(() => resolve()));
     },
   };
+  return registry;
 }
 
 /** @returns an image with gzipped layers: config, manifest, and an index that also lists another platform. */

@@ -5,7 +5,10 @@ import type { ContainerConfig } from './config.ts';
 export interface RegistryAuth {
   username?: string;
   password?: string;
+  /** Is exchanged for a token of the registry. */
   identitytoken?: string;
+  /** Goes to the registry as it is. */
+  registrytoken?: string;
   serveraddress?: string;
 }
 
@@ -57,7 +60,13 @@ export interface Images {
    */
   pull(
     reference: string,
-    options: { auth?: RegistryAuth; signal?: AbortSignal; platform?: string },
+    options: {
+      auth?: RegistryAuth;
+      signal?: AbortSignal;
+      platform?: string;
+      /** The caller has a local image to fall back on, so a failing registry gets only a second to recover. */
+      isHurried?: boolean;
+    },
   ): AsyncIterable<PullProgress>;
   /** @throws SkeinError NotFound if the image is missing or for another platform. */
   requirePlatform(reference: string, platform: string): Promise<void>;

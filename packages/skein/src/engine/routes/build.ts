@@ -1,14 +1,14 @@
 /** /build: the classic builder of clients without BuildKit. */
 import * as z from 'zod';
 import type { BuildRequest } from '../../build/index.ts';
-import type { RegistryAuth } from '../../container/types.ts';
+import { decodeRegistryConfig, parseReference } from '../../container/index.ts';
 import { checkExtraHosts } from '../convert/container-checks.ts';
 import { invalid, unsupportedError } from '../errors.ts';
 import { flagParameter, numberParameter } from '../parameters.ts';
 import { json, post } from '../reply.ts';
 import { decodeBody, goInt, goString, goStruct } from '../schema.ts';
 import type { Call, Engine, Reply, Route } from '../types.ts';
-import { platformParameter, progressLines } from './images.ts';
+import { platformParameter, progress } from './images.ts';
 
 export const noBuildKit =
   'Skein has no BuildKit of its own. Create a builder first: docker buildx create --driver docker-container --use. Or build without BuildKit: DOCKER_BUILDKIT=0 docker build.';
@@ -28,16 +28,30 @@ export function buildRoutes({ builder }: Engine): Route[] {
   ];
 }
 
-function build(builder: Engine['builder'], call: Call): Reply {
+function build(builder: Engine['builder'], call: Call): Promise<Reply> {
   const request = buildRequest(call);
   const isQuiet = flagParameter(call, 'q');
   const lines = builder.build(call.body(), request, call.signal);
-  return progressLines((isQuiet ? onlyId(lines) : lines)[Symbol.asyncIterator]());
+  return progress(isQuiet ? onlyId(lines) : lines);
 }
 
-/** With `--quiet`, the ID is the only output. */
+/** Of the output that a quiet build shows if it fails, in characters. */
+const keptOutput = 256 * 1024;
+
+/** With `--quiet`, the ID is the only output, and comes when the image has its tags. A failure shows the output first. */
 async function* onlyId(lines: ReturnType<Engine['builder']['build']>): AsyncGenerator<{ stream: string }> {
-  for await (const line of lines) if ('aux' in line) yield { stream: `${line.aux.ID}\n` };
+  let [id, output] = ['', ''];
+  try {
+    for await (const line of lines) {
+      if ('aux' in line) id = line.aux.ID;
+      else output += line.stream;
+      if (output.length > 2 * keptOutput) output = output.slice(-keptOutput);
+    }
+  } catch (error) {
+    if (output !== '') yield { stream: output };
+    throw error;
+  }
+  yield { stream: `${id}\n` };
 }
 
 const strings = z.record(z.string(), z.string()).nullable();
@@ -54,8 +68,10 @@ function buildRequest(call: Call): BuildRequest {
   if (!['', 'default'].includes(text('isolation'))) throw invalid(`unsupported isolation: ${text('isolation')}`);
   const extraHosts = call.query.getAll('extrahosts').flatMap((hosts) => hosts.split(',').filter(Boolean));
   checkExtraHosts(extraHosts);
+  const tags = call.query.getAll('t').filter(Boolean);
+  if (tags.some((tag) => parseReference(tag).digest !== undefined)) throw invalid('build tag cannot contain a digest');
   return {
-    tags: call.query.getAll('t').filter(Boolean),
+    tags,
     dockerfile: text('dockerfile'),
     target: text('target'),
     platform: platformParameter(call),
@@ -76,7 +92,7 @@ function buildRequest(call: Call): BuildRequest {
     cpusetCpus: text('cpusetcpus'),
     cpusetMems: text('cpusetmems'),
     ulimits: parameter(call, 'ulimits', ulimits) ?? [],
-    credentials: credentialsOf(call),
+    credentials: decodeRegistryConfig(call.headers['x-registry-config']),
   };
 }
 
@@ -88,16 +104,5 @@ function parameter<T>(call: Call, name: string, schema: z.ZodType<T>): T | undef
     return decodeBody(schema, JSON.parse(text), name);
   } catch (error) {
     throw invalid(`invalid ${name}: ${text}`, error);
-  }
-}
-
-/** Decodes the X-Registry-Config header: base64url of credentials by registry. */
-function credentialsOf(call: Call): Record<string, RegistryAuth> {
-  const header = call.headers['x-registry-config'];
-  if (typeof header !== 'string' || header === '') return {};
-  try {
-    return JSON.parse(Buffer.from(header, 'base64url').toString('utf8')) as Record<string, RegistryAuth>;
-  } catch (error) {
-    throw invalid('invalid X-Registry-Config header', error);
   }
 }

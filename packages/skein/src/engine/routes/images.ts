@@ -1,5 +1,6 @@
 /** /images and /distribution. */
 import { errorText, SkeinError } from '../../common/index.ts';
+import { decodeRegistryAuth } from '../../container/index.ts';
 import type { CommitOptions, ImageSummary, RegistryAuth } from '../../container/types.ts';
 import { containerCreateBody } from '../convert/container-body.ts';
 import { containerConfig } from '../convert/container-create.ts';
@@ -33,7 +34,7 @@ export function imageRoutes(engine: Engine): Route[] {
     ),
     post('/images/load', async (call) => {
       const options = { platform: platformParameter(call), signal: call.signal };
-      return progressLines(images.load(call.body(), options)[Symbol.asyncIterator]());
+      return await progressAtEnd(images.load(call.body(), options));
     }),
     post('/commit', (call) => commit(engine, call)),
     get('/images/get', (call) => saveImages(engine, call, call.query.getAll('names'))),
@@ -223,38 +224,41 @@ async function importImage({ runtime }: Engine, call: Call): Promise<Reply> {
 }
 
 /** Streams progress as JSON lines. An error before the first line has an HTTP status, a later one is a line itself. */
-async function progress(source: AsyncIterable<unknown>): Promise<Reply> {
+export async function progress(source: AsyncIterable<unknown>): Promise<Reply> {
   const iterator = source[Symbol.asyncIterator]();
   return progressLines(iterator, await iterator.next());
 }
 
+/** Answers when the work is done, because some clients leave once they have the status. An error is the last line. */
+async function progressAtEnd(source: AsyncIterable<unknown>): Promise<Reply> {
+  const lines: unknown[] = [];
+  try {
+    for await (const line of source) lines.push(line);
+  } catch (error) {
+    lines.push(errorLine(error));
+  }
+  return stream('application/json', async (response) => void response.write(lines.map(jsonLine).join('')));
+}
+
+function errorLine(error: unknown): object {
+  const message = errorText(error);
+  return { errorDetail: { message }, error: message };
+}
+
 /** Streams progress as JSON lines, and any error as the last one. @param first what was already read. */
-export function progressLines<T>(iterator: AsyncIterator<T>, first?: IteratorResult<T>): Reply {
+function progressLines<T>(iterator: AsyncIterator<T>, first: IteratorResult<T>): Reply {
   return stream('application/json', async (response, signal) => {
     try {
-      for (let step = first ?? (await iterator.next()); step.done !== true; step = await iterator.next()) {
+      for (let step = first; step.done !== true; step = await iterator.next()) {
         if (!(await write(response, jsonLine(step.value), signal))) break;
       }
     } catch (error) {
       if (signal.aborted) return;
-      const message = errorText(error);
-      await write(response, jsonLine({ errorDetail: { message }, error: message }), signal);
+      await write(response, jsonLine(errorLine(error)), signal);
     } finally {
       await iterator.return?.();
     }
   });
 }
 
-/** Decodes the X-Registry-Auth header: base64url of JSON. @throws SkeinError InvalidArgument. */
-function registryAuth(call: Call): RegistryAuth | undefined {
-  const header = call.headers['x-registry-auth'];
-  if (typeof header !== 'string' || header === '') return undefined;
-  try {
-    const value: unknown = JSON.parse(Buffer.from(header, 'base64url').toString('utf8'));
-    if (!isObject(value)) throw new Error('not an object');
-    const texts = Object.entries(value).filter((entry): entry is [string, string] => typeof entry[1] === 'string');
-    return Object.fromEntries(texts);
-  } catch (error) {
-    throw invalid(`invalid X-Registry-Auth header: ${errorText(error)}`, error);
-  }
-}
+const registryAuth = (call: Call): RegistryAuth | undefined => decodeRegistryAuth(call.headers['x-registry-auth']);
