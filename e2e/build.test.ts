@@ -104,6 +104,22 @@ test('docker build makes images of this host', async (context) => {
     docker('network', 'rm', 'builds');
   });
 
+  await context.test('what dockerd builds: an image without layers, ping, and exceptions in .dockerignore', () => {
+    const built = (files: Record<string, string>, tag: string): string => {
+      const own = writeContext(files);
+      context.after(() => rmSync(own, { recursive: true }));
+      return cluster.must('node1', ['env', 'DOCKER_BUILDKIT=0', 'docker', 'build', '-t', tag, own]);
+    };
+    built({ dockerfile: 'FROM scratch\nLABEL only=this\n' }, 'empty');
+    assert.equal(docker('image', 'inspect', '-f', '{{.Config.Labels.only}}', 'empty'), 'this');
+    const steps =
+      'COPY . /all\nRUN ping -c 1 127.0.0.1 && grep CapEff /proc/self/status && echo files: $(ls -A /all /all/d)';
+    const files = { '.dockerignore': '*\n! kept\n!d/*.md', kept: '', lost: '', 'd/a.md': '', 'd/b': '' };
+    const output = built({ ...files, Dockerfile: `FROM ubuntu\n${steps}\n` }, 'pinged');
+    assert.match(output, /^CapEff:\t00000000a80425fb$/m);
+    assert.match(output, /^files: \/all: d kept \/all\/d: a.md$/m);
+  });
+
   await context.test('buildah build and docker load', () => {
     const storage = ['buildah', '--root', join(directory, 'storage'), '--runroot', join(directory, 'run')];
     const archive = join(directory, 'image.tar');
@@ -154,6 +170,7 @@ test('docker build makes images of this host', async (context) => {
     assert.match(failing.stderr, /The command '\/bin\/sh -c echo before; exit 7' returned a non-zero code: 7/);
     assert.notEqual(failing.exitCode, 0);
     assert.match(build('-f', join(directory, 'Dockerfile.missing')).stderr, /nowhere\.invalid/);
+    assert.match(build('-q', '-f', join(directory, 'Dockerfile.failing')).stderr, /^before$/m);
     assert.match(build('--cache-from', 'x').stderr, /does not support --cache-from/);
     assert.equal(docker('images', '-q'), before);
     assert.match(docker('builder', 'prune', '-f'), /Total reclaimed space: [1-9]/);

@@ -1,5 +1,6 @@
 /** The arguments of `buildah build` (buildah-build(1)) for a request. */
 import { SkeinError } from '../common/index.ts';
+import { defaultCapabilities } from '../container/index.ts';
 import type { BuildRequest } from './types.ts';
 
 /** @returns buildah's flags, except those for files and networks. @throws SkeinError InvalidArgument. */
@@ -30,6 +31,8 @@ export function buildFlags(request: BuildRequest): string[] {
       '--runtime',
       'runc',
     ],
+    // buildah's own set lacks some of Docker's, such as NET_RAW for ping.
+    `--cap-add=${defaultCapabilities.join(',')}`,
     // Buildah may have stored an older version of this host's image. It copies only layers that changed.
     '--pull=always',
     request.useCache ? '--layers' : '--no-cache',

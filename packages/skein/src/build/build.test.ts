@@ -8,7 +8,7 @@ import { pack } from 'tar-stream';
 import { silentLogger } from '../common/index.ts';
 import type { ContainerRuntime } from '../container/types.ts';
 import type { ContainerNetwork } from '../sandbox/index.ts';
-import { checkIgnoreFiles, ImageBuilder, readDockerfile } from './builder.ts';
+import { ImageBuilder, readDockerfile, readIgnoreFile } from './builder.ts';
 import { buildFailure, dockerLine } from './output.ts';
 import { buildah, linesOf } from './process.ts';
 import { writeRegistries } from './registries.ts';
@@ -164,9 +164,9 @@ test('a Dockerfile is a file of the context', async (t) => {
   assert.equal(await readDockerfile(source, ''), 'FROM scratch');
   for (const name of ['device', 'outside', '.', '../context', 'none'])
     await assert.rejects(readDockerfile(source, name), { message: `Cannot locate specified Dockerfile: ${name}` });
-  await checkIgnoreFiles(source);
+  await readIgnoreFile(source);
   await symlink('/dev/zero', join(source, '.dockerignore'));
-  await assert.rejects(checkIgnoreFiles(source), { message: '.dockerignore is not a file of the build context' });
+  await assert.rejects(readIgnoreFile(source), { message: '.dockerignore is not a file of the build context' });
 });
 
 test("output and failures have the form of Docker's classic builder", () => {

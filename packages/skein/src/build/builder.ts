@@ -7,6 +7,7 @@ import { decompressed, type RegistrySettings } from '../container/index.ts';
 import type { ContainerRuntime } from '../container/types.ts';
 import type { ContainerNetwork } from '../sandbox/index.ts';
 import { buildFlags } from './arguments.ts';
+import { removeIgnored } from './ignore.ts';
 import { openStepNetwork } from './network.ts';
 import { dockerLine } from './output.ts';
 import { buildah, diskUsage, unpack } from './process.ts';
@@ -72,10 +73,11 @@ export class ImageBuilder implements Builder {
       const archive = join(work, 'image.tar');
       for await (const _ of buildah([...this.#storage, 'push', '--quiet', id, `docker-archive:${archive}`], signal));
       for await (const _ of runtime.images.load(createReadStream(archive), { signal }));
+      // Before the ID, at which a client may leave.
+      for (const tag of request.tags) await runtime.images.tag(id, tag);
       yield { aux: { ID: id } };
       yield { stream: `Successfully built ${shortId(id)}\n` };
       for (const tag of request.tags) {
-        await runtime.images.tag(id, tag);
         yield { stream: `Successfully tagged ${tag.includes(':', tag.lastIndexOf('/')) ? tag : `${tag}:latest`}\n` };
       }
     } finally {
@@ -92,7 +94,10 @@ export class ImageBuilder implements Builder {
   ): AsyncGenerator<BuildOutput, string> {
     const { runtime, network, cgroupParent } = this.#options;
     const text = await readDockerfile(source, request.dockerfile);
-    await checkIgnoreFiles(source);
+    await removeIgnored(source, await readIgnoreFile(source), signal);
+    // buildah would read the context's own files by other rules than Docker's.
+    const noIgnored = join(work, 'ignore');
+    await writeFile(noIgnored, '');
     // Under this name, because buildah passes files whose names end in `.in` to a preprocessor, which includes host files.
     const dockerfile = join(work, 'Dockerfile');
     await writeFile(dockerfile, text);
@@ -111,7 +116,7 @@ export class ImageBuilder implements Builder {
       ...[...this.#storage, ...registries.global, 'build', ...registries.build],
       // buildah runs the steps in this very cgroup. The parent has others, so that runc could not configure it.
       ...buildFlags({ ...request, cgroupParent: join(request.cgroupParent || cgroupParent, basename(work)) }),
-      ...[...steps.flags, '--iidfile', idFile, '--file', dockerfile, source],
+      ...[...steps.flags, '--iidfile', idFile, '--ignorefile', noIgnored, '--file', dockerfile, source],
     ];
     for await (const line of buildah(flags, signal, registries.environment)) yield { stream: `${dockerLine(line)}\n` };
     return (await readFile(idFile, 'utf8')).trim();
@@ -160,18 +165,21 @@ export class ImageBuilder implements Builder {
 
 /** @throws SkeinError InvalidArgument in Docker's words if the context has no such file. */
 export async function readDockerfile(source: string, name: string): Promise<string> {
-  const path = await findFile(source, name || 'Dockerfile');
+  const isDefault = ['', 'Dockerfile'].includes(name);
+  const path =
+    (await findFile(source, name || 'Dockerfile')) ?? (isDefault ? await findFile(source, 'dockerfile') : undefined);
   if (path === undefined)
     throw new SkeinError('InvalidArgument', `Cannot locate specified Dockerfile: ${name || 'Dockerfile'}`);
   return await readFile(path, 'utf8');
 }
 
-/** @throws SkeinError InvalidArgument for one that buildah would never finish reading. */
-export async function checkIgnoreFiles(source: string): Promise<void> {
-  const names = await readdir(source);
-  for (const name of ['.dockerignore', '.containerignore'])
-    if (names.includes(name) && (await findFile(source, name)) === undefined)
-      throw new SkeinError('InvalidArgument', `${name} is not a file of the build context`);
+/** @returns the text of `.dockerignore`; '' without one. @throws SkeinError InvalidArgument if it is no regular file. */
+export async function readIgnoreFile(source: string): Promise<string> {
+  const name = '.dockerignore';
+  if (!(await readdir(source)).includes(name)) return '';
+  const path = await findFile(source, name);
+  if (path === undefined) throw new SkeinError('InvalidArgument', `${name} is not a file of the build context`);
+  return await readFile(path, 'utf8');
 }
 
 /**
