@@ -77,6 +77,7 @@ export function checkLogConfig(logConfig: LogConfig): void {
   }
   checkTag(tag);
   remoteDrivers[Type]?.address(Config);
+  remoteDrivers[Type]?.delivery?.(Config);
 }
 
 /** @returns how to store the log of a container whose options have been checked. */

@@ -13,33 +13,50 @@ const maximumChunks = 128;
 /** Severities of syslog (RFC 5424, 6.2.1). */
 const levels = { stdout: 6, stderr: 3 } as const;
 
-const compressions: Readonly<Record<string, (data: Buffer) => Buffer>> = {
-  gzip: (data) => gzipSync(data, { level: 1 }),
-  zlib: (data) => deflateSync(data, { level: 1 }),
-  none: (data) => data,
+const compressions = new Map<string, (data: Buffer, options: { level: number }) => Buffer>([
+  ['gzip', gzipSync],
+  ['zlib', deflateSync],
+  ['none', (data) => data],
+]);
+/** The valid values of options by protocol. Lines wait on the disk, so `gelf-tcp-max-reconnect` is never reached. */
+const forms: Readonly<Record<string, readonly [scheme: string, form: RegExp]>> = {
+  'gelf-compression-level': ['udp', /^(-1|\d)$/],
+  'gelf-tcp-max-reconnect': ['tcp', /^\d+$/],
+  'gelf-tcp-reconnect-delay': ['tcp', /^\d{1,6}$/],
 };
 
+const invalid = (message: string): SkeinError => new SkeinError('InvalidArgument', message);
+
 export const gelf: LogDriver = {
-  options: ['gelf-address', 'gelf-compression-type'],
+  options: ['gelf-address', 'gelf-compression-type', ...Object.keys(forms)],
   address: (options) => {
     const { 'gelf-address': text = '', 'gelf-compression-type': type = 'gzip' } = options;
-    if (text === '') throw new SkeinError('InvalidArgument', 'gelf-address is a required parameter');
+    if (text === '') throw invalid('gelf-address is a required parameter');
     const { scheme, host, port } = parseAddress('gelf-address', text, { schemes: ['udp', 'tcp'], defaultPort });
-    if (!(type in compressions))
-      throw new SkeinError('InvalidArgument', `gelf: invalid compression type "${type}": use gzip, zlib or none`);
+    if (!compressions.has(type)) throw invalid(`gelf: invalid compression type "${type}": use gzip, zlib or none`);
     if (scheme !== 'udp' && options['gelf-compression-type'] !== undefined)
-      throw new SkeinError('InvalidArgument', 'gelf: compression is only supported on UDP');
+      throw invalid('gelf: compression is only supported on UDP');
+    for (const [name, [only, form]] of Object.entries(forms)) {
+      const value = options[name];
+      if (value === undefined) continue;
+      if (scheme !== only) throw invalid(`"${name}" is only valid for ${only.toUpperCase()}`);
+      if (!form.test(value)) throw invalid(`unknown value "${value}" for log opt "${name}" for gelf log driver`);
+    }
     return { scheme: scheme as 'udp' | 'tcp', host, port };
   },
-  encode: (message, origin, { 'gelf-address': address = '', 'gelf-compression-type': type = 'gzip' }) => {
+  delivery: ({ 'gelf-tcp-reconnect-delay': seconds }) => ({ retryMs: Number(seconds) * 1000 || undefined }),
+  encode: (message, origin, options) => {
+    const { 'gelf-address': address = '', 'gelf-compression-type': type = 'gzip' } = options;
+    // Graylog rejects an empty `short_message`.
+    if (message.line === '') return [];
     const data = Buffer.from(JSON.stringify(fieldsOf(message, origin)));
     if (address.startsWith('tcp:')) return [Buffer.concat([data, Buffer.from([0])])];
-    return chunksOf(compressions[type]?.(data) ?? data);
+    return chunksOf(compressions.get(type)?.(data, { level: Number(options['gelf-compression-level'] ?? 1) }) ?? data);
   },
 };
 
 function fieldsOf({ line, stream, time, attributes }: LogMessage, origin: LogOrigin): object {
-  const extra = Object.entries(attributes).map(([name, value]) => [`_${name}`, value]);
+  const extra = Object.entries(attributes).map(([name, value]) => [name.startsWith('_') ? name : `_${name}`, value]);
   return {
     version: '1.1',
     host: origin.hostname,

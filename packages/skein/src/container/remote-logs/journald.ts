@@ -1,5 +1,6 @@
 /** systemd's journal, in its native protocol, with the fields of Docker's driver. */
-import type { LogDriver } from './types.ts';
+import { formatTime } from '../time.ts';
+import type { LinePiece, LogDriver } from './types.ts';
 
 const journalSocket = '/run/systemd/journal/socket';
 const priorities = { stdout: '6', stderr: '3' } as const;
@@ -7,7 +8,7 @@ const priorities = { stdout: '6', stderr: '3' } as const;
 export const journald: LogDriver = {
   options: [],
   address: () => ({ scheme: 'unixgram', path: journalSocket }),
-  encode: ({ line, isPartial, stream, time, attributes }, origin) => {
+  encode: ({ line, partial, stream, time, attributes }, origin) => {
     const extra = Object.entries(attributes).map(([name, value]) => [fieldName(name), value] as const);
     const fields = [
       ['MESSAGE', line],
@@ -18,13 +19,22 @@ export const journald: LogDriver = {
       ['CONTAINER_TAG', origin.tag],
       ['IMAGE_NAME', origin.imageName],
       ['SYSLOG_IDENTIFIER', origin.tag],
-      ['SYSLOG_TIMESTAMP', new Date(Number(time / 1_000_000n)).toISOString()],
-      ...(isPartial ? [['CONTAINER_PARTIAL_MESSAGE', 'true'] as const] : []),
+      ['SYSLOG_TIMESTAMP', formatTime(time)],
+      ...(partial ? partialFields(partial) : []),
       ...extra.filter(([name]) => name !== ''),
     ] as const;
     return [Buffer.concat(fields.map(([name, value]) => fieldOf(name, value)))];
   },
 };
+
+function partialFields({ id, ordinal, isLast }: LinePiece): (readonly [string, string])[] {
+  return [
+    ['CONTAINER_PARTIAL_ID', id],
+    ['CONTAINER_PARTIAL_ORDINAL', String(ordinal)],
+    ['CONTAINER_PARTIAL_LAST', String(isLast)],
+    ...(isLast ? [] : [['CONTAINER_PARTIAL_MESSAGE', 'true'] as const]),
+  ];
+}
 
 /** Every value has its length in front, so that it may contain line ends (systemd.io/JOURNAL_NATIVE_PROTOCOL). */
 function fieldOf(name: string, value: string): Buffer {

@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { gunzipSync } from 'node:zlib';
-import { decodeMulti, type ExtData } from '@msgpack/msgpack';
+import { decode, decodeMultiStream, type ExtData, encode } from '@msgpack/msgpack';
 import { pino } from 'pino';
 import { RepeatedMessages, silentLogger } from '../../common/index.ts';
 import { eventually } from '../../common/testing.ts';
@@ -31,7 +31,6 @@ const origin: LogOrigin = {
 };
 const message: LogMessage = {
   line: 'hello\tworld',
-  isPartial: false,
   stream: 'stderr',
   time,
   attributes: { team: 'a' },
@@ -65,13 +64,20 @@ test('gelf has its fields, and long messages are split into chunks', () => {
 
 test('syslog has the formats of RFC 3164 and RFC 5424', () => {
   const pid = process.pid;
-  assert.match(text(encoded('syslog')), new RegExp(`^<27>Nov 14 \\d\\d:\\d\\d:20 web\\[${pid}\\]: hello\tworld$`));
-  const remote = { 'syslog-address': 'tcp://a:1', 'syslog-facility': 'local0' };
-  assert.match(text(encoded('syslog', remote)), /^<131>Nov 14 \S+ node1 web\[\d+\]: hello\tworld\n$/);
-  const exact = text(encoded('syslog', { ...remote, 'syslog-format': 'rfc5424micro' }));
-  const [, length = '', rest = ''] = /^(\d+) (.*)$/s.exec(exact) ?? [];
-  assert.equal(Number(length), rest.length);
-  assert.equal(rest, `<131>1 2023-11-14T22:13:20.123456Z node1 web ${pid} web - hello\tworld`);
+  const line = (options: object): string => text(encoded('syslog', options)).replace(/Nov 1\d \S+/, 'TIME');
+  const [tcp, tls, udp] = ['tcp', 'tcp+tls', 'udp'].map((scheme) => ({ 'syslog-address': `${scheme}://a:1` }));
+  for (const address of [{}, tcp, udp]) assert.equal(line({ ...address }), `<27>TIME web[${pid}]: hello\tworld\n`);
+  const bsd = { ...tcp, 'syslog-facility': 'local0', 'syslog-format': 'rfc3164' };
+  assert.equal(line(bsd), `<131>TIME node1 web[${pid}]: hello\tworld\n`);
+  const micro = { 'syslog-format': 'rfc5424micro' };
+  const exact = (stamp: string): string => `<27>1 ${stamp} node1 web ${pid} web - hello\tworld\n`;
+  process.env.TZ = 'America/St_Johns';
+  assert.equal(line({ ...tcp, 'syslog-format': 'rfc5424' }), exact('2023-11-14T18:43:20-03:30'));
+  process.env.TZ = 'UTC';
+  const expected = exact('2023-11-14T22:13:20.123456Z');
+  assert.equal(line({ ...tcp, ...micro }), expected);
+  assert.equal(line({ ...tls, ...micro }), `${expected.length} ${expected}`);
+  assert.deepEqual(encoded('syslog', {}, { line: '' }), []);
 });
 
 test('journald has fields with their lengths', () => {
@@ -91,6 +97,8 @@ test('invalid addresses and options are rejected', () => {
     ['fluentd', { 'fluentd-address': 'udp://x' }, /invalid fluentd-address/],
     ['fluentd', { 'fluentd-async': 'yes' }, /invalid value for log opt fluentd-async: 'yes'/],
     ['gelf', { 'gelf-address': 'tcp://x', 'gelf-compression-type': 'none' }, /only supported on UDP/],
+    ['fluentd', { 'fluentd-retry-wait': '5' }, /invalid value for log opt fluentd-retry-wait: '5'/],
+    ['gelf', { 'gelf-address': 'udp://x', 'gelf-tcp-max-reconnect': '1' }, /only valid for TCP/],
     ['json-file', { compress: 'constructor' }, /invalid value for log opt compress/],
     ['journald', { 'gelf-address': 'x' }, /unknown log opt 'gelf-address' for journald log driver/],
   ];
@@ -108,7 +116,9 @@ async function openScene() {
   const received: unknown[] = [];
   const reports: string[] = [];
   const server = createServer((socket) => {
-    socket.on('data', (data) => received.push(...decodeMulti(data)));
+    void (async () => {
+      for await (const each of decodeMultiStream(socket)) received.push(each);
+    })().catch(() => socket.destroy());
   });
   const free = createServer().listen(0, '127.0.0.1');
   await once(free, 'listening');
@@ -180,6 +190,54 @@ test('a server that was away gets everything once, also after restarts of the co
   await shipper.settled();
   await eventually('the last line', () => scene.lines().includes('four'));
   assert.deepEqual(scene.lines(), ['one', 'two', 'three', 'four']);
+});
+
+test('the pieces of a long line have one ID and time, also across a restart of the daemon', async () => {
+  await using scene = await openScene();
+  const { log, append, received, shipperOf } = scene;
+  const piece = 'x'.repeat(16 * 1024);
+  const first = new AbortController();
+  scene.startServer();
+  log.begin();
+  const before = shipperOf(first.signal);
+  before.ship();
+  await append(piece, time);
+  await eventually('the first piece', () => received.length === 1);
+  first.abort();
+  await before.settled();
+  for (const [step, line] of [piece, 'end\n', 'whole\n', 'cut', 'next run\n'].entries())
+    await append(line, time + BigInt(step + 1));
+  const after = shipperOf(new AbortController().signal);
+  after.ship();
+  await log.finish();
+  await after.settled();
+  await eventually('all lines', () => received.length === 6);
+  const messages = received as [string, ExtData, Record<string, string>][];
+  assert.deepEqual(
+    messages.map(([, , record]) =>
+      [record.partial_message, record.partial_ordinal, record.partial_last].join(' ').trim(),
+    ),
+    ['true 1 false', 'true 2 false', 'true 3 true', '', 'true 1 false', ''],
+  );
+  const marks = messages.map(([, stamp, record]) => JSON.stringify([stamp, record.partial_id]));
+  assert.deepEqual([new Set(marks.slice(0, 3)).size, new Set(marks).size], [1, 4]);
+});
+
+test('with fluentd-request-ack, a message counts as sent only when the server has confirmed it', async (t) => {
+  const options = { 'fluentd-request-ack': 'true', 'fluentd-read-timeout': '1m' };
+  const server = createServer((socket) => {
+    socket.on('data', (data) => {
+      const [, , { log }, { chunk }] = decode(data) as [string, number, { log: string }, { chunk: string }];
+      if (log === 'lost') socket.end();
+      else socket.write(encode({ ack: chunk }));
+    });
+  }).listen(0, '127.0.0.1');
+  t.after(() => server.close());
+  await once(server, 'listening');
+  const address = { scheme: 'tcp', host: '127.0.0.1', port: (server.address() as AddressInfo).port } as const;
+  using target = await openTarget(address, () => assert.fail(), remoteDrivers.fluentd?.delivery?.(options));
+  await target.send(Buffer.concat(encoded('fluentd', options)));
+  await assert.rejects(target.send(Buffer.concat(encoded('fluentd', options, { line: 'lost' }))), /was closed/);
 });
 
 test('lines that were rotated away between two runs are reported', async () => {

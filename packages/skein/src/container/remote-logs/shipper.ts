@@ -2,10 +2,12 @@
  * Sends a container's log to a server. It reads the log on the local disk, so that `docker logs` works, containers never
  * wait for the server, and a server that was away gets everything that the disk still has.
  */
+import { createHash } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { errorText, type RepeatedMessages } from '../../common/index.ts';
 import { writeCache } from '../../state/index.ts';
+import { maximumLineBytes } from '../process/json-log.ts';
 import { nowNanoseconds, parseTime } from '../time.ts';
 import type { LogEntry, LogOptions as ReadOptions } from '../types.ts';
 import { type LogTarget, type OpenDatagrams, openTarget } from './target.ts';
@@ -35,12 +37,15 @@ export interface ShipperOptions {
 interface Position {
   time: bigint;
   count: number;
+  /** By stream: the long line whose end is yet to be sent. */
+  readonly open: Map<string, { readonly time: bigint; readonly pieces: number }>;
 }
 
 export class LogShipper {
   readonly #options: ShipperOptions;
   readonly #position: Position;
   #target: LogTarget | undefined;
+  #openedMs = 0;
   #storedMs = 0;
   /** Number of the latest run. */
   #run = 0;
@@ -78,43 +83,69 @@ export class LogShipper {
       for await (const entry of read({ stdout: true, stderr: true, follow: true, since: time, signal }, lost)) {
         // The next run has begun, and sends the rest. Otherwise, its own lines would be sent twice.
         if (run !== this.#run) return;
-        const message = messageOf(entry);
-        if (message.time === time && known > 0) {
+        const written = parseTime(entry.timestamp);
+        if (written === time && known > 0) {
           known -= 1;
           continue;
         }
         // Rotation has deleted the last line that was sent.
         if (known > 0) lost();
         known = 0;
+        const message = this.#messageOf(entry, written);
         await this.#send(message);
-        this.#sent(message.time);
+        this.#sent(entry, written, message);
       }
     } finally {
       this.#store();
-      this.#target?.[Symbol.dispose]();
-      this.#target = undefined;
+      this.#disconnect();
     }
+  }
+
+  #disconnect(): void {
+    this.#target?.[Symbol.dispose]();
+    this.#target = undefined;
   }
 
   async #send(message: LogMessage): Promise<void> {
     const { driver, options, origin, openDatagrams, signal } = this.#options;
-    for (let pauseMs: number = retryMs.first; ; pauseMs = Math.min(pauseMs * 2, retryMs.longest)) {
+    const delivery = driver.delivery?.(options) ?? {};
+    const { retryMs: firstMs = retryMs.first, reconnectMs = Number.POSITIVE_INFINITY } = delivery;
+    if (Date.now() - this.#openedMs > reconnectMs) this.#disconnect();
+    for (let pauseMs = firstMs; ; pauseMs = Math.min(pauseMs * 2, Math.max(firstMs, retryMs.longest))) {
       try {
-        this.#target ??= await openTarget(driver.address(options), openDatagrams);
+        if (this.#target === undefined) this.#openedMs = Date.now();
+        this.#target ??= await openTarget(driver.address(options), openDatagrams, delivery);
         for (const piece of driver.encode(message, origin, options)) await this.#target.send(piece);
         return;
       } catch (error) {
         if (tooLongCodes.includes((error as NodeJS.ErrnoException).code))
           return this.#report(error, 'dropped a line of a container: it is too long for the log server');
-        this.#target?.[Symbol.dispose]();
-        this.#target = undefined;
+        this.#disconnect();
         this.#report(error, 'cannot send the log of a container; trying again');
         await sleep(pauseMs, undefined, { signal, ref: false });
       }
     }
   }
 
-  #sent(time: bigint): void {
+  /** As in dockerd, the pieces of a long line share an ID and the time of the first one. */
+  #messageOf({ line: bytes, stream, attributes: stored = {} }: LogEntry, written: bigint): LogMessage {
+    const { options, origin } = this.#options;
+    const text = Buffer.from(bytes).toString('utf8');
+    const isLast = text.endsWith('\n');
+    // The log keeps the tag among the attributes, for `docker logs --details`. Drivers have their own place for it.
+    const { tag: _, ...others } = stored;
+    const whole = { line: isLast ? text.slice(0, -1) : text, stream, attributes: options.tag ? others : stored };
+    const { time, pieces } = this.#position.open.get(stream) ?? { time: written, pieces: 0 };
+    if (isLast && pieces === 0) return { ...whole, time };
+    const id = createHash('sha256').update(`${origin.containerId} ${stream} ${time}`).digest('hex');
+    return { ...whole, time, partial: { id, ordinal: pieces + 1, isLast } };
+  }
+
+  #sent({ stream, line }: LogEntry, time: bigint, { partial, time: begun }: LogMessage): void {
+    // A shorter piece without a line end is the last output of a run.
+    const continues = partial?.isLast === false && line.length >= maximumLineBytes;
+    if (continues) this.#position.open.set(stream, { time: begun, pieces: partial.ordinal });
+    else this.#position.open.delete(stream);
     this.#position.count = time === this.#position.time ? this.#position.count + 1 : 1;
     this.#position.time = time;
     if (Date.now() - this.#storedMs >= storeIntervalMs) this.#store();
@@ -124,7 +155,9 @@ export class LogShipper {
     this.#storedMs = Date.now();
     const { positionFile } = this.#options;
     try {
-      writeCache(positionFile, `${this.#position.time} ${this.#position.count}\n`);
+      const { time, count, open } = this.#position;
+      const lines = [...open].map(([stream, line]) => ` ${stream}:${line.time}:${line.pieces}`);
+      writeCache(positionFile, `${time} ${count}${lines.join('')}\n`);
     } catch (error) {
       // The container was removed.
       if ((error as NodeJS.ErrnoException).code !== 'ENOENT') this.#report(error, 'cannot store the position of a log');
@@ -138,17 +171,15 @@ export class LogShipper {
   }
 }
 
-function messageOf({ line, stream, timestamp, attributes = {} }: LogEntry): LogMessage {
-  const text = Buffer.from(line).toString('utf8');
-  const isPartial = !text.endsWith('\n');
-  return { line: isPartial ? text : text.slice(0, -1), isPartial, stream, time: parseTime(timestamp), attributes };
-}
-
 function readPosition(path: string): Position {
   try {
-    const [time = '0', count = '0'] = readFileSync(path, 'utf8').trim().split(' ');
-    return { time: BigInt(time), count: Number(count) };
+    const [time = '0', count = '0', ...lines] = readFileSync(path, 'utf8').trim().split(' ');
+    const open = lines.map((line) => {
+      const [stream = '', begun = '', pieces = ''] = line.split(':');
+      return [stream, { time: BigInt(begun), pieces: Number(pieces) }] as const;
+    });
+    return { time: BigInt(time), count: Number(count), open: new Map(open) };
   } catch {
-    return { time: 0n, count: 0 };
+    return { time: 0n, count: 0, open: new Map() };
   }
 }

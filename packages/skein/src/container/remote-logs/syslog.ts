@@ -1,4 +1,4 @@
-/** Syslog: RFC 3164 by default, RFC 5424 on request, to this host's daemon or over UDP, TCP and TLS. */
+/** Syslog in dockerd's formats, to this host's daemon or over UDP, TCP and TLS. */
 import { SkeinError } from '../../common/index.ts';
 import { parseAddress } from './address.ts';
 import { isOn } from './boolean.ts';
@@ -45,41 +45,39 @@ export const syslog: LogDriver = {
     };
     return { scheme: 'tls', host, port, tls };
   },
-  encode: (
-    message,
-    origin,
-    { 'syslog-address': address = '', 'syslog-facility': facility, 'syslog-format': format },
-  ) => {
-    const priority = facilityOf(facility) * 8 + severities[message.stream];
-    const isStream = address.startsWith('tcp');
-    if (!format?.startsWith('rfc5424')) {
-      const text = `<${priority}>${bsdLine(message, origin, address === '' || address.startsWith('unix'))}`;
-      return [Buffer.from(isStream ? `${text}\n` : text)];
-    }
-    const text = Buffer.from(`<${priority}>1 ${structuredLine(message, origin, format.endsWith('micro'))}`);
-    // Octet counting (RFC 5425, 4.3).
-    return [isStream ? Buffer.concat([Buffer.from(`${text.length} `), text]) : text];
+  encode: (message, origin, options) => {
+    const { 'syslog-address': address = '', 'syslog-format': format = '' } = options;
+    if (message.line === '') return [];
+    const priority = facilityOf(options['syslog-facility']) * 8 + severities[message.stream];
+    if (!format.startsWith('rfc5424'))
+      return [Buffer.from(`<${priority}>${bsdLine(message, origin, format !== '')}\n`)];
+    const text = Buffer.from(`<${priority}>1 ${structuredLine(message, origin, format.endsWith('micro'))}\n`);
+    // Like dockerd, this counts octets (RFC 5425, 4.3) only over TLS.
+    return [address.startsWith('tcp+tls:') ? Buffer.concat([Buffer.from(`${text.length} `), text]) : text];
   },
 };
 
 /** @param name a name or number. */
-function facilityOf(name = daemonFacility): number {
-  const number = facilities.get(name) ?? (/^\d+$/.test(name) ? Number(name) : Number.NaN);
+function facilityOf(name = ''): number {
+  const number = facilities.get(name || daemonFacility) ?? (/^\d+$/.test(name) ? Number(name) : Number.NaN);
   if (number >= 0 && number <= 23) return number;
   throw invalid(`invalid syslog facility: ${name}`);
 }
 
-/** The local daemon knows the host's name. */
-function bsdLine({ line, time }: LogMessage, { hostname, tag }: LogOrigin, isLocal: boolean): string {
+/** dockerd's default format leaves out the host's name. */
+function bsdLine({ line, time }: LogMessage, { hostname, tag }: LogOrigin, hasHost: boolean): string {
   const date = new Date(Number(time / 1_000_000n));
   const clock = [date.getHours(), date.getMinutes(), date.getSeconds()].map((part) => String(part).padStart(2, '0'));
   const stamp = `${months[date.getMonth()]} ${String(date.getDate()).padStart(2)} ${clock.join(':')}`;
-  return `${stamp} ${isLocal ? '' : `${hostname} `}${tag}[${process.pid}]: ${line}`;
+  return `${stamp} ${hasHost ? `${hostname} ` : ''}${tag}[${process.pid}]: ${line}`;
 }
 
 function structuredLine({ line, time }: LogMessage, { hostname, tag }: LogOrigin, isPrecise: boolean): string {
-  const date = new Date(Number(time / 1_000_000n)).toISOString();
-  const fraction = String((time / 1_000n) % 1_000_000n).padStart(6, '0');
-  const stamp = isPrecise ? date.replace(/\.\d+Z/, `.${fraction}Z`) : date.replace(/\.\d+Z/, 'Z');
+  const ms = Number(time / 1_000_000n);
+  const offset = -new Date(ms).getTimezoneOffset();
+  const clock = new Date(ms + offset * 60_000).toISOString().slice(0, 19);
+  const fraction = isPrecise ? `.${String((time / 1_000n) % 1_000_000n).padStart(6, '0')}` : '';
+  const hours = new Date(Math.abs(offset) * 60_000).toISOString().slice(11, 16);
+  const stamp = `${clock}${fraction}${offset === 0 ? 'Z' : `${offset < 0 ? '-' : '+'}${hours}`}`;
   return `${stamp} ${hostname} ${tag} ${process.pid} ${tag} - ${line}`;
 }

@@ -1,10 +1,12 @@
 /** Connections to log servers. */
 import { createSocket } from 'node:dgram';
+import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
-import { connect, type Socket } from 'node:net';
+import { connect, isIP, type Socket } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { connect as connectTls } from 'node:tls';
-import type { LogAddress } from './types.ts';
+import { connect as connectTls, createSecureContext } from 'node:tls';
+import { dial } from '../dial.ts';
+import type { Delivery, LogAddress } from './types.ts';
 
 /** Time for connecting and for each write, in milliseconds. */
 const timeoutMs = 10_000;
@@ -26,49 +28,81 @@ export interface LogTarget extends Disposable {
 const busyError = (): Error => new Error('the server takes no data');
 
 /** @throws errors of connect(2). */
-export async function openTarget(address: LogAddress, openDatagrams: OpenDatagrams): Promise<LogTarget> {
-  if (address.scheme === 'unixgram') return unixTarget(openDatagrams(address.path));
+export async function openTarget(
+  address: LogAddress,
+  openDatagrams: OpenDatagrams,
+  delivery: Delivery = {},
+): Promise<LogTarget> {
   if (address.scheme === 'udp') return udpTarget(address);
-  const socket = await connected(address);
+  if (address.scheme !== 'unixgram') return streamTarget(await connected(address), delivery);
+  try {
+    return unixTarget(openDatagrams(address.path));
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code !== 'EPROTOTYPE') throw error;
+    return streamTarget(await connected({ scheme: 'unix', path: address.path }), delivery);
+  }
+}
+
+/** Of the server's latest answers, in bytes. Receipts are shorter. */
+const keptAnswerBytes = 256;
+
+function streamTarget(socket: Socket, { writeMs = timeoutMs, readMs = timeoutMs, receiptFor }: Delivery): LogTarget {
+  let answers = Buffer.alloc(0);
+  /** Looks whether the current `send` is done. */
+  let check = (): void => undefined;
+  // Errors reach whoever writes next.
+  socket.on('error', () => undefined).on('close', () => check());
+  socket.on('timeout', () => socket.destroy(busyError()));
+  // Unread answers of the server would hide the end of the connection.
+  socket.unref().on('data', (data: Buffer) => {
+    answers = Buffer.concat([answers, data]).subarray(-keptAnswerBytes);
+    check();
+  });
   return {
     send: (data) =>
       new Promise((resolve, reject) => {
-        if (socket.destroyed) return reject(new Error('the connection was closed'));
-        socket.setTimeout(timeoutMs);
-        socket.write(data, (error) => {
-          socket.setTimeout(0);
-          return error ? reject(error) : resolve();
+        const closed = (): void => reject(socket.errored ?? new Error('the connection was closed'));
+        if (socket.destroyed) return closed();
+        const receipt = receiptFor?.(data);
+        socket.setTimeout(writeMs).write(data, (error) => {
+          if (error) return reject(error);
+          socket.setTimeout(readMs);
+          check = () => {
+            if (receipt && !answers.includes(Buffer.from(receipt))) return socket.destroyed ? closed() : undefined;
+            check = () => undefined;
+            socket.setTimeout(0);
+            resolve();
+          };
+          check();
         });
       }),
     [Symbol.dispose]: () => socket.destroy(),
   };
 }
 
-function connected(address: Exclude<LogAddress, { scheme: 'udp' | 'unixgram' }>): Promise<Socket> {
-  const socket = openStream(address);
-  return new Promise((resolve, reject) => {
-    const timer = setTimeout(() => socket.destroy(new Error('timed out')), timeoutMs);
-    socket.once('error', reject).once(address.scheme === 'tls' ? 'secureConnect' : 'connect', () => {
-      clearTimeout(timer);
-      // Errors reach whoever writes next.
-      socket.off('error', reject).on('error', () => undefined);
-      socket.on('timeout', () => socket.destroy(busyError()));
-      // Unread answers of the server would hide the end of the connection.
-      socket.resume();
-      socket.unref();
-      resolve(socket);
-    });
-    socket.once('close', () => clearTimeout(timer));
-  });
-}
-
-function openStream(address: Exclude<LogAddress, { scheme: 'udp' | 'unixgram' }>): Socket {
-  if (address.scheme === 'unix') return connect(address.path);
+async function connected(address: Exclude<LogAddress, { scheme: 'udp' | 'unixgram' }>): Promise<Socket> {
+  if (address.scheme === 'unix') return await established(connect(address.path), 'connect');
   const { host, port } = address;
-  if (address.scheme !== 'tls') return connect(port, host);
+  if (address.scheme === 'tcp') return await dial(host, port, timeoutMs);
   const { ca, cert, key, isInsecure } = address.tls;
   const files = Object.entries({ ca, cert, key }).flatMap(([name, path]) => (path ? [[name, readFileSync(path)]] : []));
-  return connectTls({ host, port, servername: host, rejectUnauthorized: !isInsecure, ...Object.fromEntries(files) });
+  const secureContext = createSecureContext(Object.fromEntries(files));
+  const socket = await dial(host, port, timeoutMs);
+  const names = { host, ...(isIP(host) === 0 && { servername: host }) };
+  return await established(
+    connectTls({ socket, secureContext, ...names, rejectUnauthorized: !isInsecure }),
+    'secureConnect',
+  );
+}
+
+async function established(socket: Socket, event: string): Promise<Socket> {
+  const timer = setTimeout(() => socket.destroy(new Error('timed out')), timeoutMs);
+  try {
+    await once(socket, event);
+    return socket;
+  } finally {
+    clearTimeout(timer);
+  }
 }
 
 function udpTarget({ host, port }: { readonly host: string; readonly port: number }): LogTarget {
