@@ -79,7 +79,7 @@ export const goals: readonly Goal[] = [
   goal('dead node noticed, p50', figure('cluster.noticed.p50'), '≤', 2.5, 's', 'memberlist 6–8 s'),
   goal('names lost while nodes stop for 2 s of every 5', figure('cluster.false'), '≤', 0, ''),
   goal('task of a dead node runs elsewhere', figure('cluster.replaced'), '≤', 6, 's', 'swarmkit ≥ 15 s'),
-  goal('no change possible after the leader’s death', figure('managers.failover'), '≤', 1.2, 's', 'swarmkit 10–20 s'),
+  goal('no change possible after the leader’s death', figure('managers.failover'), '≤', 6, 's', 'swarmkit 10–20 s'),
   goal(
     'CPU of an idle manager, of three − alone',
     (results) => figure('managers.idle.3')(results) - figure('managers.idle.1')(results),

@@ -116,7 +116,7 @@ test('a swarm with several managers', { timeout: 600_000 }, async (context) => {
 
   await context.test('without a majority, containers keep running, and commands say why they fail', async () => {
     await Promise.all(['node1', 'node2'].map((host) => swarm.engines.kill(host)));
-    // Each of them waits three seconds for a leader.
+    // The first two wait 20 seconds for a leader.
     const [list, creation, info] = await Promise.all(
       ['service ls', `service create --detach --name never ${sleeps}`, 'info --format {{.Swarm.Error}}'].map(
         (command) => cluster.start('node4', swarm.engines.docker('node4', command)).finished,
@@ -263,7 +263,7 @@ test('five managers', { timeout: 600_000 }, async (context) => {
     const join = ['swarm', 'join', '--token', token, '172.31.1.5:2377'];
     assert.match(
       refused('node6', ...join, '--advertise-addr', '172.31.1.99'),
-      /could not connect to prospective new cluster member using its advertised address: .* no answer within 2 s/,
+      /could not connect to prospective new cluster member using its advertised address: .* no answer within 5 s/,
     );
     cluster.must('node6', 'mount --bind /dev/null /usr/bin/etcd');
     assert.match(

@@ -22,6 +22,7 @@ export function probesFor(address: string, dir: string): Readonly<Record<keyof S
   return {
     'node-generic-resources': 'e2e/service-options.test.ts',
     'connect-time': 'e2e/connect-time.test.ts',
+    'swarm-raft-election-tick': 'e2e/managers-chaos.test.ts',
     'host-cgroup': {
       value: '/skein-lab/configuration/host',
       host: 'ls -d /sys/fs/cgroup/skein-lab/configuration/host /sys/fs/cgroup/unified/skein-lab/configuration/host',

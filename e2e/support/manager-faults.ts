@@ -44,6 +44,9 @@ function etcd(cluster: Cluster, host: string): number | undefined {
   return children.find((pid) => readFileSync(`/proc/${pid}/comm`, 'utf8').trim() === 'etcd');
 }
 
+export const etcdCommand = (cluster: Cluster, host: string): string =>
+  readFileSync(`/proc/${etcd(cluster, host)}/cmdline`, 'utf8');
+
 export const faults: Readonly<Record<string, Fault>> = {
   'kills skeind': async (cluster, host, milliseconds) => {
     await cluster.lab.stopDaemon(host, 'SIGKILL');

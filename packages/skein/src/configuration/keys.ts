@@ -132,6 +132,12 @@ export const keys = {
     'Advertise a resource that services can reserve ("SSD=3" or "gpu=UUID1")',
   ),
   pidfile: optional('-p, --pidfile string', path, 'Path to use for the daemon PID file'),
+  'swarm-raft-election-tick': key(
+    '--swarm-raft-election-tick int',
+    z.int().min(2).max(50),
+    5,
+    'Seconds without a word from the leader before the managers elect another one (2 to 50)',
+  ),
 
   tls: key('--tls', z.boolean(), false, 'Use TLS for TCP sockets (implied by --tlsverify)'),
   tlsverify: optional('--tlsverify', z.boolean(), 'Use TLS and accept only clients with a certificate of the CA'),

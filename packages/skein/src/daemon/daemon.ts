@@ -36,6 +36,7 @@ import { type LocalContainers, openLocalContainers } from '../standalone/index.t
 import { layoutOf } from '../state/index.ts';
 import { managerPlugins } from '../swarm/manager/index.ts';
 import { type HostExecutorFactory, openSwarmNode } from '../swarm/node/index.ts';
+import { preferDaemon } from './cpu-share.ts';
 import { DaemonDiagnosis } from './diagnosis.ts';
 import { dockerSocketPath, linkDockerSocket } from './docker-socket.ts';
 import { drainWithHost, stopWithHost } from './host-shutdown.ts';
@@ -114,6 +115,7 @@ async function runParts(
   parts.use(lockDataRoot(options.dataRoot, options.execRoot));
   const layout = layoutOf(options.dataRoot);
   const stored = await openStoredState(options, logger.child({ component: 'state' }), isPurge);
+  await preferDaemon(settings['cgroup-parent'], logger.child({ component: 'daemon' }));
   parts.use(new IdleCollector());
   const loop = parts.use(new LoopMonitor(logger.child({ component: 'daemon' })));
   const { pidfile } = settings;
@@ -234,6 +236,7 @@ async function runParts(
         local: () => local,
       }),
       localRoutes: hostRoutes,
+      electionMs: settings['swarm-raft-election-tick'] * 1000,
       requireWireguard: (port) => overlay.requireWireguard(port || defaultDataPathPort),
     }),
   );

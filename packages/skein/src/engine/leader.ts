@@ -6,13 +6,11 @@ import { type IncomingMessage, request as sendRequest } from 'node:http';
 import type { Duplex } from 'node:stream';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { RpcError, SkeinError } from '../common/index.ts';
-import { NotLeader, noLeader } from '../swarm/manager/index.ts';
+import { leaderTimeoutMs, NotLeader, noLeader } from '../swarm/manager/index.ts';
 import type { ManagerGroup, SwarmNode } from '../swarm/node/types.ts';
 import type { RequestBody } from './body.ts';
 import type { Call, Handler, Reply } from './types.ts';
 
-/** How long a request waits for a leader. */
-export const leaderTimeoutMs = 3_000;
 const retryMs = 50;
 /** Marks an answer of a manager that does not lead, and has changed nothing. */
 const notLeader = 'skein-not-leader';
@@ -53,11 +51,13 @@ export async function answerAsManager(
   const isMixed = mixedPath.test(call.path);
   const group = isMixed || clusterPath.test(call.path) ? swarm.managerGroup() : undefined;
   if (group === undefined) return handler(call);
-  const patience = AbortSignal.any([call.signal, AbortSignal.timeout(leaderTimeoutMs)]);
+  let patience: AbortSignal | undefined;
   for (;;) {
     const reply = await answerHere(group, handler, call, isMixed);
     if (reply !== undefined) return reply;
     if (call.isForwarded) throw new NotLeader();
+    // It begins here, so that a slow read does not use it up.
+    patience ??= AbortSignal.any([call.signal, AbortSignal.timeout(leaderTimeoutMs)]);
     const response = await askLeader(group, call, original, patience);
     if (response !== undefined) return { kind: 'forwarded', response };
   }
@@ -70,7 +70,7 @@ async function answerHere(
   call: Call,
   isMixed: boolean,
 ): Promise<Reply | undefined> {
-  await group.current(call.signal).catch((error: unknown) => {
+  await group.current(call.signal, { isOptional: isMixed }).catch((error: unknown) => {
     if (!isMixed) throw error;
   });
   const since = group.losses;

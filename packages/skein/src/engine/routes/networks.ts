@@ -4,8 +4,7 @@ import { SkeinError } from '../../common/index.ts';
 import type { Filters } from '../../container/types.ts';
 
 import type { NodeDriverName } from '../../sandbox/types.ts';
-import { NotLeader } from '../../swarm/manager/index.ts';
-
+import { leaderTimeoutMs, NotLeader } from '../../swarm/manager/index.ts';
 import { rejectUnsupportedFields } from '../compatibility/reject.ts';
 import { endpointSettings } from '../convert/container-body.ts';
 import { endpointRequest } from '../convert/container-create.ts';
@@ -21,7 +20,7 @@ import {
 } from '../convert/node-network.ts';
 import { invalid, unsupportedError } from '../errors.ts';
 import { booleanFilter, matches, matchesLabels, nameMatcher, parseFilters } from '../filters.ts';
-import { askLeader, leaderTimeoutMs } from '../leader.ts';
+import { askLeader } from '../leader.ts';
 import { flagParameter, pathParameter } from '../parameters.ts';
 import { isPrunable, pruneFilters, pruneOne, untilOf } from '../prune.ts';
 import { empty, get, json, post, remove } from '../reply.ts';

@@ -127,7 +127,7 @@ export async function swarmInfo(engine: Engine): Promise<JsonObject> {
   };
   if (!status.controlAvailable) return info;
   try {
-    await engine.swarm.managerGroup()?.current(new AbortController().signal);
+    await engine.swarm.managerGroup()?.current(new AbortController().signal, { isOptional: true });
   } catch (error) {
     return { ...info, Error: errorText(error) };
   }

@@ -3,10 +3,11 @@
  * talks to the nodes. They meet in the store. The manager runs no tasks and does not touch the kernel.
  */
 
+export { leaderTimeoutMs, noLeader } from '../replication/index.ts';
 export { NotLeader } from '../store/index.ts';
 export { defaultAddressPools } from './allocator/index.ts';
 export { checkedAuthority } from './ca/index.ts';
-export { joinMetadata, managerPlugins, noLeader } from './group/index.ts';
+export { joinMetadata, managerPlugins } from './group/index.ts';
 export type { LocalRoute } from './loops.ts';
 export { Manager, type ManagerOptions, type NewClusterOptions } from './manager.ts';
 export { type TunnelOffer, tunnelMetadata } from './tunnel.ts';

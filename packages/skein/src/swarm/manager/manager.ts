@@ -6,7 +6,12 @@ import type { ClusterSpec, NodeSpec_Availability } from '../gen/specs_pb.js';
 import { NodeRole } from '../gen/types_pb.js';
 import { type CertificateAuthority, clusterRootCa, type NodeIdentity } from '../identity/index.ts';
 import type { ManagerKeys } from '../keys/index.ts';
-import { openReplication, type Replication, type ReplicationMember } from '../replication/index.ts';
+import {
+  type CurrentOptions,
+  openReplication,
+  type Replication,
+  type ReplicationMember,
+} from '../replication/index.ts';
 import { NotLeader, type Store } from '../store/index.ts';
 import { replaceExpiredCertificate } from './ca/index.ts';
 import { type ControlOptions, createControl } from './control/index.ts';
@@ -24,7 +29,7 @@ const rootTimeoutMs = 1_000;
 /** Time limit for joining the other managers, one of which may be joining at the moment. */
 const joinTimeoutMs = 90_000;
 /** How long leaving waits for the leader. */
-const removalTimeoutMs = 5_000;
+const removalTimeoutMs = 10_000;
 
 /** Settings of a new cluster. The rest comes from the first manager's identity. */
 export interface NewClusterOptions {
@@ -49,6 +54,8 @@ export interface ManagerOptions {
   /** `host:port` at which other nodes reach this manager. */
   readonly advertise: string;
   readonly logger: Logger;
+  /** As in `ReplicationOptions`. */
+  readonly electionMs?: number | undefined;
   /** Routes of this host. Networks must not overlap them. */
   readonly localRoutes?: (() => readonly LocalRoute[]) | undefined;
   /** Whether this host can reach the nodes' hosts. */
@@ -170,8 +177,8 @@ export class Manager implements AsyncDisposable {
   }
 
   /** Resolves when reads return everything that was acknowledged anywhere. @throws like `Replication.current`. */
-  async current(signal: AbortSignal): Promise<void> {
-    if (this.#replication.state !== 'alone') await this.#replication.current(signal);
+  async current(signal: AbortSignal, options?: CurrentOptions): Promise<void> {
+    if (this.#replication.state !== 'alone') await this.#replication.current(signal, options);
   }
 
   /** Writes a consistent copy of the store to a new file. */
@@ -196,7 +203,7 @@ export class Manager implements AsyncDisposable {
 
   /**
    * Connects to the leader's engine, for as long as it leads.
-   * @returns undefined if this manager leads. @throws RpcError if there is no leader within three seconds.
+   * @returns undefined if this manager leads. @throws RpcError if there is no leader before the signal aborts.
    */
   async connectLeader(signal: AbortSignal): Promise<Duplex | undefined> {
     const found = await this.#leader.find(signal);
@@ -209,7 +216,7 @@ export class Manager implements AsyncDisposable {
     return this.#peers.onEngine(listener);
   }
 
-  /** Asks the others to remove this manager, which is about to leave. Takes at most five seconds, and logs a failure. */
+  /** Asks the others to remove this manager, which is about to leave. Takes at most ten seconds, and logs a failure. */
   async resign(): Promise<void> {
     if (this.#replication.state === 'alone') return;
     const signal = AbortSignal.timeout(removalTimeoutMs);
@@ -235,9 +242,17 @@ export class Manager implements AsyncDisposable {
 }
 
 async function openStore(options: ManagerOptions, peers: Peers): Promise<Replication> {
-  const { directory, keys, identity, logger, join, advertise, onExpelled } = options;
+  const { directory, keys, identity, logger, join, advertise, electionMs, onExpelled } = options;
   const { nodeId } = identity;
-  const common = { directory, nodeId, network: peers, sealer: keys, logger, ...(onExpelled && { onExpelled }) };
+  const common = {
+    directory,
+    nodeId,
+    network: peers,
+    sealer: keys,
+    logger,
+    electionMs,
+    ...(onExpelled && { onExpelled }),
+  };
   if (join === undefined)
     return openReplication({ ...common, begin: { kind: options.forceNewCluster ? 'force-new' : 'resume' } });
   const signal = AbortSignal.any([join.signal, AbortSignal.timeout(joinTimeoutMs)]);

@@ -126,7 +126,7 @@ test('a worker finds the next leader within seconds if the host of its manager i
   const stopped = first.node[Symbol.asyncDispose]();
   const stateOfWorker = () => nodesOf(second.node).find(({ id }) => id === nodeId)?.status?.state;
   await eventually('the next leader waits for the worker', () => stateOfWorker() === NodeStatus_State.UNKNOWN);
-  await eventually('the worker has a session', () => stateOfWorker() === NodeStatus_State.READY, 8_000);
+  await eventually('the worker has a session', () => stateOfWorker() === NodeStatus_State.READY);
   t.diagnostic(`the worker had a session after ${Date.now() - started} ms`);
   await stopped;
 });

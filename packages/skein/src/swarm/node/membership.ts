@@ -22,6 +22,8 @@ export interface MembershipContext {
   readonly localRoutes: () => readonly LocalRoute[];
   /** @param port 0 means 4789. @throws SkeinError FailedPrecondition if this host cannot have WireGuard at this UDP port. */
   readonly requireWireguard: (port: number) => Promise<void>;
+  /** Silence of the leader after which a manager wants another one, in milliseconds. */
+  readonly electionMs?: number | undefined;
   /** They encrypt a manager's files. */
   readonly keys: KeyHolder;
   /** Aborts when the daemon stops. */
@@ -198,6 +200,7 @@ export class Membership implements AsyncDisposable {
       advertise: formatHostPort(addresses.advertise),
       logger,
       localRoutes,
+      electionMs: this.#context.electionMs,
       witness: this.#host.witness,
       onExpelled: (reason) => {
         logger.warn({ reason }, 'this node is no longer a manager');

@@ -6,6 +6,7 @@ import type { ClusterSpec } from '../gen/specs_pb.js';
 import type { NodeDescription, NodeTLSInfo } from '../gen/types_pb.js';
 import type { NodeIdentity } from '../identity/index.ts';
 import type { ClusterLogs, Control, HostWitness } from '../manager/types.ts';
+import type { CurrentOptions } from '../replication/index.ts';
 import type { NodeAddresses } from './addresses.ts';
 
 export type Availability = 'active' | 'pause' | 'drain';
@@ -56,7 +57,7 @@ export interface ManagerGroup {
    * Resolves when reads return everything that any manager has acknowledged.
    * @throws RpcError, with Docker's message, if there is no leader.
    */
-  current(signal: AbortSignal): Promise<void>;
+  current(signal: AbortSignal, options?: CurrentOptions): Promise<void>;
   /** Grows whenever this manager loses changes that were not safe yet. */
   readonly losses: number;
   /**

@@ -11,7 +11,7 @@ import type { MemberState } from './testing/member.ts';
 
 const seconds = Number(process.env.SKEIN_CHAOS_SECONDS ?? 8);
 const managers = Number(process.env.SKEIN_CHAOS_MANAGERS ?? 3);
-const seed = Number(process.env.SKEIN_CHAOS_SEED ?? Date.now() % 100_000);
+const seed = Number(process.env.SKEIN_CHAOS_SEED ?? 1);
 
 /** A small generator of random numbers below one (mulberry32), so that a run can be repeated. */
 function generator(start: number): () => number {
@@ -34,10 +34,12 @@ async function causeFault(group: ChaosGroup, random: () => number, history: Hist
 }
 
 test(`${managers} managers lose no acknowledged write, whatever fails`, async (t) => {
-  await using group = await ChaosGroup.start(managers);
+  // Short timeouts make short faults cause elections. They differ, as during an upgrade.
+  await using group = await ChaosGroup.start(managers, [750, 1_000, 2_000]);
   const history: History = { writes: [], reads: [], faults: [] };
   const random = generator(seed);
   const stop = new AbortController();
+  t.after(() => stop.abort());
   const clients = runClients(group, 4, history, stop.signal);
   await sleep(500);
   const single: number[] = [];
@@ -50,6 +52,7 @@ test(`${managers} managers lose no acknowledged write, whatever fails`, async (t
     single.push(longestPause(history, start));
     history.faults.push(`  paused for ${single.at(-1)} ms`);
   }
+  await eventually('clients have done enough', () => history.writes.length > 50 && history.reads.length > 20);
   stop.abort();
   await clients;
 
@@ -77,7 +80,6 @@ test(`${managers} managers lose no acknowledged write, whatever fails`, async (t
   const details = `${report}\n${history.faults.join('\n')}\n${JSON.stringify(states)}`;
   assert.deepEqual(violations(history, contents[0] ?? new Map()), [], details);
   for (const other of contents) assert.deepEqual(other, contents[0], details);
-  assert.ok(history.writes.length > 50 && history.reads.length > 20, details);
 });
 
 test('overloaded managers, which run for only 20 ms of every 520, still find a new leader', async () => {

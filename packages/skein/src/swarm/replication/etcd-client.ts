@@ -21,12 +21,10 @@ import {
 } from './gen/rpc_pb.js';
 import { type KeyEntry, type KeyValues, NoHistory, type Revision } from './key-values.ts';
 
-/** Timeout of each call, in milliseconds. A leader without a majority must notice that soon. */
-const callTimeoutMs = 2_000;
-/** A member answers this alone, so silence means that it hangs. */
-const statusTimeoutMs = 1_000;
-/** Membership changes wait for a majority, and a new member may slow that down. */
-const memberTimeoutMs = 10_000;
+/** Timeout of a call, in milliseconds. It is long, because repeating a slow call only adds load. */
+const callTimeoutMs = 10_000;
+/** A transfer continues after this time, but a daemon that stops does not wait for it. */
+const transferTimeoutMs = 3_000;
 /** Every key is in this range: `head`, `n/…` and `o/…`. */
 const allKeys = { key: Buffer.from('h'), rangeEnd: Buffer.from('p') };
 /** Entries read at a time. */
@@ -77,22 +75,23 @@ export class EtcdClient implements KeyValues, Disposable {
   async readHeadAfterElection(signal: AbortSignal): Promise<KeyEntry | undefined> {
     // This changes nothing, but goes through the log. When it is done, this member has everything before it.
     const deletion = operation({ key: 'a key that does not exist', value: undefined });
-    await this.#kv.txn({ success: [deletion] }, { signal, timeoutMs: memberTimeoutMs });
+    await this.#kv.txn({ success: [deletion] }, { signal, timeoutMs: callTimeoutMs });
     return await this.readOwnHead(signal);
   }
 
   readHead(signal: AbortSignal): Promise<KeyEntry | undefined> {
-    return this.#readHead({ serializable: false }, { signal, timeoutMs: callTimeoutMs });
+    return this.#readHead({ serializable: false }, signal);
   }
 
   readOwnHead(signal: AbortSignal): Promise<KeyEntry | undefined> {
-    return this.#readHead({ serializable: true }, { signal, timeoutMs: memberTimeoutMs });
+    return this.#readHead({ serializable: true }, signal);
   }
 
   async #readHead(
     { serializable }: { readonly serializable: boolean },
-    call: { readonly signal: AbortSignal; readonly timeoutMs: number },
+    signal: AbortSignal,
   ): Promise<KeyEntry | undefined> {
+    const call = { signal, timeoutMs: callTimeoutMs };
     const { kvs } = await this.#kv.range({ key: Buffer.from(headKey), serializable }, call);
     return kvs[0] && { value: kvs[0].value, revision: kvs[0].modRevision };
   }
@@ -103,7 +102,7 @@ export class EtcdClient implements KeyValues, Disposable {
     let key: Uint8Array = allKeys.key;
     for (let more = true; more; ) {
       const request = { ...allKeys, key, limit: pageSize, revision, serializable: true };
-      const page = await this.#kv.range(request, { signal, timeoutMs: memberTimeoutMs });
+      const page = await this.#kv.range(request, { signal, timeoutMs: callTimeoutMs });
       revision ||= page.header?.revision ?? 0n;
       entries.push(...page.kvs);
       key = Buffer.concat([page.kvs.at(-1)?.key ?? key, Buffer.of(0)]);
@@ -133,8 +132,8 @@ export class EtcdClient implements KeyValues, Disposable {
   }
 
   /** @returns what this member knows by itself. */
-  status(signal: AbortSignal): Promise<StatusResponse> {
-    return this.#maintenance.status({}, { signal, timeoutMs: statusTimeoutMs });
+  status(signal: AbortSignal, timeoutMs = callTimeoutMs): Promise<StatusResponse> {
+    return this.#maintenance.status({}, { signal, timeoutMs });
   }
 
   async members(signal: AbortSignal, timeoutMs = callTimeoutMs): Promise<EtcdMember[]> {
@@ -145,21 +144,21 @@ export class EtcdClient implements KeyValues, Disposable {
   /** Adds a manager that receives everything, but does not vote yet. */
   async addLearner(nodeId: string, signal: AbortSignal): Promise<void> {
     const request = { peerURLs: [peerUrl(nodeId)], isLearner: true };
-    await this.#cluster.memberAdd(request, { signal, timeoutMs: memberTimeoutMs });
+    await this.#cluster.memberAdd(request, { signal, timeoutMs: callTimeoutMs });
   }
 
   /** Lets a learner vote. @throws ConnectError while it lacks more than a little. */
   async promote(id: bigint, signal: AbortSignal): Promise<void> {
-    await this.#cluster.memberPromote({ ID: id }, { signal, timeoutMs: memberTimeoutMs });
+    await this.#cluster.memberPromote({ ID: id }, { signal, timeoutMs: callTimeoutMs });
   }
 
   async remove(id: bigint, signal: AbortSignal): Promise<void> {
-    await this.#cluster.memberRemove({ ID: id }, { signal, timeoutMs: memberTimeoutMs });
+    await this.#cluster.memberRemove({ ID: id }, { signal, timeoutMs: callTimeoutMs });
   }
 
   /** Makes another member the raft leader. Only the leader can do this. */
   async moveLeader(id: bigint, signal: AbortSignal): Promise<void> {
-    await this.#maintenance.moveLeader({ targetID: id }, { signal, timeoutMs: callTimeoutMs });
+    await this.#maintenance.moveLeader({ targetID: id }, { signal, timeoutMs: transferTimeoutMs });
   }
 
   [Symbol.dispose](): void {

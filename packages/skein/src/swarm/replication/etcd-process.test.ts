@@ -18,7 +18,7 @@ test('etcd is not started twice if its process ID cannot be stored', async () =>
   mkdirSync(join(directory, 'pid'));
   const exits: number[] = [];
   const onExit = (times: number) => exits.push(times);
-  const options = { directory, sockets, nodeId: 'a', logger: silentLogger(), onExit };
+  const options = { directory, sockets, nodeId: 'a', electionMs: 1_000, logger: silentLogger(), onExit };
   await using _etcd = new EtcdProcess(options, { state: 'new', managers: ['a'] });
   using client = new EtcdClient(sockets.socket(clientSocket));
   await eventually('etcd leads', async () => (await client.status(AbortSignal.timeout(1_000))).leader !== 0n);

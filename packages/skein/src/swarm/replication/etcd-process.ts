@@ -1,19 +1,18 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { accessSync, constants, existsSync } from 'node:fs';
 import { mkdir, readFile, rm, writeFile } from 'node:fs/promises';
+import { getPriority } from 'node:os';
 import { delimiter, join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { errorText, type Logger } from '../../common/index.ts';
 import { peerSocket, peerUrl } from './etcd-client.ts';
 import type { SocketDirectory } from './sockets.ts';
+import { heartbeatMs } from './timing.ts';
 
 /** The socket on which etcd answers its own manager. */
 export const clientSocket = 'client:2379';
-/** Silence after which a follower calls an election, and the leader's heartbeat. In milliseconds. */
-const electionMs = 750;
-const heartbeatMs = 150;
-/** Time for etcd to end after SIGTERM, and after SIGKILL. */
+/** Time for etcd to end after SIGTERM, and after SIGKILL. In milliseconds. */
 const stopTimeoutMs = 3_000;
 const killTimeoutMs = 5_000;
 /** Pauses before the next start. They double while etcd ends within `stableMs`. */
@@ -25,7 +24,6 @@ const rememberedLines = 5;
 
 const settings = [
   ['--heartbeat-interval', heartbeatMs],
-  ['--election-timeout', electionMs],
   ['--pre-vote', true],
   // The leader checks the majority itself. etcd would refuse any new manager while one is dead.
   ['--strict-reconfig-check', false],
@@ -65,6 +63,8 @@ export interface EtcdProcessOptions {
   readonly directory: string;
   readonly sockets: SocketDirectory;
   readonly nodeId: string;
+  /** Least silence after which a follower calls an election, in milliseconds. etcd waits for up to twice as long. */
+  readonly electionMs: number;
   readonly logger: Logger;
   /** Called when etcd ended by itself, with the number of times this happened in a row. */
   readonly onExit: (times: number) => void;
@@ -131,11 +131,16 @@ export class EtcdProcess implements AsyncDisposable {
     const path = findEtcd();
     if (!path) return 'etcd is not installed';
     if (this.#ended.signal.aborted) return 'stopped';
-    const child = spawn(path, parameters(dataDirectory(directory), nodeId, beginning), {
-      cwd: sockets.path,
-      env: environment,
-      stdio: ['ignore', 'ignore', 'pipe'],
-    });
+    // etcd gets the daemon's priority, which other children do not inherit.
+    const child = spawn(
+      'nice',
+      ['-n', String(Math.min(getPriority(), 0)), path, ...parameters(this.#options, beginning)],
+      {
+        cwd: sockets.path,
+        env: environment,
+        stdio: ['ignore', 'ignore', 'pipe'],
+      },
+    );
     this.#child = child;
     const lines: string[] = [];
     const log = createInterface({ input: child.stderr });
@@ -172,12 +177,13 @@ export async function removeEtcdData(directory: string): Promise<void> {
   await rm(directory, { recursive: true, force: true });
 }
 
-function parameters(data: string, nodeId: string, beginning: EtcdBeginning): string[] {
+function parameters({ directory, nodeId, electionMs }: EtcdProcessOptions, beginning: EtcdBeginning): string[] {
   const members = beginning.managers.map((id) => `${id}=${peerUrl(id)}`).join(',');
   const all = [
     ...settings,
+    ['--election-timeout', electionMs],
     ['--name', nodeId],
-    ['--data-dir', data],
+    ['--data-dir', dataDirectory(directory)],
     ['--listen-peer-urls', peerUrl(nodeId)],
     ['--initial-advertise-peer-urls', peerUrl(nodeId)],
     ['--listen-client-urls', `unix://${clientSocket}`],

@@ -1,34 +1,37 @@
 import { delay, errorText, SkeinError, systemClock, unlessAborted } from '../../common/index.ts';
 import type { Sealer } from '../keys/index.ts';
 import { NotLeader } from '../store/index.ts';
+import { Election } from './election.ts';
+import { noLeader, slowLeader } from './errors.ts';
 import { EtcdClient, type EtcdMember } from './etcd-client.ts';
 import { clientSocket, type EtcdBeginning } from './etcd-process.ts';
 import type { LeaderJournal } from './leader-journal.ts';
 import type { LeaderServices } from './leader-services.ts';
 import { Leadership } from './leadership.ts';
-import { leaderSilenceMs, Members } from './members.ts';
+import { Members } from './members.ts';
 import { OwnMember, type OwnMemberOptions } from './own-member.ts';
-import type { MembershipAnswer, Question } from './peers.ts';
-import type { ReplicationMember, ReplicationState } from './types.ts';
+import type { LeaderAnswer, MembershipAnswer, Question } from './peers.ts';
+import { leaderTimeoutMs, suspiciousSilenceMs } from './timing.ts';
+import type { CurrentOptions, ReplicationMember, ReplicationState } from './types.ts';
 
 /** How often a manager asks its etcd who leads: usually, and while that may change. In milliseconds. */
 const steadyPollMs = 1_000;
 const pollMs = 50;
-/** How often it looks for signs of a change. Often enough to see silence before an election, which takes 750 ms. */
+/** How often it looks for signs of a change. */
 const watchMs = 250;
-/** Silence after which an election is possible. The leader and its followers send something every 150 ms. */
-const suspiciousSilenceMs = 400;
 /** How often it asks who is a member. */
 const refreshMs = 10_000;
 /**
  * The time that a manager gets to take over the leadership. After that, another one may try. The longer the swarm has been without
  * a leader, the longer it is: overloaded hosts need more time, and all of them giving up early would never end.
  */
-const claimTimeoutMs = { shortest: 2_000, longest: 60_000 } as const;
+const claimTimeoutMs = { shortest: 10_000, longest: 60_000 } as const;
 /** Longest time for the last changes before the leadership is passed on. */
-const drainTimeoutMs = 2_000;
-/** Between followers, etcd sends something every 1.7 s. */
-const followerSilenceMs = 6_000;
+const drainTimeoutMs = 5_000;
+/** Between followers, etcd sends something only this often. */
+const followerPauseMs = 1_700;
+/** Time without a leader after which optional reads no longer wait for one. */
+const optionalMs = 3_000;
 
 export interface GroupOptions extends OwnMemberOptions {
   readonly sealer: Sealer;
@@ -44,6 +47,7 @@ export class Group implements AsyncDisposable {
   readonly membership: Members;
   readonly own: OwnMember;
   readonly #options: GroupOptions;
+  readonly #election: Election;
   readonly #ended = new AbortController();
   /** Everything that changes who leads waits for its turn. */
   #turn: Promise<unknown> = Promise.resolve();
@@ -66,6 +70,7 @@ export class Group implements AsyncDisposable {
       onHead: (head) => this.own.follow(head),
     });
     this.membership = new Members({ ...common, journal: () => this.leadership.journal });
+    this.#election = new Election({ ...options, members: () => this.membership.list });
   }
 
   get state(): ReplicationState {
@@ -75,6 +80,7 @@ export class Group implements AsyncDisposable {
 
   get leaderId(): string | undefined {
     if (this.#leads) return this.#options.nodeId;
+    if (this.#election.isLeaderLost) return undefined;
     const nodeId = this.membership.list.find(({ id }) => id === this.#raftLeader)?.nodeId;
     return nodeId !== this.#options.nodeId && nodeId === this.own.head?.leader ? nodeId : undefined;
   }
@@ -85,8 +91,8 @@ export class Group implements AsyncDisposable {
   }
 
   members(): readonly ReplicationMember[] {
-    const { nodeId: own, peers } = this.#options;
-    const silence = this.#leads ? leaderSilenceMs : followerSilenceMs;
+    const { nodeId: own, peers, electionMs } = this.#options;
+    const silence = electionMs + (this.#leads ? 0 : followerPauseMs);
     const leader = this.leaderId;
     const { list } = this.membership;
     // Until its etcd has answered, this manager knows the others from the leader, or from its last run.
@@ -96,6 +102,22 @@ export class Group implements AsyncDisposable {
       reachable: nodeId === own || peers.heard(nodeId, silence),
       leader: nodeId === leader,
     }));
+  }
+
+  /** Like `Replication.current`. */
+  async current(signal: AbortSignal, { isOptional = false }: CurrentOptions = {}): Promise<void> {
+    const late = new AbortController();
+    const deadline = performance.now() + leaderTimeoutMs;
+    const timer = setInterval(() => {
+      const isLeaderless = this.state === 'leaderless';
+      const isPointless = isOptional && isLeaderless && performance.now() - this.#led > optionalMs;
+      if (isPointless || performance.now() > deadline) late.abort(isLeaderless ? noLeader() : slowLeader());
+    }, watchMs);
+    try {
+      await this.leadership.current(AbortSignal.any([signal, late.signal]));
+    } finally {
+      clearInterval(timer);
+    }
   }
 
   /** Continues to lead with a journal that writes to this group's etcd already. */
@@ -123,7 +145,8 @@ export class Group implements AsyncDisposable {
       await this.#stepDown();
       await this.client.moveLeader(target.id, this.#ended.signal);
       // Without this, it notices half a second later.
-      await this.#options.peers.ask(target.nodeId, { kind: 'elected' }).catch(() => undefined);
+      const soon = AbortSignal.timeout(steadyPollMs);
+      await this.#options.peers.ask(target.nodeId, { kind: 'elected' }, soon).catch(() => undefined);
     });
   }
 
@@ -153,6 +176,7 @@ export class Group implements AsyncDisposable {
     const signal = this.#ended.signal;
     if (question.kind === 'ready') return await this.membership.welcome(nodeId, BigInt(question.revision), signal);
     if (question.kind === 'rejoin') return await this.membership.replace(nodeId, signal);
+    if (question.kind === 'leader') return { hasLeader: await this.#hasLeader() } satisfies LeaderAnswer;
     if (question.kind === 'elected') {
       void this.#check();
       return null;
@@ -172,9 +196,17 @@ export class Group implements AsyncDisposable {
     await this.#loop;
     // The former leader may have asked this manager to lead just before.
     await this.#turn;
+    await this.#election[Symbol.asyncDispose]();
     await this.leadership[Symbol.asyncDispose]();
     this.client[Symbol.dispose]();
     await this.own[Symbol.asyncDispose]();
+  }
+
+  async #hasLeader(): Promise<boolean> {
+    if (this.own.isStarting) return false;
+    const status = await this.client.status(this.#ended.signal);
+    this.#election.observe(status);
+    return !this.#election.isLeaderLost;
   }
 
   #inTurn<T>(act: () => Promise<T>): Promise<T> {
@@ -220,11 +252,12 @@ export class Group implements AsyncDisposable {
   /** Compares what this manager does with what its etcd says. */
   async #step(): Promise<void> {
     const { signal } = this.#ended;
-    const ask = () => this.client.status(signal).catch(() => undefined);
+    const ask = () => this.client.status(signal, this.#options.electionMs / 2).catch(() => undefined);
     // One answer that comes late must not end a leadership.
     const status = (await ask()) ?? (await ask());
     if (signal.aborted) return;
     this.#raftLeader = status?.leader ?? 0n;
+    this.#election.observe(status);
     this.own.noteLeader(this.#raftLeader !== 0n);
     const { journal } = this.leadership;
     const elected = this.#raftLeader !== 0n && this.#raftLeader === status?.header?.memberId;
@@ -267,11 +300,12 @@ export class Group implements AsyncDisposable {
     await this.leadership.stepDown();
   }
 
-  /** @returns the member that should lead next: one that is reachable and votes. */
+  /** @returns the member that should lead next: the voter that was heard last. */
   #successor(): EtcdMember | undefined {
-    const { nodeId: own, peers } = this.#options;
-    const others = this.membership.list.filter(({ nodeId, isLearner }) => nodeId !== own && !isLearner);
-    return others.find(({ nodeId }) => peers.heard(nodeId, leaderSilenceMs));
+    const { nodeId: own, peers, electionMs } = this.#options;
+    return this.membership.list
+      .filter(({ nodeId, isLearner }) => nodeId !== own && !isLearner && peers.heard(nodeId, electionMs))
+      .sort((a, b) => peers.silence(a.nodeId) - peers.silence(b.nodeId))[0];
   }
 
   #tellChanges(): void {

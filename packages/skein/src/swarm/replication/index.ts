@@ -4,11 +4,14 @@
  */
 
 export { auditReplication } from './audit.ts';
+export { noLeader } from './errors.ts';
 export { findEtcd } from './etcd-process.ts';
 export { readLine } from './read-line.ts';
 export { killStrayEtcd, openReplication } from './replication.ts';
 export { hasVote } from './saved-state.ts';
+export { leaderTimeoutMs } from './timing.ts';
 export type {
+  CurrentOptions,
   Invitation,
   PeerNetwork,
   Replication,

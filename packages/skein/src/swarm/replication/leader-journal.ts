@@ -11,13 +11,13 @@ import {
   mergeCommits,
 } from './entries.ts';
 import type { KeyValues } from './key-values.ts';
+import { leaderTimeoutMs } from './timing.ts';
 
 /** Most changes and bytes that are written together. A single commit may be larger. */
 const maxBatchChanges = 500;
 const maxBatchBytes = 1024 * 1024;
-/** Limits of what waits for etcd. Beyond them, the store refuses new transactions. */
+/** Limit of what waits for etcd. Beyond it, the store refuses new transactions. */
 const maxWaitingBytes = 16 * 1024 * 1024;
-const maxWaitingMs = 2_000;
 /** Pause before a failed call is repeated, in milliseconds. */
 const retryMs = 50;
 
@@ -80,7 +80,7 @@ export class LeaderJournal implements Journal {
   admit(): void {
     if (this.#ended.signal.aborted || this.#draining) throw new NotLeader();
     const oldest = this.#queue[0];
-    const late = oldest !== undefined && this.#options.clock.elapsed() - oldest.since > maxWaitingMs;
+    const late = oldest !== undefined && this.#options.clock.elapsed() - oldest.since > leaderTimeoutMs;
     if (late || this.#waitingBytes > maxWaitingBytes)
       throw new RpcError('Unavailable', 'too many changes wait for a majority of the managers');
   }

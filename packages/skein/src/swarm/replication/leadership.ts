@@ -1,4 +1,4 @@
-import { type Clock, delay, type Logger, RpcError, unlessAborted } from '../../common/index.ts';
+import { type Clock, delay, type Logger, unlessAborted } from '../../common/index.ts';
 import type { Sealer } from '../keys/index.ts';
 import { type Journal, NotLeader, type ReplicaStore } from '../store/index.ts';
 import { decodeHead, type Head } from './entries.ts';
@@ -8,9 +8,10 @@ import type { LeaderServices } from './leader-services.ts';
 import { Replica } from './replica.ts';
 import { SharedCall } from './shared-call.ts';
 
-/** Longest wait for a leader before a read fails, in milliseconds. */
-const leaderTimeoutMs = 3_000;
+/** Pause before a read is repeated, in milliseconds. */
 const retryMs = 100;
+/** Time after which a read fails if the store cannot be written. */
+const failureMs = 3_000;
 /** Without a leader, a read has no answer. One that takes this long is a sign of that, until a while after its end. In milliseconds. */
 const slowReadMs = 400;
 const slowReadCountsMs = 1_000;
@@ -111,21 +112,21 @@ export class Leadership implements AsyncDisposable {
 
   /**
    * Resolves when the store has everything that was acknowledged before.
-   * @throws RpcError if the swarm has no leader.
-   * @throws the store's error if this manager cannot write its store.
+   * @throws the signal's reason, or the store's error if this manager cannot write its store.
    */
   async current(signal: AbortSignal): Promise<void> {
-    const stop = AbortSignal.any([signal, AbortSignal.timeout(leaderTimeoutMs)]);
     for (;;) {
+      // A full disk is reported early: waiting does not help.
+      const attempt = AbortSignal.any([signal, AbortSignal.timeout(failureMs)]);
       try {
-        const entry = await unlessAborted(this.#latest.ask(), stop);
+        const entry = await unlessAborted(this.#latest.ask(), signal);
         const own = this.#journal?.ended.aborted === false ? this.#journal.head : undefined;
-        if (own?.epoch !== decodeHead(entry.value).epoch) await this.replica.reach(entry.revision, stop);
+        if (own?.epoch !== decodeHead(entry.value).epoch) await this.replica.reach(entry.revision, attempt);
         return;
-      } catch (error) {
+      } catch {
+        if (attempt.aborted && this.replica.failure) throw this.replica.failure;
         signal.throwIfAborted();
-        if (stop.aborted) throw this.replica.failure ?? noLeader(error);
-        await delay(this.#options.clock, retryMs, stop).catch(() => undefined);
+        await delay(this.#options.clock, retryMs, signal).catch(() => undefined);
       }
     }
   }
@@ -170,11 +171,4 @@ const never = new AbortController().signal;
 function existing(head: KeyEntry | undefined): KeyEntry {
   if (!head) throw new Error('the common store of the managers is empty');
   return head;
-}
-
-function noLeader(cause: unknown): RpcError {
-  const text =
-    "The swarm does not have a leader. It's possible that too few managers are online. " +
-    'Make sure more than half of the managers are online.';
-  return new RpcError('Unknown', text, { cause });
 }

@@ -10,8 +10,8 @@ import type { Invitation } from './types.ts';
 export const joinTimeoutMs = 60_000;
 /** How far a new manager's store may be behind when it starts to vote, in revisions. */
 const maxLag = 100n;
-/** Silence after which the leader considers a manager unreachable, in milliseconds. */
-export const leaderSilenceMs = 2_000;
+/** A manager that is silent for this long cannot be relied on for a majority, in milliseconds. */
+const leaderSilenceMs = 2_000;
 
 export interface MembersOptions {
   readonly nodeId: string;

@@ -20,6 +20,7 @@ export interface OwnMemberOptions {
   readonly nodeId: string;
   /** For etcd's files. */
   readonly directory: string;
+  readonly electionMs: number;
   readonly store: ReplicaStore;
   readonly peers: Peers;
   readonly sockets: SocketDirectory;
@@ -34,6 +35,7 @@ export class OwnMember implements AsyncDisposable {
   readonly #ended = new AbortController();
   #etcd: EtcdProcess;
   #etcdExits = 0;
+  #isStarting = true;
   #mode: SavedState['mode'] = 'replicated';
   #managers: readonly string[];
   /** `head` as this manager read it last. */
@@ -57,6 +59,11 @@ export class OwnMember implements AsyncDisposable {
     return this.#head;
   }
 
+  /** Whether etcd has not answered since its start. It answers nothing before it has had a leader. */
+  get isStarting(): boolean {
+    return this.#isStarting;
+  }
+
   /** Connects to the managers that the leader has named. */
   follow(head: Head): void {
     this.#head = head;
@@ -77,7 +84,7 @@ export class OwnMember implements AsyncDisposable {
     while (this.#isJoining) {
       for (const nodeId of this.#head ? this.#others() : []) {
         try {
-          await peers.ask(nodeId, { kind: 'ready', revision: String(store.revision) });
+          await peers.ask(nodeId, { kind: 'ready', revision: String(store.revision) }, stop);
           this.save('replicated');
           return;
         } catch (error) {
@@ -95,7 +102,7 @@ export class OwnMember implements AsyncDisposable {
 
   /** Takes note of whether there is a leader. After some time without one, the manager asks the others about itself. */
   noteLeader(known: boolean): void {
-    if (known) this.#certain = performance.now();
+    if (known) [this.#certain, this.#isStarting] = [performance.now(), false];
     if (performance.now() - this.#certain < doubtMs || this.#doubt || this.#ended.signal.aborted) return;
     this.#doubt = this.#askOthers()
       .catch((error: unknown) => this.#options.logger.error({ err: error }, 'cannot join the other managers again'))
@@ -119,6 +126,7 @@ export class OwnMember implements AsyncDisposable {
     const onExit = (times: number) => {
       if (times === damagedAfter) this.#options.logger.error(damaged);
       this.#etcdExits = times;
+      this.#isStarting = true;
       this.#certain = -Infinity;
     };
     return new EtcdProcess({ ...this.#options, onExit }, beginning);
@@ -141,7 +149,7 @@ export class OwnMember implements AsyncDisposable {
   async #askOthers(): Promise<void> {
     const { peers, onExpelled, nodeId: own } = this.#options;
     for (const nodeId of this.#others()) {
-      const answer = (await peers.ask(nodeId, { kind: 'membership' }).catch(() => undefined)) as
+      const answer = (await peers.ask(nodeId, { kind: 'membership' }, this.#ended.signal).catch(() => undefined)) as
         | MembershipAnswer
         | undefined;
       if (!answer) continue;
@@ -154,7 +162,9 @@ export class OwnMember implements AsyncDisposable {
   /** Replaces etcd's damaged data with a copy from the others. @returns whether the leader agreed. */
   async #beginAgain(nodeId: string): Promise<boolean> {
     const { peers, logger, directory } = this.#options;
-    const invitation = (await peers.ask(nodeId, { kind: 'rejoin' }).catch(() => undefined)) as Invitation | undefined;
+    const invitation = (await peers.ask(nodeId, { kind: 'rejoin' }, this.#ended.signal).catch(() => undefined)) as
+      | Invitation
+      | undefined;
     if (!invitation || this.#ended.signal.aborted) return false;
     logger.warn('etcd cannot start with its data: this manager gets a copy from the others');
     await this.#etcd[Symbol.asyncDispose]();

@@ -56,7 +56,7 @@ test('a connection to a slow manager is closed if etcd has given up meanwhile', 
   await eventually('the connection is closed', () => remote.destroyed, 2_000);
 });
 
-test('the connections of a manager that is silent for three seconds are replaced', async (t) => {
+test('the connections of a manager that is silent for four seconds are replaced', async (t) => {
   t.mock.timers.enable({ apis: ['setInterval'] });
   // A whole number, because sums of fractions are not exact.
   let now = Math.ceil(performance.now());
@@ -75,7 +75,7 @@ test('the connections of a manager that is silent for three seconds are replaced
   pass(2_000);
   remote.push('second');
   await once(etcd, 'data');
-  pass(2_000);
+  pass(3_000);
   await setImmediate();
   assert.equal(remote.destroyed, false);
   pass(1_000);

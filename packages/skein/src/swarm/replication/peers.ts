@@ -10,12 +10,12 @@ import type { PeerNetwork } from './types.ts';
 
 /** Time for the first line in each direction, in milliseconds. Some answers wait for a majority. */
 const answerTimeoutMs = 12_000;
-const connectTimeoutMs = 3_000;
+const connectTimeoutMs = 12_000;
 /**
  * Silence after which the connections of a manager's etcd are replaced. It sends something every 1.7 s. After an outage, TCP
  * repeats lost packets with growing pauses, and a new connection works earlier.
  */
-const silentMs = 3_000;
+const silentMs = 4_000;
 const checkMs = 1_000;
 
 /** What a manager asks another one, besides opening a connection to its etcd. */
@@ -27,7 +27,14 @@ export type Question =
   /** My etcd's data is damaged: let me join again. */
   | { readonly kind: 'rejoin' }
   /** Your etcd leads now: notice it at once. */
-  | { readonly kind: 'elected' };
+  | { readonly kind: 'elected' }
+  /** Do you lead, or follow a leader that you hear? */
+  | { readonly kind: 'leader' };
+
+/** The answer to `leader`. */
+export interface LeaderAnswer {
+  readonly hasLeader: boolean;
+}
 
 /** The answer to `membership`: the node IDs of all managers. */
 export interface MembershipAnswer {
@@ -108,14 +115,19 @@ export class Peers implements Disposable {
     }
   }
 
-  /** @returns whether something arrived from this manager within the last `milliseconds`. */
+  /** @returns the milliseconds since something arrived from this manager's etcd. */
+  silence(nodeId: string): number {
+    return performance.now() - (this.#peers.get(nodeId)?.heard ?? -Infinity);
+  }
+
+  /** @returns whether this manager's etcd is connected, and has sent something within the last `milliseconds`. */
   heard(nodeId: string, milliseconds: number): boolean {
-    return performance.now() - (this.#peers.get(nodeId)?.heard ?? -Infinity) < milliseconds;
+    return this.silence(nodeId) < milliseconds && this.#peers.get(nodeId)?.streams.size !== 0;
   }
 
   /** @returns the answer. @throws SkeinError Unavailable if the manager refuses or cannot be reached. */
-  async ask(nodeId: string, question: Question): Promise<unknown> {
-    const { stream, answer } = await this.#open(nodeId, question);
+  async ask(nodeId: string, question: Question, signal: AbortSignal): Promise<unknown> {
+    const { stream, answer } = await this.#open(nodeId, question, AbortSignal.any([this.#ended.signal, signal]));
     stream.destroy();
     return answer;
   }
@@ -129,7 +141,7 @@ export class Peers implements Disposable {
   }
 
   async #forward(nodeId: string, local: Duplex): Promise<void> {
-    const { stream } = await this.#open(nodeId, { kind: 'etcd' });
+    const { stream } = await this.#open(nodeId, { kind: 'etcd' }, this.#ended.signal);
     // etcd may have given up meanwhile.
     if (local.destroyed) stream.destroy();
     else this.#join(nodeId, local, stream);
@@ -138,13 +150,14 @@ export class Peers implements Disposable {
   async #open(
     nodeId: string,
     opening: Question | { readonly kind: 'etcd' },
+    signal: AbortSignal,
   ): Promise<{ stream: Duplex; answer: unknown }> {
     const { network, incarnation, onSuperseded } = this.#options;
-    const connecting = AbortSignal.any([this.#ended.signal, AbortSignal.timeout(connectTimeoutMs)]);
+    const connecting = AbortSignal.any([signal, AbortSignal.timeout(connectTimeoutMs)]);
     const stream = await network.connect(nodeId, connecting);
     this.#keep(stream);
     try {
-      const waiting = AbortSignal.any([this.#ended.signal, AbortSignal.timeout(answerTimeoutMs)]);
+      const waiting = AbortSignal.any([signal, AbortSignal.timeout(answerTimeoutMs)]);
       stream.write(`${JSON.stringify({ ...opening, incarnation: incarnation() } satisfies Opening)}\n`);
       const answer = JSON.parse(await readLine(stream, waiting)) as Answer;
       if ('answer' in answer) return { stream, answer: answer.answer };

@@ -219,7 +219,7 @@ test('a survivor continues alone, and the other manager, whose data is damaged, 
   await a.store.settled();
   await b.current(soon());
   await group.close('b');
-  await assert.rejects(a.current(soon()), /The swarm does not have a leader/);
+  await assert.rejects(a.current(soon(), { isOptional: true }), /The swarm does not have a leader/);
   await assert.rejects(a.add('c', soon()), { name: 'NotLeader' });
   assert.throws(() => add(a, 'x'), { name: 'NotLeader' });
   await group.close('a');

@@ -10,8 +10,16 @@ import { type MembershipAnswer, Peers, type Question } from './peers.ts';
 import { readSavedState, type SavedState, writeSavedState } from './saved-state.ts';
 import { SocketDirectory } from './sockets.ts';
 import { storeVersionPath, writeStoreVersion } from './store-version.ts';
+import { defaultElectionMs } from './timing.ts';
 import { growGroup, recoverCommitted } from './transitions.ts';
-import type { Invitation, Replication, ReplicationMember, ReplicationOptions, ReplicationState } from './types.ts';
+import type {
+  CurrentOptions,
+  Invitation,
+  Replication,
+  ReplicationMember,
+  ReplicationOptions,
+  ReplicationState,
+} from './types.ts';
 
 const never = new AbortController().signal;
 /** Commits within this time share one note of the store's version. */
@@ -155,9 +163,9 @@ class StoreReplication implements Replication {
     if (this.state === 'alone' || this.state === 'leading') await this.#services.open();
   }
 
-  async current(signal: AbortSignal): Promise<void> {
+  async current(signal: AbortSignal, options?: CurrentOptions): Promise<void> {
     signal.throwIfAborted();
-    await this.#group?.leadership.current(signal);
+    await this.#group?.current(signal, options);
   }
 
   members(): readonly ReplicationMember[] {
@@ -210,6 +218,7 @@ class StoreReplication implements Replication {
     return {
       ...this.#options,
       directory: this.#etcdDirectory,
+      electionMs: this.#options.electionMs ?? defaultElectionMs,
       incarnation: this.#saved.incarnation,
       store: this.store,
       services: this.#services,

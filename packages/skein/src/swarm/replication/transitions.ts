@@ -1,7 +1,8 @@
 /** From one manager to several, and from what is left of several to one. */
 import { type Clock, delay, errorText, systemClock } from '../../common/index.ts';
+import { campaign } from './campaign.ts';
 import { ContentDigest, encodeChanges, encodeHead, type Head, inParts, type KeyChange } from './entries.ts';
-import { EtcdClient } from './etcd-client.ts';
+import { EtcdClient, peerSocket } from './etcd-client.ts';
 import { clientSocket, EtcdProcess, hasEtcdData, removeEtcdData } from './etcd-process.ts';
 import { Group, type GroupOptions } from './group.ts';
 import type { KeyValues } from './key-values.ts';
@@ -10,9 +11,11 @@ import { Replica } from './replica.ts';
 
 /** Longest time for the first etcd to start and to take everything, in milliseconds. */
 const growTimeoutMs = 30_000;
-/** Longest time to read what a former member knew. */
+/** Longest time to read what a former member knew, after it has elected itself. */
 const recoverTimeoutMs = 15_000;
 const retryMs = 50;
+/** Time for the only member to elect itself, before it is told again. */
+const electedMs = 500;
 
 /**
  * Starts an etcd for this manager alone and copies the store into it, while the store is in use. Commits wait only for the last
@@ -20,7 +23,7 @@ const retryMs = 50;
  */
 export async function growGroup(options: GroupOptions): Promise<Group> {
   const { store, sealer, directory, nodeId, save, logger } = options;
-  const signal = AbortSignal.timeout(growTimeoutMs);
+  const signal = AbortSignal.timeout(growTimeoutMs + options.electionMs);
   await removeEtcdData(directory);
   const group = new Group(options, { state: 'new', managers: [nodeId] });
   const digest = new ContentDigest();
@@ -33,6 +36,7 @@ export async function growGroup(options: GroupOptions): Promise<Group> {
   };
   const journal = new LeaderJournal({ store, keyValues: group.client, sealer, digest, clock: systemClock, logger });
   try {
+    await electOnlyMember(options, group.client, signal);
     await copy();
     store.useJournal(journal);
     const [version, complete] = [store.version, await copy()];
@@ -61,6 +65,17 @@ export async function growGroup(options: GroupOptions): Promise<Group> {
   }
 }
 
+/** Waits until a new etcd leads. By itself, it would wait for up to an election timeout, although it is the only member. */
+async function electOnlyMember(options: GroupOptions, client: EtcdClient, signal: AbortSignal): Promise<void> {
+  const { sockets, nodeId, logger } = options;
+  await repeat(systemClock, signal, async () => {
+    await campaign(sockets.socket(peerSocket(nodeId)), nodeId, 0n, signal).catch((error: unknown) =>
+      logger.debug({ error: errorText(error) }, 'etcd cannot call an election yet'),
+    );
+    await client.status(signal, electedMs);
+  });
+}
+
 /** Makes the changes in transactions of a moderate size. Repeats calls that fail, until the signal aborts. */
 async function write(keyValues: KeyValues, changes: readonly KeyChange[], signal: AbortSignal): Promise<void> {
   for (const part of inParts(changes, ({ value }) => value?.length ?? 0))
@@ -85,7 +100,7 @@ async function repeat<T>(clock: Clock, signal: AbortSignal, call: () => Promise<
  */
 export async function recoverCommitted(options: GroupOptions): Promise<void> {
   const { store, sealer, sockets, directory, nodeId, logger } = options;
-  const signal = AbortSignal.timeout(recoverTimeoutMs);
+  const signal = AbortSignal.timeout(recoverTimeoutMs + 2 * options.electionMs);
   if (!hasEtcdData(directory)) return;
   const beginning = { state: 'new', managers: [nodeId], force: true } as const;
   await using _etcd = new EtcdProcess({ ...options, onExit: () => {} }, beginning);

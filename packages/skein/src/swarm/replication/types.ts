@@ -37,6 +37,8 @@ export interface ReplicationOptions {
   /** Encrypts what is stored, here and in etcd. All managers have the same keys. */
   readonly sealer: Sealer;
   readonly logger: Logger;
+  /** Silence of the leader after which this manager wants another one, in milliseconds. The default is five seconds. */
+  readonly electionMs?: number | undefined;
   /**
    * - `resume` (default): continues with what the directory contains. An empty one becomes the store of a single manager.
    * - `join`: becomes a manager of an existing cluster. The directory's former content is deleted. `remember` makes sure that
@@ -57,6 +59,11 @@ export interface ReplicationOptions {
   readonly onExpelled?: (reason: string) => void;
 }
 
+export interface CurrentOptions {
+  /** For requests that have an answer without a leader, too: they do not wait once there has been none for three seconds. */
+  readonly isOptional?: boolean;
+}
+
 /** The store of this manager, kept equal on all managers. Disposing of it keeps the membership. */
 export interface Replication extends AsyncDisposable {
   readonly store: Store;
@@ -73,10 +80,10 @@ export interface Replication extends AsyncDisposable {
   whileLeading(lead: () => Promise<AsyncDisposable>): Promise<void>;
   /**
    * Resolves when the store contains everything that was acknowledged anywhere before this call.
-   * @throws RpcError with Docker's message after three seconds without a leader, the store's error if it cannot be written,
-   * or the signal's reason.
+   * @throws RpcError after 20 seconds, with Docker's message if there is no leader; the store's error if it cannot be
+   * written; or the signal's reason.
    */
-  current(signal: AbortSignal): Promise<void>;
+  current(signal: AbortSignal, options?: CurrentOptions): Promise<void>;
   /** All managers, this one among them. */
   members(): readonly ReplicationMember[];
   /**

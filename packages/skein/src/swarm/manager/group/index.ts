@@ -4,7 +4,7 @@
  */
 export { requestInvitation, requestRemoval } from './client.ts';
 export { KeyExchange } from './key-exchange.ts';
-export { LeaderWatch, noLeader } from './leader-watch.ts';
+export { LeaderWatch } from './leader-watch.ts';
 export { ManagerStatuses } from './manager-statuses.ts';
 export { managersService } from './managers-service.ts';
 export { Peers } from './peers.ts';

@@ -5,7 +5,7 @@ import { dataKeyId, type ManagerKeys } from '../../keys/index.ts';
 import { readLine } from '../../replication/index.ts';
 
 /** Time limit for one manager's answer. */
-const timeoutMs = 2_000;
+const timeoutMs = 5_000;
 const keySchema = z.string().max(100);
 const messageSchema = z.object({ keys: z.array(keySchema).max(100), unlockKey: keySchema.optional() });
 const encoding = 'base64';

@@ -1,17 +1,6 @@
 import { once, setMaxListeners } from 'node:events';
 import type { Duplex } from 'node:stream';
-import { RpcError } from '../../../common/index.ts';
-import type { Replication } from '../../replication/index.ts';
-
-/** How long a connection to a leader lasts after its swarm has lost it. In milliseconds. */
-const leaderTimeoutMs = 3_000;
-
-/** Docker's message (swarmkit raft.go: lostQuorumMessage). */
-export const noLeader = (): RpcError =>
-  new RpcError(
-    'Unknown',
-    "The swarm does not have a leader. It's possible that too few managers are online. Make sure more than half of the managers are online.",
-  );
+import { leaderTimeoutMs, noLeader, type Replication } from '../../replication/index.ts';
 
 /** Knows who leads the swarm: this manager, with its services of type `S`, or another one. */
 export class LeaderWatch<S> implements Disposable {

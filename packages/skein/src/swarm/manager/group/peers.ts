@@ -10,7 +10,7 @@ import { isManager, type ManagerStreams } from '../server/index.ts';
 /** ALPN names of the streams between managers. */
 const protocols = { replication: 'skein-peer', engine: 'skein-engine', keys: 'skein-keys', grpc: 'h2' } as const;
 /** Time for a manager to accept a connection. A host that is gone does not answer at all. */
-const connectTimeoutMs = 2_000;
+const connectTimeoutMs = 5_000;
 /** The first line of a replication stream: the caller's address. */
 const maxGreetingBytes = 300;
 

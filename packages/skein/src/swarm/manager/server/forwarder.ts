@@ -11,13 +11,12 @@ import type { TLSSocket } from 'node:tls';
 import { Code } from '@connectrpc/connect';
 import { errorText, type Logger, SkeinError } from '../../../common/index.ts';
 import { managerRole } from '../../identity/index.ts';
+import { leaderTimeoutMs } from '../../replication/index.ts';
 import { forwardedIdentity, isForwarded } from './authorization.ts';
 import { managerWindowBytes } from './connections.ts';
 import { type Caller, type CallHandler, withinBudget } from './grpc-calls.ts';
 import { peerKey } from './peer.ts';
 
-/** How long a call waits for a leader before it is sent. */
-const leaderTimeoutMs = 10_000;
 /** Pause after a leader could not be reached. */
 const retryMs = 100;
 /** One connection carries the calls of all nodes that are connected to this manager. */

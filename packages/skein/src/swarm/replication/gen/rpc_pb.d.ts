@@ -713,6 +713,11 @@ export declare type StatusResponse = Message<"etcdserverpb.StatusResponse"> & {
   raftTerm: bigint;
 
   /**
+   * @generated from field: uint64 raftAppliedIndex = 7;
+   */
+  raftAppliedIndex: bigint;
+
+  /**
    * @generated from field: repeated string errors = 8;
    */
   errors: string[];

@@ -7,6 +7,7 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { eventually } from '../../../common/testing.ts';
 import { readLine } from '../read-line.ts';
+import { defaultElectionMs } from '../timing.ts';
 import type { Invitation } from '../types.ts';
 import type { MemberRequest, MemberState } from './member.ts';
 
@@ -31,10 +32,15 @@ export interface History {
 export class ChaosGroup implements AsyncDisposable {
   readonly directory = mkdtempSync(join(tmpdir(), 'skein-chaos-'));
   readonly #processes = new Map<string, ChildProcess>();
+  readonly #electionMs: readonly number[];
 
-  /** Starts `count` managers that form one group. */
-  static async start(count: number): Promise<ChaosGroup> {
-    const group = new ChaosGroup();
+  private constructor(electionMs: readonly number[]) {
+    this.#electionMs = electionMs;
+  }
+
+  /** Starts `count` managers that form one group. @param electionMs their election timeouts, in turn. */
+  static async start(count: number, electionMs: readonly number[] = [defaultElectionMs]): Promise<ChaosGroup> {
+    const group = new ChaosGroup(electionMs);
     try {
       group.#start('m1');
       await eventually('the first manager runs', () => group.ask('m1', { ask: 'state' }));
@@ -97,6 +103,11 @@ export class ChaosGroup implements AsyncDisposable {
     child?.kill('SIGCONT');
   }
 
+  /** Freezes the daemon for good, which looks like a host that is gone. */
+  silence(nodeId: string): void {
+    this.#processes.get(nodeId)?.kill('SIGSTOP');
+  }
+
   async freezeEtcd(nodeId: string, milliseconds: number): Promise<void> {
     this.#signalEtcd(nodeId, 'SIGSTOP');
     await sleep(milliseconds);
@@ -133,13 +144,19 @@ export class ChaosGroup implements AsyncDisposable {
   }
 
   async #states(): Promise<(MemberState | undefined)[]> {
-    const ask = (nodeId: string) => this.ask(nodeId, { ask: 'state' }, 200).catch(() => undefined);
+    const ask = (nodeId: string) => this.ask(nodeId, { ask: 'state' }, 2_000).catch(() => undefined);
     return (await Promise.all(this.nodeIds.map(ask))) as (MemberState | undefined)[];
   }
 
   #start(nodeId: string, invitation?: Invitation): void {
     const script = join(import.meta.dirname, 'member.ts');
-    const parameters = [this.directory, nodeId, ...(invitation ? [JSON.stringify(invitation)] : [])];
+    const electionMs = this.#electionMs[(Number(nodeId.slice(1)) - 1) % this.#electionMs.length];
+    const parameters = [
+      this.directory,
+      nodeId,
+      String(electionMs),
+      ...(invitation ? [JSON.stringify(invitation)] : []),
+    ];
     const child = spawn(process.execPath, ['--conditions=source', script, ...parameters], {
       stdio: ['ignore', 'ignore', 'inherit'],
     });

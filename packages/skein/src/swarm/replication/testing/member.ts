@@ -1,6 +1,6 @@
 /**
  * For tests: one manager as a process of its own, so that it can be killed and frozen. Its store contains lists: a client appends
- * a word, or reads a list. Usage: member.ts DIRECTORY NODE_ID [INVITATION]
+ * a word, or reads a list. Usage: member.ts DIRECTORY NODE_ID ELECTION_MS [INVITATION]
  */
 import { rmSync } from 'node:fs';
 import { createServer } from 'node:net';
@@ -24,16 +24,24 @@ export interface MemberState {
   readonly state: Replication['state'];
   readonly leaderId: string | undefined;
   readonly version: string;
+  /** How often the state or the leader has changed. */
+  readonly changes: number;
 }
 
-const [, , directory = '', nodeId = '', invitation] = process.argv;
+const [, , directory = '', nodeId = '', electionMs, invitation] = process.argv;
 const replication = await openReplication({
   directory: join(directory, nodeId),
   nodeId,
+  electionMs: Number(electionMs),
   network: new SocketNetwork(directory, nodeId),
   sealer: new DataKeys([new Uint8Array(32)]),
   logger: createLogger(process.env.SKEIN_TEST_LOG ?? 'fatal').child({ node: nodeId }),
   ...(invitation && { begin: { kind: 'join', invitation: JSON.parse(invitation) as Invitation } }),
+});
+const leadership = () => `${replication.state} ${replication.leaderId}`;
+let [known, changes] = [leadership(), 0];
+replication.watch(() => {
+  if (leadership() !== known) [known, changes] = [leadership(), changes + 1];
 });
 const socket = join(directory, `${nodeId}.client`);
 rmSync(socket, { force: true });
@@ -57,14 +65,14 @@ async function respond(line: string, send: (response: { result?: unknown; error?
 async function answer(request: MemberRequest): Promise<unknown> {
   const { store } = replication;
   if (request.ask === 'state')
-    return { state: replication.state, leaderId: replication.leaderId, version: String(store.version) };
+    return { state: replication.state, leaderId: replication.leaderId, version: String(store.version), changes };
   if (request.ask === 'add') return await replication.add(request.nodeId, AbortSignal.timeout(20_000));
   if (request.ask === 'append') {
     append(request.list, request.word);
     await store.settled();
     return null;
   }
-  await replication.current(AbortSignal.timeout(2_000));
+  await replication.current(AbortSignal.timeout(30_000));
   const since = store.losses;
   const words = store.view((tx) => tx.get('network', request.list))?.spec?.annotations?.labels.words ?? '';
   await store.settled(since);

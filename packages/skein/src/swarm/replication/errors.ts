@@ -1,0 +1,16 @@
+import { RpcError } from '../../common/index.ts';
+import { leaderTimeoutMs } from './timing.ts';
+
+/** Docker's message (swarmkit raft.go: lostQuorumMessage). */
+export const noLeader = (): RpcError =>
+  new RpcError(
+    'Unknown',
+    "The swarm does not have a leader. It's possible that too few managers are online. Make sure more than half of the managers are online.",
+  );
+
+/** The first words are Docker's. */
+export const slowLeader = (): RpcError =>
+  new RpcError(
+    'DeadlineExceeded',
+    `context deadline exceeded: the managers did not answer within ${leaderTimeoutMs / 1000} s; check the load of their hosts and disks`,
+  );
