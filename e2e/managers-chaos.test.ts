@@ -1,18 +1,19 @@
 /**
  * Random faults of managers, one at a time, while clients create, change, read and delete through all of them. No acknowledged
  * write is lost, no read goes back in time, and no container restarts. `npm run test:managers` runs for ten minutes;
- * SKEIN_CHAOS_SECONDS and SKEIN_CHAOS_SEED set other values.
+ * SKEIN_CHAOS_SECONDS and SKEIN_SEED set other values.
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { seededRandom } from '../packages/gossip/src/simulation/seeded-random.ts';
+import { testSeed } from '../packages/skein/src/common/testing.ts';
 import { Cluster, eventually } from './support/cluster.ts';
 import { ManagerClients } from './support/manager-clients.ts';
 import { etcdCommand, faults } from './support/manager-faults.ts';
 
 const seconds = Number(process.env.SKEIN_CHAOS_SECONDS ?? 20);
-const seed = Number(process.env.SKEIN_CHAOS_SEED ?? 1);
+const seed = testSeed();
 const hosts = ['node1', 'node2', 'node3'];
 /** One that keeps to each manager, and two that change. */
 const clients = hosts.length + 2;

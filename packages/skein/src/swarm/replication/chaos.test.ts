@@ -1,17 +1,17 @@
 /**
  * Random kills and freezes of managers and their etcds, on the store alone. SKEIN_CHAOS_SECONDS, SKEIN_CHAOS_MANAGERS and
- * SKEIN_CHAOS_SEED change the length, size and order.
+ * SKEIN_SEED change the length, size and order.
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { eventually } from '../../common/testing.ts';
+import { eventually, testSeed } from '../../common/testing.ts';
 import { ChaosGroup, type History, listNames, longestPause, runClients, violations } from './testing/chaos.ts';
 import type { MemberState } from './testing/member.ts';
 
 const seconds = Number(process.env.SKEIN_CHAOS_SECONDS ?? 8);
 const managers = Number(process.env.SKEIN_CHAOS_MANAGERS ?? 3);
-const seed = Number(process.env.SKEIN_CHAOS_SEED ?? 1);
+const seed = testSeed();
 
 /** A small generator of random numbers below one (mulberry32), so that a run can be repeated. */
 function generator(start: number): () => number {
