@@ -1,6 +1,6 @@
 /** A service's endpoint: resolution mode, published ports, virtual IPs. */
 import { SkeinError } from '../../common/index.ts';
-import { Endpoint_VirtualIPSchema, EndpointSchema } from '../../swarm/gen/objects_pb.js';
+import { type Endpoint_VirtualIP, Endpoint_VirtualIPSchema, EndpointSchema } from '../../swarm/gen/objects_pb.js';
 import { EndpointSpecSchema, EndpointSpec_ResolutionMode as ResolutionMode } from '../../swarm/gen/specs_pb.js';
 import {
   PortConfigSchema,
@@ -54,6 +54,13 @@ export const endpointSpec = table(EndpointSpecSchema, [
 
 const virtualIp = table(Endpoint_VirtualIPSchema, [field('NetworkID', 'networkId', text), field('Addr', 'addr', text)]);
 
+/** Traefik takes the last virtual IP of a network, and many servers listen on IPv4 only. So IPv6 comes first. */
+const virtualIps: Value<Endpoint_VirtualIP[]> = {
+  ...list(virtualIp),
+  encode: (all) =>
+    list(virtualIp).encode(all.toSorted((a, b) => Number(b.addr.includes(':')) - Number(a.addr.includes(':')))),
+};
+
 /** Docker prints an endpoint without a spec as `"Spec": {}`. */
 const optionalSpec = {
   encode: (
@@ -68,7 +75,7 @@ const optionalSpec = {
 const endpointTable = table(EndpointSchema, [
   optionalSpec,
   field('Ports', 'ports', list(portConfig)),
-  field('VirtualIPs', 'virtualIps', list(virtualIp)),
+  field('VirtualIPs', 'virtualIps', virtualIps),
 ]);
 
 export const endpoint = {

@@ -47,10 +47,23 @@ const network = table(NetworkSchema, [
   optional('IPAMOptions', 'ipam', ipam),
 ]);
 
+/**
+ * Docker shows one address for each attachment. Clients take the first or, like Traefik, the last one, and many servers
+ * listen on IPv4 only. So IPv6 addresses have a member of their own.
+ */
+const addresses: Field<{ addresses: string[] }> = {
+  encode: (message, json) => {
+    const { ipv4, ipv6 } = Object.groupBy(message.addresses, (address) => (address.includes(':') ? 'ipv6' : 'ipv4'));
+    if (message.addresses.length > 0) json.Addresses = ipv4 ?? ipv6;
+    if (ipv6 !== undefined) json.IPv6Addresses = ipv6;
+  },
+  decode: field('Addresses', 'addresses', strings).decode,
+};
+
 /** A task's attachment to a network. */
 export const networkAttachment = table(NetworkAttachmentSchema, [
   struct('Network', 'network', NetworkSchema, network),
-  field('Addresses', 'addresses', strings),
+  addresses,
 ]);
 
 /** The validated body of a POST /networks/create for a swarm network. */

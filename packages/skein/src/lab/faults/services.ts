@@ -55,7 +55,9 @@ async function serviceOf(way: Way): Promise<Service> {
 async function withFirstTask<T>(way: Way, action: (tasks: BpfMap, key: Uint8Array) => T): Promise<T> {
   const { from, lab } = way;
   const { Endpoint } = await serviceOf(way);
-  const virtualIp = Endpoint.VirtualIPs?.find(({ NetworkID }) => NetworkID === from.networkId)?.Addr.split('/')[0];
+  const virtualIp = Endpoint.VirtualIPs?.find(
+    ({ NetworkID, Addr }) => NetworkID === from.networkId && !Addr.includes(':'),
+  )?.Addr.split('/')[0];
   const cookie = inside(from.namespace, (_, namespace) => namespace.cookie());
   using opened = new DisposableStack();
   for (const directory of labCgroups(join(lab.paths.cgroup, from.host.name))) {
