@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { eventually } from '../packages/skein/src/common/testing.ts';
+import { chosenDockerd, unpacked } from './support/dockerd.ts';
 import { buildPackage } from './support/package.ts';
 import { writeUbuntuRootfs } from './support/ubuntu.ts';
 import { Ethernet } from './vm/ethernet.ts';
@@ -15,7 +16,15 @@ test('containers of Skein and of dockerd reach the outside and answer it, also a
   const outside = await ethernet.bootContainer();
   server.give(buildPackage(), 'skein.deb');
   server.give(image, 'ubuntu.tar');
+  const version = chosenDockerd('26.1');
+  // Skein uses the installed containerd, so only dockerd's own programs are replaced.
+  for (const program of version === '26.1' ? ['dockerd', 'docker-proxy'] : []) {
+    server.give(join(unpacked, 'sbin', program), program);
+    await server.run(`ln -sf /tmp/share/${program} /usr/sbin/`);
+  }
   await server.run('systemctl start docker && apt-get install -y --no-install-recommends /tmp/share/skein.deb');
+  const running = await server.run("docker --context default version --format '{{.Server.Version}}'");
+  assert.ok(running.startsWith(`${version}.`), running);
   const ports = { default: 8081, skein: 8082 };
   for (const [context, port] of Object.entries(ports)) {
     await server.run(`docker --context ${context} import /tmp/share/ubuntu.tar ubuntu`);

@@ -9,6 +9,7 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { CertificateAuthority } from '../packages/skein/src/swarm/identity/index.ts';
+import { chosenDockerd } from './support/dockerd.ts';
 import { rootAuthority } from './support/edit-store.ts';
 import { GossipTap } from './support/gossip-tap.ts';
 import { MixedSwarm } from './support/mixed.ts';
@@ -42,6 +43,7 @@ interface Outcomes {
 test("attacks are refused with swarmkit's messages, and the swarm is not disturbed", async (context) => {
   await using swarm = await MixedSwarm.start('interop-hostile', ['skeind', 'dockerd', 'dockerd', 'dockerd'], {
     members: 2,
+    dockerd: chosenDockerd('26.1'),
   });
   const { cluster } = swarm;
   // node3 is a dockerd with a swarm of its own. node4 brings that swarm's token to ours. docker tries five times.

@@ -1,10 +1,14 @@
 /** Runs docs/migration.md: each command as printed there, until its output matches the guide. */
 import { test } from 'node:test';
+import { chosenDockerd } from './support/dockerd.ts';
 import { followGuide } from './support/guide.ts';
 import { MixedSwarm } from './support/mixed.ts';
 
 test('a running two-node Docker swarm gains a Skein worker, and its tasks move', async (context) => {
-  await using swarm = await MixedSwarm.start('interop-migration', ['dockerd', 'dockerd', 'skeind'], { members: 2 });
+  await using swarm = await MixedSwarm.start('interop-migration', ['dockerd', 'dockerd', 'skeind'], {
+    members: 2,
+    dockerd: chosenDockerd('26.1'),
+  });
   await followGuide(context, 'migration.md', {
     run: ({ host, command }) => {
       const words = command

@@ -6,7 +6,19 @@ import { eventually } from './cluster.ts';
 
 const startTimeoutMs = 60_000;
 /** The newer dockerd and containerd that scripts/setup.sh unpacks. */
-const unpacked = resolve(import.meta.dirname, '../../node_modules/.cache/dockerd/usr');
+export const unpacked = resolve(import.meta.dirname, '../../node_modules/.cache/dockerd/usr');
+
+/** The installed dockerd, and the unpacked one. */
+const versions = ['20.10', '26.1'] as const;
+export type DockerdVersion = (typeof versions)[number];
+
+/** @returns the version in `SKEIN_DOCKERD`, or else the test's usual one. */
+export function chosenDockerd(usual: DockerdVersion): DockerdVersion {
+  const wanted = process.env.SKEIN_DOCKERD || usual;
+  const version = versions.find((each) => each === wanted);
+  if (version === undefined) throw new Error(`SKEIN_DOCKERD is "${wanted}": choose ${versions.join(' or ')}`);
+  return version;
+}
 
 /** Address of dockerd's socket on the host. */
 export const dockerdSocket = 'unix:///run/docker.sock';

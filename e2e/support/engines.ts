@@ -2,7 +2,7 @@
 import { readdirSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { type Cluster, eventually } from './cluster.ts';
-import { dockerdSocket, startDockerd } from './dockerd.ts';
+import { type DockerdVersion, dockerdSocket, startDockerd } from './dockerd.ts';
 
 export type Engine = 'skeind' | 'dockerd';
 
@@ -11,11 +11,13 @@ const skeindSocket = 'unix:///run/skein.sock';
 export class Engines {
   readonly #cluster: Cluster;
   readonly #kinds: readonly Engine[];
+  readonly #version: DockerdVersion;
   /** Pids of the dockerds by host. */
   readonly #dockerds = new Map<string, number>();
 
   /** @param kinds the engine of node1, node2 and so on. */
-  constructor(cluster: Cluster, kinds: readonly Engine[]) {
+  constructor(cluster: Cluster, kinds: readonly Engine[], version: DockerdVersion = '20.10') {
+    this.#version = version;
     this.#cluster = cluster;
     this.#kinds = kinds;
   }
@@ -31,7 +33,7 @@ export class Engines {
   /** Starts a host's engine, for the first time or again. */
   async start(host: string): Promise<void> {
     if (this.kind(host) === 'skeind') await this.#cluster.lab.startDaemon(host);
-    else this.#dockerds.set(host, await startDockerd(this.#cluster, host));
+    else this.#dockerds.set(host, await startDockerd(this.#cluster, host, { current: this.#version === '26.1' }));
   }
 
   /** kill -9 of a host's engine. skeind's containers keep running. A dockerd ends its own when it starts again. */

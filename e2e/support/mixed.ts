@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { fromBinary } from '@bufbuild/protobuf';
 import { SessionMessageSchema } from '../../packages/skein/src/swarm/gen/dispatcher_pb.js';
 import { Cluster, eventually } from './cluster.ts';
-import { dockerdLog } from './dockerd.ts';
+import { type DockerdVersion, dockerdLog } from './dockerd.ts';
 import { type Engine, Engines } from './engines.ts';
 
 const managerAddress = '172.31.1.5';
@@ -39,9 +39,9 @@ export class MixedSwarm implements AsyncDisposable {
   /** The workers' join token. */
   token = '';
 
-  private constructor(cluster: Cluster, engines: readonly Engine[]) {
+  private constructor(cluster: Cluster, engines: readonly Engine[], dockerd: DockerdVersion | undefined) {
     this.cluster = cluster;
-    this.engines = new Engines(cluster, engines);
+    this.engines = new Engines(cluster, engines, dockerd);
   }
 
   /**
@@ -51,10 +51,10 @@ export class MixedSwarm implements AsyncDisposable {
   static async start(
     name: string,
     engines: readonly Engine[],
-    { members = engines.length }: { members?: number } = {},
+    { members = engines.length, dockerd }: { members?: number; dockerd?: DockerdVersion } = {},
   ): Promise<MixedSwarm> {
     const cluster = await Cluster.start(name, engines.length, { daemons: false });
-    const swarm = new MixedSwarm(cluster, engines);
+    const swarm = new MixedSwarm(cluster, engines, dockerd);
     try {
       await Promise.all(swarm.hosts.map((host) => swarm.engines.start(host)));
       await cluster.importUbuntu(swarm.hosts, (host) => swarm.engines.docker(host, []));

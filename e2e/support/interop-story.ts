@@ -1,8 +1,6 @@
 /**
- * One swarm with Debian's dockerd 20.10: two dockerd and two skeind nodes. Either kind manages, and containers talk
- * across.
- * There is one swarm for each direction, and its checks build on each other. They read what the docker command line
- * prints.
+ * One swarm of two dockerd and two skeind nodes. Either kind manages, and containers talk across. The checks build on each
+ * other. They read what the docker command line prints.
  */
 import assert from 'node:assert/strict';
 import { X509Certificate } from 'node:crypto';
@@ -10,17 +8,14 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { DoctorReport } from '../packages/skein/src/diagnosis/doctor/index.ts';
-import { eventually, pingResult } from './support/cluster.ts';
-import { rotateKeysAndCertificates } from './support/edit-store.ts';
-import type { Engine } from './support/engines.ts';
-import { GossipTap, networksTold } from './support/gossip-tap.ts';
-import { type Member, MixedSwarm } from './support/mixed.ts';
+import type { DoctorReport } from '../../packages/skein/src/diagnosis/doctor/index.ts';
+import { eventually, pingResult } from './cluster.ts';
+import type { DockerdVersion } from './dockerd.ts';
+import { rotateKeysAndCertificates } from './edit-store.ts';
+import type { Engine } from './engines.ts';
+import { GossipTap, networksTold } from './gossip-tap.ts';
+import { type Member, MixedSwarm } from './mixed.ts';
 
-const pairs: readonly (readonly [manager: Engine, other: Engine])[] = [
-  ['dockerd', 'skeind'],
-  ['skeind', 'dockerd'],
-];
 /** Longer than three heartbeats: the manager gives up on the silent nodes. */
 const partitionMs = 30_000;
 const healingMs = 10_000;
@@ -37,9 +32,11 @@ const sessionMs = 120_000;
 /** Sixteen addresses. A few updates are enough to reuse one. */
 const smallSubnet = '10.77.0.0/28';
 
-for (const [manager, other] of pairs) {
-  test(`${other} nodes in a swarm that ${manager} manages`, async (context) => {
-    await using swarm = await MixedSwarm.start(`interop-${other}`, [manager, other, manager, other]);
+/** Declares the test of one direction. */
+export function testMixedSwarm(manager: Engine, dockerd: DockerdVersion): void {
+  const other = manager === 'dockerd' ? 'skeind' : 'dockerd';
+  test(`${other} nodes in a swarm that ${manager} manages, with dockerd ${dockerd}`, async (context) => {
+    await using swarm = await MixedSwarm.start(`interop-${other}`, [manager, other, manager, other], { dockerd });
     const { cluster, hosts } = swarm;
     // No server answers queries for outside names here.
     cluster.skipFinalChecks('names');
@@ -52,6 +49,7 @@ for (const [manager, other] of pairs) {
         const inspect = (format: string): string =>
           swarm.must('node1', ['node', 'inspect', '--format', format, host]).trim();
         assert.equal(inspect('{{.Description.Engine.EngineVersion}}'), version);
+        if (dockerds.includes(host)) assert.ok(version?.startsWith(`${dockerd}.`), version);
         assert.match(inspect('{{json .Description.Engine.Plugins}}'), /"Name":"overlay"/);
       }
     });
@@ -111,11 +109,11 @@ for (const [manager, other] of pairs) {
     );
 
     await context.test('a standalone container on an attachable network reaches the tasks of both kinds', async () => {
-      const [dockerd = ''] = dockerds;
-      const container = swarm.must(dockerd, 'run -d --name plain --network red ubuntu sleep infinity').trim();
-      const plain = swarm.member(dockerd, container);
+      const [host = ''] = dockerds;
+      const container = swarm.must(host, 'run -d --name plain --network red ubuntu sleep infinity').trim();
+      const plain = swarm.member(host, container);
       await swarm.everyoneTalks('red', 'red', [...swarm.members('red'), plain]);
-      swarm.must(dockerd, 'rm -f plain');
+      swarm.must(host, 'rm -f plain');
       await swarm.rowsAreExact('red');
     });
 
