@@ -28,12 +28,12 @@ const expected: Readonly<Record<string, readonly [node: string, place: string, t
   'small-mtu': ['node2', 'underlay', /largest packet received: 1300 bytes/],
   'wrong-vni': ['node2', 'tunnel', /has VXLAN \d{7}.*should be VXLAN 4097/s],
   'unknown-sender': ['node2', 'peer row', /no row for 10\.0\.1\.\d+/],
-  'wrong-mac': ['node2', 'eth1', /has the MAC address .*:fe.*should be 02:42/s],
+  'wrong-mac': ['node2', 'eth0', /has the MAC address .*:fe.*should be 02:42/s],
   'input-rule': ['node2', 'firewall', /chain INPUT, handle \d+.*ip saddr 10\.0\.1\.\d+ drop/s],
   'closed-port': ['node2', 'program', /no program listens on port 7016/],
   'loopback-only': ['node2', 'program', /listens only on 127\.0\.0\.1:7017/],
   'full-queue': ['node2', 'program', /accept queue of port 7018 is full/],
-  'mesh-return-route': ['node2', 'route', /172\.31\.1\.\d+ is routed to eth\d.*should be routed to eth0/s],
+  'mesh-return-route': ['node2', 'route', /172\.31\.1\.\d+ is routed to eth\d.*should be routed to eth1/s],
   'return-row-deleted': ['node2', 'peer row', /no row for 10\.0\.1\.\d+.*should be 172\.31\.1\.5/s],
 };
 

@@ -4,8 +4,8 @@ import type { Logger } from '../common/index.ts';
 import { ManagedTable } from '../nftables/index.ts';
 import { type DispatchTable, destinations, dispatchShape } from './dispatch.ts';
 import { forgetFlows } from './flows.ts';
-import type { ServiceKey } from './service-table.ts';
-import { ipv6NamespaceTable, isForServices, namespaceTable, returningOfChain, serviceOfChain } from './tables.ts';
+import type { ReturningTasks, ServiceKey } from './service-table.ts';
+import { ipv6NamespaceTable, isForServices, namespaceTable, returningTasksOf, serviceOfChain } from './tables.ts';
 
 export class BalancedNamespace implements Disposable {
   readonly namespace: NetworkNamespace;
@@ -40,15 +40,14 @@ export class BalancedNamespace implements Disposable {
    * Reads the tables of an earlier daemon.
    * @returns services with their tasks, and tasks that answer through the entrance.
    */
-  inherited(): { services: Map<ServiceKey, readonly string[]>; returning: Set<string> } {
+  inherited(): { services: Map<ServiceKey, readonly string[]>; returning: ReturningTasks } {
     const objects = [...this.#table.read(), ...(this.#ipv6Table?.read() ?? [])];
     const services = new Map<ServiceKey, readonly string[]>();
     for (const [chain, addresses] of destinations(objects)) {
       const key = serviceOfChain(chain);
       if (key !== undefined) services.set(key, addresses);
     }
-    const chains = objects.flatMap((object) => ('chain' in object ? object.chain.name : []));
-    return { services, returning: new Set(chains.flatMap((chain) => returningOfChain(chain) ?? [])) };
+    return { services, returning: returningTasksOf(objects) };
   }
 
   /** Whether it has a table, from this or an earlier daemon. */

@@ -6,7 +6,8 @@ import type { TableKeeper } from '../nftables/index.ts';
 import { BalancedNamespace } from './balanced-namespace.ts';
 import type { ConnectTime } from './connect-time/index.ts';
 import type { DispatchTable } from './dispatch.ts';
-import { ipv6Listeners } from './listeners.ts';
+import { forgetDatagrams } from './flows.ts';
+import { ipv6Listeners, udpPortsAt } from './listeners.ts';
 import type { Report } from './problems.ts';
 import { ReturnPath } from './return-path.ts';
 import { type AddressFamily, roundRobinOffset } from './rules.ts';
@@ -38,6 +39,8 @@ export class Client implements Disposable {
   #returnPath: ReturnPath | undefined;
   /** Target ports where the container listened on IPv6 at the last check. */
   #takingIpv6: ReadonlySet<ServiceKey> = new Set();
+  /** Target ports whose UDP server was bound to the ingress address at the last check. */
+  #boundUdpPorts: ReadonlySet<number> = new Set();
 
   private constructor(spec: BalancedClient, kernel: BalancedNamespace, context: ClientContext) {
     this.#spec = spec;
@@ -99,6 +102,7 @@ export class Client implements Disposable {
   apply(spec: BalancedClient): void {
     this.#spec = spec;
     this.#ensureReturnPath();
+    this.#boundUdpPorts = this.#findBoundUdpPorts();
     this.program();
   }
 
@@ -114,7 +118,11 @@ export class Client implements Disposable {
     this.#hasTables = true;
     tables.keep(kernel, `of container ${containerId}`);
     try {
-      const ingress = spec.ingress && { ...spec.ingress, returnPath: this.#returnPath && spec.ingress.returnPath };
+      const ingress = spec.ingress && {
+        ...spec.ingress,
+        returnPath: this.#returnPath && spec.ingress.returnPath,
+        boundUdpPorts: this.#boundUdpPorts,
+      };
       if (this.#translatesServices) this.#writeServices(found, ingress, isAtSocket);
       else if (ingress !== undefined) this.#writeIngress(ingress);
     } catch (error) {
@@ -126,6 +134,18 @@ export class Client implements Disposable {
   findListeners(): void {
     const ports = this.#spec.ingress?.ports ?? [];
     this.#takingIpv6 = ports.length === 0 ? new Set() : ipv6Listeners(this.kernel.namespace, ports);
+  }
+
+  /** Leads datagrams of the mesh to the addresses where the container's servers listen now. */
+  followUdpServers(): void {
+    const found = this.#findBoundUdpPorts();
+    const changed = found.symmetricDifference(this.#boundUdpPorts);
+    const { ingress } = this.#spec;
+    if (changed.size === 0 || ingress === undefined) return;
+    this.#boundUdpPorts = found;
+    this.program();
+    // Clients that keep sending would stay with the former address.
+    forgetDatagrams(this.kernel.namespace, ingress.address, changed, this.#context.logger);
   }
 
   /** Removes the container. */
@@ -152,6 +172,14 @@ export class Client implements Disposable {
     } catch (error) {
       this.#context.report('tasks on this host cannot see client addresses behind the routing mesh', error);
     }
+  }
+
+  #findBoundUdpPorts(): ReadonlySet<number> {
+    const { ingress } = this.#spec;
+    const ports = (ingress?.ports ?? []).filter(({ protocol }) => protocol === 'udp');
+    if (ingress === undefined || ports.length === 0 || this.#returnPath === undefined) return new Set();
+    const bound = udpPortsAt(this.kernel.namespace, ingress.address);
+    return bound.intersection(new Set(ports.map(({ targetPort }) => targetPort)));
   }
 
   #releaseReturnPath(): void {

@@ -75,7 +75,7 @@ export class Clients implements Disposable {
     for (const client of this.#clients.values()) client.program();
   }
 
-  /** Checks which servers listen on IPv6.*/
+  /** Checks at which addresses servers listen. */
   findListeners(): void {
     for (const client of this.#clients.values()) this.#findListeners(client);
   }
@@ -156,8 +156,9 @@ export class Clients implements Disposable {
       const before = client.takesIpv6;
       client.findListeners();
       if (client.takesIpv6 !== before) onIpv6?.();
+      client.followUdpServers();
     } catch (error) {
-      this.#context.report(`cannot find out whether container ${containerId} listens on IPv6`, error);
+      this.#context.report(`cannot find out at which addresses container ${containerId} listens`, error);
     }
   }
 }

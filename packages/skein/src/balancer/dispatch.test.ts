@@ -69,7 +69,11 @@ const tables: fc.Arbitrary<DispatchTable> = fc.oneof(
         gatewaySubnet: '172.18.0.0/16',
       },
       new Map(published.map((port) => [`${port.protocol}-${port.publishedPort}`, isOfIpv6 ? tasks.map(ipv6) : tasks])),
-      [...found.keys()].map((address) => (isOfIpv6 ? ipv6(address) : address)).sort(),
+      new Map(
+        [...found.keys()].map((address) =>
+          isOfIpv6 ? [ipv6(address), ['fd00:7::/64']] : [address, ['10.8.0.0/23', '172.18.0.0/16']],
+        ),
+      ),
       isOfIpv6 ? ipv6Entrance : undefined,
     );
   }),

@@ -50,6 +50,21 @@ export function forgetMoved(
   );
 }
 
+/** Deletes UDP flows that came to this address and were translated to one of these ports. @returns their number. */
+export function forgetDatagrams(
+  namespace: NetworkNamespace,
+  address: string,
+  ports: ReadonlySet<number>,
+  logger: Logger,
+): number {
+  return forget(namespace, logger, (conntrack) =>
+    conntrack.deleteMatching(
+      ({ protocol, original, reply }) =>
+        protocol === IPPROTO_UDP && original.destination === address && ports.has(reply.sourcePort ?? 0),
+    ),
+  );
+}
+
 /** Deletes the flows that were translated to one of these addresses. @returns their number. */
 export function forgetFlows(namespace: NetworkNamespace, targets: ReadonlySet<string>, logger: Logger): number {
   if (targets.size === 0) return 0;

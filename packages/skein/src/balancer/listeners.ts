@@ -1,8 +1,9 @@
 /**
- * Finds out whether servers in a namespace listen on IPv6. Many listen only on IPv4, and IPv6 clients would not reach
- * them.
+ * Finds out at which addresses servers in a namespace listen. Many listen only on IPv4, and IPv6 clients would not reach
+ * them. Some listen at a single address.
  */
 import { closeSync, openSync, readSync } from 'node:fs';
+import { endianness } from 'node:os';
 import { hasCode, type NetworkNamespace } from '@skein/netlink';
 import { portKey, type ServiceKey } from './service-table.ts';
 import type { PortProtocol } from './types.ts';
@@ -27,19 +28,27 @@ export function ipv6Listeners(
   for (const protocol of ['tcp', 'udp'] as const) {
     const wanted = new Set(ports.filter((port) => port.protocol === protocol).map(({ targetPort }) => targetPort));
     if (wanted.size === 0) continue;
-    for (const port of namespace.run(() => listeningPorts(protocol))) {
+    for (const port of namespace.run(() => listeningPorts(protocol, `${protocol}6`, anyAddress))) {
       if (wanted.has(port)) found.add(portKey(protocol, port));
     }
   }
   return found;
 }
 
-function listeningPorts(protocol: 'tcp' | 'udp'): number[] {
+/** @returns the ports where a UDP server in the namespace is bound to exactly this IPv4 address. */
+export function udpPortsAt(namespace: NetworkNamespace, address: string): Set<number> {
+  const bytes = Buffer.from(address.split('.').map(Number));
+  const listed = (endianness() === 'LE' ? bytes.reverse() : bytes).toString('hex').toUpperCase();
+  return new Set(namespace.run(() => listeningPorts('udp', 'udp', listed)));
+}
+
+/** @param wanted an address in the format of /proc/net. */
+function listeningPorts(protocol: 'tcp' | 'udp', file: string, wanted: string): number[] {
   const ports: number[] = [];
-  for (const line of linesOf(`/proc/thread-self/net/${protocol}6`).take(maximumSockets)) {
+  for (const line of linesOf(`/proc/thread-self/net/${file}`).take(maximumSockets)) {
     const [, local = '', , state] = line.trim().split(/\s+/);
     const [address, port = ''] = local.split(':');
-    if (state === listening[protocol] && address === anyAddress) ports.push(Number.parseInt(port, 16));
+    if (state === listening[protocol] && address === wanted) ports.push(Number.parseInt(port, 16));
     // Listening sockets come first. Thousands of connections may follow.
     else if (protocol === 'tcp' && state !== listening.tcp) break;
   }

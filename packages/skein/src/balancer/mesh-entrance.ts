@@ -81,7 +81,12 @@ export class MeshEntrance implements Disposable {
       address: spec.ipv6.gatewayAddress,
       ports: portsWithIpv6(ports),
     };
-    const mesh = spec && { address: spec.gatewayAddress, ports: services.table.publishers(spec.networkId), ipv6 };
+    const mesh = spec && {
+      address: spec.gatewayAddress,
+      ingressSubnet: spec.ingressSubnet,
+      ports: services.table.publishers(spec.networkId),
+      ipv6,
+    };
     meshPorts.set(mesh).catch((error) => report('cannot publish the ports of the routing mesh', error));
   }
 
@@ -89,9 +94,9 @@ export class MeshEntrance implements Disposable {
     if (this.#open === undefined) return;
     const { spec, kernel } = this.#open;
     const returning = this.#options.services.table.returning(spec.networkId);
-    kernel.apply(entranceTable(spec, onlyOf('ipv4', ports), ofFamily('ipv4', returning)));
+    kernel.apply(entranceTable(spec, onlyOf('ipv4', ports), returning));
     if (spec.ipv6 === undefined) return;
-    kernel.apply(entranceTable(spec, onlyOf('ipv6', ports), ofFamily('ipv6', returning), spec.ipv6));
+    kernel.apply(entranceTable(spec, onlyOf('ipv6', ports), returning, spec.ipv6));
   }
 }
 

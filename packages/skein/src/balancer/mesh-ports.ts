@@ -23,6 +23,8 @@ export interface Ipv6Mesh {
 interface Mesh {
   /** Plain address of the entrance. */
   readonly address: string;
+  /** CIDR. The entrance would send its answers to clients in this subnet into the ingress network. */
+  readonly ingressSubnet?: string | undefined;
   /** Published port → name of its service. */
   readonly ports: ReadonlyMap<ServiceKey, string>;
   readonly ipv6: Ipv6Mesh | undefined;
@@ -105,8 +107,10 @@ export class MeshPorts implements Disposable {
   }
 
   async #synchronize(): Promise<void> {
-    const { address = '', ports = new Map<ServiceKey, string>() } = this.#mesh ?? {};
-    const wanted = new Map([...ports.keys()].map((key) => [key, toEntrance(key, address)]));
+    const { address = '', ingressSubnet: masqueradedSubnet, ports = new Map<ServiceKey, string>() } = this.#mesh ?? {};
+    const wanted = new Map<ServiceKey, Publication>(
+      [...ports.keys()].map((key) => [key, { ...toEntrance(key, address), masqueradedSubnet }]),
+    );
     for (const [key, publication] of this.#adopted) {
       if (wanted.has(key)) this.#adopted.delete(key);
       else wanted.set(key, publication);

@@ -12,6 +12,7 @@ import {
   writeSysctl,
 } from '@skein/netlink';
 import { silentLogger } from '../common/index.ts';
+import { eventually } from '../common/testing.ts';
 import { macOfAddress } from '../network/index.ts';
 import { createLoadBalancer } from './balancer.ts';
 import { entranceOf, greeting, TestSegment, ToldGossip } from './testing.ts';
@@ -132,9 +133,10 @@ function trackConnections(namespace: NetworkNamespace): void {
 async function publish(
   { segment, gossip }: Awaited<ReturnType<typeof scene>>,
   returnsToEntrance: boolean,
+  masqueradedSubnets: readonly string[] = [],
 ): Promise<void> {
   const ingressPorts = ports.map((each) => ({ ...each, name: '' }));
-  gossip.tell(taskAddress, { virtualIp: '', ingressPorts, returnsToEntrance });
+  gossip.tell(taskAddress, { virtualIp: '', ingressPorts, returnsToEntrance, masqueradedSubnets });
   for (let tries = 0; tries < wait.tries; tries++) {
     if ((await greeting(segment.get('host'), '127.0.0.1', publishedPort)).startsWith('task')) return;
     await sleep(wait.ms);
@@ -142,9 +144,9 @@ async function publish(
   assert.fail('the published port does not answer');
 }
 
-/** Starts a UDP server at all addresses. It answers with its name and the client's address. */
-async function sayWhoAsks(namespace: NetworkNamespace, name = ''): Promise<AsyncDisposable> {
-  const socket = await udpSocketIn(namespace, { address: '0.0.0.0', port: targetPort });
+/** Starts a UDP server, by default at all addresses. It answers with its name and the client's address. */
+async function sayWhoAsks(namespace: NetworkNamespace, name = '', at = '0.0.0.0'): Promise<AsyncDisposable> {
+  const socket = await udpSocketIn(namespace, { address: at, port: targetPort });
   socket.on('message', (_data, { address, port }) => socket.send(`${name} ${address}`.trim(), port, address));
   return { [Symbol.asyncDispose]: async () => void socket.close() };
 }
@@ -186,6 +188,43 @@ test('a task on another host sees the addresses of its clients, over TCP and UDP
     'task 10.88.0.4',
     'for localhost, the task sees the node',
   );
+});
+
+test("clients in the task's subnets or the ingress network's are masqueraded, also by a restarted daemon", async () => {
+  const parts = { entrance: { ingressSubnet: subnet } };
+  const all = await scene('subnets', parts);
+  await using segment = all.segment;
+  await using _server = await sayWhoAsks(segment.get('task'));
+  const outside = segment.get('outside');
+  // The task and the entrance have the first two addresses themselves.
+  const hidden = ['172.28.9.2', '10.88.0.4', '172.28.9.77', '10.88.0.77'];
+  using route = RouteSocket.open(outside);
+  for (const address of hidden) route.addresses.add({ index: 1, address, prefixLength: 32 });
+  defaultRoute(segment.get('host'), client);
+  const assertSeen = async (): Promise<void> => {
+    for (const address of hidden) assert.equal(await ask(outside, address, 0, hosts.asked), '10.88.0.4', address);
+    assert.equal(await ask(outside, client, 0, hosts.asked), client);
+  };
+  {
+    await using balancer = all.balancer;
+    await publish(all, true, ['172.28.9.0/24', 'fd00:29::/64']);
+    await assertSeen();
+    assert.deepEqual(balancer.inspect().repairs, []);
+  }
+  await using _restarted = startBalancer(segment, new ToldGossip(), parts);
+  await assertSeen();
+});
+
+test('a UDP server that is bound to the ingress address alone sees its clients', async () => {
+  const all = await scene('bound');
+  await using segment = all.segment;
+  await using _balancer = all.balancer;
+  await publish(all, true);
+  const isAnswered = async () => (await ask(segment.get('outside'), client, 5002, hosts.asked)) === client;
+  for (const address of ['0.0.0.0', taskAddress, '0.0.0.0']) {
+    await using _server = await sayWhoAsks(segment.get('task'), '', address);
+    await eventually(`the server at ${address} answers`, isAnswered);
+  }
 });
 
 test('equal flows through two entrances are separate, and each gets its answers through its own entrance', async () => {
@@ -357,6 +396,10 @@ test('IPv6 clients are forwarded with their addresses to a task that listens on 
   );
   assert.equal(await greeting(host, '::1', publishedPort), 'task 10.88.0.4', 'for localhost, the task sees the node');
   assert.equal(await greeting(outside, hosts.asked, publishedPort), `task ${client}`, 'IPv4 as before');
+  all.gossip.tell(taskAddress, { ...record, masqueradedSubnets: ['fd00:6::/64'] });
+  await hear(outside, `task ${six.entrance}`);
+  all.gossip.tell(taskAddress, record);
+  await hear(outside, `task ${six.client}`);
   all.gossip.tell(taskAddress, { ...record, returnsToEntrance: false });
   await hear(outside, `task ${six.entrance}`);
   all.gossip.tell('10.88.0.12', { virtualIp: '', ingressPorts });

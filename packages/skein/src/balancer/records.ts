@@ -1,9 +1,10 @@
 /** Decodes the parts of EndpointRecords and PeerRecords that the balancer needs. */
 import { isIPv4, isIPv6 } from 'node:net';
 import { fromBinary } from '@bufbuild/protobuf';
-import { normalizeAddress } from '@skein/netlink';
+import { type Family, normalizeAddress } from '@skein/netlink';
 import { type EndpointRecord, PortConfig_Protocol } from '../discovery/gen/agent_pb.js';
 import { PeerRecordSchema } from '../network/gen/overlay_pb.js';
+import { readSubnets } from './masqueraded-subnets.ts';
 import type { BackendRecord } from './service-table.ts';
 
 const protocolNames = {
@@ -24,7 +25,7 @@ export function backendOf(record: EndpointRecord): BackendRecord | undefined {
       return name === undefined || publishedPort === 0 ? [] : [{ protocol: name, publishedPort }];
     }),
     isDisabled: record.serviceDisabled,
-    returnsToEntrance: record.returnsToEntrance,
+    ...returnOf(record, 'ipv4'),
   };
 }
 
@@ -33,7 +34,16 @@ export function ipv6BackendOf(record: EndpointRecord): BackendRecord | undefined
   const address = ipv6Of(record.endpointIpv6);
   const ofIpv4 = backendOf(record);
   if (ofIpv4 === undefined || address === undefined) return undefined;
-  return { ...ofIpv4, virtualIp: ipv6Of(record.virtualIpv6) ?? '', address };
+  return { ...ofIpv4, ...returnOf(record, 'ipv6'), virtualIp: ipv6Of(record.virtualIpv6) ?? '', address };
+}
+
+/** If the subnets are invalid, all clients are masqueraded, which always works. */
+function returnOf(
+  record: EndpointRecord,
+  family: Family,
+): Pick<BackendRecord, 'returnsToEntrance' | 'masqueradedSubnets'> {
+  const masqueradedSubnets = record.returnsToEntrance ? readSubnets(record.masqueradedSubnets, family) : undefined;
+  return { returnsToEntrance: masqueradedSubnets !== undefined, masqueradedSubnets };
 }
 
 function ipv6Of(text: string): string | undefined {

@@ -71,6 +71,11 @@ const ofSubnet = (field: 'saddr' | 'daddr', subnet: string, op: '==' | '!='): Nf
 /** @param subnet in CIDR notation. */
 export const fromSubnet = (subnet: string, op: '==' | '!=' = '=='): NftStatement => ofSubnet('saddr', subnet, op);
 export const toSubnet = (subnet: string): NftStatement => ofSubnet('daddr', subnet, '==');
+/** @returns the subnet that a statement matches, in CIDR notation. */
+export function subnetOfStatement({ match }: NftStatement): string | undefined {
+  const { prefix } = (match as { right?: { prefix?: { addr: string; len: number } } } | undefined)?.right ?? {};
+  return prefix && `${prefix.addr}/${prefix.len}`;
+}
 export const isTranslated = isIn('status', 'dnat');
 /**
  * Excludes ::1 and link-local clients (RFC 4291), which cannot be reached from another link. Their packets are not

@@ -54,7 +54,7 @@ test('a task adopted from an earlier daemon disappears with its record', () => {
   for (const order of ['before', 'after', 'instead'] as const) {
     const table = new ServiceTable();
     const adopt = () =>
-      table.adopt(network, 'tcp-80', ['10.0.0.5'], { until: 60_000, returning: new Set(['10.0.0.5']) });
+      table.adopt(network, 'tcp-80', ['10.0.0.5'], { until: 60_000, returning: new Map([['10.0.0.5', []]]) });
     if (order !== 'after') adopt();
     if (order !== 'instead') table.set(network, 'a', record('10.0.0.5'), 0);
     if (order === 'after') adopt();

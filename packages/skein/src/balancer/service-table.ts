@@ -25,7 +25,12 @@ export interface BackendRecord {
    * The task answers through the entrance that forwarded the request. So the entrance can keep the client's address.
    */
   readonly returnsToEntrance: boolean;
+  /** Clients in these subnets (CIDR) are masqueraded all the same. */
+  readonly masqueradedSubnets?: readonly string[] | undefined;
 }
+
+/** Address of a task that answers through the entrance → subnets of clients that are masqueraded all the same. */
+export type ReturningTasks = ReadonlyMap<string, readonly string[]>;
 
 interface Row {
   readonly record: BackendRecord;
@@ -104,7 +109,7 @@ export class ServiceTable {
     networkId: string,
     key: ServiceKey,
     addresses: readonly string[],
-    { until, returning }: { until: number; returning: ReadonlySet<string> },
+    { until, returning }: { until: number; returning: ReturningTasks },
   ): void {
     const network = this.#network(networkId);
     const current = new Set([...network.rows.values()].filter(isCurrent).map(({ record }) => record.address));
@@ -113,8 +118,8 @@ export class ServiceTable {
       const [protocol, port] = key.split('-') as [PortProtocol, string | undefined];
       const virtualIp = port === undefined ? key : '';
       const ports = port === undefined ? [] : [{ protocol, publishedPort: Number(port) }];
-      const returnsToEntrance = returning.has(address);
-      const record = { virtualIp, serviceName: '', address, ports, isDisabled: false, returnsToEntrance };
+      const answers = { returnsToEntrance: returning.has(address), masqueradedSubnets: returning.get(address) };
+      const record = { virtualIp, serviceName: '', address, ports, isDisabled: false, ...answers };
       setRow(network, `adopted ${key} ${address}`, { record, lostUntil: until });
     }
   }
@@ -191,11 +196,15 @@ export class ServiceTable {
     return names;
   }
 
-  /** @returns the sorted addresses of tasks whose records all say that they answer through the entrance. */
-  returning(networkId: string): string[] {
+  /** @returns the tasks whose records all say that they answer through the entrance. */
+  returning(networkId: string): ReturningTasks {
     const records = [...(this.#networks.get(networkId)?.rows.values() ?? [])].map(({ record }) => record);
-    const others = new Set(records.filter((record) => !record.returnsToEntrance).map(({ address }) => address));
-    return [...this.addresses(networkId)].filter((address) => !others.has(address)).sort();
+    const tasks = new Map<string, readonly string[]>();
+    for (const [address, own] of Map.groupBy(records, (record) => record.address)) {
+      if (!own.every((record) => record.returnsToEntrance)) continue;
+      tasks.set(address, [...new Set(own.flatMap((record) => record.masqueradedSubnets ?? []))].sort());
+    }
+    return tasks;
   }
 
   /** @returns the addresses of all tasks, including those that get no new flows. */

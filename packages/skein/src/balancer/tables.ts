@@ -33,6 +33,7 @@ import {
   refuse,
   roundRobinOffset,
   sourceTranslation,
+  subnetOfStatement,
   toAddress,
   toLoopback,
   toPort,
@@ -41,7 +42,7 @@ import {
   translateTo,
   transport,
 } from './rules.ts';
-import { portKey, type ServiceKey } from './service-table.ts';
+import { portKey, type ReturningTasks, type ServiceKey } from './service-table.ts';
 import type { EntranceAddresses, IngressEntrance, IngressTarget, PortProtocol, ReturnPathSpec } from './types.ts';
 
 /** In containers and at the entrance. The table `skein` on the host belongs to `network/`. */
@@ -73,9 +74,15 @@ export const isForServices = (objects: readonly NftObject[]): boolean =>
 const chainOfAddress = (kind: string, address: string): string => `${kind}-${address.replaceAll(':', '_')}`;
 
 const returningChain = (address: string): string => chainOfAddress('returning', address);
-/** @returns the address of the task of a `returning` chain, or undefined for other chains. */
-export function returningOfChain(chain: string): string | undefined {
-  return /^returning-(.+)$/.exec(chain)?.[1]?.replaceAll('_', ':');
+/** Reads the `returning` chains of an entrance. @param objects as listed by the kernel. */
+export function returningTasksOf(objects: readonly NftObject[]): ReturningTasks {
+  const tasks = new Map<string, readonly string[]>();
+  for (const { chain, expr } of objects.flatMap((object) => ('rule' in object ? object.rule : []))) {
+    const address = /^returning-(.+)$/.exec(chain)?.[1]?.replaceAll('_', ':');
+    if (address === undefined) continue;
+    tasks.set(address, [...(tasks.get(address) ?? []), ...expr.flatMap((each) => subnetOfStatement(each) ?? [])]);
+  }
+  return tasks;
 }
 
 const translation = (hook: 'prerouting' | 'output') => ({ type: 'nat', hook, prio: priority.destinationNat }) as const;
@@ -146,13 +153,15 @@ function virtualIps(
   acceptedIn?: string,
 ): { base: BaseBuilder; branches: Map<string, Branch> } {
   const offset = roundRobinOffset(containerId);
+  const filter = { type: 'filter', prio: priority.filter } as const;
   const base = new BaseBuilder({ ...namespaceTable, family })
     .dispatch(servicesMap, addressType[family])
     .dispatch(refusedMap, addressType[family])
     .chain('output', translation('output'), [dispatchByAddress(servicesMap, family)])
-    .chain('refusal', { type: 'filter', hook: 'output', prio: priority.filter }, [
-      dispatchByAddress(refusedMap, family),
-    ]);
+    .chain('refusal', { ...filter, hook: 'output' }, [dispatchByAddress(refusedMap, family)])
+    // The container may be a router, as a VPN server is for its clients.
+    .chain('forwarded', translation('prerouting'), [dispatchByAddress(servicesMap, family)])
+    .chain('forwarded-refusal', { ...filter, hook: 'forward' }, [dispatchByAddress(refusedMap, family)]);
   const branches = new Map<string, Branch>();
   for (const [key, tasks] of services) {
     const rules = tasks.length === 0 ? refuse(family) : balance(tasks, offset);
@@ -193,7 +202,7 @@ const ipv6ReturnPath = (path: ReturnPathSpec | undefined): ReturnPathSpec | unde
 function addIngress(
   base: BaseBuilder,
   branches: Map<string, Branch>,
-  { ports, returnPath: whole }: IngressTarget,
+  { ports, returnPath: whole, boundUdpPorts }: IngressTarget,
   address: string,
   returnPath: ReturnPathSpec | undefined,
 ): void {
@@ -212,8 +221,9 @@ function addIngress(
   for (const { protocol, publishedPort, targetPort } of ports) {
     // With IPv6, a link has several addresses, so the target address is explicit.
     const rules = isIPv6(address) ? [translateTo(address, protocol, targetPort)] : [redirectTo(protocol, targetPort)];
-    // A UDP answer has the source address of the outgoing route. So the request must arrive at that address.
-    if (returnPath !== undefined && protocol === 'udp') {
+    // A UDP answer from an unbound socket has the source address of the outgoing route. So the request must arrive there.
+    const isBound = !isIPv6(address) && boundUdpPorts?.has(targetPort) === true;
+    if (returnPath !== undefined && protocol === 'udp' && !isBound) {
       rules.unshift([
         fromSubnet(returnPath.subnet, '!='),
         ...translateTo(returnPath.gatewayAddress, protocol, targetPort),
@@ -243,13 +253,13 @@ function addReturnPath(base: BaseBuilder, { interfaceName, subnet }: ReturnPathS
 
 /**
  * The table of the mesh's entrance. It translates published ports to tasks on the ingress network. A task in
- * `returning` sees the client's own address. All others see the load-balancer address of this node. So do tasks whose
+ * `returning` sees the client's own address, unless it is in one of the task's subnets. All others see the load-balancer address of this node. So do tasks whose
  * client is the host itself or one of its containers, because the host has masqueraded them.
  */
 export function entranceTable(
   { networkNamespace, ingressInterface, ...ipv4 }: IngressEntrance,
   ports: ReadonlyMap<ServiceKey, readonly string[]>,
-  returning: readonly string[],
+  returning: ReturningTasks,
   addresses: EntranceAddresses = ipv4,
 ): DispatchTable {
   const { loadBalancerAddress, gatewaySubnet } = addresses;
@@ -277,8 +287,13 @@ export function entranceTable(
     );
   const offset = roundRobinOffset(networkNamespace);
   const branches = new Map<string, Branch>();
-  for (const address of returning) {
-    const rules = [[transport(returnedProtocols), accept], [asNode]];
+  for (const [address, subnets] of returning) {
+    if (isIPv6(address) !== (family === 'ip6')) continue;
+    const rules = [
+      ...subnets.map((subnet) => [fromSubnet(subnet), asNode]),
+      [transport(returnedProtocols), accept],
+      [asNode],
+    ];
     branches.set(returningChain(address), { map: returningMap, key: address, rules });
   }
   for (const [service, tasks] of ports) {
@@ -300,6 +315,8 @@ export interface Publication {
   readonly address: string;
   readonly targetPort: number;
   readonly bridge: string;
+  /** Clients in this subnet (CIDR) are masqueraded, because the target has the subnet on another link. */
+  readonly masqueradedSubnet?: string | undefined;
 }
 
 /**
@@ -320,6 +337,11 @@ export function hostTable(table: TableName, publications: readonly Publication[]
     ...(isIpv4 ? [[outgoing(bridge), fromLoopback, masquerade]] : []),
     [incoming(bridge), outgoing(bridge), isTranslated, masquerade],
   ]);
+  const hidden = new Map(
+    publications.flatMap(({ address, masqueradedSubnet: subnet }) => (subnet ? [[address, subnet] as const] : [])),
+  );
+  for (const [address, subnet] of hidden)
+    returning.push([toAddress(address), fromSubnet(subnet), isTranslated, masquerade]);
   base
     .chain('prerouting', translation('prerouting'), forward)
     .chain('output', translation('output'), forward)

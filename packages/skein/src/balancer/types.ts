@@ -35,6 +35,8 @@ export interface IngressTarget {
   readonly ports: readonly IngressPort[];
   /** Lets the task see the addresses of its clients. Without it, the task sees the address of the entrance instead. */
   readonly returnPath?: ReturnPathSpec | undefined;
+  /** Target ports whose UDP server is bound to `address`. The balancer finds them itself. */
+  readonly boundUdpPorts?: ReadonlySet<number> | undefined;
 }
 
 /**
@@ -64,6 +66,8 @@ export interface IngressEntrance {
   /** Its interface on the ingress network, and its address there, which is the load-balancer address of this node. */
   readonly ingressInterface: string;
   readonly loadBalancerAddress: string;
+  /** The subnet of the ingress network in CIDR notation. */
+  readonly ingressSubnet?: string | undefined;
   /** Its address on docker_gwbridge, and the subnet of that network in CIDR notation. */
   readonly gatewayAddress: string;
   readonly gatewaySubnet: string;

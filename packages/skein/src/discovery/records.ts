@@ -21,6 +21,7 @@ export function recordOf(endpoint: PublishedEndpoint, isDisabled: boolean): Endp
     taskAliases: [...endpoint.taskAliases],
     serviceDisabled: isDisabled,
     returnsToEntrance: endpoint.returnsToEntrance ?? false,
+    masqueradedSubnets: [...(endpoint.masqueradedSubnets ?? [])],
     endpointIpv6: endpoint.endpointIpv6 ?? '',
     virtualIpv6: endpoint.virtualIpv6 ?? '',
   });

@@ -55,6 +55,8 @@ export interface PublishedEndpoint {
   readonly taskAliases: readonly string[];
   /** On the ingress network: the task sends its answers back through the entrance that forwarded the request. */
   readonly returnsToEntrance?: boolean;
+  /** With `returnsToEntrance`: clients in these subnets (CIDR) are masqueraded all the same. */
+  readonly masqueradedSubnets?: readonly string[];
   /** The network exists only on this host, such as a bridge. Its names are not gossiped. */
   readonly local?: boolean;
 }

@@ -9,15 +9,18 @@ import { hostPortsOf, protocolName } from './host-ports.ts';
 import { nodePlace } from './node-network.ts';
 import { isOverlay, overlayPlace } from './overlay-network.ts';
 
-/** Service label: `masquerade` makes every entrance of the mesh replace clients' addresses with its own, as Docker does. */
+/**
+ * Service label: `masquerade` makes every entrance of the mesh replace clients' addresses with its own, as Docker does.
+ * `client` keeps them.
+ */
 const ingressSourceLabel = 'skein.ingress.source';
-const masqueradedSource = 'masquerade';
 
 /** @returns the network of a task's container. @throws Error if the manager has not given it an address. */
 export function taskNetworkSpec(
   task: Task,
   container: { id: string; hostname: string; hostConfig: HostConfig },
 ): ContainerNetworkSpec {
+  const filtersPackets = mayFilterPackets(container.hostConfig);
   return {
     containerId: container.id,
     containerName: taskNameOf(task),
@@ -25,8 +28,8 @@ export function taskNetworkSpec(
     networks: placesOf(task),
     settings: container.hostConfig,
     exposedPorts: [],
-    filtersPackets: mayFilterPackets(container.hostConfig),
-    service: serviceOf(task),
+    filtersPackets,
+    service: serviceOf(task, filtersPackets),
   };
 }
 
@@ -57,7 +60,8 @@ function placesOf(task: Task): NetworkPlace[] {
   });
 }
 
-function serviceOf({ serviceId, serviceAnnotations, endpoint }: Task): ServiceMembership {
+function serviceOf({ serviceId, serviceAnnotations, endpoint }: Task, filtersPackets: boolean): ServiceMembership {
+  const source = serviceAnnotations?.labels[ingressSourceLabel];
   const ingressPorts = (endpoint?.ports ?? []).filter(
     ({ publishMode }) => publishMode === PortConfig_PublishMode.INGRESS,
   );
@@ -71,6 +75,7 @@ function serviceOf({ serviceId, serviceAnnotations, endpoint }: Task): ServiceMe
       targetPort,
       publishedPort,
     })),
-    hidesClients: serviceAnnotations?.labels[ingressSourceLabel] === masqueradedSource,
+    // A container's own routes and firewall, such as a VPN's, expect clients of the mesh in a local subnet.
+    hidesClients: source === 'masquerade' || (filtersPackets && source !== 'client'),
   };
 }

@@ -6,6 +6,7 @@ import type { EndpointSpec, OverlayDriver, SandboxState } from '../network/types
 import { twinAddress, withIpv6Twin } from './ingress-twin.ts';
 import { interfaceNames, placeInterfaces } from './interface-names.ts';
 import type { ContainerNamespaces } from './namespaces.ts';
+import { byEndpointOrder } from './network-order.ts';
 import { gatewayKey, networkIdOf, type SandboxRecord, type SandboxRecords } from './records.ts';
 import type { Topology } from './topology.ts';
 import type { ContainerNetworkSpec, NodeEndpoint } from './types.ts';
@@ -29,10 +30,10 @@ export class ContainerInterfaces {
   }
 
   /** @returns the record for the spec. Existing endpoints keep their addresses and interfaces. */
-  plan(spec: ContainerNetworkSpec, before: SandboxRecord | undefined): SandboxRecord {
+  plan(wanted: ContainerNetworkSpec, before: SandboxRecord | undefined): SandboxRecord {
     const { nodeNetworks } = this.#parts;
     const bridgeEndpoints: Record<string, NodeEndpoint> = {};
-    for (const place of spec.networks) {
+    for (const place of wanted.networks) {
       if (place.kind !== 'bridge') continue;
       const network =
         nodeNetworks.find(place.networkId) ??
@@ -42,6 +43,7 @@ export class ContainerInterfaces {
       bridgeEndpoints[network.id] =
         before?.bridgeEndpoints[network.id] ?? nodeNetworks.allocate(network, place.request, used);
     }
+    const spec = continued({ ...wanted, networks: this.#topology.sorted(wanted, byEndpointOrder) }, before?.spec);
     const interfaces = this.#topology.interfaces(spec);
     const positions = placeInterfaces(interfaces, before?.positions ?? {});
     interfaceNames(interfaces, positions);
@@ -123,6 +125,24 @@ export class ContainerInterfaces {
       return [{ network, address, ipv6Address, aliases, ...numbered, ...(mac && { mac }) }];
     });
   }
+}
+
+/**
+ * @returns the spec with the choices that a running container's connections depend on, also if an earlier release made them.
+ * Its default gateway only changes together with its networks.
+ */
+function continued(spec: ContainerNetworkSpec, before: ContainerNetworkSpec | undefined): ContainerNetworkSpec {
+  if (before === undefined) return spec;
+  const places = new Map(spec.networks.map((place) => [networkIdOf(place), place]));
+  const kept = before.networks.flatMap((place) => places.get(networkIdOf(place)) ?? []);
+  const isUnchanged = kept.length === spec.networks.length && kept.length === before.networks.length;
+  const { service } = spec;
+  return {
+    ...spec,
+    networks: isUnchanged ? kept : spec.networks,
+    filtersPackets: spec.filtersPackets || before.filtersPackets,
+    service: service && { ...service, hidesClients: before.service?.hidesClients ?? service.hidesClients },
+  };
 }
 
 /** Applies the sysctls that the endpoints' driver options contain. @throws SkeinError InvalidArgument if one does not work. */

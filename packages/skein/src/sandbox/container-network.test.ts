@@ -9,6 +9,7 @@ import { NodeNetworks } from '../network/index.ts';
 import { type TestHost, TestUnderlay, testNetwork } from '../network/testing.ts';
 import { ContainerNetwork } from './container-network.ts';
 import { ContainerNamespaces } from './namespaces.ts';
+import { SandboxRecords } from './records.ts';
 import type { ContainerNetworkSpec, NetworkPlace, ServiceMembership } from './types.ts';
 
 const logger = silentLogger();
@@ -163,4 +164,32 @@ test('a container without a network only has lo, and does not need the overlay d
   assert.deepEqual(place.host.driver.sandboxes(), []);
   await daemon.network.down('a'.repeat(64));
   assert.equal(NetworkNamespace.exists(networkNamespace), false);
+});
+
+test('networks are ordered by priority, internal ones last, and by name; a running container keeps its order', async (context) => {
+  const place = await scene(context, 'order');
+  const overlay = (number: number, name: string, gatewayPriority = 0): NetworkPlace => ({
+    kind: 'overlay',
+    network: { ...testNetwork(number), name, internal: name === 'internal' },
+    address: `10.77.${number}.3/24`,
+    aliases: [],
+    gatewayPriority,
+  });
+  const networks = [overlay(91, 'proxy'), overlay(92, 'internal'), overlay(93, 'app'), overlay(94, 'zoo', 1)];
+  const spec = specOf('a', { networks, service });
+  const namesIn = ({ network }: { network: ContainerNetwork }) =>
+    network.endpoints(spec.containerId).map(({ networkName }) => networkName);
+  {
+    await using daemon = await daemonOn(place);
+    await daemon.network.up(spec);
+    assert.deepEqual(namesIn(daemon), ['zoo', 'app', 'proxy', 'internal']);
+  }
+  // Earlier releases stored the networks as they were given, and let every task see its clients.
+  const records = new SandboxRecords(join(place.host.stateDirectory, 'containers'), logger);
+  for (const record of records.all()) records.save({ ...record, spec });
+  await using daemon = await daemonOn(place, [spec.containerId]);
+  await daemon.network.up({ ...spec, service: { ...service, hidesClients: true } });
+  assert.deepEqual(namesIn(daemon), ['proxy', 'internal', 'app', 'zoo']);
+  assert.equal(daemon.network.inspect()[0]?.service?.hidesClients, false);
+  await daemon.network.down(spec.containerId);
 });

@@ -4,7 +4,7 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { NetworkNamespace } from '@skein/netlink';
-import { forgetFlows } from '../balancer/index.ts';
+import { coveringSubnets, forgetFlows } from '../balancer/index.ts';
 import type { LoadBalancer } from '../balancer/types.ts';
 import { errorText, type Logger, SkeinError } from '../common/index.ts';
 import type { ResolvConf } from '../discovery/index.ts';
@@ -18,6 +18,7 @@ import { type HostFilesOptions, hostNetworkFiles, isolatedFiles, resolverOf, san
 import { ingressSandboxId } from './ingress-entrance.ts';
 import { interfaceNames } from './interface-names.ts';
 import { type ContainerNamespaces, sandboxIdOf } from './namespaces.ts';
+import { bySearchOrder } from './network-order.ts';
 import { PublishedPorts } from './published-ports.ts';
 import { type ConnectedContainer, networkIdOf, type SandboxRecord, SandboxRecords } from './records.ts';
 import { Topology } from './topology.ts';
@@ -119,12 +120,27 @@ export class ContainerNetwork implements Disposable {
     if (isIsolated(spec)) {
       return { networkNamespace, ...isolatedFiles(name, this.#filesOptions(spec.settings)) };
     }
-    const own = this.#topology.endpoints(record).filter(({ isIngress }) => !isIngress);
+    // As in Docker, a network that is connected later comes last, so the hostname keeps its first address.
+    const positionOf = ({ networkId }: Endpoint): number => record.positions[networkId] ?? 0;
+    const own = this.#topology
+      .endpoints(record)
+      .filter(({ isIngress }) => !isIngress)
+      .sort((a, b) => positionOf(a) - positionOf(b));
     // Nobody asked for the gateway's IPv6 address, and scripts expect one address from `hostname -i`.
     const gateway = sandbox?.gateway ? plainAddresses(sandbox.gateway).slice(0, 1) : [];
     const addresses = own.length > 0 ? own.flatMap(plainAddresses) : gateway;
     const files = sandboxFiles(name, addresses, this.#filesOptions(spec.settings));
     return { networkNamespace, ...files };
+  }
+
+  /** Call it before a container with CAP_NET_ADMIN joins this namespace: it may filter and forward packets there. */
+  async allowFiltering(networkNamespace: string): Promise<void> {
+    const { namespaces, overlay } = this.#options;
+    const owner = this.#records.all().find(({ spec }) => namespaces.path(spec.containerId) === networkNamespace);
+    if (owner === undefined || owner.spec.filtersPackets) return;
+    const record = { ...owner, spec: { ...owner.spec, filtersPackets: true } };
+    this.#records.save(record);
+    if (!isIsolated(record.spec)) await this.#serve(record, overlay.sandbox(record.spec.containerId));
   }
 
   /** For a container in the host's network. */
@@ -159,7 +175,8 @@ export class ContainerNetwork implements Disposable {
       }
       const endpointIpv6 = balancer.takesIpv6(containerId) ? published.endpointIpv6 : undefined;
       const returnsToEntrance = balancer.returnsToEntrance(containerId);
-      discovery.publish({ ...published, endpointIpv6, returnsToEntrance });
+      const masqueradedSubnets = returnsToEntrance ? coveringSubnets(this.#topology.subnets(record)) : [];
+      discovery.publish({ ...published, endpointIpv6, returnsToEntrance, masqueradedSubnets });
     }
   }
 
@@ -238,7 +255,7 @@ export class ContainerNetwork implements Disposable {
     return this.#records.get(containerId)?.ports ?? [];
   }
 
-  /** @returns the container's endpoints, eth0 first. */
+  /** @returns the container's endpoints, in the order of its networks. */
   endpoints(containerId: string): readonly EndpointView[] {
     const record = this.#records.get(containerId);
     return record ? this.#topology.endpoints(record) : [];
@@ -341,7 +358,8 @@ export class ContainerNetwork implements Disposable {
   #resolver(record: SandboxRecord, sandbox: SandboxState | undefined): Resolver {
     const { spec } = record;
     const own = spec.settings.Dns ?? [];
-    const endpoints = this.#topology.endpoints(record).filter(({ isIngress }) => !isIngress);
+    const inOrder = { ...record, spec: { ...spec, networks: this.#topology.sorted(spec, bySearchOrder) } };
+    const endpoints = this.#topology.endpoints(inOrder).filter(({ isIngress }) => !isIngress);
     const searched = ({ networkId, networkName }: Endpoint) => ({ id: networkId, name: networkName });
     return {
       containerId: spec.containerId,

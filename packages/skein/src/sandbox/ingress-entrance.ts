@@ -108,6 +108,7 @@ export class IngressEntrance implements AsyncDisposable {
       networkNamespace: sandbox.networkNamespace,
       ingressInterface: endpoint.interfaceName,
       loadBalancerAddress: plainAddress(address),
+      ingressSubnet: address,
       gatewayAddress: plainAddress(sandbox.gateway.address),
       gatewaySubnet: sandbox.gateway.address,
       ipv6: ipv6Of(sandbox, ipv6Address),

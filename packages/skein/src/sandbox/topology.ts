@@ -8,10 +8,12 @@ import {
   isClosed,
   type NodeNetworks,
   plainAddress,
+  subnetsOf,
 } from '../network/index.ts';
 import type { OverlayDriver } from '../network/types.ts';
 import type { Endpoint } from './endpoint.ts';
 import type { WantedInterface } from './interface-names.ts';
+import type { NetworkRank } from './network-order.ts';
 import type { PortTarget } from './published-ports.ts';
 import { gatewayKey, networkIdOf, type SandboxRecord } from './records.ts';
 import type { ContainerNetworkSpec, NetworkPlace, NodeNetwork } from './types.ts';
@@ -32,7 +34,20 @@ export class Topology {
     this.#nodeNetworks = nodeNetworks;
   }
 
-  /** @returns the container's endpoints, eth0 first. */
+  /** @returns the container's networks in one of the orders of network-order.ts. */
+  sorted({ networks }: ContainerNetworkSpec, compare: (a: NetworkRank, b: NetworkRank) => number): NetworkPlace[] {
+    return networks.toSorted((a, b) => compare(this.#rankOf(a), this.#rankOf(b)));
+  }
+
+  /** @returns the subnets of all the container's networks except the ingress network, in CIDR notation. */
+  subnets({ spec, bridgeEndpoints }: SandboxRecord): string[] {
+    const { endpoints = [], gateway } = this.#overlay.sandbox(spec.containerId) ?? {};
+    const local = [...Object.values(bridgeEndpoints), gateway].flatMap((each) => [each?.address, each?.ipv6Address]);
+    const overlays = endpoints.flatMap(({ network }) => (network.ingress ? [] : subnetsOf(network)));
+    return [...overlays, ...local.flatMap((cidr) => cidr || [])];
+  }
+
+  /** @returns the container's endpoints, in the order of its networks. */
   endpoints({ spec, bridgeEndpoints }: SandboxRecord): Endpoint[] {
     const overlays = this.#overlay.sandbox(spec.containerId)?.endpoints ?? [];
     return spec.networks.flatMap((place): Endpoint[] => {
@@ -111,6 +126,24 @@ export class Topology {
       address,
       bridge: gatewayBridge,
       checkListenersIn: family === 'ipv6' ? sandbox?.networkNamespace : undefined,
+    };
+  }
+
+  #rankOf(place: NetworkPlace): NetworkRank {
+    if (place.kind === 'overlay') {
+      const { name, internal: isInternal } = place.network;
+      return { name, priority: place.gatewayPriority ?? 0, isInternal, gateways: 0, isOfSwarm: true };
+    }
+    const network = this.#nodeNetworkOf(place);
+    const families = (['ipv4', 'ipv6'] as const).filter(
+      (family) => network && gatewayOf(network, family) !== undefined,
+    );
+    return {
+      name: network?.name ?? '',
+      priority: place.request.gatewayPriority ?? 0,
+      isInternal: network?.internal ?? false,
+      gateways: families.length,
+      isOfSwarm: network?.isOfSwarm ?? false,
     };
   }
 

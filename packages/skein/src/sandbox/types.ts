@@ -35,6 +35,8 @@ export type NetworkPlace =
       readonly kind: 'overlay';
       readonly mac?: string | undefined;
       readonly aliases: readonly string[];
+      /** Docker's GwPriority. An overlay has no gateway, but the priority also orders names and interfaces. */
+      readonly gatewayPriority?: number | undefined;
       /** Docker's DriverOpts of the endpoint. */
       readonly options?: Readonly<Record<string, string>> | undefined;
     })
@@ -86,7 +88,7 @@ export interface ContainerNetworkSpec {
   readonly hostname: string;
   /** For the full name in /etc/hosts. */
   readonly domain?: string | undefined;
-  /** The first one is eth0. */
+  /** In any order. Records have them in the order of interfaces and default gateways. */
   readonly networks: readonly NetworkPlace[];
   readonly settings: NetworkSettings;
   /** Keys as in Docker's Config: `80/tcp`. */

@@ -32,7 +32,11 @@ export class Networking {
     const { containerId, name: containerName, hostname, mode } = record;
     const settings = container.given.hostConfig;
     if (mode.kind === 'host') return network.hostNetwork(settings);
-    if (mode.kind === 'container') return this.#shared(mode.of);
+    if (mode.kind === 'container') {
+      const shared = await this.#shared(mode.of);
+      if (mayFilterPackets(settings)) await network.allowFiltering(shared.networkNamespace);
+      return shared;
+    }
     const networks: NetworkPlace[] = [];
     for (const each of record.networks) networks.push(await this.#place(record, each));
     const start = await network.up({
@@ -96,7 +100,7 @@ export class Networking {
       save(record);
       return { kind: 'bridge', networkId: bridge.id, request };
     }
-    const { ipv4Address, ipv6Address = '', aliases, mac, options } = request;
+    const { ipv4Address, ipv6Address = '', aliases, mac, options, gatewayPriority } = request;
     wanted.attachment ??= await attacher.attach({
       target,
       containerId: record.containerId,
@@ -106,7 +110,7 @@ export class Networking {
     const { id, name } = wanted.attachment.network;
     Object.assign(wanted, { networkId: id, networkName: name });
     save(record);
-    return { kind: 'overlay', ...wanted.attachment, aliases, options, ...(mac && { mac }) };
+    return { kind: 'overlay', ...wanted.attachment, aliases, options, gatewayPriority, ...(mac && { mac }) };
   }
 
   async #detach(attachmentId: string): Promise<void> {

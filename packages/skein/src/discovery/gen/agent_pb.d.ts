@@ -97,6 +97,14 @@ export declare type EndpointRecord = Message<"libnetwork.EndpointRecord"> & {
    * @generated from field: string virtual_ipv6 = 1002;
    */
   virtualIpv6: string;
+
+  /**
+   * Skein's own, with `returns_to_entrance`: subnets of the task's other networks, in CIDR notation. The task would mistake
+   * clients from these for its neighbours, so an entrance puts its own address in their place.
+   *
+   * @generated from field: repeated string masqueraded_subnets = 1003;
+   */
+  masqueradedSubnets: string[];
 };
 
 /**

@@ -146,7 +146,13 @@ export function isOnNetwork(engine: Engine, container: ContainerInspect, network
   );
 }
 
-function networksOf(
+/** Go writes the keys of a map in sorted order, and clients take "the first network" from it. */
+function networksOf(engine: Engine, container: ContainerInspect, apiVersion: number): Record<string, EndpointSettings> {
+  const networks = Object.entries(unsortedNetworksOf(engine, container, apiVersion));
+  return Object.fromEntries(networks.sort(([a], [b]) => (a < b ? -1 : 1)));
+}
+
+function unsortedNetworksOf(
   engine: Engine,
   { Id: id, HostConfig }: ContainerInspect,
   apiVersion: number,
