@@ -18,5 +18,6 @@ export { compileGlob, compilePattern, type TextMatcher } from './patterns.ts';
 export { printable, requirePrintable } from './printable.ts';
 export { makePrivateDirectory } from './private-directory.ts';
 export { RepeatedMessages } from './repeats.ts';
+export { decodeText } from './text-file.ts';
 export { uniqueLocalSubnets } from './unique-local.ts';
 export { parseUserId } from './user-id.ts';

@@ -1,6 +1,6 @@
 /** Combines configuration file, flags and defaults. */
 import { readFileSync } from 'node:fs';
-import { errorText, SkeinError } from '../common/index.ts';
+import { decodeText, errorText, SkeinError } from '../common/index.ts';
 import { checked } from './checked.ts';
 import { closest } from './closest.ts';
 import { dockerKeys } from './docker-keys.ts';
@@ -84,7 +84,7 @@ function suggestion(name: string): string {
 export function readConfigFile(path: string, isRequired: boolean): Record<string, unknown> {
   let text: string;
   try {
-    text = readFileSync(path, 'utf8').replace(/^\uFEFF/, '');
+    text = decodeText(readFileSync(path), (warning) => process.stderr.write(`WARNING: ${path}: ${warning}\n`));
   } catch (cause) {
     if (!isRequired && (cause as NodeJS.ErrnoException).code === 'ENOENT') return {};
     throw fileError(path, errorText(cause), cause);

@@ -1,13 +1,14 @@
 /** Loads the files of `--compose-file`: parses, interpolates, validates, resolves and merges them into one stack. */
-import { readFileSync } from 'node:fs';
 import { dirname, isAbsolute, join, resolve } from 'node:path';
 import { addAbortSignal } from 'node:stream';
-import { text as readText } from 'node:stream/consumers';
+import { buffer } from 'node:stream/consumers';
 import { asObject, asText, type JsonObject } from '../../../client/json.ts';
 import type { Context } from '../../../command/command.ts';
 import { CommandError } from '../../../command/errors.ts';
 import { keyValues } from '../../each.ts';
 import { readEnvironmentFile } from '../../environment.ts';
+import { readTextFile, textOf, warnerFor } from '../../text-file.ts';
+import { droppedKeys } from './dropped.ts';
 import { interpolate } from './interpolate.ts';
 import { mergeFiles } from './merge.ts';
 import { deprecatedOptions, forbiddenOptions, unsupportedOptions } from './options.ts';
@@ -25,14 +26,21 @@ export async function loadStack(context: Context, paths: readonly string[]): Pro
   if (first === undefined) throw new CommandError('Specify a Compose file (with --compose-file)');
   const directory = first === '-' && paths.length === 1 ? process.cwd() : dirname(resolve(first));
   const sources: JsonObject[] = [];
-  for (const path of paths)
-    sources.push(
-      readYaml(path === '-' ? await readText(addAbortSignal(context.signal, context.stdin)) : readSource(path)),
-    );
+  for (const path of paths) {
+    try {
+      sources.push(await readSource(context, path));
+    } catch (error) {
+      // Docker's words do not say which of several files is wrong.
+      if (paths.length === 1 || !(error instanceof CommandError) || error.message.includes(nameOf(path))) throw error;
+      throw new CommandError(`${nameOf(path)}: ${error.message}`, 1, { cause: error });
+    }
+  }
   checkVersions(sources);
-  const files = sources.map((source) => {
+  const files = sources.map((source, index) => {
     checkForbidden(source);
-    return resolved(checkFile(interpolate(source, context.environment)), directory, context.environment);
+    const file = checkFile(interpolate(source, context.environment));
+    droppedKeys(source).forEach(warnerFor(context, nameOf(paths[index] ?? '')));
+    return resolved(file, directory, context);
   });
   const stack = files.reduce(mergeFiles);
   for (const line of [...listeningRemarks(stack), ...remarks(sources)]) context.err.write(`${line}\n`);
@@ -40,12 +48,14 @@ export async function loadStack(context: Context, paths: readonly string[]): Pro
   return stack;
 }
 
-function readSource(path: string): string {
-  try {
-    return readFileSync(path, 'utf8');
-  } catch (error) {
-    throw new CommandError(`open ${path}: no such file or directory`, 1, { cause: error });
-  }
+const nameOf = (path: string): string => (path === '-' ? 'standard input' : path);
+
+async function readSource(context: Context, path: string): Promise<JsonObject> {
+  const text =
+    path === '-'
+      ? textOf(context, nameOf(path), await buffer(addAbortSignal(context.signal, context.stdin)))
+      : readTextFile(context, path);
+  return readYaml(text, warnerFor(context, nameOf(path)));
 }
 
 /** Accepts version 3.x or no version. All are handled alike. */
@@ -111,12 +121,13 @@ function checkImage(service: string, image: string | undefined): void {
 type Environment = Readonly<Record<string, string | undefined>>;
 
 /** Fills in what depends on the context: variables, the file's directory, and names that default to the key. */
-function resolved(file: ComposeFile, directory: string, environment: Environment): ComposeFile {
+function resolved(file: ComposeFile, directory: string, context: Context): ComposeFile {
+  const { environment } = context;
   return {
     ...file,
     services: mapValues(file.services, (service) => ({
       ...service,
-      environment: environmentOf(service, directory, environment),
+      environment: environmentOf(service, directory, context),
       ...(service.volumes && { volumes: service.volumes.map((volume) => boundPath(volume, directory, environment)) }),
     })),
     networks: mapValues(file.networks, (network, name) => withExternalName('network', name, network)),
@@ -140,13 +151,26 @@ function mapValues<From, To>(values: Record<string, From>, map: (value: From, na
 function environmentOf(
   { env_file: files = [], environment: own = {} }: ComposeService,
   directory: string,
-  environment: Environment,
+  context: Context,
 ): Record<string, string | null> {
+  const { environment } = context;
   const lines = files
-    .flatMap((path) => readEnvironmentFile(resolve(directory, path)))
+    .flatMap((path) => readVariables(context, resolve(directory, path)))
     .filter((line) => line.includes('=') || environment[line] !== undefined);
   const variables = { ...keyValues(lines), ...own };
   return mapValues(variables, (value, name) => value || (environment[name] ?? value));
+}
+
+/** Compose v2 removes quotes and comments from the values of an env file. `docker stack deploy` does not. */
+function readVariables(context: Context, path: string): string[] {
+  const lines = readEnvironmentFile(context, path);
+  const names = lines.flatMap((line) => /^([^=]+)=(?:(["']).*\2\s*$|.* #)/.exec(line)?.[1] ?? []);
+  if (names.length > 0)
+    warnerFor(
+      context,
+      path,
+    )(`quotes and comments are part of the value of ${names.join(', ')}, unlike in docker compose`);
+  return lines;
 }
 
 function boundPath(volume: Volume, directory: string, environment: Environment): Volume {
