@@ -341,12 +341,12 @@ test('a daemon that is not running is reported with a hint', async () => {
 });
 
 test('--config names the directory with the credentials for registries', async () => {
-  const config = { auths: { 'registry.example': { auth: Buffer.from('me:secret').toString('base64') } } };
+  const config = { auths: { 'registry.example': { auth: Buffer.from('me:secrets').toString('base64') } } };
   writeFileSync(join(directory, 'config.json'), JSON.stringify(config));
   await skein(['--config', directory, 'pull', 'registry.example/web']);
   assert.match(String(requests.at(-1)?.credentials), /^([\w-]{4})*[\w-]{2}[\w=-]=$/, 'dockerd requires padding');
   const credentials = Buffer.from(String(requests.at(-1)?.credentials), 'base64url').toString();
-  assert.deepEqual(JSON.parse(credentials), { username: 'me', password: 'secret', serveraddress: 'registry.example' });
+  assert.deepEqual(JSON.parse(credentials), { username: 'me', password: 'secrets', serveraddress: 'registry.example' });
 });
 
 test('global flags that would have no effect are refused', async () => {
