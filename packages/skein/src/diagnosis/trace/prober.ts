@@ -80,7 +80,8 @@ export class Prober implements Disposable {
       questions.every((_, place) => errors[place] !== undefined || this.#kinds.has(first + place));
     const deadline = performance.now() + timeoutMs;
     for (;;) {
-      for (const { index, kind } of this.#socket.replies()) this.#kinds.set(index, kind);
+      // A container that probes itself also receives the reset with which its own kernel ends an accepted probe.
+      for (const { index, kind } of this.#socket.replies()) if (!this.#kinds.has(index)) this.#kinds.set(index, kind);
       if (isDone() || performance.now() > deadline) break;
       await sleep(pollMs);
     }

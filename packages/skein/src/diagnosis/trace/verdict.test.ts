@@ -238,3 +238,15 @@ test('without the other host, the trace ends at the underlay and says so', () =>
   );
   assert.equal(because, 'node2 was not asked: it runs dockerd');
 });
+
+test('packets of a container to itself are routed over lo, which is no fault', () => {
+  const own = side(0, []);
+  const looped = inside(own, { route: { link: 'lo', error: '' }, listeners: [] });
+  const base = evidence(0, looped);
+  const lost = (problem: Evidence['problem']): string[] =>
+    explain({ ...base, far: base.near, target: { ...base.target, address: base.source.address }, problem })
+      .hops.filter(({ state }) => state === 'here')
+      .map(({ place }) => place);
+  assert.deepEqual(lost('none'), []);
+  assert.deepEqual(lost('refused'), ['program']);
+});

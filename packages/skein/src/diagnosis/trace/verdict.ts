@@ -29,6 +29,11 @@ export function explain(evidence: Evidence): Cause {
     return silent === undefined ? { hops } : { hops: [silent.hop], because: silent.because, fix: silent.fix };
   }
   const finish = ({ hop, because, fix }: Finding): Cause => ({ hops: [...hops, hop], because, fix });
+  if (source.address === target.address) {
+    hops.push(ok(near.node, 'lo', `${source.name} connects to itself: the packet stays in the container`));
+    const lost = problem === 'none' ? undefined : causeAtProgram(evidence, far ?? near, hops);
+    return lost === undefined ? { hops } : finish(lost);
+  }
   const lostThere = travel(there, hops);
   if (lostThere !== undefined) return finish(lostThere);
   if (far === null) return { hops, because: seenFromOutside(evidence) };
