@@ -49,7 +49,9 @@ export class ReturnPath implements Disposable {
   /** @returns whether the routes for answers exist. Nothing restores them, because only the container's host can delete them. */
   static isWhole(namespace: NetworkNamespace, { ipv6 }: ReturnPathSpec): boolean {
     using route = RouteSocket.open(namespace);
-    const ways = ipv6 === undefined ? [ipv4Way] : [ipv4Way, ipv6Way];
+    // A container that turns IPv6 off loses its IPv6 routes on purpose.
+    const hasIpv6 = ipv6 !== undefined && readSysctl(namespace, 'net/ipv6/conf/all/disable_ipv6') === '0';
+    const ways = hasIpv6 ? [ipv4Way, ipv6Way] : [ipv4Way];
     return ways.every(({ family }) => {
       const routes = route.routes.list({ family, table: routingTable });
       return routes.length > 0 && route.rules.list({ family }).some(({ table }) => table === routingTable);
