@@ -4,6 +4,7 @@ import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { test } from 'node:test';
 import { Cluster, eventually } from './support/cluster.ts';
+import { onlyCauses } from './support/health.ts';
 
 const readOnly = ['/proc/bus', '/proc/fs', '/proc/irq', '/proc/sys', '/proc/sysrq-trigger'];
 const masked = ['/proc/acpi', '/proc/kcore', '/proc/keys', '/proc/timer_list', '/sys/firmware'];
@@ -79,7 +80,7 @@ test('containers are confined', async (context) => {
     assertConfined(look('old'));
     assert.match(look('wanted'), /^writable$/m);
     assert.equal(inspect('wanted', 'HostConfig.MaskedPaths'), '[]');
-    assert.doesNotMatch(cluster.must('node1', 'skein doctor'), /confined|protections/);
+    assert.doesNotMatch(cluster.must('node1', `skein doctor ${onlyCauses}`), /confined|protections/);
   });
 
   await context.test('tasks of services', async () => {

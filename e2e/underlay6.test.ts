@@ -4,6 +4,7 @@ import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
 import { Capture, captured } from './support/capture.ts';
 import { type Client, Cluster, eventually } from './support/cluster.ts';
+import { onlyCauses } from './support/health.ts';
 
 const hosts = ['node1', 'node2'] as const;
 type HostName = (typeof hosts)[number];
@@ -133,7 +134,7 @@ test('hosts with both families', async (context) => {
   });
 
   await context.test('the doctor names the node without tunnels, and blames no firewall', () => {
-    const { stdout } = cluster.run('node1', 'skein doctor');
+    const { stdout } = cluster.run('node1', `skein doctor ${onlyCauses}`);
     assert.match(
       stdout,
       /^FAIL {2}tunnel +node3 has no tunnel to other hosts: its data path address is an IPv4 address/,

@@ -31,6 +31,10 @@ for (const client of clients) {
       assert.equal(story.find('node1', 'wget').stdout, `${outsideGreeting}, 172.31.1.5\n`);
     });
     await context.test('the underlay carries the VNI and the inner ICMP', () => checkFrames(cluster, client, story));
+    await context.test('the doctor passes, also the checks of symptoms', async () => {
+      const line = await eventually('the doctor passes', () => cluster.must('node1', 'skein doctor'), 90_000);
+      assert.match(line, /^2 nodes, 1 service, 2 tasks: all 18 checks passed\./);
+    });
     await context.test('service rm and network rm remove everything', () => checkRemoval(cluster, client));
   });
 }

@@ -96,7 +96,8 @@ class SimulatedHosts implements AsyncDisposable {
         facts: () => this.#answer(number),
         node: () => facts.node,
         cluster: () => cluster,
-        traffic: async () => [],
+        traffic: async () => ({ traffic: [], uncounted: [] }),
+        current: async () => {},
         records: (networkId) => recordsOf(cluster, networkId, number === 1 ? 'old' : 'new'),
       });
     });

@@ -171,6 +171,15 @@ const found: readonly Finding[] = [
     evidence: ['3 probes sent, 0 answered', 'TCP 7946: 0.4 ms'],
   },
   {
+    check: 'traffic',
+    severity: 'fail',
+    subject: 'connections from shop_api to shop_db fail',
+    affects: '12 of the last 40 connections',
+    cause: 'they get no answer within a second',
+    remedy: 'skein trace shop_api shop_db:5432',
+    flow: { client: 'shop_api', server: 'shop_db' },
+  },
+  {
     check: 'listener',
     severity: 'warn',
     subject: 'billing_api.2 listens only on 127.0.0.1:8080',
@@ -178,7 +187,7 @@ const found: readonly Finding[] = [
     remedy: 'make the program listen on 0.0.0.0:8080',
   },
 ];
-export const findings: FindingsUpdate = { findings: found, checkedAt: new Date().toISOString() };
+export const findings: FindingsUpdate = { findings: found, verdict: 'fail', checkedAt: new Date().toISOString() };
 
 /** The trace of the failing connection. */
 export const trace: TraceReport = {

@@ -1,9 +1,15 @@
-/** The end of an end-to-end test: whatever it has done, `skein doctor` may find nothing wrong. */
+/**
+ * The end of an end-to-end test: whatever it has done, `skein doctor` may find no cause of failures. Symptoms are left out,
+ * because tests leave failed services and stopped nodes on purpose. So are checks that could not run.
+ */
 import assert from 'node:assert/strict';
 import { eventually } from '../../packages/skein/src/common/testing.ts';
-import type { CheckName, DoctorReport } from '../../packages/skein/src/diagnosis/doctor/index.ts';
+import { type CheckName, type DoctorReport, symptomChecks } from '../../packages/skein/src/diagnosis/doctor/index.ts';
 import type { Lab } from '../../packages/skein/src/lab/index.ts';
 import { callApi } from './api.ts';
+
+/** The option of `skein doctor` that leaves out the symptoms. */
+export const onlyCauses = `--skip=${symptomChecks.join(',')}`;
 
 /** Tests end with hosts that have just restarted. Gossip compares all records with them within half a minute. */
 const recoveryMs = 60_000;
@@ -25,7 +31,7 @@ export async function assertHealthy(lab: Lab, skip: readonly CheckName[]): Promi
 }
 
 async function examine(socket: string, skip: readonly CheckName[]): Promise<true> {
-  const { status, body } = await callApi(socket, 'POST', '/skein/doctor', { Skip: skip });
+  const { status, body } = await callApi(socket, 'POST', '/skein/doctor', { Skip: [...skip, ...symptomChecks] });
   assert.equal(status, 200, JSON.stringify(body));
   const findings = (body as DoctorReport).findings.filter(({ severity }) => severity !== 'note');
   assert.deepEqual(

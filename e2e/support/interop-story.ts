@@ -14,6 +14,7 @@ import type { DockerdVersion } from './dockerd.ts';
 import { rotateKeysAndCertificates } from './edit-store.ts';
 import type { Engine } from './engines.ts';
 import { GossipTap, networksTold } from './gossip-tap.ts';
+import { onlyCauses } from './health.ts';
 import { type Member, MixedSwarm } from './mixed.ts';
 
 /** Longer than three heartbeats: the manager gives up on the silent nodes. */
@@ -71,7 +72,7 @@ export function testMixedSwarm(manager: Engine, dockerd: DockerdVersion): void {
 
     if (manager === 'skeind') {
       await context.test('the doctor checks dockerd nodes from outside, and finds nothing wrong', () => {
-        const report = cluster.must('node1', ['skein', 'doctor', '--format', 'json']);
+        const report = cluster.must('node1', `skein doctor --format json ${onlyCauses}`);
         const { findings } = JSON.parse(report) as DoctorReport;
         const expected = dockerds.map((host) => `note: ${host} (dockerd) was only checked from outside`);
         assert.deepEqual(findings.map(({ severity, subject }) => `${severity}: ${subject}`).sort(), expected);

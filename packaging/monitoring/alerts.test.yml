@@ -19,7 +19,12 @@ tests:
         values: 0x30
       - series: skein_connection_refusals_total{source="outside", destination="web", instance="node1"}
         values: 0+6x30
+      # The doctor passes again after 20 minutes.
+      - series: skein_findings{check="traffic", severity="fail", instance="node1"}
+        values: 1x20 0x10
     alert_rule_test:
+      - eval_time: 25m
+        alertname: SkeinConnectionsFail
       - eval_time: 3m
         alertname: SkeinConnectionsFail
       - eval_time: 15m
@@ -37,6 +42,8 @@ tests:
         values: 0+30x30
       - series: skein_sent_packets_total{source="web", destination="db", protocol="tcp"}
         values: 0+1000x30
+      - series: skein_findings{check="traffic", severity="warn", instance="node1"}
+        values: 1x30
     alert_rule_test:
       - eval_time: 20m
         alertname: SkeinPacketsLost
@@ -45,6 +52,31 @@ tests:
             exp_annotations:
               summary: web sends 3% of its packets to db again
               runbook: skein doctor --only host,tunnel,mtu
+
+  - name: warnings, and checks that cannot run
+    interval: 1m
+    input_series:
+      - series: skein_findings{check="services", severity="warn", instance="node1"}
+        values: 1x30
+      - series: skein_doctor_verdict{verdict="unknown", instance="node1"}
+        values: 0x30
+      - series: skein_doctor_verdict{verdict="unknown", instance="node2"}
+        values: 1x30
+    alert_rule_test:
+      - eval_time: 10m
+        alertname: SkeinWarning
+        exp_alerts:
+          - exp_labels: { severity: warning, check: services }
+            exp_annotations:
+              summary: skein doctor reports 1 warnings of the check services
+              runbook: skein doctor --only services
+      - eval_time: 10m
+        alertname: SkeinNotChecked
+        exp_alerts:
+          - exp_labels: { severity: warning, instance: node2 }
+            exp_annotations:
+              summary: skein doctor on node2 cannot run all checks
+              runbook: skein doctor
 
   - name: findings, addresses and limits
     interval: 1m

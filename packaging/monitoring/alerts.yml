@@ -1,7 +1,35 @@
 # Alert rules for Prometheus. Each alert names the command to run next.
+# The first three follow the verdict of "skein doctor". The two about traffic name the services, and fire only if the doctor agrees.
 groups:
   - name: skein
     rules:
+      - alert: SkeinFinding
+        expr: max by (check) (skein_findings{severity="fail"}) > 0
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: "skein doctor reports {{ $value }} findings of the check {{ $labels.check }}"
+          runbook: "skein doctor --only {{ $labels.check }}"
+
+      - alert: SkeinWarning
+        expr: max by (check) (skein_findings{severity="warn"}) > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "skein doctor reports {{ $value }} warnings of the check {{ $labels.check }}"
+          runbook: "skein doctor --only {{ $labels.check }}"
+
+      - alert: SkeinNotChecked
+        expr: max by (instance) (skein_doctor_verdict{verdict="unknown"}) > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "skein doctor on {{ $labels.instance }} cannot run all checks"
+          runbook: "skein doctor"
+
       - alert: SkeinConnectionsFail
         expr: |
           (
@@ -10,6 +38,7 @@ groups:
           )
             / sum by (source, destination) (rate(skein_connection_attempts_total[5m]))
             > 0.05
+          and on () skein_findings{check="traffic", severity="fail"} > 0
         for: 5m
         labels:
           severity: critical
@@ -22,21 +51,13 @@ groups:
           sum by (source, destination) (rate(skein_tcp_retransmits_total[5m]))
             / sum by (source, destination) (rate(skein_sent_packets_total{protocol="tcp"}[5m]))
             > 0.02
+          and on () skein_findings{check="traffic", severity!="note"} > 0
         for: 10m
         labels:
           severity: warning
         annotations:
           summary: "{{ $labels.source }} sends {{ $value | humanizePercentage }} of its packets to {{ $labels.destination }} again"
           runbook: "skein doctor --only host,tunnel,mtu"
-
-      - alert: SkeinFinding
-        expr: max by (check) (skein_findings{severity="fail"}) > 0
-        for: 5m
-        labels:
-          severity: critical
-        annotations:
-          summary: "skein doctor reports {{ $value }} findings of the check {{ $labels.check }}"
-          runbook: "skein doctor --only {{ $labels.check }}"
 
       - alert: SkeinNetworkAlmostFull
         expr: |

@@ -62,6 +62,7 @@ export type {
   NftStatement,
   NftTable,
 } from './nftables/schema.ts';
+export { probeArp } from './probe/arp-probe.ts';
 export { markOf, newProbeMarks, type ProbeMarks, probeOf } from './probe/marks.ts';
 export { type Probe, type ProbeReply, ProbeSocket } from './probe/probe-socket.ts';
 export { type Reconnection, reconnectDatagrams } from './reconnect.ts';

@@ -60,7 +60,7 @@ cp        container cp       Copy files/folders between a container and the loca
 create    container create   Create a new container
 dashboard system dashboard  Show the cluster in a browser: a map of its traffic, hosts, networks and findings
 diff      container diff     Inspect changes to files or directories on a container's filesystem
-doctor    system doctor      Find out why containers cannot connect, and what to do
+doctor    system doctor      Check services, connections and nodes, and say what to do
 events    system events      Get real time events from the server
 export    container export     Export a container's filesystem as a tar archive
 flows     system flows      Show which services talk to each other, worst first

@@ -6,6 +6,7 @@ import {
   announcementOf,
   BackgroundDoctor,
   type ClusterFacts,
+  type CountedTraffic,
   clusterFacts,
   clusterNodes,
   collectFacts,
@@ -13,21 +14,25 @@ import {
   type FactSources,
   type Finding,
   type HostFacts,
+  membershipOf,
   type NetworkUsage,
   type NodeFacts,
   Queries,
   type ReadRecords,
+  type RunningContainer,
   recordsOf,
-  type TrafficFacts,
 } from '../diagnosis/index.ts';
 import type { Diagnosis } from '../engine/index.ts';
 import type { ClusterNetwork, GossipAnnouncement, GossipReport } from '../sandbox/index.ts';
 import type { NodeIdentity } from '../swarm/identity/index.ts';
 import type { SwarmNode } from '../swarm/node/index.ts';
 
+/** A container keeps restarting if it has done so this often, and has not run for long since. */
+const restartLoop = { restarts: 3, calmMs: 30_000 } as const;
+
 type Identity = Pick<NodeIdentity, 'nodeId' | 'credentials' | 'onChange'>;
 
-export interface DiagnosisParts extends Omit<FactSources, 'started' | 'node' | 'nodes' | 'cluster'> {
+export interface DiagnosisParts extends Omit<FactSources, 'running' | 'node' | 'nodes' | 'cluster'> {
   readonly runtime: ContainerRuntime;
   readonly hostname: string;
   readonly logger: Logger;
@@ -45,7 +50,7 @@ export class DaemonDiagnosis implements Diagnosis, Disposable {
   readonly #facts: (reached: readonly string[]) => Promise<HostFacts>;
   readonly #parts: DiagnosisParts;
   #membership: Membership | undefined;
-  #traffic: (signal: AbortSignal) => Promise<readonly TrafficFacts[]> = async () => [];
+  #traffic: (signal: AbortSignal) => Promise<CountedTraffic> = async () => ({ traffic: [], uncounted: [] });
   /** Undefined until the daemon has opened it. */
   #swarm: SwarmNode | undefined;
 
@@ -54,15 +59,20 @@ export class DaemonDiagnosis implements Diagnosis, Disposable {
     this.queries = new Queries(parts.logger);
     const sources: FactSources = {
       ...parts,
-      started: () => startTimes(parts.runtime),
+      running: () => runningOf(parts.runtime),
       node: () => this.node(),
       nodes: () => this.queries.nodes(),
       cluster: () => this.#membership,
     };
-    this.#facts = async (reached) => ({
-      confinement: await confinementOf(parts.runtime),
-      ...(await collectFacts(sources, reached)),
-    });
+    this.#facts = async (reached) => {
+      const [confinement, failing, swarm, facts] = await Promise.all([
+        confinementOf(parts.runtime),
+        failingOf(parts.runtime),
+        this.#swarm && membershipOf(this.#swarm.status()),
+        collectFacts(sources, reached),
+      ]);
+      return { ...facts, confinement, failing, ...(swarm && { swarm }), time: Date.now() };
+    };
     this.#doctor = new Doctor({
       queries: this.queries,
       node: () => this.node(),
@@ -70,6 +80,7 @@ export class DaemonDiagnosis implements Diagnosis, Disposable {
       records: (networkId) => (this.#membership ? recordsOf(this.#membership.network, networkId) : []),
       cluster: () => this.cluster(),
       traffic: (signal) => this.#traffic(signal),
+      current: async (signal) => this.#swarm?.managerGroup()?.current(signal),
     });
     this.#background = new BackgroundDoctor({
       doctor: this.#doctor,
@@ -115,7 +126,7 @@ export class DaemonDiagnosis implements Diagnosis, Disposable {
   }
 
   /** Lets the doctor ask for traffic that is not healthy. */
-  followTraffic(unhealthy: (signal: AbortSignal) => Promise<readonly TrafficFacts[]>): void {
+  followTraffic(unhealthy: (signal: AbortSignal) => Promise<CountedTraffic>): void {
     this.#traffic = unhealthy;
   }
 
@@ -189,7 +200,23 @@ async function confinementOf(runtime: ContainerRuntime): Promise<NonNullable<Hos
   return { exposed };
 }
 
-async function startTimes(runtime: ContainerRuntime): Promise<ReadonlyMap<string, number>> {
+async function runningOf(runtime: ContainerRuntime): Promise<ReadonlyMap<string, RunningContainer>> {
   const running = (await runtime.list()).filter(({ State }) => State.Running);
-  return new Map(running.map(({ Id, State }) => [Id, Date.parse(State.StartedAt)]));
+  return new Map(
+    running.map(({ Id, State }) => [
+      Id,
+      { started: Date.parse(State.StartedAt), pid: State.Pid, isPaused: State.Paused },
+    ]),
+  );
+}
+
+async function failingOf(runtime: ContainerRuntime): Promise<NonNullable<HostFacts['failing']>> {
+  return (await runtime.list()).flatMap(({ Name, State, Config, RestartCount: restarts }) => {
+    if (Config.Labels['com.docker.swarm.service.name'] !== undefined) return [];
+    const unhealthy = State.Running && !State.Paused && State.Health?.Status === 'unhealthy';
+    const isNew = State.Restarting || (State.Running && Date.now() - Date.parse(State.StartedAt) < restartLoop.calmMs);
+    return unhealthy || (isNew && restarts >= restartLoop.restarts)
+      ? [{ name: Name.slice(1), restarts, unhealthy }]
+      : [];
+  });
 }

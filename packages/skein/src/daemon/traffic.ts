@@ -3,17 +3,13 @@ import { parseAddress } from '@skein/gossip';
 import { hostnameIn } from '../diagnosis/index.ts';
 import type { Discovery } from '../discovery/index.ts';
 import type { EngineOptions } from '../engine/index.ts';
-import { type FlowOptions, LocalTraffic, type LocalTrafficOptions, type Party, Traffic } from '../traffic/index.ts';
+import { LocalTraffic, type LocalTrafficOptions, type Party, Traffic } from '../traffic/index.ts';
 import type { DaemonDiagnosis } from './diagnosis.ts';
 
 type Parts = Omit<LocalTrafficOptions, 'records' | 'nodeName'> & {
   readonly diagnosis: DaemonDiagnosis;
   readonly discovery: Pick<Discovery, 'inspect'>;
 };
-
-/** The whole history. */
-const doctorSeconds = 300;
-const unhealthy: FlowOptions = { by: 'service', services: [], nodes: [], networks: [], failed: true };
 
 /** Answers the engine's questions about traffic. */
 export type DaemonTraffic = EngineOptions['traffic'] & Disposable;
@@ -32,14 +28,9 @@ export function openTraffic({ diagnosis, discovery, ...parts }: Parts): DaemonTr
     queries: diagnosis.queries,
     node: () => diagnosis.node(),
     names: () => namesOf(diagnosis),
+    currentTasks: () => diagnosis.cluster()?.tasks.map(({ id }) => id),
   });
-  diagnosis.followTraffic(async (signal) => {
-    const { flows } = await traffic.report(doctorSeconds, unhealthy, signal);
-    return flows.map(({ client, server, ports, connections, retransmits, retransmitShare }) => {
-      const { attempts, refusals, unanswered } = connections;
-      return { client, server, ports, attempts, refusals, unanswered, retransmits, retransmitShare };
-    });
-  });
+  diagnosis.followTraffic((signal) => traffic.trouble(signal));
   return {
     report: (...request) => traffic.report(...request),
     follow: (...request) => traffic.follow(...request),
@@ -54,10 +45,10 @@ function namesOf(diagnosis: DaemonDiagnosis): ReadonlyMap<string, Party> {
   const cluster = diagnosis.cluster();
   const hosts = new Map(cluster?.nodes.map(({ id, hostname }) => [id, hostname]));
   return new Map(
-    cluster?.tasks.flatMap(({ name: task, nodeId, endpoints }) =>
+    cluster?.tasks.flatMap(({ id, name: task, nodeId, endpoints }) =>
       endpoints.map(({ networkId, address }): [string, Party] => [
         `${networkId} ${address}`,
-        { name: task.replace(/\.[^.]+$/, ''), task, node: hosts.get(nodeId) ?? '' },
+        { name: task.replace(/\.[^.]+$/, ''), task, id, node: hosts.get(nodeId) ?? '' },
       ]),
     ),
   );

@@ -23,7 +23,8 @@ test('the doctor fails without an unhandled rejection, which would end the daemo
     records: () => [],
     node: () => ({ address: '' }) as NodeFacts,
     cluster: () => ({}) as ClusterFacts,
-    traffic: async () => [],
+    traffic: async () => ({ traffic: [], uncounted: [] }),
+    current: async () => {},
   });
   await assert.rejects(doctor.examine([], new AbortController().signal), /containerd/);
 });

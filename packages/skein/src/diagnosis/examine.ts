@@ -8,11 +8,12 @@ import {
   factsVersion,
   type HostFacts,
   type HostRecords,
+  isProblem,
   type NetworkRecord,
   type NodeFacts,
+  preventsPass,
   reportOn,
   type Snapshot,
-  type TrafficFacts,
 } from './doctor/index.ts';
 import type { Queries } from './queries/queries.ts';
 import type { JsonValue, QueriedNode } from './queries/types.ts';
@@ -25,7 +26,14 @@ const maximumNetworks = 16;
  * long after the first has begun, and this long after it has ended. Lost packets let a look take up to two seconds.
  */
 const confirmation = { afterBegin: 2_000, afterEnd: 700 } as const;
+/** A further look decides about a finding that only the second one has. */
+const maximumLooks = 3;
 const answerTimeoutMs = 4_000;
+/** This host collects the same facts as the others, but may take longer before it counts as hanging. */
+const ownTimeoutMs = 30_000;
+const leaderTimeoutMs = 4_000;
+
+export type CountedTraffic = Required<Pick<Snapshot, 'traffic' | 'uncounted'>>;
 
 export interface DoctorOptions {
   readonly queries: Queries;
@@ -37,7 +45,9 @@ export interface DoctorOptions {
   /** Undefined on a worker. */
   readonly cluster: () => ClusterFacts | undefined;
   /** The traffic that is not healthy. */
-  readonly traffic: (signal: AbortSignal) => Promise<readonly TrafficFacts[]>;
+  readonly traffic: (signal: AbortSignal) => Promise<CountedTraffic>;
+  /** Resolves when this manager has everything that the leader has. Resolves at once on a worker. */
+  readonly current: (signal: AbortSignal) => Promise<void>;
 }
 
 export interface Examination {
@@ -66,18 +76,49 @@ export class Doctor {
 
   async examine(checks: readonly CheckName[], signal: AbortSignal): Promise<Examination> {
     const begin = performance.now();
-    const look = async (): Promise<Snapshot> => ({
-      ...(await this.#look(signal)),
-      ...(checks.includes('traffic') && { traffic: await this.#options.traffic(signal) }),
-    });
-    const snapshots = [await look()];
-    const report = (): DoctorReport => reportOn(snapshots, checks, Math.round(performance.now() - begin));
-    const first = report();
-    if (first.findings.every(({ severity }) => severity === 'note')) return { report: first, snapshots };
-    const pause = Math.max(begin + confirmation.afterBegin - performance.now(), confirmation.afterEnd);
-    await sleep(pause, undefined, { signal });
-    snapshots.push(await look());
-    return { report: report(), snapshots };
+    const snapshots: Snapshot[] = [];
+    for (;;) {
+      const lookBegin = performance.now();
+      const snapshot = await this.#lookAt(checks, signal);
+      snapshots.push(snapshot);
+      const report = reportOn(snapshots, checks, Math.round(performance.now() - begin));
+      const isClean = !reportOn([snapshot], checks).findings.some(preventsPass);
+      const isConfirmed = snapshots.length > 1 && report.findings.some(isProblem);
+      if (isClean || isConfirmed || snapshots.length === maximumLooks) return { report, snapshots };
+      const pause = Math.max(lookBegin + confirmation.afterBegin - performance.now(), confirmation.afterEnd);
+      await sleep(pause, undefined, { signal });
+    }
+  }
+
+  async #lookAt(checks: readonly CheckName[], signal: AbortSignal): Promise<Snapshot> {
+    const [snapshot, noLeader, traffic] = await Promise.all([
+      this.#look(signal),
+      checks.includes('nodes') || checks.includes('services') ? this.#noLeader(signal) : undefined,
+      checks.includes('traffic') ? this.#options.traffic(signal) : undefined,
+    ]);
+    return { ...snapshot, noLeader, ...traffic };
+  }
+
+  async #noLeader(signal: AbortSignal): Promise<string | undefined> {
+    try {
+      await this.#options.current(AbortSignal.any([signal, AbortSignal.timeout(leaderTimeoutMs)]));
+      return undefined;
+    } catch (error) {
+      signal.throwIfAborted();
+      return errorText(error);
+    }
+  }
+
+  /** @throws SkeinError DeadlineExceeded if something hangs, such as containerd. */
+  async #ownFacts(reached: readonly string[]): Promise<HostFacts> {
+    const late = Promise.withResolvers<never>();
+    const message = `this host has not collected its facts in ${ownTimeoutMs / 1000} s: check that containerd answers`;
+    const timer = setTimeout(() => late.reject(new SkeinError('DeadlineExceeded', message)), ownTimeoutMs).unref();
+    try {
+      return await Promise.race([this.#options.facts(reached), late.promise]);
+    } finally {
+      clearTimeout(timer);
+    }
   }
 
   async #look(signal: AbortSignal): Promise<Snapshot> {
@@ -89,7 +130,7 @@ export class Doctor {
     // The facts of other hosts are only for managers.
     const asked = known === undefined ? [] : others;
     const [facts, ...answers] = await Promise.all([
-      this.#options.facts(living),
+      this.#ownFacts(living),
       ...asked.map((node) => this.#ask(node, everywhere, signal)),
     ]);
     const hosts = answers.flatMap((answer) => answer.facts ?? []);

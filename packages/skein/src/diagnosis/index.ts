@@ -16,9 +16,10 @@ export type {
   TrafficFacts,
 } from './doctor/index.ts';
 export { selectChecks } from './doctor/index.ts';
-export { Doctor, type Examination } from './examine.ts';
+export { type CountedTraffic, Doctor, type Examination } from './examine.ts';
 export { clusterFacts, clusterNodes, type NetworkUsage } from './facts/cluster.ts';
-export { collectFacts, type FactSources } from './facts/collect.ts';
+export { collectFacts, type FactSources, type RunningContainer } from './facts/collect.ts';
+export { membershipOf } from './facts/reach.ts';
 export { recordsOf } from './facts/records.ts';
 export { announcementOf, hostnameIn } from './queries/announcement.ts';
 export { type QueriedCluster, Queries } from './queries/queries.ts';

@@ -37,3 +37,16 @@ test('a name is not unknown if it is found in a search domain', () => {
     { containerId: 'b', name: 'cache', count: 1 },
   ]);
 });
+
+test('lookups are ongoing while a container keeps asking', () => {
+  let now = 0;
+  const history = new QueryHistory(() => now);
+  const isOngoing = (): boolean | undefined => history.report().unknown[0]?.isOngoing;
+  for (let query = 0; query < 6; query++, now += 5_000) {
+    assert.equal(isOngoing(), undefined);
+    history.unknown('a', 'db');
+  }
+  assert.equal(isOngoing(), true);
+  now += 15_000;
+  assert.equal(isOngoing(), undefined);
+});

@@ -8,6 +8,8 @@ import type { DiscoveryReport, QueryResult } from './types.ts';
 /** Queries are counted in two periods. A report covers the current and the last one: 2.5 to 5 minutes. */
 const periodMs = 150_000;
 const maximumNames = 256;
+/** A container keeps asking if it has sent this many queries, and the last one a moment ago. A lookup takes two. */
+const ongoing = { queries: 6, silenceMs: 15_000 } as const;
 /** Names of the cluster with a dot. */
 const tasksPrefix = 'tasks.';
 
@@ -26,6 +28,8 @@ export class QueryHistory {
   readonly #now: () => number;
   /** Since the start. */
   readonly #results: Record<QueryResult, number> = { own: 0, outside: 0, unknown: 0, failed: 0 };
+  /** Queries without a long silence between them, by the keys of `Period.unknown`. BOUNDED by the two periods. */
+  readonly #series = new Map<string, { readonly queries: number; readonly last: number }>();
   #last = newPeriod();
   #current = newPeriod();
   #end: number;
@@ -46,7 +50,14 @@ export class QueryHistory {
     if (name === '' || name.includes('.')) return;
     const { unknown } = this.#period();
     const key = `${containerId} ${name}`;
-    if (unknown.has(key) || unknown.size < maximumNames) unknown.set(key, (unknown.get(key) ?? 0) + 1);
+    if (!unknown.has(key) && unknown.size >= maximumNames) return;
+    unknown.set(key, (unknown.get(key) ?? 0) + 1);
+    this.#series.set(key, { queries: this.#inSeries(key) + 1, last: this.#now() });
+  }
+
+  #inSeries(key: string): number {
+    const series = this.#series.get(key);
+    return series !== undefined && this.#now() - series.last < ongoing.silenceMs ? series.queries : 0;
   }
 
   /** An upstream server has the name. If a search domain completed it, the name without a dot is not unknown. */
@@ -55,6 +66,7 @@ export class QueryHistory {
     const [label = ''] = name.split('.');
     if (!search.some((domain) => name === `${label}.${normalized(domain)}`)) return;
     for (const { unknown } of [this.#period(), this.#last]) unknown.delete(`${containerId} ${label}`);
+    this.#series.delete(`${containerId} ${label}`);
   }
 
   /** A query was forwarded to the upstream servers. */
@@ -72,7 +84,7 @@ export class QueryHistory {
     }
     const unknown = [...counts].map(([key, count]) => {
       const [containerId = '', name = ''] = key.split(' ');
-      return { containerId, name, count };
+      return { containerId, name, count, ...(this.#inSeries(key) >= ongoing.queries && { isOngoing: true }) };
     });
     const total = (field: 'answered' | 'failed'): number => periods.reduce((sum, period) => sum + period[field], 0);
     return {
@@ -88,6 +100,7 @@ export class QueryHistory {
     this.#last = late < periodMs ? this.#current : newPeriod();
     this.#current = newPeriod();
     this.#end = this.#now() + periodMs;
+    for (const key of this.#series.keys()) if (!this.#last.unknown.has(key)) this.#series.delete(key);
     return this.#current;
   }
 }

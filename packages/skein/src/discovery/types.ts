@@ -70,7 +70,13 @@ export type QueryResult = 'own' | 'outside' | 'unknown' | 'failed';
 /** What the DNS servers have seen in the last minutes. */
 export interface DiscoveryReport {
   /** Names without a dot that neither a network of the container nor anybody else knows. */
-  readonly unknown: readonly { readonly containerId: string; readonly name: string; readonly count: number }[];
+  readonly unknown: readonly {
+    readonly containerId: string;
+    readonly name: string;
+    readonly count: number;
+    /** The container has asked again and again, also in the last seconds. */
+    readonly isOngoing?: boolean;
+  }[];
   /** Queries for names of the outside: answered by an upstream server, or by none. */
   readonly outside: { readonly answered: number; readonly failed: number };
   /** Queries since the daemon started. */

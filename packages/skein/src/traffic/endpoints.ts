@@ -12,6 +12,8 @@ export type Party = {
   readonly name: string;
   /** `web.1`, or the container's name. */
   readonly task: string;
+  /** ID of the task, which tells it from its successor. Earlier versions do not send it. */
+  readonly id?: string;
   /** Host name; '' for the outside. */
   readonly node: string;
   /** Only if there is no name. */
@@ -39,9 +41,9 @@ export interface EndpointSources {
 
 /** @returns name and task of a container. A task's container is called `<service>.<slot>.<task ID>`. */
 export function partyOf(containerName: string, node: string): Party {
-  const [, service, slot] = /^(.+)\.([^.]+)\.[0-9a-z]{25}$/.exec(containerName) ?? [];
+  const [, service, slot, id] = /^(.+)\.([^.]+)\.([0-9a-z]{25})$/.exec(containerName) ?? [];
   const name = service ?? containerName;
-  return { name, task: slot === undefined ? name : `${name}.${slot}`, node };
+  return { name, task: slot === undefined ? name : `${name}.${slot}`, node, ...(id && { id }) };
 }
 
 /** The names at one moment. */

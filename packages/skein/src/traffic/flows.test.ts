@@ -4,6 +4,7 @@ import { outside, partyOf } from './endpoints.ts';
 import { flowsOf } from './flows.ts';
 import type { CountedWay, Way } from './history.ts';
 import { type Counts, noCounts } from './kernel/records.ts';
+import { troubleIn } from './trouble.ts';
 import type { FlowOptions } from './types.ts';
 
 const all: FlowOptions = { by: 'service', services: [], nodes: [], networks: [], failed: false };
@@ -57,4 +58,29 @@ test('flows can be shown by task, and filtered', () => {
   assert.deepEqual(names({ services: ['web.2'], by: 'task' }), ['web.2 db.1']);
   assert.deepEqual(names({ nodes: ['node3'] }), []);
   assert.deepEqual(names({ networks: ['front'] }), []);
+});
+
+test('a task that has ended has another name than its successor', () => {
+  const next = partyOf(`db.1.${'b'.repeat(25)}`, 'node2');
+  const ended = partyOf(`db.1.${'c'.repeat(25)}`, 'node2');
+  const both = [way(web1, ended, true, { bytes: 2 }), way(web1, next, true, { bytes: 1 })];
+  const servers = (current?: readonly string[]): string[] =>
+    flowsOf(both, { ...all, by: 'task' }, current).map(({ server }) => server);
+  assert.deepEqual(servers(['b'.repeat(25)]), ['db.1.cccccccccccc', 'db.1']);
+  assert.deepEqual(servers(), ['db.1.cccccccccccc', 'db.1.bbbbbbbbbbbb']);
+});
+
+test('the doctor gets the failures of each task, which are a small share of those of its service', () => {
+  const ways = [
+    way(database, web1, true, { attempts: 1000 }),
+    way(web1, database, false, { accepts: 1000 }),
+    way(database, web2, true, { attempts: 9, unanswered: 9 }),
+  ];
+  assert.deepEqual(
+    troubleIn(ways, ways, true).map(({ server, task, recent }) => [server, task, recent?.attempts, recent?.unanswered]),
+    [
+      ['web', undefined, 1009, 9],
+      ['web', 'web.2', 9, 9],
+    ],
+  );
 });

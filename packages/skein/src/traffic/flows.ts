@@ -1,28 +1,51 @@
 /** Puts both directions of each conversation together. Pure. */
+import type { Party } from './endpoints.ts';
 import type { CountedWay, Way } from './history.ts';
 import type { Flow, FlowOptions, FlowState, Volume } from './types.ts';
 
 /** Shares above which a flow is not healthy. */
 const limits = { failed: 0.05, retransmitted: 0.02 } as const;
 const maximumPorts = 4;
+const shortIdLength = 12;
 
-/** @returns the flows, worst first. */
-export function flowsOf(counted: readonly CountedWay[], options: FlowOptions): Flow[] {
+/**
+ * @param current IDs of the tasks that should run. Undefined on a worker, which does not know them.
+ * @returns the flows, worst first.
+ */
+export function flowsOf(counted: readonly CountedWay[], options: FlowOptions, current?: readonly string[]): Flow[] {
+  const nameOf = options.by === 'task' ? taskNames(counted, current) : ({ name }: Party) => name;
+  const wanted = counted.filter(({ way }) => isWanted(way, options));
+  const flows = flowsBy(wanted, (client, server) => [nameOf(client), nameOf(server)]);
+  return flows.filter(({ state }) => !options.failed || state === 'failing' || state === 'degraded').sort(worstFirst);
+}
+
+/** @param namesOf the ways with the same names make a flow. The address stands in for an empty name. */
+export function flowsBy(
+  counted: readonly CountedWay[],
+  namesOf: (client: Party, server: Party) => readonly [string, string],
+): Flow[] {
   const groups = new Map<string, Sum>();
   for (const each of counted) {
     const { way } = each;
-    if (!isWanted(way, options)) continue;
-    const [client, server] = way.toServer ? [way.source, way.destination] : [way.destination, way.source];
-    const names = [client, server].map(
-      ({ name, task, address = '' }) => (options.by === 'task' ? task : name) || address,
-    );
-    const key = names.join('\n');
-    const sum = groups.get(key) ?? new Sum(names[0] ?? '', names[1] ?? '');
+    const ends = way.toServer ? ([way.source, way.destination] as const) : ([way.destination, way.source] as const);
+    const [client = '', server = ''] = namesOf(...ends).map((name, index) => name || ends[index]?.address);
+    const key = `${client}\n${server}`;
+    const sum = groups.get(key) ?? new Sum(client, server);
     groups.set(key, sum);
     sum.add(each);
   }
-  const flows = [...groups.values()].map((sum) => sum.flow());
-  return flows.filter(({ state }) => !options.failed || state === 'failing' || state === 'degraded').sort(worstFirst);
+  return [...groups.values()].map((sum) => sum.flow());
+}
+
+/** `web.1` is the task that has the slot now. One that has ended is `web.1.x3k9…`, with the ID of `docker service ps`. */
+function taskNames(counted: readonly CountedWay[], current: readonly string[] | undefined): (party: Party) => string {
+  const parties = counted.flatMap(({ way }) => [way.source, way.destination]).filter(({ id }) => id !== undefined);
+  const slots = [...Map.groupBy(parties, ({ task }) => task).values()];
+  // Without a manager, a task keeps the short name unless two tasks share it.
+  const short = new Set(
+    current ?? slots.flatMap((all) => (all.every(({ id }) => id === all[0]?.id) ? (all[0]?.id ?? []) : [])),
+  );
+  return ({ task, id }) => (id === undefined || short.has(id) ? task : `${task}.${id.slice(0, shortIdLength)}`);
 }
 
 function isWanted({ source, destination, network }: Way, { services, nodes, networks }: FlowOptions): boolean {

@@ -24,6 +24,8 @@ export type Window = {
   readonly ways: readonly CountedWay[];
   /** What had no room. */
   readonly other: Counts;
+  /** Why the host does not see all failed connections. Undefined if it does. */
+  readonly blind?: string | undefined;
 };
 
 /** @returns milliseconds since the epoch. Unlike `Date.now`, it never jumps when somebody sets the clock. */
@@ -51,7 +53,17 @@ interface Reading {
 }
 
 export const keyOf = ({ source, destination, networkId, protocol, toServer, ports }: Way): string =>
-  [source.task, source.node, destination.task || destination.address, networkId, protocol, toServer, ports].join(' ');
+  [
+    source.task,
+    source.id,
+    source.node,
+    destination.task || destination.address,
+    destination.id,
+    networkId,
+    protocol,
+    toServer,
+    ports,
+  ].join(' ');
 
 export function add(left: Counts, right: Counts): Counts {
   return Object.fromEntries(counts.map((name) => [name, left[name] + right[name]])) as Counts;

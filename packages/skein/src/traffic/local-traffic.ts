@@ -68,7 +68,9 @@ export class LocalTraffic implements Disposable {
   /** @returns what this host has counted after `since`, by `steadyTime`. */
   window(since: number): Window {
     this.#read();
-    return this.#history.window(since);
+    const isBlind = !this.#counters?.knowsPeers || this.#losses === undefined;
+    const blind = isBlind ? 'its kernel cannot run the BPF programs that see failed connections' : undefined;
+    return { ...this.#history.window(since), blind };
   }
 
   /** @returns the traffic between services since the daemon started. */

@@ -1,17 +1,22 @@
 /** Who talks to whom in the cluster: the counters of all nodes, put together. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { errorText, SkeinError } from '../common/index.ts';
+import type { TrafficFacts } from '../diagnosis/doctor/facts.ts';
 import type { JsonValue, NodeQueries, QueriedNode } from '../diagnosis/queries/types.ts';
 import type { Party } from './endpoints.ts';
 import { flowsOf } from './flows.ts';
 import { type CountedWay, steadyTime, type Window } from './history.ts';
 import type { LocalTraffic } from './local-traffic.ts';
+import { troubleIn } from './trouble.ts';
 import type { FlowOptions, FlowsReport } from './types.ts';
 
 const question = 'flows';
 const answerTimeoutMs = 4_000;
 /** Interval between two reports for a follower. */
 const followMs = 2_000;
+/** The doctor's windows. They consist of whole readings, so the short one covers up to `longestRecentMs`. */
+const troubleSeconds = { minute: 60, recent: 10 } as const;
+const longestRecentMs = 20_000;
 
 /** An interval of a node's history: the last seconds, or since the end of an earlier answer. */
 type WindowRequest = { readonly seconds: number } | { readonly since: number };
@@ -23,12 +28,16 @@ export interface TrafficOptions {
   readonly node: () => { readonly id: string; readonly hostname: string; readonly manager: boolean };
   /** `<network ID> <address>` → endpoint, as a manager knows it. */
   readonly names: () => ReadonlyMap<string, Party>;
+  /** IDs of the tasks that should run. Undefined on a worker. */
+  readonly currentTasks?: () => readonly string[] | undefined;
 }
 
 interface Answers {
   /** By node ID. */
   readonly windows: ReadonlyMap<string, Window>;
   readonly missing: FlowsReport['missing'];
+  /** Living nodes with Skein that have not answered, or that see no failures. */
+  readonly uncounted: FlowsReport['missing'];
 }
 
 export class Traffic {
@@ -45,6 +54,18 @@ export class Traffic {
   /** @returns the flows of the last seconds: of the cluster on a manager, of this host on a worker. */
   async report(seconds: number, options: FlowOptions, signal: AbortSignal): Promise<FlowsReport> {
     return this.#reportOn(await this.#ask(() => ({ seconds }), signal), options);
+  }
+
+  /** @returns the traffic that may not be healthy, and the nodes that should have counted but could not. */
+  async trouble(signal: AbortSignal): Promise<{ traffic: TrafficFacts[]; uncounted: FlowsReport['missing'] }> {
+    const ask = (seconds: number): Promise<Answers> => this.#ask(() => ({ seconds }), signal);
+    const [minute, recent] = await Promise.all([ask(troubleSeconds.minute), ask(troubleSeconds.recent)]);
+    const waysOf = ({ windows }: Answers) => this.#named([...windows.values()].flatMap(({ ways }) => ways));
+    const isComplete =
+      minute.missing.length + minute.uncounted.length === 0 &&
+      minute.windows.values().every(({ from, until }) => until - from >= longestRecentMs);
+    const uncounted = new Map([...minute.uncounted, ...recent.uncounted].map((each) => [each.node, each]));
+    return { traffic: troubleIn(waysOf(minute), waysOf(recent), isComplete), uncounted: [...uncounted.values()] };
   }
 
   /** Yields every two seconds what has happened since the last time. Ends when `signal` aborts. */
@@ -73,12 +94,16 @@ export class Traffic {
     const others = queries.nodes().filter(({ nodeId }) => nodeId !== id);
     const windows = new Map<string, Window>();
     const missing: { node: string; reason: string }[] = [];
-    const askOne = async (nodeId: string, name: string, ask: () => Promise<Window>): Promise<void> => {
+    const uncounted: typeof missing = [];
+    const askOne = async (nodeId: string, name: string, ask: () => Promise<Window>, counts = true): Promise<void> => {
       try {
-        windows.set(nodeId, await ask());
+        const window = await ask();
+        windows.set(nodeId, window);
+        if (window.blind) uncounted.push({ node: name, reason: window.blind });
       } catch (error) {
         signal.throwIfAborted();
         missing.push({ node: name, reason: errorText(error) });
+        if (counts) uncounted.push({ node: name, reason: errorText(error) });
       }
     };
     await Promise.all([
@@ -89,12 +114,12 @@ export class Traffic {
           const limited = AbortSignal.any([signal, AbortSignal.timeout(answerTimeoutMs)]);
           return (await queries.ask(other.nodeId, question, request(other.nodeId), limited)) as unknown as Window;
         };
-        return askOne(other.nodeId, other.hostname || other.address, ask);
+        return askOne(other.nodeId, other.hostname || other.address, ask, other.alive && other.answers);
       }),
     ]);
     if (!manager && others.length > 0)
       missing.push({ node: 'the other nodes', reason: 'only managers may ask for their counters' });
-    return { windows, missing };
+    return { windows, missing, uncounted };
   }
 
   #reportOn({ windows, missing }: Answers, options: FlowOptions): FlowsReport {
@@ -104,7 +129,7 @@ export class Traffic {
     const sum = (name: 'bytes' | 'packets'): number => all.reduce((total, { other }) => total + other[name], 0);
     return {
       seconds: Math.round(milliseconds / 100) / 10,
-      flows: flowsOf(ways, options),
+      flows: flowsOf(ways, options, options.by === 'task' ? this.#options.currentTasks?.() : undefined),
       other: { bytes: sum('bytes'), packets: sum('packets') },
       missing,
     };

@@ -85,6 +85,13 @@ export type ClusterState = {
     readonly state: string;
     /** `active`, `pause` or `drain`. */
     readonly availability: string;
+    /** Plain address at which the managers see it. */
+    readonly address?: string;
+    /** `leader`, `reachable` or `unreachable`; only for managers. */
+    readonly managerStatus?: string;
+    /** What the host has. */
+    readonly cpus?: number;
+    readonly memoryBytes?: number;
   }[];
   readonly services: readonly {
     readonly id: string;

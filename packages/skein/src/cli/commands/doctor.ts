@@ -5,9 +5,12 @@ import {
   type DoctorReport,
   type Finding,
   factsVersion,
+  isProblem,
+  preventsPass,
   reportOn,
   type Snapshot,
   selectChecks,
+  verdictOf,
 } from '../../diagnosis/doctor/index.ts';
 import type { Value } from '../../template/index.ts';
 import { type Context, command } from '../command/command.ts';
@@ -23,7 +26,7 @@ const labelWidth = 16;
 
 export const doctor = command(
   'doctor [OPTIONS]',
-  'Find out why containers cannot connect, and what to do',
+  'Check services, connections and nodes, and say what to do',
   `
   --format string  Format output using a custom template: 'json' or a Go template
   --from string    Diagnose the facts in this file instead of the cluster
@@ -45,7 +48,9 @@ export const doctor = command(
     if (format === 'json') context.out.write(`${jsonText(report)}\n`);
     else if (template) printTemplate(context.out, template, withAllFields(report));
     else context.out.write(reportText(report));
-    if (report.findings.some(({ severity }) => severity !== 'note')) throw new SilentExit(1);
+    // A daemon of an earlier version sends no verdict.
+    const verdict = verdictOf(report.findings);
+    if (verdict !== 'pass') throw new SilentExit(verdict === 'unknown' ? cannotCheckExitCode : 1);
   },
 );
 
@@ -53,7 +58,7 @@ export const doctor = command(
 const withAllFields = (report: DoctorReport): Value =>
   ({
     ...report,
-    findings: report.findings.map((finding) => ({ affects: '', cause: '', evidence: [], ...finding })),
+    findings: report.findings.map((finding) => ({ affects: '', cause: '', evidence: [], unchecked: [], ...finding })),
   }) as unknown as Value;
 
 const names = (flags: Flags, flag: string): string[] => flags.list(flag).flatMap((text) => text.split(','));
@@ -85,17 +90,16 @@ function diagnoseFile(flags: Flags): DoctorReport {
 /** @returns one line if everything is healthy. */
 export function reportText(report: DoctorReport): string {
   const { findings, checks, counted, worker, durationMs } = printableData(report);
-  const [problems, notes] = [
-    findings.filter(({ severity }) => severity !== 'note'),
-    findings.filter(({ severity }) => severity === 'note'),
-  ];
-  const failed = new Set(problems.map(({ check }) => check)).size;
+  const problems = findings.filter(preventsPass);
+  const notes = findings.filter((finding) => !preventsPass(finding));
+  const failed = new Set(findings.filter(isProblem).map(({ check }) => check));
+  const unknown = new Set(findings.flatMap(({ unchecked = [] }) => unchecked)).difference(failed).size;
   const passed =
-    failed === 0
+    problems.length === 0
       ? `${summary(counted)}: ${checks.length === 1 ? 'the check' : `all ${checks.length} checks`} passed.`
-      : `${checks.length - failed} of ${checks.length} checks passed.`;
+      : `${checks.length - failed.size - unknown} of ${checks.length} checks passed${unknown > 0 ? `; ${unknown} could not run everywhere` : ''}.`;
   const remarks = [
-    ...(worker ? ['This node is a worker, so only this host was checked.'] : []),
+    ...(worker ? ['This node is a worker, so only this host was checked. A manager checks services and quorum.'] : []),
     ...notes.map(({ subject }) => `Note: ${subject}.`),
   ];
   const seconds = durationMs > 0 ? `${(durationMs / 1000).toFixed(1)} s` : '';
@@ -121,7 +125,7 @@ function findingLines({ check, severity, subject, affects, cause, remedy }: Find
       ? []
       : wrap(text, lineWidth - labelWidth).map((line, index) => `${label(index === 0 ? name : '')}${line}`);
   return [
-    `${severity.toUpperCase().padEnd(6)}${check.padEnd(labelWidth - 6)}${subject}`,
+    `${(severity === 'note' ? '????' : severity.toUpperCase()).padEnd(6)}${check.padEnd(labelWidth - 6)}${subject}`,
     ...part('affects', affects),
     ...part('because', cause),
     // Not wrapped, because it may be a command to copy.

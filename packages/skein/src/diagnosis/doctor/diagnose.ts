@@ -7,17 +7,23 @@ import { checkEncryption } from './checks/encryption.ts';
 import { checkHost } from './checks/host.ts';
 import { checkLeftovers } from './checks/leftovers.ts';
 import { checkListener } from './checks/listener.ts';
+import { checkLookups } from './checks/lookups.ts';
 import { checkMembers } from './checks/members.ts';
 import { checkNames } from './checks/names.ts';
+import { checkNodes } from './checks/nodes.ts';
 import { checkPorts } from './checks/ports.ts';
+import { checkLoss, checkPublished } from './checks/probes.ts';
+import { checkPrograms, checkStandalone } from './checks/programs.ts';
 import { checkRecords } from './checks/records.ts';
 import { checkRows } from './checks/rows.ts';
+import { checkServices } from './checks/services.ts';
 import { checkTraffic } from './checks/traffic.ts';
 import { checkMtu, checkTunnel } from './checks/tunnel.ts';
 import { checkVersions } from './checks/versions.ts';
 import { checkWireguard } from './checks/wireguard.ts';
 import type { Snapshot } from './facts.ts';
 import { allChecks, type CheckName, type DoctorReport, type Finding } from './types.ts';
+import { verdictOf } from './verdict.ts';
 import { View } from './view.ts';
 
 const checks: Readonly<Partial<Record<CheckName, (view: View) => Finding[]>>> = {
@@ -35,7 +41,10 @@ const checks: Readonly<Partial<Record<CheckName, (view: View) => Finding[]>>> = 
   addresses: checkAddresses,
   leftovers: checkLeftovers,
   versions: checkVersions,
-  traffic: checkTraffic,
+  nodes: checkNodes,
+  services: checkServices,
+  programs: (view) => [...checkPrograms(view), ...checkStandalone(view)],
+  traffic: (view) => [...checkLoss(view), ...checkTraffic(view), ...checkLookups(view), ...checkPublished(view)],
 };
 
 export const availableChecks = allChecks.filter((name) => checks[name] !== undefined);
@@ -43,31 +52,52 @@ export const availableChecks = allChecks.filter((name) => checks[name] !== undef
 /** @returns the findings of one look, worst first. */
 export function diagnose(snapshot: Snapshot, selected: readonly CheckName[] = availableChecks): Finding[] {
   const view = new View(snapshot);
-  return selected.flatMap((name) => checks[name]?.(view) ?? []);
+  return [...selected.flatMap((name) => checks[name]?.(view) ?? []), ...uncheckedHosts(view, selected)];
 }
 
-/** @returns the findings of the last snapshot that every snapshot has. A single look may see a change in progress. */
+/** All checks but `services` need the facts of each host. A dockerd never has any, and `versions` says so. */
+function uncheckedHosts(view: View, selected: readonly CheckName[]): Finding[] {
+  const unchecked = selected.filter((name) => name !== 'services');
+  const check = unchecked.includes('control') ? 'control' : unchecked[0];
+  if (check === undefined) return [];
+  return view.snapshot.silent
+    .filter(({ answers }) => answers)
+    .map(({ address, busy, alive, reason }) => ({
+      check,
+      severity: 'note',
+      unchecked,
+      subject: `${view.host(address)} was not checked`,
+      cause: busy && alive ? 'it was too busy to answer' : reason,
+      remedy: 'run skein doctor again when it answers',
+    }));
+}
+
+/** @returns the findings of the last snapshot that an earlier one has, too. A single look may see a change in progress. */
 export function diagnoseAll(snapshots: readonly Snapshot[], selected?: readonly CheckName[]): Finding[] {
   const looks = snapshots.map((snapshot) => diagnose(snapshot, selected));
   const last = looks.pop() ?? [];
-  return last.filter((finding) => looks.every((look) => look.some((other) => isSame(other, finding))));
+  const earlier = new Set(looks.flat().map(keyOf));
+  return last.filter((each) => looks.length === 0 || each.unchecked !== undefined || earlier.has(keyOf(each)));
 }
 
-const isSame = (one: Finding, other: Finding): boolean => one.check === other.check && one.subject === other.subject;
+const keyOf = ({ check, subject }: Finding): string => `${check} ${subject}`;
 
 const order = { fail: 0, warn: 1, note: 2 } as const;
 
 /** @returns the report on snapshots of one cluster, oldest first. */
 export function reportOn(
   snapshots: readonly Snapshot[],
-  selected: readonly CheckName[] = availableChecks,
+  wanted: readonly CheckName[] = availableChecks,
   durationMs = 0,
 ): DoctorReport {
-  const findings = diagnoseAll(snapshots, selected).sort((left, right) => order[left.severity] - order[right.severity]);
   const last = snapshots.at(-1);
   const { cluster } = last ?? {};
+  // Other hosts than managers have no services to check. If nothing else is wanted, the check says so.
+  const selected = wanted.filter((name) => name !== 'services' || cluster !== undefined || wanted.length === 1);
+  const findings = diagnoseAll(snapshots, selected).sort((left, right) => order[left.severity] - order[right.severity]);
   return {
     findings,
+    verdict: verdictOf(findings),
     checks: selected,
     counted: {
       nodes: cluster?.nodes.length ?? last?.hosts.length ?? 0,

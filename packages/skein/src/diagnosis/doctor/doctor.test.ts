@@ -28,6 +28,7 @@ const listening = [{ address: '0.0.0.0', waiting: 0, limit: 128 }];
 /** The recorded containers looked up a name in vain, and had no program behind their published port. */
 const healthy: Snapshot = {
   ...recorded,
+  traffic: [],
   hosts: recorded.hosts.map((host) => ({
     ...host,
     containers: host.containers.map((container) => ({
@@ -62,14 +63,14 @@ const faults: Readonly<Record<string, { facts: Snapshot; finding: Partial<Findin
       traffic: [
         { ...flow, client: 'web', server: 'db', attempts: 100, unanswered: 30 },
         // Too few to say anything.
-        { ...flow, client: 'web', server: 'cache', attempts: 3, refusals: 3 },
+        { ...flow, client: 'web', server: 'cache', attempts: 2, refusals: 2 },
       ],
     },
     finding: {
       check: 'traffic',
       severity: 'fail',
       subject: 'connections from web to db fail',
-      affects: '30 of 100 connections in the last 5 min',
+      affects: '30 of the last 100 connections',
       remedy: 'skein trace web db:5432',
     },
   },
@@ -342,7 +343,7 @@ for (const [fault, { facts, finding }] of Object.entries(faults)) {
   });
 }
 
-test('a node that is too busy to answer is a note, unless gossip has lost it', () => {
+test('a node that is too busy to answer has not passed, and fails if gossip has lost it', () => {
   const busy = {
     nodeId: 'x',
     hostname: 'node3',
@@ -354,7 +355,8 @@ test('a node that is too busy to answer is a note, unless gossip has lost it', (
   const severities = (alive: boolean) =>
     reportOn([{ ...healthy, silent: [{ ...busy, alive }] }]).findings.map(({ severity }) => severity);
   assert.deepEqual(severities(true), ['note']);
-  assert.deepEqual(severities(false), ['fail']);
+  assert.deepEqual(severities(false), ['fail', 'note']);
+  assert.equal(reportOn([{ ...healthy, silent: [{ ...busy, alive: true }] }]).verdict, 'unknown');
 });
 
 test('a dockerd node is a note, and a worker only reports on its own host', () => {
@@ -381,6 +383,7 @@ test('a program may open the ports of a published range on demand', () => {
     reportOn([onContainer(() => ({ publishes: ports.map(publish) }))]).findings.map(({ subject }) => subject);
   assert.deepEqual(findings(21_100, 21_101, 21_102), []);
   assert.deepEqual(findings(80, 443).length, 2);
+  assert.deepEqual(findings(8080, 8081).length, 2);
 });
 
 test('programs have five minutes to listen, and a container with rules of its own may forward the port', () => {

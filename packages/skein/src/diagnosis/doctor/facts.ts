@@ -66,6 +66,24 @@ export type HostFacts = {
   readonly wireguard?: readonly WireguardFacts[];
   /** Probes over the tunnels to other hosts. */
   readonly tunnels?: readonly TunnelFacts[];
+  /** Its membership: `LocalNodeState` of `docker info`, and its attempts to connect to each manager. */
+  readonly swarm?: {
+    readonly state: string;
+    readonly error: string;
+    /** `error` is '' if the manager has accepted the connection. */
+    readonly managers: readonly {
+      readonly nodeId: string;
+      readonly address: string;
+      readonly port: number;
+      readonly error: string;
+    }[];
+  };
+  /** Other machines that answer ARP for an address of this node. */
+  readonly rivals?: readonly { readonly address: string; readonly mac: string }[];
+  /** Published TCP ports of another node that did not answer its probes. */
+  readonly silentPorts?: readonly { readonly address: string; readonly port: number; readonly service: string }[];
+  /** Standalone containers that are unhealthy, or that keep restarting. */
+  readonly failing?: readonly { readonly name: string; readonly restarts: number; readonly unhealthy: boolean }[];
 };
 
 /** Firewall rules of other programs that packets skip. */
@@ -102,6 +120,8 @@ export type TunnelFacts = {
   /** MTU of the network, and the largest packet that was answered. */
   readonly size: number;
   readonly largest: number;
+  /** Many small probes, each sent once. */
+  readonly burst?: { readonly sent: number; readonly lost: number };
 };
 
 /** An attempt to reach another node. */
@@ -189,10 +209,19 @@ export type ContainerFacts = {
   }[];
   /** Listening sockets with more waiting connections than they accept. */
   readonly fullQueues?: readonly { readonly port: number; readonly waiting: number }[];
+  /** TCP ports on which connections have waited for a second, and the program has accepted none. */
+  readonly stalledPorts?: readonly number[];
+  /** `paused`: by `docker pause`. `stopped`: a signal has stopped one of its processes. */
+  readonly condition?: 'paused' | 'stopped' | undefined;
   /** Rules in its namespace that drop packets. Others made them, because the container itself may not. */
   readonly firewall?: readonly string[];
   /** Names without a dot that it looked up in vain in the last minutes. */
-  readonly unknownNames: readonly { readonly name: string; readonly count: number }[];
+  readonly unknownNames: readonly {
+    readonly name: string;
+    readonly count: number;
+    /** It has asked again and again, also in the last seconds. */
+    readonly isOngoing?: boolean;
+  }[];
 };
 
 /** A published port, and the programs that listen on the port of the container to which it leads. */
@@ -226,12 +255,17 @@ export type RepairFacts = {
 
 /** What the manager knows of the cluster. */
 export type ClusterFacts = {
+  /** Managers are locked after a restart. */
+  readonly autolock?: boolean;
   readonly nodes: readonly {
     readonly id: string;
     readonly hostname: string;
     readonly address: string;
     readonly manager: boolean;
     readonly ready: boolean;
+    readonly drained?: boolean;
+    /** Whether the leader reaches it. Only for managers. */
+    readonly reachable?: boolean;
   }[];
   readonly services: readonly {
     readonly id: string;
@@ -242,6 +276,10 @@ export type ClusterFacts = {
     readonly stack?: string | undefined;
     /** IDs of its networks. */
     readonly networks: readonly string[];
+    /** Undefined for a job. */
+    readonly replicas?: ReplicaFacts | undefined;
+    /** The checks that its label `skein.doctor.skip` names. */
+    readonly skipped?: readonly string[] | undefined;
   }[];
   readonly networks: readonly {
     readonly id: string;
@@ -263,7 +301,25 @@ export type ClusterFacts = {
   }[];
 };
 
-/** TCP between two services in the last five minutes. `outside` is every address beyond the overlay networks. */
+/** The tasks of a service. Those that have completed as they should are not wanted any more. */
+export type ReplicaFacts = {
+  readonly wanted: number;
+  readonly running: number;
+  /** Tasks that are on their way, without an error and in time. */
+  readonly starting: number;
+  /** Failures in a row of one replica, as long as they go on; otherwise 0. */
+  readonly crashes: number;
+  /** Why a replica fails or waits. */
+  readonly error: string;
+  /** It is a global service without a task. */
+  readonly hasNoNode?: boolean;
+  /** Why its update has stopped halfway. */
+  readonly pausedUpdate?: string;
+  /** A task is starting, or has just started. */
+  readonly hasNewTasks?: boolean;
+};
+
+/** TCP between two services in the last minute. `outside` is every address beyond the overlay networks. */
 export type TrafficFacts = {
   readonly client: string;
   readonly server: string;
@@ -276,6 +332,17 @@ export type TrafficFacts = {
   /** Segments that were sent again: their number, and their share of all packets. */
   readonly retransmits: number;
   readonly retransmitShare: number;
+  /** The task of the server, if the numbers are only about that one. */
+  readonly task?: string;
+  /** Undefined if a node that may have accepted connections has not counted them. */
+  readonly accepts?: number;
+  /** The same for the last 10 to 20 seconds. */
+  readonly recent?: {
+    readonly attempts: number;
+    readonly refusals: number;
+    readonly unanswered: number;
+    readonly retransmits: number;
+  };
 };
 
 /** Everything that the doctor looks at, at one moment. */
@@ -292,6 +359,10 @@ export type Snapshot = {
   readonly records?: readonly HostRecords[];
   /** Services whose connections fail, or whose packets are lost. Only for the check `traffic`. */
   readonly traffic?: readonly TrafficFacts[];
+  /** Nodes with Skein that cannot tell whether their connections fail, and why. */
+  readonly uncounted?: readonly { readonly node: string; readonly reason: string }[];
+  /** Why this manager could not confirm that it follows a leader. Undefined if it could, and on workers. */
+  readonly noLeader?: string | undefined;
 };
 
 export type SilentNode = PeerFacts & {

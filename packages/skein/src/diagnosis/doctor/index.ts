@@ -7,3 +7,5 @@ export type * from './facts.ts';
 export { factsVersion } from './facts.ts';
 export { selectChecks } from './select.ts';
 export type * from './types.ts';
+export { symptomChecks } from './types.ts';
+export { isProblem, preventsPass, updateOf, verdictOf } from './verdict.ts';

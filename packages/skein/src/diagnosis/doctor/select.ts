@@ -1,9 +1,9 @@
 import { SkeinError } from '../../common/errors.ts';
 import { availableChecks } from './diagnose.ts';
-import { type CheckName, namedChecks } from './types.ts';
+import type { CheckName } from './types.ts';
 
 /**
- * @param only names of the checks to run. By default, all except those that have to be named.
+ * @param only names of the checks to run. By default, all.
  * @throws SkeinError InvalidArgument for an unknown name.
  */
 export function selectChecks(only: readonly string[], skip: readonly string[]): readonly CheckName[] {
@@ -11,6 +11,6 @@ export function selectChecks(only: readonly string[], skip: readonly string[]): 
     if (availableChecks.some((known) => known === name)) continue;
     throw new SkeinError('InvalidArgument', `unknown check "${name}": use ${availableChecks.join(', ')}`);
   }
-  const wanted = only.length > 0 ? only : availableChecks.filter((name) => !namedChecks.includes(name));
+  const wanted = only.length > 0 ? only : availableChecks;
   return availableChecks.filter((name) => wanted.includes(name) && !skip.includes(name));
 }

@@ -16,14 +16,20 @@ export const allChecks = [
   'addresses',
   'leftovers',
   'versions',
+  'nodes',
+  'services',
+  'programs',
   'traffic',
 ] as const;
-/** Checks that only run if they are named: they also find failures that an application expects. */
-export const namedChecks: readonly CheckName[] = ['traffic'];
+/** Checks that say that something does not work, whatever the cause. The others look for known causes. */
+export const symptomChecks: readonly CheckName[] = ['nodes', 'services', 'programs', 'traffic'];
 export type CheckName = (typeof allChecks)[number];
 
 /** `fail`: connections fail. `warn`: they may fail. `note`: the doctor could not check everything, or has to wait. */
 export type Severity = 'fail' | 'warn' | 'note';
+
+/** The worst severity. `unknown`: nothing was found, but a check could not run. */
+export type Verdict = 'pass' | 'unknown' | 'warn' | 'fail';
 
 export type Finding = {
   readonly check: CheckName;
@@ -37,19 +43,25 @@ export type Finding = {
   readonly remedy: string;
   /** The facts behind it. */
   readonly evidence?: readonly string[];
+  /** The checks that could not run everywhere because of it, and so have not passed. */
+  readonly unchecked?: readonly CheckName[];
+  /** The pair of services, if it is about their traffic. */
+  readonly flow?: { readonly client: string; readonly server: string };
 };
 
 /** Event `findings` of `GET /skein/live`. */
 export type FindingsUpdate = {
-  /** Without notes. */
+  /** Without notes, except those about checks that could not run. */
   readonly findings: readonly Finding[];
-  /** When the doctor ran last, as ISO 8601. '' if it has not yet, or if this host is a worker. */
+  readonly verdict: Verdict;
+  /** When the doctor ran last, as ISO 8601. '' if it has not yet. */
   readonly checkedAt: string;
 };
 
 /** The result of all checks. */
 export type DoctorReport = {
   readonly findings: readonly Finding[];
+  readonly verdict: Verdict;
   readonly checks: readonly CheckName[];
   /** Numbers for the summary. Services and tasks are only known on a manager. */
   readonly counted: { readonly nodes: number; readonly services?: number; readonly tasks?: number };

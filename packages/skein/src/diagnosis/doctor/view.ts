@@ -1,6 +1,8 @@
 /** Names for the things in a snapshot. */
-import type { ContainerFacts, HostFacts, Snapshot } from './facts.ts';
+
+import type { ClusterFacts, ContainerFacts, HostFacts, Snapshot } from './facts.ts';
 import { overlap } from './subnets.ts';
+import type { CheckName } from './types.ts';
 
 /** `web.1.x3k…` → `web.1`. */
 export function shortName({ name, service }: Pick<ContainerFacts, 'name' | 'service'>): string {
@@ -14,9 +16,12 @@ export class View {
   readonly #hosts = new Map<string, string>();
   /** Container ID → name. */
   readonly #names = new Map<string, string>();
+  /** By name. */
+  readonly #services: ReadonlyMap<string, ClusterFacts['services'][number]>;
 
   constructor(snapshot: Snapshot) {
     this.snapshot = snapshot;
+    this.#services = new Map(snapshot.cluster?.services.map((service) => [service.name, service]));
     for (const { endpoints, name } of snapshot.cluster?.tasks ?? [])
       for (const { networkId, address } of endpoints) this.#containers.set(`${networkId} ${address}`, name);
     for (const { containers, node, peers } of snapshot.hosts) {
@@ -38,6 +43,15 @@ export class View {
   container(networkId: string, address: string): string {
     const name = this.#containers.get(`${networkId} ${address}`);
     return name === undefined ? address : `${name} (${address})`;
+  }
+
+  service(name: string): ClusterFacts['services'][number] | undefined {
+    return this.#services.get(name);
+  }
+
+  /** @returns whether the label `skein.doctor.skip` of a service names this check. */
+  skips(service: string, check: CheckName): boolean {
+    return this.service(service)?.skipped?.includes(check) ?? false;
   }
 
   /** Replaces container IDs by names. */

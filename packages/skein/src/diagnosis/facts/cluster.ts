@@ -2,16 +2,27 @@
 import { Prefix } from '@skein/netlink';
 import { plainAddress } from '../../network/index.ts';
 import type { Network, Node, Task } from '../../swarm/gen/objects_pb.js';
-import { type IPAMConfig, NodeRole, NodeStatus_State, TaskState } from '../../swarm/gen/types_pb.js';
+import { NodeSpec_Availability } from '../../swarm/gen/specs_pb.js';
+import {
+  type IPAMConfig,
+  ManagerStatus_Reachability,
+  NodeRole,
+  NodeStatus_State,
+  TaskState,
+} from '../../swarm/gen/types_pb.js';
 import type { Control } from '../../swarm/manager/types.ts';
 import type { ClusterFacts } from '../doctor/facts.ts';
+import { replicasOf } from './replicas.ts';
+
+const skipLabel = 'skein.doctor.skip';
 
 /** How many IPv4 addresses of a network are in use. */
 export type NetworkUsage = Pick<ClusterFacts['networks'][number], 'name' | 'addresses' | 'used'>;
 
 export function clusterFacts(control: Pick<Control, 'store'>): ClusterFacts {
   return control.store.view((tx) => {
-    const tasks = tx.list('task').filter(isUsed);
+    const all = tx.list('task');
+    const tasks = all.filter(isUsed);
     const held = new Map<string, Map<string, string[]>>();
     const hold = (networkId: string, cidr: string, holder: string): void => {
       const addresses = held.get(networkId) ?? new Map<string, string[]>();
@@ -31,10 +42,18 @@ export function clusterFacts(control: Pick<Control, 'store'>): ClusterFacts {
       for (const { network, addresses } of attachments)
         for (const address of addresses) hold(network?.id ?? '', address, `load balancer of ${description?.hostname}`);
     }
+    const byService = Map.groupBy(all, ({ serviceId }) => serviceId);
+    const down = new Set(nodes.filter(({ status }) => status?.state === NodeStatus_State.DOWN).map(({ id }) => id));
+    const replicas = new Map(
+      services.map((each) => [each.id, replicasOf(each, byService.get(each.id) ?? [], down, Date.now())]),
+    );
     return {
+      autolock: tx.list('cluster').some(({ spec }) => spec?.encryptionConfig?.autoLockManagers),
       nodes: nodes.map(nodeFacts),
       services: services.map(({ id, spec, endpoint }) => ({
         id,
+        replicas: replicas.get(id),
+        skipped: spec?.annotations?.labels[skipLabel]?.split(',').map((name) => name.trim()),
         name: spec?.annotations?.name ?? '',
         aliases: (spec?.task?.networks ?? []).flatMap(({ aliases }) => aliases),
         stack: spec?.annotations?.labels['com.docker.stack.namespace'],
@@ -65,12 +84,14 @@ export function clusterFacts(control: Pick<Control, 'store'>): ClusterFacts {
 export const clusterNodes = ({ store }: Pick<Control, 'store'>): ClusterFacts['nodes'] =>
   store.view((tx) => tx.list('node').map(nodeFacts));
 
-const nodeFacts = ({ id, description, status, role }: Node): ClusterFacts['nodes'][number] => ({
+const nodeFacts = ({ id, description, status, role, spec, managerStatus }: Node): ClusterFacts['nodes'][number] => ({
   id,
   hostname: description?.hostname ?? '',
   address: status?.addr ?? '',
   manager: role === NodeRole.MANAGER,
   ready: status?.state === NodeStatus_State.READY,
+  drained: spec?.availability === NodeSpec_Availability.DRAIN,
+  ...(managerStatus && { reachable: managerStatus.reachability === ManagerStatus_Reachability.REACHABLE }),
 });
 
 const isUsed = ({ status }: Task): boolean => (status?.state ?? TaskState.NEW) <= TaskState.RUNNING;

@@ -2,7 +2,7 @@
 import { release } from 'node:os';
 import { setImmediate as turn } from 'node:timers/promises';
 import type { NetworkNamespace } from '@skein/netlink';
-import type { LoadBalancer } from '../../balancer/types.ts';
+import type { BalancerReport, LoadBalancer } from '../../balancer/types.ts';
 import type { Discovery } from '../../discovery/types.ts';
 import { plainAddress, subnetsOf } from '../../network/index.ts';
 import type { LocalNetwork, OverlayDriver } from '../../network/types.ts';
@@ -19,9 +19,11 @@ import {
 } from '../doctor/facts.ts';
 import type { QueriedNode } from '../queries/types.ts';
 import { inspectContainer } from './containers.ts';
-import { addressesOf, limitsOf, linksOf } from './host.ts';
+import { addressesOf, limitsOf, linksOf, rivalsOf } from './host.ts';
 import { leftoversOf } from './leftovers.ts';
 import { portsOf } from './ports.ts';
+import { hasStoppedProcess, stalledPortsIn } from './programs.ts';
+import { silentPortsOf } from './published.ts';
 import { reach } from './reach.ts';
 import { announcedOf, digestOf, recordsOf } from './records.ts';
 import { skippedRulesOf } from './skipped-rules.ts';
@@ -29,6 +31,13 @@ import { probeTunnels } from './tunnels.ts';
 
 /** RFC 7348 */
 const defaultDataPathPort = 4789;
+
+export interface RunningContainer {
+  /** Milliseconds since the epoch. */
+  readonly started: number;
+  readonly pid: number;
+  readonly isPaused: boolean;
+}
 
 /** The components that know this host. */
 export interface FactSources {
@@ -39,8 +48,8 @@ export interface FactSources {
   readonly balancer: LoadBalancer;
   readonly discovery: Discovery;
   readonly network: Pick<ContainerNetwork, 'inspect' | 'repairs'>;
-  /** Container ID → when it started, in milliseconds since the epoch. Only running containers. */
-  readonly started: () => Promise<ReadonlyMap<string, number>>;
+  /** By container ID. */
+  readonly running: () => Promise<ReadonlyMap<string, RunningContainer>>;
   /** When the event loop was blocked, and for how long; both in milliseconds. */
   readonly blocks: () => NonNullable<HostFacts['blocks']>;
   readonly node: () => NodeFacts;
@@ -55,30 +64,39 @@ export interface FactSources {
 export async function collectFacts(sources: FactSources, others: readonly string[]): Promise<HostFacts> {
   const reports = sources.network.inspect();
   const cluster = sources.cluster();
-  const [facts, reached, tunnels] = await Promise.all([
-    inspectHost(sources, reports),
+  const balanced = sources.balancer.inspect();
+  const { address, dataPath } = sources.node();
+  const skeins = others.filter((other) => sources.nodes().some((each) => each.address === other && each.answers));
+  const [facts, rivals, silentPorts, reached, tunnels] = await Promise.all([
+    inspectHost(sources, reports, balanced),
+    rivalsOf(sources.host, [address, dataPath]),
+    silentPortsOf(sources.host, address, skeins, balanced.published),
     cluster === undefined ? [] : reach(cluster.network, others),
     cluster === undefined ? [] : probeTunnels(sources, cluster.network, reports),
   ]);
   // The node that asked compares the time with its own when the answer arrives.
-  return { ...facts, reached, tunnels, time: Date.now() };
+  return { ...facts, rivals, silentPorts, reached, tunnels, time: Date.now() };
 }
 
 async function inspectHost(
   sources: FactSources,
   reports: readonly ContainerReport[],
+  balanced: BalancerReport,
 ): Promise<Omit<HostFacts, 'reached' | 'tunnels' | 'time'>> {
-  const { host, overlay, balancer, discovery, network, product } = sources;
+  const { host, overlay, discovery, network, product } = sources;
   const cluster = sources.cluster();
-  const balanced = balancer.inspect();
   const names = discovery.inspect();
-  const started = await sources.started();
+  const running = await sources.running();
   const gateways = new Map(overlay.networks().map((each) => [each.network.id, gatewaysOf(each)]));
   const containers: ContainerFacts[] = [];
-  for (const report of reports) {
+  const stalled = await Promise.all(reports.map(({ networkNamespace }) => stalledPortsIn(networkNamespace)));
+  for (const [index, report] of reports.entries()) {
+    const process = running.get(report.containerId);
     containers.push({
       ...describe(report),
-      started: started.get(report.containerId) ?? null,
+      started: process?.started ?? null,
+      condition: process && conditionOf(process),
+      stalledPorts: stalled[index] ?? [],
       ...inspectContainer(report, gateways, !balanced.withoutReturnPath.includes(report.containerId)),
       balances: balanced.wrong.filter(({ containerId }) => containerId === report.containerId).map(withoutContainer),
       unknownNames: names.unknown.filter(({ containerId }) => containerId === report.containerId).map(withoutContainer),
@@ -133,6 +151,11 @@ function encryptionOf(overlay: OverlayDriver): Pick<HostFacts, 'plaintextFrom' |
   const { plaintextFrom, tunnels } = overlay.encryption();
   const wireguard = tunnels?.map(({ address, endpoint, keySince }) => ({ address, endpoint, works: !!keySince }));
   return { plaintextFrom, ...(wireguard && { wireguard }) };
+}
+
+function conditionOf({ isPaused, pid }: RunningContainer): ContainerFacts['condition'] {
+  if (isPaused) return 'paused';
+  return hasStoppedProcess(pid) ? 'stopped' : undefined;
 }
 
 const gatewaysOf = ({ network }: LocalNetwork): string[] => network.subnets.map(({ gateway }) => gateway);

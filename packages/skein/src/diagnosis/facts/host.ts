@@ -1,6 +1,6 @@
 /** Facts about the host itself: limited tables of the kernel, addresses and routes. */
 import { readdirSync, readFileSync } from 'node:fs';
-import { hasCode, type NetworkNamespace, RouteSocket } from '@skein/netlink';
+import { hasCode, type NetworkNamespace, probeArp, RouteSocket } from '@skein/netlink';
 import { defaultBridgeName, gatewayBridgeName, isOurAlias } from '../../network/index.ts';
 import type { HostFacts } from '../doctor/facts.ts';
 
@@ -8,6 +8,9 @@ import type { HostFacts } from '../doctor/facts.ts';
 const mainTable = 254;
 /** The bridges by which containers reach the outside unless their networks have bridges of their own, which may be internal. */
 const openBridges: readonly string[] = [gatewayBridgeName, defaultBridgeName];
+const ethernetAddress = /^(..:){5}..$/;
+/** Machines on the same link answer ARP within milliseconds. */
+const arpWaitMs = 50;
 
 export function limitsOf(host: NetworkNamespace): HostFacts['limits'] {
   using route = RouteSocket.open(host);
@@ -51,6 +54,26 @@ export function addressesOf(...namespaces: readonly NetworkNamespace[]): string[
     return route.addresses.list();
   });
   return [...new Set(lists.flat().map(({ address }) => address))];
+}
+
+/** @param own addresses of this node. @returns the other machines that have one of them. */
+export async function rivalsOf(
+  host: NetworkNamespace,
+  own: readonly string[],
+): Promise<NonNullable<HostFacts['rivals']>> {
+  using route = RouteSocket.open(host);
+  const links = route.links.list();
+  const held = route.addresses.list({ family: 'ipv4' }).filter(({ address }) => own.includes(address));
+  const found = await Promise.all(
+    held.map(async ({ address, index }) => {
+      const link = links.find((each) => each.index === index);
+      // Loopback and tunnels have no ARP.
+      if (link?.mac === undefined || !ethernetAddress.test(link.mac) || link.name === 'lo') return [];
+      const macs = await probeArp(host, { index, mac: link.mac }, address, arpWaitMs);
+      return macs.filter((mac) => !links.some((each) => each.mac === mac)).map((mac) => ({ address, mac }));
+    }),
+  );
+  return found.flat();
 }
 
 /** @returns the links that packets of containers take to the outside: from Skein's bridges to the default route's. */

@@ -9,6 +9,7 @@ import { waysOut } from './host.ts';
 const swarmPorts = [
   { name: 'UDP 7946', protocol: 'udp', port: 7946 },
   { name: 'TCP 7946', protocol: 'tcp', port: 7946 },
+  { name: 'TCP 2377', protocol: 'tcp', port: 2377 },
 ] as const;
 
 /** Stands for all packets of containers to the outside. */

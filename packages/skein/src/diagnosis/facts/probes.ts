@@ -1,12 +1,16 @@
-/** Sends TCP packets that belong to no connection. The kernel behind an address resets them, and no program notices. */
+/** Sends TCP packets that belong to no connection. The kernel behind an address answers them, and no program notices. */
+import { randomInt } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { hasCode, type NetworkNamespace, newProbeMarks, ProbeSocket } from '@skein/netlink';
 
 /** The port does not matter, because every kernel resets an unexpected ACK. Nobody listens there. */
-const port = 9;
-const sourcePort = 61_009;
-const rounds = 3;
-const roundMs = 250;
+const discardPort = 9;
+/** These are above net.ipv4.ip_local_port_range. */
+const sourcePorts = { usual: 61_009, first: 61_010, end: 65_000 } as const;
+/** A probe is repeated until it is answered. */
+const repeated = { rounds: 3, roundMs: 250 } as const;
+/** Each probe is sent once, and has as much time. */
+const once = { rounds: 1, roundMs: 750 } as const;
 const pollMs = 3;
 /** One set of marks tells so many probes apart. Larger numbers of probes need several sockets. */
 const probesPerSocket = 512;
@@ -16,6 +20,21 @@ export interface ProbedGroup {
   readonly destinations: readonly string[];
   /** Of the IP packet, in bytes. 0 = as small as possible. */
   readonly size: number;
+  /** A published port. */
+  readonly port?: number;
+  /** `ack` by default. */
+  readonly kind?: 'ack' | 'syn';
+}
+
+/** @returns how many of `count` small probes get no answer. */
+export async function countLost(
+  namespace: NetworkNamespace,
+  source: string,
+  destination: string,
+  count: number,
+): Promise<number> {
+  const groups = Array<ProbedGroup>(count).fill({ destinations: [destination], size: 0 });
+  return (await probe(namespace, source, groups, once)).filter((isAnswered) => !isAnswered).length;
 }
 
 /** @returns for each group whether one of its addresses has answered. */
@@ -23,19 +42,20 @@ export async function probe(
   namespace: NetworkNamespace,
   source: string,
   groups: readonly ProbedGroup[],
+  { rounds, roundMs }: { readonly rounds: number; readonly roundMs: number } = repeated,
 ): Promise<readonly boolean[]> {
   const answered = groups.map(() => false);
-  const probes = groups.flatMap(({ destinations, size }, group) =>
-    destinations.map((destination) => ({ group, destination, size })),
+  const probes = groups.flatMap(({ destinations, ...packet }, group) =>
+    destinations.map((destination) => ({ group, destination, ...packet })),
   );
   using opened = new DisposableStack();
   const sockets = Array.from({ length: Math.ceil(probes.length / probesPerSocket) }, () =>
     opened.use(ProbeSocket.open(namespace, source, newProbeMarks())),
   );
   for (let round = 0; round < rounds && answered.includes(false); round++) {
-    for (const [index, { group, destination, size }] of probes.entries()) {
+    for (const [index, { group, ...packet }] of probes.entries()) {
       const socket = sockets[Math.floor(index / probesPerSocket)];
-      if (!answered[group]) send(socket, { index: index % probesPerSocket, destination, size });
+      if (!answered[group]) send(socket, { index: index % probesPerSocket, ...packet });
     }
     for (let waited = 0; waited < roundMs && answered.includes(false); waited += pollMs) {
       await sleep(pollMs);
@@ -52,10 +72,18 @@ export async function probe(
 
 function send(
   socket: ProbeSocket | undefined,
-  { index, destination, size }: { index: number; destination: string; size: number },
+  {
+    index,
+    destination,
+    size,
+    port,
+    kind = 'ack',
+  }: Omit<ProbedGroup, 'destinations'> & { index: number; destination: string },
 ) {
+  // The routing mesh chooses a task for each source port.
+  const sourcePort = port === undefined ? sourcePorts.usual : randomInt(sourcePorts.first, sourcePorts.end);
   try {
-    socket?.send({ index, destination, destinationPort: port, sourcePort, kind: 'ack', size });
+    socket?.send({ index, destination, destinationPort: port ?? discardPort, sourcePort, kind, size });
   } catch (error) {
     // Like a packet that is lost: a rule drops it, or there is no route.
     if (!hasCode(error, 'EPERM', 'ENETUNREACH', 'EHOSTUNREACH', 'EMSGSIZE', 'EINVAL', 'ENOBUFS')) throw error;

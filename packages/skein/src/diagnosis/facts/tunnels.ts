@@ -13,7 +13,7 @@ import { decodePeer, loadBalancerNamespaceName, peerTable, plainAddress } from '
 import type { LocalNetwork, OverlayDriver, OverlayNetwork } from '../../network/types.ts';
 import type { ClusterNetwork, ContainerReport } from '../../sandbox/index.ts';
 import type { NodeFacts, TunnelFacts } from '../doctor/facts.ts';
-import { probe } from './probes.ts';
+import { countLost, probe } from './probes.ts';
 
 /** The sandbox of this host's entrance to the routing mesh. */
 const ingressSandboxId = 'ingress-sbox';
@@ -21,6 +21,8 @@ const ingressSandboxId = 'ingress-sbox';
 const maximumTargets = 3;
 /** Sizes of IP packets that are tried if a full-size one is lost. */
 const smallerSizes = [1400, 1350, 1300, 1200, 1000, 576];
+/** Probes that measure loss: for each host, and for all together unless that leaves too few for each. */
+const burstSizes = { most: 100, least: 25, total: 1_000 } as const;
 
 interface Source {
   readonly path: TunnelFacts['path'];
@@ -131,13 +133,30 @@ async function probeHosts(
     { destinations, size },
   ]);
   const answered = await probe(namespace, address, groups);
+  const sent = Math.max(burstSizes.least, Math.min(burstSizes.most, Math.floor(burstSizes.total / others.length)));
   return Promise.all(
     others.map(async ({ address: host, targets }, index): Promise<TunnelFacts> => {
       const [arrives = false, fits = false] = answered.slice(2 * index, 2 * index + 2);
       const largest = fits ? size : arrives ? await largestSize(namespace, address, targets, size) : 0;
-      return { address: host, network: name, path, arrives, size, largest, ...(encrypted && { encrypted }) };
+      const facts = { address: host, network: name, path, arrives, size, largest, ...(encrypted && { encrypted }) };
+      const lost = path === 'kernel' && fits ? await lossOf(namespace, address, targets, sent) : undefined;
+      return lost === undefined ? facts : { ...facts, burst: { sent, lost } };
     }),
   );
+}
+
+/** @returns how many probes get lost on the way to the first target that exists; undefined if none does. */
+async function lossOf(
+  namespace: NetworkNamespace,
+  source: string,
+  targets: readonly string[],
+  count: number,
+): Promise<number | undefined> {
+  for (const target of targets) {
+    const lost = await countLost(namespace, source, target, count);
+    if (lost < count) return lost;
+  }
+  return undefined;
 }
 
 async function largestSize(

@@ -21,6 +21,7 @@ test('metrics have the names of dockerd, and pass the checks of Prometheus', asy
     /^swarm_manager_nodes\{state="ready"\} \d$/m,
     /^swarm_manager_tasks_total\{state="running"\} \d$/m,
     /^skein_findings\{check="",severity="fail"\} 0$/m,
+    /^skein_doctor_verdict\{verdict="unknown"\} 1$/m,
     /^process_cpu_seconds_total \d/m,
     /^skein_connection_unanswered_total\{source="web",destination="db"\} 1$/m,
     /^skein_dropped_packets_total\{network="shop",reason="NETFILTER_DROP"\} 4$/m,

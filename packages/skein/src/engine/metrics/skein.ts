@@ -1,4 +1,5 @@
 /** Metrics that only Skein has. */
+import { updateOf } from '../../diagnosis/doctor/index.ts';
 import type { Counts, Total } from '../../traffic/index.ts';
 import type { Engine } from '../types.ts';
 import { gaugeBy, type Labels, type Metric } from './exposition.ts';
@@ -6,6 +7,7 @@ import { gaugeBy, type Labels, type Metric } from './exposition.ts';
 export function skeinMetrics({ diagnosis, swarm, traffic }: Engine): Metric[] {
   const peers = { alive: 0, suspect: 0, failed: 0 };
   for (const { state } of diagnosis.gossip()?.peers ?? []) if (state !== 'left') peers[state]++;
+  const doctor = updateOf(diagnosis);
   const metrics = [
     gaugeBy('skein_gossip_peers', 'The other nodes, as gossip sees them.', 'state', peers),
     ...trafficMetrics(traffic.totals()),
@@ -19,10 +21,14 @@ export function skeinMetrics({ diagnosis, swarm, traffic }: Engine): Metric[] {
       ...gaugeBy('skein_dns_questions_total', 'DNS queries of containers by result.', 'result', traffic.queries()),
       kind: 'counter' as const,
     },
+    findings(doctor.findings),
+    gaugeBy('skein_doctor_verdict', 'The verdict of "skein doctor" in the background has the value 1.', 'verdict', {
+      ...{ pass: 0, unknown: 0, warn: 0, fail: 0 },
+      [doctor.verdict]: 1,
+    }),
   ];
   // Only managers see the whole cluster.
-  if (!swarm.status().controlAvailable) return metrics;
-  return [...metrics, findings(diagnosis.findings()), addresses(diagnosis.networks())];
+  return swarm.status().controlAvailable ? [...metrics, addresses(diagnosis.networks())] : metrics;
 }
 
 function findings(found: ReturnType<Engine['diagnosis']['findings']>): Metric {

@@ -1,6 +1,6 @@
 /** /skein/flows and /skein/live: who talks to whom, and what exists. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { FindingsUpdate } from '../../diagnosis/doctor/index.ts';
+import { updateOf } from '../../diagnosis/doctor/index.ts';
 import type { FlowOptions, FlowsReport, FlowsUpdate } from '../../traffic/types.ts';
 import { invalid } from '../errors.ts';
 import { parseFilters } from '../filters.ts';
@@ -80,10 +80,7 @@ class Live {
     const flows = await traffic.report(window.usual, everything, this.#signal);
     return [
       this.#changed('cluster', await clusterState(this.#engine)),
-      this.#changed('findings', {
-        findings: diagnosis.findings(),
-        checkedAt: diagnosis.checkedAt(),
-      } satisfies FindingsUpdate),
+      this.#changed('findings', updateOf(diagnosis)),
       event('flows', this.#update(flows)),
     ].join('');
   }

@@ -2,6 +2,9 @@
 import type { Node, Service, Task } from '../../swarm/gen/objects_pb.js';
 import { NodeSpec_Availability } from '../../swarm/gen/specs_pb.js';
 import {
+  type ManagerStatus,
+  ManagerStatus_Reachability,
+  type NodeDescription,
   NodeRole,
   NodeStatus_State,
   type PortConfig,
@@ -39,12 +42,15 @@ function ofCluster({ swarm }: Engine): ClusterState {
     const byService = Map.groupBy(tasks, ({ serviceId }) => serviceId);
     return {
       manager: true,
-      nodes: transaction.list('node').map(({ id, description, role, status, spec }) => ({
+      nodes: transaction.list('node').map(({ id, description, role, status, spec, managerStatus }) => ({
         id,
         hostname: description?.hostname ?? '',
         manager: role === NodeRole.MANAGER,
         state: (NodeStatus_State[status?.state ?? 0] ?? 'unknown').toLowerCase(),
         availability: (NodeSpec_Availability[spec?.availability ?? 0] ?? 'active').toLowerCase(),
+        address: status?.addr ?? '',
+        ...(managerStatus && { managerStatus: managerText(managerStatus) }),
+        ...sizeOf(description),
       })),
       services: transaction.list('service').map((service) => {
         const own = byService.get(service.id) ?? [];
@@ -75,6 +81,20 @@ function ofCluster({ swarm }: Engine): ClusterState {
       })),
     };
   });
+}
+
+const nanoCpusPerCpu = 1e9;
+
+function sizeOf(description: NodeDescription | undefined): { cpus?: number; memoryBytes?: number } {
+  const { resources } = description ?? {};
+  return resources
+    ? { cpus: Number(resources.nanoCpus) / nanoCpusPerCpu, memoryBytes: Number(resources.memoryBytes) }
+    : {};
+}
+
+function managerText({ leader, reachability }: ManagerStatus): string {
+  if (leader) return 'leader';
+  return reachability === ManagerStatus_Reachability.REACHABLE ? 'reachable' : 'unreachable';
 }
 
 function namesOf({ spec, endpoint }: Service, networks: ReadonlyMap<string, string>) {
@@ -134,10 +154,19 @@ async function ofHost({ host, runtime, networking, swarm }: Engine): Promise<Clu
     return [{ id, name, service, node: host.hostname, state: 'running' as const, message: '' }];
   });
   const groups = Map.groupBy(tasks, ({ service }) => service);
+  const { nodeId, nodeAddress, description } = swarm.status();
   return {
     manager: false,
     nodes: [
-      { id: swarm.status().nodeId, hostname: host.hostname, manager: false, state: 'ready', availability: 'active' },
+      {
+        id: nodeId,
+        hostname: host.hostname,
+        manager: false,
+        state: 'ready',
+        availability: 'active',
+        address: nodeAddress,
+        ...sizeOf(description),
+      },
     ],
     services: [...groups].map(([name, { length }]) => {
       return { id: name, name, stack: '', running: length, wanted: length, networks: [], ports: [] };

@@ -166,6 +166,7 @@ const fill = (lines: readonly string[], count: number): string[] =>
 function titleOf({ cluster, findings }: Data): string {
   const count = (severity: string): number => findings.filter((finding) => finding.severity === severity).length;
   const problems = [`${count('fail')} FAIL`, `${count('warn')} WARN`].filter((text) => !text.startsWith('0'));
+  if (findings.some(({ unchecked }) => unchecked !== undefined)) problems.push('NOT ALL CHECKED');
   const running = cluster.tasks.filter(({ state }) => state === 'running').length;
   const parts = [
     'skein top',

@@ -9,11 +9,11 @@ export function checkControl(view: View): Finding[] {
     ...silent
       // A living dockerd never answers.
       .filter(({ answers, alive, address }) => (answers || !alive) && !view.lacksWireguard(address))
-      .map(({ address, reason, busy, alive, answers }): Finding => {
+      // Gossip loses a daemon that hangs. One that is only busy is reported as not checked.
+      .filter(({ busy, alive }) => !(busy && alive))
+      .map(({ address, reason, answers }): Finding => {
         const host = view.host(address);
         const daemon = answers ? 'skeind' : 'dockerd';
-        // Gossip loses a daemon that hangs.
-        if (busy && alive) return busyNode(host);
         return {
           check: 'control',
           severity: 'fail',
@@ -27,13 +27,6 @@ export function checkControl(view: View): Finding[] {
     ...view.hosts.flatMap((host) => [...withoutVtep(host), ...unreachable(view, host)]),
   ];
 }
-
-const busyNode = (host: string): Finding => ({
-  check: 'control',
-  severity: 'note',
-  subject: `${host} was too busy to answer, and was not checked`,
-  remedy: 'run skein doctor again when the load is lower',
-});
 
 /** If TCP 7946 does not arrive at all, `unreachable` says so. */
 function relayed({ snapshot, hosts }: View, { node, relay }: HostFacts): Finding[] {

@@ -23,7 +23,7 @@ function fullTables({ node: { hostname }, limits }: HostFacts): Finding[] {
       cause: `${used} of ${limit} entries are in use`,
       remedy: setting.includes('.')
         ? `on ${hostname}: sysctl -w ${setting}=${2 * limit}`
-        : `raise ${setting} of skeind's service on ${hostname}`,
+        : `raise ${setting} in the unit skein.service on ${hostname}`,
     }));
 }
 

@@ -57,9 +57,15 @@ function fullQueues(container: ContainerFacts): Finding[] {
 
 const isLoopback = (address: string): boolean => address.startsWith('127.') || address === '::1';
 
-/** Programs open the ports of a range on demand: FTP for each passive transfer, RTP for each call. */
-const isInRange = ({ protocol, targetPort }: PublicationFacts, all: readonly PublicationFacts[]): boolean =>
-  all.some((other) => other.protocol === protocol && Math.abs(other.targetPort - targetPort) === 1);
+/**
+ * Programs open the ports of a range on demand: FTP for each passive transfer, RTP for each call. Two neighbours, such as
+ * 8080 and 8081, are no range.
+ */
+function isInRange({ protocol, targetPort }: PublicationFacts, all: readonly PublicationFacts[]): boolean {
+  const has = (distance: number): boolean =>
+    all.some((other) => other.protocol === protocol && other.targetPort === targetPort + distance);
+  return has(-1) ? has(-2) || has(1) : has(1) && has(2);
+}
 
 /** Describes the service, and not the container: all its tasks usually have the same problem. */
 function problemOf(container: ContainerFacts, publication: PublicationFacts): Problem | undefined {

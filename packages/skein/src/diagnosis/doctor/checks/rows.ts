@@ -33,7 +33,7 @@ function wrongRows(view: View, { node }: HostFacts, { id, name, rows }: NetworkF
       subject: `${node.hostname}: forwarding rows of network ${name} are wrong`,
       affects: `connections from ${node.hostname} to ${peers.slice(0, 3).join(', ')}${peers.length > 3 ? ', …' : ''}`,
       cause: `${plural(rows.length, 'row')}, the first: ${evidence[0]}`,
-      remedy: `another program keeps changing them, or skeind cannot write them: journalctl -u skeind on ${node.hostname}`,
+      remedy: `another program keeps changing them, or skeind cannot write them: journalctl -u skein on ${node.hostname}`,
       evidence,
     },
   ];

@@ -1,41 +1,89 @@
 /** Connections that fail and packets that are lost, as the counters of all nodes see them. */
 import type { TrafficFacts } from '../facts.ts';
 import type { Finding } from '../types.ts';
+import { isProblem } from '../verdict.ts';
 import type { View } from '../view.ts';
 
 /** Shares, and numbers below which a share says little. */
-const limits = { failed: 0.05, failures: 10, retransmitted: 0.02, retransmits: 100 } as const;
+const limits = { failed: 0.05, failures: 3, retransmitted: 0.02, retransmits: 30 } as const;
 const percent = 100;
 
-export function checkTraffic({ snapshot: { traffic = [] } }: View): Finding[] {
-  return traffic.flatMap((flow): Finding[] => {
-    const { client, server, attempts, refusals, unanswered, retransmits, retransmitShare } = flow;
-    const failures = refusals + unanswered;
-    if (failures >= limits.failures && failures > attempts * limits.failed)
-      return [
-        {
-          check: 'traffic',
-          severity: 'fail',
-          subject: `connections from ${client} to ${server} fail`,
-          affects: `${failures} of ${attempts} connections in the last 5 min`,
-          cause:
-            refusals > unanswered
-              ? `no program of ${server} listens on the port`
-              : 'the other side does not answer within a second',
-          remedy: remedyOf(flow),
-        },
-      ];
-    if (retransmits < limits.retransmits || retransmitShare <= limits.retransmitted) return [];
-    return [
-      {
-        check: 'traffic',
-        severity: 'warn',
-        subject: `packets between ${client} and ${server} are lost`,
-        affects: `${Math.round(retransmitShare * percent)} % of the packets in the last 5 min were sent again`,
-        remedy: remedyOf(flow),
-      },
-    ];
-  });
+export function checkTraffic(view: View): Finding[] {
+  const { traffic, uncounted = [] } = view.snapshot;
+  const gaps = traffic === undefined ? [{ node: 'any node', reason: 'the facts were saved without it' }] : uncounted;
+  const findings = (traffic ?? [])
+    .filter(({ client, server }) => !view.skips(client, 'traffic') && !view.skips(server, 'traffic'))
+    .flatMap((flow) => failing(view, flow) ?? lossy(flow) ?? []);
+  // One finding for each pair is enough. The service comes before its tasks.
+  const distinct = [...Map.groupBy(findings, ({ flow }) => `${flow?.client} ${flow?.server}`).values()].flatMap(
+    (same) => same.find(({ severity }) => severity === 'fail') ?? same.find(isProblem) ?? same.slice(0, 1),
+  );
+  return [
+    ...distinct,
+    ...gaps.map(({ node, reason }): Finding => {
+      const remedy = 'to leave the check out: skein doctor --skip traffic';
+      const subject = `connections were not checked on ${node}`;
+      return { check: 'traffic', severity: 'note', unchecked: ['traffic'], subject, cause: reason, remedy };
+    }),
+  ];
+}
+
+type Counts = Pick<TrafficFacts, 'attempts' | 'refusals' | 'unanswered'>;
+
+const failuresOf = ({ refusals, unanswered }: Counts): number => refusals + unanswered;
+const isFailing = (counts: Counts): boolean =>
+  failuresOf(counts) >= limits.failures && failuresOf(counts) > counts.attempts * limits.failed;
+
+/** @returns the counts that show that connections fail now. Failures that have ended do not count. */
+function evidenceOf(flow: TrafficFacts): Counts | undefined {
+  const { recent = flow, accepts, task, client, refusals } = flow;
+  if (isFailing(recent)) return recent;
+  if (accepts !== 0) return undefined;
+  // A client that tries rarely has few failures in the last seconds.
+  if (task === undefined && isFailing(flow) && failuresOf(flow) >= flow.attempts) return flow;
+  // No socket of this cluster notices that a client outside gets no answer.
+  const isIgnored = client === 'outside' && refusals === 0 && recent.attempts >= limits.failures;
+  return isIgnored ? { ...recent, unanswered: recent.attempts } : undefined;
+}
+
+function failing(view: View, flow: TrafficFacts): Finding | undefined {
+  const counts = evidenceOf(flow);
+  if (counts === undefined) return undefined;
+  const { client, server, task } = flow;
+  const common = { check: 'traffic', flow: { client, server }, remedy: remedyOf(flow) } as const;
+  if (isStarting(view, flow, counts))
+    return { ...common, severity: 'note', subject: `${server} refuses connections while its new tasks start` };
+  return {
+    ...common,
+    // Servers outside may be closed on purpose.
+    severity: server === 'outside' ? 'warn' : 'fail',
+    subject: `connections from ${client} to ${server} fail`,
+    affects: `${failuresOf(counts)} of the last ${counts.attempts} connections${task ? ` to ${task}` : ''}`,
+    cause:
+      counts.refusals > counts.unanswered
+        ? `they are refused: no program of ${server} listens on the port, or a firewall rejects them`
+        : 'they get no answer within a second',
+  };
+}
+
+/** New tasks refuse connections until their programs listen. That is an outage only if most clients of the service notice. */
+function isStarting(view: View, { server, task }: TrafficFacts, counts: Counts): boolean {
+  if (!view.service(server)?.replicas?.hasNewTasks || isFailing({ ...counts, refusals: 0 })) return false;
+  return task !== undefined || failuresOf(counts) <= counts.attempts / 2;
+}
+
+function lossy(flow: TrafficFacts): Finding | undefined {
+  const { client, server, retransmits, retransmitShare, recent = flow } = flow;
+  if (retransmits < limits.retransmits || retransmitShare <= limits.retransmitted || recent.retransmits === 0)
+    return undefined;
+  return {
+    check: 'traffic',
+    severity: 'warn',
+    subject: `packets between ${client} and ${server} are lost`,
+    affects: `${Math.round(retransmitShare * percent)} % of the last packets were sent again`,
+    remedy: remedyOf(flow),
+    flow: { client, server },
+  };
 }
 
 /** The way from outside starts at a published port, which the counters do not know. */

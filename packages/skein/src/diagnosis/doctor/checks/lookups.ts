@@ -1,0 +1,31 @@
+/** Containers that keep looking up a name in vain. They send no packet that could fail. */
+import type { Finding } from '../types.ts';
+import { shortName, type View } from '../view.ts';
+
+export function checkLookups(view: View): Finding[] {
+  const services = view.snapshot.cluster?.services ?? [];
+  const findings = view.hosts
+    .flatMap(({ containers }) => containers)
+    .filter(({ service }) => !view.skips(service, 'traffic'))
+    .flatMap((container) =>
+      container.unknownNames
+        .filter(({ isOngoing }) => isOngoing)
+        .map(({ name, count }): Finding => {
+          const own = view.service(container.service);
+          const meant = services.find(
+            (each) => each.name.toLowerCase() === name || (each.stack === own?.stack && each.aliases.includes(name)),
+          );
+          const cause = meant?.replicas?.running === 0 ? `no task of ${meant.name} runs` : undefined;
+          return {
+            check: 'traffic',
+            // Programs also look for optional services.
+            severity: meant === undefined ? 'warn' : 'fail',
+            subject: `${container.service || container.name} keeps looking up "${name}" in vain`,
+            affects: `${count} DNS queries of ${shortName(container)} in the last 5 min`,
+            cause: cause ?? 'no running container on its networks has this name',
+            remedy: meant === undefined ? 'docker service ls' : `docker service ps --no-trunc ${meant.name}`,
+          };
+        }),
+    );
+  return [...new Map(findings.map((finding) => [finding.subject, finding])).values()];
+}

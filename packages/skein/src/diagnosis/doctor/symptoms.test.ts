@@ -1,0 +1,116 @@
+/** The checks of symptoms, on facts that were recorded on two lab hosts. */
+import assert from 'node:assert/strict';
+import { readFileSync } from 'node:fs';
+import { test } from 'node:test';
+import { reportOn } from './diagnose.ts';
+import type { ClusterFacts, HostFacts, Snapshot, TrafficFacts } from './facts.ts';
+import { symptomChecks } from './types.ts';
+
+const recorded = JSON.parse(readFileSync(new URL('./fixtures/two-nodes.json', import.meta.url), 'utf8')) as Snapshot;
+const healthy: Snapshot = { ...recorded, traffic: [] };
+const { cluster = assert.fail() } = healthy;
+const [first = assert.fail(), second = assert.fail()] = healthy.hosts;
+
+/** @returns the verdict, and then the findings. */
+function said(...changes: readonly Partial<Snapshot>[]): string[] {
+  const { verdict, findings } = reportOn(
+    changes.map((change) => ({ ...healthy, ...change })),
+    symptomChecks,
+  );
+  return [verdict, ...findings.map(({ subject }) => subject)];
+}
+const onSecond = (change: Partial<HostFacts>): Partial<Snapshot> => ({ hosts: [first, { ...second, ...change }] });
+const withNode = (change: Partial<ClusterFacts['nodes'][number]>): Partial<Snapshot> => {
+  const node = { id: 'x', hostname: 'node3', address: '172.31.1.7', manager: false, ready: false, ...change };
+  return { cluster: { ...cluster, autolock: true, nodes: [...cluster.nodes, node] } };
+};
+const withWeb = (change: Partial<ClusterFacts['services'][number]>): Partial<Snapshot> => ({
+  cluster: {
+    ...cluster,
+    services: cluster.services.map((each) => (each.name === 'web' ? { ...each, ...change } : each)),
+  },
+});
+const none = { attempts: 0, refusals: 0, unanswered: 0, retransmits: 0 };
+const flow = (minute: Partial<TrafficFacts>, recent: Partial<typeof none>): Partial<Snapshot> => ({
+  traffic: [
+    {
+      client: 'cache',
+      server: 'web',
+      ports: [],
+      ...none,
+      retransmitShare: 0,
+      ...minute,
+      recent: { ...none, ...recent },
+    },
+  ],
+});
+const failing = ['fail', 'connections from cache to web fail'];
+
+test('connections fail while the failures go on, however many have succeeded before', () => {
+  assert.deepEqual(
+    said(flow({ attempts: 900, unanswered: 9, accepts: 891 }, { attempts: 100, unanswered: 9 })),
+    failing,
+  );
+  assert.deepEqual(said(flow({ attempts: 4, unanswered: 4, accepts: 0 }, { attempts: 1, unanswered: 1 })), failing);
+  // The client has waited for its server, and then connected.
+  assert.deepEqual(said(flow({ attempts: 21, refusals: 20, accepts: 1 }, {})), ['pass']);
+});
+
+test('clients outside that get no answer count only if all nodes have counted', () => {
+  const ignored = { client: 'outside', attempts: 30 };
+  assert.deepEqual(said(flow({ ...ignored, accepts: 0 }, { attempts: 5 })), [
+    'fail',
+    'connections from outside to web fail',
+  ]);
+  assert.deepEqual(said(flow(ignored, { attempts: 5 })), ['pass']);
+});
+
+test('new tasks may refuse some connections, but not most of them, and may not ignore them', () => {
+  const changing = withWeb({
+    replicas: { wanted: 3, running: 3, starting: 0, crashes: 0, error: '', hasNewTasks: true },
+  });
+  const counted = (failures: Partial<typeof none>) =>
+    flow({ attempts: 100, ...failures }, { attempts: 100, ...failures });
+  assert.deepEqual(said({ ...changing, ...counted({ refusals: 30 }) }), [
+    'pass',
+    'web refuses connections while its new tasks start',
+  ]);
+  assert.deepEqual(said(counted({ refusals: 30 })), failing);
+  assert.deepEqual(said({ ...changing, ...counted({ refusals: 90 }) }), failing);
+  assert.deepEqual(said({ ...changing, ...counted({ unanswered: 10 }) }), failing);
+  assert.deepEqual(said({ ...withWeb({ skipped: ['traffic'] }), ...counted({ unanswered: 10 }) }), ['pass']);
+});
+
+test('nodes that are down, managers that are unreachable or locked, and a lost quorum fail', () => {
+  assert.deepEqual(said(withNode({})), ['fail', 'node3 is down']);
+  assert.deepEqual(said(withNode({ drained: true })), ['pass', 'node3 is drained and down']);
+  assert.deepEqual(said(withNode({ hostname: 'node2' })), ['warn', 'node2 is listed twice, once as down']);
+  assert.deepEqual(said(withNode({ manager: true, ready: true, reachable: false })), [
+    'fail',
+    'manager node3 is unreachable',
+  ]);
+  const locked = { ...onSecond({ swarm: { state: 'locked', error: '', managers: [] } }), cluster: undefined };
+  assert.deepEqual(said(locked), ['fail', 'node2 is locked']);
+  assert.match(
+    said({ noLeader: 'timed out' }).join('\n'),
+    /^fail\nnode1 finds no leader.*\nthe replicas of services were not checked$/,
+  );
+});
+
+test('standalone containers that keep restarting fail', () => {
+  const failed = onSecond({ failing: [{ name: 'db', restarts: 7, unhealthy: false }] });
+  assert.deepEqual(said(failed), ['fail', 'container db on node2 restarts again and again']);
+});
+
+test('a check that could not run has not passed, even if it could at the first look', () => {
+  const uncounted = [{ node: 'node2', reason: 'it runs with --flows=off' }];
+  assert.deepEqual(said({}, { uncounted }), ['unknown', 'connections were not checked on node2']);
+  assert.deepEqual(said({ uncounted }, {}), ['pass']);
+  assert.equal(reportOn([recorded], ['traffic']).verdict, 'unknown');
+  assert.equal(reportOn([{ ...healthy, cluster: undefined }], ['services']).verdict, 'unknown');
+});
+
+test('a finding that begins after the first look is confirmed by a third one', () => {
+  assert.deepEqual(said({}, withNode({})), ['pass']);
+  assert.deepEqual(said({}, withNode({}), withNode({})), ['fail', 'node3 is down']);
+});

@@ -1,0 +1,56 @@
+/** Finds programs that count as running, but do not work. */
+import { readFileSync } from 'node:fs';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { hasCode, listListeners, NetworkNamespace } from '@skein/netlink';
+
+const watch = { times: 10, intervalMs: 100 } as const;
+/** Processes of a container that are looked at. Servers are near the top of the tree. */
+const maximumProcesses = 32;
+
+/** @returns the TCP ports on which connections wait, and whose queue does not get shorter for a second. */
+export async function stalledPortsIn(networkNamespace: string): Promise<number[]> {
+  let stalled = queuesIn(networkNamespace);
+  for (let time = 0; time < watch.times && stalled.size > 0; time++) {
+    await sleep(watch.intervalMs);
+    const before = stalled;
+    stalled = new Map([...queuesIn(networkNamespace)].filter(([port, now]) => now >= (before.get(port) ?? Infinity)));
+  }
+  return [...stalled.keys()].sort((left, right) => left - right);
+}
+
+/** @returns port → waiting connections, for queues that are not empty. */
+function queuesIn(networkNamespace: string): Map<number, number> {
+  const queues = new Map<number, number>();
+  try {
+    using namespace = NetworkNamespace.open(networkNamespace);
+    for (const { port, waiting } of listListeners(namespace, 'tcp'))
+      if (waiting > 0) queues.set(port, (queues.get(port) ?? 0) + waiting);
+  } catch (error) {
+    // The container is being removed.
+    if (!hasCode(error, 'ENOENT', 'EINVAL')) throw error;
+  }
+  return queues;
+}
+
+/** @returns whether a signal has stopped this process or one of its descendants (proc_pid_stat(5), state T). */
+export function hasStoppedProcess(pid: number): boolean {
+  const pids = [`${pid}`];
+  for (const [index, each] of pids.entries()) {
+    if (index >= maximumProcesses) break;
+    const stat = readOfProcess(`${each}/stat`);
+    // The name before the state may contain parentheses.
+    if (stat.slice(stat.lastIndexOf(')')).startsWith(') T')) return true;
+    pids.push(...(readOfProcess(`${each}/task/${each}/children`).match(/\d+/g) ?? []).slice(0, maximumProcesses));
+  }
+  return false;
+}
+
+/** @returns '' if the process has ended. */
+function readOfProcess(path: string): string {
+  try {
+    return readFileSync(`/proc/${path}`, 'latin1');
+  } catch (error) {
+    if (hasCode(error, 'ENOENT', 'ESRCH')) return '';
+    throw error;
+  }
+}
