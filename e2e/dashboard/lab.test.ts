@@ -5,8 +5,8 @@ import { injectFault } from '../../packages/skein/src/lab/index.ts';
 import { Dashboard, launchBrowser } from './browser.ts';
 import { startShop } from './shop.ts';
 
-/** Traffic is reported every 10 seconds. */
-const waitMs = 40_000;
+/** Traffic is reported every 10 seconds, and the doctor runs as often. */
+const waitMs = 90_000;
 
 test('a connection that a firewall rule breaks turns up on the map, and its trace names the rule', async (context) => {
   await using cluster = await startShop('dashboard', 2);
@@ -19,8 +19,9 @@ test('a connection that a firewall rule breaks turns up on the map, and its trac
     const page = await browser.newPage({ reducedMotion: 'reduce' });
     page.setDefaultTimeout(waitMs);
     await page.goto(dashboard.url);
-    // A single failure may be from the start of the services.
-    const row = page.locator('[data-row="flow shop_api shop_db"]', { hasText: /fail: ([4-9]|\d\d) in/ });
+    const row = page.locator('[data-row="flow shop_api shop_db"]', {
+      hasText: 'connections from shop_api to shop_db fail',
+    });
     await row.waitFor();
     assert.match((await page.locator('.canvas g.failing').first().textContent()) ?? '', /% fail/);
     context.diagnostic((await row.textContent()) ?? '');

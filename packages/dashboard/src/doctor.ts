@@ -2,7 +2,7 @@
 import { signal } from '@preact/signals';
 import { runDoctor } from './api/client.ts';
 import type { DoctorReport } from './api/types.ts';
-import { checkedAt, findings } from './state.ts';
+import { checkedAt, findings, verdict } from './state.ts';
 
 const timeoutMs = 60_000;
 
@@ -18,7 +18,8 @@ export async function checkNow(): Promise<void> {
   examination.value = { state: 'running' };
   try {
     const report = await runDoctor(AbortSignal.timeout(timeoutMs));
-    findings.value = report.findings.filter(({ severity }) => severity !== 'note');
+    findings.value = report.findings;
+    verdict.value = report.verdict;
     checkedAt.value = new Date().toISOString();
     examination.value = { state: 'done', report };
   } catch (error) {

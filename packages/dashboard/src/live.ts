@@ -4,7 +4,7 @@ import { liveEvents } from './api/client.ts';
 import type { ServerEvent } from './api/events.ts';
 import type { ClusterState, FindingsUpdate, FlowsUpdate } from './api/types.ts';
 import { updateFlows } from './model/flows.ts';
-import { checkedAt, cluster, connection, findings, flowSeconds, flows, missing, now } from './state.ts';
+import { checkedAt, cluster, connection, findings, flowSeconds, flows, missing, now, verdict } from './state.ts';
 
 /** The daemon sends something every 2 s. */
 const silenceMs = 10_000;
@@ -53,6 +53,7 @@ function take({ name, data }: ServerEvent): void {
     if (name === 'findings') {
       const update = JSON.parse(data) as FindingsUpdate;
       findings.value = update.findings;
+      verdict.value = update.verdict;
       checkedAt.value = update.checkedAt;
     }
     if (name === 'flows') {

@@ -1,6 +1,6 @@
 /** What the page knows and shows. Views read these signals; keys and clicks write them. */
 import { computed, effect, signal } from '@preact/signals';
-import type { ClusterState, Finding, Flow } from './api/types.ts';
+import type { ClusterState, Finding, Flow, Verdict } from './api/types.ts';
 import { keyOf } from './model/flows.ts';
 import { isFormer, type Problem, problemsOf } from './model/problems.ts';
 import { type TraceTarget, traceOf } from './model/trace.ts';
@@ -20,6 +20,7 @@ export const flowSeconds = signal<number | undefined>(undefined);
 /** Nodes whose counters are missing. */
 export const missing = signal<readonly { readonly node: string; readonly reason: string }[]>([]);
 export const findings = signal<readonly Finding[]>([]);
+export const verdict = signal<Verdict>('unknown');
 export const checkedAt = signal('');
 export const connection = signal<Connection>({ state: 'connecting' });
 /** The time, every few seconds. */
@@ -28,13 +29,11 @@ export const now = signal(Date.now());
 export const problems = computed<readonly Problem[]>(() =>
   cluster.value === undefined
     ? []
-    : problemsOf({
-        cluster: cluster.value,
-        flows: flows.value,
-        findings: findings.value,
-        seconds: flowSeconds.value ?? 0,
-      }),
+    : problemsOf({ cluster: cluster.value, flows: flows.value, findings: findings.value }),
 );
+
+/** Findings that say which checks could not run. */
+export const gaps = computed(() => findings.value.filter(({ unchecked }) => unchecked !== undefined));
 
 /** The nodes, without former entries of hosts that have joined again. */
 export const hosts = computed(() => {

@@ -7,7 +7,7 @@ import { graphlib, layout } from '@dagrejs/dagre';
 export const boxHeight = 32;
 /** Space for the name of a frame above its boxes. */
 const titleHeight = 20;
-const gap = { rank: 64, part: 20 } as const;
+const gap = { rank: 84, part: 20 } as const;
 /** Distance between boxes above each other: a small map may use more space. */
 const boxGap = (count: number): number => (count > 20 ? 12 : 24);
 

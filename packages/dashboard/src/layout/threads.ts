@@ -1,5 +1,7 @@
 /** Draws connections as smooth lines between boxes. Pure. */
+
 import { type Area, type Arrangement, edgeKey, type Point } from './arrange.ts';
+import { type Curve, placeLabels } from './labels.ts';
 
 interface Link {
   readonly from: string;
@@ -9,8 +11,8 @@ interface Link {
 export interface Thread<Edge> {
   readonly edge: Edge;
   readonly path: string;
-  /** Where a label can stand. */
-  readonly middle: Point;
+  /** The middle of its label. */
+  readonly label: Point;
 }
 
 /** Distance between lines at a box, and the part of its side that they use. */
@@ -19,18 +21,28 @@ const port = { gap: 9, share: 0.7 } as const;
 const centre = ({ y, height }: Area): number => y + height / 2;
 
 /** Lines leave a box on its right and arrive on the left of another one, in the order of their other ends. */
-export function threadsOf<Edge extends Link>(edges: readonly Edge[], { boxes, bends }: Arrangement): Thread<Edge>[] {
+export function threadsOf<Edge extends Link>(
+  edges: readonly Edge[],
+  { boxes, bends }: Arrangement,
+  hasLabel: (edge: Edge) => boolean,
+): Thread<Edge>[] {
   const drawn = edges.filter(({ from, to }) => boxes[from] !== undefined && boxes[to] !== undefined);
   const starts = portsOf(drawn, 'from', 'to', boxes);
   const ends = portsOf(drawn, 'to', 'from', boxes);
-  return drawn.flatMap((edge) => {
+  const lines = drawn.flatMap((edge) => {
     const [from, to] = [boxes[edge.from], boxes[edge.to]];
     if (from === undefined || to === undefined) return [];
     const start = { x: from.x + from.width, y: centre(from) + (starts.get(edge) ?? 0) };
     const end = { x: to.x, y: centre(to) + (ends.get(edge) ?? 0) };
     const points = [start, ...(bends[edgeKey(edge)] ?? []), end];
-    return [{ edge, path: smooth(points), middle: middleOf(points) }];
+    return [{ edge, curves: curvesThrough(points), hasLabel: hasLabel(edge) }];
   });
+  const labels = placeLabels(lines, Object.values(boxes));
+  return lines.map(({ edge, curves }, index) => ({
+    edge,
+    path: pathOf(curves),
+    label: labels[index] ?? { x: 0, y: 0 },
+  }));
 }
 
 /** @returns the distance of each line from the middle of its box. */
@@ -51,22 +63,18 @@ function portsOf<Edge extends Link>(
 }
 
 /** Passes each point horizontally. */
-function smooth(points: readonly Point[]): string {
-  const [first, ...rest] = points;
-  if (first === undefined) return '';
-  let last = first;
-  const curves = rest.map((point) => {
+function curvesThrough(points: readonly Point[]): Curve[] {
+  return points.slice(1).map((point, index) => {
+    const last = points[index] ?? point;
     // A line back to the left makes a loop.
     const reach = Math.max(Math.abs(point.x - last.x) / 2, point.x < last.x ? 60 : 12);
-    const curve = `C${last.x + reach} ${last.y} ${point.x - reach} ${point.y} ${point.x} ${point.y}`;
-    last = point;
-    return curve;
+    return [last, { x: last.x + reach, y: last.y }, { x: point.x - reach, y: point.y }, point];
   });
-  return `M${first.x} ${first.y}${curves.join('')}`;
 }
 
-function middleOf(points: readonly Point[]): Point {
-  const index = Math.floor((points.length - 1) / 2);
-  const [left, right] = [points[index], points[index + 1]];
-  return { x: ((left?.x ?? 0) + (right?.x ?? 0)) / 2, y: ((left?.y ?? 0) + (right?.y ?? 0)) / 2 };
-}
+const textOf = ({ x, y }: Point): string => `${x} ${y}`;
+
+const pathOf = (curves: readonly Curve[]): string =>
+  curves
+    .map(([start, ...rest], index) => `${index === 0 ? `M${textOf(start)}` : ''}C${rest.map(textOf).join(' ')}`)
+    .join('');

@@ -15,6 +15,11 @@ export function bytesPerSecond(bytes: number, duration: number): string {
   return `${count(rate / kilo ** step)} ${units[step]}/s`;
 }
 
+const gibibyte = 2 ** 30;
+
+/** `3.8 GiB` */
+export const memory = (bytes: number): string => `${count(bytes / gibibyte)} GiB`;
+
 /** `31%`, `0.4%`, `–` for nothing. */
 export function share(value: number): string {
   if (value === 0) return '–';

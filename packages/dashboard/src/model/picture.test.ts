@@ -10,7 +10,10 @@ const stacks = (count: number): string[] => Array.from({ length: count }, (_, in
 
 function wish(services: readonly string[], flows: Wish['flows'], more: Partial<Wish> = {}): Wish {
   const cluster = clusterOf(services.map((name) => service(name)));
-  const problems = problemsOf({ cluster, flows, findings: [], seconds: 60 });
+  const findings = flows
+    .filter(({ state }) => state === 'failing')
+    .map((each) => ({ check: 'traffic', severity: 'fail', subject: '', remedy: '', flow: each }) as const);
+  const problems = problemsOf({ cluster, flows, findings });
   return { cluster, flows, problems, unfolded: new Map(), filter: '', ...more };
 }
 

@@ -158,10 +158,8 @@ function filtered(
 
 /** @returns the worst problem of some services. A failing connection between two boxes is a line, and belongs to neither. */
 function stateOf(services: readonly string[], problems: readonly Problem[]): Box['state'] {
-  const own = problems.filter(({ source, about }) =>
-    source === 'traffic'
-      ? about.every((name) => services.includes(name))
-      : about.some((name) => services.includes(name)),
+  const own = problems.filter(({ isFlow, about }) =>
+    isFlow ? about.every((name) => services.includes(name)) : about.some((name) => services.includes(name)),
   );
   return own.some(({ severity }) => severity === 'fail') ? 'fail' : own.length > 0 ? 'warn' : 'ok';
 }

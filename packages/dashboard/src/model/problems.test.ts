@@ -19,68 +19,35 @@ const nodes = ['node1', 'node2', 'node3'].map((hostname) => ({
   availability: 'active',
 }));
 
-test('a healthy cluster has no problems', () => {
-  const cluster = clusterOf([service('web'), service('job', { running: 0, job: true })], { nodes });
-  assert.deepEqual(problemsOf({ cluster, flows: [flow('web', 'db')], findings: [], seconds: 60 }), []);
+test('the page has no problems of its own: failing flows and missing tasks count when the doctor reports them', () => {
+  const cluster = clusterOf([service('web'), service('db', { running: 0 })], { nodes });
+  const note: Finding = { check: 'traffic', severity: 'note', subject: 'db is starting', remedy: '' };
+  assert.deepEqual(problemsOf({ cluster, flows: [failingFlow('web', 'db')], findings: [note] }), []);
 });
 
-test('connections that fail because of a finding are listed with it, others on their own', () => {
+test('each finding keeps its severity, and lists the connections that it concerns', () => {
   const cluster = clusterOf([service('web'), service('db'), service('api')], { nodes });
   const between = failingFlow('web', 'db');
   const elsewhere = failingFlow('api', 'db', { clientNodes: ['node3'], serverNodes: ['node2'] });
-  const problems = problemsOf({ cluster, flows: [between, elsewhere], findings: [tunnel], seconds: 60 });
+  const findings: Finding[] = [
+    { check: 'services', severity: 'warn', subject: 'db lacks replicas', remedy: '' },
+    tunnel,
+    {
+      check: 'traffic',
+      severity: 'fail',
+      subject: 'connections from api to db fail',
+      remedy: '',
+      flow: { client: 'api', server: 'db' },
+    },
+  ];
+  const problems = problemsOf({ cluster, flows: [between, elsewhere, flow('web', 'api')], findings });
   assert.deepEqual(
-    problems.map(({ source, title, flows }) => [source, title, flows]),
+    problems.map(({ severity, title, flows }) => [severity, title, flows]),
     [
-      ['tunnel', 'node1 → node2: UDP 4789 does not arrive', [between]],
-      ['traffic', 'api → db:80', [elsewhere]],
+      ['fail', 'node1 → node2: UDP 4789 does not arrive', [between]],
+      ['fail', 'connections from api to db fail', [elsewhere]],
+      ['warn', 'db lacks replicas', [between, elsewhere]],
     ],
-  );
-  assert.equal(problems[1]?.fix, 'skein trace api db:80');
-});
-
-test('a service without tasks explains why its clients fail, and comes before warnings', () => {
-  const cluster = clusterOf([
-    service('web', { running: 2, wanted: 3, problem: 'no suitable node' }),
-    service('db', { running: 0, problem: 'task: non-zero exit (1)' }),
-  ]);
-  const problems = problemsOf({ cluster, flows: [failingFlow('web', 'db')], findings: [], seconds: 60 });
-  assert.deepEqual(
-    problems.map(({ severity, title, because, flows }) => [severity, title, because, flows.length]),
-    [
-      ['fail', 'db does not run', 'task: non-zero exit (1)', 1],
-      ['warn', 'web: only 2 of 3 tasks run', 'no suitable node', 0],
-    ],
-  );
-});
-
-test('a host that has joined again is not broken, and explains no failures', () => {
-  const former = { id: 'old', hostname: 'node2', manager: false, state: 'down', availability: 'active' };
-  const cluster = clusterOf([service('web'), service('db')], { nodes: [former, ...nodes] });
-  const problems = problemsOf({ cluster, flows: [failingFlow('web', 'db')], findings: [], seconds: 60 });
-  assert.deepEqual(
-    problems.map(({ severity, source, fix, flows }) => [severity, source, fix, flows.length]),
-    [
-      ['fail', 'traffic', 'skein trace web db:80', 1],
-      ['warn', 'hosts', 'docker node rm old', 0],
-    ],
-  );
-});
-
-test('a warning becomes a failure when connections fail because of it', () => {
-  const finding: Finding = {
-    check: 'ports',
-    severity: 'warn',
-    subject: 'db.1 on node2: a firewall rule in its namespace drops packets',
-    remedy: 'remove the rule',
-  };
-  const cluster = clusterOf([service('web'), service('db')], { nodes });
-  const [quiet] = problemsOf({ cluster, flows: [], findings: [finding], seconds: 60 });
-  const loud = problemsOf({ cluster, flows: [failingFlow('web', 'db')], findings: [finding], seconds: 60 });
-  assert.equal(quiet?.severity, 'warn');
-  assert.deepEqual(
-    loud.map(({ severity, source, flows }) => [severity, source, flows.length]),
-    [['fail', 'ports', 1]],
   );
 });
 

@@ -1,7 +1,7 @@
 /** Everything that is wrong, with what to do about it. */
 import { checkNow, examination } from '../doctor.ts';
 import type { Problem } from '../model/problems.ts';
-import { checkedAt, cluster, cursor, filter, missing, shownProblems } from '../state.ts';
+import { checkedAt, cursor, filter, missing, shownProblems } from '../state.ts';
 import { Headline } from './panel.tsx';
 import { ProblemDetails, Severity } from './rows.tsx';
 
@@ -53,18 +53,20 @@ function Report() {
   if (result.state !== 'done') return null;
   const { checks, findings, durationMs } = result.report;
   const failed = new Set(findings.filter(({ severity }) => severity !== 'note').map(({ check }) => check));
+  const unchecked = new Set(findings.flatMap((finding) => finding.unchecked ?? []));
+  const passed = checks.filter((name) => !failed.has(name) && !unchecked.has(name));
   const notes = findings.filter(({ severity }) => severity === 'note');
   return (
     <section class="report" aria-label="Checks">
       <ul>
         {checks.map((name) => (
           <li key={name} class={failed.has(name) ? 'failed' : 'passed'}>
-            {name} <span>{failed.has(name) ? 'finding' : 'ok'}</span>
+            {name} <span>{failed.has(name) ? 'finding' : unchecked.has(name) ? 'incomplete' : 'ok'}</span>
           </li>
         ))}
       </ul>
       <p class="hint">
-        {checks.length - failed.size} of {checks.length} checks passed in {(durationMs / 1000).toFixed(1)} s.
+        {passed.length} of {checks.length} checks passed in {(durationMs / 1000).toFixed(1)} s.
         {notes.map(({ subject }) => ` Note: ${subject}.`)}
       </p>
     </section>
@@ -101,11 +103,9 @@ function Nothing() {
   return (
     <div class="empty">
       <p>
-        {checkedAt.value !== ''
-          ? 'The doctor compares forwarding tables, firewalls, names and ports of all hosts every minute. It has found nothing wrong.'
-          : cluster.value?.manager
-            ? 'The doctor runs for the first time. This takes a few seconds.'
-            : 'On a worker, the doctor runs only when you ask for it.'}
+        {checkedAt.value === ''
+          ? 'The doctor runs for the first time. This takes a few seconds.'
+          : 'While this page is open, the doctor checks services, connections and hosts again and again. It has found nothing wrong.'}
       </p>
     </div>
   );

@@ -12,6 +12,7 @@ import {
   showView,
   theme,
   type View,
+  verdict,
   views,
 } from '../state.ts';
 import { Logo, ThemeIcon } from './icons.tsx';
@@ -34,6 +35,8 @@ export function Header() {
       <nav aria-label="Views">
         {views.map((view, index) => (
           <button
+            title={`Key ${index + 1}`}
+            aria-keyshortcuts={`${index + 1}`}
             type="button"
             key={view}
             class="tab"
@@ -42,9 +45,8 @@ export function Header() {
           >
             {titles[view]}
             {view === 'findings' && problems.value.length > 0 && (
-              <span class="badge">{count(problems.value.length)}</span>
+              <span class={`badge ${verdict.value}`}>{count(problems.value.length)}</span>
             )}
-            <kbd>{index + 1}</kbd>
           </button>
         ))}
       </nav>

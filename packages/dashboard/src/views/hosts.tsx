@@ -4,7 +4,7 @@ import type { TargetedMouseEvent } from 'preact';
 import { useEffect, useRef } from 'preact/hooks';
 import type { ClusterState } from '../api/types.ts';
 import { byName, cell, cellsOf, type Task, type TaskState, taskAt } from '../model/cells.ts';
-import { plural } from '../model/format.ts';
+import { memory, plural } from '../model/format.ts';
 import { cluster, filter, hosts, matches, problems, subject } from '../state.ts';
 import { lit } from './lit.ts';
 import { Severity } from './rows.tsx';
@@ -42,6 +42,7 @@ export function HostsView() {
             <div class="identity">
               <b>No host yet</b>
             </div>
+            <span />
             {isNamed() ? <TaskNames tasks={waiting.toSorted(byName)} /> : <Cells tasks={waiting.toSorted(byName)} />}
             <span class="number">{waiting.length}</span>
           </li>
@@ -58,7 +59,7 @@ export function HostsView() {
 const taskText = ({ name, state, message }: Task): string => `${name} ${state}${message === '' ? '' : `: ${message}`}`;
 
 function HostRow({ host, tasks }: { readonly host: Host; readonly tasks: readonly Task[] }) {
-  const { hostname, manager, state, availability } = host;
+  const { hostname, manager, managerStatus, state, availability, address, cpus, memoryBytes } = host;
   const worst = problems.value.find(({ about }) => about.includes(hostname));
   const isOpen = subject.value?.kind === 'host' && subject.value.name === hostname;
   const open = (): void => {
@@ -68,13 +69,19 @@ function HostRow({ host, tasks }: { readonly host: Host; readonly tasks: readonl
     <li class={`host ${isOpen ? 'open' : ''}`}>
       <button type="button" class="identity" data-row={`host ${hostname}`} aria-pressed={isOpen} onClick={open}>
         <b>{hostname}</b>
-        <span class="note">
+        {worst !== undefined && <Severity severity={worst.severity} />}
+      </button>
+      <span class="machine">
+        <span>
           {manager ? 'manager' : 'worker'}
+          {managerStatus !== undefined && managerStatus !== 'reachable' && `, ${managerStatus}`}
           {state !== 'ready' && `, ${state}`}
           {availability !== 'active' && `, ${availability}`}
         </span>
-        {worst !== undefined && <Severity severity={worst.severity} />}
-      </button>
+        <span>{address}</span>
+        <span class="note">{cpus !== undefined && plural(cpus, 'CPU')}</span>
+        <span class="note">{memoryBytes !== undefined && `${memory(memoryBytes)} memory`}</span>
+      </span>
       {isNamed() ? <TaskNames tasks={tasks} /> : <Cells tasks={tasks} />}
       <span class="number">{tasks.length}</span>
     </li>

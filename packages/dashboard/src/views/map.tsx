@@ -135,6 +135,8 @@ const inOrder = ['idle', 'healthy', 'degraded', 'failing'] as const;
 const worstLast = (left: Edge, right: Edge): number =>
   inOrder.indexOf(left.traffic.state) - inOrder.indexOf(right.traffic.state);
 
+const hasLabel = ({ traffic: { state } }: Edge): boolean => state === 'failing' || state === 'degraded';
+
 function Threads({ edges, places }: { readonly edges: readonly Edge[]; readonly places: Arrangement }) {
   return (
     <svg class="threads" width={places.width} height={places.height} aria-hidden="true">
@@ -156,18 +158,18 @@ function Threads({ edges, places }: { readonly edges: readonly Edge[]; readonly 
           </marker>
         ))}
       </defs>
-      {threadsOf(edges.toSorted(worstLast), places).map((thread) => (
+      {threadsOf(edges.toSorted(worstLast), places, hasLabel).map((thread) => (
         <ThreadLine key={edgeKey(thread.edge)} thread={thread} />
       ))}
     </svg>
   );
 }
 
-function ThreadLine({ thread: { edge, path, middle } }: { readonly thread: Thread<Edge> }) {
+function ThreadLine({ thread: { edge, path, label } }: { readonly thread: Thread<Edge> }) {
   const { traffic, flows } = edge;
   const light = lit.value;
   const isLit = light !== undefined && flows.some((flow) => light.flows.has(flow));
-  const label =
+  const text =
     traffic.state === 'failing'
       ? `${share(traffic.failures / Math.max(traffic.attempts, 1))} fail`
       : traffic.state === 'degraded'
@@ -176,13 +178,10 @@ function ThreadLine({ thread: { edge, path, middle } }: { readonly thread: Threa
   return (
     <g class={`${traffic.state} ${light === undefined ? '' : isLit ? 'lit' : 'dim'}`}>
       <path d={path} stroke-width={widthOf(edge)} marker-end={`url(#arrow-${traffic.state})`} />
-      {label !== '' && (
-        <>
-          <rect x={middle.x - 30} y={middle.y - 9} width={60} height={18} rx={9} />
-          <text x={middle.x} y={middle.y + 4} text-anchor="middle">
-            {label}
-          </text>
-        </>
+      {text !== '' && (
+        <text x={label.x} y={label.y} text-anchor="middle" dominant-baseline="central">
+          {text}
+        </text>
       )}
     </g>
   );

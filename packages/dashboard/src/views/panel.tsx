@@ -5,12 +5,14 @@ import {
   cluster,
   connection,
   flows,
+  gaps,
   hosts,
   matches,
   now,
   problems,
   shownProblems,
   subject,
+  verdict,
 } from '../state.ts';
 import { Flows, Problems } from './lists.tsx';
 import { SubjectPanel } from './subject.tsx';
@@ -37,25 +39,30 @@ function Overview() {
 
 /** One sentence that says how the cluster is. */
 export function Headline() {
-  const failures = problems.value.filter(({ severity }) => severity === 'fail').length;
-  const warnings = problems.value.length - failures;
-  const isLost = connection.value.state === 'lost';
-  const [text, kind] = isLost
-    ? ['This is the last known state.', 'ok']
-    : failures > 0
-      ? [`${plural(failures, 'thing is', 'things are')} broken.`, 'fail']
-      : warnings > 0
-        ? [`${plural(warnings, 'thing needs', 'things need')} attention.`, 'warn']
-        : checkedAt.value === ''
-          ? ['No failures so far.', 'ok']
-          : ['Everything connects.', 'ok'];
+  const [text, kind] =
+    connection.value.state === 'lost' ? ['This is the last known state.', 'unknown'] : [sentence(), verdict.value];
   return (
     <header class={`headline ${kind}`}>
       <h1>{text}</h1>
       <p>{sizes()}</p>
       <p>{checked()}</p>
+      {gaps.value.map(({ subject: text, cause }) => (
+        <p key={text} class="gap">
+          <b>Incomplete</b> {text}: {cause}.
+        </p>
+      ))}
     </header>
   );
+}
+
+function sentence(): string {
+  const failures = problems.value.filter(({ severity }) => severity === 'fail').length;
+  return {
+    fail: `${plural(failures, 'thing is', 'things are')} broken.`,
+    warn: `${plural(problems.value.length, 'thing needs', 'things need')} attention.`,
+    unknown: checkedAt.value === '' ? 'Not checked yet.' : 'Not all checks could run.',
+    pass: 'All checks passed.',
+  }[verdict.value];
 }
 
 function sizes(): string {
@@ -66,5 +73,5 @@ function sizes(): string {
 
 function checked(): string {
   if (checkedAt.value !== '') return `Checked ${ago(Date.parse(checkedAt.value), now.value)}`;
-  return cluster.value?.manager ? 'The first check is under way' : 'Press d to check this host';
+  return 'The first check is under way';
 }

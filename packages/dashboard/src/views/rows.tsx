@@ -60,7 +60,7 @@ export function ProblemRow({ problem, isFirst }: { readonly problem: Problem; re
 }
 
 export function ProblemDetails({ problem }: { readonly problem: Problem }) {
-  const { because, fix, evidence = [], flows, source } = problem;
+  const { because, fix, evidence = [], flows, isFlow } = problem;
   const [first] = flows;
   const isTraceable = first !== undefined && traceOf(first, cluster.value?.services ?? []) !== undefined;
   return (
@@ -70,9 +70,9 @@ export function ProblemDetails({ problem }: { readonly problem: Problem }) {
           <b>Because</b> {because}.
         </p>
       )}
-      {fix !== undefined && (source !== 'traffic' || !isTraceable) && <Fix text={fix} />}
+      {fix !== undefined && (!isFlow || !isTraceable) && <Fix text={fix} />}
       {first !== undefined && <TraceButton flow={first} />}
-      {source !== 'traffic' && flows.length > 0 && (
+      {!isFlow && flows.length > 0 && (
         <>
           <p>
             <b>Connections that fail</b>
@@ -97,12 +97,21 @@ export function ProblemDetails({ problem }: { readonly problem: Problem }) {
   );
 }
 
+/** Lines break only at spaces. Browsers would also break `--force` after its hyphens. */
+export function Command({ text }: { readonly text: string }) {
+  return (
+    <code class="command">
+      {text.split(/( )/).map((word, index) => (word === ' ' ? word : <span key={index}>{word}</span>))}
+    </code>
+  );
+}
+
 /** A command or an instruction, and a button that copies it. */
 export function Fix({ text }: { readonly text: string }) {
   return (
     <div class="fix">
       <b>Fix</b>
-      <code>{text}</code>
+      <Command text={text} />
       <button type="button" class="copy" title="Copy (c)" onClick={() => void copyFix(text)}>
         {copied.value === text ? 'Copied' : 'Copy'}
       </button>
