@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { eventually } from '../../packages/skein/src/common/testing.ts';
 import type { CheckName } from '../../packages/skein/src/diagnosis/doctor/index.ts';
-import { Lab, type UnderlayKind } from '../../packages/skein/src/lab/index.ts';
+import { Lab, type ProfileName, type UnderlayKind } from '../../packages/skein/src/lab/index.ts';
 import { assertHealthy } from './health.ts';
 import { importArguments, writeUbuntuRootfs } from './ubuntu.ts';
 
@@ -58,15 +58,16 @@ export class Cluster implements AsyncDisposable {
       image?: boolean;
       skein?: readonly string[];
       underlay?: UnderlayKind;
+      profile?: ProfileName;
       managers?: number;
       daemonFlags?: Readonly<Record<string, readonly string[]>>;
     } = {},
   ): Promise<Cluster> {
     const skein = options.skein ?? [skeinBinary];
-    const { daemons = true, underlay = 'ipv4', managers = 0, daemonFlags = {} } = options;
+    const { daemons = true, underlay = 'ipv4', profile = 'flat', managers = 0, daemonFlags = {} } = options;
     const lab = new Lab({ name, skein, logLevel: process.env.SKEIN_LOG_LEVEL ?? 'info', daemonFlags });
     await lab.down();
-    await lab.up({ nodes, daemons, underlay, managers });
+    await lab.up({ nodes, daemons, underlay, profile, managers });
     const cluster = new Cluster(lab);
     if (options.image !== false && daemons) await cluster.importUbuntu(lab.hosts().map((host) => host.name));
     return cluster;

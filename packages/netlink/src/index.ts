@@ -110,6 +110,7 @@ export {
   udpSocketIn,
 } from './sockets.ts';
 export { readSysctl, writeSysctl } from './sysctl.ts';
+export { openTun } from './tun.ts';
 export { UnixDatagramClient } from './unix-datagram.ts';
 export type {
   WireguardDevice,

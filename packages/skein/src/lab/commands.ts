@@ -3,7 +3,9 @@ import { dirname, join } from 'node:path';
 import type { Command } from 'commander';
 import { faults, injected, injectFault, listenForever, removeFault } from './faults/index.ts';
 import { Lab, numberOfNodes } from './lab.ts';
+import { type ProfileName, profileNames } from './profiles.ts';
 import { outsideAddresses, type UnderlayKind, underlayKinds } from './underlay.ts';
+import { runVpn } from './vpn.ts';
 
 /** @returns the directory of the `skein` launcher: bin/, next to the bundle's dist/. */
 function binDirectory(): string {
@@ -42,6 +44,13 @@ function printHosts(lab: Lab): void {
         .join('   ')
         .trimEnd(),
     );
+}
+
+interface UpOptions {
+  readonly nodes?: string;
+  readonly managers: string;
+  readonly underlay: UnderlayKind;
+  readonly profile: ProfileName;
 }
 
 interface FaultOptions {
@@ -87,12 +96,13 @@ export function registerLab(program: Command): void {
       `IP versions of the network between the hosts: ${underlayKinds.join(', ')}`,
       'ipv4',
     )
+    .option('--profile <name>', `Kind of network that the hosts are in: ${profileNames.join(', ')}`, 'flat')
     .option('--daemon-log-level <level>', 'Log level of the daemons')
-    .action(async (options: { nodes?: string; managers: string; underlay: UnderlayKind }, command: Command) => {
+    .action(async (options: UpOptions, command: Command) => {
       const one = openLab(command);
       const managers = Number(options.managers);
       const nodes = numberOfNodes(options.nodes ?? Math.max(managers || 0, defaultNodes));
-      await one.up({ nodes, managers, underlay: options.underlay });
+      await one.up({ nodes, managers, underlay: options.underlay, profile: options.profile });
       printHosts(one);
       console.log(
         `\nThe host "outside" (${outsideAddresses(options.underlay).outside.join(', ')}) acts as an external client.`,
@@ -147,6 +157,7 @@ export function registerLab(program: Command): void {
   lab
     .command('listen <namespace> <address> <port>', { hidden: true })
     .action((namespace: string, address: string, port: string) => listenForever(namespace, address, Number(port)));
+  lab.command('vpn <members...>', { hidden: true }).action((members: string[]) => runVpn(members));
   lab
     .command('down')
     .description('Stop the lab and remove its files')

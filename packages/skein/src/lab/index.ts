@@ -8,4 +8,5 @@
 export { registerLab } from './commands.ts';
 export { faults, injectFault, removeFault } from './faults/index.ts';
 export { Lab, type LabHost, type LabOptions } from './lab.ts';
+export { type ProfileName, profileNames } from './profiles.ts';
 export type { UnderlayKind } from './underlay.ts';

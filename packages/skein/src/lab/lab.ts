@@ -3,17 +3,14 @@ import { get } from 'node:http';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { SkeinError } from '../common/errors.ts';
+import { plainAddress } from '../network/index.ts';
 import { Host } from './host.ts';
 import { type LabPaths, labPaths } from './paths.ts';
 import { endProcesses, hasEnded, isRunning, removeCgroups, removeEmptyCgroup } from './processes.ts';
-import {
-  connectHost,
-  createBridge,
-  nodeAddresses,
-  outsideAddresses,
-  type UnderlayKind,
-  underlayKinds,
-} from './underlay.ts';
+import { type HostPlan, type Profile, type ProfileName, profileNames, profileOf } from './profiles.ts';
+import { outsideAddresses, type UnderlayKind, underlayKinds } from './underlay.ts';
+import { tunnelLink } from './vpn.ts';
+import { connectHost, createBridge, hasLink, openGateway } from './wiring.ts';
 
 /** How long a daemon, including its containerd, may take to open its socket. */
 const daemonTimeoutMs = 60_000;
@@ -44,7 +41,7 @@ export interface LabOptions {
 
 export interface LabHost {
   readonly name: string;
-  /** The address on the underlay; the IPv4 address if there are two. */
+  /** The address at which other hosts reach it; the IPv4 address if there are two. */
   readonly address: string;
   /** Process ID of its skeind, or undefined if it is not running. */
   readonly daemon: number | undefined;
@@ -70,6 +67,7 @@ export class Lab {
   /**
    * Creates the hosts and starts a skeind on each. With `daemons: false` no skeind is started.
    * @param options.underlay IP versions of the hosts' addresses; IPv4 by default.
+   * @param options.profile the kind of network that the hosts are in; by default one flat subnet.
    * @param options.managers creates a swarm: the first hosts are its managers, the others its workers.
    * @throws Error if the lab is already running, or if something does not start. Everything created so far is then
    * removed.
@@ -78,14 +76,22 @@ export class Lab {
     nodes: number;
     daemons?: boolean;
     underlay?: UnderlayKind;
+    profile?: ProfileName;
     managers?: number;
   }): Promise<LabHost[]> {
     const nodes = numberOfNodes(options.nodes);
-    const { underlay = 'ipv4', managers = 0 } = options;
+    const { underlay = 'ipv4', profile = 'flat', managers = 0 } = options;
     if (!Number.isInteger(managers) || managers < 0 || managers > nodes)
       throw new SkeinError('InvalidArgument', `invalid number of managers "${managers}": use 1 to ${nodes}`);
     if (!underlayKinds.includes(underlay))
       throw new SkeinError('InvalidArgument', `invalid underlay "${underlay}": use ${underlayKinds.join(', ')}`);
+    if (!profileNames.includes(profile))
+      throw new SkeinError('InvalidArgument', `invalid profile "${profile}": use ${profileNames.join(', ')}`);
+    if (profile !== 'flat' && underlay !== 'ipv4')
+      throw new SkeinError(
+        'InvalidArgument',
+        `the profile "${profile}" has IPv4 only: leave out --underlay ${underlay}`,
+      );
     if (process.getuid?.() !== 0)
       throw new SkeinError('PermissionDenied', 'a lab creates namespaces and mounts: run it as root');
     if (this.exists())
@@ -94,7 +100,7 @@ export class Lab {
         `lab "${this.#options.name}" is already running: list its hosts with "skein lab ls" or stop it with "skein lab down"`,
       );
     try {
-      await this.#createHosts(nodes, underlay);
+      await this.#createHosts(nodes, underlay, profile);
       if (options.daemons !== false) await Promise.all(this.hosts().map((host) => this.startDaemon(host.name)));
       if (managers > 0) this.#createSwarm(managers);
     } catch (error) {
@@ -123,10 +129,10 @@ export class Lab {
 
   /** @returns the nodes, without the hosts `outside` and `underlay`. */
   hosts(): LabHost[] {
-    const underlay = this.#underlay();
+    const profile = this.#profile();
     return this.#nodeNames().map((name, index) => {
       const host = this.host(name);
-      const [address = ''] = nodeAddresses(underlay, index);
+      const [address = ''] = profile.node(index).reachedAt;
       return { name, address, daemon: host.daemon, dockerHost: `unix://${host.paths.socket}` };
     });
   }
@@ -218,41 +224,54 @@ export class Lab {
     ];
   }
 
-  async #createHosts(nodes: number, underlay: UnderlayKind): Promise<void> {
+  async #createHosts(nodes: number, underlay: UnderlayKind, profileName: ProfileName): Promise<void> {
     const names = Array.from({ length: nodes }, (_, index) => `node${index + 1}`);
     mkdirSync(this.paths.run, { recursive: true });
     writeFileSync(this.#underlayFile(), underlay);
+    writeFileSync(this.#profileFile(), profileName);
     writeFileSync(this.#nodesFile(), `${names.join('\n')}\n`);
-    const { gateways, outside: beyond } = outsideAddresses(underlay);
+    const profile = this.#profile();
+    const plans = names.map((name, index) => ({ host: this.host(name), plan: profile.node(index) }));
     const entries = [
-      ...names.flatMap((name, index) => nodeAddresses(underlay, index).map((address) => `${address} ${name}\n`)),
-      ...beyond.map((address) => `${address} outside\n`),
+      ...plans.flatMap(({ host, plan }) => plan.reachedAt.map((address) => `${address} ${host.name}\n`)),
+      ...outsideAddresses(underlay).outside.map((address) => `${address} outside\n`),
     ];
     const hosts = `127.0.0.1 localhost\n${entries.join('')}`;
     // There is no server at these addresses, as a lab has no internet access; lookups fail immediately.
-    const servers = gateways.map((address) => `nameserver ${address}\n`).join('');
+    const servers = profile.outside.reachedAt.map((address) => `nameserver ${address}\n`).join('');
     const etc = { hosts, resolvConf: `${servers}options timeout:1 attempts:1\n` };
-    const bridge = this.host('underlay');
+    const [bridge, outside] = [this.host('underlay'), this.host('outside')];
+    const connected = [{ host: outside, plan: profile.outside }, ...plans];
     await bridge.create(etc);
-    createBridge(bridge.networkNamespace);
-    const outside = this.host('outside');
-    await outside.create(etc);
-    connectHost(bridge.networkNamespace, {
-      namespace: outside.networkNamespace,
-      name: 'outside',
-      addresses: gateways,
-      defaultRoute: false,
+    createBridge(bridge);
+    for (const { host } of connected) await host.create(etc);
+    if (profile.tunnelMtu !== undefined) await this.#startVpn(connected);
+    for (const { host, plan } of connected) connectHost(bridge, host, profile, plan);
+    for (const { host } of plans) mkdirSync(host.paths.data, { recursive: true });
+    openGateway(
+      outside,
+      profile,
+      plans.map(({ plan }) => plan),
+    );
+  }
+
+  /** Waits until every member has its TUN device. */
+  async #startVpn(members: readonly { host: Host; plan: HostPlan }[]): Promise<void> {
+    const words = members.map(({ host, plan }) => {
+      const { address = '' } = plan.addresses.find(({ link }) => link === tunnelLink) ?? {};
+      return `${plainAddress(address)}=${host.networkNamespace}`;
     });
-    for (const [index, name] of names.entries()) {
-      const host = this.host(name);
-      await host.create(etc);
-      mkdirSync(host.paths.data, { recursive: true });
-      connectHost(bridge.networkNamespace, {
-        namespace: host.networkNamespace,
-        name,
-        addresses: nodeAddresses(underlay, index),
-        defaultRoute: true,
-      });
+    const underlay = this.host('underlay');
+    const threads = `UV_THREADPOOL_SIZE=${members.length + 1}`;
+    const pid = await underlay.start(
+      ['env', threads, ...this.#options.skein, 'lab', 'vpn', ...words],
+      underlay.paths.log,
+    );
+    const deadline = Date.now() + daemonTimeoutMs;
+    while (!members.every(({ host }) => hasLink(host, tunnelLink))) {
+      if (!isRunning(pid) || Date.now() > deadline)
+        throw new SkeinError('Unavailable', `the lab's VPN did not start:\n${tail(underlay.paths.log)}`);
+      await sleep(pollMs);
     }
   }
 
@@ -266,11 +285,17 @@ export class Lab {
     return join(this.paths.run, 'nodes');
   }
 
-  /** Labs created by earlier versions have no such file. */
-  #underlay(): UnderlayKind {
-    const file = this.#underlayFile();
-    const text = existsSync(file) ? readFileSync(file, 'utf8').trim() : '';
-    return underlayKinds.find((kind) => kind === text) ?? 'ipv4';
+  /** Labs created by earlier versions lack these files. */
+  #profile(): Profile {
+    const stored = (file: string): string => (existsSync(file) ? readFileSync(file, 'utf8').trim() : '');
+    return profileOf(
+      profileNames.find((name) => name === stored(this.#profileFile())) ?? 'flat',
+      underlayKinds.find((kind) => kind === stored(this.#underlayFile())) ?? 'ipv4',
+    );
+  }
+
+  #profileFile(): string {
+    return join(this.paths.run, 'profile');
   }
 
   #underlayFile(): string {

@@ -1,13 +1,5 @@
-/** Connects the hosts of a lab: a bridge in the host `underlay`, a veth pair to each host, addresses and routes. */
-import {
-  addressBits,
-  type Family,
-  familyOf,
-  hasCode,
-  NetworkNamespace,
-  RouteSocket,
-  writeSysctl,
-} from '@skein/netlink';
+/** The addresses of a lab's plain underlay. */
+import type { Family } from '@skein/netlink';
 
 /** IP versions of the hosts' addresses. */
 export type UnderlayKind = 'ipv4' | 'ipv6' | 'dual';
@@ -54,80 +46,3 @@ export function outsideAddresses(kind: UnderlayKind): { gateways: string[]; outs
     outside: families[kind].map((family) => ofFamily(family).outside),
   };
 }
-
-const bridgeName = 'underlay0';
-/** Largest TCP segment that the veth pairs carry whole, in bytes: 128 frames of 1448 bytes, below any veth's limit. */
-const largestSegment = 185_000;
-
-/** Makes the bridge. */
-export function createBridge(underlayNamespace: string): void {
-  using namespace = NetworkNamespace.open(underlayNamespace);
-  using route = RouteSocket.open(namespace);
-  route.links.create({ kind: 'bridge', name: bridgeName, up: true });
-}
-
-/** Connects a host to the bridge and assigns its addresses. All hosts except `outside` get default routes to it. */
-export function connectHost(
-  underlayNamespace: string,
-  host: { namespace: string; name: string; addresses: readonly string[]; defaultRoute: boolean },
-): void {
-  using underlaySide = NetworkNamespace.open(underlayNamespace);
-  using hostSide = NetworkNamespace.open(host.namespace);
-  using bridgeRoute = RouteSocket.open(underlaySide);
-  using hostRoute = RouteSocket.open(hostSide);
-  const bridge = bridgeRoute.links.get(bridgeName);
-  if (!bridge)
-    throw new Error(`bridge ${bridgeName} of the underlay is missing: run "skein lab down" and "skein lab up" again`);
-  const port = `to-${host.name}`.slice(0, 15);
-  bridgeRoute.links.create({
-    kind: 'veth',
-    name: port,
-    master: bridge.index,
-    up: true,
-    peer: { name: 'eth0', up: true, namespace: hostSide },
-  });
-  const loopback = hostRoute.links.get('lo');
-  if (!loopback) throw new Error(`lab host ${host.name} has no loopback interface`);
-  hostRoute.links.set(loopback.index, { up: true });
-  const eth0 = hostRoute.links.get('eth0');
-  if (!eth0) throw new Error(`lab host ${host.name}: eth0 did not appear`);
-  carryLargeSegments(bridgeRoute, port);
-  carryLargeSegments(hostRoute, eth0.name);
-  for (const address of host.addresses) {
-    const { prefixLength, gateway, outside } = ofFamily(familyOf(address));
-    assign(hostRoute, eth0.index, address, prefixLength);
-    if (host.defaultRoute) hostRoute.routes.replace({ destination: defaultRoute(address), gateway, index: eth0.index });
-    else assign(hostRoute, loopback.index, outside, addressBits(familyOf(outside)));
-  }
-  if (!host.defaultRoute) refuseEach(hostSide);
-}
-
-/**
- * Makes a host reply to every packet for a closed port. By default Linux sends another host one such reply per second,
- * so that further DNS queries would run into their timeout (linux/Documentation/networking/ip-sysctl.rst).
- */
-function refuseEach(namespace: NetworkNamespace): void {
-  const settings = { icmp_ratelimit: 0, icmp_msgs_per_sec: 1_000_000, icmp_msgs_burst: 10_000 };
-  const entries = Object.entries(settings).map(([name, value]) => [`net.ipv4.${name}`, value] as const);
-  for (const [name, value] of [...entries, ['net.ipv6.icmp.ratelimit', 0] as const]) {
-    try {
-      writeSysctl(namespace, name, value);
-    } catch (error) {
-      // Older kernels have this limit only for the whole machine, and IPv6 may be disabled.
-      if (!hasCode(error, 'ENOENT')) throw error;
-    }
-  }
-}
-
-/** Avoids splitting segments between lab hosts, as there is no network card that would do it in hardware. */
-function carryLargeSegments(route: RouteSocket, name: string): void {
-  const link = route.links.get(name);
-  if (link?.gsoIpv4MaxSize !== undefined) route.links.set(link.index, { gsoIpv4MaxSize: largestSegment });
-}
-
-/** Skips duplicate address detection, so that the address is usable immediately. */
-function assign(route: RouteSocket, index: number, address: string, prefixLength: number): void {
-  route.addresses.replace({ index, address, prefixLength, skipDuplicateDetection: true });
-}
-
-const defaultRoute = (like: string): string => (familyOf(like) === 'ipv4' ? '0.0.0.0/0' : '::/0');
