@@ -16,6 +16,7 @@ export { missingProtections } from './confinement.ts';
 export type { ManagedContainerd } from './containerd/supervisor.ts';
 export { stopManagedContainerd } from './containerd/supervisor.ts';
 export type { ContainerDefaults } from './defaults.ts';
+export { isDockerPath } from './docker-paths.ts';
 export { defaultCgroupParent, unifiedCgroup } from './host.ts';
 export { decompressed } from './images/archive.ts';
 export { isMountPoint, mountsBelow, unmount } from './mounts.ts';

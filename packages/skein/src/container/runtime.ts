@@ -13,6 +13,7 @@ import { type ManagedContainerd, stopManagedContainerd } from './containerd/supe
 import { type Context, cgroupOf } from './context.ts';
 import { createContainer, releaseContainer, validateCreate } from './creation.ts';
 import { withDefaults } from './defaults.ts';
+import { withOwnPath } from './docker-paths.ts';
 import { ContainerExecs } from './execs.ts';
 import { TaskOOMSchema } from './gen/task_events_pb.js';
 import { processTable, removeEmptyCgroups, runcVersion } from './host.ts';
@@ -172,7 +173,9 @@ export class Runtime implements ContainerRuntime {
       const requested = requestedMounts(hostConfig, Object.keys(config.Volumes ?? {}), (reference) => {
         return this.#register.get(this.find(reference)).record.mounts;
       });
-      const mounts = await Promise.all(requested.map((mount) => this.#withImage(mount)));
+      const mounts = await Promise.all(
+        requested.map((mount) => this.#withImage(withOwnPath(mount, this.#context.volumeDirectory))),
+      );
       const layers = { id: imageId, topLayer: image.topLayer };
       const record = await createContainer(this.#context, { ...spec, hostConfig }, config, layers, mounts);
       this.#add(record).publish('create');

@@ -1,6 +1,7 @@
 /** Converts the mounts of a task to those of its container. */
 import { existsSync } from 'node:fs';
 import { SkeinError } from '../common/index.ts';
+import { isDockerPath } from '../container/index.ts';
 import type { BindOptions, MountSpec, TmpfsOptions, VolumeOptions } from '../container/types.ts';
 import type { ContainerSpec } from '../swarm/gen/specs_pb.js';
 import { type Mount, Mount_BindOptions_Propagation, Mount_Type } from '../swarm/gen/types_pb.js';
@@ -65,7 +66,8 @@ export function checkBindSources(spec: ContainerSpec, context: TemplateContext):
   for (const mount of spec.mounts) {
     if (mount.type !== Mount_Type.BIND || mount.bindOptions?.createMountpoint) continue;
     const source = expandTemplate('mounts', mount.source, context);
-    if (!existsSync(source))
+    // The runtime finds Skein's counterpart of such a path, or reports that it is missing.
+    if (!existsSync(source) && !isDockerPath(source))
       throw new SkeinError('InvalidArgument', `invalid bind mount source, source path not found: ${source}`);
   }
 }

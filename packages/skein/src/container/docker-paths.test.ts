@@ -1,0 +1,31 @@
+import assert from 'node:assert/strict';
+import { mkdirSync, mkdtempSync, readdirSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import { withOwnPath } from './docker-paths.ts';
+
+test("dockerd's paths lead to Skein's volumes and logs, unless the host has data there", (context) => {
+  const top = mkdtempSync(join(tmpdir(), 'skein-docker-paths-'));
+  context.after(() => rmSync(top, { recursive: true }));
+  const make = (path: string) => mkdirSync(join(top, path), { recursive: true });
+  const bound = (path: string, ReadOnly = true) => {
+    const mount = { Type: 'bind', Source: `${top}/${path}`, Target: '/mnt', ReadOnly } as const;
+    return withOwnPath(mount, `${top}/skein/volumes`, `${top}/docker`).Source?.slice(top.length + 1);
+  };
+  for (const path of ['volumes/data/_data', 'containers', 'swarm']) make(`skein/${path}`);
+
+  assert.equal(bound('docker/volumes/', false), 'skein/volumes');
+  assert.equal(bound('docker/volumes/data/_data'), 'skein/volumes/data/_data');
+  assert.equal(bound('docker/containers'), 'skein/containers');
+  assert.equal(bound('docker'), 'skein');
+  assert.equal(bound('docker', false), 'docker');
+  for (const other of ['docker/swarm', 'docker/volumes/../swarm', 'docker/volumes/missing', 'docker-data', ''])
+    assert.equal(bound(other), other);
+  assert.deepEqual(readdirSync(top), ['skein'], "nothing is created in dockerd's place");
+
+  make('docker/volumes');
+  assert.equal(bound('docker/volumes'), 'skein/volumes', 'an empty directory is no data');
+  make('docker/volumes/data/_data');
+  for (const path of ['docker', 'docker/volumes', 'docker/volumes/data/_data']) assert.equal(bound(path), path);
+});
