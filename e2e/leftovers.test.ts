@@ -72,9 +72,9 @@ test(`${tasks} tasks on two nodes, removed, leave no namespace, link, nft table,
   for (const host of [...hosts].reverse()) cluster.must(host, 'docker swarm leave --force');
   for (const host of hosts) {
     const { links = [], nftTables, namespaceFiles } = hostState(cluster, host);
-    assert.deepEqual(links.map((link) => link.replace(/@.*/, '')).sort(), ['eth0', 'lo'], host);
-    // IP forwarding stays on, and so do the rules that keep it to containers.
-    const tables = nftTables?.filter((table) => table !== 'table ip skein-guard');
+    assert.deepEqual(links.map((link) => link.replace(/@.*/, '')).sort(), ['eth0', 'lo', 'skein0'], host);
+    // IP forwarding stays on, and so do the rules that keep it to containers, and those of the default network.
+    const tables = nftTables?.filter((table) => !/^table ip skein-(guard|local)$/.test(table));
     assert.deepEqual({ tables, namespaceFiles }, { tables: [], namespaceFiles: [] }, host);
   }
 });

@@ -23,7 +23,7 @@ import {
   parseGenericResource,
 } from '../executor/index.ts';
 
-import { createOverlayDriver, HostGuard, NodeNetworks, type OverlayDriver } from '../network/index.ts';
+import { createOverlayDriver, HostGuard, hostRoutes, NodeNetworks, type OverlayDriver } from '../network/index.ts';
 import {
   ClusterNetwork,
   ContainerNamespaces,
@@ -45,10 +45,10 @@ import { defaultSocketPath, listenAddresses, metricsAddress } from './listen.ts'
 import { LiveSettings } from './live-settings.ts';
 import { lockDataRoot } from './lock.ts';
 import { LoopMonitor } from './loop-monitor.ts';
+import { hostNameservers } from './nameservers.ts';
 import { systemdNotifier } from './notify.ts';
 import { managedContainerd, type Paths, pathsOf, protectDirectories } from './paths.ts';
 import { removeDirectories, removeObjects } from './removal.ts';
-import { hostRoutes } from './routes.ts';
 import { openStoredState } from './stored-state/index.ts';
 import { createTracer } from './tracer.ts';
 import { openTraffic } from './traffic.ts';
@@ -179,6 +179,7 @@ async function runParts(
       defaultId: predefinedId({ host: { id } }, 'bridge'),
       defaultNetwork: { address: settings.bip, mtu: settings.mtu },
       addressPools: settings['default-address-pools'],
+      nameservers: hostNameservers,
       events,
       logger: logger.child({ component: 'network' }),
     }),
@@ -201,6 +202,7 @@ async function runParts(
   // It may depend on a lost record. A member of a swarm creates it again.
   if (stored.hasLosses) await network.down(ingressSandboxId);
   nodeNetworks.renewDefault(network.nodeEndpoints(predefinedId({ host: { id } }, 'bridge')).length > 0);
+  if (!isPurge) nodeNetworks.provideDefault();
   const attachments = new Attachments(logger.child({ component: 'executor' }));
   const diagnosis = parts.use(
     new DaemonDiagnosis({
@@ -235,8 +237,9 @@ async function runParts(
         diagnosis,
         local: () => local,
       }),
-      localRoutes: hostRoutes,
       electionMs: settings['swarm-raft-election-tick'] * 1000,
+      localRoutes: () => [...hostRoutes(), ...hostNameservers().map((destination) => ({ destination, device: '' }))],
+      hostNetwork: (address) => overlay.hostNetwork(address),
       requireWireguard: (port) => overlay.requireWireguard(port || defaultDataPathPort),
     }),
   );
@@ -388,6 +391,7 @@ function openOverlay(settings: Settings, guard: HostGuard, events: EventBus, log
     logger: logger.child({ component: 'network' }),
     fastPath: settings['fast-path'],
     addressPools: settings['default-address-pools'],
+    nameservers: hostNameservers,
   });
 }
 
@@ -440,6 +444,7 @@ function executorFactory(parts: ExecutorParts): HostExecutorFactory {
       engineVersion: productVersion.version,
       engineLabels: labels,
       morePlugins: managerPlugins,
+      hostNetwork: () => parts.overlay.hostNetwork(addresses.dataPath),
       cluster,
       tlsInfo,
       logger: logger.child({ component: 'executor' }),

@@ -31,6 +31,7 @@ export async function removeObjects({ swarm, runtime, local, network, overlay, l
   }
   // Tasks have used the gateway until now.
   await overlay.leaveCluster({ removeGateway: true });
+  await overlay.removeGateway();
   for (const { id } of network.nodeNetworks()) network.removeNodeNetwork(id);
 }
 

@@ -3,7 +3,7 @@ import { create } from '@bufbuild/protobuf';
 import { type Logger, RepeatedMessages } from '../common/index.ts';
 import { logDrivers } from '../container/index.ts';
 import type { ContainerRuntime } from '../container/types.ts';
-import type { ClusterNetwork, ContainerNetwork } from '../sandbox/index.ts';
+import type { ClusterNetwork, ContainerNetwork, HostNetwork } from '../sandbox/index.ts';
 import type { Dependencies, Executor, TaskController } from '../swarm/agent/types.ts';
 import type { TunnelNode } from '../swarm/gen/dispatcher_pb.js';
 import type { Node, Task } from '../swarm/gen/objects_pb.js';
@@ -46,6 +46,8 @@ export interface ContainerExecutorOptions {
   readonly engineLabels: () => Readonly<Record<string, string>>;
   /** @returns plugins that say what else this engine can do. */
   readonly morePlugins: () => readonly { readonly type: string; readonly name: string }[];
+  /** @returns what new overlay networks have to fit. */
+  readonly hostNetwork?: () => HostNetwork;
   /** Resources of this host that services can reserve. */
   readonly genericResources: readonly GenericResource[];
   readonly runtime: ContainerRuntime;
@@ -84,6 +86,7 @@ export class ContainerExecutor implements Executor, AsyncDisposable {
 
   #description(): NodeDescription {
     const tlsInfo = this.#options.tlsInfo();
+    const hostNetwork = this.#options.hostNetwork?.();
     return create(NodeDescriptionSchema, {
       ...this.#identity(),
       resources: {
@@ -97,6 +100,7 @@ export class ContainerExecutor implements Executor, AsyncDisposable {
         plugins: [...plugins, ...this.#options.morePlugins()],
       },
       ...(tlsInfo ? { tlsInfo } : {}),
+      ...(hostNetwork ? { hostNetwork } : {}),
     });
   }
 

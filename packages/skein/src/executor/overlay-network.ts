@@ -47,7 +47,7 @@ export function overlayNetworkOf(network: Network): OverlayNetwork {
         ...(twin && { ipv6: { subnet: twin.subnet, gateway: plainAddress(twin.gateway) } }),
       };
     }),
-    ...(options[mtuOption] ? { mtu: Number(options[mtuOption]) } : {}),
+    ...(Number(options[mtuOption]) > 0 ? { mtu: Number(options[mtuOption]) } : {}),
     internal: network.spec?.internal ?? false,
     ingress: network.spec?.ingress ?? false,
     encrypted: encryptedOption in options,

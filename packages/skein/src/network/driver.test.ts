@@ -353,15 +353,14 @@ test('a broken network affects neither other load balancers nor the gossip', asy
   assert.ok(await reaches(b.networkNamespace, balancer, '10.77.22.9'));
 });
 
-test('a subnet that this host routes elsewhere is refused without leftovers, and the error names both', async () => {
+test('a subnet that overlaps docker_gwbridge is refused without leftovers, and the error names both', async () => {
   await using underlay = new TestUnderlay('overlap');
   const host = await underlay.addHost();
-  using route = RouteSocket.open(host.namespace);
-  const index = route.links.get('eth0')?.index ?? 0;
-  route.routes.add({ destination: '10.77.0.0/16', index });
-  await assert.rejects(host.driver.createSandbox(testSandbox('aa', 3, [testNetwork(8)])), {
+  const network = testNetwork(8, { subnets: [{ subnet: '172.18.8.0/24', gateway: '172.18.8.1', vni: 4104 }] });
+  const endpoints = [{ network, address: '172.18.8.3/24', aliases: [] }];
+  await assert.rejects(host.driver.createSandbox({ ...testSandbox('aa', 3, []), endpoints, gateway: true }), {
     code: 'FailedPrecondition',
-    message: /network net8: subnet 10\.77\.8\.0\/24 overlaps the route 10\.77\.0\.0\/16 dev eth0 of this node/,
+    message: /network net8: subnet 172\.18\.8\.0\/24 overlaps the subnet 172\.18\.0\.0\/16 of docker_gwbridge/,
   });
   assert.deepEqual(readdirSync(host.namespaceDirectory), []);
   assert.deepEqual(host.driver.sandboxes(), []);

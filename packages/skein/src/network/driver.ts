@@ -1,12 +1,14 @@
 /** The overlay driver of a host: it creates, repairs and removes the sandboxes of its containers. */
 import { join } from 'node:path';
 import { NetworkNamespace, RouteSocket } from '@skein/netlink';
-import { type EventBus, errorText, type Logger } from '../common/index.ts';
+import { type EventBus, errorText, type Logger, SkeinError } from '../common/index.ts';
 import { TableKeeper } from '../nftables/index.ts';
 import { Gateway } from './bridge/gateway.ts';
 import { HostGuard } from './bridge/host-guard.ts';
+import { defaultGatewayOptions } from './bridge/prepared-gateway.ts';
 import { Encryption } from './encryption/encryption.ts';
 import { type FastPathMode, openFastPath } from './fast-path/index.ts';
+import { hostRoutes } from './host-routes.ts';
 import { hasIpv6 } from './ipv6.ts';
 import { type LoadBalancerAddresses, LocalNetworks } from './local-networks.ts';
 import {
@@ -40,14 +42,17 @@ import type {
   EndpointSpec,
   ForwardingReport,
   GatewayNetwork,
+  HostNetwork,
   LocalNetwork,
+  NodeNetworkCreate,
   OverlayDriver,
   OverlayNetwork,
   SandboxSpec,
   SandboxState,
   TunnelSpec,
 } from './types.ts';
-import { Underlay } from './wireguard/underlay.ts';
+import { linkMtu } from './underlay.ts';
+import { Underlay, wireguardMtu } from './wireguard/underlay.ts';
 
 export interface OverlayDriverOptions {
   /** Folder for state that the kernel does not hold. */
@@ -62,6 +67,8 @@ export interface OverlayDriverOptions {
   readonly guard?: HostGuard;
   /** Pools of subnets for docker_gwbridge; Docker's by default. */
   readonly addressPools?: readonly AddressPool[] | undefined;
+  /** @returns the plain addresses of the host's DNS servers, which no new subnet should hide. */
+  readonly nameservers?: () => readonly string[];
   /** Default: on if the kernel supports it. */
   readonly fastPath?: FastPathMode;
   /** Milliseconds between two comparisons of the kernel with the records. */
@@ -86,6 +93,7 @@ class Driver implements OverlayDriver {
   readonly #guard: HostGuard;
   readonly #ownsGuard: boolean;
   readonly #gateway: Gateway;
+  readonly #nameservers: OverlayDriverOptions['nameservers'];
   readonly #networks: LocalNetworks;
   readonly #queue = new SerialQueue();
   /** By container ID. BOUNDED by the containers of this host. */
@@ -114,7 +122,8 @@ class Driver implements OverlayDriver {
     this.#ownsGuard = options.guard === undefined;
     this.#guard =
       options.guard ?? new HostGuard({ host: namespace, stateDirectory: join(stateDirectory, 'guard'), logger });
-    this.#gateway = new Gateway(this.#host.namespace, this.#host.state, this.#guard, options.addressPools);
+    this.#gateway = new Gateway(this.#host.namespace, this.#host.state, this.#guard, options);
+    this.#nameservers = options.nameservers;
     this.#tables.keep(this.#gateway.firewall, `of ${gatewayBridgeName}`);
     this.#networks = new LocalNetworks(this.#host, events, options.adoptionGraceMs ?? defaultAdoptionGraceMs);
     this.#resync = setInterval(() => this.#resynchronize(), options.resyncIntervalMs ?? defaultResyncIntervalMs);
@@ -165,9 +174,26 @@ class Driver implements OverlayDriver {
   async leaveCluster({ removeGateway }: { removeGateway: boolean }): Promise<void> {
     await this.#queue.run(() => {
       this.#networks.leave();
-      const isUsed = [...this.#sandboxes.values()].some(({ gateway }) => gateway !== undefined);
       if (removeGateway) this.#orLog({}, cannotGuard, () => this.#guard.leaveSwarm());
-      if (removeGateway && !isUsed) this.#gateway.remove();
+      const isNeeded = this.#gatewayAddresses().size > 0 || this.#gateway.stored?.prepared !== undefined;
+      if (removeGateway && !isNeeded) this.#gateway.remove();
+    });
+  }
+
+  createGateway(request: NodeNetworkCreate): Promise<string> {
+    return this.#queue.run(() => this.#gateway.prepare(request).id);
+  }
+
+  async removeGateway(): Promise<void> {
+    await this.#queue.run(() => {
+      const id = this.#gateway.stored?.id;
+      const isUsed = this.#gatewayAddresses().size > 0;
+      if (id !== undefined && (isUsed || this.#networks.isInCluster)) {
+        const why = isUsed ? 'has active endpoints' : 'is needed until this node leaves the swarm';
+        const message = `error while removing network: network ${gatewayBridgeName} id ${id} ${why}`;
+        throw new SkeinError('PermissionDenied', message);
+      }
+      this.#gateway.remove();
     });
   }
 
@@ -179,7 +205,10 @@ class Driver implements OverlayDriver {
       const isPresent = ({ network, address }: EndpointSpec): boolean =>
         existing?.spec.endpoints.some((other) => other.network.id === network.id && other.address === address) ?? false;
       // Only new endpoints need the new subnets now. `growAll` adds them for the others.
-      for (const endpoint of wanted.endpoints) if (!isPresent(endpoint)) await this.#grow(endpoint.network);
+      for (const { network } of wanted.endpoints.filter((endpoint) => !isPresent(endpoint))) {
+        if (wanted.gateway) this.#gateway.refuseOverlap(network);
+        await this.#grow(network);
+      }
       const spec = withNetworks(wanted, (network) => this.#networks.here(network.id) ?? network);
       const stored = planSandbox(spec, existing, (known) =>
         known === undefined ? this.#gateway.allocate(this.#gatewayAddresses()) : this.#gateway.complete(known),
@@ -220,11 +249,11 @@ class Driver implements OverlayDriver {
   gatewayNetwork(): GatewayNetwork | undefined {
     const stored = this.#gateway.stored;
     if (stored === undefined) return undefined;
-    const { id, subnet, gateway, ipv6, created } = stored;
+    const { prepared = { labels: {}, options: defaultGatewayOptions }, created, ...addresses } = stored;
     const endpoints = this.sandboxes().flatMap(({ containerId, gateway: endpoint }) =>
       endpoint === undefined ? [] : [{ containerId, endpoint }],
     );
-    return { id, name: gatewayBridgeName, subnet, gateway, ipv6, created: new Date(created), endpoints };
+    return { ...addresses, ...prepared, name: gatewayBridgeName, created: new Date(created), endpoints };
   }
 
   pauseRepairs(isPaused: boolean): void {
@@ -235,6 +264,19 @@ class Driver implements OverlayDriver {
 
   inspect(): ForwardingReport[] {
     return this.#networks.inspect();
+  }
+
+  hostNetwork(address: string): HostNetwork {
+    const { namespace } = this.#host;
+    const routes = hostRoutes(namespace).filter(({ isOnLink, isOurs }) => isOnLink && !isOurs);
+    // Every link with IPv6 has this route, and no overlay network may have the subnet.
+    const subnets = routes.map(({ destination }) => destination).filter((subnet) => subnet !== 'fe80::/64');
+    return {
+      subnets: [...new Set([...(this.#nameservers?.() ?? []), ...subnets])],
+      gatewaySubnet: this.#gateway.subnet() ?? '',
+      mtu: linkMtu(namespace, address) ?? 0,
+      wireguardMtu: wireguardMtu(namespace, address) ?? 0,
+    };
   }
 
   hasIpv6(): boolean {

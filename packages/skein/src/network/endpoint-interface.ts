@@ -1,5 +1,5 @@
 /** The addresses and routes of a container's interface. */
-import { type NetworkNamespace, Prefix, type RouteSocket } from '@skein/netlink';
+import { familyOf, type NetworkNamespace, Prefix, type RouteSocket } from '@skein/netlink';
 import { ensureIpv6Address } from './ipv6.ts';
 import { plainAddress } from './names.ts';
 
@@ -23,6 +23,8 @@ export interface InterfacePlan {
   readonly ipv6Gateway?: string | undefined;
   /** Routes to the network's other subnets. */
   readonly routes?: readonly SubnetRoute[];
+  /** Limits the IPv4 packets that the container sends to its network, and the TCP segments that it asks for. */
+  readonly routeMtu?: number | undefined;
 }
 
 const defaultRoutes = { ipv4: '0.0.0.0/0', ipv6: '::/0' } as const;
@@ -51,5 +53,11 @@ export function configureInterface(
     if (gateway === undefined) continue;
     inside.routes.replace({ destination: defaultRoutes[family], ...(gateway && { gateway }), index });
   }
-  for (const route of plan.routes ?? []) inside.routes.replace({ ...route, index });
+  const { routeMtu: mtu } = plan;
+  if (mtu !== undefined) {
+    const destination = Prefix.parse(plan.address).toString();
+    inside.routes.replace({ destination, index, preferredSource: address, protocol: 'kernel', mtu });
+  }
+  for (const route of plan.routes ?? [])
+    inside.routes.replace({ ...route, index, ...(familyOf(route.gateway) === 'ipv4' && { mtu }) });
 }

@@ -72,7 +72,8 @@ function attachPort(outside: RouteSocket, plan: EndpointPlan): void {
   const port = outside.links.get(plan.portName);
   if (bridge === undefined || port === undefined)
     throw new Error(`link ${plan.portName} or ${plan.bridge} has disappeared`);
-  if (port.master !== bridge.index || !port.up || port.alias !== plan.alias) {
+  const lacksHairpin = plan.port.hairpin === true && port.bridgePort?.hairpin !== true;
+  if (port.master !== bridge.index || !port.up || port.alias !== plan.alias || lacksHairpin) {
     outside.links.set(port.index, { master: bridge.index, alias: plan.alias });
     outside.links.set(port.index, { bridgePort: plan.port, up: true });
   }

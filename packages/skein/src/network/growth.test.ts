@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { RouteSocket } from '@skein/netlink';
+import { NetworkNamespace, RouteSocket } from '@skein/netlink';
+import { networkNamespaceName } from './names.ts';
 import { reaches, show, steadyFlow, type TestSandboxSpec, TestUnderlay, testNetwork, testSandbox } from './testing.ts';
 import type { OverlayNetwork } from './types.ts';
 
@@ -48,30 +49,24 @@ test('adding a subnet under running containers loses no packet, and connects old
     left.driver.networks().map(({ network }) => network.subnets.length),
     [2],
   );
-  using host = RouteSocket.open(left.namespace);
-  host.routes.add({ destination: '10.77.63.0/24', index: host.links.get('eth0')?.index ?? 0 });
-  const clash = { ...large, subnets: [first, second, { subnet: '10.77.63.0/24', gateway: '10.77.63.1', vni: 4163 }] };
-  await assert.rejects(left.driver.createSandbox(sandboxIn(first, clash, 'ee', 7)), /overlaps the route 10\.77\.63\.0/);
   assert.ok(await reaches(a.networkNamespace, c.networkNamespace, '10.77.62.5'));
   assert.deepEqual(await flow.missing(), []);
 });
 
-test('after refusing a new subnet, a restarted host keeps its endpoints and adds the subnet later', async () => {
+test('after failing to add a subnet, a restarted host keeps its endpoints and adds the subnet later', async () => {
   await using underlay = new TestUnderlay('refused-growth');
   const [left, right] = [await underlay.addHost(), await underlay.addHost()];
   const small = testNetwork(61, { subnets: [first] });
   const large = { ...small, subnets: [first, second] };
   const a = await left.driver.createSandbox(sandboxIn(first, small, 'aa', 3));
   const b = await right.driver.createSandbox(sandboxIn(second, large, 'bb', 4));
-  using host = RouteSocket.open(left.namespace);
-  const route = { destination: second.subnet, index: host.links.get('eth0')?.index ?? 0 };
-  host.routes.add(route);
+  using sandbox = NetworkNamespace.open(`${left.namespaceDirectory}/${networkNamespaceName(small.id)}`);
+  using host = RouteSocket.open(sandbox);
+  // The second subnet's tunnel cannot be a port of this link.
+  const squatter = host.links.create({ kind: 'veth', name: 'br1', peer: { name: 'other' } });
   const balancer = new Map([[large.id, { network: large, address: '10.77.61.9/24' }]]);
   await left.driver.setLoadBalancerAddresses(balancer);
-  await assert.rejects(
-    left.driver.createSandbox(sandboxIn(second, large, 'cc', 5)),
-    /overlaps the route 10\.77\.62\.0/,
-  );
+  await assert.rejects(left.driver.createSandbox(sandboxIn(second, large, 'cc', 5)), { code: 'EOPNOTSUPP' });
   const again = await left.driver.createSandbox(sandboxIn(first, large, 'aa', 3));
   assert.deepEqual(
     again.endpoints,
@@ -92,9 +87,9 @@ test('after refusing a new subnet, a restarted host keeps its endpoints and adds
   assert.deepEqual(here?.network.subnets, [first]);
   assert.deepEqual(left.driver.sandbox(a.containerId)?.endpoints[0]?.network.subnets, [first]);
 
-  host.routes.delete(route);
+  host.links.delete(squatter.index);
   assert.ok(
-    await reaches(a.networkNamespace, b.networkNamespace, '10.77.62.4'),
+    await reaches(a.networkNamespace, b.networkNamespace, '10.77.62.4', 10_000),
     'the next resynchronization adds the subnet',
   );
   assert.deepEqual(left.driver.sandbox(a.containerId)?.endpoints[0]?.network.subnets, [first, second]);

@@ -10,6 +10,7 @@
 export { HostGuard } from './bridge/host-guard.ts';
 export { bridgeSettings, interfacePrefixOf } from './bridge/options.ts';
 export { createOverlayDriver, type OverlayDriverOptions } from './driver.ts';
+export { hostRoutes } from './host-routes.ts';
 export {
   containerInterfaceName,
   defaultBridgeName,

@@ -11,6 +11,7 @@ import type { PlacedEndpoint } from './sandbox-plan.ts';
 import type { StoredNetwork } from './state.ts';
 import { hasGrown } from './subnets.ts';
 import type { ClusterAttachment, ForwardingReport, LocalNetwork, OverlayNetwork, SandboxSpec } from './types.ts';
+import { ethernetMtu } from './underlay.ts';
 
 /** This node's load-balancer address by network ID. */
 export type LoadBalancerAddresses = ReadonlyMap<string, { readonly network: OverlayNetwork; readonly address: string }>;
@@ -35,6 +36,10 @@ export class LocalNetworks {
   /** That of the VTEPs. */
   get family(): Family {
     return familyOf(this.#cluster?.attachment.vtep ?? '0.0.0.0');
+  }
+
+  get isInCluster(): boolean {
+    return this.#cluster !== undefined;
   }
 
   has(networkId: string): boolean {
@@ -216,7 +221,7 @@ export class LocalNetworks {
     if (attachment === undefined) {
       throw new SkeinError('FailedPrecondition', `cannot join network ${network.name}: this node is not in a swarm`);
     }
-    const overlay = await LocalOverlay.build(this.#host, network, attachment);
+    const overlay = await LocalOverlay.build(this.#host, withCommonMtu(network, attachment), attachment);
     this.#networks.set(network.id, overlay);
     this.#publishEvent('create', network, {});
     try {
@@ -277,6 +282,18 @@ export class LocalNetworks {
       scope: 'local',
     });
   }
+}
+
+/**
+ * Networks of dockerd and of earlier versions of Skein may have no MTU option. dockerd then assumes Ethernet, and those versions
+ * take their link's MTU. This host does as its peers do. Only Skein's nodes say something about themselves in the gossip.
+ */
+function withCommonMtu(network: OverlayNetwork, { gossip }: ClusterAttachment): OverlayNetwork {
+  if (network.mtu !== undefined) return network;
+  const hasDockerd = gossip
+    .peers()
+    .some(({ name, state, meta }) => name !== gossip.nodeName && state !== 'left' && !meta);
+  return hasDockerd ? { ...network, mtu: ethernetMtu } : network;
 }
 
 function withdraw(overlay: LocalOverlay, exchange: PeerExchange): void {

@@ -22,7 +22,7 @@ import { newEndpoint, renewEndpoint } from './sandbox-plan.ts';
 import type { StoredEndpoint, StoredNetwork } from './state.ts';
 import { hasGrown, subnetOf, subnetRoutes } from './subnets.ts';
 import type { EndpointState, OverlayNetwork } from './types.ts';
-import { overlayMtu, refuseOverlap } from './underlay.ts';
+import { hasAddress, overlayMtu } from './underlay.ts';
 
 /** An endpoint of this host. */
 export interface LocalEndpoint {
@@ -49,6 +49,7 @@ export class LocalOverlay {
   #tunnel: TunnelEnd;
   /** 0 = not known yet. */
   #mtu = 0;
+  #routeMtu: number | undefined;
   #largestSegment: number = defaultLargestSegment;
   readonly #check = new RecentCheck();
   #loadBalancer: StoredEndpoint | undefined;
@@ -71,12 +72,8 @@ export class LocalOverlay {
     }));
   }
 
-  /**
-   * Creates a network that is not on this host yet.
-   * @throws SkeinError FailedPrecondition if this host routes one of its subnets elsewhere.
-   */
+  /** Creates a network that is not on this host yet. @throws SkeinError FailedPrecondition if it cannot be encrypted. */
   static async build(host: OverlayHost, network: OverlayNetwork, tunnel: TunnelEnd): Promise<LocalOverlay> {
-    refuseOverlap(host.namespace, network);
     if (network.encrypted) {
       host.encryption.requireKernel(network, familyOf(tunnel.vtep));
       host.encryption.requireKeys(network);
@@ -111,13 +108,10 @@ export class LocalOverlay {
     return this.#network;
   }
 
-  /**
-   * Adds subnets that the manager has given the network. `attach` then adds the endpoints' routes to them.
-   * @throws SkeinError FailedPrecondition if this host routes a new subnet elsewhere. The network stays as it was.
-   */
-  async grow(network: OverlayNetwork): Promise<void> {
-    if (!hasGrown(this.#network, network)) return;
-    refuseOverlap(this.#host.namespace, network, this.#network);
+  /** Adds subnets that the manager has given the network. `attach` then adds the endpoints' routes to them. */
+  async grow(grown: OverlayNetwork): Promise<void> {
+    if (!hasGrown(this.#network, grown)) return;
+    const network = { ...grown, mtu: this.#network.mtu };
     await this.#make(network);
     this.#network = network;
     this.#store();
@@ -144,7 +138,7 @@ export class LocalOverlay {
   async ensure({ vtep, dataPathPort }: TunnelEnd): Promise<void> {
     const before = { mtu: this.#mtu, ...this.#tunnel };
     this.#tunnel = { vtep, dataPathPort };
-    this.#mtu = overlayMtu(this.#host.underlay.namespace, this.network, vtep);
+    ({ link: this.#mtu, route: this.#routeMtu } = overlayMtu(this.#host.underlay.namespace, this.network, vtep));
     if (takesFastPath(this.network)) this.#largestSegment = this.#host.fastPath.largestSegment(vtep);
     this.#store();
     const hasNewTunnel = await this.#make(this.network);
@@ -163,6 +157,7 @@ export class LocalOverlay {
       ipv6Address: endpoint.ipv6Address,
       mac: endpoint.mac,
       mtu: this.#mtu || undefined,
+      routeMtu: this.#routeMtu,
       largestSegment: this.#largestSegment,
       alias: linkAlias(this.network.id, owner),
       port: containerPort,
@@ -220,8 +215,10 @@ export class LocalOverlay {
   async #make(network: OverlayNetwork): Promise<boolean> {
     if (network.encrypted) this.#host.encryption.protect(network, this.#tunnel);
     using sandbox = this.#host.namespaces.ensure(this.#namespaceName);
-    const plan = { network, mtu: this.#mtu, ...this.#tunnel };
-    return await ensureNetworkSandbox(this.#host.underlay.namespace, sandbox, plan);
+    const { namespace: underlay } = this.#host.underlay;
+    // The security associations are those of the VTEP's address.
+    const isTranslated = !network.encrypted && !hasAddress(underlay, this.#tunnel.vtep);
+    return await ensureNetworkSandbox(underlay, sandbox, { network, mtu: this.#mtu, isTranslated, ...this.#tunnel });
   }
 
   #ensureLoadBalancer(endpoint: StoredEndpoint): void {

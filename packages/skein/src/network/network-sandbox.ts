@@ -4,6 +4,7 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import {
+  familyOf,
   hasCode,
   type Link,
   type NetworkNamespace,
@@ -28,6 +29,8 @@ export interface TunnelEnd {
 export interface SandboxPlan extends TunnelEnd {
   readonly network: OverlayNetwork;
   readonly mtu: number;
+  /** No link has the VTEP's address, as behind 1:1 NAT. The route to each peer then chooses the source of packets. */
+  readonly isTranslated?: boolean;
 }
 
 /**
@@ -36,6 +39,7 @@ export interface SandboxPlan extends TunnelEnd {
  */
 const vniRetries = 40;
 const vniRetryDelayMs = 50;
+const anyAddress = { ipv4: '0.0.0.0', ipv6: '::' } as const;
 const forwarding = 'net.ipv4.ip_forward';
 const ipv6Forwarding = 'net.ipv6.conf.all.forwarding';
 /**
@@ -125,7 +129,7 @@ async function ensureVxlan(
     namespace: sandbox,
     vni: subnet.vni,
     port: plan.dataPathPort,
-    local: plan.vtep,
+    local: sourceOf(plan),
     sourcePorts: plan.network.encrypted ? encryptedPorts : plainPorts,
     learning: false,
     proxy: true,
@@ -139,11 +143,13 @@ async function ensureVxlan(
   return true;
 }
 
+const sourceOf = ({ vtep, isTranslated }: SandboxPlan): string => (isTranslated ? anyAddress[familyOf(vtep)] : vtep);
+
 function isTunnel({ vxlan }: Link, plan: SandboxPlan, subnet: OverlaySubnet): boolean {
   return (
     vxlan?.vni === subnet.vni &&
     vxlan.port === plan.dataPathPort &&
-    vxlan.local === plan.vtep &&
+    (vxlan.local ?? anyAddress[familyOf(plan.vtep)]) === sourceOf(plan) &&
     (vxlan.sourcePorts?.first === encryptedPorts.first) === plan.network.encrypted &&
     vxlan.proxy &&
     !vxlan.learning

@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import * as z from 'zod';
 import type { Logger } from '../common/index.ts';
 import { Collection } from '../state/index.ts';
-import type { Ipv6Subnet, OverlayNetwork, SandboxSpec } from './types.ts';
+import type { Ipv6Subnet, NetworkConfig, NodeSubnet, OverlayNetwork, SandboxSpec } from './types.ts';
 
 /** An endpoint as it was created. */
 export interface StoredEndpoint {
@@ -38,10 +38,10 @@ export interface StoredNetwork {
   readonly loadBalancer: StoredEndpoint | undefined;
 }
 
-export interface StoredGateway {
+export interface StoredGateway extends NodeSubnet {
   readonly id: string;
-  readonly subnet: string;
-  readonly gateway: string;
+  /** The user has created the network, so it stays when the node leaves its swarm. */
+  readonly prepared?: Pick<NetworkConfig, 'labels' | 'options'> | undefined;
   /** Undefined if the host has no IPv6. */
   readonly ipv6?: Ipv6Subnet | undefined;
   readonly created: string;

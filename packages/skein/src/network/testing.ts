@@ -61,6 +61,9 @@ export class TestNode {
     this.address = { host: address, port: 7946 };
   }
 
+  /** As Skein announces itself. A dockerd has ''. */
+  meta = 'skein';
+
   asNetworkDB(): NetworkDB {
     return this as unknown as NetworkDB;
   }
@@ -113,8 +116,9 @@ export class TestNode {
     return others.map(({ nodeName }) => nodeName);
   }
 
-  peers(): { name: string; address: string; state: 'alive' }[] {
-    return this.#gossip.nodes.map(({ nodeName, address }) => ({
+  peers(): { name: string; address: string; state: 'alive'; meta: string }[] {
+    return this.#gossip.nodes.map(({ nodeName, address, meta }) => ({
+      meta,
       name: nodeName,
       address: `${address.host}:7946`,
       state: 'alive',

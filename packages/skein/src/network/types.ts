@@ -1,6 +1,7 @@
 /** The overlay networks of this host's containers. Callers provide VNIs, subnets and addresses from the manager. */
 import type { NetworkDB } from '@skein/gossip';
 import type { NetworkNamespace, WireguardEndpoint } from '@skein/netlink';
+import type { NodeNetworkCreate, NodeSubnet } from './node/types.ts';
 
 export type { ConfigNetwork } from './node/config-networks.ts';
 export type * from './node/types.ts';
@@ -12,8 +13,8 @@ export interface OverlayNetwork {
   readonly name: string;
   /** One per subnet, in the order of `vxlanid_list`. */
   readonly subnets: readonly OverlaySubnet[];
-  /** From the network's option `com.docker.network.driver.mtu`; undefined = from the underlay's route. */
-  readonly mtu?: number;
+  /** From the network's option `com.docker.network.driver.mtu`; undefined = from the underlay's link. */
+  readonly mtu?: number | undefined;
   readonly internal: boolean;
   /** The cluster's ingress network. */
   readonly ingress: boolean;
@@ -116,11 +117,11 @@ export interface LocalNetwork {
   readonly loadBalancer?: { readonly id: string; readonly address: string; readonly mac: string } | undefined;
 }
 
-export interface GatewayNetwork {
+export interface GatewayNetwork extends NodeSubnet {
   readonly id: string;
   readonly name: 'docker_gwbridge';
-  readonly subnet: string;
-  readonly gateway: string;
+  readonly labels: Readonly<Record<string, string>>;
+  readonly options: Readonly<Record<string, string>>;
   /** Undefined if the host has no IPv6. */
   readonly ipv6?: Ipv6Subnet | undefined;
   readonly created: Date;
@@ -198,6 +199,18 @@ export interface EncryptionReport {
   readonly plaintextFrom: readonly string[];
 }
 
+/** The host's own network, as the managers need it to choose subnets and MTUs. */
+export interface HostNetwork {
+  /** The subnets on links of other programs (CIDR), and the plain addresses of DNS servers. */
+  readonly subnets: string[];
+  /** The subnet that docker_gwbridge has or will get; '' if there is none left. */
+  readonly gatewaySubnet: string;
+  /** Of the link that leads to other nodes; 0 = unknown. */
+  readonly mtu: number;
+  /** Inside a WireGuard tunnel over that link; 0 = unknown. */
+  readonly wireguardMtu: number;
+}
+
 /** This host's place in the cluster, once the node has joined. */
 export interface ClusterAttachment {
   readonly gossip: NetworkDB;
@@ -232,9 +245,9 @@ export interface OverlayDriver extends AsyncDisposable {
   encryption(): EncryptionReport;
   /** @throws SkeinError FailedPrecondition if this host's kernel cannot encrypt, naming the module that is missing. */
   requireEncryption(network: Pick<OverlayNetwork, 'name'>): void;
-  /** Withdraws this host's endpoints. `removeGateway` also removes docker_gwbridge, unless containers are on it. */
+  /** Withdraws this host's endpoints. `removeGateway` also removes docker_gwbridge, unless it is in use or the user's. */
   leaveCluster(options: { removeGateway: boolean }): Promise<void>;
-  /** @throws SkeinError InvalidArgument; FailedPrecondition if a subnet overlaps a route of this node, naming both. */
+  /** @throws SkeinError InvalidArgument; FailedPrecondition if a subnet overlaps that of docker_gwbridge, naming both. */
   createSandbox(spec: SandboxSpec): Promise<SandboxState>;
   /** Also removes networks that lose their last endpoint. Does nothing if the sandbox does not exist. */
   removeSandbox(containerId: string): Promise<void>;
@@ -242,10 +255,19 @@ export interface OverlayDriver extends AsyncDisposable {
   sandboxes(): readonly SandboxState[];
   networks(): readonly LocalNetwork[];
   gatewayNetwork(): GatewayNetwork | undefined;
+  /**
+   * Creates docker_gwbridge with the user's settings. It then stays until `removeGateway`. @returns its ID.
+   * @throws SkeinError Conflict if it exists; InvalidArgument; PermissionDenied if the subnet is in use.
+   */
+  createGateway(request: NodeNetworkCreate): Promise<string>;
+  /** Does nothing if there is no docker_gwbridge. @throws SkeinError PermissionDenied if containers or the swarm need it. */
+  removeGateway(): Promise<void>;
   /** Stops repairing forwarding rows that other programs change, or repairs all. For labs. */
   pauseRepairs(isPaused: boolean): void;
   /** Compares the kernel's forwarding rows with the peer records, for diagnosis. Changes nothing. */
   inspect(): readonly ForwardingReport[];
+  /** @param address this node's plain data path address, outside of any WireGuard tunnel. */
+  hostNetwork(address: string): HostNetwork;
   /** @returns whether containers on this host can have IPv6. */
   hasIpv6(): boolean;
   /**

@@ -1,7 +1,5 @@
-/** Limits that the host's own network sets for overlays: the MTU, and the subnets that are in use. */
-import { type Family, familyOf, type NetworkNamespace, Prefix, RouteSocket, readSysctl } from '@skein/netlink';
-import { SkeinError } from '../common/index.ts';
-import { subnetsOf } from './subnets.ts';
+/** The link that carries this host's tunnels, and the MTU of overlay networks on it. */
+import { type Family, familyOf, hasCode, type NetworkNamespace, RouteSocket, readSysctl } from '@skein/netlink';
 import type { OverlayNetwork } from './types.ts';
 
 /** Outer Ethernet, IP, UDP and VXLAN headers (RFC 7348 section 5), by the family of the VTEPs. */
@@ -14,23 +12,33 @@ const espAlignment = 4;
 const smallestMtu = 68;
 /** Minimum MTU of an IPv6 link (RFC 8200 section 5). */
 export const smallestIpv6Mtu = 1280;
-const defaultRoutes = ['0.0.0.0/0', '::/0'];
+/** dockerd assumes this MTU between hosts, unless the network's option names another (libnetwork overlay: maxMTU). */
+export const ethernetMtu = 1500;
 /** RT_TABLE_MAIN, linux/rtnetlink.h. */
 const mainTable = 254;
+/** Addresses for documentation (RFC 5737, RFC 3849). Their route is that to the internet. Nothing is sent to them. */
+const distantAddress: Readonly<Record<Family, string>> = { ipv4: '198.51.100.1', ipv6: '2001:db8:ffff::1' };
+
+export interface OverlayMtu {
+  /** Of the network's links. */
+  readonly link: number;
+  /** The largest packet that leaves this host without fragments, if it is smaller. */
+  readonly route: number | undefined;
+}
 
 /**
- * @returns the MTU of a network's devices: the underlay's MTU minus the headers of VXLAN and ESP. The network's option overrides the
- * underlay's MTU, as in Docker. Otherwise it is that of the link with the VTEP's address, or of a route over it if smaller.
- * @throws SkeinError FailedPrecondition if no link has the VTEP's address, or if the result is too small for IPv6.
+ * The network's MTU option says what the underlay carries, and is the same on all nodes. Only networks of earlier versions lack
+ * it, and follow this host's link. A network with IPv6 has at least IPv6's minimum, even if the underlay has to fragment.
  */
-export function overlayMtu(host: NetworkNamespace, network: OverlayNetwork, vtep: string): number {
-  const withoutVxlan = (network.mtu ?? linkMtu(host, vtep)) - vxlanOverhead[familyOf(vtep)];
-  const mtu = Math.max(smallestMtu, network.encrypted ? withoutEsp(withoutVxlan) : withoutVxlan);
-  if (mtu >= smallestIpv6Mtu || network.subnets.every(({ ipv6 }) => ipv6 === undefined)) return mtu;
-  throw new SkeinError(
-    'FailedPrecondition',
-    `network ${network.name}: its MTU on this node is ${mtu}, and IPv6 needs ${smallestIpv6Mtu}: enlarge the MTU of the interface that has ${vtep}`,
-  );
+export function overlayMtu(host: NetworkNamespace, network: OverlayNetwork, vtep: string): OverlayMtu {
+  const inside = (underlay: number): number => {
+    const withoutVxlan = underlay - vxlanOverhead[familyOf(vtep)];
+    return Math.max(smallestMtu, network.encrypted ? withoutEsp(withoutVxlan) : withoutVxlan);
+  };
+  const own = linkMtu(host, vtep) ?? ethernetMtu;
+  const least = network.subnets.some(({ ipv6 }) => ipv6) ? smallestIpv6Mtu : smallestMtu;
+  const link = Math.max(least, inside(network.mtu ?? own));
+  return { link, route: inside(own) < link ? inside(own) : undefined };
 }
 
 /** The headers of UDP, VXLAN and the inner Ethernet frame, and the trailer of ESP add 32 bytes, which is aligned. */
@@ -39,47 +47,42 @@ function withoutEsp(mtu: number): number {
   return encrypted - (encrypted % espAlignment);
 }
 
+/** @returns whether a link has the address. Behind 1:1 NAT, none has the address that other hosts use. */
+export function hasAddress(host: NetworkNamespace, address: string): boolean {
+  using route = RouteSocket.open(host);
+  return holderOf(route, address) !== undefined;
+}
+
+function holderOf(route: RouteSocket, address: string): number | undefined {
+  return route.addresses.list({ family: familyOf(address) }).find((entry) => entry.address === address)?.index;
+}
+
 /**
- * @returns the MTU of the link that has an address, or that of a route over it if smaller.
- * @throws SkeinError FailedPrecondition if no link has the address.
+ * @returns the MTU of the link that has an address, or that of a route over it if smaller. For an address on no link or on
+ * loopback, it is the MTU of the way to the internet. Undefined if there is none either.
  */
-export function linkMtu(host: NetworkNamespace, address: string): number {
+export function linkMtu(host: NetworkNamespace, address: string): number | undefined {
   using route = RouteSocket.open(host);
   const family = familyOf(address);
-  const holder = route.addresses.list({ family }).find((entry) => entry.address === address);
-  const link = holder && route.links.get(holder.index);
-  if (link === undefined) {
-    throw new SkeinError('FailedPrecondition', `no interface of this node has the data path address ${address}`);
-  }
+  const index = holderOf(route, address);
+  const link = index === undefined ? undefined : route.links.get(index);
+  if (link === undefined || link.loopback) return outwardMtu(route, family);
   const routes = route.routes.list({ family, table: mainTable }).filter((entry) => entry.index === link.index);
   return Math.min(link.mtu, ...routes.flatMap((entry) => entry.mtu ?? []), ...advertisedMtu(host, family, link.name));
+}
+
+/** @returns the MTU of the way to the internet, which may be a VPN's. Undefined if there is none. */
+export function outwardMtu(route: RouteSocket, family: Family): number | undefined {
+  try {
+    return route.routes.get(distantAddress[family]).mtu;
+  } catch (error) {
+    // EINVAL and EACCES: the route's type is blackhole or prohibit.
+    if (hasCode(error, 'ENETUNREACH', 'EHOSTUNREACH', 'EACCES', 'EINVAL')) return undefined;
+    throw error;
+  }
 }
 
 /** Router advertisements may reduce the MTU of an IPv6 link (RFC 4861 section 4.6.4). */
 function advertisedMtu(host: NetworkNamespace, family: Family, link: string): number[] {
   return family === 'ipv6' ? [Number(readSysctl(host, `net/ipv6/conf/${link}/mtu`))] : [];
-}
-
-/**
- * Refuses a network if this host already routes one of its subnets elsewhere, because containers could reach only one of
- * the two. Default routes do not count, nor do the subnets of `present`, the network as it is on this host.
- * @throws SkeinError FailedPrecondition naming the network, the subnet, the route and its interface.
- */
-export function refuseOverlap(host: NetworkNamespace, network: OverlayNetwork, present?: OverlayNetwork): void {
-  const known = new Set(present && subnetsOf(present));
-  using route = RouteSocket.open(host);
-  const routes = route.routes.list({ table: mainTable });
-  for (const subnet of subnetsOf(network).filter((each) => !known.has(each))) {
-    const prefix = Prefix.parse(subnet);
-    const taken = routes.find(
-      (entry) => !defaultRoutes.includes(entry.destination) && Prefix.parse(entry.destination).overlaps(prefix),
-    );
-    if (taken === undefined) continue;
-    const device = taken.index === undefined ? '' : ` dev ${route.links.get(taken.index)?.name ?? taken.index}`;
-    throw new SkeinError(
-      'FailedPrecondition',
-      `network ${network.name}: subnet ${subnet} overlaps the route ${taken.destination}${device} of this node; ` +
-        'create the network with another --subnet, or the swarm with another --default-addr-pool',
-    );
-  }
 }

@@ -6,7 +6,7 @@
  * the routing mesh. It knows neither tasks nor containerd: `executor/` and `standalone/` say what a container needs.
  */
 
-export { defaultNetworkName, plainAddress } from '../network/index.ts';
+export { defaultNetworkName, type HostNetwork, plainAddress } from '../network/index.ts';
 export {
   type ClusterAddresses,
   ClusterNetwork,

@@ -40,6 +40,8 @@ import { networkServices } from '../views/network-services.ts';
 const networkFilters = ['dangling', 'driver', 'id', 'label', 'name', 'scope', 'type'];
 /** Names that Docker reserves on Linux. */
 const predefinedNames = ['bridge', 'host', 'none', 'default'];
+/** Users create this network to choose the subnet by which containers on overlay networks reach the outside. */
+const gatewayName = 'docker_gwbridge';
 /** dockerd's error on a worker (libnetwork: ManagerRedirectError). */
 const workerCreates =
   'Cannot create a multi-host network from a worker node. Please create the network from a manager node.';
@@ -231,16 +233,20 @@ async function createNetwork(engine: Engine, call: Call): Promise<Reply> {
 const hasConfig = ({ containerNetwork }: Engine, wanted: string): boolean =>
   containerNetwork.configNetworks().some(({ name }) => name === wanted);
 
-function createNodeNetwork(engine: Engine, body: NetworkCreateBody, driver: NodeDriverName): Reply {
+async function createNodeNetwork(engine: Engine, body: NetworkCreateBody, driver: NodeDriverName): Promise<Reply> {
   if (body.Ingress) throw new SkeinError('PermissionDenied', 'Ingress network can only be global scope network');
-  const id = engine.containerNetwork.createNodeNetwork({
+  const request = {
     ...nodeNetworkConfig(body),
     name: body.Name,
     driver,
     internal: body.Internal,
     attachable: body.Attachable,
     configFrom: body.ConfigFrom?.Network || undefined,
-  });
+  };
+  const id =
+    body.Name === gatewayName
+      ? await engine.networking.createGateway(request)
+      : engine.containerNetwork.createNodeNetwork(request);
   return json({ Id: id, Warning: '' }, 201);
 }
 
@@ -277,12 +283,9 @@ async function removeNetwork(engine: Engine, term: string, scope = ''): Promise<
     engine.containerNetwork.removeNodeNetwork(view.id);
     return empty(204);
   }
-  if (view.scope === 'local') {
-    const text = view.inUse ? 'has active endpoints' : 'belongs to the swarm and is removed when this node leaves';
-    throw new SkeinError(
-      'PermissionDenied',
-      `error while removing network: network ${view.name} id ${view.id} ${text}`,
-    );
+  if (view.id === engine.networking.gatewayNetwork()?.id) {
+    await engine.networking.removeGateway();
+    return empty(204);
   }
   engine.swarm.control().removeNetwork(view.id);
   return empty(204);

@@ -132,6 +132,8 @@ class FakeNetworking {
       leaveCluster: unused,
       createSandbox: unused,
       removeSandbox: unused,
+      createGateway: unused,
+      removeGateway: unused,
       setLoadBalancerAddresses: unused,
       sandbox: (containerId) => this.sandboxStates.find((sandbox) => sandbox.containerId === containerId),
       sandboxes: () => this.sandboxStates,
@@ -139,6 +141,7 @@ class FakeNetworking {
       gatewayNetwork: () => this.gateway,
       inspect: () => [],
       pauseRepairs: () => {},
+      hostNetwork: () => ({ subnets: [], gatewaySubnet: '', mtu: 1500, wireguardMtu: 1440 }),
       hasIpv6: () => false,
       [Symbol.asyncDispose]: async () => {},
     };
@@ -256,6 +259,12 @@ export class FakeEngine implements AsyncDisposable {
     this.networking.gateway = {
       id: 'a'.repeat(64),
       name: 'docker_gwbridge',
+      labels: {},
+      options: {
+        'com.docker.network.bridge.enable_icc': 'false',
+        'com.docker.network.bridge.enable_ip_masquerade': 'true',
+        'com.docker.network.bridge.name': 'docker_gwbridge',
+      },
       subnet: '172.18.0.0/16',
       gateway: '172.18.0.1',
       created: new Date(),

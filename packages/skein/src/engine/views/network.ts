@@ -173,7 +173,7 @@ function storedView(network: Network, local: LocalNetwork | undefined, usedBySer
     internal: spec?.internal ?? false,
     attachable: spec?.attachable ?? false,
     ingress: spec?.ingress ?? false,
-    options: emptyAsNull({ ...spec?.driverConfig?.options, ...driverState?.options }),
+    options: emptyAsNull({ ...spec?.driverConfig?.options, ...withoutDefaultMtu(driverState?.options ?? {}) }),
     labels: spec?.annotations?.labels ?? {},
     inUse: usedByService || (local?.endpoints.length ?? 0) > 0,
     fromStore: true,
@@ -200,7 +200,7 @@ function overlayView(local: LocalNetwork): NetworkView {
     attachable: network.attachable,
     ingress: network.ingress,
     options: {
-      ...network.options,
+      ...withoutDefaultMtu(network.options),
       'com.docker.network.driver.overlay.vxlanid_list': network.subnets.map(({ vni }) => vni).join(','),
     },
     labels: network.labels,
@@ -267,11 +267,8 @@ function gatewayView(gateway: GatewayNetwork): NetworkView {
     created: gateway.created.toISOString(),
     ipv6: gateway.ipv6 !== undefined,
     ipam: ipamOf(gateway.ipv6 ? [gateway, gateway.ipv6] : [gateway]),
-    options: {
-      'com.docker.network.bridge.enable_icc': 'false',
-      'com.docker.network.bridge.enable_ip_masquerade': 'true',
-      'com.docker.network.bridge.name': gateway.name,
-    },
+    options: gateway.options,
+    labels: gateway.labels,
     containers: Object.fromEntries(
       gateway.endpoints.map(({ containerId, endpoint }) =>
         containerEntry(containerId, `gateway_${containerId.slice(0, shortIdLength)}`, endpoint),
@@ -318,6 +315,12 @@ function containerEntry(
       IPv6Address: endpoint.ipv6Address ?? '',
     },
   ];
+}
+
+/** The manager gives every overlay network an MTU option. dockerd has none for its default, so the API does not show that one. */
+function withoutDefaultMtu(options: Texts): Texts {
+  const { 'com.docker.network.driver.mtu': mtu, ...others } = options;
+  return mtu === '1500' ? others : options;
 }
 
 function emptyAsNull(map: Texts): Texts | null {

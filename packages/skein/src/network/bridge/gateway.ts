@@ -4,7 +4,7 @@
  * so does this bridge (ADR 0010).
  */
 import { type NetworkNamespace, Prefix, RouteSocket } from '@skein/netlink';
-import { newHexId } from '../../common/index.ts';
+import { newHexId, SkeinError } from '../../common/index.ts';
 import { ensureEndpoint, removeEndpoint } from '../endpoint-links.ts';
 import { hasIpv6, isReachableByIpv6 } from '../ipv6.ts';
 import { containerInterfaceName, gatewayBridgeName, linkAlias, plainAddress } from '../names.ts';
@@ -13,6 +13,8 @@ import { type AddressPool, chooseIpv6Subnet, chooseSubnet } from '../node/pools.
 import { RecentCheck } from '../recent-check.ts';
 import { newEndpoint } from '../sandbox-plan.ts';
 import type { OverlayState, StoredEndpoint, StoredGateway } from '../state.ts';
+import type { NodeNetworkCreate, OverlayNetwork } from '../types.ts';
+import { ethernetMtu, outwardMtu, smallestIpv6Mtu } from '../underlay.ts';
 import { BridgeFirewall } from './bridge-firewall.ts';
 import {
   ensureBridgeLink,
@@ -22,31 +24,38 @@ import {
   replaceUnusedBridge,
 } from './bridge-link.ts';
 import type { HostGuard } from './host-guard.ts';
+import { bridgeSettings, mtuOf } from './options.ts';
+import { defaultGatewayOptions, preparedGateway, withSameGateway } from './prepared-gateway.ts';
 
 /** Key of the only entry in the state file. */
 const stateKey = 'gateway';
 const link = { name: gatewayBridgeName, alias: linkAlias('gateway', 'bridge') } as const;
-const plainMtu = 1500;
 /** Minimum time between two searches for IPv6 addresses of the host. Each search reads all links. */
 const lookIntervalMs = 1_000;
-/** RT_TABLE_MAIN, linux/rtnetlink.h. */
-const mainTable = 254;
-const defaultRoute = '0.0.0.0/0';
+/** The first overlay networks of a swarm get these subnets, also before this node joins. */
+const overlaySubnets = '10.0.0.0/16';
+
+export interface GatewayOptions {
+  /** Default: Docker's. */
+  readonly addressPools?: readonly AddressPool[] | undefined;
+  /** @returns plain addresses that the subnet should not hide. */
+  readonly nameservers?: () => readonly string[];
+}
 
 export class Gateway implements Disposable {
   readonly firewall: BridgeFirewall;
   readonly #host: NetworkNamespace;
   readonly #state: OverlayState;
   readonly #guard: HostGuard;
-  readonly #pools: readonly AddressPool[] | undefined;
+  readonly #options: GatewayOptions;
   #stored: StoredGateway | undefined;
-  #mtu = plainMtu;
+  #mtu = ethernetMtu;
   readonly #check = new RecentCheck();
   /** Time of the next search for IPv6 addresses of the host, by `performance.now`. */
   #nextLookMs = 0;
 
-  constructor(host: NetworkNamespace, state: OverlayState, guard: HostGuard, pools?: readonly AddressPool[]) {
-    this.#pools = pools;
+  constructor(host: NetworkNamespace, state: OverlayState, guard: HostGuard, options: GatewayOptions = {}) {
+    this.#options = options;
     this.firewall = BridgeFirewall.open(host, 'skein');
     this.#host = host;
     this.#state = state;
@@ -56,6 +65,42 @@ export class Gateway implements Disposable {
 
   get stored(): StoredGateway | undefined {
     return this.#stored;
+  }
+
+  /** @returns the IPv4 subnet that the bridge has or would get. Undefined if none is left, which `ensure` reports. */
+  subnet(): string | undefined {
+    try {
+      return (this.#stored ?? this.#plan()).subnet;
+    } catch (error) {
+      if (error instanceof SkeinError) return undefined;
+      throw error;
+    }
+  }
+
+  /** @throws SkeinError FailedPrecondition if a container cannot be on both the network and this bridge. */
+  refuseOverlap({ name, subnets }: OverlayNetwork): void {
+    const own = this.subnet();
+    const clash = subnets.find(({ subnet }) => own !== undefined && Prefix.parse(own).overlaps(Prefix.parse(subnet)));
+    if (clash === undefined) return;
+    throw new SkeinError(
+      'FailedPrecondition',
+      `network ${name}: subnet ${clash.subnet} overlaps the subnet ${own} of ${gatewayBridgeName} on this node: ` +
+        `create the network with another --subnet, or ${gatewayBridgeName} before the node joins`,
+    );
+  }
+
+  /** Creates the network as the user asks. @throws SkeinError Conflict, InvalidArgument, PermissionDenied. Then nothing is left. */
+  prepare(request: NodeNetworkCreate): StoredGateway {
+    if (this.#stored !== undefined)
+      throw new SkeinError('Conflict', `network with name ${gatewayBridgeName} already exists`);
+    const id = newHexId();
+    this.#stored = preparedGateway(this.#host, id, this.#chooseSubnet(id, request.subnet), request);
+    try {
+      return this.ensure();
+    } catch (error) {
+      this.remove();
+      throw error;
+    }
   }
 
   /** Makes the bridge with its addresses, rules and forwarding, or repairs them. */
@@ -70,9 +115,8 @@ export class Gateway implements Disposable {
       address: gatewayAddress({ subnet, gateway }),
       ipv6Address: ipv6 && gatewayAddress(ipv6),
     });
-    this.firewall.apply([
-      { subnet, ipv6, bridge: gatewayBridgeName, internal: false, isolated: true, masquerades: true },
-    ]);
+    const { isolated, masquerades, sources } = bridgeSettings(this.#driverOptions);
+    this.firewall.apply([{ subnet, ipv6, bridge: gatewayBridgeName, internal: false, isolated, masquerades, sources }]);
     this.#guard.forward('ipv4');
     if (ipv6 !== undefined && this.#isReachableByIpv6()) this.#guard.forward('ipv6');
     this.#mtu = this.#findMtu();
@@ -112,7 +156,8 @@ export class Gateway implements Disposable {
       mac: endpoint.mac,
       mtu: this.#mtu,
       alias: linkAlias('gateway', containerId),
-      port: { isolated: !isBridgeFiltered(this.#host) },
+      // With br_netfilter, a connection to the container's own published port returns through the same port.
+      port: { hairpin: true, isolated: bridgeSettings(this.#driverOptions).isolated && !isBridgeFiltered(this.#host) },
       gateway,
       ipv6Gateway: endpoint.ipv6Address && ipv6?.gateway,
     });
@@ -148,25 +193,33 @@ export class Gateway implements Disposable {
 
   #plan(): StoredGateway {
     const id = newHexId();
-    const subnet = chooseSubnet(this.#host, { id, bridge: gatewayBridgeName, pools: this.#pools });
+    const subnet = this.#chooseSubnet(id);
     return { id, subnet: subnet.toString(), gateway: subnet.address(1), created: new Date().toISOString() };
+  }
+
+  #chooseSubnet(id: string, wanted?: string): Prefix {
+    const { addressPools: pools, nameservers } = this.#options;
+    const avoided = [overlaySubnets, ...(nameservers?.() ?? [])];
+    return chooseSubnet(this.#host, { id, bridge: gatewayBridgeName, wanted, pools, avoided });
+  }
+
+  get #driverOptions(): Readonly<Record<string, string>> {
+    return this.#stored?.prepared?.options ?? defaultGatewayOptions;
   }
 
   /** The subnet stays for life, because containers have addresses in it. */
   #withIpv6(stored: StoredGateway): StoredGateway {
-    if (stored.ipv6 !== undefined || !hasIpv6(this.#host)) return stored;
+    // A bridge with a smaller MTU can have no IPv6.
+    const isTooSmall = (mtuOf(stored.prepared?.options ?? {}) ?? ethernetMtu) < smallestIpv6Mtu;
+    if (stored.ipv6 !== undefined || isTooSmall || !hasIpv6(this.#host)) return stored;
     const subnet = chooseIpv6Subnet(this.#host, { id: stored.id, bridge: gatewayBridgeName });
-    return { ...stored, ipv6: { subnet: subnet.toString(), gateway: subnet.address(1) } };
+    return { ...stored, ipv6: withSameGateway(subnet, stored) };
   }
 
-  /** @returns the largest MTU that fits the host's default route. */
+  /** @returns the user's MTU, or the largest that fits the way to the outside. Below IPv6's minimum, the host tells containers by ICMP. */
   #findMtu(): number {
     using route = RouteSocket.open(this.#host);
-    const bridge = route.links.get(gatewayBridgeName);
-    const way = route.routes
-      .list({ family: 'ipv4', table: mainTable })
-      .find((entry) => entry.destination === defaultRoute && entry.index !== undefined);
-    const outward = way?.index === undefined ? undefined : route.links.get(way.index);
-    return Math.min(bridge?.mtu ?? plainMtu, way?.mtu ?? plainMtu, outward?.mtu ?? plainMtu);
+    const mtu = mtuOf(this.#driverOptions) ?? Math.min(ethernetMtu, outwardMtu(route, 'ipv4') ?? ethernetMtu);
+    return this.#stored?.ipv6 === undefined ? mtu : Math.max(smallestIpv6Mtu, mtu);
   }
 }

@@ -1,4 +1,4 @@
-/** Containers' addresses on a node network. */
+/** The addresses of a node network and of its containers. */
 import { normalizeAddress, Prefix } from '@skein/netlink';
 import { SkeinError } from '../../common/index.ts';
 import type { NodeSubnet } from './types.ts';
@@ -38,4 +38,24 @@ function lowestFree(name: string, half: NodeSubnet, used: ReadonlySet<string>): 
     'ResourceExhausted',
     `no available ${family} addresses on this network's address pools: ${name}`,
   );
+}
+
+/** @returns a network's part of one family. @throws SkeinError InvalidArgument for addresses outside the subnet. */
+export function halfOf(subnet: Prefix, wanted: Partial<NodeSubnet>, defaultGateway: string): NodeSubnet {
+  const { ipRange, reserved = {} } = wanted;
+  const gateway = wanted.gateway ? normalizeAddress(wanted.gateway) : defaultGateway;
+  if (gateway !== '' && !subnet.contains(gateway)) {
+    throw new SkeinError('InvalidArgument', `no matching subnet for gateway ${gateway}`);
+  }
+  const range = ipRange ? Prefix.parse(ipRange) : subnet;
+  if (!subnet.contains(range.network) || range.length < subnet.length) {
+    const why = `parent subnet ${subnet} doesn't contain ip-range`;
+    throw new SkeinError('InvalidArgument', `invalid ip-range ${ipRange}: ${why}`);
+  }
+  for (const address of Object.values(reserved)) {
+    if (subnet.contains(address)) continue;
+    throw new SkeinError('InvalidArgument', `no matching subnet for aux-address ${address}`);
+  }
+  const hasReserved = Object.keys(reserved).length > 0;
+  return { subnet: subnet.toString(), gateway, ...(ipRange && { ipRange }), ...(hasReserved && { reserved }) };
 }

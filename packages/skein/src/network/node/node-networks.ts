@@ -1,6 +1,6 @@
 import { isDeepStrictEqual } from 'node:util';
-import { type NetworkNamespace, normalizeAddress, Prefix, RouteSocket } from '@skein/netlink';
-import { type EventBus, errorText, type Logger, newHexId, SkeinError } from '../../common/index.ts';
+import { type NetworkNamespace, Prefix, RouteSocket } from '@skein/netlink';
+import { type EventBus, errorText, type Logger, newHexId } from '../../common/index.ts';
 import { Collection } from '../../state/index.ts';
 import { BridgeDriver } from '../bridge/bridge-driver.ts';
 import type { HostGuard } from '../bridge/host-guard.ts';
@@ -8,7 +8,7 @@ import { allowsDirect, bridgeSettings, defaultBridgeOptions, mtuOption, plainMtu
 import { removeEndpoint } from '../endpoint-links.ts';
 import { ParentDriver } from '../macvlan/parent-driver.ts';
 import { linkAlias, plainAddresses, vethName } from '../names.ts';
-import { allocateAddress, notOnNetwork } from './addresses.ts';
+import { allocateAddress, halfOf, notOnNetwork } from './addresses.ts';
 import { ConfigNetworks } from './config-networks.ts';
 import { type AddressPool, chooseIpv6Subnet, chooseSubnet, isRoutedElsewhere } from './pools.ts';
 import { nodeNetworkRecords } from './records.ts';
@@ -38,10 +38,13 @@ export interface NodeNetworksOptions {
   readonly defaultNetwork?: { readonly address?: string | undefined; readonly mtu: number };
   /** Pools of subnets for networks without one of their own; Docker's by default. */
   readonly addressPools?: readonly AddressPool[] | undefined;
+  /** @returns the plain addresses of the host's DNS servers, which no new subnet should hide. */
+  readonly nameservers?: () => readonly string[];
   readonly events: EventBus;
   readonly logger: Logger;
 }
 
+const dockerdBridge = 'docker0';
 /** `docker network ls` prints the first 12 characters of an ID. */
 const shortId = /^[0-9a-f]{12,64}$/;
 
@@ -57,6 +60,7 @@ export class NodeNetworks implements Disposable {
   readonly #defaultId: string;
   readonly #defaultNetwork: NodeNetworksOptions['defaultNetwork'];
   readonly #pools: readonly AddressPool[] | undefined;
+  readonly #nameservers: NodeNetworksOptions['nameservers'];
   readonly #bridges: BridgeDriver;
   readonly #drivers: Readonly<Record<NodeDriverName, NodeDriver>>;
   #openPorts: readonly OpenPort[] = [];
@@ -65,6 +69,7 @@ export class NodeNetworks implements Disposable {
     const { host, guard, stateDirectory, defaultId, events, logger } = options;
     this.#defaultNetwork = options.defaultNetwork;
     this.#pools = options.addressPools;
+    this.#nameservers = options.nameservers;
     this.#host = host;
     this.#defaultId = defaultId;
     const { networks, configs } = nodeNetworkRecords(stateDirectory);
@@ -123,6 +128,19 @@ export class NodeNetworks implements Disposable {
       this.#logger.warn(
         'bip and mtu apply to the default network after a restart of the daemon without containers on it',
       );
+    }
+  }
+
+  /**
+   * Creates the default network, because programs on all networks expect the host at 172.17.0.1. Beside dockerd, its bridge has
+   * that address. A failure is logged: the first container on the network tries again.
+   */
+  provideDefault(): void {
+    try {
+      using route = RouteSocket.open(this.#host);
+      if (route.links.get(dockerdBridge) === undefined) this.find(defaultNetworkName);
+    } catch (error) {
+      this.#logger.warn({ error: errorText(error) }, 'cannot create the default network');
     }
   }
 
@@ -239,7 +257,7 @@ export class NodeNetworks implements Disposable {
   #subnets(request: NodeNetworkCreate, id: string, link: string): Pick<NodeNetwork, keyof NodeSubnet | 'ipv6'> {
     const { driver = 'bridge', ipv6, name } = request;
     const others = this.list().flatMap((other) => (other.ipv6 ? [other.subnet, other.ipv6.subnet] : [other.subnet]));
-    const common = { id, bridge: link, others, mayBeRouted: driver !== 'bridge' };
+    const common = { id, bridge: link, others, avoided: this.#nameservers?.(), mayBeRouted: driver !== 'bridge' };
     const isDefault = name === defaultNetworkName;
     const half = (subnet: Prefix, wanted: Partial<NodeSubnet>): NodeSubnet =>
       halfOf(subnet, wanted, driver === 'bridge' ? subnet.address(1) : '');
@@ -281,26 +299,6 @@ function withDriver(stored: NodeNetwork & { readonly bridge?: string }): NodeNet
 /** @returns the settings of a config-only network, without its identity. */
 function settingsOf({ id: _id, name: _name, created: _created, ...config }: ReturnType<ConfigNetworks['get']>) {
   return config;
-}
-
-/** @returns a network's part of one family. @throws SkeinError InvalidArgument for addresses outside the subnet. */
-function halfOf(subnet: Prefix, wanted: Partial<NodeSubnet>, defaultGateway: string): NodeSubnet {
-  const { ipRange, reserved = {} } = wanted;
-  const gateway = wanted.gateway ? normalizeAddress(wanted.gateway) : defaultGateway;
-  if (gateway !== '' && !subnet.contains(gateway)) {
-    throw new SkeinError('InvalidArgument', `no matching subnet for gateway ${gateway}`);
-  }
-  const range = ipRange ? Prefix.parse(ipRange) : subnet;
-  if (!subnet.contains(range.network) || range.length < subnet.length) {
-    const why = `parent subnet ${subnet} doesn't contain ip-range`;
-    throw new SkeinError('InvalidArgument', `invalid ip-range ${ipRange}: ${why}`);
-  }
-  for (const address of Object.values(reserved)) {
-    if (subnet.contains(address)) continue;
-    throw new SkeinError('InvalidArgument', `no matching subnet for aux-address ${address}`);
-  }
-  const hasReserved = Object.keys(reserved).length > 0;
-  return { subnet: subnet.toString(), gateway, ...(ipRange && { ipRange }), ...(hasReserved && { reserved }) };
 }
 
 /** @returns the plain addresses of endpoints. */

@@ -1,9 +1,7 @@
-/** Subnets for node networks that no route of this host uses. */
-import { type Family, type NetworkNamespace, Prefix, RouteSocket } from '@skein/netlink';
+/** Subnets for node networks that are on no link of this host. */
+import { type Family, type NetworkNamespace, Prefix } from '@skein/netlink';
 import { SkeinError, uniqueLocalSubnets } from '../../common/index.ts';
-
-/** RT_TABLE_MAIN, linux/rtnetlink.h. */
-const mainTable = 254;
+import { type HostRoute, hostRoutes } from '../host-routes.ts';
 
 /** Yields Docker's local address pools in its order (libnetwork ipamutils). The first one belongs to the default network. */
 function* localPools(): Generator<Prefix> {
@@ -32,6 +30,8 @@ export interface SubnetRequest {
   readonly pools?: readonly AddressPool[] | undefined;
   /** Subnets of the other node networks (CIDR). */
   readonly others?: readonly string[] | undefined;
+  /** Subnets and plain addresses that are only used if nothing else is free. */
+  readonly avoided?: readonly string[] | undefined;
   /** The wanted subnet may be one that this host has a route to, as a macvlan network's usually is. */
   readonly mayBeRouted?: boolean | undefined;
 }
@@ -59,34 +59,36 @@ export function chooseIpv6Subnet(host: NetworkNamespace, request: SubnetRequest)
 function choose(
   host: NetworkNamespace,
   family: Family,
-  { bridge, wanted, others = [], mayBeRouted }: SubnetRequest,
+  { bridge, wanted, others = [], avoided = [], mayBeRouted }: SubnetRequest,
   pools: Iterable<Prefix>,
 ): Prefix {
-  const networks = others.map((other) => Prefix.parse(other)).filter((other) => other.family === family);
+  const overlapsAny = (subnet: Prefix, among: readonly string[]): boolean =>
+    among.some((other) => Prefix.parse(other).overlaps(subnet));
   // The link of a macvlan network is the user's, and its routes lead to other hosts.
-  const taken = [...networks, ...routedSubnets(host, family, mayBeRouted ? undefined : bridge)];
-  const isFree = (subnet: Prefix, among = taken): boolean => !among.some((other) => other.overlaps(subnet));
+  const routes = hostRoutes(host).filter(({ device }) => mayBeRouted || device !== bridge);
+  const taken = [...others, ...routes.flatMap(({ destination, isOnLink }) => (isOnLink ? destination : []))];
   if (wanted) {
     const subnet = Prefix.parse(wanted);
-    if (isFree(subnet, mayBeRouted ? networks : taken)) return subnet;
+    if (!overlapsAny(subnet, mayBeRouted ? others : taken)) return subnet;
     throw new SkeinError('PermissionDenied', 'Pool overlaps with other one on this address space');
   }
-  for (const pool of pools) if (isFree(pool)) return pool;
+  let lastResort: Prefix | undefined;
+  for (const pool of pools) {
+    if (overlapsAny(pool, taken)) continue;
+    if (!overlapsAny(pool, avoided) && !routes.some((route) => competes(route, pool))) return pool;
+    lastResort ??= pool;
+  }
+  if (lastResort !== undefined) return lastResort;
   throw new SkeinError('ResourceExhausted', `${bridge}: this host has routes to all local ${family} address pools`);
+}
+
+/** @returns whether the route leads to a part of the subnet. A wider route through a gateway is only a summary. */
+function competes({ destination, isOnLink }: HostRoute, subnet: Prefix): boolean {
+  const routed = Prefix.parse(destination);
+  return routed.overlaps(subnet) && (isOnLink || routed.length >= subnet.length);
 }
 
 /** @returns whether a route of this host leads to a part of the network's IPv4 subnet over another link. */
 export function isRoutedElsewhere(host: NetworkNamespace, { subnet, link }: { subnet: string; link: string }): boolean {
-  const own = Prefix.parse(subnet);
-  return routedSubnets(host, 'ipv4', link).some((other) => other.overlaps(own));
-}
-
-/** @param except a link whose routes do not count. */
-function routedSubnets(host: NetworkNamespace, family: Family, except: string | undefined): Prefix[] {
-  using route = RouteSocket.open(host);
-  const own = except === undefined ? undefined : route.links.get(except)?.index;
-  return route.routes
-    .list({ family, table: mainTable })
-    .filter(({ destination, index }) => !destination.endsWith('/0') && (own === undefined || index !== own))
-    .map(({ destination }) => Prefix.parse(destination));
+  return hostRoutes(host).some((route) => route.device !== link && competes(route, Prefix.parse(subnet)));
 }

@@ -34,6 +34,15 @@ const overhead: Readonly<Record<Family, number>> = { ipv4: 60, ipv6: 80 };
 /** WireGuard binds its port at both. */
 const anyAddresses = ['0.0.0.0', '::'];
 
+/**
+ * Packets that are too large for the host's link leave in fragments, because the addresses in the tunnel are IPv6.
+ * @returns the MTU inside the tunnel. Undefined while the host has no such link, for example because it gets another address.
+ */
+export function wireguardMtu(host: NetworkNamespace, outerAddress: string): number | undefined {
+  const outer = linkMtu(host, outerAddress);
+  return outer && Math.max(smallestIpv6Mtu, outer - overhead[familyOf(outerAddress)]);
+}
+
 export class Underlay implements Disposable {
   readonly #host: NetworkNamespace;
   readonly #directory: NamespaceDirectory;
@@ -103,26 +112,13 @@ export class Underlay implements Disposable {
     using route = RouteSocket.open(this.#tunnel);
     const link = route.links.get(device) ?? this.#create(this.#tunnel);
     wireguard.set(device, { privateKey, port });
-    const mtu = this.#mtu(outerAddress) ?? link.mtu;
+    const mtu = wireguardMtu(this.#host, outerAddress) ?? link.mtu;
     if (link.mtu !== mtu) route.links.set(link.index, { mtu });
     if (!link.up) this.#open(route, link.index, port);
     ensureIpv6Address(this.#tunnel, route, link, `${address}/${prefixLength}`);
     const changes = changesTo(peers, wireguard.get(device).peers, Date.now());
     for (const publicKey of changes.remove) wireguard.removePeer(device, publicKey);
     for (const peer of changes.set) wireguard.setPeer(device, peer);
-  }
-
-  /**
-   * Packets that are too large for the host's link leave in fragments, because the addresses in the tunnel are IPv6.
-   * @returns undefined while the host does not have the address, for example because it gets another one.
-   */
-  #mtu(outerAddress: string): number | undefined {
-    try {
-      return Math.max(smallestIpv6Mtu, linkMtu(this.#host, outerAddress) - overhead[familyOf(outerAddress)]);
-    } catch (error) {
-      if (error instanceof SkeinError) return undefined;
-      throw error;
-    }
   }
 
   /** Creates the device from the host's namespace, where its UDP socket stays. */

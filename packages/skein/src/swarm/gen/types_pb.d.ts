@@ -420,6 +420,13 @@ export declare type NodeDescription = Message<"docker.swarmkit.v1.NodeDescriptio
    * @generated from field: repeated docker.swarmkit.v1.NodeCSIInfo csi_info = 7;
    */
   csiInfo: NodeCSIInfo[];
+
+  /**
+   * Skein's own, which swarmkit skips.
+   *
+   * @generated from field: docker.swarmkit.v1.HostNetwork host_network = 1000;
+   */
+  hostNetwork?: HostNetwork | undefined;
 };
 
 /**
@@ -427,6 +434,47 @@ export declare type NodeDescription = Message<"docker.swarmkit.v1.NodeDescriptio
  * Use `create(NodeDescriptionSchema)` to create a new message.
  */
 export declare const NodeDescriptionSchema: GenMessage<NodeDescription>;
+
+/**
+ * Skein's own: the network of a node's host, which new overlay networks have to fit.
+ *
+ * @generated from message docker.swarmkit.v1.HostNetwork
+ */
+export declare type HostNetwork = Message<"docker.swarmkit.v1.HostNetwork"> & {
+  /**
+   * The subnets on its links and the addresses of its DNS servers.
+   *
+   * @generated from field: repeated string subnets = 1;
+   */
+  subnets: string[];
+
+  /**
+   * The subnet of its docker_gwbridge.
+   *
+   * @generated from field: string gateway_subnet = 2;
+   */
+  gatewaySubnet: string;
+
+  /**
+   * The MTU of the link that leads to other nodes.
+   *
+   * @generated from field: uint32 mtu = 3;
+   */
+  mtu: number;
+
+  /**
+   * The MTU inside a WireGuard tunnel over that link.
+   *
+   * @generated from field: uint32 wireguard_mtu = 4;
+   */
+  wireguardMtu: number;
+};
+
+/**
+ * Describes the message docker.swarmkit.v1.HostNetwork.
+ * Use `create(HostNetworkSchema)` to create a new message.
+ */
+export declare const HostNetworkSchema: GenMessage<HostNetwork>;
 
 /**
  * @generated from message docker.swarmkit.v1.NodeStatus

@@ -13,6 +13,7 @@ import {
   type ReplicationMember,
 } from '../replication/index.ts';
 import { NotLeader, type Store } from '../store/index.ts';
+import type { NetworkAllocationOptions } from './allocator/index.ts';
 import { replaceExpiredCertificate } from './ca/index.ts';
 import { type ControlOptions, createControl } from './control/index.ts';
 import { KeyExchange, LeaderWatch, Peers, requestInvitation, requestRemoval } from './group/index.ts';
@@ -39,6 +40,8 @@ export interface NewClusterOptions {
   readonly defaultAddressPool: readonly string[];
   readonly subnetSize: number;
   readonly dataPathPort: number;
+  /** The ingress network has to fit it. */
+  readonly hostNetwork?: NetworkAllocationOptions['firstHost'];
   /** This node's end of the tunnels, if WireGuard carries the traffic between nodes. */
   readonly tunnel?: TunnelOffer | undefined;
   readonly spec: ClusterSpec | undefined;
@@ -308,6 +311,6 @@ function createCluster(store: Store, { identity, localRoutes }: ManagerOptions, 
       availability: cluster.availability,
       certificate: Buffer.from(identity.credentials.certificate, 'latin1'),
     },
-    allocation: { localRoutes },
+    allocation: { localRoutes, firstHost: cluster.hostNetwork },
   });
 }

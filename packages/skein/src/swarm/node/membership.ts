@@ -20,6 +20,8 @@ export interface MembershipContext {
   readonly createExecutor: HostExecutorFactory;
   /** Routes of this host. The cluster's networks must not overlap them. */
   readonly localRoutes: () => readonly LocalRoute[];
+  /** @returns the MTUs of the link with this address. */
+  readonly hostNetwork?: (dataPathAddress: string) => NewClusterOptions['hostNetwork'];
   /** @param port 0 means 4789. @throws SkeinError FailedPrecondition if this host cannot have WireGuard at this UDP port. */
   readonly requireWireguard: (port: number) => Promise<void>;
   /** Silence of the leader after which a manager wants another one, in milliseconds. */
@@ -207,7 +209,9 @@ export class Membership implements AsyncDisposable {
         this.#isExpelled = true;
         this.#roleChanged();
       },
-      ...(beginning.kind === 'new' && { newCluster: beginning.cluster }),
+      ...(beginning.kind === 'new' && {
+        newCluster: { ...beginning.cluster, hostNetwork: this.#context.hostNetwork?.(addresses.dataPath) },
+      }),
       ...(beginning.kind === 'force-new' && { forceNewCluster: { tunnelAddress: tunnelAddress(addresses) } }),
       ...(beginning.kind === 'join' && {
         join: {

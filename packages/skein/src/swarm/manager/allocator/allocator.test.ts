@@ -81,8 +81,8 @@ test('an explicit subnet that overlaps a network or a route is rejected, and the
     message:
       /subnet 10\.9\.0\.128\/25 of network second overlaps subnet 10\.9\.0\.0\/24 of network first: choose another subnet/,
   });
-  assert.throws(() => cluster.createNetwork('third', '10.77.3.0/24'), {
-    message: /subnet 10\.77\.3\.0\/24 of network third overlaps the route 10\.77\.0\.0\/16 of this host's device vpn0/,
+  assert.throws(() => cluster.createNetwork('third', '10.76.0.0/15'), {
+    message: /subnet 10\.76\.0\.0\/15 of network third overlaps the route 10\.77\.0\.0\/16 of this host's device vpn0/,
   });
 });
 
@@ -160,6 +160,7 @@ test('a VXLAN ID in use is rejected, and the error names the network', async () 
   if (spec.driverConfig) spec.driverConfig.options[vxlanIdsOption] = '9000';
   assert.deepEqual(cluster.control.createNetwork(spec).driverState?.options, {
     [vxlanIdsOption]: '9000',
+    'com.docker.network.driver.mtu': '1500',
     other: 'kept',
   });
 });

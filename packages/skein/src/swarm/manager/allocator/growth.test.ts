@@ -4,7 +4,7 @@ import { create } from '@bufbuild/protobuf';
 import { NetworkSpecSchema } from '../../gen/specs_pb.js';
 import { IPAMConfigSchema, PlacementSchema, TaskState } from '../../gen/types_pb.js';
 import { addressesOf, serviceSpec, TestCluster } from '../testing/cluster.ts';
-import type { LocalRoute } from './networks.ts';
+import type { LocalRoute } from './hosts.ts';
 import { vxlanIdsOption } from './vxlan.ts';
 
 const subnet = (text: string, gateway = '') => create(IPAMConfigSchema, { subnet: text, gateway });
@@ -142,7 +142,7 @@ test('a network may grow although a route overlaps its existing subnet', async (
   const routes: LocalRoute[] = [];
   await using cluster = new TestCluster({ pools: ['10.0.0.0/22'], routes });
   const net = cluster.createNetwork('net', '10.9.0.0/24');
-  routes.push({ destination: '10.9.0.0/16', device: 'vpn0' });
+  routes.push(...['10.9.0.0/24', '10.9.1.0/24'].map((destination) => ({ destination, device: 'vpn0' })));
   assert.throws(() => cluster.control.growNetwork(net, [subnet('10.9.1.0/24')]), { message: /10\.9\.1\.0\/24.*vpn0/ });
   cluster.control.growNetwork(net, [subnet('10.8.0.0/24')]);
   // The pools have three subnets besides the ingress network's. An automatic one is never one that the network already

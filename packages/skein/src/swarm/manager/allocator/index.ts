@@ -10,13 +10,13 @@ export { Allocator } from './allocator.ts';
 export { allocateNodeFor, attachedNetworks, overlayNetworks } from './attachments.ts';
 export { growingNetworksPlugin, growNetwork, knowsSubnet } from './growth.ts';
 export { permanentObstacle } from './holder.ts';
+export { type LocalRoute, mtuOption } from './hosts.ts';
 export {
   allocateNetwork,
   defaultIpamDriver,
   findIngress,
   isAddressOf,
   isOverlay,
-  type LocalRoute,
   type NetworkAllocationOptions,
   networkName,
   predefinedLabel,

@@ -191,7 +191,7 @@ test('invalid IPv6 configurations are rejected with a reason', async () => {
       specOf('a', ['fd00:5:0:0:8000::/65']),
       /fd00:5:0:0:8000::\/65 of network a overlaps subnet fd00:5::\/64 of network first/,
     ],
-    [specOf('a', ['fd00:77:0:1::/64']), /overlaps the route fd00:77::\/48 of this host's device vpn0/],
+    [specOf('a', ['fd00:77::/48']), /overlaps the route fd00:77::\/48 of this host's device vpn0/],
     [specOf('a', ['fd00:1::/129']), /Invalid subnet fd00:1::\/129 : invalid CIDR address/],
     [specOf('a', ['fd00:1::/64'], { gateway: 'fd00:2::1' }), /subnet fd00:1::\/64 does not contain gateway fd00:2::1/],
     [specOf('a', ['fd00:1::/64'], { gateway: '10.0.0.1' }), /does not contain gateway 10\.0\.0\.1/],

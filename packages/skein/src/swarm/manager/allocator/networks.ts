@@ -3,6 +3,7 @@ import { RpcError } from '../../../common/index.ts';
 import type { Cluster, Network, NetworkAttachment } from '../../gen/objects_pb.js';
 import {
   DriverSchema,
+  type HostNetwork,
   type IPAMConfig,
   IPAMConfig_AddressFamily,
   IPAMConfigSchema,
@@ -10,6 +11,7 @@ import {
 } from '../../gen/types_pb.js';
 import type { ReadTransaction } from '../../store/index.ts';
 import { isAlive } from '../tasks.ts';
+import { type HostSubnet, hostSubnets, type LocalRoute, mtuOption, underlayMtu } from './hosts.ts';
 import { addressPools, firstFreeSubnet } from './pools.ts';
 import { ipv6SubnetSpace, type Quarantine, subnetSpace, vxlanSpace } from './quarantine.ts';
 import {
@@ -40,15 +42,10 @@ const lastVxlanId = 2 ** 24 - 1;
 /** The longest prefixes with room for a gateway, a virtual IP or node, and a task. */
 const longestPrefix = { IPv4: 30, IPv6: 126 } as const;
 
-/** A route of the manager's own host. */
-export interface LocalRoute {
-  /** CIDR, or `default`. */
-  readonly destination: string;
-  readonly device: string;
-}
-
 export interface NetworkAllocationOptions {
   readonly localRoutes?: (() => readonly LocalRoute[]) | undefined;
+  /** The network of the first manager's host, for the ingress network of a new swarm. */
+  readonly firstHost?: Pick<HostNetwork, 'mtu' | 'wireguardMtu'> | undefined;
   /** Recently allocated and freed values. Without it, the lowest free value is used. */
   readonly quarantine?: Quarantine | undefined;
   readonly warn?: (message: string) => void;
@@ -97,12 +94,12 @@ export function allocateNetwork(tx: ReadTransaction, network: Network, options: 
   const given = configsOfFamily(network, 'IPv4');
   const ipv4 = (given.length > 0 ? given : [create(IPAMConfigSchema)]).map((config) =>
     config.subnet
-      ? explicitSubnet(network, config, holdings, options)
+      ? explicitSubnet(tx, network, config, holdings, options)
       : automaticSubnet(tx, network, config, holdings, options),
   );
   const ipv6 = ipv6Configs(network, ipv4.length).map((config, place) =>
     config
-      ? explicitSubnet(network, config, holdings, options)
+      ? explicitSubnet(tx, network, config, holdings, options)
       : allocatedConfig(localSubnet(tx, network, place, holdings, options.quarantine), create(IPAMConfigSchema)),
   );
   // IPv4 first: libnetwork matches subnets with VXLAN IDs by position.
@@ -115,8 +112,23 @@ export function allocateNetwork(tx: ReadTransaction, network: Network, options: 
   });
   network.driverState = create(DriverSchema, {
     name: overlayDriver,
-    options: { ...nodeOptions(tx, driver?.options), [vxlanIdsOption]: vxlanIds.join(',') },
+    options: {
+      ...nodeOptions(tx, driver?.options),
+      ...commonMtu(tx, network, options),
+      [vxlanIdsOption]: vxlanIds.join(','),
+    },
   });
+}
+
+/**
+ * Without the option, each node would choose for itself, and drop the larger packets of the others. dockerd and earlier
+ * versions of Skein read it too. A network that is in use keeps what it has.
+ */
+function commonMtu(tx: ReadTransaction, network: Network, options: NetworkAllocationOptions): Record<string, string> {
+  const mtu = network.driverState
+    ? network.driverState.options[mtuOption]
+    : String(Number(network.spec?.driverConfig?.options[mtuOption]) || underlayMtu(tx, options.firstHost));
+  return mtu === undefined ? {} : { [mtuOption]: mtu };
 }
 
 /** WireGuard encrypts all networks, so the nodes need not encrypt this one again with ESP. */
@@ -173,6 +185,7 @@ function allHoldings(tx: ReadTransaction): Holding[] {
 }
 
 function explicitSubnet(
+  tx: ReadTransaction,
   network: Network,
   config: IPAMConfig,
   holdings: readonly Holding[],
@@ -196,11 +209,14 @@ function explicitSubnet(
           `subnet ${formatSubnet(subnet)} of network ${networkName(network)} overlaps subnet ${formatSubnet(other)} of network ${networkName(holding.owner)}: ${remedy}`,
         );
   const isPresent = allocatedSubnets(network).some((present) => formatSubnet(present) === formatSubnet(subnet));
-  const route = isPresent ? undefined : routes(options).find((candidate) => overlaps(subnet, candidate.subnet));
+  // A part of a host's subnet may be unused, and the user knows which.
+  const isObstacle = ({ kind, subnet: other }: HostSubnet): boolean =>
+    overlaps(subnet, other) && (kind === 'gateway' || (kind === 'link' && subnet.prefix <= other.prefix));
+  const route = isPresent ? undefined : hostSubnets(tx, options.localRoutes?.() ?? []).find(isObstacle);
   if (route)
     throw new RpcError(
       'InvalidArgument',
-      `subnet ${formatSubnet(subnet)} of network ${networkName(network)} overlaps the route ${formatSubnet(route.subnet)} of this host's device ${route.device}: ${remedy}`,
+      `subnet ${formatSubnet(subnet)} of network ${networkName(network)} overlaps the route ${formatSubnet(route.subnet)} of ${route.owner}: ${remedy}`,
     );
   return allocatedConfig(subnet, config);
 }
@@ -224,15 +240,16 @@ function localSubnet(
   );
 }
 
-/** This host's routes without the default route. */
-function routes(options: NetworkAllocationOptions): { subnet: Subnet; device: string }[] {
-  return (options.localRoutes?.() ?? []).flatMap(({ destination, device }) => {
-    const subnet = parseSubnet(
-      destination.includes('/') ? destination : `${destination}/${destination.includes(':') ? 128 : 32}`,
-    );
-    return subnet && subnet.prefix > 0 ? [{ subnet, device }] : [];
-  });
-}
+/**
+ * Each choice avoids less than the one before, because a subnet that hides other machines from containers is better than no
+ * network. Only docker_gwbridge cannot share its subnet.
+ */
+const avoidedKinds: readonly (readonly HostSubnet['kind'][])[] = [
+  ['gateway', 'address', 'link', 'route'],
+  ['gateway', 'address', 'link'],
+  ['gateway', 'address'],
+  ['gateway'],
+];
 
 function automaticSubnet(
   tx: ReadTransaction,
@@ -243,15 +260,16 @@ function automaticSubnet(
 ): IPAMConfig {
   const cluster = tx.list('cluster')[0];
   const held = [...holdings.flatMap((holding) => holding.subnets), ...allocatedSubnets(network)];
-  const local = routes(options).map((route) => route.subnet);
-  const free = nextSubnet(cluster, [...held, ...local], options.quarantine);
-  if (free) return allocatedConfig(free, config);
-  const despiteRoutes = nextSubnet(cluster, held, options.quarantine);
-  if (despiteRoutes) {
-    options.warn?.(
-      `network ${networkName(network)}: every free subnet of the address pools overlaps a route of this host; using ${formatSubnet(despiteRoutes)}`,
-    );
-    return allocatedConfig(despiteRoutes, config);
+  const hosts = hostSubnets(tx, options.localRoutes?.() ?? []);
+  for (const kinds of avoidedKinds) {
+    const avoided = hosts.flatMap(({ kind, subnet }) => (kinds.includes(kind) ? subnet : []));
+    const free = nextSubnet(cluster, [...held, ...avoided], options.quarantine);
+    if (!free) continue;
+    if (!kinds.includes('link'))
+      options.warn?.(
+        `network ${networkName(network)}: every free subnet of the address pools overlaps a subnet of a host; using ${formatSubnet(free)}`,
+      );
+    return allocatedConfig(free, config);
   }
   const { pools, size } = addressPools(cluster);
   throw new RpcError(

@@ -1,9 +1,8 @@
 import { RpcError, SkeinError } from '../../../common/index.ts';
 import type { NetworkSpec } from '../../gen/specs_pb.js';
 import type { IPAMConfig } from '../../gen/types_pb.js';
-import { contains, parseAddress, parseSubnet } from '../allocator/index.ts';
+import { contains, mtuOption, parseAddress, parseSubnet } from '../allocator/index.ts';
 
-const mtuOption = 'com.docker.network.driver.mtu';
 /** The largest IP packet (RFC 791). */
 const largestMtu = 65_535;
 /** The smallest MTU for IPv6 (RFC 8200 section 5). */
