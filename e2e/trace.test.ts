@@ -111,6 +111,12 @@ test('a trace names the hop, the entry or the rule of every fault', async () => 
     mesh.slice(0, 2).map(({ name, state }) => `${name} ${state}`),
     ['node1:8080 ok', 'node2:8080 ok'],
   );
+  // Such a task does not see its clients, so it needs no route to them.
+  create('masked', 'node2', '--cap-add NET_ADMIN --publish 8090:80', 'exec sleep 100000');
+  await eventually('the trace misses the server', async () => {
+    assert.match(JSON.stringify((await trace('outside', ':8090')).tasks[1]), /no program listens on port 80/);
+    return true;
+  });
 
   // A worker traces from its own containers, and plays the client itself.
   const fromWorker = await callApi(lab.host('node2').paths.socket, 'POST', '/skein/trace', {

@@ -9,7 +9,7 @@ export { createLoadBalancer, type LoadBalancerOptions } from './balancer.ts';
 export { type ConnectTimeMode, type ConnectTimeOptions, releasePrograms } from './connect-time/index.ts';
 export { forgetFlows, forgetUntranslated } from './flows.ts';
 export { ipv6Listeners } from './listeners.ts';
-export { coveringSubnets } from './masqueraded-subnets.ts';
+export { coveringSubnets, readSubnets } from './masqueraded-subnets.ts';
 export { anyAddress, anyIpv6Address } from './port-place.ts';
 export { PortTable } from './port-table.ts';
 export { peerAddressesOf, peerTable } from './records.ts';

@@ -1,6 +1,7 @@
 /** The endpoints on this host's networks, from the records in gossip. */
 import { fromBinary } from '@bufbuild/protobuf';
 import { normalizeAddress } from '@skein/netlink';
+import { readSubnets } from '../../balancer/index.ts';
 import { decodeRecord, endpointTable } from '../../discovery/records.ts';
 import { PeerRecordSchema } from '../../network/gen/overlay_pb.js';
 import { plainAddress } from '../../network/index.ts';
@@ -25,6 +26,8 @@ export interface Destination {
   readonly addresses: Readonly<Record<Family, string>>;
   readonly virtualIps: Readonly<Record<Family, string>>;
   readonly publishedPorts: readonly { readonly published: number; readonly target: number }[];
+  /** IPv4 subnets of the mesh's clients that the task does not see. Undefined if it sees no client. */
+  readonly masqueradedSubnets?: readonly string[] | undefined;
   /** Name in gossip of the node that wrote the record. */
   readonly owner: string;
 }
@@ -51,6 +54,7 @@ export function destinationsOn(records: ReadRecords, networkId: string): Destina
         addresses: { ipv4: endpointIp, ipv6: normalized(endpointIpv6) },
         virtualIps: { ipv4: virtualIp === '<nil>' ? '' : virtualIp, ipv6: normalized(virtualIpv6) },
         publishedPorts: record.ingressPorts.map((port) => ({ published: port.publishedPort, target: port.targetPort })),
+        masqueradedSubnets: record.returnsToEntrance ? readSubnets(record.masqueradedSubnets, 'ipv4') : undefined,
         owner,
       },
     ];

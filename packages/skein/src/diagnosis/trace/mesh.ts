@@ -1,5 +1,5 @@
 /** Traces from clients outside of the cluster, through the routing mesh: another node plays the client of each node. */
-import { hasCode, RouteSocket } from '@skein/netlink';
+import { hasCode, Prefix, RouteSocket } from '@skein/netlink';
 import { SkeinError } from '../../common/index.ts';
 import { askOtherEnd, repeat, watchMs } from './diagnose.ts';
 import { type Destination, destinationsOn, peersOn, shortName } from './directory.ts';
@@ -94,10 +94,12 @@ async function causeOf(
   const watched = tasks.slice(0, maximumDiagnoses).map(async (task) => {
     const address = task.addresses.ipv4;
     const target = task.publishedPorts.find(({ published }) => published === port)?.target ?? port;
+    const seesClient = task.masqueradedSubnets?.every((subnet) => !Prefix.parse(subnet).contains(origin.address));
+    const client = seesClient ? origin.address : entrance;
     const common = {
       networkId,
       target: address,
-      client: origin.address,
+      client,
       port: target,
       protocol: 'tcp',
       marks: prober.marks.base,
@@ -108,18 +110,18 @@ async function causeOf(
       askOtherEnd(host, node.nodeId, { ...common, own: entrance, other: address }, signal),
       askOtherEnd(host, owner.nodeId, { ...common, own: address, other: entrance }, signal),
     ]);
-    return { task, owner, port: target, near, far };
+    return { task, owner, client, port: target, near, far };
   });
   await repeat(prober, questions, signal);
   const sides = await Promise.all(watched);
-  const causes = sides.flatMap(({ task, owner, port: target, near, far }): Cause[] => {
+  const causes = sides.flatMap(({ task, owner, client, port: target, near, far }): Cause[] => {
     if (near.far === null) return [{ hops: [], because: `${node.hostname} was not asked: ${near.farProblem}` }];
     const evidence = {
       protocol: 'tcp',
       port: target,
       source: { name: 'the entrance', address: entrance },
       target: { name: shortName(task.name), address: task.addresses.ipv4, node: owner.hostname },
-      client: origin.address,
+      client,
       problem: isRefused ? 'refused' : 'no reply',
       largest: 0,
       near: near.far,
