@@ -231,7 +231,7 @@ test('leftovers, overlapping routes and tables that another program keeps changi
   const flush = `while :; do nsenter --target ${pid} --net nft flush table ip skein; sleep 0.1; done 2>/dev/null`;
   const loop = cluster.start('node1', ['sh', '-c', flush]);
   cluster.must('node1', ['sh', '-c', 'ip link add lost0 type bridge; ip link set lost0 alias skein:gateway:0123']);
-  cluster.must('node2', 'ip route add 10.0.0.0/9 via 172.31.1.5');
+  cluster.must('node2', 'ip route add 10.0.0.0/9 dev eth0');
   try {
     assertFound([
       /^balancing: node1: another program keeps changing the nft table of container web\.[12]/,

@@ -198,10 +198,6 @@ const faults: Readonly<Record<string, { facts: Snapshot; finding: Partial<Findin
     facts: onContainer(() => ({ firewall: ['table ip filter, chain INPUT, handle 7'] })),
     finding: { check: 'ports', severity: 'warn' },
   },
-  'a VTEP without its address': {
-    facts: onFirstHost(() => ({ addresses: ['127.0.0.1'] })),
-    finding: { check: 'control', subject: 'node1: no link has the data path address 172.31.1.5' },
-  },
   'a member that one node does not see': {
     facts: onFirstHost(() => ({ peers: [] })),
     finding: { check: 'members', subject: 'node1 does not see node2 in the gossip' },
@@ -357,6 +353,21 @@ test('a node that is too busy to answer has not passed, and fails if gossip has 
   assert.deepEqual(severities(true), ['note']);
   assert.deepEqual(severities(false), ['fail', 'note']);
   assert.equal(reportOn([{ ...healthy, silent: [{ ...busy, alive: true }] }]).verdict, 'unknown');
+});
+
+test('a data path address on no link is NAT if probes arrive, and lost if none does', () => {
+  const translated = onFirstHost(() => ({ addresses: ['127.0.0.1'] }));
+  assert.deepEqual(reportOn([translated, translated]).findings, []);
+  const hosts = translated.hosts.map(({ tunnels = [], ...host }) => ({
+    ...host,
+    tunnels: tunnels.map((tunnel) => ({ ...tunnel, arrives: false, largest: 0 })),
+  }));
+  const { findings } = reportOn([
+    { ...translated, hosts },
+    { ...translated, hosts },
+  ]);
+  const subjects = findings.map(({ subject }) => subject);
+  assert.ok(subjects.includes('node1: no link has the data path address 172.31.1.5'), subjects.join('\n'));
 });
 
 test('a dockerd node is a note, and a worker only reports on its own host', () => {

@@ -1,7 +1,7 @@
 /** Facts about the host itself: limited tables of the kernel, addresses and routes. */
 import { readdirSync, readFileSync } from 'node:fs';
 import { hasCode, type NetworkNamespace, probeArp, RouteSocket } from '@skein/netlink';
-import { defaultBridgeName, gatewayBridgeName, isOurAlias } from '../../network/index.ts';
+import { defaultBridgeName, gatewayBridgeName, hostRoutes, isOurAlias } from '../../network/index.ts';
 import type { HostFacts } from '../doctor/facts.ts';
 
 /** The kernel's main routing table (linux/rtnetlink.h RT_TABLE_MAIN). */
@@ -90,12 +90,7 @@ export function waysOut(host: NetworkNamespace): { from: string; to: string }[] 
 }
 
 export function linksOf(host: NetworkNamespace): Pick<HostFacts, 'routes'> {
-  using route = RouteSocket.open(host);
-  const names = new Map(route.links.list().map((link) => [link.index, link.name]));
   return {
-    routes: route.routes
-      .list({ table: mainTable })
-      .filter(({ destination }) => !destination.endsWith('/0'))
-      .map(({ destination, index }) => ({ destination, device: names.get(index ?? 0) ?? '' })),
+    routes: hostRoutes(host).flatMap(({ destination, device, isOnLink }) => (isOnLink ? { destination, device } : [])),
   };
 }

@@ -174,8 +174,13 @@ async function largestSize(
   return sizes.find((_, index) => answered[index]) ?? 0;
 }
 
+/** On a host with a narrow link, a route limits what containers send. */
 function mtuOf(namespace: NetworkNamespace, address: string): number {
   using route = RouteSocket.open(namespace);
   const holder = route.addresses.list({ family: 'ipv4' }).find((entry) => entry.address === address);
-  return (holder && route.links.get(holder.index)?.mtu) ?? 0;
+  if (holder === undefined) return 0;
+  const limits = route.routes
+    .list({ family: 'ipv4' })
+    .flatMap(({ index, mtu }) => (index === holder.index && mtu) || []);
+  return Math.min(route.links.get(holder.index)?.mtu ?? 0, ...limits);
 }

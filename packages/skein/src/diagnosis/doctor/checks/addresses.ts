@@ -45,13 +45,16 @@ function foreignRoutes(view: View, networks: readonly { name: string; subnets: r
     routes.flatMap(({ destination, device }): Finding[] => {
       const hit = networks.filter(({ subnets }) => subnets.some((subnet) => overlap(subnet, destination)));
       if (hit.length === 0) return [];
+      const isGateway = device === 'docker_gwbridge';
       const names = hit.map(({ name }) => name).sort();
       return [
         {
           check: 'addresses',
-          severity: 'fail',
+          severity: isGateway ? 'fail' : 'warn',
           subject: `${hostname}: its route to ${destination} overlaps overlay networks`,
-          affects: `tasks on ${hostname} cannot join ${names.join(', ')}, or cannot reach the other subnet`,
+          affects: isGateway
+            ? `tasks on ${hostname} cannot join ${names.join(', ')}`
+            : `containers on ${names.join(', ')} cannot reach machines with addresses of their own subnets`,
           cause: `the host routes ${destination} over ${device || 'another link'}`,
           remedy: 'remove the route, or create the networks again with another --subnet',
         },

@@ -24,7 +24,7 @@ export function checkControl(view: View): Finding[] {
         };
       }),
     ...view.hosts.flatMap((host) => relayed(view, host)),
-    ...view.hosts.flatMap((host) => [...withoutVtep(host), ...unreachable(view, host)]),
+    ...view.hosts.flatMap((host) => [...withoutVtep(view, host), ...unreachable(view, host)]),
   ];
 }
 
@@ -45,15 +45,26 @@ function relayed({ snapshot, hosts }: View, { node, relay }: HostFacts): Finding
   ];
 }
 
-function withoutVtep({ node: { hostname, dataPath }, addresses }: HostFacts): Finding[] {
+/** Behind 1:1 NAT, no link has the address either. It has only been lost if packets to it do not arrive. */
+function withoutVtep(
+  view: View,
+  { node: { hostname, dataPath }, addresses, tunnels = [], peers }: HostFacts,
+): Finding[] {
   if (dataPath === '' || addresses.includes(dataPath)) return [];
+  const inward = view.hosts.flatMap((host) => host.tunnels ?? []).filter(({ address }) => address === dataPath);
+  const probes = [...tunnels, ...inward];
+  const isCutOff =
+    probes.length > 0
+      ? probes.every(({ arrives }) => !arrives)
+      : peers.length > 0 && peers.every(({ alive }) => !alive);
+  if (!isCutOff) return [];
   return [
     {
       check: 'control',
       severity: 'fail',
       subject: `${hostname}: no link has the data path address ${dataPath}`,
       affects: `connections between containers on ${hostname} and on other hosts`,
-      cause: 'the address of the host has changed since it joined the swarm',
+      cause: 'the address of the host has changed since it joined the swarm, or no NAT forwards its packets',
       remedy: `give the host its address back, or let it leave and join again with --data-path-addr`,
     },
   ];
