@@ -29,7 +29,8 @@ export async function commitContainer(context: Context, container: Container, op
   const processConfig = options.config ? imageFields(mergeConfig(options.config, own)) : own;
   applyChanges(processConfig, options.changes);
   await using lease = await openLease(containerd);
-  const layer = await whilePaused(container, options.pause, () => packChanges(context, record.id, lease));
+  const pack = () => packChanges(context, record.id, lease);
+  const layer = await (options.pause ? container.whileFrozen(pack) : container.withState(pack));
   const isEmpty = layer.diffId === emptyLayer;
   const image = parseImageConfig(await readDocument(containerd, record.imageId));
   const created = nowText();
@@ -63,19 +64,6 @@ function imageFields(config: CommitOptions['config'] & object): ImageProcessConf
   const fields = { User, Env, Entrypoint, Cmd, WorkingDir, Labels, Volumes, ExposedPorts, StopSignal, Healthcheck };
   const given = Object.entries({ ...fields, Shell, OnBuild }).filter(([, value]) => value !== undefined);
   return structuredClone(Object.fromEntries(given));
-}
-
-/** Runs an action while the container's processes are frozen, if wanted. A stopped container cannot start meanwhile. */
-async function whilePaused<T>(container: Container, pause: boolean, action: () => Promise<T>): Promise<T> {
-  return await container.withState(async ({ Running, Paused }) => {
-    if (!pause || !Running || Paused) return await action();
-    await container.pause(true);
-    try {
-      return await action();
-    } finally {
-      await container.pause(false);
-    }
-  });
 }
 
 async function packChanges(context: Context, id: string, lease: Lease): Promise<PackedLayer> {

@@ -47,7 +47,7 @@ function layersIn(mounts: readonly Mount[]): Layers {
 /** Opens the root of a running container as its processes see it. @throws SkeinError Conflict if it has just exited. */
 export async function openRunningRoot(id: string, pid: number): Promise<RootDirectory> {
   const ended = (cause?: unknown): SkeinError =>
-    new SkeinError('Conflict', `Container ${id} is not running`, { cause });
+    new SkeinError('Conflict', `container ${id} is not running`, { cause });
   const root = await RootDirectory.open(`/proc/${pid}/root`).catch((error: unknown) => {
     throw ended(error);
   });

@@ -2,7 +2,6 @@
  * The lifecycle of one container. Its record on disk is written before and after each step that a crash could interrupt.
  * `adopt` repairs what such a crash left behind.
  */
-import { readFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { errorText, isDiskFull, longestTimeoutMs, SkeinError } from '../common/index.ts';
 import { fromContainerd, isNotFound, unlessNotFound } from './containerd/client.ts';
@@ -16,6 +15,7 @@ import { validateLimits } from './oci/limits.ts';
 import { resourcesOf } from './oci/resources.ts';
 import { writeEtcFiles } from './prepare.ts';
 import { deleteTask, type Exit, waitForExit } from './process/exit.ts';
+import { livenessOf } from './process/liveness.ts';
 import { Lock } from './process/lock.ts';
 import { signalNumber } from './signals.ts';
 import { startFailure } from './start-error.ts';
@@ -44,10 +44,14 @@ const never = new AbortController().signal;
 /** Runs a health probe in the container. */
 export type Probe = (command: string[], timeoutMs: number) => Promise<ProbeResult | undefined>;
 
+/** Called just before an exit shows. @returns whether the container will be restarted. */
+export type BeforeExit = (exitCode: number) => boolean;
+
 export class Container {
   readonly record: ContainerRecord;
   readonly #context: Context;
   readonly #probe: Probe;
+  readonly #beforeExit: BeforeExit;
   readonly #lock = new Lock();
   readonly #waiters = new Waiters();
   readonly #streams: ContainerStreams;
@@ -58,10 +62,11 @@ export class Container {
   /** Settles when the end of the current run has been recorded. */
   #ended: Promise<void> = Promise.resolve();
 
-  constructor(record: ContainerRecord, context: Context, probe: Probe) {
+  constructor(record: ContainerRecord, context: Context, probe: Probe, beforeExit: BeforeExit) {
     this.record = record;
     this.#context = context;
     this.#probe = probe;
+    this.#beforeExit = beforeExit;
     this.#streams = new ContainerStreams(record, context);
     this.#entering = new Entering(record.id);
   }
@@ -78,9 +83,31 @@ export class Container {
     return this.#streams.logPath;
   }
 
-  /** @throws SkeinError Conflict `Container X is not running`. */
+  /** @throws SkeinError Conflict `container X is not running`. */
   assertRunning(): void {
-    if (!this.state.Running) throw new SkeinError('Conflict', `Container ${this.id} is not running`);
+    if (this.state.Restarting)
+      throw new SkeinError('Conflict', `Container ${this.id} is restarting, wait until the container is running`);
+    if (!this.state.Running) throw new SkeinError('Conflict', `container ${this.id} is not running`);
+  }
+
+  /**
+   * Runs an action that needs the main process. An exit is recorded some time after it happened, and the action may fail
+   * meanwhile. The caller then gets what it would have got a moment later.
+   * @param otherwise runs instead if the container does not run. @throws SkeinError Conflict without it.
+   */
+  async whileRunning<T>(action: () => Promise<T>, otherwise?: () => Promise<T>): Promise<T> {
+    while (this.state.Running) {
+      const { Pid } = this.state;
+      try {
+        return await action();
+      } catch (error) {
+        if (livenessOf(Pid) === 'alive') throw error;
+        if (this.state.Pid === Pid) await this.#endsWithin(killTimeoutMs);
+        if (this.state.Pid === Pid) throw error;
+      }
+    }
+    if (otherwise === undefined) this.assertRunning();
+    return await (otherwise ?? action)();
   }
 
   /** Publishes a Docker container event with the container's labels, image and name. */
@@ -111,6 +138,8 @@ export class Container {
 
   start(): Promise<void> {
     return this.#lock.run(async () => {
+      if (this.record.phase === 'removing')
+        throw new SkeinError('Conflict', 'container is marked for removal and cannot be started');
       if (this.state.Paused) {
         throw new SkeinError('Conflict', 'cannot start a paused container, try unpause instead');
       }
@@ -166,7 +195,8 @@ export class Container {
     const running = { Status: 'running', Running: true, Dead: false, Pid: pid, ExitCode: 0, Error: '' } as const;
     delete this.record.starting;
     delete this.state.Health;
-    await this.#save({ ...running, OOMKilled: false, Paused: false, Restarting: false, StartedAt: startedAt });
+    // The health shows together with the start: without one, clients conclude that there is no check.
+    const saved = this.#save({ ...running, OOMKilled: false, Paused: false, Restarting: false, StartedAt: startedAt });
     this.#health = HealthMonitor.start(this.record.config.Healthcheck, {
       shell: this.record.config.Shell,
       before: health,
@@ -180,16 +210,12 @@ export class Container {
       },
       logger: this.#context.logger,
     });
+    await saved;
   }
 
   /** @returns whether the main process exists. A zombie does not count. */
   #hasProcess(): boolean {
-    if (!this.state.Running || this.state.Pid === 0) return false;
-    try {
-      return !/\) [ZX] /.test(readFileSync(`/proc/${this.state.Pid}/stat`, 'utf8'));
-    } catch {
-      return false;
-    }
+    return this.state.Running && livenessOf(this.state.Pid) !== 'gone';
   }
 
   async #recordExit(waiting: Promise<Exit>): Promise<void> {
@@ -199,14 +225,22 @@ export class Container {
     await deleteTask(this.#context, this.id).catch((error: unknown) => {
       this.#context.logger.warn({ err: error, id: this.id }, 'could not delete a task; the next start will retry');
     });
-    const ended = { Status: 'exited', Running: false, Paused: false, Pid: 0, ExitCode: exit.exitCode } as const;
-    await this.#save({ ...ended, FinishedAt: formatTime(exit.exitedAt) }).catch((error: unknown) => {
+    const ended = { Running: false, Paused: false, Pid: 0, ExitCode: exit.exitCode };
+    const ranMs = Number(exit.exitedAt / 1_000_000n) - Date.parse(this.state.StartedAt);
+    await this.#save({
+      ...ended,
+      ...waitingState(this.#beforeExit(exit.exitCode)),
+      FinishedAt: formatTime(exit.exitedAt),
+    }).catch((error: unknown) => {
       // Restart policies and clients wait for the exit, so a full disk must not hide it. The next change saves it.
       this.#context.logger.error({ err: error, id: this.id }, 'could not save the exit of a container');
     });
     await this.#streams.end();
     this.#publishVolumes('unmount');
-    this.publish('die', { exitCode: String(exit.exitCode) });
+    this.publish('die', {
+      exitCode: String(exit.exitCode),
+      execDuration: String(Math.max(Math.floor(ranMs / 1000), 0)),
+    });
     this.#waiters.exited(exit.exitCode);
   }
 
@@ -303,16 +337,13 @@ export class Container {
 
   async kill(signal: string): Promise<void> {
     const number = signalNumber(signal || 'KILL');
-    if (!this.state.Running) {
-      throw new SkeinError('Conflict', `Cannot kill container: ${this.id}: Container ${this.id} is not running`);
-    }
+    if (!this.state.Running) throw new SkeinError('Conflict', `container ${this.id} is not running`);
     const isKill = number === signalNumber('KILL');
-    if (this.state.Paused && !isKill) {
-      const hint = 'Unpause the container before stopping or killing';
-      throw new SkeinError('Conflict', `Cannot kill container: ${this.id}: Container ${this.id} is paused. ${hint}`);
-    }
     await this.#signal(number);
-    if (this.state.Paused) await this.#setPaused(false);
+    // A frozen process cannot handle its signal. Docker also unpauses for other signals unless there is a stop signal.
+    const { StopSignal } = this.record.config;
+    if (this.state.Paused && (isKill || !StopSignal || number === signalNumber(StopSignal)))
+      await this.#setPaused(false);
     if (isKill) await this.#mustEnd();
   }
 
@@ -327,12 +358,34 @@ export class Container {
 
   pause(paused: boolean): Promise<void> {
     return this.#lock.run(async () => {
-      this.assertRunning();
-      if (this.state.Paused === paused) {
-        throw new SkeinError('Conflict', `Container ${this.id} is ${paused ? 'already' : 'not'} paused`);
-      }
-      await this.#setPaused(paused);
+      // dockerd answers this with status 500.
+      if (!paused && !this.state.Paused) throw new SkeinError('Unknown', `Container ${this.id} is not paused`);
+      if (paused && this.state.Paused) throw new SkeinError('Conflict', `container ${this.id} is already paused`);
+      await this.whileRunning(() => this.#setPaused(paused));
     });
+  }
+
+  /** Runs an action while the processes are frozen, if there are any. The container may be stopped meanwhile. */
+  async whileFrozen<T>(action: () => Promise<T>): Promise<T> {
+    const pid = await this.#lock.run(async () => {
+      if (this.state.Paused) return undefined;
+      await this.whileRunning(
+        () => this.#setPaused(true),
+        async () => undefined,
+      );
+      return this.state.Pid;
+    });
+    try {
+      return await this.withState(action);
+    } finally {
+      await this.#lock.run(async () => {
+        if (this.state.Paused && this.state.Pid === pid)
+          await this.whileRunning(
+            () => this.#setPaused(false),
+            async () => undefined,
+          );
+      });
+    }
   }
 
   /** Runs an action that puts another process into the container. @throws SkeinError Conflict if the container is paused. */
@@ -369,7 +422,13 @@ export class Container {
     return this.#lock.run(async () => {
       this.record.restartCount = count;
       if (this.state.Running || this.state.Status === 'created') return this.#save();
-      return this.#save({ Restarting: restarting, Status: restarting ? 'restarting' : 'exited' });
+      if (this.record.phase === 'removing') return;
+      const isCalledOff = this.state.Restarting && !restarting;
+      try {
+        await this.#save(waitingState(restarting));
+      } finally {
+        if (isCalledOff) this.#waiters.exited(this.state.ExitCode);
+      }
     });
   }
 
@@ -379,14 +438,15 @@ export class Container {
       const next = { ...this.record.hostConfig, ...change };
       validateLimits(next);
       await checkKernelLimits(next, this.#context.cgroupVersion);
-      if (this.state.Running) {
+      const apply = async (): Promise<void> => {
         await grantRealtime(cgroupOf(this.#context, this.record), next);
         const limits = resourcesOf(next, this.#context.kernel);
         const resources = { typeUrl: resourcesType, value: Buffer.from(JSON.stringify(limits)) };
         await this.#context.containerd.tasks.update({ containerId: this.id, resources }).catch((error: unknown) => {
           throw fromContainerd(error);
         });
-      }
+      };
+      await this.whileRunning(apply, async () => undefined);
       this.record.hostConfig = next;
       await this.#save();
       this.publish('update');
@@ -446,17 +506,14 @@ export class Container {
   }
 
   #cannotRemove(): SkeinError {
-    const [what, remedy] = this.state.Paused
-      ? ['a paused', 'Unpause and then stop the container before attempting removal or force remove']
-      : [
-          this.state.Restarting ? 'a restarting' : 'a running',
-          'Stop the container before attempting removal or force remove',
-        ];
-    return new SkeinError('Conflict', `You cannot remove ${what} container ${this.id}. ${remedy}`);
+    const why = this.state.Paused
+      ? 'container is paused and must be unpaused first'
+      : `container is ${this.state.Status}: stop the container before removing or force remove`;
+    return new SkeinError('Conflict', `cannot remove container "${this.record.name}": ${why}`);
   }
 
   async wait(condition: WaitCondition, signal: AbortSignal = never): Promise<{ exitCode: number; error: string }> {
-    if (condition === 'not-running' && !this.state.Running)
+    if (this.#removed || (condition === 'not-running' && !this.state.Running && !this.state.Restarting))
       return { exitCode: this.state.ExitCode, error: this.state.Error };
     return await this.#waiters.wait(condition, AbortSignal.any([signal, this.#context.closed]));
   }
@@ -467,15 +524,14 @@ export class Container {
 
   /** If the container is stopped, these are the streams of its next run, as `docker start --attach` expects. */
   attach(options: { stdin: boolean }): ProcessStreams {
-    const streams = this.#streams.attach(options);
-    this.publish('attach');
-    return streams;
+    return this.#streams.attach(options);
   }
 
   async resize(size: TerminalSize): Promise<void> {
-    this.assertRunning();
     const { columns: width, rows: height } = size;
-    await this.#context.containerd.tasks.resizePty({ containerId: this.id, execId: '', width, height });
+    await this.whileRunning(() =>
+      this.#context.containerd.tasks.resizePty({ containerId: this.id, execId: '', width, height }),
+    );
     this.publish('resize', { height: String(height), width: String(width) });
   }
 
@@ -493,4 +549,9 @@ export class Container {
     await this.#ended;
     await this.#streams.closeLog();
   }
+}
+
+/** @returns the state of a container that has run. */
+function waitingState(restarting: boolean): Pick<ContainerState, 'Restarting' | 'Status'> {
+  return { Restarting: restarting, Status: restarting ? 'restarting' : 'exited' };
 }

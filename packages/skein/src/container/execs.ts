@@ -3,6 +3,7 @@
 import { existsSync } from 'node:fs';
 import { readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
+import type { Readable } from 'node:stream';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { longestTimeoutMs, newHexId, SkeinError } from '../common/index.ts';
 import { readAccounts } from './accounts.ts';
@@ -28,8 +29,10 @@ const processType = 'types.containerd.io/opencontainers/runtime-spec/1/Process';
 const keptMs = 300_000;
 /** Unfinished execs per container. */
 const maximumExecs = 1000;
-/** How long a client waits for the exit code after the output has ended, in milliseconds. */
-const exitAfterOutputMs = 2000;
+/** How long a resize waits for its exec to start, in milliseconds (moby daemon/resize.go). */
+const resizeWaitMs = 10_000;
+/** Interval of checking whether a client has caught up with the output, in milliseconds. */
+const catchUpPollMs = 100;
 /** Time for a start that an earlier daemon requested, and the interval of checking for it, in milliseconds. */
 const startMs = 3000;
 const startPollMs = 100;
@@ -40,8 +43,9 @@ interface Exec {
   readonly id: string;
   readonly container: Container;
   readonly spec: ExecCreate;
-  running: boolean;
   started: boolean;
+  /** Settles when the process exists, or could not start. */
+  readonly launched: PromiseWithResolvers<void>;
   exitCode: number | null;
   /** Nobody saw the exit, because containerd restarted. */
   isLost: boolean;
@@ -76,14 +80,14 @@ export class ContainerExecs implements Execs {
       throw new SkeinError('ResourceExhausted', `Container ${containerId} has ${maximumExecs} exec instances already`);
     }
     const exec = this.#add(container, spec);
-    container.publish(`exec_create: ${spec.Cmd.join(' ')}`, { execID: exec.id });
+    container.publish(`exec_create: ${commandText(spec)}`, { execID: exec.id });
     return exec.id;
   }
 
   #add(container: Container, spec: ExecCreate): Exec {
     const state = {
-      running: false,
       started: false,
+      launched: Promise.withResolvers<void>(),
       exitCode: null,
       isLost: false,
       pid: 0,
@@ -167,50 +171,44 @@ export class ContainerExecs implements Execs {
 
   async start(execId: string, size?: TerminalSize): Promise<ProcessStreams> {
     const exec = this.#get(execId);
-    const { AttachStdin, AttachStdout, AttachStderr, Tty } = exec.spec;
-    // The shim opens either both outputs or no stream at all (containerd 1.6, runtime/v2/runc: copyPipes).
-    const stdout = AttachStdin || AttachStdout || AttachStderr || Tty;
-    return await this.#start(exec, { stdin: AttachStdin, stdout, stderr: stdout && !Tty }, size);
+    const { AttachStdin, AttachStdout, AttachStderr } = exec.spec;
+    return await this.#start(exec, { stdin: AttachStdin, output: AttachStdin || AttachStdout || AttachStderr }, size);
   }
 
   async startDetached(execId: string, size?: TerminalSize): Promise<void> {
-    const { Tty } = this.#get(execId).spec;
-    // A terminal needs a reader, even if nobody is interested in the output.
-    const streams = await this.#start(this.#get(execId), { stdin: false, stdout: Tty, stderr: false }, size);
+    const streams = await this.#start(this.#get(execId), { stdin: false, output: false }, size);
     streams.stdout.resume();
   }
 
-  async #start(
-    exec: Exec,
-    wanted: { stdin: boolean; stdout: boolean; stderr: boolean },
-    size?: TerminalSize,
-  ): Promise<ProcessStreams> {
+  async #start(exec: Exec, wanted: { stdin: boolean; output: boolean }, size?: TerminalSize): Promise<ProcessStreams> {
     exec.container.assertRunning();
-    if (exec.endedAt !== 0) {
-      throw new SkeinError('Conflict', `Error: Exec command ${exec.id} has already run`);
-    }
-    if (exec.started) throw new SkeinError('Conflict', `Error: Exec command ${exec.id} is already running`);
+    if (exec.endedAt !== 0) throw new SkeinError('Conflict', `exec command ${exec.id} has already run`);
+    if (exec.started) throw new SkeinError('Conflict', `exec command ${exec.id} is already running`);
     exec.started = true;
     const { tasks } = this.#context.containerd;
     const containerId = exec.container.id;
     const directory = join(this.#directoryOf(containerId), exec.id);
     let streams: ProcessStreams | undefined;
     try {
-      const spec = await this.#processOf(exec, size);
-      const fifos = await makeFifos(directory, wanted);
+      const spec = await exec.container.whileRunning(() => this.#processOf(exec, size));
+      // A terminal needs a reader, even if nobody is interested in the output.
+      const { Tty } = exec.spec;
+      const isRead = wanted.output || Tty;
+      const fifos = await makeFifos(directory, { stdin: wanted.stdin, stdout: isRead, stderr: isRead && !Tty });
       streams = await openFifos(fifos);
       await tasks.exec({
         containerId,
         execId: exec.id,
         terminal: exec.spec.Tty,
         ...fifos,
+        // Without these, the process would die of SIGPIPE when it prints.
+        ...(!isRead && { stdout: '/dev/null', stderr: '/dev/null' }),
         spec: { typeUrl: processType, value: Buffer.from(JSON.stringify(spec)) },
       });
-      exec.container.publish(`exec_start: ${exec.spec.Cmd.join(' ')}`, { execID: exec.id });
+      exec.container.publish(`exec_start: ${commandText(exec.spec)}`, { execID: exec.id });
       const { pid } = await exec.container.enter(() => tasks.start({ containerId, execId: exec.id }));
       exec.pid = pid;
-      exec.running = true;
-      exec.ended = this.#awaitEnd(exec, directory).catch((error: unknown) => {
+      exec.ended = this.#awaitEnd(exec, directory, streams).catch((error: unknown) => {
         if (!this.#context.closed.aborted)
           this.#context.logger.error({ err: error }, 'could not wait for the end of an exec');
         exec.exited.resolve();
@@ -223,6 +221,8 @@ export class ContainerExecs implements Execs {
       streams?.stderr?.destroy();
       await unlessNotFound(tasks.deleteProcess({ containerId, execId: exec.id })).catch(() => undefined);
       throw this.#failed(exec, fromContainerd(error));
+    } finally {
+      exec.launched.resolve();
     }
     const { stdin, stdout, stderr } = streams;
     const { turns } = this.#context.logs;
@@ -249,16 +249,17 @@ export class ContainerExecs implements Execs {
       });
   }
 
-  async #awaitEnd(exec: Exec, directory: string): Promise<void> {
+  async #awaitEnd(exec: Exec, directory: string, { stdout, stderr }: ProcessStreams): Promise<void> {
     const { containerd, closed } = this.#context;
     const process = { containerId: exec.container.id, execId: exec.id };
     const { exitCode, isLost = false } = await waitForExit(containerd, process, closed);
     exec.exitCode = exitCode;
     exec.isLost = isLost;
-    exec.running = false;
     exec.endedAt = Date.now();
     exec.exited.resolve();
     exec.container.publish('exec_die', { execID: exec.id, exitCode: String(exitCode) });
+    // Two seconds after the deletion, the shim drops the output that it still has.
+    for (const output of [stdout, stderr]) if (output) await caughtUp(output, closed);
     await unlessNotFound(containerd.tasks.deleteProcess(process));
     await rm(directory, { recursive: true, force: true });
   }
@@ -286,16 +287,16 @@ export class ContainerExecs implements Execs {
 
   async waitForExit(execId: string, signal: AbortSignal): Promise<void> {
     const exited = this.#execs.get(execId)?.exited;
-    if (exited === undefined) return;
-    const bound = AbortSignal.any([signal, AbortSignal.timeout(exitAfterOutputMs)]);
-    if (bound.aborted) return;
-    const aborted = new Promise<void>((resolve) => bound.addEventListener('abort', () => resolve(), { once: true }));
+    if (exited === undefined || signal.aborted) return;
+    const aborted = new Promise<void>((resolve) => signal.addEventListener('abort', () => resolve(), { once: true }));
     await Promise.race([exited.promise, aborted]);
   }
 
   async resize(execId: string, size: TerminalSize): Promise<void> {
     const exec = this.#get(execId);
-    if (!exec.running) throw new SkeinError('Conflict', `Exec ${execId} is not running`);
+    // Clients send the size as soon as they are connected, which is before the process exists.
+    await Promise.race([exec.launched.promise, sleep(resizeWaitMs, undefined, { ref: false })]);
+    if (exec.pid === 0 || exec.endedAt !== 0) throw new SkeinError('Conflict', `Exec ${execId} is not running`);
     const { columns: width, rows: height } = size;
     await this.#context.containerd.tasks.resizePty({ containerId: exec.container.id, execId: exec.id, width, height });
   }
@@ -306,7 +307,7 @@ export class ContainerExecs implements Execs {
     const { Tty, Privileged, User } = exec.spec;
     return {
       ID: exec.id,
-      Running: exec.running,
+      Running: exec.started && exec.endedAt === 0,
       ExitCode: exec.exitCode,
       ProcessConfig: {
         tty: Tty,
@@ -351,5 +352,19 @@ export class ContainerExecs implements Execs {
   async #kill(exec: Exec): Promise<void> {
     const process = { containerId: exec.container.id, execId: exec.id };
     await unlessNotFound(this.#context.containerd.tasks.kill({ ...process, signal: signalNumber('KILL') }));
+  }
+}
+
+/** @returns the command as Docker's events show it: a space follows the program, even without arguments. */
+function commandText({ Cmd: [program, ...rest] }: ExecCreate): string {
+  return `${program} ${rest.join(' ')}`;
+}
+
+/** Resolves when the output has ended or its client has gone, or when nothing has waited for the client twice in a row. */
+async function caughtUp(output: Readable, signal: AbortSignal): Promise<void> {
+  const ended = new Promise((resolve) => output.once('close', resolve));
+  for (let idle = 0; idle < 2 && output.readable; ) {
+    await Promise.race([ended, sleep(catchUpPollMs, undefined, { signal, ref: false })]);
+    idle = output.isPaused() ? 0 : idle + 1;
   }
 }

@@ -350,12 +350,12 @@ describe('container runtime', { timeout: 120_000 }, () => {
     assert.equal(runtime.execs.inspect(execId).ExitCode, 127);
     await assert.rejects(
       runtime.remove(running, { force: false }),
-      /^SkeinError: You cannot remove a running container/,
+      /^SkeinError: cannot remove container ".*": container is running/,
     );
     await runtime.kill(running, 'KILL');
     assert.equal((await runtime.inspect(running)).State.ExitCode, 137);
     await assert.rejects(runtime.execs.create(running, execOf(['true'])), {
-      message: `Container ${running} is not running`,
+      message: `container ${running} is not running`,
     });
     await assert.rejects(runtime.stop(running), { code: 'NotModified' });
   });
@@ -450,7 +450,7 @@ describe('container runtime', { timeout: 120_000 }, () => {
     await runtime.start(id);
     await runtime.wait(id, 'not-running');
     await runtime.setRestarting(id, true, 1);
-    await assert.rejects(runtime.remove(id, { force: false }), /You cannot remove a restarting container/);
+    await assert.rejects(runtime.remove(id, { force: false }), /container is restarting/);
     await runtime.remove(id, { force: true });
   });
 

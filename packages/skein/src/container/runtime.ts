@@ -28,7 +28,7 @@ import { commandOf, mergeConfig } from './oci/process.ts';
 import { limitWarnings } from './oci/supported-limits.ts';
 import { joinPrefix } from './prepare.ts';
 import { holdPipes } from './process/fifos.ts';
-import { parseReference } from './references.ts';
+import { familiarReference, parseReference, withDefaultTag } from './references.ts';
 import { Register } from './register.ts';
 import type { RegistrySettings } from './registry/settings.ts';
 import type { ContainerRecord } from './state.ts';
@@ -44,6 +44,7 @@ import type {
   LogEntry,
   LogOptions,
   ProcessStreams,
+  RestartPolicy,
   RunningContainer,
   RuntimeInfo,
   TerminalSize,
@@ -65,6 +66,7 @@ export class Runtime implements ContainerRuntime {
   readonly #close: () => Promise<void>;
   readonly #managed: ManagedContainerd | undefined;
   readonly #register = new Register();
+  #beforeExit: (id: string, exitCode: number) => boolean = () => false;
 
   constructor(
     context: Context,
@@ -124,9 +126,16 @@ export class Runtime implements ContainerRuntime {
 
   find = (reference: string): string => this.#register.find(reference);
 
+  beforeExit(handler: (id: string, exitCode: number) => boolean): void {
+    this.#beforeExit = handler;
+  }
+
   #add(record: ContainerRecord): Container {
-    const container: Container = new Container(record, this.#context, (command, timeoutMs) =>
-      this.execs.probe(container, command, timeoutMs),
+    const container: Container = new Container(
+      record,
+      this.#context,
+      (command, timeoutMs) => this.execs.probe(container, command, timeoutMs),
+      (exitCode) => this.#beforeExit(record.id, exitCode),
     );
     this.#register.add(container);
     return container;
@@ -222,6 +231,8 @@ export class Runtime implements ContainerRuntime {
     const container = this.#register.get(id);
     const oldName = container.record.name;
     const newName = name.replace(/^\//, '');
+    if (newName === oldName)
+      throw new SkeinError('InvalidArgument', 'Renaming a container with the same name as its current name');
     this.#register.claimName(newName, id);
     try {
       await container.rename(newName);
@@ -253,7 +264,8 @@ export class Runtime implements ContainerRuntime {
       throw new SkeinError('InvalidArgument', 'refusing to create a tag with a digest reference');
     const image = await commitContainer(this.#context, container, options);
     if (options.reference !== '') await this.images.tag(image, options.reference);
-    container.publish('commit', { comment: options.message, imageID: image, imageRef: options.reference });
+    const imageRef = options.reference && familiarReference(withDefaultTag(parseReference(options.reference)));
+    container.publish('commit', { comment: options.message, imageID: image, imageRef });
     return image;
   }
 
@@ -293,6 +305,11 @@ export class Runtime implements ContainerRuntime {
 
   state = (id: string): ContainerState => ({ ...this.#register.get(id).state });
 
+  restartsOf(id: string): { policy: RestartPolicy | undefined; count: number } {
+    const { hostConfig, restartCount } = this.#register.get(id).record;
+    return { policy: hostConfig.RestartPolicy, count: restartCount };
+  }
+
   running(): RunningContainer[] {
     const running = this.#register.all().filter(({ state }) => state.Running);
     return running.map(({ id, record }) => ({ id, labels: record.config.Labels }));
@@ -306,27 +323,30 @@ export class Runtime implements ContainerRuntime {
     return this.#register.get(id).attach(options);
   }
 
-  detached(id: string, execId: string): void {
-    if (!this.#register.has(id)) return;
-    if (execId === '') this.#register.get(id).publish('detach');
-    else this.#register.get(id).publish('exec_detach', { execID: execId });
+  publish(id: string, action: string, attributes?: Record<string, string>): void {
+    if (this.#register.has(id)) this.#register.get(id).publish(action, attributes);
   }
 
   async stats(id: string): Promise<ContainerStats | undefined> {
-    const { record, state } = this.#register.get(id);
-    if (!state.Running) return undefined;
-    return await readStats(cgroupOf(this.#context, record), this.#context.cgroupVersion, state.Pid);
+    const container = this.#register.get(id);
+    const { record, state } = container;
+    return await container.whileRunning<ContainerStats | undefined>(
+      () => readStats(cgroupOf(this.#context, record), this.#context.cgroupVersion, state.Pid),
+      async () => undefined,
+    );
   }
 
   /** Selects the container's processes from the output of the host's `ps`, as Docker does. */
   async top(id: string, psArguments: string): Promise<{ Titles: string[]; Processes: string[][] }> {
     const container = this.#register.get(id);
-    container.assertRunning();
-    const { processes } = await this.#context.containerd.tasks.listPids({ containerId: id });
-    return await processTable(
+    const { tasks } = this.#context.containerd;
+    const { processes } = await container.whileRunning(() => tasks.listPids({ containerId: id }));
+    const table = await processTable(
       psArguments,
       processes.map(({ pid }) => pid),
     );
+    container.publish('top');
+    return table;
   }
 
   async info(): Promise<RuntimeInfo> {

@@ -120,6 +120,7 @@ export class ContainerStreams {
   async finish(): Promise<void> {
     if (!this.#run) return;
     const { output } = this.#run;
+    output.exited();
     await outputEnds(output);
     output.close();
     await output.ended;
@@ -136,13 +137,14 @@ export class ContainerStreams {
   /** If the container is stopped, these are the streams of its next run, as `docker start --attach` expects. */
   attach(options: { stdin: boolean }): ProcessStreams {
     const { OpenStdin, Tty } = this.#record.config;
+    // Whoever has seen the exit wants the next run.
+    const run = this.#run?.isOver && !this.#record.state.Running ? undefined : this.#run;
     const client: AttachedClient = {
       stdin: options.stdin && OpenStdin ? new PassThrough() : undefined,
       stdout: new PassThrough(),
       stderr: Tty ? undefined : new PassThrough(),
+      isOwner: !run?.takesInput,
     };
-    // Whoever has seen the exit wants the next run.
-    const run = this.#run?.isOver && !this.#record.state.Running ? undefined : this.#run;
     if (!run?.takesInput) this.#awaitStart(client);
     run?.output.connect(client);
     if (run?.takesInput) this.#connectInput(client);

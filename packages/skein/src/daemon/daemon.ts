@@ -270,6 +270,7 @@ async function runParts(
   const local: LocalContainers = parts.use(
     openLocalContainers({
       stateDirectory: layout.standalone,
+      predefinedId: (name) => predefinedId({ host: { id } }, name),
       runtime,
       network,
       attacher: {

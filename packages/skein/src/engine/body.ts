@@ -1,13 +1,13 @@
 /** Reads request bodies, with limits on size and time. */
-import type { IncomingHttpHeaders, IncomingMessage } from 'node:http';
-import { Readable } from 'node:stream';
+import type { IncomingHttpHeaders } from 'node:http';
+import type { Readable } from 'node:stream';
 import { invalid } from './errors.ts';
 import { parse } from './json.ts';
 
 /** Largest JSON body: a config of 1,000 KB (swarmkit's limit) takes 1.4 MB as base64. */
-const maxJsonBytes = 2 * 1024 * 1024;
+export const maxJsonBytes = 2 * 1024 * 1024;
 /** How long a client may take to send a JSON body. */
-const jsonTimeoutMs = 60_000;
+export const jsonTimeoutMs = 60_000;
 
 /** A request's body. It is kept when it was read, because the leader may have to answer the request. */
 export class RequestBody {
@@ -31,6 +31,12 @@ export class RequestBody {
   bytes(): Promise<Buffer> {
     this.#bytes ??= this.#isEmpty ? Promise.resolve(Buffer.alloc(0)) : readAll(this.#source);
     return this.#bytes;
+  }
+
+  /** @returns the parameters in a form, as `curl -d` sends them. */
+  async form(): Promise<URLSearchParams> {
+    const isForm = /^application\/x-www-form-urlencoded\b/i.test(this.#headers['content-type'] ?? '');
+    return new URLSearchParams(isForm ? (await this.bytes()).toString('utf8') : '');
   }
 
   /** For archives, which are not kept. */
@@ -67,34 +73,4 @@ async function readAll(source: Readable): Promise<Buffer> {
     clearTimeout(timer);
   }
   return Buffer.concat(chunks);
-}
-
-/**
- * Splits the data after the headers of an upgrade request. Node's parser stops at the headers, so the first
- * `Content-Length` bytes are the body and the rest belongs to the session.
- */
-export async function splitBody(
-  request: IncomingMessage,
-  head: Buffer,
-): Promise<{ readonly body: Readable; readonly rest: Buffer }> {
-  const length = Number(request.headers['content-length'] ?? 0);
-  if (request.headers['transfer-encoding'] !== undefined) throw invalid('an upgraded request needs a Content-Length');
-  if (length > maxJsonBytes) throw invalid('http: request body too large');
-  const chunks = [head];
-  let received = head.length;
-  if (received < length) {
-    const timer = setTimeout(() => request.socket.destroy(), jsonTimeoutMs);
-    try {
-      for await (const chunk of request.socket.iterator({ destroyOnReturn: false })) {
-        chunks.push(chunk as Buffer);
-        received += (chunk as Buffer).length;
-        if (received >= length) break;
-      }
-    } finally {
-      clearTimeout(timer);
-    }
-    if (received < length) throw invalid('unexpected EOF');
-  }
-  const all = Buffer.concat(chunks);
-  return { body: Readable.from([all.subarray(0, length)]), rest: all.subarray(length) };
 }

@@ -35,3 +35,13 @@ export function unsupportedError(sentence: string): SkeinError {
 export function invalid(message: string, cause?: unknown): SkeinError {
   return new SkeinError('InvalidArgument', message, { cause });
 }
+
+/** Runs an action, and begins the message of its error with `prefix`, as Go programs do. */
+export async function withPrefix<T>(prefix: string, action: () => T | Promise<T>): Promise<T> {
+  try {
+    return await action();
+  } catch (error) {
+    if (!(error instanceof SkeinError)) throw error;
+    throw new SkeinError(error.code, `${prefix}: ${error.message}`, { cause: error });
+  }
+}

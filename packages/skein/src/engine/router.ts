@@ -1,4 +1,5 @@
 /** Finds the route for a request's path and API version. */
+import { posix } from 'node:path';
 import findMyWay from 'find-my-way';
 import { SkeinError } from '../common/index.ts';
 import { invalid } from './errors.ts';
@@ -21,12 +22,14 @@ export interface Target {
 /** @throws SkeinError InvalidArgument in Docker's words for unsupported versions. */
 export function parseTarget(url: string): Target {
   const at = url.indexOf('?');
-  const whole = at < 0 ? url : url.slice(0, at);
+  // A client that takes the engine for a proxy sends the whole URL.
+  const whole = (at < 0 ? url : url.slice(0, at)).replace(/^https?:\/\/[^/]*/, '');
   const query = new URLSearchParams(at < 0 ? '' : url.slice(at + 1));
-  const match = /^\/v(\d+)\.(\d+)(\/.*)$/.exec(whole);
-  if (match === null) return { path: whole, query, apiVersion: highestVersion };
-  const [, major, minor, path] = match;
-  const version = `${major}.${minor}`;
+  // dockerd redirects to the clean path.
+  const clean = posix.normalize(whole);
+  const match = /^\/v((\d+)(?:\.(\d+))?[\d.]*)(\/.*)$/.exec(clean);
+  if (match === null) return { path: clean, query, apiVersion: highestVersion };
+  const [, version, major, minor = '0', path] = match;
   const order = compareVersion(Number(major), Number(minor));
   if (order < 0) {
     throw invalid(

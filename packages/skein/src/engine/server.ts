@@ -9,17 +9,18 @@ import {
 } from 'node:http';
 import { createServer as createSecureServer } from 'node:https';
 import type { AddressInfo, Socket } from 'node:net';
-import type { Duplex, Readable, Writable } from 'node:stream';
+import { type Duplex, Readable, type Writable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { errorText, SkeinError } from '../common/index.ts';
-import { RequestBody, splitBody } from './body.ts';
+import { RequestBody } from './body.ts';
 import { httpStatus } from './errors.ts';
 import { stringify } from './json.ts';
 import { answerAsManager, checkForwarded, notLeaderHeader } from './leader.ts';
 import { apiVersion, createRouter, parseTarget, type Router } from './router.ts';
 import { allRoutes } from './routes/index.ts';
+import { ApiRequest, splitBody } from './sessions.ts';
 import { claimSocket, listen, shareSocket } from './socket.ts';
-import { write } from './streams.ts';
+import { rawStream, write } from './streams.ts';
 import type { Call, Engine, EngineOptions, EngineServer, Reply, StreamFailure, TcpListener } from './types.ts';
 import { publishClusterEvents } from './views/cluster-events.ts';
 import { refuseWebPages } from './web-pages.ts';
@@ -30,6 +31,10 @@ const closeGraceMs = 2_000;
 const maxConnections = 4_096;
 /** How long a client may take to send the headers of a request. */
 const headersTimeoutMs = 60_000;
+/** Largest request line and headers, as in Go. dockerode repeats a request's body in its URL. */
+const maxHeaderBytes = 1024 * 1024 + 4096;
+/** Routes without a body of their own take parameters from a form as well (Go: Request.ParseForm). */
+const formPath = /^\/(containers\/[^/]+\/(kill|stop|restart|rename|resize|wait)|images\/.+\/tag|[a-z]+\/prune)$/;
 
 /** Where a request comes from. */
 interface Origin {
@@ -120,18 +125,23 @@ class Dispatcher {
       keepAliveTimeout: 0,
       // TCP keep-alive detects dead clients.
       keepAlive: true,
+      maxHeaderSize: maxHeaderBytes,
+      IncomingMessage: ApiRequest,
     };
     const server = tls
       ? createSecureServer({ ...options, ...tls, requestCert: tls.ca !== undefined }, answer)
       : createServer(options, answer);
     server.maxConnections = maxConnections;
+    // Node would silently drop headers past its limit.
+    server.maxHeadersCount = 0;
+    // A client that closes its side after the request, as netcat does, still gets the answer.
+    Object.assign(server, { httpAllowHalfOpen: true });
     server.on('upgrade', (request: IncomingMessage, socket: Duplex, head: Buffer) => {
       void this.#upgrade(request, socket as Socket, head, origin);
     });
     server.on('clientError', (error: NodeJS.ErrnoException, socket) => {
       this.#engine.logger.debug({ error: error.message }, 'bad request');
-      const status = clientErrorStatus(error.code);
-      if (socket.writable) socket.end(`HTTP/1.1 ${status} ${STATUS_CODES[status]}\r\nConnection: close\r\n\r\n`);
+      if (socket.writable) socket.end(clientErrorAnswer(error));
       else socket.destroy();
     });
     return server;
@@ -155,7 +165,7 @@ class Dispatcher {
     for (const socket of this.#upgraded) socket.destroy();
   }
 
-  /** Handles a request with an `Upgrade` header. It has its own response object, so that errors are plain HTTP. */
+  /** Handles the request of a session. It has its own response object, so that errors are plain HTTP. */
   async #upgrade(request: IncomingMessage, socket: Socket, head: Buffer, origin: Origin): Promise<void> {
     const response = new ServerResponse(request);
     response.shouldKeepAlive = false;
@@ -165,8 +175,8 @@ class Dispatcher {
     response.assignSocket(socket);
     response.once('finish', () => socket.end());
     try {
-      const { body, rest } = await splitBody(request, head);
-      await this.#answer(request, response, body, origin, { socket, rest });
+      const { body, rest } = await splitBody(request, socket, head);
+      await this.#answer(request, response, Readable.from([body]), origin, { socket, rest });
     } catch (error) {
       this.#sendError(request, response, error);
     }
@@ -184,18 +194,27 @@ class Dispatcher {
     this.#underWay.add(underWay);
     // A response whose socket was detached never emits `close`.
     const connection = upgrade?.socket ?? response;
+    // The end of the client's side looks like a hang-up, so it ends streams and waits, as in Go.
+    const hangUp = (): void => underWay.abort();
+    const { socket } = request;
+    if (upgrade === undefined) socket.once('end', hangUp);
     connection.once('close', () => {
+      socket.off('end', hangUp);
       this.#underWay.delete(underWay);
       if (!response.writableFinished) underWay.abort();
     });
     response.setHeader('Api-Version', apiVersion);
+    response.setHeader('Docker-Experimental', 'false');
     response.setHeader('Ostype', 'linux');
     response.setHeader('Server', `Skein/${this.#engine.version.version} (linux)`);
     try {
       admit(request.headers);
+      if (request.method === 'OPTIONS') return void response.end();
       const target = parseTarget(request.url ?? '/');
       const body = new RequestBody(request.headers, source);
       const { route, parameters } = this.#router.find(request.method ?? 'GET', target.path);
+      if (route.method === 'POST' && formPath.test(target.path))
+        for (const [name, value] of await body.form()) target.query.set(name, value);
       const call: Call = {
         ...target,
         method: route.method,
@@ -223,12 +242,10 @@ class Dispatcher {
   ): Promise<void> {
     switch (reply.kind) {
       case 'json':
-        response.writeHead(reply.status, { 'Content-Type': 'application/json', ...reply.headers });
-        response.end(`${stringify(reply.value)}\n`);
+        sendWhole(response, reply.status, 'application/json', `${stringify(reply.value)}\n`, reply.headers);
         return;
       case 'text':
-        response.writeHead(reply.status, { 'Content-Type': 'text/plain; charset=utf-8', ...reply.headers });
-        response.end(reply.text);
+        sendWhole(response, reply.status, 'text/plain; charset=utf-8', reply.text, reply.headers);
         return;
       case 'empty':
         response.writeHead(reply.status, reply.headers);
@@ -242,18 +259,16 @@ class Dispatcher {
         });
         return;
       case 'hijack':
-        if (upgrade !== undefined) {
-          await this.#hijack(reply, response, signal, upgrade);
-          return;
-        }
-        break;
+        if (upgrade === undefined) throw new Error(`no session is expected at ${response.req.url}`);
+        await this.#hijack(reply, response, signal, upgrade);
+        return;
     }
-    // Nothing else reads this connection, so read it here to notice when the client hangs up.
-    upgrade?.socket.once('end', () => response.destroy()).resume();
-    response.writeHead(200, { 'Content-Type': reply.contentType, ...(reply.kind === 'stream' && reply.headers) });
+    response.writeHead(200, { 'Content-Type': reply.contentType, ...reply.headers });
     response.flushHeaders();
     await this.#reportFailure(reply.write(response, signal), reply.failure, response, signal);
-    response.end();
+    // An answer that was cut short must not look complete.
+    if (signal.aborted && response.req.socket.readableEnded) response.destroy();
+    else response.end();
   }
 
   /** The status has been sent, so an error after that can only be reported within the stream. */
@@ -279,9 +294,11 @@ class Dispatcher {
     { socket, rest }: { socket: Socket; rest: Buffer },
   ): Promise<void> {
     response.detachSocket(socket);
-    socket.write(
-      `HTTP/1.1 101 UPGRADED\r\nContent-Type: ${reply.contentType}\r\nConnection: Upgrade\r\nUpgrade: tcp\r\nApi-Version: ${apiVersion}\r\nOstype: linux\r\n\r\n`,
-    );
+    const begin =
+      response.req.headers.upgrade === undefined
+        ? `200 OK\r\nContent-Type: ${rawStream}\r\nConnection: close`
+        : `101 UPGRADED\r\nContent-Type: ${reply.contentType}\r\nConnection: Upgrade\r\nUpgrade: tcp`;
+    socket.write(`HTTP/1.1 ${begin}\r\nApi-Version: ${apiVersion}\r\nOstype: linux\r\n\r\n`);
     if (rest.length > 0) socket.unshift(rest);
     try {
       await this.#reportFailure(reply.session(socket, signal), reply.failure, socket, signal);
@@ -312,9 +329,25 @@ class Dispatcher {
       response.writeHead(status).end();
       return;
     }
-    response.writeHead(status, { 'Content-Type': 'application/json', ...notLeaderHeader(error) });
-    response.end(`${stringify({ message: errorText(error) })}\n`);
+    sendWhole(
+      response,
+      status,
+      'application/json',
+      `${stringify({ message: errorText(error) })}\n`,
+      notLeaderHeader(error),
+    );
   }
+}
+
+/** Sends a body with its length, so that simple clients need not decode chunks. */
+function sendWhole(
+  response: ServerResponse,
+  status: number,
+  type: string,
+  body: string,
+  headers?: Record<string, string>,
+): void {
+  response.writeHead(status, { 'Content-Type': type, 'Content-Length': Buffer.byteLength(body), ...headers }).end(body);
 }
 
 /** @returns the headers without those that concern a single connection (RFC 9110, 7.6.1). */
@@ -327,10 +360,12 @@ function endToEnd({
   return headers;
 }
 
-/**
- * @param code of an error from Node's HTTP parser. Go's clients silently close an idle connection that receives 408.
- */
-function clientErrorStatus(code: string | undefined): number {
-  if (code === 'ERR_HTTP_REQUEST_TIMEOUT') return 408;
-  return code === 'HPE_HEADER_OVERFLOW' ? 431 : 400;
+/** @returns the answer to an error of Node's HTTP parser. Go's clients silently close an idle connection that receives 408. */
+function clientErrorAnswer({ code, message }: NodeJS.ErrnoException): string {
+  const [status, why] =
+    code === 'HPE_HEADER_OVERFLOW'
+      ? [431, 'the URL and the headers are larger than 1 MB: send long values in the body']
+      : [code === 'ERR_HTTP_REQUEST_TIMEOUT' ? 408 : 400, message];
+  const headers = 'Content-Type: application/json\r\nConnection: close';
+  return `HTTP/1.1 ${status} ${STATUS_CODES[status]}\r\n${headers}\r\n\r\n${stringify({ message: why })}\n`;
 }

@@ -29,11 +29,11 @@ export function frame(name: StreamName, chunk: Uint8Array): Buffer {
 }
 
 /**
- * @param name `systemerr` ends the client's reading with this error; `stderr` shows it as output of the process.
+ * @param name `systemerr` ends the client's reading with this error; `stdout` shows it as output of the process.
  * @returns a function that words an error for a stream of output that has already begun.
  */
 export function outputFailure(
-  name: 'stderr' | 'systemerr',
+  name: 'stdout' | 'systemerr',
   { isRaw, prefix = '' }: { isRaw: boolean; prefix?: string },
 ): (error: unknown) => Buffer {
   return (error) => {

@@ -169,7 +169,7 @@ export interface Call {
 /** Writes the body of a streamed answer. Must return soon after `signal` aborts. */
 export type StreamWriter = (response: ServerResponse, signal: AbortSignal) => Promise<void>;
 
-/** Uses a connection that has left HTTP, after `101 UPGRADED`. */
+/** Uses a connection that has left HTTP. */
 export type RawSession = (connection: Duplex, signal: AbortSignal) => Promise<void>;
 
 export type Reply =
@@ -190,12 +190,11 @@ export type Reply =
       readonly write: StreamWriter;
       readonly failure?: StreamFailure;
     }
-  /** `session` takes over if the client asked for an upgrade; else `write` sends an ordinary body, without input. */
+  /** Only for the paths that sessions.ts names. */
   | {
       readonly kind: 'hijack';
       readonly contentType: string;
       readonly session: RawSession;
-      readonly write: StreamWriter;
       readonly failure: StreamFailure;
     };
 

@@ -29,6 +29,7 @@ const recordOn = (networks: PlainRecord['networks']): PlainRecord => ({
 test('the name and the ID of the default network mean the same network, even before it exists', async (t) => {
   const register = openRegister(t);
   const connections = new Connections({
+    announce: () => undefined,
     register,
     network: {
       nodeNetworks: () => [],
@@ -61,6 +62,7 @@ test("a running container is disconnected from the swarm's networks, and stays o
   const updates: string[][] = [];
   const released: string[] = [];
   const connections = new Connections({
+    announce: () => undefined,
     register: openRegister(t),
     network: { nodeNetworks: () => [], canonicalNetwork: (target) => target, isUp: () => true },
     networking: { release: ({ networkName }) => released.push(networkName) },

@@ -2,6 +2,7 @@
 import { SkeinError } from '../common/index.ts';
 import { type ContainerNetwork, defaultNetworkName } from '../sandbox/index.ts';
 import type { EndpointRequest } from '../sandbox/types.ts';
+import type { Announce } from './network-events.ts';
 import type { Networking } from './networking.ts';
 import type { NetworkMode, NetworkRecord, PlainRecord } from './record.ts';
 import type { Register } from './register.ts';
@@ -11,6 +12,7 @@ import type { PlainContainerCreate } from './types.ts';
 interface ConnectionParts {
   readonly register: Register;
   readonly networking: Pick<Networking, 'release'>;
+  readonly announce: Announce;
   readonly starter: Pick<Starter, 'updateNetwork'>;
   readonly network: Pick<ContainerNetwork, 'nodeNetworks' | 'canonicalNetwork' | 'isUp'>;
 }
@@ -45,6 +47,7 @@ export class Connections {
         await this.#leave(record, [added]);
         throw error;
       }
+      this.#parts.announce('connect', record, [added]);
     });
   }
 
@@ -56,6 +59,7 @@ export class Connections {
       const found = record.networks.find((each) => isOn(each, network));
       if (!found) throw new SkeinError('PermissionDenied', `container ${id} is not connected to network ${network}`);
       await this.#leave(record, [found]);
+      this.#parts.announce('disconnect', record, [found]);
     });
   }
 

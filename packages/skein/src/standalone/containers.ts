@@ -7,11 +7,13 @@ import {
   newHexId,
   SkeinError,
 } from '../common/index.ts';
-import type { ContainerInspect, ContainerRuntime, RestartPolicy } from '../container/types.ts';
+import { signalNumber } from '../container/index.ts';
+import type { ContainerInspect, ContainerRuntime, HostConfig } from '../container/types.ts';
 import type { ContainerNetwork } from '../sandbox/index.ts';
 import type { EndpointRequest } from '../sandbox/types.ts';
 import { AttachmentSweep } from './attachment-sweep.ts';
 import { Connections, networksOf } from './connections.ts';
+import { type Announce, announcer, type NetworkEventParts } from './network-events.ts';
 import { Networking } from './networking.ts';
 import { Reconnector } from './reconnector.ts';
 import type { NetworkMode, PlainRecord } from './record.ts';
@@ -21,7 +23,7 @@ import { Restarter } from './restarter.ts';
 import { Starter } from './starter.ts';
 import type { LocalContainers, NetworkAttacher, PlainContainerCreate, PlainNetworking } from './types.ts';
 
-export interface LocalContainersOptions {
+export interface LocalContainersOptions extends NetworkEventParts {
   /** Folder for the containers' records. */
   readonly stateDirectory: string;
   readonly runtime: ContainerRuntime;
@@ -46,6 +48,9 @@ class PlainContainers implements LocalContainers {
   readonly #reconnector: Reconnector;
   readonly #connections: Connections;
   readonly #sweep: AttachmentSweep;
+  readonly #announce: Announce;
+  /** Exits after which the network is still to be released. BOUNDED by the containers of this host. */
+  readonly #exits = new Map<string, PromiseWithResolvers<void>>();
   readonly #unsubscribe: () => void;
   /** Containers that are restarting: `--rm` does not remove them. BOUNDED by the current calls. */
   readonly #kept = new Set<string>();
@@ -56,12 +61,15 @@ class PlainContainers implements LocalContainers {
     const { stateDirectory, events, logger } = options;
     const register = new Register(standaloneRecords(stateDirectory).directory, logger);
     const networking = new Networking({ ...options, save: (record) => register.save(record) });
+    const announce = announcer(options);
+    this.#announce = announce;
     this.#register = register;
     this.#networking = networking;
-    this.#starter = new Starter({ ...options, networking, forget: (record) => this.#forget(record) });
+    this.#starter = new Starter({ ...options, networking, announce, forget: (record) => this.#forget(record) });
     this.#restarter = new Restarter({ ...options, register, start: (record) => this.#starter.start(record) });
     this.#reconnector = new Reconnector({ ...options, register, starter: this.#starter });
-    this.#connections = new Connections({ ...options, register, networking, starter: this.#starter });
+    this.#connections = new Connections({ ...options, register, networking, announce, starter: this.#starter });
+    options.runtime.beforeExit((id, exitCode) => this.#beforeExit(id, exitCode));
     this.#unsubscribe = events.subscribe((event) => this.#take(event));
     this.#sweep = new AttachmentSweep({
       held: () => options.attacher.held(),
@@ -151,46 +159,50 @@ class PlainContainers implements LocalContainers {
   start(id: string): Promise<void> {
     const record = this.#register.get(id);
     return this.#register.inOrder(id, async () => {
+      const { runtime } = this.#options;
+      const { State, RestartCount } = await runtime.inspect(id);
+      if (State.Restarting) throw new SkeinError('NotModified', `Container ${id} is already running`);
       this.#restarter.cancel(id);
       record.stopped = false;
       this.#register.save(record);
+      // A start by the user gives the restart policy all of its attempts again.
+      if (!State.Running && RestartCount > 0) await runtime.setRestarting(id, false, 0);
       await this.#starter.start(record);
     });
   }
 
   stop(id: string, options: { timeout?: number; signal?: string }): Promise<void> {
-    const record = this.#register.get(id);
-    record.stopped = true;
-    this.#register.save(record);
-    return this.#unlessRestarting(record, () => this.#options.runtime.stop(id, options));
+    return this.#end(this.#register.get(id), () => this.#options.runtime.stop(id, options));
   }
 
-  kill(id: string, signal: string): Promise<void> {
+  async kill(id: string, signal: string): Promise<void> {
     const record = this.#register.get(id);
+    const { runtime } = this.#options;
+    const { StopSignal } = (await runtime.inspect(id)).Config;
+    const number = signalNumber(signal || 'KILL');
     // As in Docker, the restart policy ignores containers that their user kills.
-    record.stopped ||= ['9', 'KILL', 'SIGKILL', '15', 'TERM', 'SIGTERM', ''].includes(signal.toUpperCase());
-    this.#register.save(record);
-    return this.#unlessRestarting(record, () => this.#options.runtime.kill(id, signal));
+    const ends = ['KILL', 'TERM', String(StopSignal ?? 'TERM')].some((name) => signalNumber(name) === number);
+    if (ends || runtime.state(id).Restarting) await this.#end(record, () => runtime.kill(id, signal));
+    else await runtime.kill(id, signal);
+  }
+
+  async released(id?: string): Promise<void> {
+    const exits = id === undefined ? [...this.#exits.values()] : [this.#exits.get(id)];
+    await Promise.all(exits.map((exit) => exit?.promise));
   }
 
   async restart(id: string, options: { timeout?: number; signal?: string }): Promise<void> {
     const record = this.#register.get(id);
-    const { runtime, events } = this.#options;
-    record.stopped = true;
+    const { runtime } = this.#options;
     this.#kept.add(id);
     try {
-      await this.#unlessRestarting(record, async () => {
-        const { State } = await runtime.inspect(id);
-        if (State.Running) await runtime.stop(id, options);
-      });
+      await this.#end(record, () => runtime.stop(id, options)).catch(unlessCode('NotModified'));
       await this.#register.settled(id);
     } finally {
       this.#kept.delete(id);
     }
-    await this.start(id);
-    const { Labels, Image } = (await runtime.inspect(id)).Config;
-    const actor = { id, attributes: { ...Labels, image: Image, name: record.name } };
-    events.publish({ type: 'container', action: 'restart', actor, scope: 'local' });
+    await this.start(id).catch(unlessCode('NotModified'));
+    runtime.publish(id, 'restart');
   }
 
   async rename(id: string, name: string): Promise<void> {
@@ -213,9 +225,10 @@ class PlainContainers implements LocalContainers {
     this.#restarter.cancel(id);
   }
 
-  async setRestartPolicy(id: string, policy: RestartPolicy): Promise<void> {
-    await this.#options.runtime.update(id, { RestartPolicy: policy });
-    if (policy.Name === '' || policy.Name === 'no') this.#restarter.cancel(id);
+  async update(id: string, change: Partial<HostConfig>): Promise<void> {
+    const record = this.#register.get(id);
+    await this.#options.runtime.update(id, change);
+    if (change.RestartPolicy?.Name === 'no') await this.#register.inOrder(id, () => this.#callOffRestart(record));
   }
 
   networking(id: string): PlainNetworking | undefined {
@@ -246,6 +259,7 @@ class PlainContainers implements LocalContainers {
   async [Symbol.asyncDispose](): Promise<void> {
     this.#closed = true;
     this.#unsubscribe();
+    for (const exit of this.#exits.values()) exit.resolve();
     this.#sweep[Symbol.dispose]();
     this.#restarter[Symbol.dispose]();
     this.#reconnector[Symbol.dispose]();
@@ -293,14 +307,23 @@ class PlainContainers implements LocalContainers {
     });
   }
 
+  /** @returns whether the container will be restarted, so that clients never see it as exited. */
+  #beforeExit(id: string, exitCode: number): boolean {
+    const record = this.#register.find(id);
+    if (!record || this.#closed) return false;
+    if (!this.#exits.has(id)) this.#exits.set(id, Promise.withResolvers());
+    this.#announce('disconnect', record);
+    const { policy, count } = this.#options.runtime.restartsOf(id);
+    return restarts(policy, exitCode, count, record.stopped, false);
+  }
+
   /** Handles the end of a container, whatever ended it. */
-  #take({ type, action, actor }: EngineEvent): void {
+  #take({ type, action, actor: { id } }: EngineEvent): void {
     if (type !== 'container' || action !== 'die') return;
-    const record = this.#register.find(actor.id);
+    const record = this.#register.find(id);
     if (!record || this.#closed) return;
-    const exitCode = Number(actor.attributes.exitCode);
     this.#register
-      .inOrder(actor.id, () => this.#ended(record, exitCode))
+      .inOrder(id, () => this.#ended(record))
       .catch((error: unknown) => {
         this.#options.logger.error(
           { container: record.name, error: errorText(error) },
@@ -309,41 +332,59 @@ class PlainContainers implements LocalContainers {
       });
   }
 
-  async #ended(record: PlainRecord, exitCode: number): Promise<void> {
+  async #ended(record: PlainRecord): Promise<void> {
     const id = record.containerId;
     const { runtime } = this.#options;
-    if (this.#register.find(id) === undefined) return;
     const container = await runtime.inspect(id).catch(() => undefined);
-    if (container?.State.Running) return;
-    const hostConfig = container?.given.hostConfig;
-    const count = container?.RestartCount ?? 0;
-    if (container && restarts(hostConfig?.RestartPolicy, exitCode, count, record.stopped, false)) {
-      await this.#restarter.schedule(
-        record,
-        count,
-        Date.parse(container.State.FinishedAt) - Date.parse(container.State.StartedAt),
-      );
-      return;
+    try {
+      if (this.#register.find(id) === undefined || container?.State.Running) return;
+      if (container?.State.Restarting) {
+        const ranMs = Date.parse(container.State.FinishedAt) - Date.parse(container.State.StartedAt);
+        return await this.#restarter.schedule(record, container.RestartCount, ranMs);
+      }
+      await this.#networking.down(record);
+    } finally {
+      this.#exits.get(id)?.resolve();
+      this.#exits.delete(id);
     }
-    await this.#networking.down(record);
-    if (!container || !hostConfig?.AutoRemove || this.#kept.has(id)) return;
-    await runtime.remove(id, { force: true, volumes: true });
+    if (!container?.given.hostConfig.AutoRemove || this.#kept.has(id)) return;
+    // A client may have removed it as well.
+    await runtime.remove(id, { force: true, volumes: true }).catch(unlessCode('NotFound'));
     this.#forget(record);
   }
 
-  /** Runs the action, unless the container waits for its restart: then it only cancels that. */
-  async #unlessRestarting(record: PlainRecord, action: () => Promise<void>): Promise<void> {
+  /** Ends a container for its user: by `action`, or by calling off the restart that it waits for. */
+  async #end(record: PlainRecord, action: () => Promise<void>): Promise<void> {
     const id = record.containerId;
-    if (!this.#restarter.cancel(id)) return action();
-    await this.#register.inOrder(id, async () => {
-      const { RestartCount } = await this.#options.runtime.inspect(id);
-      await this.#networking.down(record);
-      await this.#options.runtime.setRestarting(id, false, RestartCount);
-    });
+    const { runtime } = this.#options;
+    const { Running, Restarting } = runtime.state(id);
+    record.stopped = true;
+    // A start may be in progress.
+    if (!Running) await this.#register.inOrder(id, () => this.#callOffRestart(record));
+    if (this.#register.find(id) === undefined) return;
+    record.stopped = true;
+    this.#register.save(record);
+    if (runtime.state(id).Running || !Restarting) await action();
+    await this.released(id);
+  }
+
+  async #callOffRestart(record: PlainRecord): Promise<void> {
+    const id = record.containerId;
+    const { runtime } = this.#options;
+    this.#restarter.cancel(id);
+    if (this.#register.find(id) === undefined || !runtime.state(id).Restarting) return;
+    await this.#networking.down(record);
+    await runtime.setRestarting(id, false, runtime.restartsOf(id).count);
   }
 
   #forget(record: PlainRecord): void {
     this.#register.delete(record);
     this.#restarter.cancel(record.containerId);
   }
+}
+
+function unlessCode(code: SkeinError['code']): (error: unknown) => void {
+  return (error) => {
+    if (!(error instanceof SkeinError && error.code === code)) throw error;
+  };
 }

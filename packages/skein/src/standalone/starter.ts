@@ -2,6 +2,7 @@
 import { SkeinError } from '../common/index.ts';
 import type { ContainerRuntime } from '../container/types.ts';
 import type { ContainerNetwork } from '../sandbox/index.ts';
+import type { Announce } from './network-events.ts';
 import type { Networking } from './networking.ts';
 import type { PlainRecord } from './record.ts';
 
@@ -9,6 +10,7 @@ interface StarterParts {
   readonly runtime: ContainerRuntime;
   readonly network: Pick<ContainerNetwork, 'publish'>;
   readonly networking: Networking;
+  readonly announce: Announce;
   readonly forget: (record: PlainRecord) => void;
 }
 
@@ -21,18 +23,22 @@ export class Starter {
 
   /** Cleans up if the start fails. @throws SkeinError NotModified if the container is already running. */
   async start(record: PlainRecord): Promise<void> {
-    const { runtime, network, networking } = this.#parts;
+    const { runtime, network, networking, announce } = this.#parts;
     const id = record.containerId;
     const container = await runtime.inspect(id);
     if (container.State.Paused) {
       throw new SkeinError('Conflict', 'cannot start a paused container, try unpause instead');
     }
     if (container.State.Running) throw new SkeinError('NotModified', `Container ${id} is already running`);
+    let isConnected = false;
     try {
       await runtime.setNetwork(id, await networking.up(record, container));
+      isConnected = true;
+      announce('connect', record);
       await runtime.start(id);
     } catch (error) {
       await networking.down(record);
+      if (isConnected) announce('disconnect', record);
       // As in dockerd: a client that waits for the removal of such a container would wait forever.
       if (container.given.hostConfig.AutoRemove) {
         await runtime.remove(id, { force: true, volumes: true });

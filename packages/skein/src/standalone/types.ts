@@ -54,8 +54,10 @@ export interface LocalContainers extends AsyncDisposable {
   restart(id: string, options: { timeout?: number; signal?: string }): Promise<void>;
   rename(id: string, name: string): Promise<void>;
   remove(id: string, options: { force: boolean; volumes: boolean }): Promise<void>;
-  /** The new policy applies immediately. */
-  setRestartPolicy(id: string, policy: { Name: string; MaximumRetryCount: number }): Promise<void>;
+  /** Changes limits and the restart policy. They apply immediately. */
+  update(id: string, change: Partial<HostConfig>): Promise<void>;
+  /** Resolves when a container that has exited, or each one, has released its addresses and ports. Accepts any ID. */
+  released(id?: string): Promise<void>;
   networking(id: string): PlainNetworking | undefined;
   /** @param network name or ID of a bridge or an attachable network. */
   connect(id: string, network: string, request: EndpointRequest): Promise<void>;

@@ -11,9 +11,12 @@ import type { Turns, Worker } from './turns.ts';
 
 type StreamName = 'stdout' | 'stderr';
 /**
- * An attached client that reads nothing for this long is disconnected, because the process waits for it. In milliseconds.
+ * A client that attached to a running process and reads nothing for this long is disconnected, because the process waits for
+ * it. In milliseconds.
  */
 const slowReaderMs = 10_000;
+/** Output that is kept for a slow client after the process has exited, in bytes. Its pipes hold less. */
+const lastOutputBytes = 4 * 1024 * 1024;
 /** Output that is logged in one turn on the event loop, in bytes. It takes some 2 ms if every byte is a line end. */
 const sliceBytes = maximumLineBytes;
 
@@ -22,6 +25,14 @@ export interface AttachedClient {
   readonly stdin: PassThrough | undefined;
   readonly stdout: PassThrough;
   readonly stderr: PassThrough | undefined;
+  /** The process waits for this client however slowly it reads, as in `docker run … | less`. */
+  readonly isOwner?: boolean;
+}
+
+interface Reading {
+  /** Aborts when the client has gone. */
+  readonly gone: AbortSignal;
+  readonly isOwner: boolean;
 }
 
 interface OutputOptions {
@@ -47,14 +58,15 @@ export class ProcessOutput {
   readonly #log: LogFile | undefined;
   readonly #turns: Turns;
   readonly #attributes: Readonly<Record<string, string>>;
-  /** Clients, with a signal that aborts when the client has gone. BOUNDED by the API's connections. */
-  readonly #attached: Record<StreamName, Map<PassThrough, AbortSignal>> = { stdout: new Map(), stderr: new Map() };
+  /** BOUNDED by the API's connections. */
+  readonly #attached: Record<StreamName, Map<PassThrough, Reading>> = { stdout: new Map(), stderr: new Map() };
   readonly #logger: Logger;
   /** Both streams of a container share its turns. */
   readonly #worker: Worker = { usedMs: 0 };
   /** Output that was read from the pipes but not handled when they were closed. */
   readonly #unread: Record<StreamName, Buffer[]> = { stdout: [], stderr: [] };
   readonly #closed = new AbortController();
+  readonly #exited = new AbortController();
   readonly #maximumBufferBytes: number | undefined;
   readonly #dropped: () => void;
   #isLogBroken = false;
@@ -109,7 +121,7 @@ export class ProcessOutput {
       for (const lines of splitter.push(chunk.subarray(start, start + sliceBytes))) await this.#write(name, lines);
     }
     this.#bytes += chunk.length;
-    await Promise.all([...this.#attached[name]].map(([reader, gone]) => this.#give(name, reader, gone, chunk)));
+    await Promise.all([...this.#attached[name]].map(([reader, how]) => this.#give(name, reader, how, chunk)));
   }
 
   async #write(stream: StreamName, line: Buffer): Promise<void> {
@@ -124,16 +136,22 @@ export class ProcessOutput {
   }
 
   /** Passes a chunk to a client and waits until it can take more. Drops a client that has gone or is too slow. */
-  async #give(name: StreamName, reader: PassThrough, gone: AbortSignal, chunk: Buffer): Promise<void> {
+  async #give(name: StreamName, reader: PassThrough, { gone, isOwner }: Reading, chunk: Buffer): Promise<void> {
     if (!gone.aborted && reader.write(chunk)) return;
-    const closed = this.#closed.signal;
+    const over = [this.#closed.signal, this.#exited.signal];
+    const patience = isOwner ? [] : [AbortSignal.timeout(slowReaderMs)];
     try {
-      await once(reader, 'drain', { signal: AbortSignal.any([gone, closed, AbortSignal.timeout(slowReaderMs)]) });
+      await once(reader, 'drain', { signal: AbortSignal.any([gone, ...over, ...patience]) });
     } catch {
-      if (closed.aborted && !gone.aborted) return;
+      if (over.some(({ aborted }) => aborted) && !gone.aborted && reader.writableLength < lastOutputBytes) return;
       this.#attached[name].delete(reader);
       reader.destroy();
     }
+  }
+
+  /** Reads the rest of the output without waiting for slow clients. They get it later. */
+  exited(): void {
+    this.#exited.abort();
   }
 
   /** Sends the output to a client from now on. */
@@ -143,7 +161,7 @@ export class ProcessOutput {
       if (reader === undefined) continue;
       const gone = new AbortController();
       reader.once('close', () => gone.abort());
-      this.#attached[name].set(reader, gone.signal);
+      this.#attached[name].set(reader, { gone: gone.signal, isOwner: client.isOwner ?? false });
     }
   }
 

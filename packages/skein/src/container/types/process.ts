@@ -66,15 +66,12 @@ export interface ExecInspect {
 }
 
 export interface Execs {
-  /** @throws SkeinError NotFound (`No such container: X`), Conflict (`Container X is not running`). */
+  /** @throws SkeinError NotFound (`No such container: X`), Conflict (`container X is not running`). */
   create(containerId: string, spec: ExecCreate): Promise<string>;
   /** Starts it attached. The streams end with the process. */
   start(execId: string, size?: TerminalSize): Promise<ProcessStreams>;
   startDetached(execId: string, size?: TerminalSize): Promise<void>;
-  /**
-   * Waits for the exit code after the output has ended, because clients ask for it at once. A process that closed its output
-   * but keeps running is waited for 2 s; if its container is gone, this returns at once. @param execId in full.
-   */
+  /** Waits for the exit code. Returns at once if the container is gone. @param execId in full. */
   waitForExit(execId: string, signal: AbortSignal): Promise<void>;
   resize(execId: string, size: TerminalSize): Promise<void>;
   /** @throws SkeinError NotFound `No such exec instance: X`. */

@@ -1,5 +1,5 @@
 /** The containers of this host. */
-import type { ContainerCreate, HostConfig } from './config.ts';
+import type { ContainerCreate, HostConfig, RestartPolicy } from './config.ts';
 import type { ContainerFiles, Volumes } from './files.ts';
 import type { CommitOptions, Images } from './images.ts';
 import type { ContainerInspect, ContainerState, ContainerStats } from './inspect.ts';
@@ -56,6 +56,8 @@ export interface ContainerRuntime extends AsyncDisposable {
   remove(id: string, options: { force: boolean; volumes?: boolean }): Promise<void>;
   /** Sets the network namespace for the next start, and replaces the files in /etc, also those of a running container. */
   setNetwork(id: string, network: { networkNamespace: string; hosts: string; resolvConf: string }): Promise<void>;
+  /** Sets the function that is called just before an exit shows. It returns whether the container will be restarted. */
+  beforeExit(handler: (id: string, exitCode: number) => boolean): void;
   /** Shows whether a stopped container is about to be restarted. @param count restarts so far. */
   setRestarting(id: string, restarting: boolean, count: number): Promise<void>;
   /** Changes the host config. Limits apply to a running container at once. */
@@ -66,6 +68,8 @@ export interface ContainerRuntime extends AsyncDisposable {
   list(): Promise<ContainerInspect[]>;
   /** @returns the state that `inspect` shows, without asking containerd. @throws SkeinError NotFound. */
   state(id: string): ContainerState;
+  /** @returns the restart policy, and the restarts so far. */
+  restartsOf(id: string): { policy: RestartPolicy | undefined; count: number };
   /** @returns the running containers. */
   running(): RunningContainer[];
   /** Resolves with the exit code. */
@@ -76,8 +80,8 @@ export interface ContainerRuntime extends AsyncDisposable {
    * stopped, the streams of its next run.
    */
   attach(id: string, options: { stdin: boolean }): Promise<ProcessStreams>;
-  /** Publishes that a client left a terminal. @param execId '' for that of the main process. */
-  detached(id: string, execId: string): void;
+  /** Publishes an event of the container, unless it is gone. */
+  publish(id: string, action: string, attributes?: Record<string, string>): void;
   resize(id: string, size: TerminalSize): Promise<void>;
   /** @returns undefined while it is not running. */
   stats(id: string): Promise<ContainerStats | undefined>;

@@ -40,15 +40,20 @@ export function refuseConflicts(body: Body): void {
   ];
   const found = conflicts.find(([isConflict]) => isConflict);
   if (found !== undefined) throw invalid(`conflicting options: ${found[1]}`);
-  const { Name, MaximumRetryCount } = host.RestartPolicy;
+  checkRestartPolicy(host.RestartPolicy);
+  if (host.AutoRemove && !['', 'no'].includes(host.RestartPolicy.Name))
+    throw invalid("can't create 'AutoRemove' container with restart policy");
+}
+
+/** @throws SkeinError InvalidArgument in dockerd's words. */
+export function checkRestartPolicy({ Name, MaximumRetryCount }: Host['RestartPolicy']): void {
   if (!['', 'no', 'always', 'unless-stopped', 'on-failure'].includes(Name))
     throw invalid(
       `invalid restart policy: unknown policy '${Name}'; use one of 'no', 'always', 'on-failure', or 'unless-stopped'`,
     );
-  if (host.AutoRemove && !['', 'no'].includes(Name))
-    throw invalid("can't create 'AutoRemove' container with restart policy");
   if (MaximumRetryCount > 0 && Name !== 'on-failure')
     throw invalid("invalid restart policy: maximum retry count can only be used with 'on-failure'");
+  if (MaximumRetryCount < 0) throw invalid('invalid restart policy: maximum retry count cannot be negative');
 }
 
 /** Addresses and names need a network that gives them (moby daemon/container_operations.go: validateNetworkingConfig). */

@@ -1,12 +1,14 @@
 /** /containers: list, inspect, create, start, stop and other actions. */
 import type { Writable } from 'node:stream';
 import { loadExisting, SkeinError } from '../../common/index.ts';
+import { signalNumber } from '../../container/index.ts';
 import type { LogEntry, WaitCondition } from '../../container/types.ts';
 import { rejectUnsupportedFields } from '../compatibility/reject.ts';
 import { containerCreateBody } from '../convert/container-body.ts';
+import { checkRestartPolicy } from '../convert/container-checks.ts';
 import { plainContainer } from '../convert/container-create.ts';
 import { parseDetachKeys } from '../detach-keys.ts';
-import { invalid } from '../errors.ts';
+import { invalid, withPrefix } from '../errors.ts';
 import { parseFilters } from '../filters.ts';
 import { isObject, stringify } from '../json.ts';
 import { flagParameter, numberParameter, pathParameter } from '../parameters.ts';
@@ -17,7 +19,7 @@ import { frame, outputFailure, outputType, write } from '../streams.ts';
 import type { Call, Engine, Reply, Route } from '../types.ts';
 import { containerDetails, containerSummary } from '../views/container.ts';
 import { containerFilters, selectContainers } from '../views/container-filters.ts';
-import { joinOutput, joinSession } from './session.ts';
+import { joinSession } from './session.ts';
 
 /** The arguments with which `docker top` calls ps by default. */
 const defaultPsArguments = '-ef';
@@ -47,15 +49,12 @@ export function containerRoutes(engine: Engine): Route[] {
       return json(sized.map((container) => containerSummary(engine, container, { size })));
     }),
     post('/containers/create', (call) => createContainer(engine, call)),
-    get('/containers/:id/json', async (call) =>
-      json(
-        containerDetails(
-          engine,
-          await runtime.inspect(idOf(call), { size: flagParameter(call, 'size') }),
-          call.apiVersion,
-        ),
-      ),
-    ),
+    get('/containers/:id/json', async (call) => {
+      const id = idOf(call);
+      await local.released(id);
+      const container = await runtime.inspect(id, { size: flagParameter(call, 'size') });
+      return json(containerDetails(engine, container, call.apiVersion));
+    }),
     get('/containers/:id/top', async (call) =>
       json(await runtime.top(idOf(call), call.query.get('ps_args') || defaultPsArguments)),
     ),
@@ -65,7 +64,13 @@ export function containerRoutes(engine: Engine): Route[] {
       if (!local.isPlain(id)) throw taskContainerError(id, '--force');
       return local.restart(id, { ...timeoutOf(call), ...signalOf(call) });
     }),
-    act('kill', (id, call) => ownerOf(id).kill(id, call.query.get('signal') || 'SIGKILL')),
+    post('/containers/:id/kill', async (call) => {
+      await withPrefix(`cannot kill container: ${pathParameter(call, 'id')}`, () => {
+        const id = idOf(call);
+        return ownerOf(id).kill(id, call.query.get('signal') || 'SIGKILL');
+      });
+      return empty(204);
+    }),
     act('pause', (id) => runtime.pause(id)),
     act('unpause', (id) => runtime.unpause(id)),
     act('rename', (id, call) => {
@@ -168,8 +173,13 @@ async function update({ runtime, local }: Engine, id: string, call: Call): Promi
   if (limits.PidsLimit === 0 && call.apiVersion >= pidsLimitSince) limits.PidsLimit = -1;
   const given = Object.entries(limits).filter(([, value]) => value !== undefined && value !== 0 && value !== '');
   const changes = Object.fromEntries(given);
-  if (given.length > 0) await runtime.update(id, changes);
-  if (RestartPolicy.Name !== '') await local.setRestartPolicy(id, RestartPolicy);
+  checkRestartPolicy(RestartPolicy);
+  if ((await runtime.inspect(id)).given.hostConfig.AutoRemove && !['', 'no'].includes(RestartPolicy.Name))
+    throw new SkeinError(
+      'Unknown',
+      `Cannot update container ${id}: Restart policy cannot be updated because AutoRemove is enabled for the container`,
+    );
+  await local.update(id, { ...changes, ...(RestartPolicy.Name !== '' && { RestartPolicy }) });
   return json({ Warnings: runtime.limitWarnings(changes) });
 }
 
@@ -195,7 +205,10 @@ function timeoutOf(call: Call): { timeout?: number } {
 
 function signalOf(call: Call): { signal?: string } {
   const signal = call.query.get('signal') ?? '';
-  return signal === '' ? {} : { signal };
+  if (signal === '') return {};
+  // A stop that fails must not switch off the restart policy.
+  signalNumber(signal);
+  return { signal };
 }
 
 /** `h` and `w`, in characters. */
@@ -207,11 +220,12 @@ export function terminalSize(call: Call): { rows: number; columns: number } {
 }
 
 /** The headers are sent at once to tell the client that the wait has begun. */
-function wait({ runtime }: Engine, id: string, call: Call): Reply {
+function wait({ runtime, local }: Engine, id: string, call: Call): Reply {
   const condition = call.query.get('condition') || 'not-running';
   if (!isWaitCondition(condition)) throw invalid(`invalid condition: "${condition}"`);
   return stream('application/json', async (response, signal) => {
     const { exitCode, error } = await runtime.wait(id, condition, signal);
+    await local.released(id);
     if (signal.aborted) return;
     response.write(`${stringify({ StatusCode: exitCode, ...(error === '' ? {} : { Error: { Message: error } }) })}\n`);
   });
@@ -224,6 +238,8 @@ function isWaitCondition(word: string): word is WaitCondition {
 async function attach({ runtime }: Engine, id: string, call: Call): Promise<Reply> {
   const { Config, State } = await runtime.inspect(id);
   if (State.Paused) throw new SkeinError('Conflict', `container ${id} is paused, unpause the container before attach`);
+  if (State.Restarting)
+    throw new SkeinError('Conflict', `container ${id} is restarting, wait until the container is running`);
   const stdin = flagParameter(call, 'stdin');
   const isRaw = Config.Tty;
   const wanted = { stdout: flagParameter(call, 'stdout'), stderr: flagParameter(call, 'stderr'), tty: isRaw, isRaw };
@@ -236,14 +252,12 @@ async function attach({ runtime }: Engine, id: string, call: Call): Promise<Repl
     contentType: outputType(isRaw, call.apiVersion),
     session: async (connection, signal) => {
       await replay(past, connection, isRaw, signal);
+      runtime.publish(id, 'attach');
       if (!isLive) return;
       const streams = await runtime.attach(id, { stdin });
-      const isOver = await joinSession(streams, connection, { ...wanted, stdin, detachKeys }, signal);
-      if (!isOver && isRaw) runtime.detached(id, '');
-    },
-    write: async (response, signal) => {
-      await replay(past, response, isRaw, signal);
-      if (isLive) await joinOutput(await runtime.attach(id, { stdin: false }), response, wanted, signal);
+      const options = { ...wanted, stdin, detachKeys, keepsInput: !Config.StdinOnce };
+      const isOver = await joinSession(streams, connection, options, signal);
+      if (!isOver && isRaw) runtime.publish(id, 'detach');
     },
     failure: outputFailure('systemerr', { isRaw, prefix: 'Error attaching: ' }),
   };

@@ -10,7 +10,7 @@ import { decodeBody, goBool, goInt, goString, goStrings, goStruct } from '../sch
 import { outputFailure, outputType } from '../streams.ts';
 import type { Call, Engine, Reply, Route } from '../types.ts';
 import { terminalSize } from './containers.ts';
-import { joinOutput, joinSession } from './session.ts';
+import { joinSession } from './session.ts';
 
 /** Rows and columns. */
 const consoleSize = z.array(goInt).optional();
@@ -57,7 +57,7 @@ async function startExec(runtime: Engine['runtime'], call: Call): Promise<Reply>
   const id = pathParameter(call, 'id');
   const body = decodeBody(startBody, await call.json(), 'ExecStartRequest');
   const exec = execs.inspect(id);
-  if (exec.Running) throw new SkeinError('Conflict', `Error: Exec command ${id} is already running`);
+  if (exec.Running) throw new SkeinError('Conflict', `exec command ${id} is already running`);
   if (exec.ExitCode !== null) throw new SkeinError('Conflict', `exec command ${id} has already run`);
   // Only a client with a terminal has a size (moby api/server/router/container/exec.go).
   const size = body.Tty ? sizeOf(body.ConsoleSize) : undefined;
@@ -75,18 +75,15 @@ async function startExec(runtime: Engine['runtime'], call: Call): Promise<Reply>
     session: async (connection, signal) => {
       const streams = await execs.start(id, size);
       const options = { ...wanted, stdin: exec.OpenStdin, detachKeys };
-      if (await joinSession(streams, connection, options, signal)) await execs.waitForExit(exec.ID, signal);
-      else if (wanted.tty) runtime.detached(exec.ContainerID, exec.ID);
-    },
-    write: async (response, signal) => {
-      const streams = await execs.start(id, size);
-      // Without an upgrade the client cannot send input.
-      streams.stdin?.end();
-      await joinOutput(streams, response, wanted, signal);
-      await execs.waitForExit(exec.ID, signal);
+      if (!(await joinSession(streams, connection, options, signal))) {
+        if (wanted.tty) runtime.publish(exec.ContainerID, 'exec_detach', { execID: exec.ID });
+        return;
+      }
+      // Clients ask for the exit code when the connection ends. One without streams does not wait, as with dockerd.
+      if (wanted.stdout || wanted.stderr || exec.OpenStdin) await execs.waitForExit(exec.ID, signal);
     },
     // As in dockerd, a failed start looks like output of the command.
-    failure: outputFailure('stderr', { isRaw }),
+    failure: outputFailure('stdout', { isRaw }),
   };
 }
 

@@ -119,6 +119,7 @@ async function prune(engine: Engine, call: Call): Promise<Reply> {
   const filters = parseFilters(call.query.get('filters'), pruneFilters);
   const until = untilOf(filters);
   const deleted: string[] = [];
+  await engine.local.released();
   for (const view of networkViews(engine)) {
     const isOurs = !view.predefined && !view.configOnly && view.id !== engine.networking.gatewayNetwork()?.id;
     if (!isOurs || view.inUse || view.ingress || !isPrunable(filters, view.labels, Date.parse(view.created), until))
@@ -270,6 +271,7 @@ function managerOf({ swarm }: Engine): ReturnType<Engine['swarm']['control']> {
 }
 
 async function removeNetwork(engine: Engine, term: string, scope = ''): Promise<Reply> {
+  await engine.local.released();
   const view = findNetwork(engine, term, scope);
   if (view.predefined) {
     throw new SkeinError('PermissionDenied', `${view.name} is a pre-defined network and cannot be removed`);

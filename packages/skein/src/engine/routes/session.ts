@@ -1,5 +1,6 @@
 /** Connects a process's streams to a client, for exec and attach. */
 import type { Duplex, Writable } from 'node:stream';
+import { finished } from 'node:stream/promises';
 import type { ProcessStreams } from '../../container/types.ts';
 import { detachFilter } from '../detach-keys.ts';
 import { copyOutput } from '../streams.ts';
@@ -14,7 +15,7 @@ export interface Wanted {
 }
 
 /** Copies the output to the client until it ends or the client disconnects. */
-export async function joinOutput(
+async function joinOutput(
   streams: ProcessStreams,
   target: Writable,
   { stdout, stderr, isRaw }: Wanted,
@@ -34,12 +35,13 @@ export async function joinOutput(
  * Copies both ways. The client's data goes to the process's input, which is closed when the client closes its side or
  * disconnects. A terminal's input stays open, as its user may have detached: the docker CLI handles the detach keys
  * itself and then disconnects (moby container/stream/attach.go).
+ * @param wanted.keepsInput the process's input stays open for the next client, so the end of this one's detaches it.
  * @returns true if the output ended, false if the client left first.
  */
 export async function joinSession(
   streams: ProcessStreams,
   connection: Duplex,
-  wanted: Wanted & { readonly stdin: boolean; readonly detachKeys: Uint8Array },
+  wanted: Wanted & { readonly stdin: boolean; readonly detachKeys: Uint8Array; readonly keepsInput?: boolean },
   signal: AbortSignal,
 ): Promise<boolean> {
   const { stdin } = streams;
@@ -67,10 +69,13 @@ export async function joinSession(
         )
       : connection;
     input.pipe(stdin, { end: !wanted.tty });
-    if (wanted.tty) input.once('end', () => leave.abort());
+    if (wanted.tty || wanted.keepsInput) input.once('end', () => leave.abort());
     // The process may close its input at any time.
     stdin.on('error', () => input.unpipe(stdin));
   }
   await joinOutput(streams, connection, wanted, leave.signal);
+  // A client that only sends input stays until the process ends. An error here means that one of both has gone.
+  if (stdin !== undefined && wanted.stdin)
+    await finished(streams.stdout, { signal: leave.signal }).catch(() => undefined);
   return !leave.signal.aborted;
 }

@@ -227,7 +227,7 @@ export class FakeRuntime implements ContainerRuntime {
   async attach(): Promise<ProcessStreams> {
     return { stdin: undefined, stdout: Readable.from([Buffer.from('attached\n')]), stderr: undefined };
   }
-  detached(): void {}
+  publish(): void {}
   async resize(): Promise<void> {}
   readonly volumes: Volumes = {
     create: async ({ name }) => {
@@ -252,6 +252,8 @@ export class FakeRuntime implements ContainerRuntime {
   };
   async stats(): Promise<undefined> {}
   async setNetwork(): Promise<void> {}
+  restartsOf = () => ({ policy: undefined, count: 0 });
+  beforeExit(): void {}
   async setRestarting(): Promise<void> {}
   async update(): Promise<void> {}
   async top(): Promise<{ Titles: string[]; Processes: string[][] }> {

@@ -56,7 +56,7 @@ export async function selectContainers(
   const isNamed = await nameMatcher(filters, 'name');
   const shown = containers.filter(
     (container) =>
-      (stoppedToo || container.State.Running) &&
+      (stoppedToo || container.State.Running || container.State.Restarting) &&
       (before === undefined || Date.parse(container.Created) < before) &&
       (since === undefined || Date.parse(container.Created) > since) &&
       isNamed(container.Name, container.Name.slice(1)) &&
@@ -139,7 +139,11 @@ function containerMatches(
   return (
     matches(filters, 'id', (value) => container.Id.startsWith(value)) &&
     matches(filters, 'status', (value) => State.Status === value) &&
-    matches(filters, 'exited', (value) => !State.Running && State.ExitCode === Number(value)) &&
+    matches(
+      filters,
+      'exited',
+      (value) => ['exited', 'removing'].includes(State.Status) && State.ExitCode === Number(value),
+    ) &&
     matches(filters, 'health', (value) => (State.Health?.Status ?? 'none') === value) &&
     matches(filters, 'isolation', (value) => value === 'default' || value === '') &&
     matches(filters, 'ancestor', () => images.has(container.Image)) &&
