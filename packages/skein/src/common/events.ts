@@ -12,6 +12,7 @@ export interface EngineEvent {
 
 /** Number of past events that a late subscriber can request with `since` (moby daemon/events: eventsLimit). */
 const keptEvents = 256;
+const millisecond = 1_000_000n;
 
 /** Delivers the engine's events to all listeners and keeps the latest ones. Listeners must not throw. */
 export class EventBus {
@@ -20,7 +21,10 @@ export class EventBus {
 
   /** Publishes an event with the current time. */
   publish(event: Omit<EngineEvent, 'timeNano'>): void {
-    const stamped: EngineEvent = { ...event, timeNano: BigInt(Date.now()) * 1_000_000n };
+    const now = BigInt(Date.now()) * millisecond;
+    const last = this.#past.at(-1)?.timeNano ?? 0n;
+    // Clients resume after the time of the last event that they saw, so no two events share one.
+    const stamped: EngineEvent = { ...event, timeNano: last >= now && last < now + millisecond ? last + 1n : now };
     this.#past.push(stamped);
     if (this.#past.length > keptEvents) this.#past.shift();
     for (const listener of this.#listeners) listener(stamped);

@@ -2,28 +2,16 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { constants } from 'node:fs';
-import {
-  chmod,
-  type FileHandle,
-  lchown,
-  link,
-  lstat,
-  lutimes,
-  mkdir,
-  open,
-  readlink,
-  rm,
-  rmdir,
-  symlink,
-} from 'node:fs/promises';
+import { chmod, type FileHandle, lchown, link, lstat, lutimes, mkdir, open, symlink } from 'node:fs/promises';
 import { posix } from 'node:path';
 import type { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { extract, type Header } from 'tar-stream';
 import { SkeinError } from '../common/index.ts';
 import { decompressed } from './images/archive.ts';
-import { at, holdAt, type RootDirectory } from './root-directory.ts';
-import type { PathStat } from './types.ts';
+import { mknod } from './libc.ts';
+import { at, holdAt, type RootDirectory, removeAt } from './root-directory.ts';
+import type { PathStat, UnpackOptions } from './types.ts';
 
 /** Bits of Go's fs.FileMode, which Docker uses in JSON. */
 const goMode = {
@@ -39,23 +27,34 @@ const goMode = {
 } as const;
 const writeFlags = constants.O_WRONLY | constants.O_CREAT | constants.O_EXCL | constants.O_NOFOLLOW;
 
-/** @returns the open parent directory of a path, and its last name; '.' for the root itself. */
-async function locate(root: RootDirectory, path: string): Promise<{ parent: FileHandle; name: string }> {
-  const isDirectory = /\/\.?$/.test(path);
-  const clean = posix.normalize(`/${path}`).replace(/\/+$/, '') || '/';
-  if (clean === '/') return { parent: await root.directory('/'), name: '.' };
-  if (isDirectory) await (await root.directory(clean)).close();
-  return { parent: await root.directory(posix.dirname(clean)), name: posix.basename(clean) };
+const specialFiles = {
+  fifo: constants.S_IFIFO,
+  'character-device': constants.S_IFCHR,
+  'block-device': constants.S_IFBLK,
+} as const;
+
+type Options = Pick<UnpackOptions, 'keepKinds'> & { readonly owner?: { uid: number; gid: number } | undefined };
+
+/**
+ * A path that ends in `/` or `/.` means a directory, also behind a link (moby: PreserveTrailingDotOrSeparator).
+ * @returns an open directory, the path's name in it, and its name for the client.
+ */
+async function locate(root: RootDirectory, path: string): Promise<{ parent: FileHandle; name: string; shown: string }> {
+  const clean = posix.resolve('/', path);
+  const isInside = posix.basename(path) === '.';
+  const shown = isInside ? '.' : posix.basename(clean) || '/';
+  if (isInside || clean === '/' || path.endsWith('/')) return { parent: await root.directory(clean), name: '.', shown };
+  return { parent: await root.directory(posix.dirname(clean)), name: shown, shown };
 }
 
 /** @throws SkeinError NotFound in Docker's words. */
-export async function statPath(root: RootDirectory, containerId: string, path: string): Promise<PathStat> {
-  const { parent, name } = await locate(root, path).catch((error: unknown) => {
-    throw notFound(containerId, path, error);
+export async function statPath(root: RootDirectory, container: string, path: string): Promise<PathStat> {
+  const { parent, name, shown } = await locate(root, path).catch((error: unknown) => {
+    throw notFound(container, path, error);
   });
   try {
     const stat = await lstat(at(parent, name)).catch((error: unknown) => {
-      throw notFound(containerId, path, error);
+      throw notFound(container, path, error);
     });
     const bits = [
       stat.isDirectory() && goMode.directory,
@@ -69,25 +68,22 @@ export async function statPath(root: RootDirectory, containerId: string, path: s
       (stat.mode & 0o1000) !== 0 && goMode.sticky,
     ].reduce<number>((sum, bit) => sum + (bit === false ? 0 : bit), stat.mode & 0o777);
     return {
-      name: name === '.' ? '/' : name,
+      name: shown,
       size: stat.size,
       mode: bits,
       mtime: stat.mtime.toISOString(),
-      linkTarget: stat.isSymbolicLink() ? linkTarget(path, await readlink(at(parent, name))) : '',
+      linkTarget: stat.isSymbolicLink() ? await root.resolve(posix.resolve('/', path)) : '',
     };
   } finally {
     await parent.close();
   }
 }
 
-function linkTarget(path: string, target: string): string {
-  return target.startsWith('/') ? target : posix.join(posix.dirname(posix.normalize(`/${path}`)), target);
-}
-
-function notFound(containerId: string, path: string, error: unknown): unknown {
+/** @returns the error in Docker's words, if it is about a missing file. */
+export function notFound(container: string, path: string, error: unknown): unknown {
   const code = error instanceof SkeinError ? error.code : (error as NodeJS.ErrnoException).code;
   if (!['NotFound', 'ENOENT', 'ENOTDIR'].includes(String(code))) return error;
-  return new SkeinError('NotFound', `Could not find the file ${path} in container ${containerId}`, { cause: error });
+  return new SkeinError('NotFound', `Could not find the file ${path} in container ${container}`, { cause: error });
 }
 
 /** Archives a path, including its last name, with the host's tar. Ends early when `signal` aborts. */
@@ -97,11 +93,10 @@ export async function readArchive(
   target: (archive: Readable) => Promise<void>,
   signal: AbortSignal,
 ): Promise<void> {
-  // `dir/.` means the contents of the directory: entry names begin with `./` (moby: PreserveTrailingDotOrSeparator).
-  const isInside = path.endsWith('/.');
-  const { parent, name } = isInside ? { parent: await root.directory(path), name: '.' } : await locate(root, path);
+  const { parent, name, shown } = await locate(root, path);
   try {
-    const words = ['--numeric-owner', '-C', '/proc/self/fd/3', '-cf', '-', '--', name];
+    const rename = name === '.' && shown !== '/' ? [`--transform=s,^\\.,${shown.replace(/[\\&,]/g, '\\$&')},S`] : [];
+    const words = ['--numeric-owner', '--no-unquote', ...rename, '-C', '/proc/self/fd/3', '-cf', '-', '--', name];
     const child = spawn('tar', words, { stdio: ['ignore', 'pipe', 'ignore', parent.fd], signal });
     const ended = once(child, 'close').catch(() => undefined);
     if (child.stdout) await target(child.stdout);
@@ -120,19 +115,44 @@ export async function writeArchive(
   root: RootDirectory,
   path: string,
   archive: Readable,
-  options: { keepKinds: boolean },
+  options: Options,
 ): Promise<void> {
-  await (await root.directory(path)).close();
+  await using _destination = await root.directory(path).catch((error: unknown) => {
+    const isFile = error instanceof SkeinError && error.message.startsWith('not a directory');
+    throw isFile ? new SkeinError('InvalidArgument', 'extraction point is not a directory', { cause: error }) : error;
+  });
   const unpack = extract();
   const feeding = pipeline(decompressed(archive), unpack).catch((error: unknown) => {
     unpack.destroy(error instanceof Error ? error : new Error(String(error)));
   });
-  const base = posix.normalize(`/${path}`);
+  const base = posix.resolve('/', path);
+  /** The directories that lead to the current entry. Each file that is added changes their times. */
+  const entered: Header[] = [];
+  const leaveAllBut = async (name: string): Promise<void> => {
+    for (let last = entered.at(-1); last && !name.startsWith(`${pathOf(base, last)}/`); last = entered.at(-1)) {
+      entered.pop();
+      await using directory = await root.directory(posix.dirname(pathOf(base, last)));
+      await setTime(at(directory, posix.basename(pathOf(base, last))), last);
+    }
+  };
   for await (const entry of unpack) {
+    const whole = pathOf(base, entry.header);
+    await leaveAllBut(whole);
+    if (entry.header.type === 'directory' && whole !== base) entered.push(entry.header);
     await writeEntry(root, base, entry.header, entry as AsyncIterable<Uint8Array>, options);
     entry.resume();
   }
   await feeding;
+  await leaveAllBut('');
+}
+
+/** @returns where an entry goes. No name leads out of `base`. */
+function pathOf(base: string, { name }: Header): string {
+  return posix.resolve(base, `.${posix.resolve('/', name)}`);
+}
+
+function setTime(place: string, { mtime = new Date() }: Header): Promise<void> {
+  return lutimes(place, mtime, mtime);
 }
 
 async function writeEntry(
@@ -140,11 +160,10 @@ async function writeEntry(
   base: string,
   header: Header,
   contents: AsyncIterable<Uint8Array>,
-  options: { keepKinds: boolean },
+  options: Options,
 ): Promise<void> {
-  const inside = posix.normalize(`/${header.name}`).replace(/\/+$/, '');
-  if (inside === '') return;
-  const whole = posix.join(base, inside);
+  const whole = pathOf(base, header);
+  if (whole === base) return;
   await using parent = await root.directory(posix.dirname(whole), { make: true });
   const place = at(parent, posix.basename(whole));
   const present = await lstat(place).catch(() => undefined);
@@ -154,16 +173,13 @@ async function writeEntry(
       const [what, other] = isDirectory ? ['directory', 'non-directory'] : ['non-directory', 'directory'];
       throw new SkeinError('InvalidArgument', `cannot overwrite ${other} "${whole}" with ${what}`);
     }
-    await (present.isDirectory() ? rmdir(place) : rm(place));
-  } else if (present && !isDirectory) {
-    await rm(place);
   }
+  if (present && !(isDirectory && present.isDirectory())) await removeAt(parent, posix.basename(whole));
   await makeEntry(root, base, place, header, contents, isDirectory && present?.isDirectory() === true);
-  await lchown(place, header.uid ?? 0, header.gid ?? 0);
-  if (header.type === 'symlink') return;
+  const { uid = 0, gid = 0 } = options.owner ?? header;
+  await lchown(place, uid, gid);
   await changeMode(parent, posix.basename(whole), header.mode ?? 0o644);
-  const time = header.mtime ?? new Date();
-  await lutimes(place, time, time);
+  await setTime(place, header);
 }
 
 /**
@@ -202,10 +218,15 @@ async function makeEntry(
       await pipeline(contents, file.createWriteStream());
       return;
     }
+    case 'fifo':
+    case 'character-device':
+    case 'block-device':
+      mknod(place, specialFiles[header.type], header.devmajor ?? 0, header.devminor ?? 0);
+      return;
     default:
       throw new SkeinError(
         'InvalidArgument',
-        `${header.name}: cannot copy a ${header.type}, only files, directories and links`,
+        `${header.name}: cannot copy a ${header.type}, only files, directories, links, pipes and devices`,
       );
   }
 }

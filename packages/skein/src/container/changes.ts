@@ -2,6 +2,7 @@
 import { type FileHandle, lstat } from 'node:fs/promises';
 import { posix } from 'node:path';
 import { SkeinError } from '../common/index.ts';
+import { isOpaque } from './libc.ts';
 import { at, entriesOf, openDirectoryAt, type RootDirectory } from './root-directory.ts';
 import type { FileChange } from './types.ts';
 
@@ -23,16 +24,22 @@ export async function layerChanges(
   mountPoints: ReadonlySet<string>,
 ): Promise<FileChange[]> {
   const changes: FileChange[] = [];
-  /** @returns whether anything below has changed. */
+  /** @param hides the directory, or one above, was removed and made again. @returns whether anything below has changed. */
   const walk = async (
     upper: FileHandle,
     lower: FileHandle | undefined,
     path: string,
     depth: number,
+    hides: boolean,
   ): Promise<boolean> => {
     if (depth > maximumDepth)
       throw new SkeinError('ResourceExhausted', `${path}: more than ${maximumDepth} directories deep`);
     let any = false;
+    for (const name of hides && lower ? await namesOf(lower, maximumChanges - changes.length) : []) {
+      if (await statAt(upper, name)) continue;
+      changes.push({ Path: posix.join(path, name), Kind: changeKind.deleted });
+      any = true;
+    }
     for (const name of await namesOf(upper, maximumChanges - changes.length)) {
       const inside = posix.join(path, name);
       const found = await statAt(upper, name);
@@ -46,7 +53,9 @@ export async function layerChanges(
       const place = changes.push({ Path: inside, Kind: isInImage ? changeKind.modified : changeKind.added }) - 1;
       await using upperChild = await openDirectoryAt(upper, name);
       await using lowerChild = lower && (await openDirectoryAt(lower, name));
-      const inner = upperChild ? await walk(upperChild, lowerChild, inside, depth + 1) : true;
+      const inner = upperChild
+        ? await walk(upperChild, lowerChild, inside, depth + 1, hides || isOpaque(at(upper, name)))
+        : true;
       const leadsToMounts = [...mountPoints].some((point) => point.startsWith(`${inside}/`));
       // A directory that contains nothing but mount points is not a change.
       if (!inner && leadsToMounts) changes.splice(place, 1);
@@ -56,7 +65,7 @@ export async function layerChanges(
   };
   await using upper = await own.directory('/');
   await using lower = await image?.directory('/');
-  await walk(upper, lower, '/', 0);
+  await walk(upper, lower, '/', 0, false);
   return changes;
 }
 

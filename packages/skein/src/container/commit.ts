@@ -1,6 +1,7 @@
 /** `docker commit`: makes an image from a container's changes. */
+import { SkeinError } from '../common/index.ts';
 import type { Container } from './container.ts';
-import { layersOf } from './container-root.ts';
+import { layersOf, mountedRootOf } from './container-root.ts';
 import type { Context } from './context.ts';
 import { type Lease, openLease, readDocument } from './images/content.ts';
 import { applyChanges } from './images/instructions.ts';
@@ -29,7 +30,7 @@ export async function commitContainer(context: Context, container: Container, op
   const processConfig = options.config ? imageFields(mergeConfig(options.config, own)) : own;
   applyChanges(processConfig, options.changes);
   await using lease = await openLease(containerd);
-  const pack = () => packChanges(context, record.id, lease);
+  const pack = () => packChanges(context, container, lease);
   const layer = await (options.pause ? container.whileFrozen(pack) : container.withState(pack));
   const isEmpty = layer.diffId === emptyLayer;
   const image = parseImageConfig(await readDocument(containerd, record.imageId));
@@ -66,9 +67,21 @@ function imageFields(config: CommitOptions['config'] & object): ImageProcessConf
   return structuredClone(Object.fromEntries(given));
 }
 
-async function packChanges(context: Context, id: string, lease: Lease): Promise<PackedLayer> {
-  const { upper, lower } = await layersOf(context, id);
-  return await packDifference(context.containerd, lease, readOnly(lower), readOnly([upper, ...lower]));
+async function packChanges(context: Context, container: Container, lease: Lease): Promise<PackedLayer> {
+  const { upper, lower } = await layersOf(context, container.id);
+  const pack = (changed: ReturnType<typeof readOnly>) =>
+    packDifference(context.containerd, lease, readOnly(lower), changed);
+  const fromLayers = () => pack(readOnly([upper, ...lower]));
+  return await container.whileRunning(async () => {
+    const { Pid } = container.state;
+    const source = await mountedRootOf(container.id);
+    if (source === undefined) return await fromLayers();
+    const layer = await pack([{ type: 'bind', source, options: ['ro', 'bind'] }]);
+    // The mount ends with the process, so containerd may have seen an empty directory.
+    if ((await mountedRootOf(container.id)) === undefined || container.state.Pid !== Pid)
+      throw new SkeinError('Conflict', `container ${container.id} ended during the commit`);
+    return layer;
+  }, fromLayers);
 }
 
 /**

@@ -4,16 +4,18 @@
  */
 import type { Readable } from 'node:stream';
 import { SkeinError } from '../common/index.ts';
-import { readArchive, statPath, writeArchive } from './archive.ts';
+import { readAccounts } from './accounts.ts';
+import { notFound, readArchive, statPath, writeArchive } from './archive.ts';
 import { layerChanges } from './changes.ts';
 import type { Container } from './container.ts';
 import { inStoppedTree } from './container-files-tree.ts';
 import { layersOf, openLayers, openRunningRoot } from './container-root.ts';
 import type { Context } from './context.ts';
 import { exportContainer } from './export.ts';
+import { resolveUser } from './oci/user.ts';
 import { RootDirectory } from './root-directory.ts';
 import type { ContainerRecord } from './state.ts';
-import type { ContainerFiles, FileChange, PathStat } from './types.ts';
+import type { ContainerFiles, FileChange, PathStat, UnpackOptions } from './types.ts';
 
 /** Mount points that the runtime creates. */
 const runtimePaths = [
@@ -31,7 +33,7 @@ export class RootFiles implements ContainerFiles {
   }
 
   async stat(id: string, path: string): Promise<PathStat> {
-    return await this.#inRoot(id, (root) => statPath(root, id, path));
+    return await this.#inRoot(id, (root) => statPath(root, this.#find(id).record.name, path));
   }
 
   async read(
@@ -40,17 +42,27 @@ export class RootFiles implements ContainerFiles {
     target: (archive: Readable) => Promise<void>,
     signal: AbortSignal,
   ): Promise<void> {
+    this.#find(id).publish('archive-path');
     await this.#inRoot(id, (root) => readArchive(root, path, target, signal));
   }
 
-  async write(id: string, path: string, archive: Readable, options: { keepKinds: boolean }): Promise<void> {
-    await this.#inRoot(id, (root) => writeArchive(root, path, archive, options)).catch((error: unknown) => {
-      throw (error as NodeJS.ErrnoException).code === 'EROFS' ? readOnly(this.#find(id).record, path, error) : error;
+  async write(id: string, path: string, archive: Readable, { keepKinds, forUser }: UnpackOptions): Promise<void> {
+    const container = this.#find(id);
+    const { User } = container.record.config;
+    await this.#inRoot(id, async (root) => {
+      const owner = forUser && User !== '' ? resolveUser(User, await readAccounts(root), []) : undefined;
+      await writeArchive(root, path, archive, { keepKinds, owner });
+    }).catch((error: unknown) => {
+      if ((error as NodeJS.ErrnoException).code === 'EROFS') throw readOnly(container.record, path, error);
+      throw notFound(container.record.name, path, error);
     });
+    container.publish('extract-to-dir');
   }
 
   async export(id: string, target: (archive: Readable) => Promise<void>, signal: AbortSignal): Promise<void> {
-    await exportContainer(this.#context, this.#find(id).id, target, signal);
+    const container = this.#find(id);
+    await exportContainer(this.#context, container, target, signal);
+    container.publish('export');
   }
 
   async changes(id: string): Promise<FileChange[]> {
@@ -69,11 +81,17 @@ export class RootFiles implements ContainerFiles {
   /** A stopped container cannot start until `action` has finished. */
   async #inRoot<T>(id: string, action: (root: RootDirectory) => Promise<T>): Promise<T> {
     const container = this.#find(id);
-    return await container.withState(async ({ Running, Pid }) => {
-      if (!Running) return await inStoppedTree(this.#context, container.record, action);
-      await using root = await openRunningRoot(id, Pid);
-      return await action(root);
-    });
+    for (;;) {
+      await using root = await container.whileRunning<RootDirectory | undefined>(
+        () => openRunningRoot(id, container.state.Pid),
+        async () => undefined,
+      );
+      if (root !== undefined) return await action(root);
+      const done = await container.withState(
+        async ({ Running }) => !Running && { result: await inStoppedTree(this.#context, container.record, action) },
+      );
+      if (done) return done.result;
+    }
   }
 }
 

@@ -3,12 +3,12 @@ import { closeSync, constants, mkdirSync, openSync, rmdirSync } from 'node:fs';
 import { type FileHandle, open, readFile } from 'node:fs/promises';
 import { dirname, join, relative } from 'node:path';
 import { newHexId, SkeinError } from '../common/index.ts';
-import { snapshotter } from './containerd/client.ts';
+import { containerdNamespace, snapshotter } from './containerd/client.ts';
 import type { Context } from './context.ts';
 import type { Mount } from './gen/types_pb.js';
 import { openLease } from './images/content.ts';
 import { attachTree, cloneTree, detachMount, mount, mountFlags } from './libc.ts';
-import { rootPlace } from './mounts.ts';
+import { mountsBelow, rootPlace } from './mounts.ts';
 import { RootDirectory } from './root-directory.ts';
 
 const directoryFlags = constants.O_RDONLY | constants.O_DIRECTORY;
@@ -56,6 +56,30 @@ export async function openRunningRoot(id: string, pid: number): Promise<RootDire
   if (cgroups.includes(id)) return root;
   await root[Symbol.asyncDispose]();
   throw ended();
+}
+
+/**
+ * @returns where containerd has mounted a container's own file system while it runs, without volumes. Overlayfs must not get
+ * its upper directory a second time.
+ */
+export async function mountedRootOf(id: string): Promise<string | undefined> {
+  return (await mountsBelow('/')).find((place) => place.endsWith(`/${containerdNamespace}/${id}/rootfs`));
+}
+
+/** Opens a container's own file system, without volumes, whether it runs or not. */
+export async function openOwnRoot(context: Context, id: string): Promise<RootDirectory> {
+  const place = await mountedRootOf(id);
+  if (place !== undefined) {
+    const tree = cloneTree(place, false);
+    try {
+      // If the container has ended meanwhile, the copy shows the empty directory below.
+      if (await mountedRootOf(id)) return await RootDirectory.open(`/proc/self/fd/${tree}`);
+    } finally {
+      closeSync(tree);
+    }
+  }
+  const { upper, lower } = await layersOf(context, id);
+  return await openLayers(context, id, [upper, ...lower]);
 }
 
 /** Opens the root of a stopped container, which must not start meanwhile. */

@@ -14,6 +14,7 @@ import { securityOptions } from './oci/security.ts';
 import {
   checkBindSources,
   discardContainer,
+  effectiveMounts,
   prepareContainer,
   removeRunDirectory,
   writeContainerFiles,
@@ -60,6 +61,7 @@ export async function createContainer(
   await context.store.save(record);
   try {
     await checkBindSources(record);
+    record.mountPoints = mountPointsOf(context, await effectiveMounts(context, record));
     await writeEtcFiles(context.store.directoryOf(spec.id), {
       hostname: config.Hostname,
       hosts: spec.hosts,
@@ -94,13 +96,20 @@ function recordOf(
     config,
     hostConfig: spec.hostConfig,
     mounts,
-    mountPoints: mounts.filter(({ unlisted }) => !unlisted).map((mount) => mountPoint(mount, context.volumeDirectory)),
+    mountPoints: mountPointsOf(context, mounts),
     anonymousVolumes: mounts.flatMap(({ anonymous, Source = '' }) => (anonymous ? [Source] : [])),
     networkNamespace: spec.networkNamespace,
     restartCount: 0,
     files: [],
     state: initialState(),
   };
+}
+
+function mountPointsOf(
+  { volumeDirectory }: Context,
+  mounts: readonly ContainerMount[],
+): ContainerRecord['mountPoints'] {
+  return mounts.filter(({ unlisted }) => !unlisted).map((mount) => mountPoint(mount, volumeDirectory));
 }
 
 /** Removes everything that belongs to a container, its record last. Safe to repeat. */

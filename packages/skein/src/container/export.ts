@@ -3,7 +3,8 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import type { Readable } from 'node:stream';
 import { SkeinError } from '../common/index.ts';
-import { layersOf, openLayers } from './container-root.ts';
+import type { Container } from './container.ts';
+import { openOwnRoot } from './container-root.ts';
 import type { Context } from './context.ts';
 
 /** Exit codes of tar(1). Files that change or vanish meanwhile are not an error: a running container may be exported. */
@@ -12,12 +13,13 @@ const filesChanged = 1;
 /** Passes the archive to `target`. Ends it early when `signal` aborts. @throws SkeinError Internal if it is incomplete. */
 export async function exportContainer(
   context: Context,
-  id: string,
+  container: Container,
   target: (archive: Readable) => Promise<void>,
   signal: AbortSignal,
 ): Promise<void> {
-  const { upper, lower } = await layersOf(context, id);
-  await using root = await openLayers(context, id, [upper, ...lower]);
+  const { id } = container;
+  const open = () => openOwnRoot(context, id);
+  await using root = await container.whileRunning(open, open);
   await using directory = await root.directory('/');
   // Names without `./`, as in dockerd's archives.
   const names = ['--transform=s,^\\./,,S', '-C', '/proc/self/fd/3', '-cf', '-', '.'];

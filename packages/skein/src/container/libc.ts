@@ -5,6 +5,8 @@ import koffi from 'koffi';
 const library = koffi.load(null);
 const functions = {
   mkfifo: library.func('int mkfifo(const char *path, uint32_t mode)'),
+  mknod: library.func('int mknod(const char *path, uint32_t mode, uint64_t device)'),
+  lgetxattr: library.func('long lgetxattr(const char *path, const char *name, void *value, size_t size)'),
   mount: library.func(
     'int mount(const char *source, const char *target, const char *type, ulong flags, const char *data)',
   ),
@@ -26,6 +28,19 @@ const noFollow = 8;
 /** @throws Error with the system's code. */
 export function mkfifo(path: string, mode: number): void {
   check(functions.mkfifo(path, mode), `mkfifo ${path}`);
+}
+
+/** @param mode with the file's type. @throws Error with the system's code. */
+export function mknod(path: string, mode: number, major: number, minor: number): void {
+  // The kernel's numbers have 12 and 20 bits (linux/kdev_t.h: new_encode_dev).
+  const device = ((minor & 0xff) | ((major & 0xfff) << 8) | ((minor & 0xfff00) << 12)) >>> 0;
+  check(functions.mknod(path, mode, device), `mknod ${path}`);
+}
+
+/** @returns whether a directory of a layer hides those below it (kernel Documentation/filesystems/overlayfs.rst). */
+export function isOpaque(path: string): boolean {
+  const value = Buffer.alloc(1);
+  return functions.lgetxattr(path, 'trusted.overlay.opaque', value, value.length) === 1 && value.toString() === 'y';
 }
 
 /** @throws Error with the system's code. */

@@ -71,7 +71,7 @@ export async function mountsBelow(path: string): Promise<string[]> {
   const lines = (await readFile('/proc/self/mountinfo', 'utf8')).split('\n');
   const places = lines.map((line) => line.split(' ')[mountPointColumn] ?? '');
   return places
-    .filter((place) => place.startsWith(`${octal(found)}/`))
+    .filter((place) => place.startsWith(join(octal(found), '/')))
     .map((place) =>
       place.replaceAll(/\\([0-7]{3})/g, (_, code: string) => String.fromCharCode(Number.parseInt(code, 8))),
     )

@@ -1,6 +1,6 @@
 /** Prepares a container for its start: files in /etc, snapshot, containerd record and specification. */
-import { chmod, chown, mkdir, rm, stat, symlink, writeFile } from 'node:fs/promises';
-import { join } from 'node:path';
+import { chmod, chown, mkdir, realpath, rm, stat, symlink, writeFile } from 'node:fs/promises';
+import { dirname, join } from 'node:path';
 import { SkeinError } from '../common/index.ts';
 import { readAccounts } from './accounts.ts';
 import { openStoppedRoot } from './container-root.ts';
@@ -18,7 +18,7 @@ import {
   sharedMemoryPlace,
   unmount,
 } from './mounts.ts';
-import { checkPropagation, rootPropagation } from './mounts-propagation.ts';
+import { checkPropagation, followingDaemon, rootPropagation } from './mounts-propagation.ts';
 import type { MountSources } from './mounts-sources.ts';
 import { givenDevices } from './oci/devices.ts';
 import { containerMounts } from './oci/mounts.ts';
@@ -147,6 +147,12 @@ export async function checkBindSources(record: ContainerRecord): Promise<void> {
   }
 }
 
+/** @returns the container's mounts with the propagation that they get on this host. Their sources must exist. */
+export async function effectiveMounts(context: Context, record: ContainerRecord): Promise<ContainerRecord['mounts']> {
+  const own = [dirname(context.volumeDirectory), context.runDirectory];
+  return await followingDaemon(record.mounts, await Promise.all(own.map((path) => realpath(path))));
+}
+
 /** Computes the OCI specification and stores it in containerd. */
 export async function writeSpec(
   context: Context,
@@ -155,7 +161,12 @@ export async function writeSpec(
   sources: MountSources,
 ): Promise<void> {
   await checkBindSources(record);
-  const spec = await buildSpec(context, record, shim.group, sources);
+  const spec = await buildSpec(
+    context,
+    { ...record, mounts: await effectiveMounts(context, record) },
+    shim.group,
+    sources,
+  );
   await context.containerd.containers.update({
     container: { id: record.id, spec: { typeUrl: specType, value: Buffer.from(JSON.stringify(spec)) } },
     updateMask: { paths: ['spec'] },

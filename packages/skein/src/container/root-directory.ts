@@ -4,7 +4,7 @@
  * container changes it at the same time.
  */
 import { constants, type Dirent } from 'node:fs';
-import { type FileHandle, mkdir, open, opendir, readlink } from 'node:fs/promises';
+import { type FileHandle, mkdir, open, opendir, readlink, rmdir, unlink } from 'node:fs/promises';
 import { posix } from 'node:path';
 import { SkeinError } from '../common/index.ts';
 
@@ -111,10 +111,7 @@ export class RootDirectory implements AsyncDisposable {
   async readText(path: string): Promise<string> {
     let target = path;
     for (let links = 0; links <= maximumSymlinks; links++) {
-      const parent = await this.directory(posix.dirname(target)).catch((error: unknown) => {
-        if (error instanceof SkeinError) return undefined;
-        throw error;
-      });
+      const parent = await this.#directoryIfAny(posix.dirname(target));
       if (parent === undefined) return '';
       await using directory = parent;
       const name = posix.basename(target);
@@ -126,9 +123,44 @@ export class RootDirectory implements AsyncDisposable {
     throw tooManyLinks(path);
   }
 
+  /** @returns the path without links. Names that do not exist stay as they are. @throws SkeinError InvalidArgument for a loop. */
+  async resolve(path: string): Promise<string> {
+    const rest = partsOf(path);
+    let resolved = '/';
+    let links = 0;
+    for (let name = rest.shift(); name !== undefined; name = rest.shift()) {
+      await using parent = await this.#directoryIfAny(resolved);
+      const target = parent && name !== '..' ? await linkAt(parent, name) : undefined;
+      if (target === undefined) {
+        resolved = posix.join(resolved, name);
+        continue;
+      }
+      if (++links > maximumSymlinks) throw tooManyLinks(path);
+      if (target.startsWith('/')) resolved = '/';
+      rest.unshift(...partsOf(target));
+    }
+    return resolved;
+  }
+
+  #directoryIfAny(path: string): Promise<FileHandle | undefined> {
+    return this.directory(path).catch((error: unknown) => {
+      if (error instanceof SkeinError) return undefined;
+      throw error;
+    });
+  }
+
   async [Symbol.asyncDispose](): Promise<void> {
     await this.#root.close();
   }
+}
+
+/** Removes a name with everything below it. Unlike `rm`, it follows no link that a container puts there meanwhile. */
+export async function removeAt(parent: FileHandle, name: string, depth = 0): Promise<void> {
+  await using directory = await openDirectoryAt(parent, name);
+  if (directory === undefined) return await unlink(at(parent, name));
+  if (depth > maximumDepth) throw new SkeinError('InvalidArgument', `${name}: file name too long`);
+  for await (const entry of entriesOf(directory)) await removeAt(directory, entry.name, depth + 1);
+  await rmdir(at(parent, name));
 }
 
 /** Opens exactly the file whose type was checked, so that nothing can replace it in between. */

@@ -419,7 +419,7 @@ describe('dockerode', () => {
   it('reads lists and details, and runs an exec', async () => {
     await using engine = await startStory();
     const docker = new Dockerode({ socketPath: engine.socketPath });
-    assert.equal((await docker.version()).ApiVersion, '1.51');
+    assert.equal((await docker.version()).ApiVersion, '1.52');
     assert.equal((await docker.info()).Swarm?.LocalNodeState, 'active');
     assert.equal((await docker.listNodes()).length, 1);
     assert.equal((await docker.listServices())[0]?.Spec?.Name, 'test');

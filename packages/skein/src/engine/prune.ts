@@ -1,5 +1,5 @@
 /** The filters of all prune endpoints: `label`, `label!` and `until`. */
-import { errorText, type Logger } from '../common/index.ts';
+import { type EventBus, errorText, type Logger } from '../common/index.ts';
 import type { Filters } from '../container/types.ts';
 import { invalid } from './errors.ts';
 import { matchesLabels } from './filters.ts';
@@ -9,6 +9,16 @@ export const pruneFilters = ['label', 'label!', 'until'];
 /** Removes one object. If something uses it in the meantime, that is logged, and the others are still removed. */
 export async function pruneOne(logger: Logger, name: string, remove: () => Promise<void>): Promise<void> {
   await remove().catch((error: unknown) => logger.info({ name, error: errorText(error) }, 'could not prune an object'));
+}
+
+/** Publishes the event that ends a prune. @param space in bytes. */
+export function publishPrune(events: EventBus, type: string, space: number): void {
+  events.publish({
+    type,
+    action: 'prune',
+    actor: { id: '', attributes: { reclaimed: String(space) } },
+    scope: 'local',
+  });
 }
 
 const unitMs: Readonly<Record<string, number>> = { ms: 1, s: 1000, m: 60_000, h: 3_600_000 };

@@ -5,9 +5,11 @@ import { SkeinError } from '../common/index.ts';
 import { invalid } from './errors.ts';
 import type { Route } from './types.ts';
 
-/** The API versions that Skein speaks: 1.24 to 1.51. */
+/** The API versions that Skein speaks: 1.24 to 1.52. */
 const lowestVersion = 24;
-const highestVersion = 51;
+const highestVersion = 52;
+/** For paths without a version. API 1.52 removes fields that such programs read. */
+const defaultVersion = 51;
 export const apiVersion = `1.${highestVersion}`;
 export const minApiVersion = `1.${lowestVersion}`;
 
@@ -15,7 +17,7 @@ export const minApiVersion = `1.${lowestVersion}`;
 export interface Target {
   readonly path: string;
   readonly query: URLSearchParams;
-  /** Minor number of API 1.x; the highest when the path has no prefix. */
+  /** Minor number of API 1.x. */
   readonly apiVersion: number;
 }
 
@@ -28,7 +30,7 @@ export function parseTarget(url: string): Target {
   // dockerd redirects to the clean path.
   const clean = posix.normalize(whole);
   const match = /^\/v((\d+)(?:\.(\d+))?[\d.]*)(\/.*)$/.exec(clean);
-  if (match === null) return { path: clean, query, apiVersion: highestVersion };
+  if (match === null) return { path: clean, query, apiVersion: defaultVersion };
   const [, version, major, minor = '0', path] = match;
   const order = compareVersion(Number(major), Number(minor));
   if (order < 0) {

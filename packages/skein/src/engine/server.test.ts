@@ -47,28 +47,28 @@ describe('the HTTP server', () => {
       const { status, headers, text } = await engine.request(method, '/_ping');
       assert.deepEqual(
         [status, headers['api-version'], headers.ostype, headers.server, headers.swarm, headers['docker-experimental']],
-        [200, '1.51', 'linux', 'Skein/0.1.0 (linux)', 'inactive', 'false'],
+        [200, '1.52', 'linux', 'Skein/0.1.0 (linux)', 'inactive', 'false'],
       );
       assert.equal(text, method === 'GET' ? 'OK' : '');
     }
     const missing = await engine.request('GET', '/nowhere');
     assert.deepEqual(
       [missing.status, missing.json, missing.headers['api-version']],
-      [404, { message: 'page not found' }, '1.51'],
+      [404, { message: 'page not found' }, '1.52'],
     );
   });
 
-  it("serves API versions 1.24 to 1.51 and rejects others in dockerd's words", async () => {
+  it("serves API versions 1.24 to 1.52 and rejects others in dockerd's words", async () => {
     await using engine = await FakeEngine.start();
-    for (const version of ['1.24', '1.41', '1.51']) {
+    for (const version of ['1.24', '1.41', '1.51', '1.52']) {
       assert.equal((await engine.request('GET', `/v${version}/version`)).status, 200, version);
     }
     assert.deepEqual((await engine.request('GET', '/v1.23/version')).json, {
       message:
         'client version 1.23 is too old. Minimum supported API version is 1.24, please upgrade your client to a newer version',
     });
-    assert.deepEqual((await engine.request('GET', '/v1.52/version')).json, {
-      message: 'client version 1.52 is too new. Maximum supported API version is 1.51',
+    assert.deepEqual((await engine.request('GET', '/v1.53/version')).json, {
+      message: 'client version 1.53 is too new. Maximum supported API version is 1.52',
     });
     assert.equal((await engine.request('GET', '/v2.1/version')).status, 400);
   });

@@ -17,6 +17,10 @@ export interface ContainerConfig {
   OpenStdin: boolean;
   /** Whether the process's stdin ends with that of an attached client; default true. */
   StdinOnce?: boolean;
+  /** Only for clients, which read from these what to attach to. */
+  AttachStdin?: boolean;
+  AttachStdout?: boolean;
+  AttachStderr?: boolean;
   StopSignal?: string;
   /** Seconds. */
   StopTimeout?: number;

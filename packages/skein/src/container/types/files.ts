@@ -49,6 +49,13 @@ export interface FileChange {
   Kind: number;
 }
 
+export interface UnpackOptions {
+  /** Refuses to replace a directory with something else, and the reverse. */
+  readonly keepKinds: boolean;
+  /** `docker cp -a`: the files belong to the container's user, if it has one. */
+  readonly forUser?: boolean;
+}
+
 /** `docker cp` and `docker diff`. Paths are those inside the container, with its volumes and binds. */
 export interface ContainerFiles {
   /** @throws SkeinError NotFound `Could not find the file X in container Y`. */
@@ -56,7 +63,7 @@ export interface ContainerFiles {
   /** Passes the path's tar archive to `target`. Ends it early when `signal` aborts. */
   read(id: string, path: string, target: (archive: Readable) => Promise<void>, signal: AbortSignal): Promise<void>;
   /** Unpacks a tar archive into a directory. */
-  write(id: string, path: string, archive: Readable, options: { keepKinds: boolean }): Promise<void>;
+  write(id: string, path: string, archive: Readable, options: UnpackOptions): Promise<void>;
   /** `docker export`: passes the archive of the container's own file system, without volumes, to `target`. */
   export(id: string, target: (archive: Readable) => Promise<void>, signal: AbortSignal): Promise<void>;
   /** `docker diff`. */

@@ -1,11 +1,13 @@
 /** `docker cp`, `docker diff` and `docker stats`. */
 import { setTimeout as sleep } from 'node:timers/promises';
+import type { ContainerStats } from '../../container/types.ts';
 import { invalid } from '../errors.ts';
 import { stringify } from '../json.ts';
 import { flagParameter, pathParameter } from '../parameters.ts';
 import { empty, get, head, json, put, stream } from '../reply.ts';
 import { copyOutput, write } from '../streams.ts';
 import type { Call, Engine, Reply, Route } from '../types.ts';
+import { api52 } from '../views/api-1.52.ts';
 import { statsJson } from '../views/stats.ts';
 
 const statHeader = 'X-Docker-Container-Path-Stat';
@@ -30,7 +32,10 @@ export function containerFileRoutes(engine: Engine): Route[] {
     })),
     put('/containers/:id/archive', async (call) => {
       const keepKinds = flagParameter(call, 'noOverwriteDirNonDir');
-      await runtime.files.write(idOf(call), pathOf(call), call.body(), { keepKinds });
+      await runtime.files.write(idOf(call), pathOf(call), call.body(), {
+        keepKinds,
+        forUser: flagParameter(call, 'copyUIDGID'),
+      });
       return empty(200);
     }),
     get('/containers/:id/export', (call) => {
@@ -56,21 +61,28 @@ function pathOf(call: Call): string {
 /** Without `stream` there is one answer. It compares two samples unless `one-shot` is set. */
 async function stats({ runtime }: Engine, id: string, call: Call): Promise<Reply> {
   const follows = flagParameter(call, 'stream', true);
-  const look = async () => ({ container: await runtime.inspect(id), stats: await runtime.stats(id) });
+  if (follows && flagParameter(call, 'one-shot')) throw invalid('cannot have stream=true and one-shot=true');
+  const look = async () => {
+    const [container, stats] = [await runtime.inspect(id), await runtime.stats(id)];
+    const json = (before?: ContainerStats) => ({
+      ...statsJson(container, stats, before),
+      ...(call.apiVersion >= api52 && { os_type: 'linux' }),
+    });
+    return { stats, json };
+  };
   if (!follows) {
     const first = await look();
-    if (flagParameter(call, 'one-shot') || first.stats === undefined)
-      return json(statsJson(first.container, first.stats));
+    if (flagParameter(call, 'one-shot') || first.stats === undefined) return json(first.json());
     await sleep(statsPeriodMs, undefined, { signal: call.signal });
     const second = await look();
-    return json(statsJson(second.container, second.stats, first.stats));
+    return json(second.json(first.stats));
   }
   return stream('application/json', async (response, signal) => {
-    let before: Awaited<ReturnType<typeof look>>['stats'];
+    let before: ContainerStats | undefined;
     while (!signal.aborted) {
-      const { container, stats: now } = await look();
-      if (!(await write(response, `${stringify(statsJson(container, now, before))}\n`, signal))) return;
-      before = now;
+      const now = await look();
+      if (!(await write(response, `${stringify(now.json(before))}\n`, signal))) return;
+      before = now.stats;
       await sleep(statsPeriodMs, undefined, { signal }).catch(() => undefined);
     }
   });

@@ -12,11 +12,12 @@ import { invalid, withPrefix } from '../errors.ts';
 import { parseFilters } from '../filters.ts';
 import { isObject, stringify } from '../json.ts';
 import { flagParameter, numberParameter, pathParameter } from '../parameters.ts';
-import { isPrunable, pruneFilters, pruneOne, untilOf } from '../prune.ts';
+import { isPrunable, pruneFilters, pruneOne, publishPrune, untilOf } from '../prune.ts';
 import { empty, get, json, post, remove, stream } from '../reply.ts';
 import { decodeBody, goInt, goString, goStruct } from '../schema.ts';
 import { frame, outputFailure, outputType, write } from '../streams.ts';
 import type { Call, Engine, Reply, Route } from '../types.ts';
+import { api52 } from '../views/api-1.52.ts';
 import { containerDetails, containerSummary } from '../views/container.ts';
 import { containerFilters, selectContainers } from '../views/container-filters.ts';
 import { joinSession } from './session.ts';
@@ -46,7 +47,9 @@ export function containerRoutes(engine: Engine): Route[] {
         limit: limit !== undefined && limit > 0 ? limit : undefined,
       });
       const sized = size ? await loadExisting(shown, ({ Id }) => runtime.inspect(Id, { size })) : shown;
-      return json(sized.map((container) => containerSummary(engine, container, { size })));
+      return json(
+        sized.map((container) => containerSummary(engine, container, { size, health: call.apiVersion >= api52 })),
+      );
     }),
     post('/containers/create', (call) => createContainer(engine, call)),
     get('/containers/:id/json', async (call) => {
@@ -113,7 +116,7 @@ async function createContainer({ local, runtime }: Engine, call: Call): Promise<
 }
 
 /** Removes stopped containers, also those of tasks that have ended. */
-async function prune({ runtime, local, logger }: Engine, call: Call): Promise<Reply> {
+async function prune({ runtime, local, logger, events }: Engine, call: Call): Promise<Reply> {
   const filters = parseFilters(call.query.get('filters'), pruneFilters);
   const until = untilOf(filters);
   const deleted: string[] = [];
@@ -135,6 +138,7 @@ async function prune({ runtime, local, logger }: Engine, call: Call): Promise<Re
       deleted.push(Id);
     });
   }
+  publishPrune(events, 'container', space);
   return json({ ContainersDeleted: deleted.length > 0 ? deleted : null, SpaceReclaimed: space });
 }
 

@@ -8,7 +8,7 @@ import { invalid, unsupportedError } from '../errors.ts';
 import { booleanFilter, parseFilters } from '../filters.ts';
 import { isObject } from '../json.ts';
 import { flagParameter, pathParameter } from '../parameters.ts';
-import { isPrunable, pruneFilters, pruneOne, untilOf } from '../prune.ts';
+import { isPrunable, pruneFilters, pruneOne, publishPrune, untilOf } from '../prune.ts';
 import { empty, get, json, post, remove, stream } from '../reply.ts';
 import { decodeBody, goStrings, goStruct } from '../schema.ts';
 import { jsonLine, write } from '../streams.ts';
@@ -173,7 +173,7 @@ async function writeImage(engine: Engine, call: Call): Promise<Reply> {
 }
 
 /** Removes untagged images, or with `dangling=false` all images without a container. */
-async function pruneImages({ runtime, logger }: Engine, call: Call): Promise<Reply> {
+async function pruneImages({ runtime, logger, events }: Engine, call: Call): Promise<Reply> {
   const filters = parseFilters(call.query.get('filters'), [...pruneFilters, 'dangling']);
   const until = untilOf(filters);
   const all = booleanFilter(filters, 'dangling') === false;
@@ -190,6 +190,7 @@ async function pruneImages({ runtime, logger }: Engine, call: Call): Promise<Rep
       space += Number(Size) || 0;
     });
   }
+  publishPrune(events, 'image', space);
   return json({ ImagesDeleted: deleted.length > 0 ? deleted : null, SpaceReclaimed: space });
 }
 

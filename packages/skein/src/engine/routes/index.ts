@@ -1,4 +1,5 @@
 import type { Engine, Route } from '../types.ts';
+import { withRemovals } from '../views/api-1.52.ts';
 import { buildRoutes } from './build.ts';
 import { containerFileRoutes } from './container-files.ts';
 import { containerRoutes } from './containers.ts';
@@ -42,5 +43,5 @@ export function allRoutes(engine: Engine): Route[] {
     ...trafficRoutes(engine),
     ...labRoutes(engine),
     ...unsupportedRoutes(),
-  ];
+  ].map(withRemovals);
 }

@@ -22,10 +22,11 @@ import { invalid, unsupportedError } from '../errors.ts';
 import { booleanFilter, matches, matchesLabels, nameMatcher, parseFilters } from '../filters.ts';
 import { askLeader } from '../leader.ts';
 import { flagParameter, pathParameter } from '../parameters.ts';
-import { isPrunable, pruneFilters, pruneOne, untilOf } from '../prune.ts';
+import { isPrunable, pruneFilters, pruneOne, publishPrune, untilOf } from '../prune.ts';
 import { empty, get, json, post, remove } from '../reply.ts';
 import { decodeBody, goBool, goString, goStruct } from '../schema.ts';
 import type { Call, Engine, Reply, Route } from '../types.ts';
+import { api52 } from '../views/api-1.52.ts';
 import { asksForEncryption, encryptionDetails } from '../views/encryption.ts';
 import {
   type NetworkView,
@@ -36,6 +37,7 @@ import {
   swarmHostNetwork,
 } from '../views/network.ts';
 import { networkServices } from '../views/network-services.ts';
+import { networkStatus } from '../views/network-status.ts';
 
 const networkFilters = ['dangling', 'driver', 'id', 'label', 'name', 'scope', 'type'];
 /** Names that Docker reserves on Linux. */
@@ -130,6 +132,7 @@ async function prune(engine: Engine, call: Call): Promise<Reply> {
       deleted.push(view.name);
     });
   }
+  publishPrune(engine.events, 'network', 0);
   return json({ NetworksDeleted: deleted.length > 0 ? deleted : null });
 }
 
@@ -172,6 +175,7 @@ function inspect(engine: Engine, call: Call): Reply {
   const view = ofSwarm ?? findNetwork(engine, term, scope);
   return json({
     ...networkDetails(view),
+    ...(call.apiVersion >= api52 && { Status: networkStatus(engine, view) }),
     ...encryptionDetails(engine, view),
     ...(verbose && view.scope === 'swarm' && networkServices(engine, view.id)),
   });

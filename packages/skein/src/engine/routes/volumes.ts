@@ -4,7 +4,7 @@ import type { Filters, Volume } from '../../container/types.ts';
 import { unsupportedError } from '../errors.ts';
 import { booleanFilter, matches, matchesLabels, nameMatcher, parseFilters } from '../filters.ts';
 import { flagParameter, pathParameter } from '../parameters.ts';
-import { isPrunable, pruneOne } from '../prune.ts';
+import { isPrunable, pruneOne, publishPrune } from '../prune.ts';
 import { empty, get, json, post, remove } from '../reply.ts';
 import { decodeBody, goMap, goString, goStruct } from '../schema.ts';
 import type { Call, Engine, Reply, Route } from '../types.ts';
@@ -58,7 +58,7 @@ function volumeMatches({ runtime }: Engine, volume: Volume, filters: Filters): b
 }
 
 /** Since API 1.42 only anonymous volumes are pruned, unless `all` is set. */
-async function prune({ runtime, logger }: Engine, call: Call): Promise<Reply> {
+async function prune({ runtime, logger, events }: Engine, call: Call): Promise<Reply> {
   const { volumes } = runtime;
   const filters = parseFilters(call.query.get('filters'), pruneFilters);
   const all = call.apiVersion < 42 || booleanFilter(filters, 'all') === true;
@@ -76,5 +76,6 @@ async function prune({ runtime, logger }: Engine, call: Call): Promise<Reply> {
       deleted.push(Name);
     });
   }
+  publishPrune(events, 'volume', space);
   return json({ VolumesDeleted: deleted.length > 0 ? deleted : null, SpaceReclaimed: space });
 }

@@ -13,7 +13,11 @@ const shortIdLength = 12;
 const plainAliasesSince = 45;
 
 /** @returns one element of GET /containers/json. */
-export function containerSummary(engine: Engine, container: ContainerInspect, options: { size: boolean }): JsonObject {
+export function containerSummary(
+  engine: Engine,
+  container: ContainerInspect,
+  options: { size: boolean; health?: boolean },
+): JsonObject {
   const summary: JsonObject = {
     Id: container.Id,
     Names: [container.Name],
@@ -29,6 +33,10 @@ export function containerSummary(engine: Engine, container: ContainerInspect, op
     NetworkSettings: { Networks: networksOf(engine, container, plainAliasesSince) },
     Mounts: container.Mounts,
   };
+  if (options.health) {
+    const { Status = 'none', FailingStreak = 0 } = container.State.Health ?? {};
+    summary.Health = { Status, FailingStreak };
+  }
   if (options.size) {
     summary.SizeRw = container.SizeRw ?? 0;
     summary.SizeRootFs = container.SizeRootFs ?? 0;

@@ -6,45 +6,17 @@ import type { JsonObject } from '../json.ts';
 
 const nanosecondsPerSecond = 1_000_000_000n;
 
+/** Filters that select objects by the beginning of their ID or name. As in dockerd, the object's type does not matter. */
+const objectFilters = ['config', 'container', 'daemon', 'network', 'node', 'plugin', 'secret', 'service', 'volume'];
+
 /** The filters of GET /events. */
-export const eventFilters = [
-  'config',
-  'container',
-  'daemon',
-  'event',
-  'image',
-  'label',
-  'network',
-  'node',
-  'plugin',
-  'scope',
-  'secret',
-  'service',
-  'type',
-  'volume',
-] as const;
+export const eventFilters = [...objectFilters, 'event', 'image', 'label', 'scope', 'type'];
 
-/** Filters that select objects of that type by ID, ID prefix or name. */
-const objectFilters = [
-  'config',
-  'container',
-  'daemon',
-  'image',
-  'network',
-  'node',
-  'plugin',
-  'secret',
-  'service',
-  'volume',
-];
-
-/**
- * @returns Docker's JSON of an event; events of containers and images also have the legacy members status, id and from.
- */
-export function eventJson(event: EngineEvent): JsonObject {
+/** @param isLegacy events of containers and images also have the members status, id and from, as before API 1.52. */
+export function eventJson(event: EngineEvent, isLegacy = true): JsonObject {
   const { id, attributes } = event.actor;
   const old: JsonObject = {};
-  if (event.type === 'container' || event.type === 'image') {
+  if (isLegacy && (event.type === 'container' || event.type === 'image')) {
     old.status = event.action;
     old.id = id;
     if (event.type === 'container' && attributes.image !== undefined) old.from = attributes.image;
@@ -61,21 +33,20 @@ export function eventJson(event: EngineEvent): JsonObject {
 }
 
 export function eventMatches(event: EngineEvent, filters: Filters): boolean {
+  const { id, attributes } = event.actor;
+  const isObject = (value: string): boolean => id.startsWith(value) || (attributes.name?.startsWith(value) ?? false);
+  const images = [id, attributes[event.type === 'image' ? 'name' : 'image'] ?? ''];
   return (
     matches(filters, 'type', (value) => event.type === value) &&
     matches(filters, 'scope', (value) => event.scope === value) &&
     // The filter `exec_start` also matches the action `exec_start: sh` (moby daemon/events/filter.go: matchEvent).
     matches(filters, 'event', (value) => event.action === value || event.action.startsWith(`${value}:`)) &&
     matchesLabels(filters, event.actor.attributes) &&
-    objectFilters.every((type) => matches(filters, type, (value) => isObject(event, type, value)))
+    matches(filters, 'image', (value) => images.some((image) => image === value || withoutTag(image) === value)) &&
+    objectFilters.every((type) => matches(filters, type, isObject))
   );
 }
 
-function isObject(event: EngineEvent, type: string, value: string): boolean {
-  const { id, attributes } = event.actor;
-  if (event.type !== type) {
-    // The events of a container also match a filter for its image.
-    return type === 'image' && event.type === 'container' && attributes.image === value;
-  }
-  return id === value || attributes.name === value || (value.length > 0 && id.startsWith(value));
+function withoutTag(image: string): string {
+  return image.replace(/^docker\.io\/(library\/)?/, '').replace(/(:[^:/@]+)?(@.*)?$/, '');
 }

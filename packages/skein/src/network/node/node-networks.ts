@@ -183,7 +183,8 @@ export class NodeNetworks implements Disposable {
       this.#discard(network);
       throw error;
     }
-    this.#publish('create', network);
+    // The default network is made with its first container, but clients have always seen it.
+    if (network.name !== 'bridge') this.#publish('create', network);
     return network;
   }
 
