@@ -38,7 +38,7 @@ import type { StoredImage } from './stored-image.ts';
 /** @returns the containers that use an image, and whether they are running. */
 export type ImageUsers = (imageId: string) => { id: string; running: boolean }[];
 
-const idPrefix = /^(?:sha256:)?([0-9a-f]{4,64})$/;
+const idPrefix = /^(?:sha256:)?([0-9a-f]{1,64})$/;
 
 export class ImageStore implements Images {
   readonly #containerd: Containerd;

@@ -20,6 +20,7 @@ import type { Call, Engine, Reply, Route } from '../types.ts';
 import { api52 } from '../views/api-1.52.ts';
 import { containerDetails, containerSummary } from '../views/container.ts';
 import { containerFilters, selectContainers } from '../views/container-filters.ts';
+import { completeNetworkId } from './networks.ts';
 import { joinSession } from './session.ts';
 
 /** The arguments with which `docker top` calls ps by default. */
@@ -98,7 +99,8 @@ export function containerRoutes(engine: Engine): Route[] {
   ];
 }
 
-async function createContainer({ local, runtime }: Engine, call: Call): Promise<Reply> {
+async function createContainer(engine: Engine, call: Call): Promise<Reply> {
+  const { local, runtime } = engine;
   const body = await call.json();
   const outside = ['hostconfig', 'networkingconfig'];
   if (!isObject(body) || Object.keys(body).every((name) => outside.includes(name.toLowerCase()))) {
@@ -112,7 +114,10 @@ async function createContainer({ local, runtime }: Engine, call: Call): Promise<
   );
   const platform = call.query.get('platform') ?? '';
   if (platform !== '') await runtime.images.requirePlatform(request.config.Image, platform);
-  return json({ Id: await local.create(request), Warnings: runtime.limitWarnings(request.hostConfig) }, 201);
+  const NetworkMode = completeNetworkId(engine, request.hostConfig.NetworkMode ?? 'default');
+  const networks = new Map([...request.networks].map(([term, wanted]) => [completeNetworkId(engine, term), wanted]));
+  const Id = await local.create({ ...request, hostConfig: { ...request.hostConfig, NetworkMode }, networks });
+  return json({ Id, Warnings: runtime.limitWarnings(request.hostConfig) }, 201);
 }
 
 /** Removes stopped containers, also those of tasks that have ended. */

@@ -85,6 +85,13 @@ function networkTarget(engine: Engine, term: string): string {
   }
 }
 
+/** @returns the ID of a network for its beginning, and a name or anything unknown as it is. */
+export function completeNetworkId(engine: Engine, term: string): string {
+  // The runtime resolves IDs as `docker network ls` prints them.
+  if (!/^[0-9a-f]{1,11}$/.test(term) || networkViews(engine).some(({ name }) => name === term)) return term;
+  return networkTarget(engine, term);
+}
+
 /** @throws SkeinError PermissionDenied for a container that belongs to a task. */
 function plainContainerOf({ runtime, local }: Engine, reference: string): string {
   const id = runtime.find(reference);

@@ -64,8 +64,8 @@ function followEvents(engine: Engine, call: Call, listeners: { count: number }):
   const isLegacy = call.apiVersion < api52;
   const accepted = (call.headers.accept ?? '').split(',').map((each) => each.split(';', 1)[0]?.trim() ?? '');
   const type = accepted.find((each) => eventTypes.includes(each)) ?? (isLegacy ? 'application/json' : jsonLines);
-  const line = (event: EngineEvent): string =>
-    `${type === jsonSequence ? '\x1e' : ''}${stringify(eventJson(event, isLegacy))}\n`;
+  const [before, after] = type === jsonSequence ? ['\x1e', '\n'] : ['', type === 'application/json' ? '\r\n' : '\n'];
+  const line = (event: EngineEvent): string => `${before}${stringify(eventJson(event, isLegacy))}${after}`;
   const wanted = (event: EngineEvent): boolean =>
     (until === undefined || event.timeNano <= until) && eventMatches(event, filters);
   return stream(type, async (response, signal) => {

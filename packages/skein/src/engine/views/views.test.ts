@@ -62,6 +62,8 @@ describe('events', () => {
       {},
       { container: ['abc'] },
       { container: ['web.1'] },
+      { container: ['we'] },
+      { image: ['ubuntu'] },
       { event: ['exec_start'] },
       { image: ['ubuntu:latest'] },
       { label: ['role=db'] },
@@ -76,7 +78,7 @@ describe('events', () => {
       { label: ['role=x'] },
       { type: ['network'] },
       { scope: ['swarm'] },
-      { network: ['abcdef'] },
+      { network: ['x'] },
     ];
     for (const filters of no) assert.equal(eventMatches(event({}), filters), false, JSON.stringify(filters));
   });
