@@ -146,9 +146,11 @@ export async function writeArchive(
   await leaveAllBut('');
 }
 
-/** @returns where an entry goes. No name leads out of `base`. */
+/** @returns where an entry goes. @throws SkeinError InvalidArgument if its name leads out of `base`. */
 function pathOf(base: string, { name }: Header): string {
-  return posix.resolve(base, `.${posix.resolve('/', name)}`);
+  const whole = posix.resolve(base, `./${name}`);
+  if (posix.join(whole, '/').startsWith(posix.join(base, '/'))) return whole;
+  throw new SkeinError('InvalidArgument', `"${name}" is outside of "${base}"`);
 }
 
 function setTime(place: string, { mtime = new Date() }: Header): Promise<void> {

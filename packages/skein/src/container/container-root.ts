@@ -1,5 +1,5 @@
 /** Opens containers' root file systems. `RootDirectory` keeps everything that the daemon does there inside. */
-import { closeSync, constants, mkdirSync, openSync, rmdirSync } from 'node:fs';
+import { closeSync, constants, mkdirSync, openSync, rmdirSync, statSync } from 'node:fs';
 import { type FileHandle, open, readFile } from 'node:fs/promises';
 import { dirname, join, relative } from 'node:path';
 import { newHexId, SkeinError } from '../common/index.ts';
@@ -63,7 +63,10 @@ export async function openRunningRoot(id: string, pid: number): Promise<RootDire
  * its upper directory a second time.
  */
 export async function mountedRootOf(id: string): Promise<string | undefined> {
-  return (await mountsBelow('/')).find((place) => place.endsWith(`/${containerdNamespace}/${id}/rootfs`));
+  const places = (await mountsBelow('/')).filter((place) => place.endsWith(`/${containerdNamespace}/${id}/rootfs`));
+  const deviceOf = (path: string) => statSync(path, { throwIfNoEntry: false })?.dev;
+  // The table also lists copies that another mount hides.
+  return places.find((place) => ![undefined, deviceOf(dirname(place))].includes(deviceOf(place)));
 }
 
 /** Opens a container's own file system, without volumes, whether it runs or not. */

@@ -18,7 +18,7 @@ import { deleteTask, type Exit, waitForExit } from './process/exit.ts';
 import { livenessOf } from './process/liveness.ts';
 import { Lock } from './process/lock.ts';
 import { signalNumber } from './signals.ts';
-import { startFailure } from './start-error.ts';
+import { otherFailure, startFailure } from './start-error.ts';
 import type { ContainerRecord } from './state.ts';
 import { ContainerStreams } from './streams.ts';
 import { createTask, findTask, mayBlockShim } from './task.ts';
@@ -181,6 +181,15 @@ export class Container {
     }
   }
 
+  /** Records a start that failed before the runtime was asked, for example because a port is taken. */
+  startFailed(message: string): Promise<void> {
+    return this.#lock.run(async () => {
+      if (this.state.Running || this.record.phase === 'removing') return;
+      this.#streams.endEarlyClients();
+      await this.#save({ ExitCode: this.state.ExitCode || otherFailure, Error: message });
+    });
+  }
+
   /** @param health known from before a restart of the daemon, which must not reset it. */
   async #running(
     pid: number,
@@ -284,7 +293,7 @@ export class Container {
     if (!this.state.Running) throw new SkeinError('NotModified', `Container ${this.id} is already stopped`);
     const signal = options.signal || this.record.config.StopSignal || 'SIGTERM';
     const seconds = options.timeout ?? this.record.config.StopTimeout ?? this.#context.defaults().stopTimeout;
-    if (this.state.Paused) await this.#setPaused(false);
+    if (this.state.Paused) await this.#thaw();
     this.#isWaitingForStop = true;
     let hasEnded: boolean;
     try {
@@ -342,8 +351,7 @@ export class Container {
     await this.#signal(number);
     // A frozen process cannot handle its signal. Docker also unpauses for other signals unless there is a stop signal.
     const { StopSignal } = this.record.config;
-    if (this.state.Paused && (isKill || !StopSignal || number === signalNumber(StopSignal)))
-      await this.#setPaused(false);
+    if (this.state.Paused && (isKill || !StopSignal || number === signalNumber(StopSignal))) await this.#thaw();
     if (isKill) await this.#mustEnd();
   }
 
@@ -379,11 +387,7 @@ export class Container {
       return await this.withState(action);
     } finally {
       await this.#lock.run(async () => {
-        if (this.state.Paused && this.state.Pid === pid)
-          await this.whileRunning(
-            () => this.#setPaused(false),
-            async () => undefined,
-          );
+        if (this.state.Paused && this.state.Pid === pid) await this.#thaw();
       });
     }
   }
@@ -392,6 +396,14 @@ export class Container {
   enter<T>(action: () => Promise<T>): Promise<T> {
     return this.#entering.enter(this.state.Paused, () =>
       mayBlockShim(this.record) ? action() : withinEntryTime(this.id, action(), this.#context.logger),
+    );
+  }
+
+  /** Unpauses the container, unless it ends meanwhile: runc unpauses for SIGKILL by itself. */
+  #thaw(): Promise<void> {
+    return this.whileRunning(
+      () => this.#setPaused(false),
+      async () => undefined,
     );
   }
 
@@ -484,7 +496,7 @@ export class Container {
       if (this.state.Running) {
         if (!force) throw this.#cannotRemove();
         await this.#signal(signalNumber('KILL'));
-        if (this.state.Paused) await this.#setPaused(false);
+        if (this.state.Paused) await this.#thaw();
         await this.#mustEnd();
       } else if (this.state.Restarting && !force) throw this.#cannotRemove();
       await this.#ended;

@@ -66,15 +66,17 @@ function isKernelSince(major: number, minor: number): boolean {
   return ownMajor > major || (ownMajor === major && ownMinor >= minor);
 }
 
-/** Runs the host's `ps` and selects some processes, as `docker top`. @throws SkeinError InvalidArgument. */
+/** Runs the host's `ps` and selects some processes, as `docker top`. @throws SkeinError Unknown, as dockerd does. */
 export async function processTable(
   psArguments: string,
   pids: readonly number[],
 ): Promise<{ Titles: string[]; Processes: string[][] }> {
   const options = { maxBuffer: maximumPsBytes };
-  const { stdout } = await run('ps', psArguments.split(/\s+/).filter(Boolean), options).catch((cause: Error) => {
-    throw new SkeinError('InvalidArgument', `ps: ${cause.message}`, { cause });
-  });
+  const { stdout } = await run('ps', psArguments.split(/\s+/).filter(Boolean), options).catch(
+    (cause: Error & { stderr?: string }) => {
+      throw new SkeinError('Unknown', `ps: ${cause.stderr?.split('\n', 1)[0] || cause.message}`, { cause });
+    },
+  );
   return selectProcesses(stdout, new Set(pids.map(String)));
 }
 

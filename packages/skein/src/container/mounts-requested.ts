@@ -59,7 +59,7 @@ export function requestedMounts(
 /** @returns the mounts of Binds, Tmpfs and Mounts. @throws SkeinError InvalidArgument, also for two at one path. */
 export function givenMounts(host: HostConfig): ContainerMount[] {
   const mounts = [
-    ...(host.Binds ?? []).map((bind) => parseBind(bind, host.VolumeDriver ?? '')),
+    ...(host.Binds ?? []).map((bind) => checkedBind(bind, host.VolumeDriver ?? '')),
     ...Object.entries(host.Tmpfs ?? {}).map(([path, options]) => parseTmpfs(path, options)),
     ...host.Mounts,
   ];
@@ -79,6 +79,23 @@ function cleanPath(path: string): string {
 
 function withName(mount: ContainerMount): ContainerMount {
   return mount.Type === 'volume' && !mount.Source ? { ...mount, Source: newHexId(), anonymous: true } : mount;
+}
+
+/** @throws SkeinError Unknown for malformed text, as dockerd does. */
+function checkedBind(bind: string, driver: string): ContainerMount {
+  try {
+    const mount = parseBind(bind, driver);
+    validateMount(mount);
+    return mount;
+  } catch (error) {
+    if (
+      !(error instanceof SkeinError) ||
+      !/^invalid (volume spec|mount config.*(mount path|destination))/.test(error.message)
+    )
+      throw error;
+    const prefix = error.message.startsWith('invalid mount config') ? `invalid volume specification: '${bind}': ` : '';
+    throw new SkeinError('Unknown', `${prefix}${error.message}`, { cause: error });
+  }
 }
 
 /** Parses `source:target[:options]`. A source that is not a path names a volume; without one, the volume is anonymous. */

@@ -38,6 +38,7 @@ export class Register {
 
   /** @param reference a name, an ID or an ID prefix. @returns the ID. @throws SkeinError NotFound, InvalidArgument. */
   find(reference: string): string {
+    if (reference === '') throw new SkeinError('InvalidArgument', 'invalid name or ID supplied: ""');
     const text = reference.replace(/^\//, '');
     const named = this.#containers.has(text) ? text : this.#names.get(text);
     if (named !== undefined && this.#containers.has(named)) return named;
@@ -50,19 +51,19 @@ export class Register {
     return match;
   }
 
-  /** Reserves a name for a container. @throws SkeinError InvalidArgument, Conflict. */
-  claimName(name: string, id: string): void {
+  /** Reserves a name for a container. @param failure begins an error. @throws SkeinError InvalidArgument, Conflict. */
+  claimName(name: string, id: string, failure = ''): void {
     if (!nameForm.test(name)) {
       throw new SkeinError(
         'InvalidArgument',
-        `Invalid container name (${name}), only [a-zA-Z0-9][a-zA-Z0-9_.-] are allowed`,
+        `${failure}Invalid container name (${name}), only [a-zA-Z0-9][a-zA-Z0-9_.-] are allowed`,
       );
     }
     const owner = this.#names.get(name);
     if (owner !== undefined) {
       throw new SkeinError(
         'Conflict',
-        `Conflict. The container name "/${name}" is already in use by container "${owner}". You have to remove (or rename) that container to be able to reuse that name.`,
+        `${failure}Conflict. The container name "/${name}" is already in use by container "${owner}". You have to remove (or rename) that container to be able to reuse that name.`,
       );
     }
     this.#names.set(name, id);

@@ -194,21 +194,11 @@ export class Runtime implements ContainerRuntime {
     }
   }
 
-  /** @returns `--pid` and `--ipc` with the ID of another container in place of its name. @throws SkeinError NotFound, Conflict. */
+  /** @returns `--pid` and `--ipc` with the ID of another container in place of its name. @throws SkeinError NotFound. */
   #joined({ PidMode = '', IpcMode = '' }: HostConfig): Pick<HostConfig, 'PidMode' | 'IpcMode'> {
     const resolve = (mode: string): string =>
       mode.startsWith(joinPrefix) ? `${joinPrefix}${this.find(mode.slice(joinPrefix.length))}` : mode;
-    const ipc = resolve(IpcMode);
-    if (ipc.startsWith(joinPrefix)) {
-      const { IpcMode: other } = this.#register.get(ipc.slice(joinPrefix.length)).record.hostConfig;
-      if (other !== 'shareable') {
-        throw new SkeinError(
-          'Conflict',
-          `cannot join IPC namespace of container ${IpcMode.slice(joinPrefix.length)}: non-shareable IPC (hint: use IpcMode:shareable for the donor container)`,
-        );
-      }
-    }
-    return { PidMode: resolve(PidMode), IpcMode: ipc };
+    return { PidMode: resolve(PidMode), IpcMode: resolve(IpcMode) };
   }
 
   async #withImage(mount: ContainerMount): Promise<ContainerMount> {
@@ -217,7 +207,17 @@ export class Runtime implements ContainerRuntime {
     return { ...mount, image: { id, topLayer: (await this.images.get(id)).topLayer } };
   }
 
-  start = (id: string): Promise<void> => this.#register.get(id).start();
+  async start(id: string): Promise<void> {
+    const container = this.#register.get(id);
+    const { IpcMode = '' } = container.record.hostConfig;
+    const donor = IpcMode.slice(joinPrefix.length);
+    if (IpcMode.startsWith(joinPrefix) && this.#register.get(donor).record.hostConfig.IpcMode !== 'shareable') {
+      const why = 'non-shareable IPC (hint: use IpcMode:shareable for the donor container)';
+      throw new SkeinError('InvalidArgument', `failed to join IPC namespace: container ${donor}: ${why}`);
+    }
+    await container.start();
+  }
+
   stop = (id: string, options?: { timeout?: number; signal?: string }): Promise<void> =>
     this.#register.get(id).stop(options);
   kill = (id: string, signal: string): Promise<void> => this.#register.get(id).kill(signal);
@@ -233,7 +233,7 @@ export class Runtime implements ContainerRuntime {
     const newName = name.replace(/^\//, '');
     if (newName === oldName)
       throw new SkeinError('InvalidArgument', 'Renaming a container with the same name as its current name');
-    this.#register.claimName(newName, id);
+    this.#register.claimName(newName, id, 'Error when allocating new name: ');
     try {
       await container.rename(newName);
     } catch (error) {
@@ -245,6 +245,7 @@ export class Runtime implements ContainerRuntime {
 
   setNetwork = (id: string, network: Parameters<ContainerRuntime['setNetwork']>[1]): Promise<void> =>
     this.#register.get(id).setNetwork(network);
+  startFailed = (id: string, message: string): Promise<void> => this.#register.get(id).startFailed(message);
   setRestarting = (id: string, restarting: boolean, count: number): Promise<void> =>
     this.#register.get(id).setRestarting(restarting, count);
   update = (id: string, change: Partial<HostConfig>): Promise<void> => this.#register.get(id).update(change);

@@ -5,7 +5,7 @@ import { SkeinError } from '../common/index.ts';
 const notExecutable = 126;
 const notFound = 127;
 /** Any other start failure (moby daemon/errors.go). */
-const otherFailure = 128;
+export const otherFailure = 128;
 
 const notFoundTexts = [
   'executable file not found',

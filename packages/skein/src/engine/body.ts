@@ -1,7 +1,7 @@
 /** Reads request bodies, with limits on size and time. */
 import type { IncomingHttpHeaders } from 'node:http';
 import type { Readable } from 'node:stream';
-import { invalid } from './errors.ts';
+import { invalid, withPrefix } from './errors.ts';
 import { parse } from './json.ts';
 
 /** Largest JSON body: a config of 1,000 KB (swarmkit's limit) takes 1.4 MB as base64. */
@@ -24,7 +24,9 @@ export class RequestBody {
   async json(): Promise<unknown> {
     const type = this.#headers['content-type'] ?? '';
     if (type !== '' || !this.#isEmpty) requireJson(type);
-    return this.#isEmpty ? {} : parse((await this.bytes()).toString('utf8'));
+    if (this.#isEmpty) return {};
+    const text = (await this.bytes()).toString('utf8');
+    return await withPrefix('invalid JSON', () => parse(text));
   }
 
   /** The whole body. @throws SkeinError InvalidArgument if it is larger than any JSON that Docker sends. */

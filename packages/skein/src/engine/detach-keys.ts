@@ -1,6 +1,6 @@
 /** The key sequence that detaches a user from a terminal without ending the process (moby/term: TTYProxy). */
 import { Transform } from 'node:stream';
-import { invalid } from './errors.ts';
+import { unclassified } from './errors.ts';
 
 /** Docker's default: ctrl-p, ctrl-q. */
 const defaultDetachKeys = 'ctrl-p,ctrl-q';
@@ -8,19 +8,26 @@ const defaultDetachKeys = 'ctrl-p,ctrl-q';
 const controlCharacters: Readonly<Record<string, number>> = { '@': 0, '[': 27, '\\': 28, ']': 29, '^': 30, _: 31 };
 
 /**
- * @param keys such as `ctrl-x,a`; '' for the default. @returns the bytes they send. @throws SkeinError InvalidArgument.
+ * @param keys such as `ctrl-x,a`; '' for the default. @param failure makes the error for other text; by default an exec's.
+ * @returns the bytes they send.
  */
-export function parseDetachKeys(keys: string): Uint8Array {
-  return Uint8Array.from((keys === '' ? defaultDetachKeys : keys).split(',').map(parseKey));
+export function parseDetachKeys(
+  keys: string,
+  failure = (text: string): Error => unclassified(`Invalid escape keys (${text}) provided`),
+): Uint8Array {
+  return Uint8Array.from((keys === '' ? defaultDetachKeys : keys).split(','), (key) => {
+    const code = parseKey(key);
+    if (code === undefined) throw failure(keys);
+    return code;
+  });
 }
 
-function parseKey(key: string): number {
+function parseKey(key: string): number | undefined {
   const control = /^ctrl-(.)$/.exec(key)?.[1];
   const code = control === undefined ? undefined : controlCharacters[control];
   if (code !== undefined) return code;
   if (control !== undefined && /[a-z]/.test(control)) return control.charCodeAt(0) - 'a'.charCodeAt(0) + 1;
-  if (/^[\x20-\x7e]$/.test(key)) return key.charCodeAt(0);
-  throw invalid(`Invalid escape keys (${key}) provided`);
+  return /^[\x20-\x7e]$/.test(key) ? key.charCodeAt(0) : undefined;
 }
 
 /**

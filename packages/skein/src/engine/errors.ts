@@ -36,12 +36,20 @@ export function invalid(message: string, cause?: unknown): SkeinError {
   return new SkeinError('InvalidArgument', message, { cause });
 }
 
-/** Runs an action, and begins the message of its error with `prefix`, as Go programs do. */
-export async function withPrefix<T>(prefix: string, action: () => T | Promise<T>): Promise<T> {
+/** For requests that dockerd answers with status 500, although the client is at fault. */
+export function unclassified(message: string): SkeinError {
+  return new SkeinError('Unknown', message);
+}
+
+/**
+ * Runs an action, and begins the message of its error with `prefix`, as Go programs do.
+ * @param code replaces that of the error.
+ */
+export async function withPrefix<T>(prefix: string, action: () => T | Promise<T>, code?: ErrorCode): Promise<T> {
   try {
     return await action();
   } catch (error) {
     if (!(error instanceof SkeinError)) throw error;
-    throw new SkeinError(error.code, `${prefix}: ${error.message}`, { cause: error });
+    throw new SkeinError(code ?? error.code, `${prefix}: ${error.message}`, { cause: error });
   }
 }

@@ -23,7 +23,8 @@ export function numberParameter(call: Call, name: string): number | undefined {
 export function versionParameter(call: Call): bigint {
   const value = call.query.get('version') ?? '';
   if (!/^\d+$/.test(value)) {
-    throw invalid(`invalid version '${value}': strconv.ParseUint: parsing "${value}": invalid syntax`);
+    const kind = call.path.split('/')[1]?.replace(/s$/, '');
+    throw invalid(`invalid ${kind} version '${value}': strconv.ParseUint: parsing "${value}": invalid syntax`);
   }
   return BigInt(value);
 }

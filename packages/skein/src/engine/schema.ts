@@ -51,7 +51,7 @@ const goTypes: Readonly<Record<string, string>> = {
 
 /**
  * @param root Docker's name for the type of the body, used in errors.
- * @throws SkeinError InvalidArgument `json: cannot unmarshal string into Go struct field Root.Field of type bool`.
+ * @throws SkeinError InvalidArgument `invalid JSON: json: cannot unmarshal string into Go struct field Root.Field of type bool`.
  */
 export function decodeBody<T>(schema: z.ZodType<T>, body: unknown, root: string): T {
   const result = schema.safeParse(body);
@@ -65,7 +65,7 @@ export function decodeBody<T>(schema: z.ZodType<T>, body: unknown, root: string)
   );
   throw new SkeinError(
     'InvalidArgument',
-    `json: cannot unmarshal ${jsonType(found ?? null)} into Go ${path.length > 1 ? `struct field ${path.join('.')}` : 'value'} of type ${goType}`,
+    `invalid JSON: json: cannot unmarshal ${jsonType(found ?? null)} into Go ${path.length > 1 ? `struct field ${path.join('.')}` : 'value'} of type ${goType}`,
     { cause: result.error },
   );
 }

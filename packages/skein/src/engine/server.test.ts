@@ -88,13 +88,13 @@ describe('the HTTP server', () => {
     assert.deepEqual(
       answers.map(({ status, json }) => `${status} ${(json as { message: string }).message}`),
       [
-        '400 unexpected EOF',
-        '400 json: cannot unmarshal string into Go struct field NetworkCreateRequest.Internal of type bool',
+        '400 invalid JSON: unexpected EOF',
+        '400 invalid JSON: json: cannot unmarshal string into Go struct field NetworkCreateRequest.Internal of type bool',
         "400 unsupported Content-Type header (text/plain): must be 'application/json'",
         "400 invalid filter 'nope'",
         "400 invalid filter: invalid character 'o' in literal null (expecting 'u')",
-        `400 invalid version 'x': strconv.ParseUint: parsing "x": invalid syntax`,
-        '400 json: cannot unmarshal number into Go struct field AuthConfig.username of type string',
+        `400 invalid service version 'x': strconv.ParseUint: parsing "x": invalid syntax`,
+        '400 invalid JSON: json: cannot unmarshal number into Go struct field AuthConfig.username of type string',
       ],
     );
   });
@@ -120,16 +120,16 @@ describe('the HTTP server', () => {
       assert.equal(await create(body, `Content-Type: ${type}\r\n`), refused);
       assert.equal(await create(undefined, `Content-Type: ${type}\r\n`), refused);
     }
-    assert.equal(await create(undefined, ''), '500 invalid name: ');
+    assert.equal(await create(undefined, ''), '400 invalid name: name is empty');
   });
 
   it('rejects a body that is too large, nests too deep or has too many values', async () => {
     await using engine = await FakeEngine.start();
     for (const [body, message] of [
       [`{"Data":"${'A'.repeat(3 << 20)}"}`, 'http: request body too large'],
-      [`{"Data":${'['.repeat(1 << 20)}`, 'exceeded max depth'],
-      [`{"Data":${'['.repeat(500)}${']'.repeat(500)}}`, 'exceeded max depth'],
-      [`{"Data":[${'1,'.repeat(200_000)}1]}`, 'more than 100000 values'],
+      [`{"Data":${'['.repeat(1 << 20)}`, 'invalid JSON: exceeded max depth'],
+      [`{"Data":${'['.repeat(500)}${']'.repeat(500)}}`, 'invalid JSON: exceeded max depth'],
+      [`{"Data":[${'1,'.repeat(200_000)}1]}`, 'invalid JSON: more than 100000 values'],
     ] as const) {
       const { status, json } = await engine.request('POST', '/secrets/create', body);
       assert.deepEqual([status, json], [400, { message }]);

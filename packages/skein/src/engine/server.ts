@@ -42,6 +42,8 @@ interface Origin {
   readonly admit: (headers: IncomingHttpHeaders) => void;
   /** Whether another manager passes its requests on. */
   readonly isForwarded: boolean;
+  /** Accepts lines that end without a carriage return, as Go does for `echo … | nc -U`. */
+  readonly isLenient?: boolean;
 }
 
 /**
@@ -63,7 +65,7 @@ export async function startEngine(options: EngineOptions): Promise<EngineServer>
 
 /** @param servers receives each server before it listens. */
 async function openServers(options: EngineOptions, dispatcher: Dispatcher, servers: Server[]): Promise<EngineServer> {
-  servers.push(dispatcher.createServer({ admit: () => {}, isForwarded: false }));
+  servers.push(dispatcher.createServer({ admit: () => {}, isForwarded: false, isLenient: true }));
   const failed = (error: Error): void => options.logger.warn({ error: error.message }, 'API listener error');
   const { socketDescriptor: fd, socketPath: path } = options;
   await listen(servers[0] as Server, fd === undefined ? { path } : { fd }, failed);
@@ -126,6 +128,7 @@ class Dispatcher {
       // TCP keep-alive detects dead clients.
       keepAlive: true,
       maxHeaderSize: maxHeaderBytes,
+      insecureHTTPParser: origin.isLenient ?? false,
       IncomingMessage: ApiRequest,
     };
     const server = tls

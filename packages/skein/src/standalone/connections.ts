@@ -31,10 +31,11 @@ export class Connections {
     const network = containers.canonicalNetwork(target);
     return register.inOrder(record.containerId, async () => {
       refuseSharedNamespace(record);
-      if (record.networks.some((each) => isOn(each, network))) {
+      const present = record.networks.find((each) => isOn(each, network));
+      if (present) {
         throw new SkeinError(
           'PermissionDenied',
-          `endpoint with name ${record.name} already exists in network ${network}`,
+          `endpoint with name ${record.name} already exists in network ${present.networkName || network}`,
         );
       }
       const added = this.placeOf(network, request);
@@ -57,7 +58,11 @@ export class Connections {
     const id = record.containerId;
     return register.inOrder(id, async () => {
       const found = record.networks.find((each) => isOn(each, network));
-      if (!found) throw new SkeinError('PermissionDenied', `container ${id} is not connected to network ${network}`);
+      if (!found)
+        throw new SkeinError(
+          'Unknown',
+          `container ${id} is not connected to network ${this.placeOf(network, anyEndpoint).networkName || network}`,
+        );
       await this.#leave(record, [found]);
       this.#parts.announce('disconnect', record, [found]);
     });

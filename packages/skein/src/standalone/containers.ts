@@ -1,3 +1,4 @@
+import { setTimeout as sleep } from 'node:timers/promises';
 import {
   type EngineEvent,
   type EventBus,
@@ -22,6 +23,9 @@ import { restarts } from './restart.ts';
 import { Restarter } from './restarter.ts';
 import { Starter } from './starter.ts';
 import type { LocalContainers, NetworkAttacher, PlainContainerCreate, PlainNetworking } from './types.ts';
+
+/** How long clients wait for a container that has exited to release its network, in milliseconds. */
+const releaseMs = 30_000;
 
 export interface LocalContainersOptions extends NetworkEventParts {
   /** Folder for the containers' records. */
@@ -188,7 +192,8 @@ class PlainContainers implements LocalContainers {
 
   async released(id?: string): Promise<void> {
     const exits = id === undefined ? [...this.#exits.values()] : [this.#exits.get(id)];
-    await Promise.all(exits.map((exit) => exit?.promise));
+    const pending = exits.flatMap((exit) => exit?.promise ?? []);
+    if (pending.length > 0) await Promise.race([Promise.all(pending), sleep(releaseMs, undefined, { ref: false })]);
   }
 
   async restart(id: string, options: { timeout?: number; signal?: string }): Promise<void> {

@@ -1,5 +1,5 @@
 /** Starts standalone containers in their networks. */
-import { SkeinError } from '../common/index.ts';
+import { errorText, SkeinError } from '../common/index.ts';
 import type { ContainerRuntime } from '../container/types.ts';
 import type { ContainerNetwork } from '../sandbox/index.ts';
 import type { Announce } from './network-events.ts';
@@ -39,6 +39,7 @@ export class Starter {
     } catch (error) {
       await networking.down(record);
       if (isConnected) announce('disconnect', record);
+      else await runtime.startFailed(id, errorText(error));
       // As in dockerd: a client that waits for the removal of such a container would wait forever.
       if (container.given.hostConfig.AutoRemove) {
         await runtime.remove(id, { force: true, volumes: true });

@@ -61,7 +61,7 @@ export interface LocalContainers extends AsyncDisposable {
   networking(id: string): PlainNetworking | undefined;
   /** @param network name or ID of a bridge or an attachable network. */
   connect(id: string, network: string, request: EndpointRequest): Promise<void>;
-  /** @throws SkeinError PermissionDenied if the container is not on the network. */
+  /** @throws SkeinError Unknown, as dockerd does, if the container is not on the network. */
   disconnect(id: string, network: string): Promise<void>;
   /** Disconnects running containers from the swarm's networks, so that this host can remove them. Logs failures. */
   leaveSwarm(): Promise<void>;

@@ -55,8 +55,18 @@ export class ImageStore implements Images {
     this.#usersOf = usersOf;
   }
 
-  #publish(action: string, id: string, name: string): void {
-    this.#events.publish({ type: 'image', action, actor: { id, attributes: { name } }, scope: 'local' });
+  /** @param id or a reference. @param labels by default the image's. */
+  async #publish(action: string, id: string, name: string, labels?: Readonly<Record<string, string>>): Promise<void> {
+    const attributes = { ...(labels ?? (await this.#labelsOf(id))), name };
+    this.#events.publish({ type: 'image', action, actor: { id, attributes }, scope: 'local' });
+  }
+
+  /** An image that is gone or damaged has none, and still has events. */
+  async #labelsOf(image: string): Promise<Readonly<Record<string, string>>> {
+    const found = await this.find(image)
+      .then((id) => this.get(id))
+      .catch(() => undefined);
+    return found?.config.config?.Labels ?? {};
   }
 
   async #records(): Promise<Image[]> {
@@ -170,7 +180,7 @@ export class ImageStore implements Images {
       throw new SkeinError('InvalidArgument', 'refusing to create a tag with a digest reference');
     }
     await this.#setTag(id, withDefaultTag(reference));
-    this.#publish('tag', id, familiarReference(withDefaultTag(reference)));
+    await this.#publish('tag', id, familiarReference(withDefaultTag(reference)));
   }
 
   async #setTag(id: string, reference: Reference): Promise<void> {
@@ -210,7 +220,7 @@ export class ImageStore implements Images {
     const images = await Promise.all(
       [...chosen].map(async ([id, tags]) => ({ image: await this.#portable(id), tags: [...tags] })),
     );
-    for (const id of chosen.keys()) this.#publish('save', id, id);
+    for (const id of chosen.keys()) await this.#publish('save', id, id);
     return saveImages(this.#containerd, images, signal);
   }
 
@@ -226,7 +236,7 @@ export class ImageStore implements Images {
       });
       // Services are pinned to this digest, and then need no pull on this host.
       if (image.id === id) await this.#addName(id, `${repositoryName(reference)}@${image.manifest.digest}`);
-      this.#publish('push', familiarReference(reference), familiarName(reference));
+      await this.#publish('push', familiarReference(reference), familiarName(reference));
     }
   }
 
@@ -271,7 +281,7 @@ export class ImageStore implements Images {
       ...(platform && { platform: parsePlatform(platform) }),
     });
     if (reference) await this.#setTag(id, reference);
-    this.#publish('import', id, reference ? familiarReference(reference) : id);
+    await this.#publish('import', id, reference ? familiarReference(reference) : id);
     return id;
   }
 
@@ -283,7 +293,7 @@ export class ImageStore implements Images {
     const tags = isWhole ? await allTags(reference, { ...options, registries }) : [];
     for (const each of isWhole ? tags.map((tag) => ({ ...reference, tag })) : [reference]) {
       yield* pullImage(this.#containerd, each, { ...options, ...wanted, registries });
-      this.#publish('pull', familiarReference(each), familiarName(each));
+      await this.#publish('pull', familiarReference(each), familiarName(each));
     }
   }
 
@@ -316,7 +326,7 @@ export class ImageStore implements Images {
     for (const name of gone) {
       await unlessNotFound(this.#containerd.images.delete({ name }));
       result.push({ Untagged: familiarReference(parseReference(name)) });
-      this.#publish('untag', id, id);
+      await this.#publish('untag', id, id);
     }
     if (!keepsTag && this.#usersOf(id).length === 0) result.push(...(await this.#delete(id)));
     return result;
@@ -370,7 +380,7 @@ export class ImageStore implements Images {
     const config = parseImageConfig(await readDocument(this.#containerd, id));
     const chain = chainIds(config.rootfs.diff_ids);
     await unlessNotFound(this.#containerd.images.delete({ name: id, sync: true }));
-    this.#publish('delete', id, id);
+    await this.#publish('delete', id, id, {});
     const others = await loadExisting(new Set((await this.#records()).map(recordImageId)), (other) => this.get(other));
     const used = new Set(others.flatMap((other) => chainIds(other.config.rootfs.diff_ids)));
     const layers = chain.filter((chainId) => !used.has(chainId)).reverse();

@@ -150,7 +150,7 @@ function notForPlatform(name: string, platform: Platform | undefined): SkeinErro
 export async function* loadImages(
   containerd: Containerd,
   archive: Readable,
-  loaded: (id: string, name: string) => void,
+  loaded: (id: string, name: string) => Promise<void>,
   { platform, signal }: { readonly platform?: Platform; readonly signal?: AbortSignal },
 ): AsyncGenerator<{ stream: string }> {
   await using lease = await openLease(containerd);
@@ -181,11 +181,11 @@ export async function* loadImages(
       const reference = withDefaultTag(parseReference(tag));
       await putRecord(containerd, fullReference(reference), id, target, {});
       await putRecord(containerd, id, id, target, { [lastTagLabel]: nowText() });
-      loaded(id, familiarReference(reference));
+      await loaded(id, familiarReference(reference));
       yield { stream: `Loaded image: ${familiarReference(reference)}\n` };
     }
     if (image.tags.length === 0) {
-      loaded(id, id);
+      await loaded(id, id);
       yield { stream: `Loaded image ID: ${id}\n` };
     }
   }

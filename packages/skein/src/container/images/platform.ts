@@ -137,3 +137,9 @@ export const platformText = ({
   architecture: string;
   variant?: string | undefined;
 }): string => [os, architecture, variant].filter(Boolean).join('/');
+
+/** @returns the platform among several that this machine runs best, else the first; '' if there is none. */
+export function bestPlatform(texts: readonly string[]): string {
+  const best = acceptedPlatforms().flatMap((own) => texts.filter((text) => isPlatform(parsePlatform(text), own)));
+  return best[0] ?? texts[0] ?? '';
+}

@@ -44,6 +44,8 @@ export interface ContainerRuntime extends AsyncDisposable {
   /** @returns Docker's warnings for limits that this host's kernel does not support, and that containers do not get. */
   limitWarnings(limits: Partial<HostConfig>): string[];
   start(id: string): Promise<void>;
+  /** Shows in the container's state why its network could not be prepared. */
+  startFailed(id: string, message: string): Promise<void>;
   /** SIGTERM (or the stop signal), then SIGKILL after `timeout` seconds. @throws SkeinError NotModified if it is not running. */
   stop(id: string, options?: { timeout?: number; signal?: string }): Promise<void>;
   kill(id: string, signal: string): Promise<void>;

@@ -2,6 +2,7 @@
 
 import { isIP } from 'node:net';
 import { requirePrintable } from '../../common/index.ts';
+import { parseReference } from '../../container/index.ts';
 import { invalid, unsupportedError } from '../errors.ts';
 import type { ContainerCreateBody as Body } from './container-body.ts';
 
@@ -10,9 +11,11 @@ type Host = Body['HostConfig'];
 /** @throws SkeinError Unimplemented or InvalidArgument. */
 export function refuseUnsupported(host: Host): void {
   const joins = (mode: string): boolean => /^container:./.test(mode);
-  if (!['', 'host'].includes(host.PidMode) && !joins(host.PidMode)) throw invalid(`--pid: invalid PID mode`);
+  if (!['', 'host'].includes(host.PidMode) && !joins(host.PidMode)) throw invalid(`invalid PID mode: ${host.PidMode}`);
   if (!['', 'private', 'host', 'shareable', 'none'].includes(host.IpcMode) && !joins(host.IpcMode))
     throw invalid(`invalid IPC mode: ${host.IpcMode}`);
+  if (host.NetworkMode === 'container:')
+    throw invalid('invalid network mode: invalid container format container:<name|id>');
   if (!['', 'host'].includes(host.UTSMode)) throw invalid(`invalid UTS mode: ${host.UTSMode}`);
   if (!['', 'host', 'private'].includes(host.CgroupnsMode))
     throw invalid(`invalid cgroup namespace mode: ${host.CgroupnsMode}`);
@@ -65,6 +68,26 @@ function refuseEndpoints(endpoints: Body['NetworkingConfig']['EndpointsConfig'])
     if (['host', 'none', 'bridge', 'default'].includes(network) && (settings?.Aliases.length ?? 0) > 0)
       throw invalid('invalid endpoint settings: network-scoped aliases are only supported for user-defined networks');
   }
+}
+
+/** Rejects at the creation, as dockerd does, what would fail at the start. @throws SkeinError InvalidArgument. */
+export function checkValues({ Env, Image, HostConfig: { PortBindings } }: Body): void {
+  if (!/^(sha256:)?[0-9a-f]+$/.test(Image)) parseReference(Image);
+  const unnamed = Env.find((variable) => variable === '' || variable.startsWith('='));
+  if (unnamed !== undefined) throw invalid(`invalid environment variable: ${unnamed}`);
+  for (const [key, bindings] of Object.entries(PortBindings)) {
+    const [port = ''] = key.split('/');
+    const hostPorts = (bindings ?? []).map(({ HostPort }) => HostPort).filter((text) => text !== '');
+    const wrong = isPort(port) ? hostPorts.find((text) => !isPortRange(text)) : port;
+    if (wrong !== undefined) throw invalid(`invalid port specification: "${wrong}"`);
+  }
+}
+
+const isPort = (text: string): boolean => /^\d+$/.test(text) && Number(text) <= 65_535;
+
+function isPortRange(text: string): boolean {
+  const [first = '', last = first, more] = text.split('-');
+  return more === undefined && isPort(first) && isPort(last) && Number(first) <= Number(last);
 }
 
 /** Checks the text that goes into a container's /etc/hostname, /etc/hosts and resolv.conf. @throws SkeinError InvalidArgument. */

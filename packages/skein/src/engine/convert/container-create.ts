@@ -1,5 +1,5 @@
 /** Parses the body of POST /containers/create: the container's config, host config and network endpoints. */
-import { isIPv6 } from 'node:net';
+import { isIPv4, isIPv6 } from 'node:net';
 import type * as z from 'zod';
 import { requirePrintable } from '../../common/index.ts';
 import type { ContainerConfig, Healthcheck, HostConfig } from '../../container/types.ts';
@@ -8,24 +8,31 @@ import type { EndpointRequest } from '../../sandbox/types.ts';
 import type { PlainContainerCreate } from '../../standalone/types.ts';
 import { invalid } from '../errors.ts';
 import type { ContainerCreateBody, endpointSettings, healthcheck } from './container-body.ts';
-import { checkNames, refuseConflicts, refuseUnsupported } from './container-checks.ts';
+import { checkNames, checkValues, refuseConflicts, refuseUnsupported } from './container-checks.ts';
 import { mountSpec } from './container-mounts.ts';
 
 type Body = ContainerCreateBody;
 type HostBody = Body['HostConfig'];
 
+/** The notations of Go's net.ParseMAC. */
+const macForm = /^(?:[0-9a-f]{2}([:-])(?:[0-9a-f]{2}\1){4}[0-9a-f]{2}|(?:[0-9a-f]{4}\.){2}[0-9a-f]{4})$/i;
+
 /** @returns the request for one endpoint. @throws SkeinError InvalidArgument, also for bad driver options. */
 export function endpointRequest(settings: z.infer<typeof endpointSettings> | null, mac = ''): EndpointRequest {
   const ipv6Address = settings?.IPAMConfig.IPv6Address ?? '';
   if (ipv6Address !== '' && !isIPv6(ipv6Address)) throw invalid(`invalid IPv6 address: ${ipv6Address}`);
+  const ipv4Address = settings?.IPAMConfig.IPv4Address ?? '';
+  if (ipv4Address !== '' && !isIPv4(ipv4Address)) throw invalid(`invalid IPv4 address: ${ipv4Address}`);
+  const chosenMac = settings?.MacAddress || mac;
+  if (chosenMac !== '' && !macForm.test(chosenMac)) throw invalid(`invalid MAC address ${chosenMac}`);
   const { DriverOpts: options = {}, GwPriority: gatewayPriority = 0 } = settings ?? {};
   checkEndpointOptions(options);
   requirePrintable('network alias', settings?.Aliases ?? []);
   return {
     aliases: settings?.Aliases ?? [],
-    ipv4Address: settings?.IPAMConfig.IPv4Address ?? '',
+    ipv4Address,
     ipv6Address,
-    mac: settings?.MacAddress || mac,
+    mac: chosenMac,
     ...(Object.keys(options).length > 0 && { options }),
     ...(gatewayPriority !== 0 && { gatewayPriority }),
   };
@@ -46,6 +53,7 @@ export function plainContainer(name: string, body: Body, apiVersion: number): Pl
   body.HostConfig.NetworkMode ||= named[0]?.[0] ?? '';
   body.HostConfig.Links.push(...named.flatMap(([, settings]) => settings?.Links ?? []));
   checkNames(body);
+  checkValues(body);
   const networks = new Map(named.map(([network, settings]) => [network, endpointRequest(settings, body.MacAddress)]));
   const first = body.HostConfig.NetworkMode || 'default';
   if (body.MacAddress !== '' && !networks.has(first)) networks.set(first, endpointRequest(null, body.MacAddress));

@@ -49,7 +49,7 @@ export function withIpv6(body: z.infer<typeof networkCreateBody>): NetworkCreate
 export function checkSubnets({ IPAM }: NetworkCreateBody): void {
   for (const subnet of (IPAM?.Config ?? []).flatMap(({ Subnet, IPRange }) => [Subnet, IPRange])) {
     if (subnet !== '' && !isCidr(subnet))
-      throw new SkeinError('Unknown', `Invalid subnet ${subnet} : invalid CIDR address: ${subnet}`);
+      throw invalid(`invalid network config:\ninvalid subnet ${subnet}: invalid CIDR block notation`);
   }
 }
 

@@ -8,7 +8,7 @@ import { containerCreateBody } from '../convert/container-body.ts';
 import { checkRestartPolicy } from '../convert/container-checks.ts';
 import { plainContainer } from '../convert/container-create.ts';
 import { parseDetachKeys } from '../detach-keys.ts';
-import { invalid, withPrefix } from '../errors.ts';
+import { invalid, unclassified, unsupportedError, withPrefix } from '../errors.ts';
 import { parseFilters } from '../filters.ts';
 import { isObject, stringify } from '../json.ts';
 import { flagParameter, numberParameter, pathParameter } from '../parameters.ts';
@@ -20,11 +20,13 @@ import type { Call, Engine, Reply, Route } from '../types.ts';
 import { api52 } from '../views/api-1.52.ts';
 import { containerDetails, containerSummary } from '../views/container.ts';
 import { containerFilters, selectContainers } from '../views/container-filters.ts';
-import { completeNetworkId } from './networks.ts';
+import { checkEndpoint, completeNetworkId } from './networks.ts';
 import { joinSession } from './session.ts';
 
 /** The arguments with which `docker top` calls ps by default. */
 const defaultPsArguments = '-ef';
+/** A start may have a body such as `{}` or `null`, as with dockerd. */
+const emptyBodyBytes = 7;
 const waitConditions: readonly string[] = ['not-running', 'next-exit', 'removed'] satisfies WaitCondition[];
 
 export function containerRoutes(engine: Engine): Route[] {
@@ -62,11 +64,18 @@ export function containerRoutes(engine: Engine): Route[] {
     get('/containers/:id/top', async (call) =>
       json(await runtime.top(idOf(call), call.query.get('ps_args') || defaultPsArguments)),
     ),
-    act('start', (id) => startContainer(engine, id)),
-    act('stop', (id, call) => ownerOf(id).stop(id, { ...timeoutOf(call), ...signalOf(call) })),
-    act('restart', (id, call) => {
+    act('start', (id, call) => {
+      if (Number(call.headers['content-length']) > emptyBodyBytes)
+        throw invalid(
+          'starting container with non-empty request body was deprecated since API v1.22 and removed in v1.24',
+        );
+      if (call.query.get('checkpoint')) throw unsupportedError('Skein does not support checkpoints.');
+      return startContainer(engine, id);
+    }),
+    act('stop', async (id, call) => ownerOf(id).stop(id, await stopOptions(call, 'cannot stop container:'))),
+    act('restart', async (id, call) => {
       if (!local.isPlain(id)) throw taskContainerError(id, '--force');
-      return local.restart(id, { ...timeoutOf(call), ...signalOf(call) });
+      return local.restart(id, await stopOptions(call, 'Cannot restart container'));
     }),
     post('/containers/:id/kill', async (call) => {
       await withPrefix(`cannot kill container: ${pathParameter(call, 'id')}`, () => {
@@ -92,6 +101,9 @@ export function containerRoutes(engine: Engine): Route[] {
     post('/containers/:id/attach', (call) => attach(engine, idOf(call), call)),
     remove('/containers/:id', async (call) => {
       const id = idOf(call);
+      // This asks to remove a link, and must not remove the container.
+      if (flagParameter(call, 'link'))
+        throw unclassified('Conflict, cannot remove the default link name of the container');
       const options = { force: flagParameter(call, 'force'), volumes: flagParameter(call, 'v') };
       await (local.isPlain(id) ? local.remove(id, options) : runtime.remove(id, { force: options.force }));
       return empty(204);
@@ -104,7 +116,7 @@ async function createContainer(engine: Engine, call: Call): Promise<Reply> {
   const body = await call.json();
   const outside = ['hostconfig', 'networkingconfig'];
   if (!isObject(body) || Object.keys(body).every((name) => outside.includes(name.toLowerCase()))) {
-    throw invalid('Config cannot be empty in order to create a container');
+    throw invalid('config cannot be empty in order to create a container');
   }
   rejectUnsupportedFields('container create', body);
   const request = plainContainer(
@@ -116,7 +128,15 @@ async function createContainer(engine: Engine, call: Call): Promise<Reply> {
   if (platform !== '') await runtime.images.requirePlatform(request.config.Image, platform);
   const NetworkMode = completeNetworkId(engine, request.hostConfig.NetworkMode ?? 'default');
   const networks = new Map([...request.networks].map(([term, wanted]) => [completeNetworkId(engine, term), wanted]));
-  const Id = await local.create({ ...request, hostConfig: { ...request.hostConfig, NetworkMode }, networks });
+  for (const [term, wanted] of networks)
+    await withPrefix(`invalid config for network ${term}`, () => checkEndpoint(engine, term, wanted));
+  const Id = await local
+    .create({ ...request, hostConfig: { ...request.hostConfig, NetworkMode }, networks })
+    .catch((error: unknown) => {
+      // For status 404, a client would pull the image.
+      const isReference = error instanceof SkeinError && error.message.startsWith('No such container');
+      throw isReference ? invalid(error.message, error) : error;
+    });
   return json({ Id, Warnings: runtime.limitWarnings(request.hostConfig) }, 201);
 }
 
@@ -185,7 +205,7 @@ async function update({ runtime, local }: Engine, id: string, call: Call): Promi
   checkRestartPolicy(RestartPolicy);
   if ((await runtime.inspect(id)).given.hostConfig.AutoRemove && !['', 'no'].includes(RestartPolicy.Name))
     throw new SkeinError(
-      'Unknown',
+      'Conflict',
       `Cannot update container ${id}: Restart policy cannot be updated because AutoRemove is enabled for the container`,
     );
   await local.update(id, { ...changes, ...(RestartPolicy.Name !== '' && { RestartPolicy }) });
@@ -206,18 +226,13 @@ async function startContainer({ runtime, local, networking }: Engine, id: string
   await runtime.start(id);
 }
 
-/** `t` in seconds; -1 waits forever. */
-function timeoutOf(call: Call): { timeout?: number } {
+/** `t` is in seconds; -1 waits forever. @param failure begins the error for an invalid signal. */
+async function stopOptions(call: Call, failure: string): Promise<{ timeout?: number; signal?: string }> {
   const timeout = numberParameter(call, 't');
-  return timeout === undefined ? {} : { timeout };
-}
-
-function signalOf(call: Call): { signal?: string } {
   const signal = call.query.get('signal') ?? '';
-  if (signal === '') return {};
   // A stop that fails must not switch off the restart policy.
-  signalNumber(signal);
-  return { signal };
+  if (signal !== '') await withPrefix(`${failure} ${pathParameter(call, 'id')}`, () => signalNumber(signal), 'Unknown');
+  return { ...(timeout !== undefined && { timeout }), ...(signal !== '' && { signal }) };
 }
 
 /** `h` and `w`, in characters. */
@@ -246,13 +261,17 @@ function isWaitCondition(word: string): word is WaitCondition {
 
 async function attach({ runtime }: Engine, id: string, call: Call): Promise<Reply> {
   const { Config, State } = await runtime.inspect(id);
-  if (State.Paused) throw new SkeinError('Conflict', `container ${id} is paused, unpause the container before attach`);
+  const name = pathParameter(call, 'id');
+  if (State.Paused)
+    throw new SkeinError('Conflict', `container ${name} is paused, unpause the container before attach`);
   if (State.Restarting)
-    throw new SkeinError('Conflict', `container ${id} is restarting, wait until the container is running`);
+    throw new SkeinError('Conflict', `container ${name} is restarting, wait until the container is running`);
   const stdin = flagParameter(call, 'stdin');
   const isRaw = Config.Tty;
   const wanted = { stdout: flagParameter(call, 'stdout'), stderr: flagParameter(call, 'stderr'), tty: isRaw, isRaw };
-  const detachKeys = parseDetachKeys(call.query.get('detachKeys') ?? '');
+  const detachKeys = parseDetachKeys(call.query.get('detachKeys') ?? '', (keys) =>
+    invalid(`Invalid detach keys (${keys}) provided`),
+  );
   // Opened before the answer begins, so that errors have an HTTP status.
   const past = flagParameter(call, 'logs') ? runtime.logs(id, { ...wanted, follow: false, signal: call.signal }) : [];
   const isLive = flagParameter(call, 'stream');

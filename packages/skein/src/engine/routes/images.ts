@@ -1,6 +1,6 @@
 /** /images and /distribution. */
 import { errorText, SkeinError } from '../../common/index.ts';
-import { decodeRegistryAuth } from '../../container/index.ts';
+import { bestPlatform, decodeRegistryAuth } from '../../container/index.ts';
 import type { CommitOptions, ImageSummary, RegistryAuth } from '../../container/types.ts';
 import { containerCreateBody } from '../convert/container-body.ts';
 import { containerConfig } from '../convert/container-create.ts';
@@ -33,7 +33,7 @@ export function imageRoutes(engine: Engine): Route[] {
       call.query.has('fromSrc') && !call.query.get('fromImage') ? importImage(engine, call) : pullImage(engine, call),
     ),
     post('/images/load', async (call) => {
-      const options = { platform: platformParameter(call), signal: call.signal };
+      const options = { platform: bestPlatform(platformParameters(call)), signal: call.signal };
       return await progressAtEnd(images.load(call.body(), options));
     }),
     post('/commit', (call) => commit(engine, call)),
@@ -133,8 +133,8 @@ function imageConfig(body: object): NonNullable<CommitOptions['config']> {
 }
 
 async function saveImages({ runtime }: Pick<Engine, 'runtime'>, call: Call, names: readonly string[]): Promise<Reply> {
-  const platform = platformParameter(call);
-  if (platform !== '') for (const name of names) await runtime.images.requirePlatform(name, platform);
+  for (const platform of platformParameters(call))
+    for (const name of names) await runtime.images.requirePlatform(name, platform);
   const archive = await runtime.images.save(names, call.signal);
   return stream('application/x-tar', async (response, signal) => {
     for await (const chunk of archive) if (!(await write(response, chunk, signal))) break;
@@ -143,7 +143,18 @@ async function saveImages({ runtime }: Pick<Engine, 'runtime'>, call: Call, name
 
 /** @returns the platform, which newer clients send as JSON; '' if absent. @throws SkeinError InvalidArgument. */
 export function platformParameter(call: Call): string {
-  const text = call.query.get('platform') ?? '';
+  return platformParameters(call)[0] ?? '';
+}
+
+/** Since API 1.52, load and save take several. */
+function platformParameters(call: Call): string[] {
+  return call.query
+    .getAll('platform')
+    .filter((text) => text !== '')
+    .map(platformOf);
+}
+
+function platformOf(text: string): string {
   if (!text.startsWith('{')) return text;
   try {
     const { os, architecture, variant } = JSON.parse(text) as Record<string, unknown>;

@@ -3,7 +3,7 @@
 import { SkeinError } from '../../common/index.ts';
 import type { Filters } from '../../container/types.ts';
 
-import type { NodeDriverName } from '../../sandbox/types.ts';
+import type { EndpointRequest, NodeDriverName } from '../../sandbox/types.ts';
 import { leaderTimeoutMs, NotLeader } from '../../swarm/manager/index.ts';
 import { rejectUnsupportedFields } from '../compatibility/reject.ts';
 import { endpointSettings } from '../convert/container-body.ts';
@@ -18,7 +18,7 @@ import {
   nodeNetworkConfig,
   withIpv6,
 } from '../convert/node-network.ts';
-import { invalid, unsupportedError } from '../errors.ts';
+import { invalid, unclassified, unsupportedError } from '../errors.ts';
 import { booleanFilter, matches, matchesLabels, nameMatcher, parseFilters } from '../filters.ts';
 import { askLeader } from '../leader.ts';
 import { flagParameter, pathParameter } from '../parameters.ts';
@@ -37,7 +37,7 @@ import {
   swarmHostNetwork,
 } from '../views/network.ts';
 import { networkServices } from '../views/network-services.ts';
-import { networkStatus } from '../views/network-status.ts';
+import { isOutside, networkStatus } from '../views/network-status.ts';
 
 const networkFilters = ['dangling', 'driver', 'id', 'label', 'name', 'scope', 'type'];
 /** Names that Docker reserves on Linux. */
@@ -85,6 +85,21 @@ function networkTarget(engine: Engine, term: string): string {
   }
 }
 
+/** Rejects what the network cannot give, if this host knows it. @throws SkeinError InvalidArgument in dockerd's words. */
+export function checkEndpoint(
+  engine: Engine,
+  term: string,
+  { aliases, ipv4Address, ipv6Address = '' }: EndpointRequest,
+): void {
+  const wanted = [ipv4Address, ipv6Address].filter((address) => address !== '');
+  if (aliases.length + wanted.length === 0) return;
+  const view = networkViews(engine).find(({ id, name }) => id === term || name === term);
+  if (view?.predefined && aliases.length > 0)
+    throw invalid('invalid endpoint settings:\nnetwork-scoped aliases are only supported for user-defined networks');
+  const outside = view && wanted.find((address) => isOutside(view, address));
+  if (outside) throw invalid(`invalid endpoint settings:\nno configured subnet contains IP address ${outside}`);
+}
+
 /** @returns the ID of a network for its beginning, and a name or anything unknown as it is. */
 export function completeNetworkId(engine: Engine, term: string): string {
   // The runtime resolves IDs as `docker network ls` prints them.
@@ -109,17 +124,25 @@ async function connect(engine: Engine, call: Call): Promise<Reply> {
   const id = plainContainerOf(engine, Container);
   const term = pathParameter(call, 'id');
   const network = networkTarget(engine, term);
-  if ([predefinedId(engine, 'host'), predefinedId(engine, 'none')].includes(network)) {
-    throw new SkeinError('PermissionDenied', `container cannot be connected to ${term} network`);
-  }
-  await engine.local.connect(id, network, endpointRequest(EndpointConfig ?? null));
+  if (network === predefinedId(engine, 'host'))
+    throw invalid('cannot connect container to host network - container must be created in host network mode');
+  if (network === predefinedId(engine, 'none'))
+    throw invalid('container cannot be connected to multiple networks with one of the networks in private (none) mode');
+  const request = endpointRequest(EndpointConfig ?? null);
+  checkEndpoint(engine, network, request);
+  await engine.local.connect(id, network, request);
   return empty(200);
 }
 
 async function disconnect(engine: Engine, call: Call): Promise<Reply> {
   const { Container } = decodeBody(connectBody, await call.json(), 'NetworkDisconnect');
   const id = plainContainerOf(engine, Container);
-  await engine.local.disconnect(id, networkTarget(engine, pathParameter(call, 'id')));
+  const term = pathParameter(call, 'id');
+  // A stopped container may be on a network that this host does not know.
+  const isOn = engine.local
+    .networking(id)
+    ?.endpoints.some(({ networkName, networkId }) => [networkName, networkId].includes(term));
+  await engine.local.disconnect(id, isOn ? networkTarget(engine, term) : findNetwork(engine, term).id);
   return empty(200);
 }
 
@@ -168,7 +191,7 @@ function networkMatches(view: NetworkView, filters: Filters): boolean {
 function typeMatches(view: NetworkView, type: string): boolean {
   if (type === 'builtin') return view.predefined;
   if (type === 'custom') return !view.predefined;
-  throw invalid(`invalid filter: 'type'='${type}'`);
+  throw unclassified(`invalid filter: 'type'='${type}'`);
 }
 
 function inspect(engine: Engine, call: Call): Reply {
@@ -217,8 +240,9 @@ async function createNetwork(engine: Engine, call: Call): Promise<Reply> {
   if (!call.isForwarded && networkViews(engine).some(isTaken)) {
     throw new SkeinError('Conflict', `network with name ${body.Name} already exists`);
   }
-  // In dockerd this is a plain error of libnetwork, hence status 500.
-  if (body.Name === '') throw new SkeinError('Unknown', 'invalid name: ');
+  if (body.Name.trim() === '') throw invalid('invalid name: name is empty');
+  if (['host', 'null'].includes(driver) && !body.ConfigOnly)
+    throw new SkeinError('PermissionDenied', `only one instance of "${driver}" network is allowed`);
   if (body.EnableIPv4 === false) throw invalid('IPv4 cannot be disabled: omit --ipv4=false');
   checkSubnets(body);
   checkConfigReferences(body);

@@ -4,6 +4,7 @@ import type { Node } from '../../swarm/gen/objects_pb.js';
 import { NodeSpec_Membership as Membership } from '../../swarm/gen/specs_pb.js';
 import { NodeRole } from '../../swarm/gen/types_pb.js';
 import { node, nodeSpec } from '../convert/node.ts';
+import { unclassified } from '../errors.ts';
 import { matches, matchesLabels, parseFilters } from '../filters.ts';
 import { isObject, member } from '../json.ts';
 import { flagParameter, pathParameter, versionParameter } from '../parameters.ts';
@@ -16,6 +17,13 @@ export function nodeRoutes({ swarm }: Engine): Route[] {
   return [
     get('/nodes', (call) => {
       const filters = parseFilters(call.query.get('filters'), nodeFilters);
+      for (const [name, known] of Object.entries({
+        role: ['manager', 'worker'],
+        membership: ['accepted', 'pending'],
+      })) {
+        const wrong = filters[name]?.find((value) => !known.includes(value.toLowerCase()));
+        if (wrong !== undefined) throw unclassified(`Invalid ${name} filter: '${wrong}'`);
+      }
       const nodes = swarm.control().store.view((transaction) => transaction.list('node'));
       return json(nodes.filter((each) => nodeMatches(each, filters)).map(node.encode));
     }),
@@ -50,8 +58,8 @@ function nodeMatches(each: Node, filters: Filters): boolean {
   return (
     matches(filters, 'id', (value) => each.id.startsWith(value)) &&
     matches(filters, 'name', (value) => hostname.startsWith(value) || (name !== '' && name.startsWith(value))) &&
-    matches(filters, 'role', (value) => role === value) &&
-    matches(filters, 'membership', (value) => membership === value) &&
+    matches(filters, 'role', (value) => role === value.toLowerCase()) &&
+    matches(filters, 'membership', (value) => membership === value.toLowerCase()) &&
     // `label` matches the engine's labels, `node.label` those set in the swarm (docs.docker.com, node ls).
     matchesLabels(filters, each.description?.engine?.labels ?? {}) &&
     matchesLabels(filters, each.spec?.annotations?.labels ?? {}, 'node.label')

@@ -14,6 +14,7 @@ import type { JsonObject } from '../json.ts';
 import { flagParameter, pathParameter, versionParameter } from '../parameters.ts';
 import { empty, get, json, post, remove } from '../reply.ts';
 import type { Call, Engine, Reply, Route } from '../types.ts';
+import { networkViews } from '../views/network.ts';
 import { withDefaults } from '../views/service-defaults.ts';
 import { serviceStatus } from '../views/service-status.ts';
 
@@ -138,14 +139,14 @@ function prepare(engine: Engine, control: Control, spec: ServiceSpec, call: Call
 }
 
 /** @throws SkeinError in dockerd's words. In dockerd an unknown network is a plain error, hence status 500. */
-function resolveNetwork({ networking }: Engine, control: Control, target: string): string {
+function resolveNetwork(engine: Engine, control: Control, target: string): string {
   try {
     return control.findNetwork(target).id;
   } catch (error) {
     if (!(error instanceof SkeinError) || error.code !== 'NotFound') throw error;
-    const gateway = networking.gatewayNetwork();
-    if (gateway !== undefined && (target === gateway.name || target === gateway.id)) {
-      throw invalid(
+    if (networkViews(engine).some(({ id, name, scope }) => scope === 'local' && [id, name].includes(target))) {
+      throw new SkeinError(
+        'PermissionDenied',
         `The network ${target} cannot be used with services. Only networks scoped to the swarm can be used, such as those created with the overlay driver.`,
       );
     }

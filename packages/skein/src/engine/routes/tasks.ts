@@ -6,7 +6,7 @@ import { EndpointSpecSchema, TaskSpecSchema } from '../../swarm/gen/specs_pb.js'
 import { NodeStatus_State } from '../../swarm/gen/types_pb.js';
 import type { Control } from '../../swarm/manager/types.ts';
 import { task, taskStates } from '../convert/task.ts';
-import { invalid } from '../errors.ts';
+import { unclassified } from '../errors.ts';
 import { booleanFilter, matches, matchesLabels, parseFilters } from '../filters.ts';
 import { pathParameter } from '../parameters.ts';
 import { get, json } from '../reply.ts';
@@ -36,7 +36,7 @@ function resolveReferences(control: Control, filters: Filters): Filters {
   if (filters.service !== undefined) resolved.service = filters.service.map((name) => control.findService(name).id);
   if (filters.node !== undefined) resolved.node = filters.node.map((name) => control.findNode(name).id);
   for (const state of filters['desired-state'] ?? []) {
-    if (!(state in taskStates)) throw invalid(`invalid filter 'desired-state=[${state}]'`);
+    if (!(state in taskStates)) throw unclassified(`Invalid desired-state filter: '${state}'`);
   }
   return resolved;
 }

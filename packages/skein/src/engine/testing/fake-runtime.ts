@@ -253,6 +253,7 @@ export class FakeRuntime implements ContainerRuntime {
   async stats(): Promise<undefined> {}
   async setNetwork(): Promise<void> {}
   restartsOf = () => ({ policy: undefined, count: 0 });
+  async startFailed(): Promise<void> {}
   beforeExit(): void {}
   async setRestarting(): Promise<void> {}
   async update(): Promise<void> {}

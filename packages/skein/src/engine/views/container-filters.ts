@@ -1,7 +1,7 @@
 /** Selects the containers that GET /containers/json lists. */
 import { SkeinError } from '../../common/index.ts';
 import type { ContainerInspect, Filters } from '../../container/types.ts';
-import { invalid } from '../errors.ts';
+import { invalid, unclassified } from '../errors.ts';
 import { booleanFilter, matches, matchesLabels, nameMatcher } from '../filters.ts';
 import type { Engine } from '../types.ts';
 import { isOnNetwork, portList } from './container.ts';
@@ -75,7 +75,8 @@ function checkValues(filters: Filters): void {
     if (wrong !== undefined) throw invalid(`invalid filter '${name}=${wrong}'`);
   }
   const wrongExit = filters.exited?.find((value) => !/^-?\d+$/.test(value));
-  if (wrongExit !== undefined) throw invalid(`strconv.Atoi: parsing "${wrongExit}": invalid syntax`);
+  if (wrongExit !== undefined)
+    throw invalid(`invalid filter 'exited=${wrongExit}': strconv.Atoi: parsing "${wrongExit}": invalid syntax`);
 }
 
 interface PortRange {
@@ -91,7 +92,7 @@ function portRanges(filters: Filters, name: 'publish' | 'expose'): PortRange[] {
     const [, start, end = start, protocol = 'tcp'] = /^(\d+)(?:-(\d+))?(?:\/(\w+))?$/.exec(value) ?? [];
     const [first, last] = [Number(start), Number(end)];
     if (start === undefined || last < first || last > largestPort)
-      throw invalid(
+      throw unclassified(
         `error while looking up for ${name} ${value}: use a port or a range such as 80, 53/udp or 8000-8010/tcp`,
       );
     return { first, last, protocol };

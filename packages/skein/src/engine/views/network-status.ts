@@ -27,13 +27,23 @@ export function networkStatus(engine: Engine, view: NetworkView): JsonObject {
     ...endpoints.flatMap(({ IPv4Address, IPv6Address }) => [IPv4Address, IPv6Address]),
     ...(view.fromStore ? assignedInSwarm(engine, view.id) : []),
   ];
-  const pools = (view.ipam.Config ?? []) as readonly Pool[];
-  const subnets = pools.flatMap((pool) => {
+  const subnets = poolsOf(view).flatMap((pool) => {
     const subnet = parseSubnet(pool.Subnet ?? '');
     return subnet ? [[pool.Subnet, poolStatus(subnet, pool, assigned)]] : [];
   });
   return { IPAM: subnets.length > 0 ? { Subnets: Object.fromEntries(subnets) } : {} };
 }
+
+/** @returns whether the network has subnets of the address's family, and none of them contains it. */
+export function isOutside(view: NetworkView, text: string): boolean {
+  const address = parseAddress(text);
+  if (address === undefined) return false;
+  const subnets = poolsOf(view).flatMap(({ Subnet = '' }) => parseSubnet(Subnet) ?? []);
+  const ofFamily = subnets.filter(({ base }) => familyOf(base) === familyOf(address));
+  return ofFamily.length > 0 && !ofFamily.some((subnet) => contains(subnet, address));
+}
+
+const poolsOf = ({ ipam }: NetworkView) => (ipam.Config ?? []) as readonly Pool[];
 
 function assignedInSwarm({ swarm }: Engine, networkId: string): string[] {
   return swarm.control().store.view((transaction) => [
