@@ -56,7 +56,9 @@ export async function exchange(
     if (!isOwn) received.delete('www-authenticate');
     const location = received.has('location') ? URL.parse(received.get('location') ?? '', url.href) : null;
     if (location) received.set('location', location.href);
-    const { statusCode: status, statusText } = answer;
+    const status = answer.statusCode;
+    // `Response` rejects other characters.
+    const statusText = answer.statusText.replace(/[^ -~]/g, '?');
     if (!location || !redirects.includes(status)) {
       const isEmpty = method === 'HEAD' || withoutBody.includes(status);
       if (isEmpty) answer.body.resume();

@@ -108,6 +108,15 @@ describe('registries', { concurrency: true }, () => {
     'sends an earlier range': [breakOff, status(206, { 'content-range': 'bytes 5-199999/200000' }, bytes.subarray(5))],
     'compresses unasked': [status(200, { 'content-encoding': 'gzip' }, gzipSync(bytes))],
     'labels a blob as compressed': [status(200, { 'content-encoding': 'gzip', 'content-length': blob.size }, bytes)],
+    'has UTF-8 in its status line and headers': [
+      ({ socket }) =>
+        socket?.end(
+          Buffer.concat([
+            Buffer.from('HTTP/1.1 200 成功\r\nContent-Disposition: 层\r\nContent-Length: 200000\r\n\r\n'),
+            bytes,
+          ]),
+        ),
+    ],
     'sends large headers': [status(200, { 'x-long': 'x'.repeat(40_000) }, bytes)],
   };
   for (const [behaviour, answers] of Object.entries(downloads)) {
