@@ -8,7 +8,7 @@ import { HostGuard } from './bridge/host-guard.ts';
 import { defaultGatewayOptions } from './bridge/prepared-gateway.ts';
 import { Encryption } from './encryption/encryption.ts';
 import { type FastPathMode, openFastPath } from './fast-path/index.ts';
-import { hostRoutes } from './host-routes.ts';
+import { foreignSubnets } from './host-routes.ts';
 import { hasIpv6 } from './ipv6.ts';
 import { type LoadBalancerAddresses, LocalNetworks } from './local-networks.ts';
 import {
@@ -268,11 +268,8 @@ class Driver implements OverlayDriver {
 
   hostNetwork(address: string): HostNetwork {
     const { namespace } = this.#host;
-    const routes = hostRoutes(namespace).filter(({ isOnLink, isOurs }) => isOnLink && !isOurs);
-    // Every link with IPv6 has this route, and no overlay network may have the subnet.
-    const subnets = routes.map(({ destination }) => destination).filter((subnet) => subnet !== 'fe80::/64');
     return {
-      subnets: [...new Set([...(this.#nameservers?.() ?? []), ...subnets])],
+      subnets: [...new Set([...(this.#nameservers?.() ?? []), ...foreignSubnets(namespace)])],
       gatewaySubnet: this.#gateway.subnet() ?? '',
       mtu: linkMtu(namespace, address) ?? 0,
       wireguardMtu: wireguardMtu(namespace, address) ?? 0,

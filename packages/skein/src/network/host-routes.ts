@@ -6,6 +6,9 @@ import { isOurAlias } from './names.ts';
 const mainTable = 254;
 /** No link has a larger subnet. A VPN replaces the default route with shorter prefixes, such as 128.0.0.0/1. */
 const shortestSubnet = 8;
+/** Every link with IPv6 has this route. */
+const linkLocal = 'fe80::/64';
+const mostSubnets = 50;
 
 export interface HostRoute {
   /** CIDR. */
@@ -32,4 +35,13 @@ export function hostRoutes(host?: NetworkNamespace): HostRoute[] {
     const isOnLink = type === 'unicast' && (gateway ?? nextHops) === undefined && length >= shortestSubnet;
     return { destination, device: link?.name ?? '', isOnLink, isOurs: isOurAlias(link?.alias) };
   });
+}
+
+/** @returns the largest subnets on other programs' links (CIDR). Some hosts have a route for each of thousands of addresses. */
+export function foreignSubnets(host: NetworkNamespace): string[] {
+  const routes = hostRoutes(host).filter(
+    ({ isOnLink, isOurs, destination }) => isOnLink && !isOurs && destination !== linkLocal,
+  );
+  const subnets = routes.map(({ destination }) => Prefix.parse(destination)).sort((a, b) => a.length - b.length);
+  return subnets.slice(0, mostSubnets).map(String);
 }

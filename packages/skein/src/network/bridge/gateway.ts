@@ -219,7 +219,8 @@ export class Gateway implements Disposable {
   /** @returns the user's MTU, or the largest that fits the way to the outside. Below IPv6's minimum, the host tells containers by ICMP. */
   #findMtu(): number {
     using route = RouteSocket.open(this.#host);
-    const mtu = mtuOf(this.#driverOptions) ?? Math.min(ethernetMtu, outwardMtu(route, 'ipv4') ?? ethernetMtu);
+    const limits = [route.links.get(gatewayBridgeName)?.mtu, outwardMtu(route, 'ipv4')].flatMap((limit) => limit ?? []);
+    const mtu = mtuOf(this.#driverOptions) ?? Math.min(ethernetMtu, ...limits);
     return this.#stored?.ipv6 === undefined ? mtu : Math.max(smallestIpv6Mtu, mtu);
   }
 }

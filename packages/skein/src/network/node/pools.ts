@@ -62,24 +62,28 @@ function choose(
   { bridge, wanted, others = [], avoided = [], mayBeRouted }: SubnetRequest,
   pools: Iterable<Prefix>,
 ): Prefix {
-  const overlapsAny = (subnet: Prefix, among: readonly string[]): boolean =>
-    among.some((other) => Prefix.parse(other).overlaps(subnet));
   // The link of a macvlan network is the user's, and its routes lead to other hosts.
   const routes = hostRoutes(host).filter(({ device }) => mayBeRouted || device !== bridge);
   const taken = [...others, ...routes.flatMap(({ destination, isOnLink }) => (isOnLink ? destination : []))];
+  const [isTaken, isAvoided] = [overlapTest(wanted && mayBeRouted ? others : taken), overlapTest(avoided)];
   if (wanted) {
     const subnet = Prefix.parse(wanted);
-    if (!overlapsAny(subnet, mayBeRouted ? others : taken)) return subnet;
+    if (!isTaken(subnet)) return subnet;
     throw new SkeinError('PermissionDenied', 'Pool overlaps with other one on this address space');
   }
   let lastResort: Prefix | undefined;
   for (const pool of pools) {
-    if (overlapsAny(pool, taken)) continue;
-    if (!overlapsAny(pool, avoided) && !routes.some((route) => competes(route, pool))) return pool;
+    if (isTaken(pool)) continue;
+    if (!isAvoided(pool) && !routes.some((route) => competes(route, pool))) return pool;
     lastResort ??= pool;
   }
   if (lastResort !== undefined) return lastResort;
   throw new SkeinError('ResourceExhausted', `${bridge}: this host has routes to all local ${family} address pools`);
+}
+
+function overlapTest(subnets: readonly string[]): (subnet: Prefix) => boolean {
+  const parsed = subnets.map((subnet) => Prefix.parse(subnet));
+  return (subnet) => parsed.some((other) => other.overlaps(subnet));
 }
 
 /** @returns whether the route leads to a part of the subnet. A wider route through a gateway is only a summary. */
