@@ -15,6 +15,7 @@ const folders = {
   container: ['common', 'state'],
   balancer: ['common', 'state', 'nftables', 'network', 'discovery'],
   sandbox: ['common', 'state', 'nftables', 'network', 'discovery', 'balancer'],
+  keeper: ['common', 'state', 'container', 'discovery'],
   standalone: ['common', 'state', 'container', 'sandbox'],
   build: ['common', 'container', 'sandbox'],
   'swarm/gen': [],
@@ -97,6 +98,7 @@ const folders = {
     'diagnosis',
     'traffic',
     'engine',
+    'keeper',
   ],
 };
 const folderRules = Object.entries(folders).map(([folder, allowed]) => ({

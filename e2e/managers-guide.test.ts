@@ -16,7 +16,7 @@ test('three managers, from installation to a restored backup', { timeout: 600_00
   context.after(() => rmSync(root, { recursive: true, force: true }));
 
   const run = async ({ host, command, shows }: Step): Promise<string> => {
-    if (command === 'systemctl stop skein') return lab.stopDaemon(host, 'SIGTERM').then(() => '');
+    if (command === 'systemctl stop skein') return lab.stopDaemon(host, 'SIGINT').then(() => '');
     if (command === 'systemctl start skein') return lab.startDaemon(host).then(() => '');
     const data = lab.host(host).paths.data;
     const words = command

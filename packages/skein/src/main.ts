@@ -46,8 +46,12 @@ const interrupt = (signal: InterruptingSignal): void => {
   process.off('SIGINT', interrupt).off('SIGTERM', interrupt);
   interrupted.abort(new Interruption(signal));
 };
+const [word = '', ...rest] = process.argv.slice(2);
+// Only the daemon runs these two, so they have no help.
+if (word === 'keeper' && rest.length >= 2) await (await import('./keeper/stand-in.ts')).runKeeper(rest);
+if (word === 'keeper-rebind' && rest.length >= 4) (await import('./keeper/rebind.ts')).rebind(rest);
 // The daemon and the lab handle their signals themselves.
-if (!['daemon', 'lab'].includes(process.argv[2] ?? '')) process.on('SIGINT', interrupt).on('SIGTERM', interrupt);
+if (!['daemon', 'lab'].includes(word)) process.on('SIGINT', interrupt).on('SIGTERM', interrupt);
 // Exit silently if the reader has gone away (`skein ps | head`).
 process.stdout.on('error', (error: NodeJS.ErrnoException) => {
   if (error.code === 'EPIPE') process.exit(0);

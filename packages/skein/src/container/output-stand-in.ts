@@ -2,7 +2,7 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { errorText, type Logger, RepeatedMessages } from '../common/index.ts';
-import { initPipes, openFifos, presentFifos } from './process/fifos.ts';
+import { holdOutput, initPipes, openFifos, presentFifos } from './process/fifos.ts';
 import { logAttributes, logFileName, logSettings } from './process/log-config.ts';
 import { LogFile, LogResources } from './process/log-file.ts';
 import { ProcessOutput } from './process/output.ts';
@@ -31,6 +31,14 @@ export class OutputStandIn {
     this.#runDirectory = runDirectory;
     this.#logger = logger;
     this.#problems = new RepeatedMessages(logger);
+  }
+
+  /**
+   * Keeps the pipes of all containers open until this process ends. So the last output of a container survives if it exits
+   * just while the daemon and its stand-in change places.
+   */
+  async hold(): Promise<void> {
+    for (const id of this.#store.ids()) await holdOutput(join(this.#runDirectory, id, initPipes));
   }
 
   /** Starts to read the pipes, unless it does already. */

@@ -15,13 +15,14 @@ import {
   unifiedCgroup,
 } from '../container/index.ts';
 import { createDiscovery, type Discovery, parseResolvConf, type ResolvConf } from '../discovery/index.ts';
-import { type LabControls, predefinedId, startEngine } from '../engine/index.ts';
+import { claimSocket, type LabControls, predefinedId, startEngine } from '../engine/index.ts';
 import {
   Attachments,
   ContainerExecutor,
   type ContainerExecutorOptions,
   parseGenericResource,
 } from '../executor/index.ts';
+import { Keeper, keeperFiles, renewSocketMounts } from '../keeper/index.ts';
 
 import { createOverlayDriver, HostGuard, hostRoutes, NodeNetworks, type OverlayDriver } from '../network/index.ts';
 import {
@@ -33,17 +34,16 @@ import {
 } from '../sandbox/index.ts';
 
 import { type LocalContainers, openLocalContainers } from '../standalone/index.ts';
-import { layoutOf } from '../state/index.ts';
+import { layoutOf, lockDataRoot } from '../state/index.ts';
 import { managerPlugins } from '../swarm/manager/index.ts';
 import { type HostExecutorFactory, openSwarmNode } from '../swarm/node/index.ts';
 import { preferDaemon } from './cpu-share.ts';
 import { DaemonDiagnosis } from './diagnosis.ts';
 import { dockerSocketPath, linkDockerSocket } from './docker-socket.ts';
-import { drainWithHost, stopWithHost } from './host-shutdown.ts';
+import { drainWithHost, mayRestart, stopWithHost } from './host-shutdown.ts';
 import { IdleCollector } from './idle-collector.ts';
 import { defaultSocketPath, listenAddresses, metricsAddress } from './listen.ts';
 import { LiveSettings } from './live-settings.ts';
-import { lockDataRoot } from './lock.ts';
 import { LoopMonitor } from './loop-monitor.ts';
 import { hostNameservers } from './nameservers.ts';
 import { systemdNotifier } from './notify.ts';
@@ -67,9 +67,10 @@ const exitTimeoutMs = 5_000;
 export async function runDaemon(source: ConfigurationSource): Promise<void> {
   using end = new DisposableStack();
   end.defer(limitExit);
-  await runParts(source, async ({ network, logger }) => {
+  await runParts(source, async ({ network, keeper, stop, logger }) => {
     const signal = await untilSignal();
-    await drainWithHost(network, logger);
+    stop.isRestart = signal === 'SIGTERM' && (await mayRestart(logger));
+    await Promise.all([keeper.wake(stop), drainWithHost(network, logger)]);
     return signal;
   });
 }
@@ -100,7 +101,9 @@ export async function removeEverything(source: ConfigurationSource): Promise<voi
 /** @param work ends the daemon when it is done. */
 async function runParts(
   source: ConfigurationSource,
-  work: (parts: Parameters<typeof removeObjects>[0]) => Promise<unknown>,
+  work: (
+    parts: Parameters<typeof removeObjects>[0] & { readonly keeper: Keeper; readonly stop: { isRestart: boolean } },
+  ) => Promise<unknown>,
   { isPurge = false } = {},
 ): Promise<void> {
   const settings = readSettings(source);
@@ -112,6 +115,14 @@ async function runParts(
   const { socketPath, tcp } = listenAddresses(settings);
   protectDirectories(options, socketPath);
   explainFullDisks([options.dataRoot, options.execRoot]);
+  const keeper = parts.use(
+    await Keeper.contact({
+      ...options,
+      socketPath,
+      links: [dockerSocketPath],
+      logger: logger.child({ component: 'keeper' }),
+    }),
+  );
   parts.use(lockDataRoot(options.dataRoot, options.execRoot));
   const layout = layoutOf(options.dataRoot);
   const stored = await openStoredState(options, logger.child({ component: 'state' }), isPurge);
@@ -136,6 +147,7 @@ async function runParts(
       changed: (fresh) => setLevel(logLevelOf(fresh)),
     }),
   );
+  await (isPurge ? keeper.dismiss() : keeper.takeOver());
   const runtime = parts.use(await openRuntime(options, live, events, logger));
   parts.defer(() => stopWithHost(runtime, live.defaults.stopTimeout, logger.child({ component: 'daemon' })));
   const host = parts.use(NetworkNamespace.current());
@@ -153,6 +165,7 @@ async function runParts(
     createDiscovery({
       logger: logger.child({ component: 'discovery' }),
       namesFile: layout.names,
+      serversFile: keeperFiles(options.execRoot).dnsServers,
       usesPrograms: settings['connect-time'] === 'auto',
     }),
   );
@@ -219,6 +232,7 @@ async function runParts(
       logger: logger.child({ component: 'diagnosis' }),
     }),
   );
+  const stop = { isRestart: false };
   const swarm = parts.use(
     await openSwarmNode({
       stateDirectory: layout.swarm,
@@ -236,6 +250,7 @@ async function runParts(
         logger,
         diagnosis,
         local: () => local,
+        isRestarting: () => stop.isRestart,
       }),
       electionMs: settings['swarm-raft-election-tick'] * 1000,
       localRoutes: () => [...hostRoutes(), ...hostNameservers().map((destination) => ({ destination, device: '' }))],
@@ -298,6 +313,7 @@ async function runParts(
   parts.use(
     await startEngine({
       socketPath,
+      socketDescriptor: isPurge ? undefined : await keeper.openSocket(claimSocket),
       socketGroup: settings.group,
       tcp,
       metrics: metricsAddress(settings),
@@ -338,12 +354,16 @@ async function runParts(
       lab: process.env.SKEIN_LAB === undefined ? undefined : labControls(overlay, diagnosis),
     }),
   );
-  // A daemon with an address of its own, perhaps the second one of this host, listens only there.
-  if (socketPath === defaultSocketPath) parts.use(await linkDockerSocket(socketPath, dockerSocketPath, logger));
+  if (!isPurge) {
+    await keeper.start();
+    // A daemon with an address of its own, perhaps the second one of this host, listens only there.
+    if (socketPath === defaultSocketPath) await linkDockerSocket(socketPath, dockerSocketPath, logger);
+    void renewSocketMounts(await runtime.list(), socketPath, logger.child({ component: 'keeper' }));
+  }
   logger.info({ hosts: settings.hosts, pid: process.pid }, 'skeind is ready');
   reportReady();
-  const signal = await work({ swarm, runtime, local, network, overlay, logger });
-  logger.info({ signal }, 'skeind is stopping; containers keep running');
+  const signal = await work({ swarm, runtime, local, network, overlay, keeper, stop, logger });
+  logger.info({ signal, ...stop }, 'skeind is stopping; containers keep running');
 }
 
 function labControls(overlay: OverlayDriver, diagnosis: DaemonDiagnosis): LabControls {
@@ -423,6 +443,7 @@ interface ExecutorParts {
   readonly diagnosis: DaemonDiagnosis;
   /** Called when the node leaves a swarm. */
   readonly local: () => LocalContainers;
+  readonly isRestarting: () => boolean;
 }
 
 function executorFactory(parts: ExecutorParts): HostExecutorFactory {

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { existsSync, linkSync, lstatSync, mkdirSync, mkdtempSync, rmSync, unlinkSync } from 'node:fs';
+import { linkSync, lstatSync, mkdirSync, mkdtempSync, rmSync, unlinkSync } from 'node:fs';
 import { connect, createServer, type Server } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -30,28 +30,25 @@ test("Docker's socket leads to Skein where nobody else uses it, and to dockerd o
   const [skein, docker] = [join(directory, 'skein.sock'), join(directory, 'docker.sock')];
   try {
     await using _api = await listenAt(skein, 'skein');
-    {
-      using _link = await linkDockerSocket(skein, docker, logger);
-      assert.equal(await whoAnswers(docker), 'skein');
-    }
-    assert.equal(existsSync(docker), false, 'removed on exit');
+    await linkDockerSocket(skein, docker, logger);
+    await linkDockerSocket(skein, docker, logger);
+    assert.equal(await whoAnswers(docker), 'skein');
+    unlinkSync(docker);
 
     const dead = await listenAt(join(directory, 'dead'), 'dead');
     linkSync(join(directory, 'dead'), docker);
     await dead[Symbol.asyncDispose]();
     {
-      using _link = await linkDockerSocket(skein, docker, logger);
+      await linkDockerSocket(skein, docker, logger);
       assert.equal(await whoAnswers(docker), 'skein', 'replaces the socket of a dead daemon');
       unlinkSync(docker);
       await using _dockerd = await listenAt(docker, 'dockerd');
-      _link[Symbol.dispose]();
-      assert.equal(await whoAnswers(docker), 'dockerd', 'a dockerd that started later keeps its socket');
-      using _second = await linkDockerSocket(skein, docker, logger);
+      await linkDockerSocket(skein, docker, logger);
       assert.equal(await whoAnswers(docker), 'dockerd', 'a running dockerd keeps its socket');
     }
 
     mkdirSync(docker);
-    using _link = await linkDockerSocket(skein, docker, logger);
+    await linkDockerSocket(skein, docker, logger);
     assert.ok(lstatSync(docker).isDirectory(), 'left alone');
   } finally {
     rmSync(directory, { recursive: true });

@@ -1,5 +1,5 @@
 /** Offers the API on the path that Docker's clients use by default and that many stacks bind. */
-import { linkSync, lstatSync, readFileSync, unlinkSync } from 'node:fs';
+import { linkSync, lstatSync, readFileSync } from 'node:fs';
 import { errorText, type Logger } from '../common/index.ts';
 import { claimSocket } from '../engine/index.ts';
 
@@ -8,25 +8,16 @@ export const dockerSocketPath = '/run/docker.sock';
 /** Column "Flags" of a socket that accepts connections (unix(7), __SO_ACCEPTCON). */
 const listening = '00010000';
 
-/**
- * Links `path` to the API's socket unless somebody else uses it. The result removes the link, but never the socket of a
- * dockerd that has replaced it in the meantime.
- */
-export async function linkDockerSocket(apiSocket: string, path: string, logger: Logger): Promise<Disposable> {
+/** Links `path` to the API's socket unless somebody else uses it. The link lasts as long as the socket. */
+export async function linkDockerSocket(apiSocket: string, path: string, logger: Logger): Promise<void> {
   try {
+    const [own, found] = [lstatSync(apiSocket), lstatSync(path, { throwIfNoEntry: false })];
+    if (found?.ino === own.ino && found.dev === own.dev) return;
     await makeWay(path);
     linkSync(apiSocket, path);
   } catch (error) {
     logger.info({ path, reason: errorText(error) }, "not listening on Docker's socket: clients need DOCKER_HOST");
-    return { [Symbol.dispose]: () => {} };
   }
-  const { ino, dev } = lstatSync(path);
-  return {
-    [Symbol.dispose]: () => {
-      const current = lstatSync(path, { throwIfNoEntry: false });
-      if (current?.ino === ino && current.dev === dev) unlinkSync(path);
-    },
-  };
 }
 
 /** Removes the socket of a dead daemon. @throws Error if anything else is at `path`. */

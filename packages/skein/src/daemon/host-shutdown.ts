@@ -3,6 +3,7 @@
  * seconds for those that ignore it, and kill them.
  */
 import { execFile } from 'node:child_process';
+import { readFileSync } from 'node:fs';
 import { promisify } from 'node:util';
 import { errorText, type Logger } from '../common/index.ts';
 import type { ContainerRuntime } from '../container/index.ts';
@@ -21,6 +22,21 @@ async function isHostStopping(): Promise<boolean> {
     (error: { stdout?: string }) => ({ stdout: error.stdout ?? '' }),
   );
   return stdout.trim() === 'stopping';
+}
+
+/** @returns false if systemd stops the daemon or the host. Without systemd, any stop may be a restart. */
+export async function mayRestart(logger: Logger): Promise<boolean> {
+  if (process.env.INVOCATION_ID === undefined) return true;
+  if (await isHostStopping()) return false;
+  const unit = /[^/]+\.service(?=\/|$)/m.exec(readFileSync('/proc/self/cgroup', 'utf8'))?.[0] ?? 'skein.service';
+  try {
+    // Columns: number, unit, type, state. The type of a restart is `restart` until the daemon has stopped.
+    const { stdout } = await run('systemctl', ['list-jobs', '--no-legend', '--full', unit], { timeout: 5_000 });
+    return !/\sstop\s/.test(stdout);
+  } catch (error) {
+    logger.warn({ error: errorText(error) }, 'cannot ask systemd whether the daemon restarts');
+    return true;
+  }
 }
 
 /** Called while the daemon still talks to the other hosts, so that they send no new connections to the containers. */

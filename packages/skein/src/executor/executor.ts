@@ -57,6 +57,8 @@ export interface ContainerExecutorOptions {
   readonly attachments: Attachments;
   /** @returns this node's trust root and issuer. */
   readonly tlsInfo: () => NodeTLSInfo | undefined;
+  /** @returns whether the daemon is stopping in order to restart. */
+  readonly isRestarting?: () => boolean;
   readonly logger: Logger;
 }
 
@@ -123,6 +125,10 @@ export class ContainerExecutor implements Executor, AsyncDisposable {
     await this.#options.cluster.setKeys(keys);
   }
 
+  isRestarting(): boolean {
+    return this.#options.isRestarting?.() ?? false;
+  }
+
   /** Leaves the cluster's networks. */
   async leave(): Promise<void> {
     await this.#options.cluster.leave();
@@ -130,6 +136,7 @@ export class ContainerExecutor implements Executor, AsyncDisposable {
 
   /** Changes nothing in the kernel: containers stay connected while no daemon runs. */
   async [Symbol.asyncDispose](): Promise<void> {
+    if (this.isRestarting()) await this.#options.cluster.announceRestart();
     await this.#options.cluster[Symbol.asyncDispose]();
   }
 

@@ -14,7 +14,7 @@ import { connectHost, createBridge, hasLink, openGateway } from './wiring.ts';
 
 /** How long a daemon, including its containerd, may take to open its socket. */
 const daemonTimeoutMs = 60_000;
-const daemonStopTimeoutMs = 15_000;
+const daemonStopTimeoutMs = 60_000;
 const pingTimeoutMs = 2_000;
 const pollMs = 50;
 /** Nodes have the addresses .5 to .254. */

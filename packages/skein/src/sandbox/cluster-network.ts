@@ -263,6 +263,11 @@ export class ClusterNetwork implements AsyncDisposable {
     }
   }
 
+  /** Asks the other hosts to keep this host's containers in their names and load balancers while the daemon restarts. */
+  async announceRestart(): Promise<void> {
+    await this.#gossip?.announceRestart();
+  }
+
   /** Changes nothing in the kernel: containers stay connected while no daemon runs. */
   async [Symbol.asyncDispose](): Promise<void> {
     await this.#entrance[Symbol.asyncDispose]();

@@ -9,6 +9,7 @@ export { type Damage, DamagedState, damagedSuffix } from './damage.ts';
 export { databaseFiles, readDatabase } from './database.ts';
 export { hostFormat } from './format.ts';
 export { dataNames, type Layout, layoutOf } from './layout.ts';
+export { lockDataRoot, lockHolder } from './lock.ts';
 export { migrate } from './migrate.ts';
 export { guardAgainstDowngrade } from './migrations/format-1/guard.ts';
 export { migrations } from './migrations/index.ts';

@@ -18,6 +18,7 @@ const shimWaitMs = 30_000;
 export const initPipes = 'init';
 /** Opens without waiting for a writer (fifo(7)). */
 const readOnly = constants.O_RDONLY | constants.O_NONBLOCK;
+const readAndWrite = constants.O_RDWR | constants.O_NONBLOCK;
 
 /** Paths of the pipes; '' if not connected. */
 export interface FifoPaths {
@@ -53,10 +54,7 @@ export function presentFifos(directory: string): FifoPaths {
  */
 export async function holdPipes(runDirectories: readonly string[]): Promise<Disposable> {
   const held: number[] = [];
-  for (const directory of runDirectories) {
-    const { stdout, stderr } = presentFifos(join(directory, initPipes));
-    for (const path of [stdout, stderr]) if (path !== '') held.push(await openFd(path, readOnly));
-  }
+  for (const directory of runDirectories) held.push(...(await holdOutput(join(directory, initPipes))));
   const close = (): void => held.splice(0).forEach(closeSync);
   const timer = setTimeout(close, shimWaitMs).unref();
   return {
@@ -67,6 +65,20 @@ export async function holdPipes(runDirectories: readonly string[]): Promise<Disp
   };
 }
 
+/**
+ * Opens the output pipes in a directory without reading them. A pipe keeps its content only while some process has it open.
+ * @returns descriptors, owned by the caller.
+ */
+export async function holdOutput(directory: string): Promise<number[]> {
+  const { stdout, stderr } = presentFifos(directory);
+  return await Promise.all([stdout, stderr].filter((path) => path !== '').map((path) => openFd(path, readOnly)));
+}
+
+/** Lets the readers of pipes end whose writer has gone before they came: the kernel only reports a writer that they have seen. */
+export async function endOutput({ stdout, stderr }: FifoPaths): Promise<void> {
+  for (const path of [stdout, stderr]) if (path !== '') closeSync(await openFd(path, readAndWrite));
+}
+
 /** Does not wait for a writer. Ends when the last writer closes the pipe. */
 async function openReader(path: string): Promise<Socket> {
   const fd = await openFd(path, readOnly);
@@ -75,7 +87,7 @@ async function openReader(path: string): Promise<Socket> {
 
 /** Opens the pipe for both directions, because Linux then does not wait for a reader (fifo(7)). */
 async function openWriter(path: string): Promise<Socket> {
-  const fd = await openFd(path, constants.O_RDWR | constants.O_NONBLOCK);
+  const fd = await openFd(path, readAndWrite);
   return new Socket({ fd, readable: false, writable: true });
 }
 

@@ -5,8 +5,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { silentLogger } from '../../common/index.ts';
+import { lockDataRoot } from '../../state/lock.ts';
 import { openNode, request } from '../../swarm/node/testing.ts';
-import { lockDataRoot } from '../lock.ts';
 import { openStoredState } from './index.ts';
 
 test('the unmarked data root of a manager opens on a full disk', async (t) => {

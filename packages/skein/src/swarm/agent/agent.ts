@@ -1,6 +1,6 @@
 import { mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
-import { type Clock, delay, type Logger } from '../../common/index.ts';
+import { type Clock, delay, errorText, type Logger } from '../../common/index.ts';
 import type { Node } from '../gen/objects_pb.js';
 import type { NodeIdentity } from '../identity/index.ts';
 import { type KnownManager, KnownManagers } from './managers.ts';
@@ -153,12 +153,22 @@ export class Agent {
   }
 
   async #close({ stopTasks }: { stopTasks: boolean }): Promise<void> {
+    if (!stopTasks && this.#options.executor.isRestarting?.()) await this.#announceRestart();
     this.#closing.abort(new Error('agent closed'));
     await this.#atMost(closeTimeoutMs, this.#running);
     if (stopTasks) await this.#atMost(leaveTimeoutMs, this.#worker.removeAll());
     await this.#atMost(closeTimeoutMs, this.#worker.close());
     this.#database[Symbol.dispose]();
     this.#listeners.clear();
+  }
+
+  /** Asks the manager to wait longer for this node. Without a session, it logs that and does not delay the restart. */
+  async #announceRestart(): Promise<void> {
+    try {
+      await this.#keeper.requireSession().announceRestart();
+    } catch (error) {
+      this.#options.logger.warn({ error: errorText(error) }, 'cannot announce the restart to a manager');
+    }
   }
 
   /** An executor that ignores its signal must not block the shutdown. */

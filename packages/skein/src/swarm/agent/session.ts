@@ -135,6 +135,15 @@ export class Session {
     }
   }
 
+  /** Tells the manager that the daemon is about to restart. @throws RpcError of the manager. */
+  async announceRestart(): Promise<void> {
+    try {
+      await this.#dispatcher.heartbeat({ sessionId: this.#sessionId, restarting: true }, { timeoutMs: callTimeoutMs });
+    } catch (error) {
+      throw error instanceof ConnectError ? this.#connection.error(error) : error;
+    }
+  }
+
   /** A task started. Open subscriptions may select its logs. */
   taskStarted(manager: Parameters<LogPublisher['add']>[0]): void {
     for (const publisher of this.#publishers.values()) publisher.add(manager);

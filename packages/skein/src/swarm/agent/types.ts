@@ -91,5 +91,7 @@ export interface Executor {
   setTunnel(nodes: readonly TunnelNode[]): Promise<void>;
   /** Applies a new key set: three gossip keys and three IPsec keys. */
   setNetworkKeys(keys: readonly EncryptionKey[]): Promise<void>;
+  /** @returns whether the daemon is stopping in order to restart. The agent then tells the manager when it closes. */
+  isRestarting?(): boolean;
   controller(task: Task, dependencies: Dependencies): TaskController;
 }
