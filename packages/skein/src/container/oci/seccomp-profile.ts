@@ -39,7 +39,7 @@ export function customSeccomp(profile: SeccompProfile, capabilities: readonly st
   const own = archMap.find(({ architecture }) => architecture === machine);
   const named = own === undefined ? profile.architectures : [machine, ...(own.subArchitectures ?? [])];
   const holds = ({ caps = [], arches = [], minKernel }: Conditions): boolean[] => [
-    ...(caps.length > 0 ? [caps.every((name) => capabilities.includes(name))] : []),
+    ...caps.map((name) => capabilities.includes(name)),
     ...(arches.length > 0 ? [arches.includes(goName)] : []),
     ...(minKernel === undefined ? [] : [isAtLeast(release(), minKernel)]),
   ];
