@@ -12,7 +12,7 @@ const folders = {
   configuration: ['common'],
   network: ['common', 'state', 'nftables'],
   discovery: ['common', 'state', 'nftables'],
-  container: ['common', 'state'],
+  container: ['common', 'state', 'template'],
   balancer: ['common', 'state', 'nftables', 'network', 'discovery'],
   sandbox: ['common', 'state', 'nftables', 'network', 'discovery', 'balancer'],
   keeper: ['common', 'state', 'container', 'discovery'],

@@ -9,6 +9,8 @@ import { isList, isObject, isTrue, printValue, sortedKeys, type Value } from './
 export interface FieldPolicy {
   /** The text of Go's error after `at <.Field>: `. */
   missing(field: string, of: Value): string;
+  /** Tells which objects are Go maps, where a missing key is no error. */
+  readonly isMap?: ((value: Value) => boolean) | undefined;
   /** Changes the text of each printed value. The template's own text stays. */
   readonly filter?: ((text: string) => string) | undefined;
 }
@@ -277,6 +279,7 @@ class Evaluation {
       throw this.#error(operand, `nil data; no entry for key ${JSON.stringify(name)}`);
     if (!isObject(value)) throw this.#error(operand, `can't evaluate field ${name} in type interface {}`);
     if (Object.hasOwn(value, name)) return value[name];
+    if (this.#policy.isMap?.(value)) return undefined;
     const key = Object.keys(value).find((candidate) => candidate.toLowerCase() === name.toLowerCase());
     if (key === undefined) throw this.#error(operand, this.#policy.missing(name, value));
     return value[key];

@@ -95,16 +95,24 @@ test('log options work or are rejected', () => {
   const rejected: [string, Record<string, string>, RegExp][] = [
     ['awslogs', {}, /no log driver named 'awslogs' is registered: Skein has json-file/],
     ['json-file', { 'max-sizes': '1k' }, /unknown log opt 'max-sizes' for json-file log driver/],
-    ['local', { labels: 'a' }, /unknown log opt 'labels' for local log driver/],
+    ['local', { label: 'a' }, /unknown log opt 'label' for local log driver/],
+    ['syslog', { 'cache-disabled': 'true' }, /limit it with cache-max-size/],
     ['', { mode: 'fast' }, /logging mode not supported: fast/],
     ['', { 'max-buffer-size': '1m' }, /only supported with 'mode=non-blocking'/],
     ['', { compress: 'true' }, /compress cannot be true when max-file is less than 2/],
     ['', { 'max-file': '0' }, /max-file cannot be less than 1/],
     ['', { 'max-size': '0' }, /max-size must be a positive number/],
-    ['', { tag: '{{if .Name}}x{{end}}' }, /tag: \{\{if \.Name\}\} is not supported/],
+    ['', { tag: '{{if .Name}}x' }, /invalid log opt tag/],
   ];
   for (const [Type, Config, message] of rejected) assert.throws(() => checkLogConfig({ Type, Config }), message);
   for (const Type of ['', 'json-file', 'local', 'none']) checkLogConfig({ Type, Config: { 'max-size': '1m' } });
+  const Config = { 'cache-max-size': '1k', 'cache-max-file': '1' };
+  for (const Type of ['json-file', 'syslog']) checkLogConfig({ Type, Config });
+  assert.deepEqual(logSettings({ Type: 'syslog', Config }), {
+    maximumBytes: 1024,
+    maximumFiles: 1,
+    isCompressed: false,
+  });
 });
 
 async function withLog(

@@ -2,6 +2,7 @@
 import { compilePattern, SkeinError } from '../../common/index.ts';
 import { isOn, remoteDrivers } from '../remote-logs/index.ts';
 import type { ContainerRecord } from '../state.ts';
+import { checkTag, expandTag } from './log-tag.ts';
 
 export interface LogConfig {
   readonly Type: string;
@@ -20,7 +21,15 @@ export interface LogSettings {
 }
 
 const units: Readonly<Record<string, number>> = { '': 1, b: 1, k: 1024, m: 1024 ** 2, g: 1024 ** 3 };
-const commonOptions = ['mode', 'max-buffer-size'];
+/** The `cache` options describe the copy that a remote driver keeps for `docker logs`. */
+const commonOptions = [
+  'mode',
+  'max-buffer-size',
+  'cache-disabled',
+  'cache-max-size',
+  'cache-max-file',
+  'cache-compress',
+];
 /** moby daemon/logger: defaultRingMaxSize. */
 const defaultBuffer = '1m';
 const sizeOptions = ['max-size', 'max-file', 'compress'];
@@ -31,7 +40,7 @@ const drivers: Readonly<Record<string, { options: readonly string[]; defaults: R
   'json-file': { options: [...commonOptions, ...sizeOptions, ...attributeOptions], defaults: {} },
   // moby daemon/logger/local: defaultMaxFileSize, defaultMaxFileCount, defaultCompressLogs.
   local: {
-    options: [...commonOptions, ...sizeOptions],
+    options: [...commonOptions, ...sizeOptions, ...attributeOptions],
     defaults: cache,
   },
   ...Object.fromEntries(
@@ -75,6 +84,8 @@ export function checkLogConfig(logConfig: LogConfig): void {
   if (isCompressed && (maximumFiles < 2 || maximumBytes === Number.POSITIVE_INFINITY)) {
     throw invalid('compress cannot be true when max-file is less than 2 or max-size is not set');
   }
+  if (Type in remoteDrivers && isOn(Config, 'cache-disabled'))
+    throw invalid(`cache-disabled: Skein sends ${Type} logs from their copy on the disk; limit it with cache-max-size`);
   checkTag(tag);
   remoteDrivers[Type]?.address(Config);
   remoteDrivers[Type]?.delivery?.(Config);
@@ -82,12 +93,15 @@ export function checkLogConfig(logConfig: LogConfig): void {
 
 /** @returns how to store the log of a container whose options have been checked. */
 export function logSettings({ Type, Config }: LogConfig): LogSettings {
-  const options = { ...drivers[Type || 'json-file']?.defaults, ...Config };
+  const cached = Type in remoteDrivers ? sizeOptions.filter((name) => `cache-${name}` in Config) : [];
+  const ofCache = Object.fromEntries(cached.map((name) => [name, Config[`cache-${name}`] ?? '']));
+  const options = { ...drivers[Type || 'json-file']?.defaults, ...ofCache, ...Config };
   const { 'max-size': size = '-1', 'max-file': files = '1' } = options;
   return {
     maximumBytes: size === '-1' ? Number.POSITIVE_INFINITY : parseSize(size),
     maximumFiles: Number(files),
-    isCompressed: isOn(options, 'compress'),
+    // The default does not apply to a single file, which is never rotated.
+    isCompressed: isOn(options, 'compress') && (files !== '1' || 'compress' in Config),
     ...(options.mode === 'non-blocking' && {
       maximumBufferBytes: parseSize(options['max-buffer-size'] ?? defaultBuffer),
     }),
@@ -102,7 +116,7 @@ export function logFileName({ id, hostConfig }: ContainerRecord): string {
 /** @returns the labels, variables and tag that the options add to each line, for `docker logs --details`. */
 export async function logAttributes(record: ContainerRecord): Promise<Record<string, string>> {
   const { Type, Config } = record.hostConfig.LogConfig;
-  if (!['', 'json-file'].includes(Type) && !(Type in remoteDrivers)) return {};
+  if (Type === 'none') return {};
   const variables = record.config.Env.map((variable) => {
     const [name = ''] = variable.split('=', 1);
     return [name, variable.slice(name.length + 1)] as const;
@@ -127,29 +141,3 @@ async function selected(
 export function logTag(record: ContainerRecord): string {
   return expandTag(record.hostConfig.LogConfig.Config.tag || '{{.ID}}', record);
 }
-
-const shortId = (id: string): string => id.replace(/^sha256:/, '').slice(0, 12);
-/** Fields of a tag (moby daemon/logger/loginfo.go). */
-const tagFields: Readonly<Record<string, (record: ContainerRecord) => string>> = {
-  ID: ({ id }) => shortId(id),
-  FullID: ({ id }) => id,
-  Name: ({ name }) => name,
-  ImageID: ({ imageId }) => shortId(imageId),
-  ImageFullID: ({ imageId }) => imageId,
-  ImageName: ({ config }) => config.Image,
-  DaemonName: () => 'docker',
-};
-
-const tagAction = /\{\{-?\s*(.*?)\s*-?\}\}/g;
-
-/** @throws SkeinError InvalidArgument for anything but text and fields. */
-function checkTag(tag: string): void {
-  for (const [action, field = ''] of tag.matchAll(tagAction)) {
-    if (field.startsWith('.') && field.slice(1) in tagFields) continue;
-    const known = Object.keys(tagFields).join(', ');
-    throw invalid(`log opt tag: ${action} is not supported: use one of ${known}, as in {{.Name}}`);
-  }
-}
-
-const expandTag = (tag: string, record: ContainerRecord): string =>
-  tag.replace(tagAction, (action, field: string) => tagFields[field.slice(1)]?.(record) ?? action);

@@ -141,6 +141,6 @@ function fixedTime(timestamp: string): string {
 function detailsText(attributes: Readonly<Record<string, string>>): string {
   return Object.keys(attributes)
     .sort()
-    .map((key) => `${encodeURIComponent(key)}=${encodeURIComponent(attributes[key] ?? '')}`)
+    .map((key) => new URLSearchParams([[key, attributes[key] ?? '']]).toString())
     .join(',');
 }

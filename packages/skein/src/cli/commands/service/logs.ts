@@ -107,7 +107,8 @@ class LineFormatter {
     const details = new Map(
       encoded.split(',').map((pair): [string, string] => {
         const [key = '', value = ''] = pair.split('=');
-        return [decodeURIComponent(key), decodeURIComponent(value)];
+        // As in a query, `+` stands for a space.
+        return [decodeURIComponent(key.replaceAll('+', ' ')), decodeURIComponent(value.replaceAll('+', ' '))];
       }),
     );
     const task = await this.#task(details.get(`${prefix}task.id`) ?? '', details.get(`${prefix}node.id`) ?? '');
