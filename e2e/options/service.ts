@@ -65,7 +65,6 @@ const containerProbes: Probes = {
     prints: /not permitted/,
     group: 'seccomp profile',
   },
-  // Skein uses neither AppArmor nor SELinux, so that both are always off.
   [spec('Privileges.AppArmor.Mode')]: {
     value: 'disabled',
     run: 'cat /proc/1/attr/current 2>/dev/null || echo unconfined',

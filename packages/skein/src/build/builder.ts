@@ -3,7 +3,7 @@ import { access, mkdir, mkdtemp, readdir, readFile, realpath, rm, stat, writeFil
 import { basename, join, normalize } from 'node:path';
 import { Readable } from 'node:stream';
 import { errorText, type Logger, SkeinError } from '../common/index.ts';
-import { decompressed, type RegistrySettings } from '../container/index.ts';
+import { decompressed, hostAppArmor, type RegistrySettings } from '../container/index.ts';
 import type { ContainerRuntime } from '../container/types.ts';
 import type { ContainerNetwork } from '../sandbox/index.ts';
 import { buildFlags } from './arguments.ts';
@@ -112,10 +112,12 @@ export class ImageBuilder implements Builder {
       values: Object.values(request.buildArguments).flatMap((value) => value ?? []),
     });
     const idFile = join(work, 'id');
+    const profile = await hostAppArmor.profileFor();
     const flags = [
       ...[...this.#storage, ...registries.global, 'build', ...registries.build],
       // buildah runs the steps in this very cgroup. The parent has others, so that runc could not configure it.
       ...buildFlags({ ...request, cgroupParent: join(request.cgroupParent || cgroupParent, basename(work)) }),
+      ...(profile ? ['--security-opt', `apparmor=${profile}`] : []),
       ...[...steps.flags, '--iidfile', idFile, '--ignorefile', noIgnored, '--file', dockerfile, source],
     ];
     for await (const line of buildah(flags, signal, registries.environment)) yield { stream: `${dockerLine(line)}\n` };

@@ -1,8 +1,9 @@
 /** Compares the confinement of a running container, as the kernel shows it, with what its next start would give it. */
 import { existsSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
+import { hostAppArmor, unconfined } from './apparmor.ts';
 import { maskedPaths as defaultMasks, protectedPaths } from './oci/protected-paths.ts';
-import { seccompProfileOf } from './oci/security.ts';
+import { appArmorProfileOf, seccompProfileOf } from './oci/security.ts';
 import type { HostConfig } from './types.ts';
 
 export type Protection = 'masked paths' | 'read-only paths' | 'seccomp' | 'newer masks' | 'AppArmor';
@@ -13,6 +14,9 @@ export async function missingProtections(host: HostConfig, pid: number): Promise
   try {
     const missing = missingPaths(host, await read('mounts'));
     if (seccompProfileOf(host) !== 'unconfined' && /^Seccomp:\s0$/m.test(await read('status'))) missing.push('seccomp');
+    const needsProfile = appArmorProfileOf(host) !== unconfined && (await hostAppArmor.support()) === 'usable';
+    // A process that has lost its profile, or never had one, shows no mode.
+    if (needsProfile && !/ \((?!unconfined)\w+\)$/m.test(await read('attr/current'))) missing.push('AppArmor');
     return missing;
   } catch (error) {
     // The mounts of a zombie give EINVAL.

@@ -7,6 +7,7 @@ import type { Readable } from 'node:stream';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { longestTimeoutMs, newHexId, SkeinError } from '../common/index.ts';
 import { readAccounts } from './accounts.ts';
+import { hostAppArmor } from './apparmor.ts';
 import type { Container } from './container.ts';
 import { openRunningRoot } from './container-root.ts';
 import { fromContainerd, isNotFound, unlessNotFound } from './containerd/client.ts';
@@ -266,7 +267,7 @@ export class ContainerExecs implements Execs {
 
   async #processOf(exec: Exec, size = exec.spec.size): Promise<OciProcess> {
     const { spec, container } = exec;
-    const { config, hostConfig } = container.record;
+    const { config, hostConfig, appArmorProfile } = container.record;
     await using root = await openRunningRoot(container.id, container.state.Pid);
     const user = resolveUser(spec.User || config.User, await readAccounts(root), hostConfig.GroupAdd);
     const bounding = spec.Privileged ? availableCapabilities() : capabilitiesOf(hostConfig);
@@ -282,6 +283,7 @@ export class ContainerExecs implements Execs {
       capabilities: { bounding, effective: held, permitted: held, inheritable: [] },
       noNewPrivileges: securityOptions(hostConfig.SecurityOpt).noNewPrivileges,
       oomScoreAdj: hostConfig.OomScoreAdj,
+      apparmorProfile: appArmorProfile && (await hostAppArmor.profileFor(appArmorProfile)),
     };
   }
 

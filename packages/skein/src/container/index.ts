@@ -12,6 +12,7 @@
  * An image's record protects its manifest, the manifest the config, and the config the unpacked layers. While an image
  * is stored, a lease protects its parts; it expires if the daemon dies.
  */
+export { hostAppArmor } from './apparmor.ts';
 export { missingProtections } from './confinement.ts';
 export type { ManagedContainerd } from './containerd/supervisor.ts';
 export { stopManagedContainerd } from './containerd/supervisor.ts';

@@ -150,7 +150,7 @@ export function inspectContainer(
     Platform: 'linux',
     MountLabel: '',
     ProcessLabel: '',
-    AppArmorProfile: '',
+    AppArmorProfile: record.appArmorProfile ?? '',
     ExecIDs: execIds.length > 0 ? [...execIds] : null,
     HostConfig: fullHostConfig(record.hostConfig, options.cgroupVersion),
     GraphDriver: { Data: options.graphDriver, Name: driverName },

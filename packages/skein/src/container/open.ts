@@ -10,6 +10,7 @@ import {
   RepeatedMessages,
   SkeinError,
 } from '../common/index.ts';
+import { hostAppArmor } from './apparmor.ts';
 import { connectContainerd, containerdNamespace, isAlreadyExists } from './containerd/client.ts';
 import { RootMounts } from './containerd/root-mounts.ts';
 import { ShimGroups } from './containerd/shim-groups.ts';
@@ -95,6 +96,8 @@ export async function openContainerRuntime(options: ContainerRuntimeOptions): Pr
       managed,
       options.registries ?? (() => defaultRegistrySettings),
     );
+    if ((await hostAppArmor.support()) === 'no parser')
+      options.logger.warn({}, 'containers start without an AppArmor profile: install the package apparmor');
     await settleUnrecorded(context);
     await runtime.adopt(address);
     for (const { Name, Status } of await runtime.volumes.list())

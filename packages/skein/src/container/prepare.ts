@@ -197,7 +197,11 @@ async function buildSpec(
     joined: await joinedNamespaces(context, record),
   });
   const rootfsPropagation = rootPropagation(record.mounts);
-  return { ...spec, linux: { ...spec.linux, ...(rootfsPropagation && { rootfsPropagation }) } };
+  return {
+    ...spec,
+    process: { ...spec.process, apparmorProfile: record.appArmorProfile },
+    linux: { ...spec.linux, ...(rootfsPropagation && { rootfsPropagation }) },
+  };
 }
 
 /** @returns what the container's mounts are made from, except the runtime's own. */

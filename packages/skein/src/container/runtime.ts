@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fromBinary } from '@bufbuild/protobuf';
 import { SkeinError } from '../common/index.ts';
+import { hostAppArmor } from './apparmor.ts';
 import { commitContainer } from './commit.ts';
 import { Container } from './container.ts';
 import { RootFiles } from './container-files.ts';
@@ -367,7 +368,10 @@ export class Runtime implements ContainerRuntime {
       images: await this.images.count(),
       cgroupDriver: 'cgroupfs',
       cgroupVersion: this.#context.cgroupVersion,
-      securityOptions: ['name=seccomp,profile=default'],
+      securityOptions: [
+        ...((await hostAppArmor.support()) === 'usable' ? ['name=apparmor'] : []),
+        'name=seccomp,profile=default',
+      ],
     };
   }
 

@@ -3,6 +3,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { create, toBinary } from '@bufbuild/protobuf';
 import { ConnectError } from '@connectrpc/connect';
 import { SkeinError } from '../common/index.ts';
+import { hostAppArmor } from './apparmor.ts';
 import { unlessNotFound } from './containerd/client.ts';
 import { ownShim, type Shim } from './containerd/shim-groups.ts';
 import { withinEntryTime } from './containerd/stuck-entry.ts';
@@ -12,8 +13,10 @@ import { OptionsSchema } from './gen/runc_pb.js';
 import { type Process, Status } from './gen/task_types_pb.js';
 import { MountSources } from './mounts-sources.ts';
 import { isThrottled } from './oci/resources.ts';
+import { appArmorProfileOf } from './oci/security.ts';
 import { writeSpec } from './prepare.ts';
 import type { FifoPaths } from './process/fifos.ts';
+import { requireTag } from './process/log-tag.ts';
 import type { ContainerRecord } from './state.ts';
 
 /** Pause before asking an unresponsive shim again, in milliseconds. */
@@ -37,6 +40,8 @@ export async function createTask(
   save: () => Promise<void>,
 ): Promise<void> {
   const { containerd, shims, closed, logger } = context;
+  requireTag(record);
+  record.appArmorProfile = await hostAppArmor.profileFor(appArmorProfileOf(record.hostConfig));
   await using sources = await MountSources.open(context, record);
   const start = async (shim: Shim): Promise<void> => {
     record.shim = shim.leader;

@@ -1,7 +1,7 @@
 /** Connects the diagnosis with the daemon's components and with the host's membership in a swarm. */
 import type { Logger } from '../common/index.ts';
 import type { ContainerRuntime } from '../container/index.ts';
-import { missingProtections } from '../container/index.ts';
+import { hostAppArmor, missingProtections } from '../container/index.ts';
 import {
   announcementOf,
   BackgroundDoctor,
@@ -197,7 +197,7 @@ async function confinementOf(runtime: ContainerRuntime): Promise<NonNullable<Hos
     const service = Config.Labels['com.docker.swarm.service.name'] ?? '';
     if (lacks.length > 0) exposed.push({ name: Name.slice(1), service, lacks });
   }
-  return { exposed };
+  return { exposed, lacksAppArmorParser: (await hostAppArmor.support()) === 'no parser' };
 }
 
 async function runningOf(runtime: ContainerRuntime): Promise<ReadonlyMap<string, RunningContainer>> {

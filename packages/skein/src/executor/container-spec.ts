@@ -9,6 +9,7 @@ import {
   type Driver,
   type FileTarget,
   type HealthConfig,
+  Privileges_AppArmorOpts_AppArmorMode,
   Privileges_SeccompOpts_SeccompMode,
   type SecretReference,
 } from '../swarm/gen/types_pb.js';
@@ -133,6 +134,7 @@ function securityOptions(spec: ContainerSpec): string[] {
   const privileges = spec.privileges;
   const options: string[] = [];
   if (privileges?.noNewPrivileges) options.push('no-new-privileges');
+  if (privileges?.apparmor?.mode === Privileges_AppArmorOpts_AppArmorMode.DISABLED) options.push('apparmor=unconfined');
   if (privileges?.seccomp?.mode === Privileges_SeccompOpts_SeccompMode.UNCONFINED) options.push('seccomp=unconfined');
   if (privileges?.seccomp?.mode === Privileges_SeccompOpts_SeccompMode.CUSTOM) {
     options.push(`seccomp=${Buffer.from(privileges.seccomp.profile).toString('utf8')}`);

@@ -3,10 +3,12 @@ import { join } from 'node:path';
 import { SkeinError } from '../../common/index.ts';
 import type { ContainerMount } from '../mounts-requested.ts';
 import type { HostConfig, MountPoint } from '../types.ts';
+import { securityOptions } from './security.ts';
 import type { OciMount } from './types.ts';
 
 /** moby daemon/pkg/oci defaults.go: DefaultLinuxSpec. `gid=5` is tty. Privileged containers can write to /sys. */
-function defaultMounts({ ShmSize, Privileged, IpcMode }: HostConfig, sharedMemory: string | undefined): OciMount[] {
+function defaultMounts(host: HostConfig, sharedMemory: string | undefined): OciMount[] {
+  const { ShmSize, Privileged, IpcMode, SecurityOpt } = host;
   const secure = ['nosuid', 'noexec', 'nodev'];
   const access = Privileged ? 'rw' : 'ro';
   const special = (destination: string, type: string, options: string[], source = type): OciMount => ({
@@ -20,7 +22,7 @@ function defaultMounts({ ShmSize, Privileged, IpcMode }: HostConfig, sharedMemor
     special('/dev', 'tmpfs', ['nosuid', 'strictatime', 'mode=755', 'size=65536k']),
     special('/dev/pts', 'devpts', ['nosuid', 'noexec', 'newinstance', 'ptmxmode=0666', 'mode=0620', 'gid=5']),
     special('/sys', 'sysfs', [...secure, access]),
-    special('/sys/fs/cgroup', 'cgroup', [access, ...secure]),
+    special('/sys/fs/cgroup', 'cgroup', [securityOptions(SecurityOpt).writableCgroups ? 'rw' : access, ...secure]),
     special('/dev/mqueue', 'mqueue', secure),
     ...(IpcMode === 'none' ? [] : [devShm()]),
   ];

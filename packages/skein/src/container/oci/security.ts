@@ -9,10 +9,14 @@ export interface SecurityOptions {
   noNewPrivileges: boolean;
   /** A profile of the user, Skein's own, or none. */
   seccomp: SeccompProfile | 'builtin' | 'unconfined';
+  /** The name of a profile, or `unconfined`. */
+  appArmor?: string | undefined;
+  writableCgroups?: boolean;
 }
 
 /** Options without a separator, or with one that `docker run` accepts: `=` or `:`. */
 const optionForm = /^([^=:]+)(?:[=:](.*))?$/s;
+const labelForm = /^(disable|nested|(user|role|type|filetype|level):.*)$/s;
 
 /** @throws SkeinError InvalidArgument for an unsupported option. */
 export function securityOptions(options: readonly string[]): SecurityOptions {
@@ -21,16 +25,15 @@ export function securityOptions(options: readonly string[]): SecurityOptions {
     const [, name = '', value = ''] = optionForm.exec(option) ?? [];
     if (name === 'no-new-privileges') result.noNewPrivileges = isOn(option, value);
     else if (name === 'seccomp') result.seccomp = seccompOf(option, value);
-    else if (!isWithoutEffect(name, value)) {
-      throw invalid(option, 'Skein supports no-new-privileges and seccomp; it uses neither AppArmor nor SELinux');
+    else if (name === 'apparmor') result.appArmor = value || undefined;
+    else if (name === 'writable-cgroups') result.writableCgroups = isOn(option, value);
+    // SELinux labels have no effect in dockerd either, unless it runs with --selinux-enabled.
+    else if (name !== 'label' || !labelForm.test(value)) {
+      throw invalid(option, 'use no-new-privileges, seccomp, apparmor, writable-cgroups, or label=TYPE:VALUE');
     }
   }
   return result;
 }
-
-/** Options that turn off what Skein does not use. */
-const isWithoutEffect = (name: string, value: string): boolean =>
-  (name === 'apparmor' && value === 'unconfined') || (name === 'label' && value === 'disable');
 
 function isOn(option: string, value: string): boolean {
   if (value !== '' && value !== 'true' && value !== 'false') throw invalid(option, 'expected true or false');
@@ -57,6 +60,11 @@ function invalid(option: string, why: string): SkeinError {
 /** `--privileged` turns off the default profile, but not one that the user asks for. */
 export function seccompProfileOf({ Privileged, SecurityOpt }: HostConfig): SecurityOptions['seccomp'] {
   return securityOptions(Privileged ? ['seccomp=unconfined', ...SecurityOpt] : SecurityOpt).seccomp;
+}
+
+/** `--privileged` treats AppArmor in the same way. @returns undefined for the default profile. */
+export function appArmorProfileOf({ Privileged, SecurityOpt }: HostConfig): string | undefined {
+  return securityOptions(SecurityOpt).appArmor ?? (Privileged ? 'unconfined' : undefined);
 }
 
 /** @param capabilities the container's, such as `CAP_SYS_ADMIN`. @returns undefined if all system calls are allowed. */

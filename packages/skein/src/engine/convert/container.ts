@@ -23,7 +23,6 @@ import {
   Privileges_SeccompOpts_SeccompMode as SeccompMode,
   SecretReferenceSchema,
 } from '../../swarm/gen/types_pb.js';
-import { unsupportedError } from '../errors.ts';
 import { isObject, type JsonObject, member, typeError } from '../json.ts';
 import { always, field, optional, table, unlessZero } from './codec.ts';
 import { mount } from './mount.ts';
@@ -116,14 +115,6 @@ const appArmorMode = words(
   (word) => `invalid AppArmorMode: "${word}"`,
 );
 
-/** Skein has no AppArmor profile, so nobody must believe that one is in force. */
-function supportedAppArmorMode(json: unknown, path: string): AppArmorMode {
-  const mode = appArmorMode.decode(json, path);
-  if (mode === AppArmorMode.DEFAULT)
-    throw unsupportedError('Skein sets no AppArmor profile: set the AppArmor mode to "disabled".');
-  return mode;
-}
-
 const privileges = table(PrivilegesSchema, [
   nullable('CredentialSpec', 'credentialSpec', credentialSpec),
   nullable(
@@ -152,11 +143,7 @@ const privileges = table(PrivilegesSchema, [
       field('Profile', 'profile', bytes),
     ]),
   ),
-  optional(
-    'AppArmor',
-    'apparmor',
-    table(Privileges_AppArmorOptsSchema, [field('Mode', 'mode', { ...appArmorMode, decode: supportedAppArmorMode })]),
-  ),
+  optional('AppArmor', 'apparmor', table(Privileges_AppArmorOptsSchema, [field('Mode', 'mode', appArmorMode)])),
   always('NoNewPrivileges', 'noNewPrivileges', flag),
 ]);
 

@@ -10,13 +10,14 @@ type Exposed = NonNullable<HostFacts['confinement']>['exposed'][number];
 
 export function checkConfinement({ hosts }: View): Finding[] {
   return hosts.flatMap(({ node: { hostname }, confinement }) => {
-    const { exposed = [] } = confinement ?? {};
+    const { exposed = [], lacksAppArmorParser } = confinement ?? {};
     const { open = [], outdated = [] } = Object.groupBy(exposed, ({ lacks }) =>
       lacks.every((protection) => extraLayers.includes(protection)) ? 'outdated' : 'open',
     );
     return [
       ...open.map((container) => notConfined(hostname, container)),
       ...(outdated.length > 0 ? [olderDefaults(hostname, outdated)] : []),
+      ...(lacksAppArmorParser ? [noParser(hostname)] : []),
     ];
   });
 }
@@ -40,6 +41,16 @@ function olderDefaults(hostname: string, containers: readonly Exposed[]): Findin
     subject: `${hostname}: a restart adds newer protections to ${[...names].join(', ')}`,
     remedy: restart(hostname, containers),
     evidence: containers.map(({ name, lacks }) => `${name} runs without ${lacks.join(', ')}`),
+  };
+}
+
+function noParser(hostname: string): Finding {
+  return {
+    check: 'host',
+    severity: 'note',
+    subject: `${hostname}: containers start without an AppArmor profile, because the package apparmor is missing`,
+    cause: 'the kernel has AppArmor, but apparmor_parser is not installed',
+    remedy: `on ${hostname}: apt-get install apparmor, then restart the containers`,
   };
 }
 
