@@ -89,12 +89,6 @@ describe('the docker CLI', { skip: !hasDockerCli && 'no docker CLI here' }, () =
     await works('service', 'rm', name);
   });
 
-  it('explains that services cannot use the bridge network', async () => {
-    const { exitCode, stderr } = await engine.docker('service', 'create', '--detach', '--network', 'bridge', 'ubuntu');
-    assert.equal(exitCode, 1);
-    assert.match(stderr, /Skein does not run services on the "bridge" network: use an overlay network or "host"\./);
-  });
-
   it('shows ports published in host mode, and those that are only exposed', async () => {
     const container = engine.runtime.containers.get(containerId);
     if (container === undefined) assert.fail('no container');

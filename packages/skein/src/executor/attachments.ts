@@ -1,18 +1,16 @@
 import { errorText, type Logger, RpcError, SkeinError } from '../common/index.ts';
-import type { OverlayPlace } from '../sandbox/types.ts';
+import type { DefinedNetwork, OverlayPlace } from '../sandbox/types.ts';
 import type { ContainerFacts, TaskController, TaskLogEntry } from '../swarm/agent/types.ts';
 import type { Task } from '../swarm/gen/objects_pb.js';
 import type { PortStatus } from '../swarm/gen/types_pb.js';
+import { definitionOf } from './node-network.ts';
 import { overlayPlace } from './overlay-network.ts';
 
 /** How long the manager may take to allocate and assign an attachment (moby daemon/cluster/networks.go: 20 s). */
 const attachTimeoutMs = 20_000;
 
-/** A standalone container's place on an overlay network. */
-export interface Attachment extends OverlayPlace {
-  /** The attachment task's ID. */
-  readonly id: string;
-}
+/** A standalone container's place on a network of the swarm. `id` is that of the attachment task. */
+export type Attachment = (OverlayPlace | DefinedNetwork) & { readonly id: string };
 
 /** Requests and releases attachments at a manager. */
 export interface AttachmentSource {
@@ -160,6 +158,9 @@ export class AttachmentController implements TaskController {
 }
 
 function attachmentOf(task: Task): Attachment {
+  const { network } = task.networks[0] ?? {};
+  const definition = network && definitionOf(network);
+  if (network && definition) return { id: task.id, networkId: network.id, definition };
   const place = overlayPlace(task.networks[0]);
   if (!place) {
     throw new SkeinError('FailedPrecondition', `attachment ${task.id} has no address on an overlay network`);

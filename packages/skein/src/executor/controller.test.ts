@@ -44,6 +44,9 @@ function scene(
     drain: nothing,
     down: async (id: string) => void sandboxes.delete(id),
     ports: () => [],
+    isUp: (id: string) => sandboxes.has(id),
+    endpoints: () => [],
+    findNodeNetwork: () => undefined,
     ...broken.network,
   };
   const images = partOf<Images>({ pull: async function* () {}, find: async () => 'id', ...broken.images });

@@ -27,6 +27,7 @@ import {
   taskFiles,
 } from './container-spec.ts';
 import { containerIdOf } from './names.ts';
+import { usesDefaultBridge } from './node-network.ts';
 import { usesHostNetwork } from './overlay-network.ts';
 import type { SlotGuard } from './slot-guard.ts';
 import { checkBindSources } from './task-mounts.ts';
@@ -44,7 +45,19 @@ export interface ControllerContext {
   readonly runtime: ContainerRuntime;
   readonly pulls: TaskPulls;
   readonly slots: SlotGuard;
-  readonly network: Pick<ContainerNetwork, 'up' | 'hostNetwork' | 'openPorts' | 'publish' | 'drain' | 'down' | 'ports'>;
+  readonly network: Pick<
+    ContainerNetwork,
+    | 'up'
+    | 'hostNetwork'
+    | 'openPorts'
+    | 'publish'
+    | 'drain'
+    | 'down'
+    | 'ports'
+    | 'isUp'
+    | 'endpoints'
+    | 'findNodeNetwork'
+  >;
   readonly node: () => TemplateContext['node'];
   readonly logger: Logger;
   /** For what repeats with each task. */
@@ -229,7 +242,12 @@ export class ContainerController implements TaskController {
     const { network, joined } = this.#context;
     if (usesHostNetwork(this.#task)) return network.hostNetwork(hostConfig(this.#spec(), this.#template()));
     await joined(AbortSignal.any([signal, AbortSignal.timeout(joinTimeoutMs)]));
-    const start = await network.up(this.#networkSpec());
+    const start = await network.up(this.#networkSpec()).catch((error: unknown) => {
+      // A range may have a single address, which the old task frees when it has stopped.
+      const isFull = error instanceof SkeinError && error.code === 'ResourceExhausted';
+      if (!isFull || !this.#context.slots.leaving(this.#task).some((id) => network.isUp(id))) throw error;
+      throw new TemporaryError(`waiting for another task to stop: ${errorText(error)}`, { cause: error });
+    });
     this.#isConnected = true;
     return start;
   }
@@ -244,7 +262,14 @@ export class ContainerController implements TaskController {
     const [spec, template] = [this.#spec(), this.#template()];
     const id = this.containerId;
     const container = { id, hostname: hostnameOf(spec, id, template), hostConfig: hostConfig(spec, template) };
-    return taskNetworkSpec(this.#task, container);
+    const { network } = this.#context;
+    const wanted = taskNetworkSpec(this.#task, container);
+    const bridge = usesDefaultBridge(this.#task) ? network.findNodeNetwork('bridge') : undefined;
+    // Earlier versions ran such a task on docker_gwbridge. It stays there.
+    if (!bridge || (network.isUp(id) && !network.endpoints(id).some(({ networkId }) => networkId === bridge.id)))
+      return wanted;
+    const place = { kind: 'bridge', networkId: bridge.id, request: { aliases: [], ipv4Address: '', mac: '' } } as const;
+    return { ...wanted, networks: [...wanted.networks, place] };
   }
 
   /**

@@ -53,6 +53,16 @@ export class SlotGuard {
     });
   }
 
+  /** @returns the containers of the tasks that stop, or that `task` waits to replace. */
+  leaving(task: Task): string[] {
+    const slot = slotOf(swarmLabels(task));
+    const isReplaced = (other: Task): boolean =>
+      task.desiredState === TaskState.READY && slotOf(swarmLabels(other)) === slot;
+    return [...this.#tasks].flatMap(([id, other]) =>
+      other.id !== task.id && (!isWanted(other) || isReplaced(other)) ? id : [],
+    );
+  }
+
   /** @throws TemporaryError while `other` has to stop first. */
   #mustNotPrecede(other: RunningContainer, task: Task): void {
     const known = this.#tasks.get(other.id);

@@ -29,6 +29,7 @@ export { gatewayOf, isClosed } from './node/gateways.ts';
 export { addressesOf, defaultNetworkName, NodeNetworks } from './node/node-networks.ts';
 export type { AddressPool } from './node/pools.ts';
 export { nodeNetworkRecords } from './node/records.ts';
+export { unknownOptions } from './node/unknown-options.ts';
 export { decodePeer, peerTable } from './peer-exchange.ts';
 export { overlayRecords } from './state.ts';
 export { subnetsOf } from './subnets.ts';

@@ -11,7 +11,7 @@ import {
   portKey,
   type Reservations,
 } from '../balancer/index.ts';
-import { errorText, type Logger, SkeinError } from '../common/index.ts';
+import { errorText, type Logger } from '../common/index.ts';
 import { TableKeeper, type TableRepair } from '../nftables/index.ts';
 import { HostPorts, requestedPorts } from './host-ports.ts';
 import type { SandboxRecord } from './records.ts';
@@ -75,19 +75,19 @@ export class PublishedPorts implements Disposable {
   }
 
   /**
-   * Reserves all ports that the container requests. As in Docker, a standalone container on internal networks gets none.
+   * Reserves all ports that the container requests. As in Docker, a container on internal networks gets none.
    * @throws SkeinError that names the holder of a taken port. Then none is reserved.
    */
   async open(record: SandboxRecord): Promise<readonly PublishedPort[]> {
-    const { settings, exposedPorts, service, containerName } = record.spec;
+    const { settings, exposedPorts, containerName } = record.spec;
     const target = this.#parts.portTarget(record, 'ipv4');
     const { PortBindings = {}, PublishAllPorts = false } = settings;
     const requests = requestedPorts(PortBindings, exposedPorts, PublishAllPorts, target?.defaultHostAddress);
     if (requests.length === 0) return [];
     if (target === undefined) {
-      if (service === undefined) return [];
-      const why = 'none of its networks publishes ports';
-      throw new SkeinError('FailedPrecondition', `cannot publish ports of task ${containerName}: ${why}`);
+      const why = 'ports are not published: the container is only on internal, macvlan or ipvlan networks';
+      this.#parts.logger.warn({ container: containerName }, why);
+      return [];
     }
     if (target.isRouted) {
       return requests.map(({ protocol, containerPort }) => ({

@@ -49,6 +49,12 @@ export type NetworkPlace =
       readonly definition?: NodeNetworkCreate | undefined;
     };
 
+/** A bridge, macvlan or ipvlan network that the swarm's managers define. */
+export interface DefinedNetwork {
+  readonly networkId: string;
+  readonly definition: NodeNetworkCreate;
+}
+
 /** The network settings in Docker's HostConfig. */
 export interface NetworkSettings {
   readonly Dns?: readonly string[];

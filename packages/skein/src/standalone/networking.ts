@@ -101,13 +101,24 @@ export class Networking {
       return { kind: 'bridge', networkId: bridge.id, request };
     }
     const { ipv4Address, ipv6Address = '', aliases, mac, options, gatewayPriority } = request;
-    wanted.attachment ??= await attacher.attach({
-      target,
-      containerId: record.containerId,
-      addresses: [ipv4Address, ipv6Address].filter((address) => address !== ''),
-      aliases,
-    });
-    const { id, name } = wanted.attachment.network;
+    const given =
+      wanted.attachment ??
+      (await attacher.attach({
+        target,
+        containerId: record.containerId,
+        addresses: [ipv4Address, ipv6Address].filter((address) => address !== ''),
+        aliases,
+      }));
+    if ('definition' in given) {
+      // The manager holds no address for the container, so only the network's settings are needed.
+      this.releaseAttachment(given.id);
+      const { networkId, definition } = given;
+      Object.assign(wanted, { networkId, networkName: definition.name });
+      save(record);
+      return { kind: 'bridge', networkId, request, definition };
+    }
+    wanted.attachment = given;
+    const { id, name } = given.network;
     Object.assign(wanted, { networkId: id, networkName: name });
     save(record);
     return { kind: 'overlay', ...wanted.attachment, aliases, options, gatewayPriority, ...(mac && { mac }) };

@@ -1,6 +1,6 @@
 /** Standalone containers: those that belong to no task. */
 import type { ContainerConfig, HostConfig } from '../container/types.ts';
-import type { EndpointRequest, EndpointView, OverlayPlace, PublishedPort } from '../sandbox/types.ts';
+import type { DefinedNetwork, EndpointRequest, EndpointView, OverlayPlace, PublishedPort } from '../sandbox/types.ts';
 
 export interface PlainContainerCreate {
   /** '' generates a name. */
@@ -34,7 +34,7 @@ export interface NetworkAttacher {
     containerId: string;
     addresses: readonly string[];
     aliases: readonly string[];
-  }): Promise<OverlayPlace & { readonly id: string }>;
+  }): Promise<(OverlayPlace | DefinedNetwork) & { readonly id: string }>;
   detach(attachmentId: string): Promise<void>;
   /** @returns the IDs of this node's attachments that no `attach` waits for. */
   held(): readonly string[];

@@ -1,24 +1,24 @@
 /** Fields of the requests that create and update services, secrets and configs. */
 import { endpointOptions, mountFields } from './container.ts';
-import { type Fields, rejected, supported, within } from './field.ts';
+import { type Fields, harmless, rejected, supported, within } from './field.ts';
 
 const plugins = 'Skein has no plugins';
 const windows = 'for Windows containers';
 const onlyDiscrete = 'reserve a number of resources, as in Docker';
-const noSelinux = 'Skein does not set SELinux labels';
+const noSelinux = 'labels have no effect in a dockerd without selinux-enabled either';
 
 const privileges: Fields = {
   'CredentialSpec.Config': rejected('x', windows, '--credential-spec'),
   'CredentialSpec.File': rejected('x', windows, '--credential-spec'),
   'CredentialSpec.Registry': rejected('x', windows, '--credential-spec'),
   'SELinuxContext.Disable': supported(),
-  'SELinuxContext.User': rejected('user', noSelinux),
-  'SELinuxContext.Role': rejected('role', noSelinux),
-  'SELinuxContext.Type': rejected('type', noSelinux),
-  'SELinuxContext.Level': rejected('level', noSelinux),
+  'SELinuxContext.User': harmless(noSelinux),
+  'SELinuxContext.Role': harmless(noSelinux),
+  'SELinuxContext.Type': harmless(noSelinux),
+  'SELinuxContext.Level': harmless(noSelinux),
   'Seccomp.Mode': supported(),
   'Seccomp.Profile': supported(),
-  'AppArmor.Mode': supported('', '`disabled` only: Skein sets no AppArmor profile'),
+  'AppArmor.Mode': supported(),
   NoNewPrivileges: supported(),
 };
 
@@ -114,7 +114,7 @@ const taskTemplate: Fields = {
   Runtime: supported('', '`container` only'),
   ...within('Networks[].', network),
   'LogDriver.Name': supported('--log-driver'),
-  'LogDriver.Options': supported('--log-opt', '`tag` takes text and fields only'),
+  'LogDriver.Options': supported('--log-opt', '`tag` has all fields except `.LogPath` and `.ExtraAttributes`'),
 };
 
 /** @param flag prefix of the flags of `docker service create`. */

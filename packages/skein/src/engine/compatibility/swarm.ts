@@ -1,7 +1,8 @@
 /** Fields of the requests that create, join and change a swarm and its nodes. */
 import { type Fields, harmless, rejected, supported, within } from './field.ts';
 
-const noRaft = 'Skein has no snapshots or ticks of Raft; leave out the option';
+const noRaft = 'Skein has no ticks of Raft; leave out the option';
+const noSnapshots = 'it only tunes how managers compact their log';
 const noExternalCa = 'the manager signs certificates itself';
 
 /** The swarm's specification. */
@@ -9,10 +10,10 @@ export const swarmUpdate: Fields = {
   Name: supported('', '`default` only, as in Docker'),
   Labels: supported(),
   'Orchestration.TaskHistoryRetentionLimit': supported('--task-history-limit'),
+  'Raft.SnapshotInterval': harmless(noSnapshots, '--snapshot-interval'),
+  'Raft.KeepOldSnapshots': harmless(noSnapshots, '--max-snapshots'),
+  'Raft.LogEntriesForSlowFollowers': harmless(noSnapshots),
   // Docker's defaults, which clients send back with every update (swarmkit: DefaultRaftConfig).
-  'Raft.SnapshotInterval': rejected(5000, noRaft, '--snapshot-interval', 10_000),
-  'Raft.KeepOldSnapshots': rejected(5, noRaft, '--max-snapshots'),
-  'Raft.LogEntriesForSlowFollowers': rejected(100, noRaft, '', 500),
   'Raft.ElectionTick': rejected(20, noRaft, '', 10),
   'Raft.HeartbeatTick': rejected(2, noRaft, '', 1),
   'Dispatcher.HeartbeatPeriod': supported('--dispatcher-heartbeat'),

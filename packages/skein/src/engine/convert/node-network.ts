@@ -2,6 +2,7 @@
 import { isIPv4, isIPv6 } from 'node:net';
 import * as z from 'zod';
 import { SkeinError } from '../../common/index.ts';
+import { unknownOptions } from '../../network/index.ts';
 import type { NetworkConfig, NodeDriverName, NodeSubnet } from '../../sandbox/types.ts';
 import { invalid, unsupportedError } from '../errors.ts';
 import { goBool, goMap, goString, goStruct } from '../schema.ts';
@@ -76,7 +77,7 @@ export function checkConfigReferences(body: NetworkCreateBody): void {
 }
 
 /** @returns the settings for a network of this host. @throws SkeinError InvalidArgument, NotFound or Unimplemented. */
-export function nodeNetworkConfig({ Name, EnableIPv6, IPAM, Labels, Options }: NetworkCreateBody): NetworkConfig {
+export function nodeNetworkConfig({ EnableIPv6, IPAM, Labels, Options }: NetworkCreateBody): NetworkConfig {
   if (!isDefaultIpam(IPAM?.Driver)) throw new SkeinError('NotFound', `plugin "${IPAM?.Driver}" not found`);
   const configs = IPAM?.Config ?? [];
   const isIpv6 = ({ Subnet, Gateway }: IpamConfig): boolean => `${Subnet}${Gateway}`.includes(':');
@@ -84,15 +85,21 @@ export function nodeNetworkConfig({ Name, EnableIPv6, IPAM, Labels, Options }: N
   const [ipv6, ...moreIpv6] = configs.filter(isIpv6);
   if (more.length + moreIpv6.length > 0)
     throw unsupportedError('A network of this host has at most one IPv4 and one IPv6 subnet.');
-  if (ipv6 !== undefined && !EnableIPv6) {
-    throw invalid(`network ${Name}: subnet ${ipv6.Subnet} is IPv6: enable it with --ipv6`);
-  }
   return {
     ...subnetRequest(config),
     ...(EnableIPv6 && { ipv6: subnetRequest(ipv6) }),
     labels: Labels,
     options: Options,
   };
+}
+
+/** @returns a warning about the settings that have no effect, in Docker neither; '' if there are none. */
+export function idleSettings({ EnableIPv6, IPAM, Options }: NetworkCreateBody, driver: NodeDriverName): string {
+  const subnets = EnableIPv6 ? [] : (IPAM?.Config ?? []).filter(({ Subnet }) => Subnet.includes(':'));
+  return [
+    ...unknownOptions(driver, Options).map((name) => `The option ${name} has no effect on a ${driver} network.`),
+    ...subnets.map(({ Subnet }) => `The subnet ${Subnet} is not used without --ipv6.`),
+  ].join(' ');
 }
 
 const isDefaultIpam = (driver = ''): boolean => driver === '' || driver === 'default';

@@ -12,13 +12,14 @@ import { type NetworkCreate, networkCreateToSpec } from '../convert/network.ts';
 import {
   checkConfigReferences,
   checkSubnets,
+  idleSettings,
   isNodeDriver,
   type NetworkCreateBody,
   networkCreateBody,
   nodeNetworkConfig,
   withIpv6,
 } from '../convert/node-network.ts';
-import { invalid, unclassified, unsupportedError } from '../errors.ts';
+import { invalid, unclassified } from '../errors.ts';
 import { booleanFilter, matches, matchesLabels, nameMatcher, parseFilters } from '../filters.ts';
 import { askLeader } from '../leader.ts';
 import { flagParameter, pathParameter } from '../parameters.ts';
@@ -198,9 +199,6 @@ function inspect(engine: Engine, call: Call): Reply {
   const scope = call.query.get('scope') ?? '';
   const verbose = flagParameter(call, 'verbose');
   const term = pathParameter(call, 'id');
-  // Clients check this before they create a service.
-  if (scope === 'swarm' && term === 'bridge')
-    throw unsupportedError('Skein does not run services on the "bridge" network: use an overlay network or "host".');
   const ofSwarm = scope === 'swarm' ? swarmHostNetwork(engine, term) : undefined;
   const view = ofSwarm ?? findNetwork(engine, term, scope);
   return json({
@@ -283,7 +281,7 @@ async function createNodeNetwork(engine: Engine, body: NetworkCreateBody, driver
     body.Name === gatewayName
       ? await engine.networking.createGateway(request)
       : engine.containerNetwork.createNodeNetwork(request);
-  return json({ Id: id, Warning: '' }, 201);
+  return json({ Id: id, Warning: idleSettings(body, driver) }, 201);
 }
 
 function createSwarmNetwork(engine: Engine, body: NetworkCreate): Reply {

@@ -144,7 +144,7 @@ export function swarmHostNetwork(engine: Engine, term: string): NetworkView | un
   const found = engine.swarm
     .control()
     .store.view((transaction) => transaction.list('network'))
-    .find((each) => isPredefined(each) && each.spec?.annotations?.name === 'host' && ['host', each.id].includes(term));
+    .find((each) => isPredefined(each) && [each.spec?.annotations?.name, each.id].includes(term));
   return found && storedView(found, undefined, false);
 }
 

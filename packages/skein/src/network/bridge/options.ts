@@ -102,23 +102,18 @@ function modeProblem(value: string): string {
   return isGatewayMode(value) ? '' : `unknown gateway mode ${value}`;
 }
 
-/** Options of other drivers. A bridge would ignore them. */
-const foreignOptions: readonly string[] = ['parent', 'macvlan_mode', 'ipvlan_mode', 'ipvlan_flag'];
+/** @returns the names of the options that look meaningful, but have no effect on a bridge. */
+export function unknownBridgeOptions(options: Readonly<Record<string, string>>): string[] {
+  const isOfOtherDriver = (name: string): boolean => /^(parent$|macvlan_|ipvlan_)/.test(name);
+  return Object.keys(options).filter((name) => isOfOtherDriver(name) || (name.startsWith(prefix) && !problemOf[name]));
+}
 
-/**
- * @throws SkeinError InvalidArgument for invalid values and combinations, and for options of Docker that Skein does not
- * support.
- */
+/** @throws SkeinError InvalidArgument for invalid values and combinations. */
 export function checkBridgeOptions(
   options: Readonly<Record<string, string>>,
   network: { readonly internal: boolean; readonly hasIpv6: boolean },
 ): void {
-  for (const [name, value] of Object.entries(options)) {
-    if (foreignOptions.includes(name)) throw unsupported(name, value, ': is --driver macvlan or ipvlan missing?');
-    if (!name.startsWith(prefix)) continue;
-    if (problemOf[name] === undefined) throw unsupported(name, value);
-    checkValue(name, value);
-  }
+  for (const [name, value] of Object.entries(options)) if (name.startsWith(prefix)) checkValue(name, value);
   checkCommonOptions(options);
   const { modes } = bridgeSettings(options);
   if (!network.internal && Object.values(modes).includes('isolated')) {
@@ -139,10 +134,6 @@ export function checkCommonOptions(options: Readonly<Record<string, string>>): v
 function checkValue(name: string, value: string): void {
   const why = problemOf[name]?.(value);
   if (why) throw new SkeinError('InvalidArgument', `failed to parse ${name} value: ${value} (${why})`);
-}
-
-function unsupported(name: string, value: string, remedy = ''): SkeinError {
-  return new SkeinError('InvalidArgument', `bridge networks do not support the option ${name}=${value}${remedy}`);
 }
 
 /** @returns the settings that valid options mean, with Docker's defaults. */

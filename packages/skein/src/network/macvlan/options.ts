@@ -15,12 +15,13 @@ const ownOptions: Readonly<Record<ParentDriverName, readonly string[]>> = {
   ipvlan: ['ipvlan_mode', 'ipvlan_flag'],
 };
 
-/** @throws SkeinError InvalidArgument for options that the driver does not have, and for invalid values of common ones. */
-export function checkParentOptions(driver: ParentDriverName, options: Options): void {
-  for (const [name, value] of Object.entries(options)) {
-    if ([...commonOptions, ...ownOptions[driver]].includes(name)) continue;
-    throw new SkeinError('InvalidArgument', `${driver} networks do not support the option ${name}=${value}`);
-  }
+/** @returns the names of the options that the driver does not have. */
+export function unknownParentOptions(driver: ParentDriverName, options: Options): string[] {
+  return Object.keys(options).filter((name) => ![...commonOptions, ...ownOptions[driver]].includes(name));
+}
+
+/** @throws SkeinError InvalidArgument for invalid values of the options that both drivers have. */
+export function checkParentOptions(options: Options): void {
   // The kernel would end the name there, and so find another link.
   if (options.parent?.includes('\0'))
     throw new SkeinError('InvalidArgument', `invalid interface name: ${JSON.stringify(options.parent)}`);

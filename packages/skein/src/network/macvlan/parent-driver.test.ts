@@ -134,7 +134,6 @@ test('what cannot work is refused in the words of Docker', (context) => {
     ['macvlan', { parent: 'eth0.x' }, /unable to parse a valid vlan id from: x/],
     ['macvlan', { parent: 'eth0.4095' }, /vlan id must be between 1-4094, received: 4095/],
     ['macvlan', { ...parent, macvlan_mode: 'open' }, /requested macvlan mode 'open' is not valid, 'bridge' mode/],
-    ['macvlan', { ...parent, ipvlan_mode: 'l3' }, /do not support the option ipvlan_mode=l3/],
     ['macvlan', { ...parent, [mtuOption]: 'abc' }, /failed to parse .*driver\.mtu value: abc \(invalid MTU\)/],
     ['ipvlan', { ...parent, [mtuOption]: '90000' }, /failed to parse .*driver\.mtu value: 90000 \(invalid MTU\)/],
     ['macvlan', { ...parent, 'com.docker.network.container_iface_prefix': 'a/b' }, /invalid interface name: a\/b0/],

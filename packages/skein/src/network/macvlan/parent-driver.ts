@@ -27,7 +27,7 @@ export class ParentDriver implements NodeDriver {
   }
 
   check({ options }: NodeNetworkCreate, id: string, others: readonly NodeNetwork[]): string {
-    checkParentOptions(this.#name, options);
+    checkParentOptions(options);
     const mode = this.#name === 'macvlan' ? macvlanMode(options) : ipvlanSettings(options).mode;
     if (options.parent === 'lo') {
       throw new SkeinError('InvalidArgument', `loopback interface is not a valid ${this.#name} parent link`);

@@ -16,7 +16,8 @@ export interface EndpointSettings {
 /** @throws SkeinError InvalidArgument, in Docker's words where Docker has them. */
 export function endpointSettings(options: Readonly<Record<string, string>> = {}): EndpointSettings {
   const known: readonly string[] = Object.values(optionNames);
-  const unknown = Object.entries(options).find(([name]) => !known.includes(name));
+  // Docker passes other options to the driver, and its own drivers ignore them.
+  const unknown = Object.entries(options).find(([name]) => name.startsWith(prefix) && !known.includes(name));
   if (unknown !== undefined) {
     throw new SkeinError('InvalidArgument', `endpoints do not support the driver option ${unknown.join('=')}`);
   }

@@ -304,12 +304,10 @@ test('the driver options separate containers and keep their addresses, and unsup
     ['bridge.gateway_mode_ipv4', 'open'],
     ['bridge.host_binding_ipv4', 'localhost'],
     ['bridge.default_bridge', 'true'],
-    ['advertise_addr_nmsgs', '3'],
   ] as const) {
     assert.throws(create(option(name, value)), { code: 'InvalidArgument', message: new RegExp(name) });
   }
   assert.throws(create(option('bridge.gateway_mode_ipv4', 'isolated')), /can only be used for an internal network/);
-  assert.throws(create({ parent: 'eth0' }), /is --driver macvlan or ipvlan missing/);
   const options = {
     ...option('bridge.enable_icc', 'false'),
     ...option('bridge.enable_ip_masquerade', 'false'),

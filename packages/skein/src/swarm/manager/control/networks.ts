@@ -97,11 +97,6 @@ function checkDriver(spec: NetworkSpec): void {
   if (!nodeDrivers.has(driver)) throw new SkeinError('NotFound', `plugin "${driver}" not found`);
   const name = spec.annotations?.name;
   if (spec.ingress) throw new SkeinError('PermissionDenied', 'Ingress network can only be global scope network');
-  if (spec.attachable)
-    throw new RpcError(
-      'Unimplemented',
-      `network ${name}: only tasks can use a ${driver} network of the swarm: leave out --attachable, and create another network without --scope for other containers`,
-    );
   if (driver !== 'bridge' && spec.configFrom.case === undefined)
     throw new RpcError(
       'InvalidArgument',

@@ -21,7 +21,9 @@ export function resourceAllocator(store: Store, clock: Clock): ServiceImpl<typeo
       const attachmentId = newObjectId();
       store.update((transaction) => {
         const network = attachableNetwork(transaction, config.target);
-        for (const address of config.addresses) {
+        // Nodes give out the addresses of other networks themselves.
+        const addresses = (network.spec?.driverConfig?.name || 'overlay') === 'overlay' ? config.addresses : [];
+        for (const address of addresses) {
           const why = permanentObstacle(transaction, network, address);
           if (why !== '') {
             const text = `address ${address} of network ${networkName(network)} ${why}: choose another one`;
@@ -37,7 +39,7 @@ export function resourceAllocator(store: Store, clock: Clock): ServiceImpl<typeo
           nodeId,
           spec: {
             runtime: { case: 'attachment', value: { containerId } },
-            networks: [{ target: network.id, addresses: config.addresses, aliases: config.aliases }],
+            networks: [{ target: network.id, addresses, aliases: config.aliases }],
           },
           status: { state: TaskState.NEW, timestamp: timestampFromMs(clock.now()), message: 'created' },
           desiredState: TaskState.RUNNING,
