@@ -137,7 +137,25 @@ export async function liveOnServers(
       assert.equal(lost.trim().split('\n').length, 2, lost);
     }
   };
+  await first.run('docker run -d --name proxy --stop-signal KILL -v /run/skein.sock:/api.sock ubuntu sleep infinity');
+  const proxy = (await first.run("docker inspect -f '{{.State.Pid}}' proxy")).trim();
+  const askAsProxy = `docker -H unix:///proc/${proxy}/root/api.sock ps --format '{{.Names}}' 2>&1 || true`;
   await changeVersion('skein.deb');
+  await eventually('the container has the socket', async () => /^proxy$/m.test(await first.run(askAsProxy)));
+  const status = `docker node inspect -f '{{.Status.Message}}' ${second.name}`;
+  await second.run('systemctl stop skein');
+  assert.doesNotMatch(await first.run(status), /restarting/);
+  assert.match(await second.run('timeout 30 skein ps 2>&1 || true'), /the Skein daemon is not running/);
+  await second.run('systemctl start skein');
+  await first.run('systemctl restart skein');
+  assert.match(await first.run(askAsProxy), /^proxy$/m);
+  assert.match(
+    await first.run('journalctl -u skein -o cat | grep "skeind is stopping" | tail -n 1'),
+    /"isRestart":true/,
+  );
+  await first.run('docker rm -f proxy');
+  await untilRunning(first, names);
+  log('the socket survived the upgrade and a restart');
   await changeVersion('released.deb', '--allow-downgrades');
   await changeVersion('skein.deb');
 
