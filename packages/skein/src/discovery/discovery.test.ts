@@ -17,6 +17,7 @@ import { partOf } from '../common/testing.ts';
 import { createDiscovery, type DiscoveryOptions } from './discovery.ts';
 import { encodeRecord, endpointTable, recordOf } from './records.ts';
 import { openRedirect, redirectedPorts, type ServerPorts } from './redirect.ts';
+import { DnsStandIn } from './stand-in.ts';
 import { frame, MessageReader } from './tcp-messages.ts';
 import type { Discovery, PublishedEndpoint, Resolver } from './types.ts';
 
@@ -654,6 +655,31 @@ test('names of another host stay while its daemon is down or restarts', async ()
   tell({ ...record, type: 'delete', owner: 'after', reason: 'left' });
   await within(async () => (await here.ask('A', 'test')).rcode === 'SERVFAIL');
 });
+
+for (const usesPrograms of [true, false]) {
+  test(`a stand-in answers as the daemon did, without the tasks of lost hosts (${usesPrograms ? 'BPF' : 'nft'})`, async () => {
+    const files = { namesFile: `${folder}/stand-in/names`, serversFile: `${folder}/stand-in/servers` };
+    await using here = new Names('stand-in', { ...files, usesPrograms });
+    let tell: WatchHandler = () => assert.fail('not watched');
+    const watch: NetworkDB['watch'] = (_table, _network, handler) => {
+      tell = handler;
+      return () => {};
+    };
+    here.discovery.joinCluster(partOf<NetworkDB>({ nodeName: 'here', watch }));
+    const links = { targets: new Map([['linked', 'test']]), networks: [network] };
+    await here.discovery.attach(here.resolver({ links }));
+    for (const task of [endpoint(3), endpoint(4)]) {
+      const value = encodeRecord(recordOf(task, false));
+      const record = { table: endpointTable, networkId: network.id, key: task.id, value, owner: task.name };
+      tell({ ...record, type: 'create' });
+      if (task.endpointIp === '10.0.1.4') tell({ ...record, type: 'delete', reason: 'unreachable' });
+    }
+    await here.discovery[Symbol.asyncDispose]();
+    using standIn = new DnsStandIn({ ...files, logger: silentLogger() });
+    await standIn.load();
+    for (const name of ['test', 'linked']) assert.deepEqual(data(await here.ask('A', name)), ['10.0.1.3']);
+  });
+}
 
 /** Waits until `condition` holds, at most five seconds. */
 async function within(condition: () => Promise<boolean>): Promise<void> {

@@ -71,6 +71,8 @@ class NameService implements Discovery {
   readonly #own = new Map<string, { endpoint: PublishedEndpoint; isDisabled: boolean }>();
   /** Endpoint ID → network ID, for the records of other nodes. BOUNDED by the records in gossip. */
   readonly #foreign = new Map<string, string>();
+  /** Endpoints of `#foreign` whose host is unreachable. */
+  readonly #lost = new Set<string>();
   readonly #remembered: RememberedNames | undefined;
   /**
    * Endpoints of `#foreign` without a record in this gossip, and the timers that forget them. The timers start when this host
@@ -97,7 +99,8 @@ class NameService implements Discovery {
     this.#rememberMs = options.rememberMs ?? defaultRememberMs;
     const servers = () =>
       [...this.#attachments.values()].map(({ resolver, server }) => ({ resolver, ports: server.ports }));
-    this.#list = serversFile === undefined ? undefined : new ServerList(serversFile, servers, logger);
+    const listing = () => ({ servers: servers(), lost: this.#lost });
+    this.#list = serversFile === undefined ? undefined : new ServerList(serversFile, listing, logger);
   }
 
   joinCluster(gossip: NetworkDB): void {
@@ -210,6 +213,7 @@ class NameService implements Discovery {
     this.#own.set(endpoint.id, { endpoint, isDisabled });
     this.#confirm(endpoint.id);
     this.#foreign.delete(endpoint.id);
+    this.#lost.delete(endpoint.id);
     this.#remembered?.set(endpoint.id, endpoint.networkId, encodeRecord(record));
     this.#names.set(endpoint.networkId, endpoint.id, record);
     this.#write(endpoint, record);
@@ -245,14 +249,21 @@ class NameService implements Discovery {
     if (owner === self || this.#own.has(key)) return;
     // A restarted daemon publishes its records again, under its new node name.
     if (reason === 'left') this.#forgetSoon(key);
-    else if (reason === 'unreachable') this.#names.lose(networkId, key);
+    else if (reason === 'unreachable') this.#lose(networkId, key);
     else {
       this.#confirm(key);
       this.#learn(key, networkId, type === 'delete' ? undefined : value);
     }
   }
 
+  #lose(networkId: string, endpointId: string): void {
+    this.#names.lose(networkId, endpointId);
+    if (this.#foreign.has(endpointId)) this.#lost.add(endpointId);
+    this.#list?.changed();
+  }
+
   #learn(endpointId: string, networkId: string, value: Uint8Array | undefined): void {
+    if (this.#lost.delete(endpointId)) this.#list?.changed();
     const record = value && decodeRecord(value);
     this.#remembered?.set(endpointId, networkId, record && value);
     if (record === undefined) {

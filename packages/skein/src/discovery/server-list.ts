@@ -15,20 +15,26 @@ export interface ListedServer {
   readonly ports: ServerPorts;
 }
 
+export interface Listing {
+  readonly servers: readonly ListedServer[];
+  /** IDs of endpoints whose host is lost, which the file of names does not say. */
+  readonly lost: ReadonlySet<string>;
+}
+
 /** Only the build that wrote the file reads it. @returns no servers if there is no file. */
-export function readServers(path: string): ListedServer[] {
-  return existsSync(path) ? (deserialize(readFileSync(path)) as ListedServer[]) : [];
+export function readServers(path: string): Listing {
+  return existsSync(path) ? (deserialize(readFileSync(path)) as Listing) : { servers: [], lost: new Set() };
 }
 
 export class ServerList implements Disposable {
   readonly #path: string;
-  readonly #servers: () => ListedServer[];
+  readonly #listing: () => Listing;
   readonly #logger: Logger;
   #timer: NodeJS.Timeout | undefined;
 
-  constructor(path: string, servers: () => ListedServer[], logger: Logger) {
+  constructor(path: string, listing: () => Listing, logger: Logger) {
     this.#path = path;
-    this.#servers = servers;
+    this.#listing = listing;
     this.#logger = logger;
     this.changed();
   }
@@ -46,7 +52,7 @@ export class ServerList implements Disposable {
     this.#timer = undefined;
     try {
       // JSON has no maps.
-      writeCache(this.#path, serialize(this.#servers()));
+      writeCache(this.#path, serialize(this.#listing()));
     } catch (error) {
       this.#logger.warn({ path: this.#path, error: errorText(error) }, 'cannot store the DNS servers of containers');
     }

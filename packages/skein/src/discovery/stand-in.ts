@@ -17,13 +17,14 @@ export interface DnsStandInOptions {
   readonly logger: Logger;
 }
 
-/** Its sockets share their ports with the daemon's, and close with the process. */
-export class DnsStandIn {
+/** Its sockets share their ports with the daemon's. */
+export class DnsStandIn implements Disposable {
+  readonly #opened = new DisposableStack();
   readonly #options: DnsStandInOptions;
   readonly #connectionSlots = connectionSlots();
   readonly #sources = {
     names: new NameTable(),
-    host: NetworkNamespace.current(),
+    host: this.#opened.use(NetworkNamespace.current()),
     forwarder: new Forwarder(),
     history: new QueryHistory(),
   };
@@ -37,12 +38,14 @@ export class DnsStandIn {
   /** Reads the files, and listens in the containers that are new in them. @throws Error if they cannot be read. */
   async load(): Promise<void> {
     const { namesFile, serversFile, logger } = this.#options;
+    const { servers, lost } = readServers(serversFile);
     this.#sources.names = new NameTable();
     for (const { endpointId, networkId, value } of new RememberedNames(namesFile, logger).entries()) {
       const record = decodeRecord(value);
       if (record !== undefined) this.#sources.names.set(networkId, endpointId, record);
+      if (lost.has(endpointId)) this.#sources.names.lose(networkId, endpointId);
     }
-    for (const server of readServers(serversFile)) {
+    for (const server of servers) {
       await this.#serve(server).catch((error: unknown) => {
         logger.warn(
           { id: server.resolver.containerId, error: errorText(error) },
@@ -55,13 +58,18 @@ export class DnsStandIn {
   async #serve({ resolver, ports }: ListedServer): Promise<void> {
     const { containerId } = resolver;
     const known = this.#askers.get(containerId);
-    const namespace = known?.namespace ?? NetworkNamespace.open(resolver.networkNamespace);
+    const namespace = known?.namespace ?? this.#opened.use(NetworkNamespace.open(resolver.networkNamespace));
     this.#askers.set(containerId, { resolver, namespace });
     if (known !== undefined) return;
-    await DnsServer.join(namespace, ports, {
+    const server = await DnsServer.join(namespace, ports, {
       handler: (...query) => resolveQuery(this.#sources, containerId, this.#askers.get(containerId), ...query),
       connectionSlots: this.#connectionSlots,
       logger: this.#options.logger,
     });
+    this.#opened.use(server);
+  }
+
+  [Symbol.dispose](): void {
+    this.#opened.dispose();
   }
 }
