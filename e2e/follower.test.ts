@@ -185,7 +185,8 @@ test('every swarm route works on a follower', { timeout: 480_000 }, async (conte
     await cluster.lab.startDaemon(follower);
     assert.equal(at(await call('GET', '/info'), 'Swarm', 'LocalNodeState'), 'locked');
     await call('POST', '/swarm/unlock', { UnlockKey });
-    await eventually('the follower answers', () => call('GET', '/swarm'), 60_000);
+    assert.equal(at(await call('GET', '/info'), 'Swarm', 'LocalNodeState'), 'active');
+    await call('GET', '/swarm');
   });
 
   await step(

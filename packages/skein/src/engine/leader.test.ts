@@ -92,6 +92,25 @@ test("without a leader, requests about the cluster fail with Docker's message, a
   assert.deepEqual([info.Swarm.Error, info.Swarm.ControlAvailable], [message, true]);
 });
 
+test('a request that waits while its manager stops is answered for the new role', async (t) => {
+  const { leader, follower } = await startManagers(t);
+  const stopping: ManagerGroup = {
+    ...settled,
+    current: async () => {
+      follower.swarm.group = undefined;
+      await follower.swarm.leave(true);
+      await follower.swarm.join();
+      throw new Error('this manager is stopping');
+    },
+  };
+  follower.swarm.group = stopping;
+  const { Swarm } = (await follower.request('GET', '/info')).json as { Swarm: Record<string, unknown> };
+  assert.deepEqual([Swarm.LocalNodeState, Swarm.ControlAvailable, Swarm.Error], ['active', false, '']);
+  follower.swarm.group = stopping;
+  assert.match((await follower.request('GET', '/services')).text, /This node is not a swarm manager/);
+  assert.equal((await leader.request('GET', '/services')).status, 200);
+});
+
 test('no answer leaves the leader before its changes are safe, and none if they are lost', async (t) => {
   const { leader } = await startManagers(t);
   const { promise, reject } = Promise.withResolvers<void>();

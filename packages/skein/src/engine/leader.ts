@@ -53,7 +53,14 @@ export async function answerAsManager(
   if (group === undefined) return handler(call);
   let patience: AbortSignal | undefined;
   for (;;) {
-    const reply = await answerHere(group, handler, call, isMixed);
+    const failure = await group.current(call.signal, { isOptional: isMixed }).then(
+      () => undefined,
+      (error: unknown) => ({ error }),
+    );
+    // This node may have been demoted meanwhile.
+    if (swarm.managerGroup() !== group) return answerAsManager(swarm, handler, call, original);
+    if (failure && !isMixed) throw failure.error;
+    const reply = await answerHere(group, handler, call);
     if (reply !== undefined) return reply;
     if (call.isForwarded) throw new NotLeader();
     // It begins here, so that a slow read does not use it up.
@@ -64,15 +71,7 @@ export async function answerAsManager(
 }
 
 /** @returns undefined if only the leader can answer. */
-async function answerHere(
-  group: ManagerGroup,
-  handler: Handler,
-  call: Call,
-  isMixed: boolean,
-): Promise<Reply | undefined> {
-  await group.current(call.signal, { isOptional: isMixed }).catch((error: unknown) => {
-    if (!isMixed) throw error;
-  });
+async function answerHere(group: ManagerGroup, handler: Handler, call: Call): Promise<Reply | undefined> {
   const since = group.losses;
   try {
     const reply = await handler(call);

@@ -113,6 +113,10 @@ function registryConfig({ mirrors, insecureRegistries }: EngineSettings): JsonOb
 
 /** The `Swarm` member of /info: this node's state, and on a manager the cluster. */
 export async function swarmInfo(engine: Engine): Promise<JsonObject> {
+  const group = engine.swarm.managerGroup();
+  const failure = await group?.current(new AbortController().signal, { isOptional: true }).catch(errorText);
+  // The role may have changed meanwhile, so everything is read from here on.
+  if (engine.swarm.managerGroup() !== group) return swarmInfo(engine);
   const status = engine.swarm.status();
   const info: JsonObject = {
     NodeID: status.nodeId,
@@ -126,11 +130,7 @@ export async function swarmInfo(engine: Engine): Promise<JsonObject> {
         : status.remoteManagers.map(({ nodeId, address }) => ({ NodeID: nodeId, Addr: address })),
   };
   if (!status.controlAvailable) return info;
-  try {
-    await engine.swarm.managerGroup()?.current(new AbortController().signal, { isOptional: true });
-  } catch (error) {
-    return { ...info, Error: errorText(error) };
-  }
+  if (failure) return { ...info, Error: failure };
   const control = engine.swarm.control();
   const nodes = control.store.view((transaction) => transaction.list('node'));
   const managers = nodes.filter((node) => node.managerStatus !== undefined || node.role === NodeRole.MANAGER);

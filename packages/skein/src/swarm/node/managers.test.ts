@@ -89,6 +89,38 @@ test('managers join, are demoted and promoted again, and leave', { timeout: 120_
   );
 });
 
+test('clients see a manager or a worker during a change of role, and nothing in between', async (t) => {
+  const [{ node: first }, { node: second }] = (await startManagers(t, 2)) as [StartedNode, StartedNode];
+  const seen = new Set<string>();
+  const look = () => {
+    const { controlAvailable, error } = second.status();
+    if (/promote it first/.test(error)) seen.add(error);
+    try {
+      second.control();
+      seen.add(`${controlAvailable} manager`);
+    } catch (refusal) {
+      seen.add(`${controlAvailable} ${/Worker nodes/.test(String(refusal)) ? 'worker' : refusal}`);
+    }
+  };
+  const stop = new AbortController();
+  const repeat = async (act: () => unknown) => {
+    for (; !stop.signal.aborted; await sleep(1)) await act();
+  };
+  // The first manager goes from two to one and back meanwhile.
+  const watching = Promise.all([repeat(look), repeat(() => first.managerGroup()?.current(t.signal))]);
+  try {
+    for (const role of [NodeRole.WORKER, NodeRole.MANAGER]) {
+      setRole(first, second.status().nodeId, role);
+      await eventually('the role has changed', () => second.status().controlAvailable === (role === NodeRole.MANAGER));
+      await eventually('the node has a session', () => second.status().error === '');
+    }
+  } finally {
+    stop.abort();
+  }
+  await watching;
+  assert.deepEqual([...seen].sort(), ['false worker', 'true manager']);
+});
+
 /** Passes connections on to a manager. @returns a function after which nothing answers, as if its host were cut off. */
 async function startRelay(t: TestContext, from: number, to: number): Promise<() => void> {
   const pairs: (readonly [Socket, Socket])[] = [];

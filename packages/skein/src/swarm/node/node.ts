@@ -4,7 +4,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { errorText, SkeinError, systemClock } from '../../common/index.ts';
 import type { AttachmentRequest } from '../agent/types.ts';
 import { managerRole, NodeIdentity } from '../identity/index.ts';
-import type { TunnelOffer } from '../manager/index.ts';
+import { isNotPromoted, type TunnelOffer } from '../manager/index.ts';
 import type { ClusterLogs, Control } from '../manager/types.ts';
 import { killStrayEtcd } from '../replication/index.ts';
 import { localAddress, managerAddress, type NodeAddresses, resolveAddresses, tunnelAddress } from './addresses.ts';
@@ -44,6 +44,8 @@ import { createTunnelKey, readTunnelKey } from './tunnel-key.ts';
 import type { InitRequest, JoinRequest, ManagerGroup, SwarmNode, SwarmStatus } from './types.ts';
 
 const sessionPollMs = 50;
+/** Time for an unlocked manager to reach the others. */
+const majorityTimeoutMs = 5_000;
 /** Delays between attempts to start a node (moby daemon/cluster: reconnect delays). */
 const restartBackoffMs = { base: 1000, cap: 30_000 } as const;
 const roleBackoffCapMs = 5_000;
@@ -189,8 +191,8 @@ class Node implements SwarmNode {
     });
   }
 
-  unlock(key: string): Promise<void> {
-    return this.#exclusively(async () => {
+  async unlock(key: string): Promise<void> {
+    const membership = await this.#exclusively(async () => {
       if (!this.#isLocked || !this.#state) {
         this.#manager();
         throw notLocked();
@@ -198,13 +200,20 @@ class Node implements SwarmNode {
       this.#keys.unlock(key);
       this.#isLocked = false;
       try {
-        await this.#start(this.#state);
+        return await this.#start(this.#state);
       } catch (error) {
         this.#failed(error);
         this.#restarting = this.#keepStarting(this.#state);
         throw new SkeinError('Internal', `swarm component could not be started: ${errorText(error)}`, { cause: error });
       }
     });
+    // Without a majority there is no session, and the user has to unlock the next manager.
+    const patience = performance.now() + majorityTimeoutMs;
+    const hasMajority = () => {
+      const members = membership.manager?.members ?? [];
+      return members.filter(({ reachable }) => reachable).length * 2 > members.length;
+    };
+    await this.#hasSession(membership, () => performance.now() < patience || hasMajority());
   }
 
   async backup(signal: AbortSignal): Promise<AsyncIterable<Uint8Array>> {
@@ -293,9 +302,9 @@ class Node implements SwarmNode {
   #manager() {
     if (!this.#state) throw notManagerNoSwarm();
     if (this.#isLocked) throw swarmLocked();
-    if (this.#state.role === 'worker') throw notManagerWorker();
-    if (!this.#membership?.manager) throw managerNotReady(this.#error);
-    return this.#membership.manager;
+    // The stored role follows a promotion or demotion a moment later.
+    if (this.#membership?.manager) return this.#membership.manager;
+    throw this.#membership || this.#state.role === 'worker' ? notManagerWorker() : managerNotReady(this.#error);
   }
 
   #localState(connected: boolean): SwarmStatus['localNodeState'] {
@@ -346,10 +355,10 @@ class Node implements SwarmNode {
   }
 
   /** @returns whether the first session was established in time. */
-  async #hasSession(membership: Membership): Promise<boolean> {
+  async #hasSession(membership: Membership, isPossible = () => true): Promise<boolean> {
     const deadline = performance.now() + sessionTimeoutMs;
     while (!membership.agent.status().connected) {
-      if (performance.now() > deadline) return false;
+      if (performance.now() > deadline || !isPossible()) return false;
       await sleep(sessionPollMs, undefined, { signal: this.#closing.signal });
     }
     return true;
@@ -394,7 +403,8 @@ class Node implements SwarmNode {
         });
       } catch (error) {
         if (this.#membership !== membership || this.#closing.signal.aborted) return;
-        this.#failed(error);
+        // A demoted manager is removed before it gets a worker's certificate.
+        if (!isNotPromoted(error)) this.#failed(error);
         await sleep(pause, undefined, { signal: this.#closing.signal }).catch(() => {});
         pause = Math.min(2 * pause, roleBackoffCapMs);
       }

@@ -79,7 +79,8 @@ export interface SwarmNode extends AsyncDisposable {
   init(request: InitRequest): Promise<string>;
   join(request: JoinRequest): Promise<void>;
   leave(force: boolean): Promise<void>;
-  /** Starts a manager whose files are locked. @throws SkeinError Unauthenticated for a wrong key. */
+  /** Starts a manager whose files are locked, and waits until it is active, if it has a majority.
+   * @throws SkeinError Unauthenticated for a wrong key. */
   unlock(key: string): Promise<void>;
   /**
    * @returns a tar archive of the manager's state, to unpack in the data root of a host that replaces this one.

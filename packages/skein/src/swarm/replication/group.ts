@@ -114,7 +114,7 @@ export class Group implements AsyncDisposable {
       if (isPointless || performance.now() > deadline) late.abort(isLeaderless ? noLeader() : slowLeader());
     }, watchMs);
     try {
-      await this.leadership.current(AbortSignal.any([signal, late.signal]));
+      await this.leadership.current(AbortSignal.any([signal, late.signal, this.#ended.signal]));
     } finally {
       clearInterval(timer);
     }
@@ -164,7 +164,7 @@ export class Group implements AsyncDisposable {
         journal.resume();
         throw error;
       }
-      this.#ended.abort();
+      this.#end();
       journal.release();
       this.leadership.adopt(undefined);
     });
@@ -192,7 +192,7 @@ export class Group implements AsyncDisposable {
       await this.transfer().catch((error: unknown) =>
         this.#options.logger.warn({ error: errorText(error) }, 'could not pass the leadership on'),
       );
-    this.#ended.abort();
+    this.#end();
     await this.#loop;
     // The former leader may have asked this manager to lead just before.
     await this.#turn;
@@ -200,6 +200,10 @@ export class Group implements AsyncDisposable {
     await this.leadership[Symbol.asyncDispose]();
     this.client[Symbol.dispose]();
     await this.own[Symbol.asyncDispose]();
+  }
+
+  #end(): void {
+    this.#ended.abort(new SkeinError('Unavailable', 'this manager is stopping'));
   }
 
   async #hasLeader(): Promise<boolean> {

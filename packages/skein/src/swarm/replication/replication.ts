@@ -165,7 +165,10 @@ class StoreReplication implements Replication {
 
   async current(signal: AbortSignal, options?: CurrentOptions): Promise<void> {
     signal.throwIfAborted();
-    await this.#group?.current(signal, options);
+    await this.#group?.current(signal, options).catch((error: unknown) => {
+      // The last other manager may have gone meanwhile.
+      if (this.#saved.mode !== 'alone') throw error;
+    });
   }
 
   members(): readonly ReplicationMember[] {

@@ -8,5 +8,12 @@ export { LeaderWatch } from './leader-watch.ts';
 export { ManagerStatuses } from './manager-statuses.ts';
 export { managersService } from './managers-service.ts';
 export { Peers } from './peers.ts';
-export { canLoseManager, checkCanManage, checkJoinMetadata, joinMetadata, managerPlugins } from './requirements.ts';
+export {
+  canLoseManager,
+  checkCanManage,
+  checkJoinMetadata,
+  isNotPromoted,
+  joinMetadata,
+  managerPlugins,
+} from './requirements.ts';
 export { RoleManager } from './role-manager.ts';

@@ -9,6 +9,7 @@ import type { Replication } from '../../replication/index.ts';
 import { callerOf } from '../server/peer.ts';
 import { unlockKeyOf } from '../unlock-key.ts';
 import type { Peers } from './peers.ts';
+import { notPromoted } from './requirements.ts';
 
 export interface ManagersServiceOptions {
   readonly replication: Replication;
@@ -30,8 +31,7 @@ export function managersService(options: ManagersServiceOptions): ServiceImpl<ty
       const forget = () => {
         if (node !== undefined && node.description === undefined) store.update((tx) => tx.delete('node', nodeId));
       };
-      if (node?.spec?.desiredRole !== NodeRole.MANAGER)
-        throw new RpcError('FailedPrecondition', `node ${nodeId} is not meant to be a manager: promote it first`);
+      if (node?.spec?.desiredRole !== NodeRole.MANAGER) throw notPromoted(nodeId);
       await peers.probe(nodeId, address, signal).catch((error: unknown) => {
         const text = `could not connect to prospective new cluster member using its advertised address: ${errorText(error)}`;
         forget();

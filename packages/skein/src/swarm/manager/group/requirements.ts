@@ -46,6 +46,12 @@ const noEtcd = (host: string): SkeinError =>
     `several managers need etcd, which ${host} does not have: install etcd-server there, and switch its own service off`,
   );
 
+const promoteFirst = 'is not meant to be a manager: promote it first';
+export const notPromoted = (nodeId: string): RpcError =>
+  new RpcError('FailedPrecondition', `node ${nodeId} ${promoteFirst}`);
+export const isNotPromoted = (error: unknown): boolean =>
+  error instanceof RpcError && error.description.endsWith(promoteFirst);
+
 const dockerdAsManager = (): RpcError =>
   new RpcError(
     'FailedPrecondition',
