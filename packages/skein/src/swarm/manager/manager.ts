@@ -31,6 +31,7 @@ const rootTimeoutMs = 1_000;
 const joinTimeoutMs = 90_000;
 /** How long leaving waits for the leader. */
 const removalTimeoutMs = 10_000;
+const notRemoved = 'the other managers could not remove this one: remove it with "docker node rm"';
 
 /** Settings of a new cluster. The rest comes from the first manager's identity. */
 export interface NewClusterOptions {
@@ -73,6 +74,8 @@ export interface ManagerOptions {
     readonly addresses: readonly string[];
     readonly signal: AbortSignal;
     readonly remember: () => Promise<void>;
+    /** Whether the node is new to the swarm. If it fails to become a manager, the others forget it. */
+    readonly isNewNode: boolean;
   };
   /** Continues as the only manager, with everything that it knows. `tunnelAddress` is as in `TunnelOffer`. */
   readonly forceNewCluster?: { readonly tunnelAddress: string };
@@ -230,7 +233,7 @@ export class Manager implements AsyncDisposable {
       const addresses = others.flatMap(({ nodeId }) => this.#addressOf(nodeId) ?? []);
       await requestRemoval({ identity, addresses, signal });
     } catch (error) {
-      logger.warn({ err: error }, 'the other managers could not remove this one: remove it with "docker node rm"');
+      logger.warn({ err: error }, notRemoved);
     }
   }
 
@@ -264,7 +267,15 @@ async function openStore(options: ManagerOptions, peers: Peers): Promise<Replica
   for (const manager of managers) peers.learn(manager.nodeId, manager.address);
   keys.lock(unlockKey);
   keys.adopt(dataKeys);
-  return openReplication({ ...common, begin: { ...join, kind: 'join', invitation } });
+  try {
+    return await openReplication({ ...common, begin: { ...join, kind: 'join', invitation } });
+  } catch (error) {
+    if (join.isNewNode)
+      await requestRemoval({ ...call, signal: AbortSignal.timeout(removalTimeoutMs) }).catch((err: unknown) =>
+        logger.warn({ err }, notRemoved),
+      );
+    throw error;
+  }
 }
 
 /** Waits for what the other managers know, but not for long: without a majority, an old root CA is better than none. */

@@ -1,6 +1,6 @@
 /** Several managers in one process, each with an etcd of its own. */
 import assert from 'node:assert/strict';
-import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { connect, createServer, type Socket } from 'node:net';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
@@ -119,6 +119,28 @@ test('clients see a manager or a worker during a change of role, and nothing in 
   }
   await watching;
   assert.deepEqual([...seen].sort(), ['false worker', 'true manager']);
+});
+
+test('a host whose etcd the others refuse is told so, and leaves no node behind', async (t) => {
+  const [first] = (await startManagers(t, 2)) as [StartedNode];
+  const { node, stateDirectory } = await openNode(t);
+  // It ends like etcd 3.4 among members of 3.5, and hides its version like an earlier release of Skein.
+  const programs = mkdtempSync(`${stateDirectory}-bin`);
+  const { PATH } = process.env;
+  t.after(() => {
+    process.env.PATH = PATH;
+    rmSync(programs, { recursive: true });
+  });
+  const line = '{"level":"fatal","msg":"discovery failed","error":"incompatible with current running cluster"}';
+  writeFileSync(join(programs, 'etcd'), `#!/bin/sh\necho '${line}' >&2\nexit 1\n`, { mode: 0o755 });
+  process.env.PATH = `${programs}:${PATH}`;
+  const joinToken = first.node.control().cluster().rootCa?.joinTokens?.manager ?? '';
+  const own = { listenAddress: address(3), advertiseAddress: '127.0.0.3', dataPathAddress: '' };
+  await assert.rejects(
+    node.join({ ...own, remoteAddresses: [address(1)], joinToken, availability: 'active' }),
+    /etcd release is older than that of the other managers: install the version/,
+  );
+  assert.deepEqual([nodesOf(first.node).length, node.status().localNodeState], [2, 'inactive']);
 });
 
 /** Passes connections on to a manager. @returns a function after which nothing answers, as if its host were cut off. */

@@ -216,6 +216,7 @@ export class Membership implements AsyncDisposable {
       ...(beginning.kind === 'join' && {
         join: {
           addresses: known,
+          isNewNode: this.#agent === undefined,
           signal: AbortSignal.any([closing, this.#closing.signal]),
           remember: () => writeMembership(stateDirectory, { ...this.#state, role: 'manager' }),
         },

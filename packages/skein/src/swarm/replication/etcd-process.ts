@@ -1,12 +1,13 @@
 import { type ChildProcess, spawn } from 'node:child_process';
-import { accessSync, constants, existsSync } from 'node:fs';
+import { existsSync } from 'node:fs';
 import { mkdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { getPriority } from 'node:os';
-import { delimiter, join } from 'node:path';
+import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { errorText, type Logger } from '../../common/index.ts';
 import { peerSocket, peerUrl } from './etcd-client.ts';
+import { environment, findEtcd } from './etcd-program.ts';
 import type { SocketDirectory } from './sockets.ts';
 import { heartbeatMs } from './timing.ts';
 
@@ -40,15 +41,6 @@ const settings = [
   ['--log-level', 'warn'],
 ];
 
-/**
- * Nothing else: with a proxy in the environment, the members never find each other. An idle Go program costs less with a single
- * processor. etcd 3.4 starts on other processors than x64 only if it is told so.
- */
-const environment = {
-  GOMAXPROCS: '1',
-  ...(process.arch === 'x64' ? {} : { ETCD_UNSUPPORTED_ARCH: process.arch }),
-};
-
 /** How a member without data begins. With data, etcd ignores it. */
 export interface EtcdBeginning {
   /** `new`: a cluster of this member alone. `existing`: a member that others have added. */
@@ -67,21 +59,7 @@ export interface EtcdProcessOptions {
   readonly electionMs: number;
   readonly logger: Logger;
   /** Called when etcd ended by itself, with the number of times this happened in a row. */
-  readonly onExit: (times: number) => void;
-}
-
-/** @returns the path of etcd, or undefined if it is not installed. */
-export function findEtcd(): string | undefined {
-  for (const directory of (process.env.PATH ?? '').split(delimiter).filter(Boolean)) {
-    const path = join(directory, 'etcd');
-    try {
-      accessSync(path, constants.X_OK);
-      return path;
-    } catch {
-      // Not in this directory.
-    }
-  }
-  return undefined;
+  readonly onExit: (times: number, reason: string) => void;
 }
 
 /** Keeps an etcd running until disposal. */
@@ -116,7 +94,7 @@ export class EtcdProcess implements AsyncDisposable {
       if (this.#ended.signal.aborted) return;
       times = performance.now() - started > stableMs ? 1 : times + 1;
       logger.error({ reason, times }, 'etcd has ended and is started again');
-      onExit(times);
+      onExit(times, reason);
       const pause = Math.min(firstPauseMs * 2 ** (times - 1), longestPauseMs);
       await sleep(pause, undefined, { signal: this.#ended.signal }).catch(() => undefined);
     }
@@ -147,7 +125,7 @@ export class EtcdProcess implements AsyncDisposable {
     log.on('error', (error) => logger.warn({ error: error.message }, 'cannot read the log of etcd'));
     log.on('line', (line) => {
       logger.debug({ etcd: line }, 'etcd');
-      lines.push(/"msg":"([^"]*)/.exec(line)?.[1] ?? line);
+      lines.push([...line.matchAll(/"(?:msg|error)":"([^"]*)/g)].map(([, text]) => text).join(': ') || line);
       if (lines.length > rememberedLines) lines.shift();
     });
     const ended = new Promise<string>((resolve) => {

@@ -5,7 +5,7 @@
 
 export { auditReplication } from './audit.ts';
 export { noLeader } from './errors.ts';
-export { findEtcd } from './etcd-process.ts';
+export { etcdVersion, findEtcd } from './etcd-program.ts';
 export { readLine } from './read-line.ts';
 export { killStrayEtcd, openReplication } from './replication.ts';
 export { hasVote } from './saved-state.ts';

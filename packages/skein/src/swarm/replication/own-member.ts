@@ -1,7 +1,8 @@
-import { delay, errorText, type Logger, systemClock } from '../../common/index.ts';
+import { delay, errorText, type Logger, SkeinError, systemClock } from '../../common/index.ts';
 import type { ReplicaStore } from '../store/index.ts';
 import type { Head } from './entries.ts';
 import { type EtcdBeginning, EtcdProcess, removeEtcdData } from './etcd-process.ts';
+import { etcdVersion, isTooOld } from './etcd-program.ts';
 import type { MembershipAnswer, Peers } from './peers.ts';
 import type { SavedState } from './saved-state.ts';
 import type { SocketDirectory } from './sockets.ts';
@@ -15,6 +16,12 @@ const retryMs = 100;
 const damaged =
   'etcd cannot start with its data, so this manager needs a copy from the others. If they have no majority without it, run ' +
   '"docker swarm init --force-new-cluster" on one that works';
+
+const tooOld = (): SkeinError =>
+  new SkeinError(
+    'FailedPrecondition',
+    `this host's etcd ${etcdVersion() ?? 'release'} is older than that of the other managers: install the version that "etcd --version" shows there`,
+  );
 
 export interface OwnMemberOptions {
   readonly nodeId: string;
@@ -36,6 +43,8 @@ export class OwnMember implements AsyncDisposable {
   #etcd: EtcdProcess;
   #etcdExits = 0;
   #isStarting = true;
+  /** Why etcd cannot run with the others, whatever its data. */
+  #refusal: SkeinError | undefined;
   #mode: SavedState['mode'] = 'replicated';
   #managers: readonly string[];
   /** `head` as this manager read it last. */
@@ -76,12 +85,13 @@ export class OwnMember implements AsyncDisposable {
     this.#managers = managers;
   }
 
-  /** Asks the leader for a vote as soon as the store is complete. */
+  /** Asks the leader for a vote as soon as the store is complete. @throws SkeinError FailedPrecondition if etcd is too old. */
   async becomeVoter(signal: AbortSignal): Promise<void> {
     const { peers, store, logger } = this.#options;
     const stop = AbortSignal.any([signal, this.#ended.signal]);
     this.#mode = 'joining';
     while (this.#isJoining) {
+      if (this.#refusal) throw this.#refusal;
       for (const nodeId of this.#head ? this.#others() : []) {
         try {
           await peers.ask(nodeId, { kind: 'ready', revision: String(store.revision) }, stop);
@@ -123,9 +133,12 @@ export class OwnMember implements AsyncDisposable {
   }
 
   #startEtcd(beginning: EtcdBeginning): EtcdProcess {
-    const onExit = (times: number) => {
-      if (times === damagedAfter) this.#options.logger.error(damaged);
-      this.#etcdExits = times;
+    const onExit = (times: number, reason: string) => {
+      this.#refusal = isTooOld(reason) ? tooOld() : undefined;
+      if (this.#refusal) this.#options.logger.error(this.#refusal.message);
+      // A new manager has no data yet.
+      else if (times === damagedAfter && !this.#isJoining) this.#options.logger.error(damaged);
+      this.#etcdExits = this.#refusal ? 0 : times;
       this.#isStarting = true;
       this.#certain = -Infinity;
     };

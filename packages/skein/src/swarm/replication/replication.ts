@@ -2,7 +2,8 @@ import { join } from 'node:path';
 import { errorText, SkeinError } from '../../common/index.ts';
 import { databaseFiles, makeDirectoryDurably, removeDurably } from '../../state/index.ts';
 import { openStore, type ReplicaStore } from '../store/index.ts';
-import { findEtcd, killStray, removeEtcdData } from './etcd-process.ts';
+import { killStray, removeEtcdData } from './etcd-process.ts';
+import { findEtcd } from './etcd-program.ts';
 import { Group, type GroupOptions } from './group.ts';
 import { LeaderServices } from './leader-services.ts';
 import { joinTimeoutMs } from './members.ts';
@@ -136,6 +137,7 @@ class StoreReplication implements Replication {
     if (joining)
       await joined.catch((cause: unknown) => {
         stop.throwIfAborted();
+        if (cause instanceof SkeinError && cause.code === 'FailedPrecondition') throw cause;
         const text = `this manager could not get a copy of the cluster's state within ${joinTimeoutMs / 1000} s`;
         throw new SkeinError('Unavailable', text, { cause });
       });

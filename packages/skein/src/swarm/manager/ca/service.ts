@@ -87,7 +87,11 @@ export class CertificateService {
       throw new RpcError('InvalidArgument', 'A valid join token is necessary to join this cluster');
     }
     // Checked before a Node object exists, because nothing would remove it.
-    if (role === NodeRole.MANAGER) checkJoinMetadata(metadata);
+    if (role === NodeRole.MANAGER)
+      checkJoinMetadata(
+        metadata,
+        this.#store.view((tx) => tx.list('node')),
+      );
     const tunnel = cluster.wireguard ? tunnelOffer(metadata) : undefined;
     return this.#store.update((transaction) => {
       const known = tunnel && nodeWithKey(transaction, tunnel.publicKey);

@@ -64,7 +64,7 @@ function checkRoleChange(tx: ReadTransaction, node: Node, spec: NodeSpec, member
   const [before, after] = [node.spec?.desiredRole ?? NodeRole.WORKER, spec.desiredRole];
   if (before === after) return;
   if (after === NodeRole.MANAGER) {
-    checkCanManage(node);
+    checkCanManage(node, tx.list('node'));
     return;
   }
   const managers = tx.list('node').filter(({ role }) => role === NodeRole.MANAGER);

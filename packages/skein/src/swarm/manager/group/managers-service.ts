@@ -59,6 +59,8 @@ export function managersService(options: ManagersServiceOptions): ServiceImpl<ty
       store.update((tx) => {
         const stored = tx.get('node', nodeId);
         if (stored === undefined) return;
+        // It gave up before its first session.
+        if (stored.description === undefined) return tx.delete('node', nodeId);
         const node = clone(NodeSchema, stored);
         node.role = NodeRole.WORKER;
         if (node.spec) node.spec.desiredRole = NodeRole.WORKER;

@@ -1,0 +1,43 @@
+import assert from 'node:assert/strict';
+import { execFileSync } from 'node:child_process';
+import { test } from 'node:test';
+import { create } from '@bufbuild/protobuf';
+import { NodeSchema } from '../../gen/objects_pb.js';
+import { NodeRole } from '../../gen/types_pb.js';
+import { checkCanManage, checkJoinMetadata, joinMetadata, managerPlugins } from './requirements.ts';
+
+/** @param version '' for a node of an earlier release. */
+function node(version: string, role = NodeRole.MANAGER) {
+  const plugins = ['manager', 'etcd', ...(version ? [`etcd-${version}`] : [])].map((name) => ({ type: 'Skein', name }));
+  const description = { hostname: 'new', engine: { plugins } };
+  return create(NodeSchema, { role, description, ...(role === NodeRole.MANAGER && { managerStatus: {} }) });
+}
+
+test('a new manager needs the etcd of the oldest manager, or the next one', () => {
+  const cases: [version: string, managers: string[], needed?: string][] = [
+    ['3.4', ['3.5'], '3.5'],
+    ['3.6', ['3.5', '3.4'], '3.4'],
+    ['3.9', ['3.10'], '3.10'],
+    ['3.5', ['3.4']],
+    ['3.4', ['3.5', '3.4']],
+    ['3.4', ['3.5', '']],
+    ['', ['3.5']],
+  ];
+  for (const [version, managers, needed] of cases) {
+    const nodes = [...managers.map((each) => node(each)), node('3.3', NodeRole.WORKER)];
+    const metadata = new Headers({ 'skein-host': 'new', 'skein-etcd': 'yes', 'skein-etcd-version': version });
+    const message = `new has etcd ${version}, which cannot join managers with etcd ${needed}: install etcd ${needed} there, or keep it a worker`;
+    for (const check of [
+      () => checkJoinMetadata(metadata, nodes),
+      () => checkCanManage(node(version, NodeRole.WORKER), nodes),
+    ])
+      if (needed) assert.throws(check, { code: 'FailedPrecondition', message });
+      else assert.doesNotThrow(check);
+  }
+});
+
+test('a host tells the version of its etcd', () => {
+  const version = joinMetadata()['skein-etcd-version'];
+  assert.ok(execFileSync('etcd', ['--version'], { encoding: 'utf8' }).startsWith(`etcd Version: ${version}.`));
+  assert.equal(managerPlugins().at(-1)?.name, `etcd-${version}`);
+});

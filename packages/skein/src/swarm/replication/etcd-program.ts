@@ -1,0 +1,54 @@
+/** The etcd that is installed on this host. */
+import { spawnSync } from 'node:child_process';
+import { accessSync, constants, statSync } from 'node:fs';
+import { delimiter, join } from 'node:path';
+
+const versionTimeoutMs = 5_000;
+
+/**
+ * Nothing else: with a proxy in the environment, the members never find each other. An idle Go program costs less with a single
+ * processor. etcd 3.4 starts on other processors than x64 only if it is told so.
+ */
+export const environment = {
+  GOMAXPROCS: '1',
+  ...(process.arch === 'x64' ? {} : { ETCD_UNSUPPORTED_ARCH: process.arch }),
+};
+
+/** @returns the path of etcd, or undefined if it is not installed. */
+export function findEtcd(): string | undefined {
+  for (const directory of (process.env.PATH ?? '').split(delimiter).filter(Boolean)) {
+    const path = join(directory, 'etcd');
+    try {
+      accessSync(path, constants.X_OK);
+      return path;
+    } catch {
+      // Not in this directory.
+    }
+  }
+  return undefined;
+}
+
+let known: { readonly file: string; readonly version: string } | undefined;
+
+/** @returns major and minor version, such as `3.4`; undefined if etcd is not installed or does not tell it. */
+export function etcdVersion(): string | undefined {
+  const path = findEtcd();
+  const stats = path && statSync(path, { throwIfNoEntry: false });
+  if (!stats) return undefined;
+  // The package may be upgraded while the daemon runs.
+  const file = `${path} ${stats.ino} ${stats.mtimeMs}`;
+  if (known?.file !== file) {
+    const { stdout } = spawnSync(path, ['--version'], {
+      env: environment,
+      encoding: 'utf8',
+      timeout: versionTimeoutMs,
+    });
+    const version = /^etcd Version: (\d+\.\d+)\./m.exec(stdout ?? '')?.[1];
+    known = version === undefined ? undefined : { file, version };
+  }
+  return known?.version;
+}
+
+/** @returns whether etcd ended because the other members are newer. @param reason from its log. */
+export const isTooOld = (reason: string): boolean =>
+  /incompatible with current running cluster|invalid downgrade|cannot be downgraded/.test(reason);
