@@ -166,6 +166,12 @@ test('every swarm route works on a follower', { timeout: 480_000 }, async (conte
     assert.match(curl('GET', '/skein/swarm/backup', '| tar t'), /store\.db/);
   });
 
+  await step('a follower takes new addresses', async () => {
+    const AdvertiseAddr = at(await call('GET', '/info'), 'Swarm', 'NodeAddr');
+    await call('POST', '/skein/swarm/address', { AdvertiseAddr });
+    assert.equal(at(await call('GET', '/info'), 'Swarm', 'LocalNodeState'), 'active');
+  });
+
   const hasLock = (host: string) => isLocked(join(pathsOf(host).data, 'swarm'));
   await step('autolock locks every manager although nobody reads the key, and reading changes nothing', async () => {
     await update('/swarm', { EncryptionConfig: { AutoLockManagers: true } });

@@ -38,6 +38,8 @@ const joinBody = goStruct({
   Availability: goString,
 });
 
+const addressBody = goStruct({ AdvertiseAddr: goString, DataPathAddr: goString, ManagerAddr: goString });
+
 const unlockBody = goStruct({ UnlockKey: goString });
 
 /** Docker's default for `--listen-addr`. */
@@ -70,6 +72,17 @@ export function swarmRoutes(engine: Engine): Route[] {
     post('/swarm/unlock', async (call) => {
       const { UnlockKey } = decodeBody(unlockBody, await call.json(), 'UnlockRequest');
       await node.unlock(UnlockKey);
+      return empty(200);
+    }),
+    post('/skein/swarm/address', async (call) => {
+      const { AdvertiseAddr, DataPathAddr, ManagerAddr } = decodeBody(addressBody, await call.json(), 'AddressRequest');
+      if (!AdvertiseAddr && !DataPathAddr && !ManagerAddr)
+        throw invalid('give at least one of --advertise-addr, --data-path-addr and --manager-addr');
+      await node.changeAddress({
+        advertiseAddress: AdvertiseAddr,
+        dataPathAddress: DataPathAddr,
+        managerAddress: ManagerAddr,
+      });
       return empty(200);
     }),
     get('/skein/swarm/backup', async (call) => {

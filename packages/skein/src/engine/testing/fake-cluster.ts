@@ -239,6 +239,10 @@ export class FakeSwarmNode implements SwarmNode {
     this.store.tables.clear();
   }
 
+  async changeAddress(): Promise<void> {
+    throw new SkeinError('Unimplemented', 'the fake node has one address');
+  }
+
   async backup(): Promise<AsyncIterable<Uint8Array>> {
     throw new SkeinError('Unavailable', notManager);
   }

@@ -1,16 +1,22 @@
 import { isIP } from 'node:net';
 import { networkInterfaces } from 'node:os';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { errorText, type Logger } from '../../common/index.ts';
+import { isDeepStrictEqual } from 'node:util';
+import { errorText, type Logger, SkeinError } from '../../common/index.ts';
 import {
   addressTowards,
   defaultSwarmPort,
   formatHostPort,
+  type Interfaces,
+  managerAddress,
   type NodeAddresses,
   parseHostPort,
   resolveAddresses,
+  tunnelAddress,
 } from './addresses.ts';
+import { addressLost } from './errors.ts';
 import type { MembershipState } from './state.ts';
+import type { AddressChange } from './types.ts';
 
 /** A host that boots may get its address later than the daemon starts. */
 const patienceMs = 10_000;
@@ -32,7 +38,7 @@ export async function withCurrentAddress(
 ): Promise<MembershipState> {
   const { addresses } = state;
   if (state.choosesAddress !== true) return state;
-  for (const deadline = performance.now() + patienceMs; !isOwn(addresses.advertise.host); ) {
+  for (const deadline = performance.now() + patienceMs; linkOf(addresses.advertise.host) === undefined; ) {
     if (performance.now() < deadline) {
       await sleep(pollMs, undefined, { signal });
       continue;
@@ -59,6 +65,79 @@ async function newAddresses({ addresses, managers }: MembershipState): Promise<N
   return resolveAddresses({ listenAddress, advertiseAddress: host, dataPathAddress });
 }
 
-function isOwn(address: string): boolean {
-  return Object.values(networkInterfaces()).some((infos) => infos?.some((info) => info.address === address));
+function linkOf(address: string, interfaces: Interfaces = networkInterfaces()): string | undefined {
+  return Object.keys(interfaces).find((name) => interfaces[name]?.some((info) => info.address === address));
+}
+
+/** @returns the membership with the links of its addresses; the same object if it has them already. */
+export function withLinks(state: MembershipState, interfaces: Interfaces = networkInterfaces()): MembershipState {
+  const links: Record<string, string> = {};
+  for (const address of [state.addresses.advertise.host, state.addresses.dataPath]) {
+    const link = linkOf(address, interfaces) ?? state.links?.[address];
+    if (link !== undefined) links[address] = link;
+  }
+  return isDeepStrictEqual(links, state.links ?? {}) ? state : { ...state, links };
+}
+
+/** @returns the problem and its remedy if the host has lost an address, otherwise ''. It never had one behind NAT. */
+export function addressProblem(
+  { addresses, links = {} }: MembershipState,
+  interfaces: Interfaces = networkInterfaces(),
+): string {
+  const isLost = (address: string) => address in links && linkOf(address, interfaces) === undefined;
+  if (isLost(addresses.advertise.host)) return addressLost(addresses.advertise.host, '--advertise-addr');
+  return isLost(addresses.dataPath) ? addressLost(addresses.dataPath, '--data-path-addr') : '';
+}
+
+/**
+ * @returns the membership with the address that replaced a lost one, if the node chose it. It has to be on the same link: while
+ * a private link is down, the swarm's traffic must not move to a public one.
+ */
+export async function withReplacedAddress(state: MembershipState): Promise<MembershipState | undefined> {
+  const { host } = state.addresses.advertise;
+  const link = state.links?.[host];
+  if (state.choosesAddress !== true || link === undefined || linkOf(host) !== undefined) return undefined;
+  // Without a single new address, `addressProblem` tells the user what to do.
+  const addresses = await newAddresses(state).catch(() => undefined);
+  const next = addresses?.advertise.host ?? '';
+  return addresses && linkOf(next) === link && isIP(next) === isIP(host) ? { ...state, addresses } : undefined;
+}
+
+/** @returns the membership with the addresses that the user gave. @throws SkeinError InvalidArgument */
+export function withChangedAddress(
+  state: MembershipState,
+  change: AddressChange,
+  usesWireguard: boolean,
+  interfaces: Interfaces = networkInterfaces(),
+): MembershipState {
+  const { listen, advertise, dataPath } = state.addresses;
+  const given = change.advertiseAddress === '' ? advertise : parseHostPort(change.advertiseAddress, advertise.port);
+  const resolved = resolveAddresses(
+    {
+      listenAddress: formatHostPort(listen),
+      advertiseAddress: formatHostPort(given),
+      dataPathAddress: change.dataPathAddress || tunnelAddress(state.addresses),
+    },
+    interfaces,
+  );
+  const { host } = resolved.advertise;
+  const addresses = listen.host === advertise.host ? { ...resolved, listen: { ...listen, host } } : resolved;
+  const refuse = (why: string) => new SkeinError('InvalidArgument', why);
+  if (addresses.listen.host !== listen.host && linkOf(host, interfaces) === undefined)
+    throw refuse(`this node listens on its advertised address, and ${host} is not an address of this host`);
+  if (isIP(addresses.dataPath) !== isIP(dataPath))
+    throw refuse(
+      `the swarm's data path uses IPv${isIP(dataPath)}: give such an address instead of ${addresses.dataPath}`,
+    );
+  if (usesWireguard && tunnelAddress(addresses) !== tunnelAddress(state.addresses))
+    throw refuse(
+      `with WireGuard, the data path address cannot change to ${addresses.dataPath}: leave the swarm and join again`,
+    );
+  const manager = change.managerAddress === '' ? [] : [managerAddress(change.managerAddress)];
+  return {
+    ...state,
+    addresses,
+    managers: [...new Set([...manager, ...state.managers])],
+    ...(change.advertiseAddress !== '' && { choosesAddress: choosesAddress(change.advertiseAddress) }),
+  };
 }

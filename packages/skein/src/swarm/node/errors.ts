@@ -86,6 +86,15 @@ export const lockedManagerLeaves = () =>
     'Swarm is encrypted and locked. Please unlock it first or use `--force` to ignore this message.',
   );
 
+export const addressLost = (address: string, flag: string): string =>
+  `this host no longer has the address ${address}, so other nodes cannot reach it: restore the address, or run "skein swarm readdress ${flag} NEW_ADDRESS"`;
+
+export const noSessionYet = (lastError: string) =>
+  new SkeinError(
+    'Unavailable',
+    `the addresses were changed, but no manager has answered yet${lastError && ` (${lastError})`}. This node keeps trying. If the managers have moved too, give one with --manager-addr`,
+  );
+
 export const notLocked = () => new SkeinError('Conflict', 'swarm is not locked');
 
 export const membershipMissing = (path: string): SkeinError =>

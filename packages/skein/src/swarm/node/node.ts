@@ -9,7 +9,14 @@ import type { ClusterLogs, Control } from '../manager/types.ts';
 import { killStrayEtcd } from '../replication/index.ts';
 import { localAddress, managerAddress, type NodeAddresses, resolveAddresses, tunnelAddress } from './addresses.ts';
 import { backup, removeUnfinishedBackups } from './backup.ts';
-import { choosesAddress, withCurrentAddress } from './current-address.ts';
+import {
+  addressProblem,
+  choosesAddress,
+  withChangedAddress,
+  withCurrentAddress,
+  withLinks,
+  withReplacedAddress,
+} from './current-address.ts';
 import { advertisedTo, checkDataPathPort, enrol, leavingIdentity, newCluster, sessionTimeoutMs } from './enrolment.ts';
 import {
   alreadyInSwarm,
@@ -19,6 +26,7 @@ import {
   managerNotReady,
   managerUnreachable,
   membershipMissing,
+  noSessionYet,
   notInSwarm,
   notLocked,
   notManagerNoSwarm,
@@ -41,7 +49,7 @@ import {
   writeMembership,
 } from './state.ts';
 import { createTunnelKey, readTunnelKey } from './tunnel-key.ts';
-import type { InitRequest, JoinRequest, ManagerGroup, SwarmNode, SwarmStatus } from './types.ts';
+import type { AddressChange, InitRequest, JoinRequest, ManagerGroup, SwarmNode, SwarmStatus } from './types.ts';
 
 const sessionPollMs = 50;
 /** Time for an unlocked manager to reach the others. */
@@ -49,6 +57,8 @@ const majorityTimeoutMs = 5_000;
 /** Delays between attempts to start a node (moby daemon/cluster: reconnect delays). */
 const restartBackoffMs = { base: 1000, cap: 30_000 } as const;
 const roleBackoffCapMs = 5_000;
+/** How often the host's addresses are checked. */
+const addressCheckMs = 5_000;
 
 export type SwarmNodeOptions = Omit<MembershipContext, 'keys' | 'closing'>;
 
@@ -69,6 +79,9 @@ class Node implements SwarmNode {
   /** Whether the manager waits for `unlock`. */
   #isLocked = false;
   #error = '';
+  /** Whether the last check found that the host has lost an address. */
+  #lacksAddress = false;
+  #watching: Promise<void> | undefined;
   /** Changes of the membership run one after the other. */
   #changing: Promise<unknown> = Promise.resolve();
   #restarting: Promise<void> | undefined;
@@ -81,6 +94,7 @@ class Node implements SwarmNode {
   }
 
   async resume(): Promise<void> {
+    this.#watching = this.#watchAddresses();
     this.#state = readMembership(this.#context.stateDirectory);
     if (hasOrphanedFiles(this.#context.stateDirectory)) {
       this.#failed(membershipMissing(membershipPath(this.#context.stateDirectory)));
@@ -141,19 +155,55 @@ class Node implements SwarmNode {
       managers: [],
       choosesAddress: choosesAddress(request.advertiseAddress),
     };
+    const membership = await this.#restart(state, { kind: 'force-new' });
+    if (await this.#hasSession(membership)) return membership.identity.nodeId;
+    const error = managerUnreachable(localAddress(state.addresses.listen), membership.agent.status().lastError);
+    this.#failed(error);
+    throw error;
+  }
+
+  /** Stores another membership and continues with it. Tasks keep running. After a failure, it keeps trying. */
+  async #restart(state: MembershipState, beginning?: ManagerBeginning): Promise<Membership> {
     await writeMembership(this.#context.stateDirectory, state);
     this.#state = state;
     const former = this.#membership;
     this.#membership = undefined;
-    await former?.[Symbol.asyncDispose]();
     try {
-      const membership = await this.#start(state, { kind: 'force-new' });
-      if (await this.#hasSession(membership)) return membership.identity.nodeId;
-      throw managerUnreachable(localAddress(state.addresses.listen), membership.agent.status().lastError);
+      await former?.[Symbol.asyncDispose]();
+      return await this.#start(state, beginning);
     } catch (error) {
       this.#failed(error);
       if (!this.#membership) this.#restarting = this.#keepStarting(state);
       throw error;
+    }
+  }
+
+  async changeAddress(change: AddressChange): Promise<void> {
+    const membership = await this.#exclusively(() => {
+      if (!this.#state) throw notInSwarm();
+      if (this.#isLocked) throw swarmLocked();
+      const usesWireguard = readTunnelKey(this.#context.stateDirectory) !== undefined;
+      return this.#restart(withChangedAddress(this.#state, change, usesWireguard));
+    });
+    if (!(await this.#hasSession(membership))) throw noSessionYet(membership.agent.status().lastError);
+  }
+
+  /** Follows a new address of the host, or reports the lost one. */
+  async #watchAddresses(): Promise<void> {
+    const { logger, closing } = this.#context;
+    while (await sleep(addressCheckMs, true, { signal: closing, ref: false }).catch(() => false)) {
+      const state = this.#state;
+      const problem = state ? addressProblem(state) : '';
+      // An address may be gone for a moment while DHCP renews it.
+      const next = state && problem && this.#lacksAddress ? await withReplacedAddress(state) : undefined;
+      if (problem && !this.#lacksAddress) logger.warn(problem);
+      this.#lacksAddress = problem !== '';
+      if (!next) continue;
+      await this.#exclusively(async () => {
+        if (this.#state !== state || !this.#membership || closing.aborted) return;
+        logger.warn({ address: next.addresses.advertise.host }, 'this host has a new address');
+        await this.#restart(next);
+      }).catch((err: unknown) => logger.error({ err }, 'could not follow the new address'));
     }
   }
 
@@ -248,12 +298,13 @@ class Node implements SwarmNode {
   status(): SwarmStatus {
     const membership = this.#membership;
     const agent = membership?.agent.status();
+    const problem = this.#lacksAddress && this.#state ? addressProblem(this.#state) : '';
     return {
       nodeId: membership?.identity.nodeId ?? '',
       nodeAddress: this.#state?.addresses.advertise.host ?? '',
       localNodeState: this.#localState(agent?.connected ?? false),
       controlAvailable: membership?.manager !== undefined,
-      error: this.#isLocked ? swarmLocked().message : this.#error || agent?.lastError || '',
+      error: this.#isLocked ? swarmLocked().message : problem || this.#error || agent?.lastError || '',
       remoteManagers: agent?.managers.map(({ nodeId, address }) => ({ nodeId, address })) ?? [],
       description: agent?.node?.description,
     };
@@ -293,6 +344,7 @@ class Node implements SwarmNode {
   async [Symbol.asyncDispose](): Promise<void> {
     this.#closing.abort(new SkeinError('Canceled', 'the daemon is stopping'));
     this.#membership?.cancel();
+    await this.#watching;
     await this.#restarting;
     await this.#adjusting;
     await this.#changing.catch(() => undefined);
@@ -335,7 +387,7 @@ class Node implements SwarmNode {
     try {
       recordJoining(stateDirectory);
       const { identity, beginning } = await prepare();
-      state = { ...place, role: identity.credentials.role === managerRole ? 'manager' : 'worker' };
+      state = withLinks({ ...place, role: identity.credentials.role === managerRole ? 'manager' : 'worker' });
       await using started = new AsyncDisposableStack();
       membership = started.use(await Membership.start(this.#context, state, identity, beginning));
       started.defer(() => membership.manager?.resign());
@@ -365,7 +417,7 @@ class Node implements SwarmNode {
   }
 
   async #start(stored: MembershipState, beginning?: ManagerBeginning): Promise<Membership> {
-    const state = await withCurrentAddress(stored, this.#context.logger, this.#closing.signal);
+    const state = withLinks(await withCurrentAddress(stored, this.#context.logger, this.#closing.signal));
     if (state !== stored) await writeMembership(this.#context.stateDirectory, state);
     const identity = await NodeIdentity.load(this.#identityContext());
     if (!identity)

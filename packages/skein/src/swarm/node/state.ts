@@ -25,6 +25,8 @@ const schema = z.object({
   managers: z.array(z.string()),
   /** Whether the node chose its address itself. Earlier versions did not store it. */
   choosesAddress: z.boolean().optional(),
+  /** The link on which the host had each of its addresses. One behind NAT is on none. Earlier versions did not store it. */
+  links: z.record(z.string(), z.string()).optional(),
   /** Whether the node has a key for WireGuard. Earlier versions did not store it. */
   usesWireguard: z.boolean().optional(),
 });

@@ -39,6 +39,14 @@ export interface JoinRequest {
   readonly availability: Availability;
 }
 
+/** New addresses of a member. '' keeps the present one. */
+export interface AddressChange {
+  readonly advertiseAddress: string;
+  readonly dataPathAddress: string;
+  /** Where a manager is now, if none has its former address. */
+  readonly managerAddress: string;
+}
+
 export type LocalNodeState = 'inactive' | 'pending' | 'active' | 'error' | 'locked';
 
 export interface SwarmStatus {
@@ -79,6 +87,8 @@ export interface SwarmNode extends AsyncDisposable {
   init(request: InitRequest): Promise<string>;
   join(request: JoinRequest): Promise<void>;
   leave(force: boolean): Promise<void>;
+  /** Continues with other addresses. Tasks keep running. @throws SkeinError InvalidArgument, and then nothing has changed. */
+  changeAddress(change: AddressChange): Promise<void>;
   /** Starts a manager whose files are locked, and waits until it is active, if it has a majority.
    * @throws SkeinError Unauthenticated for a wrong key. */
   unlock(key: string): Promise<void>;

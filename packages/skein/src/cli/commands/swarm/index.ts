@@ -7,6 +7,7 @@ import { program } from '../../program.ts';
 import { backup } from './backup.ts';
 import { certificateAuthority } from './ca.ts';
 import { printUnlockKey, unlock, unlockKey } from './lock.ts';
+import { readdress } from './readdress.ts';
 import { applySettings, settingFlags, updateSwarm } from './settings.ts';
 
 const defaultListenAddress = '0.0.0.0:2377';
@@ -150,4 +151,15 @@ const update = command('update [OPTIONS]', 'Update the swarm', settingFlags, asy
 });
 
 /** `skein swarm …`. */
-export const swarmCommands = [backup, certificateAuthority, init, join, joinToken, leave, unlock, unlockKey, update];
+export const swarmCommands = [
+  backup,
+  certificateAuthority,
+  init,
+  join,
+  joinToken,
+  leave,
+  readdress,
+  unlock,
+  unlockKey,
+  update,
+];

@@ -1,0 +1,50 @@
+import assert from 'node:assert/strict';
+import type { NetworkInterfaceInfo } from 'node:os';
+import { test } from 'node:test';
+import { partOf } from '../../common/testing.ts';
+import { addressProblem, withChangedAddress, withLinks } from './current-address.ts';
+import type { MembershipState } from './state.ts';
+
+const host = (...addresses: string[]) => ({
+  eth0: addresses.map((address) => partOf<NetworkInterfaceInfo>({ address, family: 'IPv4', internal: false })),
+});
+const member = (advertise: string, dataPath = advertise, listen = '0.0.0.0'): MembershipState => ({
+  role: 'worker',
+  addresses: { listen: { host: listen, port: 2377 }, advertise: { host: advertise, port: 4000 }, dataPath },
+  managers: ['10.0.0.1:2377'],
+});
+const none = { advertiseAddress: '', dataPathAddress: '', managerAddress: '' };
+
+test('an address that the host had is lost, and one behind NAT is not', () => {
+  const state = withLinks(member('10.0.0.2', '10.1.0.2'), host('10.0.0.2', '10.1.0.2'));
+  assert.equal(addressProblem(state, host('10.0.0.2', '10.1.0.2')), '');
+  assert.match(addressProblem(state, host('10.1.0.2')), /10\.0\.0\.2, .* readdress --advertise-addr/);
+  assert.match(addressProblem(state, host('10.0.0.2')), /10\.1\.0\.2, .* readdress --data-path-addr/);
+  assert.equal(withLinks(state, host()), state, 'a restart does not forget it');
+  assert.equal(addressProblem(withLinks(member('192.0.2.7'), host('10.0.0.2')), host('10.0.0.3')), '');
+});
+
+test('a new address keeps the port and a separate data path, and moves what was at the former one', () => {
+  const change = (state: MembershipState, given: object) =>
+    withChangedAddress(state, { ...none, ...given }, false, host('10.0.0.3'));
+  const moved = change(member('10.0.0.2', '10.0.0.2', '10.0.0.2'), { advertiseAddress: 'eth0' });
+  assert.deepEqual(moved, { ...member('10.0.0.3', '10.0.0.3', '10.0.0.3'), choosesAddress: true });
+  const separate = change(member('10.0.0.2', '10.1.0.2'), { advertiseAddress: '192.0.2.7' });
+  assert.deepEqual(separate, { ...member('192.0.2.7', '10.1.0.2'), choosesAddress: false });
+  assert.deepEqual(change(member('10.0.0.3'), { managerAddress: '10.0.0.9' }).managers, [
+    '10.0.0.9:2377',
+    '10.0.0.1:2377',
+  ]);
+});
+
+test('addresses that cannot work are refused', () => {
+  const refused = (state: MembershipState, given: object, message: RegExp, usesWireguard = false) =>
+    assert.throws(() => withChangedAddress(state, { ...none, ...given }, usesWireguard, host('10.0.0.3')), {
+      code: 'InvalidArgument',
+      message,
+    });
+  refused(member('10.0.0.2'), { advertiseAddress: 'nothing' }, /must be a non-zero IP address/);
+  refused(member('10.0.0.2'), { advertiseAddress: 'fd00::2' }, /data path uses IPv4/);
+  refused(member('10.0.0.2', '10.0.0.2', '10.0.0.2'), { advertiseAddress: '10.0.0.4' }, /not an address of this host/);
+  refused(member('10.0.0.2'), { dataPathAddress: '10.0.0.3' }, /with WireGuard/, true);
+});
