@@ -2,9 +2,11 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { NetworkNamespace, Nftables } from '@skein/netlink';
 import fc from 'fast-check';
+import { silentLogger } from '../common/index.ts';
 import { fingerprint } from '../nftables/index.ts';
 import { type DispatchTable, difference, tableObjects } from './dispatch.ts';
 import { answerTable } from './entrance-mark.ts';
+import { PortTable } from './port-table.ts';
 import { clientTable, entranceTable, hostTable, ipv6ClientTable } from './tables.ts';
 
 const path = `/run/skein-test-${process.pid}-dispatch`;
@@ -16,7 +18,7 @@ const services = fc
       .map((all) => all.map((last) => `10.0.0.${last}`)),
   )
   .map((found) => new Map(Object.entries(found)));
-const ports = fc
+const singlePorts = fc
   .uniqueArray(
     fc.tuple(fc.constantFrom('tcp' as const, 'udp' as const, 'sctp' as const), fc.integer({ min: 1, max: 4 })),
     {
@@ -25,6 +27,16 @@ const ports = fc
     },
   )
   .map((all) => all.map(([protocol, port]) => ({ protocol, publishedPort: port, targetPort: port + 8000 })));
+const range = fc
+  .tuple(
+    fc.constantFrom('tcp' as const, 'udp' as const, 'sctp' as const),
+    fc.constantFrom(0, 3, 16, 20),
+    fc.constantFrom(0, -50),
+  )
+  .map(([protocol, length, shift]) =>
+    Array.from({ length }, (_, index) => ({ protocol, publishedPort: 100 + index, targetPort: 100 + index + shift })),
+  );
+const ports = fc.tuple(singlePorts, range).map((both) => both.flat());
 const returnPath = {
   interfaceName: 'eth0',
   subnet: '10.1.0.0/16',
@@ -106,6 +118,29 @@ test('the kernel lists each table as it was written, whether in one step or in s
       }),
       { numRuns: 150 },
     );
+  } finally {
+    NetworkNamespace.delete(path);
+  }
+});
+
+test('thousands of consecutive ports share a chain, from which the next daemon reads them', () => {
+  using namespace = NetworkNamespace.create(path, { loopback: true });
+  try {
+    const name = { family: 'ip', name: 'skein-ports' } as const;
+    const published = Array.from({ length: 4_000 }, (_, index) => {
+      const publishedPort = 10_000 + index;
+      const targetPort = index < 2_000 ? publishedPort : publishedPort + 7;
+      return { protocol: 'udp', publishedPort, address: '172.18.0.2', targetPort } as const;
+    });
+    const publications = published.map((port) => ({ ...port, bridge: 'none' }));
+    assert.deepEqual(
+      [...hostTable(name, publications).branches.keys()],
+      ['port-udp-10000-11999', 'port-udp-12000-13999'],
+    );
+    using first = new PortTable(namespace, name, silentLogger());
+    first.apply(publications);
+    using next = new PortTable(namespace, name, silentLogger());
+    assert.deepEqual(next.inherited, published);
   } finally {
     NetworkNamespace.delete(path);
   }

@@ -16,10 +16,10 @@ import type { TableShape } from '../nftables/index.ts';
 
 /** The chain of one service, and its entry in the map. */
 export interface Branch {
-  /** The map that jumps to this chain, and the key in it. */
+  /** The map that jumps to this chain, and the keys in it. */
   readonly map: string;
-  readonly key: NftExpression;
-  /** Another map with the same key, whose verdict is `accept`. */
+  readonly keys: readonly NftExpression[];
+  /** Another map with the same keys, whose verdict is `accept`. */
   readonly acceptedIn?: string | undefined;
   /** Statements of each rule. */
   readonly rules: readonly (readonly NftStatement[])[];
@@ -117,11 +117,13 @@ function additions(of: TableName, chain: string, branch: Branch): { add: NftObje
 function elements(
   { family, name: table }: TableName,
   chain: string,
-  { map, key, acceptedIn }: Branch,
+  { map, keys, acceptedIn }: Branch,
 ): { element: NftElement }[] {
-  const leading = { element: { family, table, name: map, elem: [[key, { goto: { target: chain } }]] } };
+  const leading = {
+    element: { family, table, name: map, elem: keys.map((key) => [key, { goto: { target: chain } }]) },
+  };
   if (acceptedIn === undefined) return [leading];
-  return [leading, { element: { family, table, name: acceptedIn, elem: [[key, { accept: null }]] } }];
+  return [leading, { element: { family, table, name: acceptedIn, elem: keys.map((key) => [key, { accept: null }]) } }];
 }
 
 function rules({ family, name: table }: TableName, chain: string, branch: Branch): { add: NftObject }[] {

@@ -5,7 +5,9 @@ import type { Logger } from '../common/index.ts';
 import { ManagedTable } from '../nftables/index.ts';
 import { type DispatchTable, dispatchShape, type TableName } from './dispatch.ts';
 import { forgetMoved, forgetUntranslated } from './flows.ts';
-import { hostTable, type Publication, parsePortKey, serviceOfChain } from './tables.ts';
+import { parseRangeKey, portsIn } from './port-ranges.ts';
+import { portTranslationOf } from './rules.ts';
+import { hostTable, type Publication, serviceOfChain } from './tables.ts';
 
 export class PortTable implements Disposable {
   readonly #host: NetworkNamespace;
@@ -58,7 +60,8 @@ export class PortTable implements Disposable {
       return;
     }
     this.#isThere = true;
-    if (this.#name.family === 'ip') for (const { bridge } of publications) this.#routeLoopback(bridge);
+    if (this.#name.family === 'ip')
+      for (const bridge of new Set(publications.map((each) => each.bridge))) this.#routeLoopback(bridge);
     this.#table.apply(hostTable(this.#name, publications));
   }
 
@@ -76,14 +79,19 @@ export class PortTable implements Disposable {
 
 function publicationsOf(objects: readonly NftObject[]): Omit<Publication, 'bridge'>[] {
   return objects.flatMap((object) => {
-    const key = 'rule' in object ? serviceOfChain(object.rule.chain) : undefined;
-    if (!('rule' in object) || key === undefined) return [];
-    const { protocol, port: publishedPort } = parsePortKey(key);
-    return object.rule.expr.flatMap(({ dnat }) => {
-      const { addr, port } = (dnat ?? {}) as { addr?: unknown; port?: unknown };
-      return typeof addr === 'string' && typeof port === 'number'
-        ? [{ protocol, publishedPort, address: addr, targetPort: port }]
-        : [];
-    });
+    if (!('rule' in object)) return [];
+    const range = parseRangeKey(serviceOfChain(object.rule.chain) ?? '');
+    if (range === undefined) return [];
+    const { protocol } = range;
+    return object.rule.expr
+      .flatMap((statement) => portTranslationOf(statement, range) ?? [])
+      .flatMap(({ address, shift }) =>
+        portsIn(range).map((publishedPort) => ({
+          protocol,
+          publishedPort,
+          address,
+          targetPort: publishedPort + shift,
+        })),
+      );
   });
 }

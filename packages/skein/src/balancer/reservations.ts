@@ -7,6 +7,7 @@
  * program has the port on IPv6, only IPv4 works, and the daemon keeps trying.
  */
 import { type AddressInfo, isIPv6 } from 'node:net';
+import { setImmediate } from 'node:timers/promises';
 import { hasCode, type NetworkNamespace, tcpServerIn, udpSocketIn } from '@skein/netlink';
 import { errorText, type Logger, SkeinError } from '../common/index.ts';
 import { type Ipv6Relay, Ipv6Relays, type RelayEnd } from './ipv6-relay.ts';
@@ -47,6 +48,7 @@ interface Reservation {
 /** The relay connects here, where the IPv4 rules apply. */
 const loopback = '127.0.0.1';
 const defaultRetryMs = 2_000;
+const socketsPerTurn = 100;
 /** Errors if the host has no IPv6. */
 const noIpv6 = ['EADDRNOTAVAIL', 'EAFNOSUPPORT'] as const;
 
@@ -62,8 +64,11 @@ export class Reservations implements Disposable {
   readonly #relays: Ipv6Relays;
   readonly #retry: NodeJS.Timeout;
   #isRetrying = false;
+  #opened = 0;
   /** BOUNDED by the published ports of the cluster and of this host's containers. */
   readonly #held = new Map<string, Reservation>();
+  /** The addresses of all reservations, so that a check for conflicts need not visit each port. BOUNDED by what users name. */
+  readonly #addresses = new Set<string>();
   /** BOUNDED by the components that publish ports. */
   readonly #listeners = new Set<() => void>();
 
@@ -91,12 +96,15 @@ export class Reservations implements Disposable {
     const reservation: Reservation = { claim, close: undefined, relay: undefined, relayProblem: undefined };
     // Before the socket is open, so that a concurrent request for the same port fails.
     if (claim.port !== 0) this.#held.set(placeKey(claim), reservation);
+    this.#addresses.add(claim.address);
     try {
       const { port, close } = await this.#open(claim);
       reservation.close = close;
       reservation.claim = { ...claim, port };
       this.#held.set(placeKey(reservation.claim), reservation);
       await this.#openRelay(reservation);
+      // Opening sockets never waits, so a range of ports would keep the daemon from answering.
+      if (++this.#opened % socketsPerTurn === 0) await setImmediate();
       return port;
     } catch (error) {
       this.#held.delete(placeKey(claim));
@@ -138,9 +146,9 @@ export class Reservations implements Disposable {
 
   /** @returns a conflicting claim of another owner. */
   #clash({ protocol, address, port, owner }: PortClaim): PortClaim | undefined {
-    for (const { claim } of this.#held.values()) {
-      if (claim.protocol !== protocol || claim.port !== port || claim.owner === owner) continue;
-      if (overlap(claim.address, address)) return claim;
+    for (const other of this.#addresses) {
+      const claim = this.#held.get(placeKey({ protocol, address: other, port }))?.claim;
+      if (claim !== undefined && claim.owner !== owner && overlap(other, address)) return claim;
     }
     return undefined;
   }

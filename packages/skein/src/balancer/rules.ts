@@ -5,6 +5,7 @@ import { createHash } from 'node:crypto';
 import { type NftChain, type NftExpression, type NftObject, type NftStatement, Prefix } from '@skein/netlink';
 import { exactLink } from '../nftables/index.ts';
 import type { TableName } from './dispatch.ts';
+import { type PortRange, portsIn } from './port-ranges.ts';
 import type { PortProtocol } from './types.ts';
 
 /** NF_IP_PRI_*, linux/netfilter_ipv4.h */
@@ -90,12 +91,14 @@ export const isControl = (family: AddressFamily): NftStatement =>
 export const isNew = isIn('state', 'new');
 export const transport = (protocol: PortProtocol | readonly PortProtocol[]): NftStatement =>
   equals({ meta: { key: 'l4proto' } }, typeof protocol === 'string' ? protocol : { set: protocol });
-export const toPort = (protocol: PortProtocol, port: number): NftStatement => equals(payload(protocol, 'dport'), port);
+export const toPorts = ({ protocol, first, last }: PortRange): NftStatement =>
+  equals(payload(protocol, 'dport'), first === last ? first : { range: [first, last] });
 
 /** Maps for published ports have protocol and port as their key: its type, the key of a packet, and a value. */
 export const portKeyType = ['inet_proto', 'inet_service'] as const;
 const packetPort: NftExpression = { concat: [{ meta: { key: 'l4proto' } }, payload('th', 'dport')] };
-export const portElement = (protocol: string, port: number): NftExpression => ({ concat: [protocol, port] });
+export const portElements = (range: PortRange): NftExpression[] =>
+  portsIn(range).map((port) => ({ concat: [range.protocol, port] }));
 
 /** Jumps to the chain for the packet's destination address. */
 export const dispatchByAddress = (map: string, family: AddressFamily = 'ip'): NftStatement => ({
@@ -115,15 +118,36 @@ export const hasSocket = equals({ socket: { key: 'transparent' } }, 0);
 export const drop: NftStatement = { drop: null };
 export const masquerade: NftStatement = { masquerade: null };
 export const sourceTranslation = (address: string): NftStatement => ({ snat: { addr: address } });
-/** DNAT to an address, and optionally to another port. */
-export const translateTo = (address: string, protocol?: PortProtocol, port?: number): NftStatement[] =>
-  protocol === undefined || port === undefined
-    ? [{ dnat: { addr: address } }]
-    : [transport(protocol), { dnat: { addr: address, port } }];
-export const redirectTo = (protocol: PortProtocol, port: number): NftStatement[] => [
-  transport(protocol),
-  { redirect: { port } },
-];
+/** DNAT to an address. */
+export const translateTo = (address: string): NftStatement[] => [{ dnat: { addr: address } }];
+
+/**
+ * Translates a range of ports to the ports `shift` higher.
+ * @param address undefined means the address of the link at which the packet arrived.
+ */
+export function translatePorts(range: PortRange, shift: number, address: string | undefined): NftStatement[] {
+  const { protocol, first, last } = range;
+  const to = (port: NftExpression): NftStatement =>
+    address === undefined ? { redirect: { port } } : { dnat: { addr: address, port } };
+  if (first === last) return [transport(protocol), to(first + shift)];
+  if (shift === 0) return address === undefined ? [{ redirect: null }] : translateTo(address);
+  const set = portsIn(range).map((port) => [port, port + shift]);
+  // nft wants a match of the protocol first, and would not list a plain one.
+  return [toPorts(range), to({ map: { key: payload(protocol, 'dport'), data: { set } } })];
+}
+
+/** Reads a statement of `translatePorts` that has an address. */
+export function portTranslationOf(
+  { dnat }: NftStatement,
+  { first }: PortRange,
+): { address: string; shift: number } | undefined {
+  type Ports = number | { map?: { data?: { set?: [number, number][] } } };
+  const { addr, port = first } = (dnat ?? {}) as { addr?: unknown; port?: Ports };
+  const [from, to] = (typeof port === 'number' ? [first, port] : port.map?.data?.set?.[0]) ?? [];
+  return typeof addr === 'string' && from !== undefined && to !== undefined
+    ? { address: addr, shift: to - from }
+    : undefined;
+}
 
 /**
  * Refuses the packet: with a reset for TCP, otherwise with an ICMP error. Only in filter chains. In a nat chain, the

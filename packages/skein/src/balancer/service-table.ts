@@ -9,6 +9,7 @@
  * flows, but gets new ones only if there is no other task.
  */
 import { isIPv6 } from 'node:net';
+import { parseRangeKey, portsIn } from './port-ranges.ts';
 import type { PortProtocol } from './types.ts';
 
 /** The part of an EndpointRecord that balancing needs. */
@@ -113,11 +114,11 @@ export class ServiceTable {
   ): void {
     const network = this.#network(networkId);
     const current = new Set([...network.rows.values()].filter(isCurrent).map(({ record }) => record.address));
+    const range = parseRangeKey(key);
+    const virtualIp = range ? '' : key;
+    const ports = range ? portsIn(range).map((publishedPort) => ({ protocol: range.protocol, publishedPort })) : [];
     for (const address of addresses) {
       if (current.has(address)) continue;
-      const [protocol, port] = key.split('-') as [PortProtocol, string | undefined];
-      const virtualIp = port === undefined ? key : '';
-      const ports = port === undefined ? [] : [{ protocol, publishedPort: Number(port) }];
       const answers = { returnsToEntrance: returning.has(address), masqueradedSubnets: returning.get(address) };
       const record = { virtualIp, serviceName: '', address, ports, isDisabled: false, ...answers };
       setRow(network, `adopted ${key} ${address}`, { record, lostUntil: until });

@@ -3,6 +3,7 @@ import { isIPv6 } from 'node:net';
 import type { NftObject } from '@skein/netlink';
 import type { Branch, DispatchTable, TableName } from './dispatch.ts';
 import { markAnswer, markConnection, markPacket } from './entrance-mark.ts';
+import { type PortRange, rangeKey, rangesOf } from './port-ranges.ts';
 import {
   type AddressFamily,
   accept,
@@ -26,20 +27,19 @@ import {
   notToLoopback,
   notTracked,
   outgoing,
-  portElement,
+  portElements,
   portKeyType,
   priority,
-  redirectTo,
   refuse,
   roundRobinOffset,
   sourceTranslation,
   subnetOfStatement,
   toAddress,
   toLoopback,
-  toPort,
+  toPorts,
   toSubnet,
   toThisHost,
-  translateTo,
+  translatePorts,
   transport,
 } from './rules.ts';
 import { portKey, type ReturningTasks, type ServiceKey } from './service-table.ts';
@@ -61,7 +61,7 @@ const protocols: readonly PortProtocol[] = ['tcp', 'udp', 'sctp'];
 /** Not SCTP: it sends its own addresses to the client, which cannot reach them. */
 const returnedProtocols: readonly PortProtocol[] = ['tcp', 'udp'];
 
-/** @returns the service of a chain for a virtual IP or port, or undefined for other chains. */
+/** @returns the service of a chain for a virtual IP, a port or a range of ports, or undefined for other chains. */
 export function serviceOfChain(chain: string): ServiceKey | undefined {
   return /^(?:vip|port)-(.+)$/.exec(chain)?.[1]?.replaceAll('_', ':');
 }
@@ -166,7 +166,7 @@ function virtualIps(
   for (const [key, tasks] of services) {
     const rules = tasks.length === 0 ? refuse(family) : balance(tasks, offset);
     const [kind, map] = tasks.length === 0 ? (['refuse', refusedMap] as const) : (['vip', servicesMap] as const);
-    branches.set(chainOfAddress(kind, key), { map, key, acceptedIn, rules });
+    branches.set(chainOfAddress(kind, key), { map, keys: [key], acceptedIn, rules });
   }
   return { base, branches };
 }
@@ -208,32 +208,30 @@ function addIngress(
 ): void {
   const here = toAddress(address);
   if (returnPath !== undefined && whole !== undefined) addReturnPath(base, returnPath, whole.subnet);
-  const targets = [...new Map(ports.map((port) => [portKey(port.protocol, port.targetPort), port])).values()];
+  const targets = new Map(
+    ports.map(({ protocol, targetPort: port }) => [portKey(protocol, port), { protocol, port, value: null }]),
+  );
   base
     .dispatch(portsMap, portKeyType)
     .chain('prerouting', translation('prerouting'), [here, dispatchByPort(portsMap)])
     .chain(
       'input',
       { type: 'filter', hook: 'input', prio: priority.filter },
-      ...targets.map(({ protocol, targetPort }) => [here, toPort(protocol, targetPort), accept]),
+      ...rangesOf([...targets.values()]).map((range) => [here, toPorts(range), accept]),
       [here, transport(protocols), isNew, drop],
     );
-  for (const { protocol, publishedPort, targetPort } of ports) {
+  const published = ports.map(({ protocol, publishedPort, targetPort }) => {
+    const isBound = protocol === 'udp' && !isIPv6(address) && boundUdpPorts?.has(targetPort) === true;
+    return { protocol, port: publishedPort, value: { shift: targetPort - publishedPort, isBound } };
+  });
+  for (const range of rangesOf(published)) {
+    const { shift, isBound } = range.value;
     // With IPv6, a link has several addresses, so the target address is explicit.
-    const rules = isIPv6(address) ? [translateTo(address, protocol, targetPort)] : [redirectTo(protocol, targetPort)];
+    const rules = [translatePorts(range, shift, isIPv6(address) ? address : undefined)];
     // A UDP answer from an unbound socket has the source address of the outgoing route. So the request must arrive there.
-    const isBound = !isIPv6(address) && boundUdpPorts?.has(targetPort) === true;
-    if (returnPath !== undefined && protocol === 'udp' && !isBound) {
-      rules.unshift([
-        fromSubnet(returnPath.subnet, '!='),
-        ...translateTo(returnPath.gatewayAddress, protocol, targetPort),
-      ]);
-    }
-    branches.set(portChain(protocol, publishedPort), {
-      map: portsMap,
-      key: portElement(protocol, publishedPort),
-      rules,
-    });
+    if (returnPath !== undefined && range.protocol === 'udp' && !isBound)
+      rules.unshift([fromSubnet(returnPath.subnet, '!='), ...translatePorts(range, shift, returnPath.gatewayAddress)]);
+    addPortBranch(branches, range, rules);
   }
 }
 
@@ -294,14 +292,12 @@ export function entranceTable(
       [transport(returnedProtocols), accept],
       [asNode],
     ];
-    branches.set(returningChain(address), { map: returningMap, key: address, rules });
+    branches.set(returningChain(address), { map: returningMap, keys: [address], rules });
   }
-  for (const [service, tasks] of ports) {
-    if (tasks.length === 0) continue;
-    const { protocol, port } = parsePortKey(service);
-    const key = portElement(protocol, port);
-    branches.set(portChain(protocol, port), { map: portsMap, key, rules: balance(tasks, offset) });
-  }
+  const served = [...ports].flatMap(([key, tasks]) =>
+    tasks.length === 0 ? [] : { ...parsePortKey(key), value: tasks },
+  );
+  for (const range of rangesOf(served)) addPortBranch(branches, range, balance(range.value, offset));
   return { ...table, base: base.objects, branches };
 }
 
@@ -351,11 +347,21 @@ export function hostTable(table: TableName, publications: readonly Publication[]
 
 function publicationBranches(publications: readonly Publication[]): Map<string, Branch> {
   const branches = new Map<string, Branch>();
-  for (const { protocol, hostAddress, publishedPort, address, targetPort } of publications) {
-    const name = portChain(protocol, publishedPort);
-    const rule = [...(hostAddress ? [toAddress(hostAddress)] : []), ...translateTo(address, protocol, targetPort)];
-    const rules = [...(branches.get(name)?.rules ?? []), rule];
-    branches.set(name, { map: portsMap, key: portElement(protocol, publishedPort), rules });
+  const byPort = Map.groupBy(publications, ({ protocol, publishedPort }) => portKey(protocol, publishedPort));
+  const ports = [...byPort].map(([key, targets]) => ({
+    ...parsePortKey(key),
+    value: targets.map(({ hostAddress, address, publishedPort, targetPort }) => ({
+      hostAddress,
+      address,
+      shift: targetPort - publishedPort,
+    })),
+  }));
+  for (const range of rangesOf(ports)) {
+    const rules = range.value.map(({ hostAddress, address, shift }) => [
+      ...(hostAddress ? [toAddress(hostAddress)] : []),
+      ...translatePorts(range, shift, address),
+    ]);
+    addPortBranch(branches, range, rules);
   }
   return branches;
 }
@@ -368,4 +374,6 @@ export function parsePortKey(service: ServiceKey): { protocol: PortProtocol; por
   return { protocol: protocol as PortProtocol, port: Number(port) };
 }
 
-const portChain = (protocol: PortProtocol, port: number): string => `port-${portKey(protocol, port)}`;
+function addPortBranch(branches: Map<string, Branch>, range: PortRange, rules: Branch['rules']): void {
+  branches.set(`port-${rangeKey(range)}`, { map: portsMap, keys: portElements(range), rules });
+}

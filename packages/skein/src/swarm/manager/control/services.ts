@@ -155,12 +155,13 @@ function checkNetworks(tx: ReadTransaction, { spec }: Service): void {
 /** An ingress port belongs to one service. Host ports may be shared, because the scheduler keeps them apart. */
 function checkPorts(tx: ReadTransaction, service: Service): void {
   const wanted = (service.spec?.endpoint?.ports ?? []).filter(({ publishedPort }) => publishedPort !== 0);
-  const samePort = (a: PortConfig, b: PortConfig) => a.protocol === b.protocol && a.publishedPort === b.publishedPort;
+  const keyOf = ({ protocol, publishedPort }: PortConfig) => `${protocol}/${publishedPort}`;
+  const byKey = new Map(wanted.map((port) => [keyOf(port), port]));
   for (const other of tx.list('service')) {
     if (other.id === service.id) continue;
     for (const held of [...(other.spec?.endpoint?.ports ?? []), ...(other.endpoint?.ports ?? [])]) {
-      const clash = wanted.find((port) => samePort(port, held) && (isIngressPort(port) || isIngressPort(held)));
-      if (clash)
+      const clash = byKey.get(keyOf(held));
+      if (clash && (isIngressPort(clash) || isIngressPort(held)))
         throw new RpcError(
           'InvalidArgument',
           `port '${clash.publishedPort}' is already in use by service '${other.spec?.annotations?.name}' (${other.id}) as ${
