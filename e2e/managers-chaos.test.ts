@@ -30,10 +30,10 @@ const measuredSeconds = 300;
 test(`${seconds} s of faults, seed ${seed}`, { timeout: (seconds + 240) * 1000 }, async (context) => {
   await using cluster = await Cluster.start('chaos', hosts.length, {
     managers: hosts.length,
-    daemonFlags: { node3: ['--swarm-raft-election-tick', '4'] },
+    daemonFlags: { node3: ['--swarm-raft-election-tick', '3'] },
   });
   const timeouts = hosts.map((host) => /--election-timeout=(\d+)/.exec(etcdCommand(cluster, host))?.[1]);
-  assert.deepEqual(timeouts, ['5000', '5000', '4000']);
+  assert.deepEqual(timeouts, ['4000', '4000', '3000']);
   cluster.must(
     'node1',
     'docker service create --quiet --no-resolve-image --name stays --mode global ubuntu sleep infinity',

@@ -135,7 +135,7 @@ export const keys = {
   'swarm-raft-election-tick': key(
     '--swarm-raft-election-tick int',
     z.int().min(2).max(50),
-    5,
+    4,
     'Seconds without a word from the leader before the managers elect another one (2 to 50)',
   ),
 

@@ -38,7 +38,7 @@ export interface SessionOptions {
   readonly address: string;
   /** Whether another manager could take over, so that one that does not answer a call is given up after 5 s. */
   readonly hasAlternative: boolean;
-  /** Whether to end the connection when the manager is silent for five seconds. */
+  /** Whether to end the connection when the manager is silent for four seconds. */
   readonly isWatched: boolean;
   readonly credentials: Credentials;
   readonly description: NodeDescription;

@@ -20,7 +20,7 @@ export interface ConnectionSecurity {
 /** Longest accepted chain: the server's certificate, and roots that signed each other during a rotation. */
 const maxChain = 8;
 /** Pings of a watched connection: one after each second without data. Together they match the managers' election timeout. */
-const pings = { pingIntervalMs: 1_000, pingTimeoutMs: 4_000 } as const;
+const pings = { pingIntervalMs: 1_000, pingTimeoutMs: 3_000 } as const;
 /** Default port of https URLs. */
 const httpsPort = 443;
 

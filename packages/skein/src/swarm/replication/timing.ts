@@ -3,7 +3,7 @@
 /** The leader's heartbeat. Earlier releases call an election after 750 ms without one, so it cannot grow. */
 export const heartbeatMs = 150;
 /** Silence of the leader after which the others elect a new one, unless the configuration says otherwise. */
-export const defaultElectionMs = 5_000;
+export const defaultElectionMs = 4_000;
 /** Silence of the leader that is worth a closer look. */
 export const suspiciousSilenceMs = 400;
 /** How long a request waits for a leader (moby daemon/cluster: swarmRequestTimeout). */

@@ -37,7 +37,7 @@ export interface ReplicationOptions {
   /** Encrypts what is stored, here and in etcd. All managers have the same keys. */
   readonly sealer: Sealer;
   readonly logger: Logger;
-  /** Silence of the leader after which this manager wants another one, in milliseconds. The default is five seconds. */
+  /** Silence of the leader after which this manager wants another one, in milliseconds. The default is four seconds. */
   readonly electionMs?: number | undefined;
   /**
    * - `resume` (default): continues with what the directory contains. An empty one becomes the store of a single manager.
