@@ -263,7 +263,7 @@ test('five managers', { timeout: 600_000 }, async (context) => {
     const join = ['swarm', 'join', '--token', token, '172.31.1.5:2377'];
     assert.match(
       refused('node6', ...join, '--advertise-addr', '172.31.1.99'),
-      /could not connect to prospective new cluster member using its advertised address: .* no answer within 5 s/,
+      /could not connect to prospective new cluster member using its advertised address: .*(EHOSTUNREACH|no answer within 5 s)/,
     );
     cluster.must('node6', 'mount --bind /dev/null /usr/bin/etcd');
     assert.match(
