@@ -148,3 +148,15 @@ test('a changed byte anywhere in the file is detected or harmless', async () => 
     assert.ok(noticed > 20, `${noticed} noticed`);
   });
 });
+
+test('a transaction with large objects is full long before it is too large', () => {
+  using store = onDisk(':memory:');
+  const labels = { text: 'x'.repeat(250_000) };
+  const count = store.update((tx) => {
+    let id = 0;
+    for (; !tx.isFull; id++)
+      tx.create('service', create(ServiceSchema, { id: `s${id}`, spec: { annotations: { name: `s${id}`, labels } } }));
+    return id;
+  });
+  assert.equal(count, 9);
+});

@@ -1,11 +1,12 @@
-import { clone, create } from '@bufbuild/protobuf';
+import { clone, create, toBinary } from '@bufbuild/protobuf';
 import { timestampFromMs } from '@bufbuild/protobuf/wkt';
 import { RpcError } from '../../common/index.ts';
 import { type Meta, MetaSchema } from '../gen/objects_pb.js';
 import { type MemoryTables, objectName, schemaOf } from './tables.ts';
 import type { StoreEvent, TableName, Tables, WriteTransaction } from './types.ts';
 
-const fullAt = 500;
+/** Each task has a copy of its service's spec and ports, so a few of them may be too large for one transaction. */
+const fullAt = { objects: 500, bytes: 2 * 1024 * 1024 } as const;
 
 /** The stored object before a transaction changed it. */
 interface Touched {
@@ -20,6 +21,7 @@ export class Transaction implements WriteTransaction {
   readonly #version: bigint;
   readonly #now: number;
   readonly #touched = new Map<string, Touched>();
+  #bytes = 0;
 
   constructor(tables: MemoryTables, version: bigint, now: number) {
     this.#tables = tables;
@@ -28,7 +30,7 @@ export class Transaction implements WriteTransaction {
   }
 
   get isFull(): boolean {
-    return this.#touched.size >= fullAt;
+    return this.#touched.size >= fullAt.objects || this.#bytes >= fullAt.bytes;
   }
 
   get<T extends TableName>(table: T, id: string) {
@@ -96,6 +98,7 @@ export class Transaction implements WriteTransaction {
     }
     meta.version = { $typeName: 'docker.swarmkit.v1.Version', index: this.#version };
     object.meta = meta;
+    this.#bytes += toBinary(schemaOf(table), object).length;
     this.#touch(table, object.id);
     this.#tables.replace(table, object.id, clone(schemaOf(table), object) as Tables[T]);
   }

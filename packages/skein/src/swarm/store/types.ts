@@ -25,7 +25,7 @@ export interface ReadTransaction {
 
 export interface WriteTransaction extends ReadTransaction {
   /**
-   * Whether the transaction has changed 500 objects. Work without a limit of its own stops then, and continues in the next
+   * Whether the transaction has changed 500 objects or 2 MiB. Work without a limit of its own stops then, and continues in the next
    * transaction: several managers cannot store much more at once.
    */
   readonly isFull: boolean;
