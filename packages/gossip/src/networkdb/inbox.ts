@@ -171,14 +171,12 @@ export class Inbox {
   }
 
   /**
-   * Stores an event if it is newer than the known entry; returns whether it was. If two owners wrote at the same
-   * Lamport time, the greater name wins: the protocol has no rule for that, and without one the nodes would disagree
-   * forever.
+   * Stores an event if it replaces the known entry; returns whether it did.
    */
   #apply({ type, networkId, tableName, key, lTime, nodeName, value, residualReapTime }: TableEvent): boolean {
     const { store, drops, clock, config } = this.#context;
     const known = store.get(networkId, tableName, key);
-    if (known && (lTime < known.lTime || (lTime === known.lTime && nodeName <= known.owner))) return false;
+    if (known && !store.isReplacedBy(known, { owner: nodeName, lTime })) return false;
     if (!store.makeRoom(networkId, tableName, key, value)) {
       drops.add('network-full');
       return false;

@@ -63,6 +63,17 @@ export class TableStore {
   }
 
   /**
+   * A reachable owner wins over an unreachable one: a daemon that returns with another address has a new name and a new
+   * clock. Otherwise the later write wins, and at the same Lamport time the greater name. The protocol has no rule for
+   * that, and without one the nodes would disagree forever.
+   */
+  isReplacedBy(known: Entry, { owner, lTime }: Pick<Entry, 'owner' | 'lTime'>): boolean {
+    const isReachable = this.#options.isReachable(owner);
+    if (isReachable !== this.#options.isReachable(known.owner)) return isReachable;
+    return lTime > known.lTime || (lTime === known.lTime && owner > known.owner);
+  }
+
+  /**
    * Makes room for an entry. A full network loses entries of the owner that takes most, so that one owner cannot keep
    * the others from writing. Returns false if the value is too large, this node's own entries fill the network, or a
    * new key exceeds `maxEntriesPerNetwork`.

@@ -143,6 +143,23 @@ test('a restarted daemon replaces its old name', async () => {
   assert.equal(observer.db.peers().find(({ name }) => name === victim.db.nodeName)?.state, 'left');
 });
 
+test('a daemon that returns with another address replaces the entries of its old name', async () => {
+  await using cluster = await encryptedCluster(3, 3);
+  const [observer, victim] = cluster.nodes;
+  assert.ok(observer && victim);
+  for (const { db } of cluster.nodes) void db.joinNetwork('net');
+  for (let time = 0; time < 20; time++) victim.db.createEntry(TABLE, 'net', `key${time}`, Buffer.from('old'));
+  await cluster.clock.advance(5 * SECOND);
+  await cluster.crash(victim);
+  await cluster.clock.advance(20 * SECOND);
+  const { db: moved } = await cluster.add(7, KEYS);
+  void moved.bootstrap([cluster.addressOf(0).host]);
+  void moved.joinNetwork('net');
+  moved.createEntry(TABLE, 'net', 'key19', Buffer.from('new'));
+  await cluster.clock.advance(5 * SECOND);
+  for (const db of [observer.db, moved]) assert.equal(contents(db, 'net'), `key19=new by ${moved.nodeName}`);
+});
+
 test('a daemon that restarts without bootstrap addresses is found by the peers that ping its old name', async () => {
   await using cluster = await encryptedCluster(2, 5);
   const [observer, victim] = cluster.nodes;
