@@ -41,3 +41,29 @@ test('a port that another program has on IPv6 is logged once, and reserved when 
   for (const claim of claims) reservations.release(claim);
   (await tcpServerIn(host, { address: '::', port: 7000 })).close();
 });
+
+test('ports take at most half of the descriptors, and further ones are still checked for conflicts', async () => {
+  using namespaces = new TestNamespaces('reservations');
+  const host = namespaces.create('host');
+  const lines: string[] = [];
+  const logger = pino({ level: 'info' }, { write: (line) => void lines.push(line) });
+  using reservations = new Reservations(host, { logger, descriptors: 40 });
+  const claim = (port: number, owner = 'one') =>
+    ({ protocol: 'udp', address: '0.0.0.0', port, owner, holder: owner }) as const;
+  const ports = Array.from({ length: 30 }, (_, index) => 7000 + index);
+  for (const port of ports) await reservations.hold(claim(port));
+  assert.deepEqual(
+    ports.filter((port) => reservations.holdsIpv6(claim(port))),
+    ports.slice(0, 10),
+  );
+  assert.equal(lines.length, 1);
+  assert.match(lines.join(), /may open only 40 files/);
+  await assert.rejects(reservations.hold(claim(7029, 'two')), /held by one/);
+  const foreign = await udpSocketIn(host, { address: '0.0.0.0', port: 8000 });
+  await assert.rejects(reservations.hold(claim(8000)), { name: 'PortHeldError' }).finally(() => foreign.close());
+  for (let count = 0; count < 5; count++) await reservations.hold(claim(0));
+  await assert.rejects(reservations.hold(claim(0)), { code: 'ResourceExhausted' });
+  for (const port of ports) reservations.release(claim(port));
+  await reservations.hold(claim(9000));
+  assert.ok(reservations.holdsIpv6(claim(9000)));
+});

@@ -5,11 +5,13 @@
  *
  * A port at all addresses includes IPv6. There the socket is a relay, for packets that no rule forwards. If another
  * program has the port on IPv6, only IPv4 works, and the daemon keeps trying.
+ *
+ * The sockets must not use up the daemon's file descriptors. Ports beyond half of them have rules only.
  */
 import { type AddressInfo, isIPv6 } from 'node:net';
 import { setImmediate } from 'node:timers/promises';
 import { hasCode, type NetworkNamespace, tcpServerIn, udpSocketIn } from '@skein/netlink';
-import { errorText, type Logger, SkeinError } from '../common/index.ts';
+import { descriptorLimit, errorText, type Logger, SkeinError } from '../common/index.ts';
 import { type Ipv6Relay, Ipv6Relays, type RelayEnd } from './ipv6-relay.ts';
 import { holderOf } from './port-holder.ts';
 import { anyAddress, anyIpv6Address, overlap, type PortPlace, placeKey } from './port-place.ts';
@@ -37,7 +39,7 @@ export class PortHeldError extends SkeinError {
 
 interface Reservation {
   claim: PortClaim;
-  /** Undefined while the socket is being opened. */
+  /** Undefined while the socket is being opened, and for a port with rules only. */
   close: (() => void) | undefined;
   /** Holds the port at all IPv6 addresses. */
   relay: Ipv6Relay | undefined;
@@ -56,6 +58,8 @@ export interface ReservationOptions {
   readonly logger: Logger;
   /** How often ports that are taken on IPv6 are retried; milliseconds. */
   readonly retryMs?: number;
+  /** How many files the process may open. */
+  readonly descriptors?: number;
 }
 
 export class Reservations implements Disposable {
@@ -65,6 +69,10 @@ export class Reservations implements Disposable {
   readonly #retry: NodeJS.Timeout;
   #isRetrying = false;
   #opened = 0;
+  readonly #descriptors: number;
+  /** Descriptors of the reservations: two for each that has sockets. */
+  #used = 0;
+  #isWarned = false;
   /** BOUNDED by the published ports of the cluster and of this host's containers. */
   readonly #held = new Map<string, Reservation>();
   /** The addresses of all reservations, so that a check for conflicts need not visit each port. BOUNDED by what users name. */
@@ -72,10 +80,14 @@ export class Reservations implements Disposable {
   /** BOUNDED by the components that publish ports. */
   readonly #listeners = new Set<() => void>();
 
-  constructor(host: NetworkNamespace, { logger, retryMs = defaultRetryMs }: ReservationOptions) {
+  constructor(
+    host: NetworkNamespace,
+    { logger, retryMs = defaultRetryMs, descriptors = descriptorLimit() }: ReservationOptions,
+  ) {
     this.#host = host;
     this.#relays = new Ipv6Relays(host);
     this.#logger = logger;
+    this.#descriptors = descriptors;
     this.#retry = setInterval(() => void this.#retryRelays(), retryMs);
     this.#retry.unref();
   }
@@ -93,16 +105,26 @@ export class Reservations implements Disposable {
       known.claim = claim;
       return claim.port;
     }
+    // Only a socket keeps the kernel from choosing its port again, and only a socket relays.
+    const needsSocket = claim.port === 0 || isIPv6(claim.address);
+    if (needsSocket && this.#used >= this.#descriptors * 0.75)
+      throw new SkeinError('ResourceExhausted', `cannot publish more ports: ${this.#shortage}`);
     const reservation: Reservation = { claim, close: undefined, relay: undefined, relayProblem: undefined };
     // Before the socket is open, so that a concurrent request for the same port fails.
     if (claim.port !== 0) this.#held.set(placeKey(claim), reservation);
     this.#addresses.add(claim.address);
     try {
       const { port, close } = await this.#open(claim);
-      reservation.close = close;
       reservation.claim = { ...claim, port };
       this.#held.set(placeKey(reservation.claim), reservation);
-      await this.#openRelay(reservation);
+      if (needsSocket || this.#hasRoom()) {
+        this.#used += 2;
+        reservation.close = () => {
+          this.#used -= 2;
+          close();
+        };
+        await this.#openRelay(reservation);
+      } else close();
       // Opening sockets never waits, so a range of ports would keep the daemon from answering.
       if (++this.#opened % socketsPerTurn === 0) await setImmediate();
       return port;
@@ -142,6 +164,18 @@ export class Reservations implements Disposable {
     clearInterval(this.#retry);
     for (const reservation of this.#held.values()) close(reservation);
     this.#held.clear();
+  }
+
+  #hasRoom(): boolean {
+    const hasRoom = this.#used < this.#descriptors / 2;
+    if (!hasRoom && !this.#isWarned)
+      this.#logger.warn(`further published ports work over IPv4 only, and are not reserved: ${this.#shortage}`);
+    this.#isWarned = !hasRoom;
+    return hasRoom;
+  }
+
+  get #shortage(): string {
+    return `the daemon may open only ${this.#descriptors} files; raise its limit (LimitNOFILE, ulimit -n)`;
   }
 
   /** @returns a conflicting claim of another owner. */

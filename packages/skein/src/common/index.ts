@@ -2,7 +2,9 @@
  * common: errors, identifiers, time, the logger, the event bus and helpers that every folder may use. It imports no other
  * folder.
  */
+
 export { type Clock, delay, longestTimeoutMs, systemClock, type Timer, unlessAborted } from './clock.ts';
+export { descriptorLimit } from './descriptor-limit.ts';
 export { parseDuration } from './duration.ts';
 export { type ErrorCode, errorText, RpcError, SkeinError } from './errors.ts';
 export { type EngineEvent, EventBus } from './events.ts';

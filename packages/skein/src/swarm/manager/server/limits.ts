@@ -1,4 +1,4 @@
-import { readFileSync } from 'node:fs';
+import { descriptorLimit } from '../../../common/index.ts';
 
 /** Limits for a set of connections that share a stage, for example "in the TLS handshake". */
 export interface ConnectionLimits {
@@ -66,10 +66,4 @@ export function fitToDescriptors(limits: ServerLimits, descriptors = descriptorL
     perParty: Math.max(1, Math.floor(set.perParty * scale)),
   });
   return { ...limits, handshakes: scaled(limits.handshakes), guests: scaled(limits.guests) };
-}
-
-/** @returns the soft limit of open files (proc(5), /proc/pid/limits). Node.js raises it to the hard limit at start. */
-function descriptorLimit(): number {
-  const soft = /^Max open files\s+(\S+)/m.exec(readFileSync('/proc/self/limits', 'utf8'))?.[1];
-  return soft === undefined || soft === 'unlimited' ? Number.POSITIVE_INFINITY : Number(soft);
 }
