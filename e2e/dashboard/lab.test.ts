@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { injectFault } from '../../packages/skein/src/lab/index.ts';
+import { eventually } from '../support/cluster.ts';
 import { Dashboard, launchBrowser } from './browser.ts';
 import { startShop } from './shop.ts';
 
@@ -27,9 +28,16 @@ test('a connection that a firewall rule breaks turns up on the map, and its trac
     context.diagnostic((await row.textContent()) ?? '');
     await row.focus();
     await page.keyboard.press('t');
-    await page.locator('.hop.here').waitFor();
-    const lost = (await page.locator('.hop.here').first().textContent()) ?? '';
-    assert.match(lost, /firewall.*lost here.*chain INPUT.*ip saddr 10\.\d+\.\d+\.\d+ drop/s);
+    // The page traces from the task with the most failures. At first, those of the start of the services may prevail.
+    const namesRule = async (): Promise<true> => {
+      await page.getByRole('button', { name: 'Trace again' }).click();
+      await page.locator('[aria-busy="true"]').waitFor({ state: 'detached' });
+      const lost = (await page.locator('.hop.here').allTextContents()).join();
+      const shown = (await page.locator('main').textContent()) ?? '';
+      assert.match(lost, /firewall.*lost here.*chain INPUT.*ip saddr 10\.\d+\.\d+\.\d+ drop/s, shown);
+      return true;
+    };
+    await eventually('the trace names the rule', namesRule, waitMs);
   } finally {
     await browser.close();
   }

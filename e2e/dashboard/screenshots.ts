@@ -37,6 +37,8 @@ async function take(browser: Browser, url: string, name: string, colorScheme: 'l
   page.setDefaultTimeout(waitMs);
   await page.goto(url);
   await page.locator('.canvas .box').first().waitFor();
+  // Older findings may be from the start of the services.
+  await page.getByText('Checked now').waitFor();
   await pictures[name]?.(page);
   const path = join(directory, `dashboard-${name}${colorScheme === 'dark' ? '-dark' : ''}.png`);
   const height = ['map', 'trace'].includes(name) ? size.height : cutHeight;

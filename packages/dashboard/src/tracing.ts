@@ -45,6 +45,8 @@ async function worstSource({ source, target }: TraceTarget, limited: AbortSignal
   if (!cluster.value?.services.some(({ name }) => name === source)) return source;
   const { flows } = await failingTasks(source, limited);
   const isPart = (task: string, name: string): boolean => task === name || task.startsWith(`${name}.`);
-  const own = flows.filter(({ client, server }) => isPart(client, source) && isPart(server, target));
+  // A task that has ended cannot be the source.
+  const tasks = new Set(cluster.value.tasks.filter(({ service }) => service === source).map(({ name }) => name));
+  const own = flows.filter(({ client, server }) => tasks.has(client) && isPart(server, target));
   return own.toSorted((left, right) => failuresOf(right) - failuresOf(left))[0]?.client ?? source;
 }

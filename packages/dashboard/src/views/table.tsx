@@ -2,7 +2,7 @@
 import type { ComponentChildren } from 'preact';
 import type { Flow } from '../api/types.ts';
 import { bytesOf, failuresOf, keyOf, serverText, worstFirst } from '../model/flows.ts';
-import { bytesPerSecond, count, share } from '../model/format.ts';
+import { bytesPerSecond, count, memory, share } from '../model/format.ts';
 import {
   cluster,
   cursor,
@@ -49,8 +49,8 @@ const tables: Readonly<Record<Exclude<View, 'findings'>, () => Table>> = {
       .map((flow) => ({ key: `flow ${keyOf(flow)}`, cells: flowCells(flow), open: () => {} })),
   }),
   hosts: () => ({
-    columns: ['Host', 'State', 'Role', 'Running', 'Other tasks', 'Traffic'],
-    rows: hosts.value.map(({ hostname, state, availability, manager }) => {
+    columns: ['Host', 'State', 'Role', 'Address', 'CPUs', 'Memory', 'Running', 'Other tasks', 'Traffic'],
+    rows: hosts.value.map(({ hostname, state, availability, manager, address = '', cpus = 0, memoryBytes = 0 }) => {
       const tasks = cluster.value?.tasks.filter(({ node }) => node === hostname) ?? [];
       const running = tasks.filter((task) => task.state === 'running').length;
       const bytes = flows.value
@@ -63,6 +63,9 @@ const tables: Readonly<Record<Exclude<View, 'findings'>, () => Table>> = {
           text(hostname),
           text(availability === 'active' ? state : `${state}, ${availability}`),
           text(manager ? 'manager' : 'worker'),
+          text(address),
+          number(cpus),
+          number(memoryBytes, memory(memoryBytes)),
           number(running),
           number(tasks.length - running),
           number(bytes, bytesPerSecond(bytes, flowSeconds.value ?? 1)),
