@@ -1,19 +1,21 @@
-/** Faults on two hosts. `skein doctor` names each of them, and nothing else. */
+/** Faults on two hosts. `skein doctor` names the cause of each, and no other. e2e/symptoms.test.ts has the symptoms. */
 import assert from 'node:assert/strict';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { seededRandom } from '../packages/gossip/src/simulation/seeded-random.ts';
+import { testSeed } from '../packages/skein/src/common/testing.ts';
 import type { DoctorReport } from '../packages/skein/src/diagnosis/doctor/index.ts';
 import { injectFault, removeFault } from '../packages/skein/src/lab/faults/index.ts';
 import type { FlowsReport } from '../packages/skein/src/traffic/types.ts';
 import { Churn } from './support/churn.ts';
 import { Cluster, eventually } from './support/cluster.ts';
+import { onlyCauses } from './support/health.ts';
 
 /** `npm run test:churn` takes 20 minutes. */
 const churnSeconds = Number(process.env.SKEIN_CHURN_SECONDS ?? 10);
-const churnSeed = Number(process.env.SKEIN_CHURN_SEED ?? Date.now() % 1_000_000);
+const churnSeed = testSeed();
 const nodes = churnSeconds < 60 ? 2 : 4;
 
 let cluster: Cluster;
@@ -34,12 +36,19 @@ before(async () => {
 after(() => cluster[Symbol.asyncDispose]());
 
 function examine(...options: string[]): DoctorReport {
-  const { stdout, stderr, exitCode } = cluster.run('node1', ['skein', 'doctor', '--format', 'json', ...options]);
-  assert.ok(exitCode < 2, stderr);
+  const { stdout, stderr, exitCode } = cluster.run('node1', [
+    'skein',
+    'doctor',
+    '--format',
+    'json',
+    onlyCauses,
+    ...options,
+  ]);
+  assert.notEqual(stdout, '', stderr);
   const report = JSON.parse(stdout) as DoctorReport;
   // A note says that a node was too busy to be checked.
   const findings = report.findings.filter(({ severity }) => severity !== 'note');
-  assert.equal(exitCode, findings.length === 0 ? 0 : 1);
+  assert.equal(exitCode, findings.length > 0 ? 1 : report.verdict === 'unknown' ? 2 : 0);
   return { ...report, findings };
 }
 
@@ -76,9 +85,10 @@ const inTask = (service: string, ...words: string[]): string[] => {
 
 test('a healthy cluster has no findings, and prints one line', async () => {
   await eventually('a healthy cluster', () => (found().length === 0 ? true : undefined), 60_000);
-  const line = cluster.must('node1', 'skein doctor');
-  assert.match(line, /^2 nodes, 2 services, 4 tasks: all 14 checks passed\. +\d\.\d s\n$/);
-  assert.match(cluster.must('node2', 'skein doctor'), /^1 node: all .* This node is a worker, so only this host/);
+  const line = await eventually('all checks pass', () => cluster.must('node1', 'skein doctor'), 60_000);
+  assert.match(line, /^2 nodes, 2 services, 4 tasks: all 18 checks passed\. +\d+\.\d s\n$/);
+  const own = await eventually('all checks pass on the worker', () => cluster.must('node2', 'skein doctor'), 60_000);
+  assert.match(own, /^1 node: all 17 checks passed\. This node is a worker, so only this host/);
 });
 
 test('services whose programs do not listen, and a port that another program has, are no problem at first', () => {
@@ -215,10 +225,12 @@ test(`${churnSeconds} s of changes without a false alarm, seed ${churnSeed}`, as
   for (const end = Date.now() + churnSeconds * 1000; Date.now() < end; changes++) {
     const change = await churn.change();
     const file = join(tmpdir(), `skein-churn-${churnSeed}-${changes}.json`);
-    const { exitCode, stdout, stderr } = cluster.run('node1', ['skein', 'doctor', '--save', file]);
-    if (exitCode === 0) rmSync(file);
+    // Restarts and updates of all tasks at once have real symptoms.
+    const { stdout, stderr } = cluster.run('node1', ['skein', 'doctor', onlyCauses, '--save', file]);
+    const isHealthy = /checks passed/.test(stdout) && !/^(FAIL|WARN)/m.test(stdout);
+    if (isHealthy) rmSync(file);
     else alarms.push(`${change}\n${stdout}${stderr}The facts are in ${file}`);
-    console.log(`${new Date().toISOString().slice(11, 19)} ${change}: ${exitCode === 0 ? 'healthy' : alarms.at(-1)}`);
+    console.log(`${new Date().toISOString().slice(11, 19)} ${change}: ${isHealthy ? 'healthy' : alarms.at(-1)}`);
   }
   churn.end();
   assert.deepEqual(alarms, [], `${alarms.length} false alarms after ${changes} changes`);

@@ -82,9 +82,12 @@ export class Doctor {
       const snapshot = await this.#lookAt(checks, signal);
       snapshots.push(snapshot);
       const report = reportOn(snapshots, checks, Math.round(performance.now() - begin));
-      const isClean = !reportOn([snapshot], checks).findings.some(preventsPass);
-      const isConfirmed = snapshots.length > 1 && report.findings.some(isProblem);
-      if (isClean || isConfirmed || snapshots.length === maximumLooks) return { report, snapshots };
+      const { findings } = reportOn([snapshot], checks);
+      const isSettled =
+        snapshots.length === 1
+          ? !findings.some(preventsPass)
+          : report.findings.some(isProblem) || !findings.some(isProblem);
+      if (isSettled || snapshots.length === maximumLooks) return { report, snapshots };
       const pause = Math.max(lookBegin + confirmation.afterBegin - performance.now(), confirmation.afterEnd);
       await sleep(pause, undefined, { signal });
     }

@@ -22,8 +22,8 @@ import { checkMtu, checkTunnel } from './checks/tunnel.ts';
 import { checkVersions } from './checks/versions.ts';
 import { checkWireguard } from './checks/wireguard.ts';
 import type { Snapshot } from './facts.ts';
-import { allChecks, type CheckName, type DoctorReport, type Finding } from './types.ts';
-import { verdictOf } from './verdict.ts';
+import { allChecks, type CheckName, type DoctorReport, type Finding, symptomChecks } from './types.ts';
+import { isProblem, verdictOf } from './verdict.ts';
 import { View } from './view.ts';
 
 const checks: Readonly<Partial<Record<CheckName, (view: View) => Finding[]>>> = {
@@ -80,7 +80,9 @@ export function diagnoseAll(snapshots: readonly Snapshot[], selected?: readonly 
   return last.filter((each) => looks.length === 0 || each.unchecked !== undefined || earlier.has(keyOf(each)));
 }
 
-const keyOf = ({ check, subject }: Finding): string => `${check} ${subject}`;
+/** One outage may have another symptom at each look: a task that is missing at first may then run and fail. */
+const keyOf = (finding: Finding): string =>
+  isProblem(finding) && symptomChecks.includes(finding.check) ? finding.check : `${finding.check} ${finding.subject}`;
 
 const order = { fail: 0, warn: 1, note: 2 } as const;
 

@@ -52,6 +52,7 @@ test('connections fail while the failures go on, however many have succeeded bef
     failing,
   );
   assert.deepEqual(said(flow({ attempts: 4, unanswered: 4, accepts: 0 }, { attempts: 1, unanswered: 1 })), failing);
+  assert.deepEqual(said(flow({ attempts: 60, unanswered: 6, accepts: 54 }, { attempts: 10, unanswered: 1 })), failing);
   // The client has waited for its server, and then connected.
   assert.deepEqual(said(flow({ attempts: 21, refusals: 20, accepts: 1 }, {})), ['pass']);
 });
@@ -113,4 +114,19 @@ test('a check that could not run has not passed, even if it could at the first l
 test('a finding that begins after the first look is confirmed by a third one', () => {
   assert.deepEqual(said({}, withNode({})), ['pass']);
   assert.deepEqual(said({}, withNode({}), withNode({})), ['fail', 'node3 is down']);
+});
+
+test('a symptom that changes between the looks still counts', () => {
+  assert.deepEqual(said(withNode({}), withNode({ hostname: 'node4' })), ['fail', 'node4 is down']);
+});
+
+test('lookups in vain fail while the service has no task, but not once its first one runs', () => {
+  const unknownNames = [{ name: 'web', count: 9, isOngoing: true }];
+  const containers = second.containers.map((each) => (each.service === 'cache' ? { ...each, unknownNames } : each));
+  const withTasks = (count: number): string[] => {
+    const replicas = { wanted: count, running: count, starting: 0, crashes: 0, error: '', hasNewTasks: count > 0 };
+    return said({ ...onSecond({ containers }), ...withWeb({ replicas }) });
+  };
+  assert.deepEqual(withTasks(0), ['fail', 'cache keeps looking up "web" in vain']);
+  assert.deepEqual(withTasks(1), ['pass']);
 });

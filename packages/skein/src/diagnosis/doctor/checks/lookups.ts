@@ -10,11 +10,13 @@ export function checkLookups(view: View): Finding[] {
     .flatMap((container) =>
       container.unknownNames
         .filter(({ isOngoing }) => isOngoing)
-        .map(({ name, count }): Finding => {
+        .flatMap(({ name, count }): Finding | [] => {
           const own = view.service(container.service);
           const meant = services.find(
             (each) => each.name.toLowerCase() === name || (each.stack === own?.stack && each.aliases.includes(name)),
           );
+          // The queries may be from before its first task.
+          if (meant?.replicas?.hasNewTasks && meant.replicas.running > 0) return [];
           const cause = meant?.replicas?.running === 0 ? `no task of ${meant.name} runs` : undefined;
           return {
             check: 'traffic',

@@ -38,8 +38,9 @@ const isFailing = (counts: Counts): boolean =>
 function evidenceOf(flow: TrafficFacts): Counts | undefined {
   const { recent = flow, accepts, task, client, refusals } = flow;
   if (isFailing(recent)) return recent;
+  // A client that tries rarely has few failures in the last seconds, or none.
+  if (isFailing(flow) && failuresOf(recent) > 0) return flow;
   if (accepts !== 0) return undefined;
-  // A client that tries rarely has few failures in the last seconds.
   if (task === undefined && isFailing(flow) && failuresOf(flow) >= flow.attempts) return flow;
   // No socket of this cluster notices that a client outside gets no answer.
   const isIgnored = client === 'outside' && refusals === 0 && recent.attempts >= limits.failures;
