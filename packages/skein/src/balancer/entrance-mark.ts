@@ -6,7 +6,7 @@
  */
 import { copiedMark, type NftExpression, type NftStatement, Prefix } from '@skein/netlink';
 import type { DispatchTable } from './dispatch.ts';
-import { BaseBuilder, priority } from './rules.ts';
+import { accept, BaseBuilder, isControl, isTranslated, outgoing, priority } from './rules.ts';
 import type { ReturnPathSpec } from './types.ts';
 
 /** An Ethernet header starts with the MAC addresses of destination and sender. Offsets are in bits. */
@@ -49,6 +49,25 @@ export const markAnswer = (subnet: string): readonly NftStatement[] => [
   isMarked('==', connectionMark, entranceMarks(subnet)),
   { mangle: { key: packetMark, value: connectionMark } },
 ];
+
+/** The source of ICMP errors whose sender has no usable address (RFC 7600). */
+const dummyAddress = '192.0.0.8';
+
+/**
+ * @returns an entrance's IPv4 table with a chain that hides the senders of ICMP errors about clients. A router's address may be in
+ * one of the task's subnets. The task would then not match the error to its connection, and never learn the path's MTU.
+ */
+export function withHiddenRouters(table: DispatchTable, ingressInterface: string): DispatchTable {
+  const isMasqueraded: NftStatement = { match: { op: 'in', left: { ct: { key: 'status' } }, right: 'snat' } };
+  const hide: NftStatement = { mangle: { key: { payload: { protocol: 'ip', field: 'saddr' } }, value: dummyAddress } };
+  const { objects } = new BaseBuilder(table).chain(
+    'errors',
+    { type: 'filter', hook: 'postrouting', prio: priority.sourceNat + 1 },
+    [isControl('ip'), isMasqueraded, accept],
+    [isControl('ip'), outgoing(ingressInterface), isTranslated, hide],
+  );
+  return { ...table, base: [...table.base, ...objects] };
+}
 
 /**
  * The table that sends marked frames to the MAC address of their entrance. Frames arrive here with a MAC address made

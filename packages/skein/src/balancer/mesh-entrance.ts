@@ -4,6 +4,7 @@ import type { Logger } from '../common/index.ts';
 import type { TableKeeper } from '../nftables/index.ts';
 import { BalancedNamespace } from './balanced-namespace.ts';
 import type { ClusterServices } from './cluster-services.ts';
+import { withHiddenRouters } from './entrance-mark.ts';
 import type { Ipv6Mesh, MeshPorts } from './mesh-ports.ts';
 import type { Report } from './problems.ts';
 import type { ServiceKey } from './service-table.ts';
@@ -94,7 +95,7 @@ export class MeshEntrance implements Disposable {
     if (this.#open === undefined) return;
     const { spec, kernel } = this.#open;
     const returning = this.#options.services.table.returning(spec.networkId);
-    kernel.apply(entranceTable(spec, onlyOf('ipv4', ports), returning));
+    kernel.apply(withHiddenRouters(entranceTable(spec, onlyOf('ipv4', ports), returning), spec.ingressInterface));
     if (spec.ipv6 === undefined) return;
     kernel.apply(entranceTable(spec, onlyOf('ipv6', ports), returning, spec.ipv6));
   }

@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict';
+import { execFileSync } from 'node:child_process';
 import { once } from 'node:events';
 import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -213,6 +214,32 @@ test("clients in the task's subnets or the ingress network's are masqueraded, al
   }
   await using _restarted = startBalancer(segment, new ToldGossip(), parts);
   await assertSeen();
+});
+
+test('large answers reach a client behind a narrow link, whatever address its router has', async () => {
+  const all = await scene('narrow');
+  await using segment = all.segment;
+  await using _balancer = all.balancer;
+  await publish(all, true);
+  const router = segment.get('outside');
+  const ip = (words: string) => execFileSync('nsenter', [`--net=${router.path}`, 'ip', ...words.split(' ')]);
+  addBridge(router, 'far', '198.51.100.1');
+  writeSysctl(router, 'net.ipv4.ip_forward', 1);
+  defaultRoute(segment.get('host'), client);
+  // The router sends its ICMP errors from an address outside, of the ingress network, and of the task.
+  for (const [index, source] of ['203.0.113.1', '10.88.0.77', '172.28.9.2'].entries()) {
+    const address = `198.51.100.${index + 2}`;
+    const far = segment.add(`far${index}`, address, 'outside', 'eth0', 'far');
+    defaultRoute(far, '198.51.100.1');
+    ip(`address add ${source} dev lo`);
+    ip(`route replace ${hosts.asked} dev eth0 src ${source}`);
+    ip(`route add ${address} dev far mtu lock 1200`);
+    const connection = await connectTcpIn(far, { address: hosts.asked, port: publishedPort });
+    connection.setTimeout(20_000, () => connection.destroy(new Error(`no answer with ICMP from ${source}`)));
+    connection.end('x'.repeat(5000));
+    const heard = await connection.toArray();
+    assert.equal(heard.join(''), `task ${address}${'x'.repeat(5000)}`, source);
+  }
 });
 
 test('a UDP server that is bound to the ingress address alone sees its clients', async () => {
