@@ -413,6 +413,21 @@ test('unfinished TCP queries take at most 512 descriptors, and other containers 
 /** Descriptors of this process. */
 const openDescriptors = (): number => readdirSync('/proc/self/fd').length;
 
+test('an alias that is a public domain hides only its addresses', async () => {
+  await using names = new Names('public');
+  const text: packet.Answer = { type: 'TXT', name: 'shop.test', data: 'public' };
+  await using server = await upstream(names.host, ({ questions }) =>
+    questions?.[0]?.name === text.name ? { answers: [text] } : { flags: 3 },
+  );
+  const outside = { address: '127.0.0.1', port: server.address().port, fromContainer: false };
+  await names.discovery.attach(names.resolver({ upstream: [outside] }));
+  names.discovery.publish(endpoint(3, { aliases: ['shop.test'] }));
+  assert.deepEqual(data(await names.ask('A', 'shop.test')), ['10.0.1.3']);
+  assert.deepEqual(data(await names.ask('TXT', 'shop.test')), ['public']);
+  await names.ask('SRV', 'test');
+  assert.deepEqual(names.discovery.inspect().unknown, [], 'a service without such a record is not unknown');
+});
+
 test('with ndots set, names without a dot are not forwarded', async () => {
   await using names = new Names('ndots');
   await names.discovery.attach(names.resolver({ ndots: 1 }));

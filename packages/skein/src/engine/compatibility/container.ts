@@ -133,7 +133,7 @@ export const endpointFields: Fields = {
   DriverOpts: supported('--network', `driver options of endpoints: ${endpointOptions}`),
   GwPriority: supported(
     '--network',
-    'the priority chooses among bridge, macvlan and ipvlan networks; without one, the first network has the default route',
+    'priority and name decide [the order of networks](networks.md#the-order-of-networks)',
   ),
   NetworkID: harmless(computed),
   EndpointID: harmless(computed),

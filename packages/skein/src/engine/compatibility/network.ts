@@ -32,7 +32,7 @@ export const networkConnect: Fields = {
     ...endpointFields,
     Links: rejected(['other:alias'], 'create the container with --link', '--link'),
     DriverOpts: supported('--driver-opt', endpointOptions),
-    GwPriority: supported('--gw-priority', 'among bridge, macvlan and ipvlan networks'),
+    GwPriority: supported('--gw-priority', 'decides [the order of networks](networks.md#the-order-of-networks)'),
   }),
 };
 export const networkDisconnect: Fields = {
