@@ -13,7 +13,14 @@ import {
   Privileges_SeccompOpts_SeccompMode,
   type SecretReference,
 } from '../swarm/gen/types_pb.js';
-import { expandPayload, expandTemplate, type PayloadGetters, type TemplateContext } from '../swarm/template/index.ts';
+import {
+  checkTaskTemplates,
+  expandPayload,
+  expandTemplate,
+  type PayloadGetters,
+  TemplateBudget,
+  type TemplateContext,
+} from '../swarm/template/index.ts';
 import { resourceVariables } from './generic-resources.ts';
 import { exposedPorts, portBindings } from './host-ports.ts';
 import { swarmLabels } from './names.ts';
@@ -52,6 +59,8 @@ export function hostnameOf(spec: ContainerSpec, containerId: string, context: Te
 
 /** @returns Docker's `Config` for a task's container. */
 export function containerConfig(spec: ContainerSpec, containerId: string, context: TemplateContext): ContainerConfig {
+  // The manager only knew an imaginary task, for which the templates may cost less.
+  checkTaskTemplates(spec, context);
   return {
     Hostname: hostnameOf(spec, containerId, context),
     User: spec.user,
@@ -164,10 +173,11 @@ export function taskFiles(spec: ContainerSpec, dependencies: Dependencies, conte
       ),
     env: (name) => spec.env.find((variable) => variable.startsWith(`${name}=`))?.slice(name.length + 1),
   };
+  const budget = TemplateBudget.forFiles();
   const contents = (payload: Payload) => {
     if (payload.templating?.name !== 'golang') return payload.data;
     try {
-      return Buffer.from(expandPayload(Buffer.from(payload.data).toString('utf8'), context, getters));
+      return Buffer.from(expandPayload(Buffer.from(payload.data).toString('utf8'), context, getters, budget));
     } catch (error) {
       throw new Error(`failed to expand templated ${payload.kind} ${payload.id}: ${errorText(error)}`, {
         cause: error,

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { create } from '@bufbuild/protobuf';
 import { ConfigSchema, SecretSchema, TaskSchema } from '../swarm/gen/objects_pb.js';
-import { ContainerSpecSchema } from '../swarm/gen/specs_pb.js';
+import { ContainerSpecSchema, ServiceSpecSchema } from '../swarm/gen/specs_pb.js';
 import {
   Mount_Type,
   NodeDescriptionSchema,
@@ -10,7 +10,12 @@ import {
   PortConfig_PublishMode,
   PortConfigSchema,
 } from '../swarm/gen/types_pb.js';
-import { expandPayload, expandTemplate, type TemplateContext } from '../swarm/template/index.ts';
+import {
+  checkContainerTemplates,
+  expandPayload,
+  expandTemplate,
+  type TemplateContext,
+} from '../swarm/template/index.ts';
 import { containerConfig, hostConfig, taskFiles } from './container-spec.ts';
 import { checkBindSources } from './task-mounts.ts';
 
@@ -44,6 +49,32 @@ test('templates are expanded with the values of service, node and task, and erro
   assert.throws(() => expanded('{{.Service.Labels.none}}'), /map has no entry for key "none"/);
   assert.throws(() => expanded('{{range 9999}}{{range 9999}}x{{end}}{{end}}'), /too many steps/);
   assert.throws(() => expanded('{{$x := "xx"}}{{range 99}}{{$x = print $x $x}}{{end}}'), /longer than 1048576/);
+});
+
+test('the templates of a service have limits together, on the manager and on the node', () => {
+  const cases = [
+    ['{{$x := "xx"}}{{range 18}}{{$x = print $x $x}}{{end}}{{$x}}', /together produce more than 2097152 characters/],
+    ['{{$x := "xx"}}{{range 18}}{{$x = print $x $x}}{{end}}', /together compute more than 67108864 characters/],
+    ['{{range 9000}}x{{end}}', /together take more than 200000 steps/],
+  ] as const;
+  for (const [template, message] of cases) {
+    const spec = (count: number) =>
+      create(ContainerSpecSchema, { env: Array.from({ length: count }, (_, index) => `V${index}=${template}`) });
+    assert.equal(containerConfig(spec(2), 'id', context).Env?.length, 2);
+    assert.throws(() => containerConfig(spec(300), 'id', context), { code: 'InvalidArgument', message });
+    assert.throws(() => checkContainerTemplates(spec(300), create(ServiceSpecSchema)), { message });
+  }
+  const config = create(ConfigSchema, {
+    spec: { data: Buffer.from(`{{""}}${'x'.repeat(1_000_000)}`), templating: { name: 'golang' } },
+  });
+  const configs = Array.from({ length: 300 }, (_, index) => ({
+    target: { case: 'file', value: { name: `c${index}`, uid: '0', gid: '0' } } as const,
+  }));
+  const dependencies = { config: () => config, secret: () => undefined };
+  assert.throws(
+    () => taskFiles(create(ContainerSpecSchema, { configs }), dependencies, context),
+    /together produce more than 33554432 characters/,
+  );
 });
 
 test('templates can insert secrets, configs and environment variables, which are not expanded again', () => {

@@ -31,6 +31,8 @@ export interface Limits {
   readonly steps: number;
   /** Characters of the output, and of each function's result. */
   readonly length: number;
+  /** Gets each step, and the size of each function's result and list of numbers. It may throw, to limit several runs together. */
+  readonly count?: (steps: number, size: number) => void;
 }
 
 /** For commands, whose templates can only harm the user who wrote them. */
@@ -104,6 +106,7 @@ class Evaluation {
   }
 
   #node(node: Node, dot: Value): Jump {
+    this.#limits.count?.(1, 0);
     if (++this.#steps > this.#limits.steps) throw new TemplateError(`template: ${this.#name}: too many steps`, true);
     if (this.#out.length > this.#limits.length)
       throw new TemplateError(`template: ${this.#name}: the output is longer than ${this.#limits.length}`, true);
@@ -159,6 +162,7 @@ class Evaluation {
     if (isObject(value)) return sortedKeys(value).map((key) => [key, value[key]]);
     if (typeof value === 'number') {
       if (value > this.#limits.steps) throw this.#error(pipeline, `range over ${value} is too long`);
+      this.#limits.count?.(0, value);
       return Array.from({ length: value }, (_none, index) => [index, index]);
     }
     throw this.#error(pipeline, `range can't iterate over ${printValue(value)}`);
@@ -224,6 +228,7 @@ class Evaluation {
   #invoke(head: Operand, call: Call, target: (...args: Value[]) => Value, args: Value[]): Value {
     try {
       const result = target(...args);
+      if (typeof result === 'string') this.#limits.count?.(0, result.length);
       if (typeof result !== 'string' || result.length <= this.#limits.length) return result;
       throw new Error(`the result is longer than ${this.#limits.length}`);
     } catch (error) {

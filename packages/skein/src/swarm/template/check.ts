@@ -4,6 +4,7 @@ import { Template } from '../../template/index.ts';
 import { TaskSchema } from '../gen/objects_pb.js';
 import type { ContainerSpec, ServiceSpec } from '../gen/specs_pb.js';
 import { NodeDescriptionSchema } from '../gen/types_pb.js';
+import { TemplateBudget } from './budget.ts';
 import { expandTemplate, payloadFunctions, type TemplateContext } from './expand.ts';
 
 /** Longest host name (RFC 1035 label). */
@@ -14,11 +15,21 @@ const longestHostname = 63;
  * @throws SkeinError InvalidArgument for a template that no task could expand.
  */
 export function checkContainerTemplates(container: ContainerSpec, service: ServiceSpec): void {
-  const context = imaginaryTask(service);
-  for (const variable of container.env) expandTemplate('env', variable, context);
-  requirePrintable('hostname', [expandTemplate('hostname', container.hostname, context)]);
+  requirePrintable('hostname', [expandAll(container, imaginaryTask(service))]);
+}
+
+/** @throws SkeinError InvalidArgument if the templates of a task fail, or cost too much together. */
+export function checkTaskTemplates(container: ContainerSpec, context: TemplateContext): void {
+  expandAll(container, context);
+}
+
+/** @returns the hostname. */
+function expandAll(container: ContainerSpec, context: TemplateContext): string {
+  const budget = TemplateBudget.forSpec();
+  for (const variable of container.env) expandTemplate('env', variable, context, budget);
   for (const { source, target } of container.mounts)
-    for (const path of [source, target]) expandTemplate('mounts', path, context);
+    for (const path of [source, target]) expandTemplate('mounts', path, context, budget);
+  return expandTemplate('hostname', container.hostname, context, budget);
 }
 
 /** Values have their full length, so that templates can take parts of them. */

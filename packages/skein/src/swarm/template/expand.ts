@@ -4,7 +4,6 @@ import {
   type FunctionTable,
   formatValue,
   goFunctions,
-  type Limits,
   mapPolicy,
   structPolicy,
   Template,
@@ -12,6 +11,7 @@ import {
 } from '../../template/index.ts';
 import type { Task } from '../gen/objects_pb.js';
 import type { NodeDescription } from '../gen/types_pb.js';
+import { TemplateBudget } from './budget.ts';
 import { taskNameOf } from './task-name.ts';
 
 /** What templates can refer to (swarmkit template/context.go). */
@@ -22,9 +22,6 @@ export interface TemplateContext {
 
 /** The parts of a service that may contain templates, as swarmkit's errors name them. */
 type Part = 'env' | 'hostname' | 'mounts';
-
-/** Managers and nodes expand templates of every user, so that these must stay small. */
-const limits: Limits = { steps: 10_000, length: 1024 * 1024 };
 
 const functions: FunctionTable = {
   ...goFunctions,
@@ -37,9 +34,14 @@ const functions: FunctionTable = {
  * Expands a template in the spec of a service: `{{.Service.Name}}`, `{{if eq .Task.Slot "1"}}…{{end}}`.
  * @throws SkeinError InvalidArgument with Go's error.
  */
-export function expandTemplate(part: Part, text: string, context: TemplateContext): string {
+export function expandTemplate(
+  part: Part,
+  text: string,
+  context: TemplateContext,
+  budget = TemplateBudget.forSpec(),
+): string {
   try {
-    return expand(text, functions, context);
+    return expand(text, functions, context, budget);
   } catch (error) {
     throw new SkeinError('InvalidArgument', `expanding ${part} failed: ${errorText(error)}`, { cause: error });
   }
@@ -58,8 +60,13 @@ export interface PayloadGetters {
  * again.
  * @throws Error if the task has no such secret or config.
  */
-export function expandPayload(text: string, context: TemplateContext, getters: PayloadGetters): string {
-  return expand(text, payloadFunctions(getters), context);
+export function expandPayload(
+  text: string,
+  context: TemplateContext,
+  getters: PayloadGetters,
+  budget = TemplateBudget.forFiles(),
+): string {
+  return expand(text, payloadFunctions(getters), context, budget);
 }
 
 export function payloadFunctions(getters: PayloadGetters): FunctionTable {
@@ -76,13 +83,13 @@ export function payloadFunctions(getters: PayloadGetters): FunctionTable {
   };
 }
 
-function expand(text: string, known: FunctionTable, context: TemplateContext): string {
+function expand(text: string, known: FunctionTable, context: TemplateContext, budget: TemplateBudget): string {
   if (!text.includes('{{')) return text;
   const labels = context.task.serviceAnnotations?.labels ?? {};
   const policy: FieldPolicy = {
     missing: (field, of) => (of === labels ? mapPolicy : structPolicy('template.Context')).missing(field, of),
   };
-  return new Template(text, known, 'expansion').run(valuesOf(context, labels), policy, limits);
+  return budget.output(new Template(text, known, 'expansion').run(valuesOf(context, labels), policy, budget.limits));
 }
 
 function valuesOf({ task, node }: TemplateContext, labels: Readonly<Record<string, string>>): Value {
