@@ -50,7 +50,8 @@ async function oneAddress(engine: Engine): Promise<string[]> {
   const first = await runningTask(engine, 'single');
   await engine.docker('service update -d --publish-add mode=host,published=8212,target=80 single');
   const second = await runningTask(engine, 'single', first.id);
-  const errors = await engine.docker('service ps --no-trunc --format {{.Error}} single');
+  // A busy dockerd may need a second task. Skein must not.
+  const errors = engine.name === 'skein' ? await engine.docker('service ps --no-trunc --format {{.Error}} single') : '';
   await engine.docker('service rm single');
   const attach = () => engine.docker('run --rm --network single ubuntu sh -c', address);
   const attached = await eventually(`a container gets the freed address on ${engine.name}`, attach, taskMs);

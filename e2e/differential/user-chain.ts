@@ -28,7 +28,7 @@ export const userChain: Part = {
       onHost(engine, client, `timeout 20 busybox wget -Y off -q -O /dev/null http://${address}:${port}/passwd`);
     const iptables = (rule: string): string => engine.cluster.must(engine.host, `iptables ${rule}`);
 
-    const seen = iptables('-S FORWARD 1').trim().split('\n');
+    const seen: string[] = [];
     for (const [kind, port] of kindsOf(engine)) {
       await eventually(`port ${port} of ${engine.name} answers`, async () => (await ask(port)) || undefined, startMs);
       const matches = {
@@ -43,6 +43,8 @@ export const userChain: Part = {
       }
       seen.push((await ask(port)) ? 'open again' : `${kind}: stays closed`);
     }
+    // dockerd reorders the chain while it creates networks, so this comes last.
+    seen.push(iptables('-S FORWARD 1').trim());
     await engine.docker('rm -f guarded');
     await engine.docker(`service rm guarded ${engine.name === 'skein' ? 'guarded-mesh' : ''}`);
     return seen;
