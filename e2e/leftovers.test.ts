@@ -74,7 +74,7 @@ test(`${tasks} tasks on two nodes, removed, leave no namespace, link, nft table,
     const { links = [], nftTables, namespaceFiles } = hostState(cluster, host);
     assert.deepEqual(links.map((link) => link.replace(/@.*/, '')).sort(), ['eth0', 'lo', 'skein0'], host);
     // IP forwarding stays on, and so do the rules that keep it to containers, and those of the default network.
-    const tables = nftTables?.filter((table) => !/^table ip skein-(guard|local)$/.test(table));
+    const tables = nftTables?.filter((table) => !/^table ip6? skein-(guard|local)$/.test(table));
     assert.deepEqual({ tables, namespaceFiles }, { tables: [], namespaceFiles: [] }, host);
   }
 });
