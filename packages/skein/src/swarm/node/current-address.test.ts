@@ -21,6 +21,8 @@ test('an address that the host had is lost, and one behind NAT is not', () => {
   assert.match(addressProblem(state, host('10.1.0.2')), /10\.0\.0\.2, .* readdress --advertise-addr/);
   assert.match(addressProblem(state, host('10.0.0.2')), /10\.1\.0\.2, .* readdress --data-path-addr/);
   assert.equal(withLinks(state, host()), state, 'a restart does not forget it');
+  const confirmed = withChangedAddress(state, { ...none, advertiseAddress: '10.0.0.2' }, false, host('10.1.0.2'));
+  assert.equal(addressProblem(confirmed, host('10.1.0.2')), '');
   assert.equal(addressProblem(withLinks(member('192.0.2.7'), host('10.0.0.2')), host('10.0.0.3')), '');
 });
 

@@ -134,8 +134,12 @@ export function withChangedAddress(
       `with WireGuard, the data path address cannot change to ${addresses.dataPath}: leave the swarm and join again`,
     );
   const manager = change.managerAddress === '' ? [] : [managerAddress(change.managerAddress)];
+  // The user may confirm an address that has moved from a link to a NAT gateway.
+  const named = [change.advertiseAddress && host, change.dataPathAddress && addresses.dataPath];
+  const links = Object.entries(state.links ?? {}).filter(([address]) => !named.includes(address));
   return {
     ...state,
+    ...(state.links && { links: Object.fromEntries(links) }),
     addresses,
     managers: [...new Set([...manager, ...state.managers])],
     ...(change.advertiseAddress !== '' && { choosesAddress: choosesAddress(change.advertiseAddress) }),

@@ -188,23 +188,29 @@ class Node implements SwarmNode {
     if (!(await this.#hasSession(membership))) throw noSessionYet(membership.agent.status().lastError);
   }
 
-  /** Follows a new address of the host, or reports the lost one. */
   async #watchAddresses(): Promise<void> {
     const { logger, closing } = this.#context;
-    while (await sleep(addressCheckMs, true, { signal: closing, ref: false }).catch(() => false)) {
-      const state = this.#state;
-      const problem = state ? addressProblem(state) : '';
-      // An address may be gone for a moment while DHCP renews it.
-      const next = state && problem && this.#lacksAddress ? await withReplacedAddress(state) : undefined;
-      if (problem && !this.#lacksAddress) logger.warn(problem);
-      this.#lacksAddress = problem !== '';
-      if (!next) continue;
-      await this.#exclusively(async () => {
-        if (this.#state !== state || !this.#membership || closing.aborted) return;
-        logger.warn({ address: next.addresses.advertise.host }, 'this host has a new address');
-        await this.#restart(next);
-      }).catch((err: unknown) => logger.error({ err }, 'could not follow the new address'));
-    }
+    while (await sleep(addressCheckMs, true, { signal: closing, ref: false }).catch(() => false))
+      await this.#checkAddresses().catch((err: unknown) =>
+        logger.error({ err }, "could not follow the host's address"),
+      );
+  }
+
+  /** Follows a new address of the host, or reports the lost one. */
+  async #checkAddresses(): Promise<void> {
+    const { logger, closing } = this.#context;
+    const state = this.#state;
+    const problem = state ? addressProblem(state) : '';
+    // An address may be gone for a moment while DHCP renews it.
+    const next = state && problem && this.#lacksAddress ? await withReplacedAddress(state) : undefined;
+    if (problem && !this.#lacksAddress) logger.warn(problem);
+    this.#lacksAddress = problem !== '';
+    if (!next) return;
+    await this.#exclusively(async () => {
+      if (this.#state !== state || !this.#membership || closing.aborted) return;
+      logger.warn({ address: next.addresses.advertise.host }, 'this host has a new address');
+      await this.#restart(next);
+    });
   }
 
   join(request: JoinRequest): Promise<void> {
