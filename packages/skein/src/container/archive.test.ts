@@ -21,11 +21,12 @@ import { RootDirectory } from './root-directory.ts';
 async function unpackBeside(
   entries: readonly (Partial<Header> & { name: string; content?: string })[],
   check: (folder: { root: string; outside: string }) => void,
+  destination = '/',
 ): Promise<void> {
   const folder = mkdtempSync(join(tmpdir(), 'skein-archive-'));
   try {
     const [root, outside] = [join(folder, 'root'), join(folder, 'outside')];
-    mkdirSync(root);
+    mkdirSync(join(root, destination), { recursive: true });
     writeFileSync(outside, 'of the host', { mode: 0o600 });
     const archive = pack();
     for (const { content, ...header } of entries) {
@@ -34,7 +35,9 @@ async function unpackBeside(
     }
     archive.finalize();
     await using directory = await RootDirectory.open(root);
-    await writeArchive(directory, '/', archive as unknown as Parameters<typeof writeArchive>[2], { keepKinds: false });
+    await writeArchive(directory, destination, archive as unknown as Parameters<typeof writeArchive>[2], {
+      keepKinds: false,
+    });
     check({ root, outside });
   } finally {
     rmSync(folder, { recursive: true, force: true });
@@ -80,5 +83,12 @@ test('files and directories get the archive’s mode, even if nobody may read th
       const modeOf = (name: string): number => lstatSync(join(root, name)).mode & 0o7777;
       assert.deepEqual(['folder', 'folder/file', 'folder/other', 'closed'].map(modeOf), [0o1750, 0o600, 0o600, 0o200]);
     },
+  );
+});
+
+test('a name that leads out of the destination is rejected', async () => {
+  await assert.rejects(
+    unpackBeside([{ name: '../up/', type: 'directory' }], () => undefined, '/inner'),
+    { code: 'InvalidArgument', message: '"../up" is outside of "/inner"' },
   );
 });

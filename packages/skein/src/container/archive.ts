@@ -150,7 +150,7 @@ export async function writeArchive(
 function pathOf(base: string, { name }: Header): string {
   const whole = posix.resolve(base, `./${name}`);
   if (posix.join(whole, '/').startsWith(posix.join(base, '/'))) return whole;
-  throw new SkeinError('InvalidArgument', `"${name}" is outside of "${base}"`);
+  throw new SkeinError('InvalidArgument', `"${name.replace(/\/$/, '')}" is outside of "${base}"`);
 }
 
 function setTime(place: string, { mtime = new Date() }: Header): Promise<void> {
