@@ -170,11 +170,9 @@ async function writeEntry(
   const place = at(parent, posix.basename(whole));
   const present = await lstat(place).catch(() => undefined);
   const isDirectory = header.type === 'directory';
-  if (present && present.isDirectory() !== isDirectory) {
-    if (options.keepKinds) {
-      const [what, other] = isDirectory ? ['directory', 'non-directory'] : ['non-directory', 'directory'];
-      throw new SkeinError('InvalidArgument', `cannot overwrite ${other} "${whole}" with ${what}`);
-    }
+  if (options.keepKinds && present && present.isDirectory() !== isDirectory) {
+    const [what, other] = isDirectory ? ['directory', 'non-directory'] : ['non-directory', 'directory'];
+    throw new SkeinError('InvalidArgument', `cannot overwrite ${other} "${whole}" with ${what}`);
   }
   if (present && !(isDirectory && present.isDirectory())) await removeAt(parent, posix.basename(whole));
   await makeEntry(root, base, place, header, contents, isDirectory && present?.isDirectory() === true);

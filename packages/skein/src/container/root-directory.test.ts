@@ -6,7 +6,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { openLayers, openRunningRoot } from './container-root.ts';
-import { RootDirectory } from './root-directory.ts';
+import { detachMount, mount } from './libc.ts';
+import { RootDirectory, removeAt } from './root-directory.ts';
 
 async function withDirectory(use: (directory: string) => Promise<void>): Promise<void> {
   const directory = await mkdtemp(join(tmpdir(), 'skein-root-'));
@@ -81,4 +82,20 @@ test('a path that needs too many open files is rejected', async () => {
 
 test('a reused process ID does not open the host’s root', async () => {
   await assert.rejects(openRunningRoot('a'.repeat(64), process.pid), { code: 'Conflict', message: /is not running/ });
+});
+
+test('a removal does not empty a file system that is mounted below', async (t) => {
+  const top = await mkdtemp(join(tmpdir(), 'skein-remove-'));
+  const volume = join(top, 'directory', 'volume');
+  await mkdir(volume, { recursive: true });
+  mount('tmpfs', volume, 0, '');
+  t.after(() => {
+    detachMount(volume);
+    return rm(top, { recursive: true });
+  });
+  await writeFile(join(volume, 'data'), 'kept');
+  await using root = await RootDirectory.open(top);
+  await using parent = await root.directory('/');
+  await assert.rejects(removeAt(parent, 'directory'), /cannot replace volume/);
+  assert.equal(await root.readText('/directory/volume/data'), 'kept');
 });

@@ -154,11 +154,16 @@ export class RootDirectory implements AsyncDisposable {
   }
 }
 
-/** Removes a name with everything below it. Unlike `rm`, it follows no link that a container puts there meanwhile. */
+/**
+ * Removes a name with everything below it. Unlike `rm`, it follows no link that a container puts there meanwhile.
+ * @throws SkeinError InvalidArgument instead of emptying another file system.
+ */
 export async function removeAt(parent: FileHandle, name: string, depth = 0): Promise<void> {
   await using directory = await openDirectoryAt(parent, name);
   if (directory === undefined) return await unlink(at(parent, name));
   if (depth > maximumDepth) throw new SkeinError('InvalidArgument', `${name}: file name too long`);
+  if ((await directory.stat()).dev !== (await parent.stat()).dev)
+    throw new SkeinError('InvalidArgument', `cannot replace ${name}: a volume or another file system is mounted there`);
   for await (const entry of entriesOf(directory)) await removeAt(directory, entry.name, depth + 1);
   await rmdir(at(parent, name));
 }
