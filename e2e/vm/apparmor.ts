@@ -35,7 +35,7 @@ export async function checkAppArmor(machine: Machine): Promise<void> {
 
   // The removal frees the running container. The build loads the profile again.
   const afterRemoval = await machine.run(`printf skein-default >/sys/kernel/security/apparmor/.remove
-    skein doctor
+    skein doctor --only host
     docker rm -f armored
     printf 'FROM busybox\\nRUN ["/bin/busybox", "cat", "/proc/self/attr/current"]' |
       DOCKER_BUILDKIT=0 docker build --network none -`);
