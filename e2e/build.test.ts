@@ -131,6 +131,22 @@ test('docker build makes images of this host', async (context) => {
     cluster.must('node1', [...storage, 'rmi', '--all', '--force']);
   });
 
+  await context.test('with buildx but no builder, docker build fails and names the remedy', () => {
+    const config = writeContext({ 'config.json': JSON.stringify({ cliPluginsExtraDirs: [buildxDirectory()] }) });
+    context.after(() => rmSync(config, { recursive: true }));
+    const words = ['env', `DOCKER_CONFIG=${config}`, 'docker', 'build', '-t', 'lost', directory];
+    const { exitCode, stderr } = cluster.run('node1', words);
+    assert.notEqual(exitCode, 0);
+    assert.match(stderr, /Skein has no BuildKit of its own\. Build without it: set DOCKER_BUILDKIT=0/);
+    // A host that has used buildx's implicit builder keeps it.
+    docker('create', '--name', 'buildx_buildkit_default', 'ubuntu', 'true');
+    assert.match(
+      cluster.run('node1', words.slice(0, 3).concat('buildx', 'inspect')).stdout,
+      /^Driver: +docker-container$/m,
+    );
+    docker('rm', 'buildx_buildkit_default');
+  });
+
   await context.test('docker buildx creates its builder, and reaches the program in it', () => {
     // Stands in for BuildKit's image, which needs the internet, and records what buildx asks for.
     const calls = '#!/bin/sh\necho "$@" >> /calls\nexit 0\n';

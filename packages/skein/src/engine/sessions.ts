@@ -1,10 +1,10 @@
-/** Requests that take their connection out of HTTP: attach, and the start of an exec. */
+/** Requests that take their connection out of HTTP: attach, the start of an exec, and BuildKit's gRPC. */
 import { IncomingMessage } from 'node:http';
 import type { Socket } from 'node:net';
 import { jsonTimeoutMs, maxJsonBytes } from './body.ts';
 import { invalid } from './errors.ts';
 
-const sessionPath = /\/(?:exec\/[^/]+\/start|containers\/[^/]+\/(attach))$/;
+const sessionPath = /^(?:\/v[\d.]+)?\/grpc$|\/(?:exec\/[^/]+\/start|containers\/[^/]+\/(attach))$/;
 const sessionOf = ({ method, url = '' }: IncomingMessage) =>
   method === 'POST' ? sessionPath.exec(url.split('?', 1)[0] ?? '') : null;
 

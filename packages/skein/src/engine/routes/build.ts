@@ -9,9 +9,7 @@ import { json, post } from '../reply.ts';
 import { decodeBody, goInt, goString, goStruct } from '../schema.ts';
 import type { Call, Engine, Reply, Route } from '../types.ts';
 import { platformParameter, progress } from './images.ts';
-
-export const noBuildKit =
-  'Skein has no BuildKit of its own. Create a builder first: docker buildx create --driver docker-container --use. Or build without BuildKit: DOCKER_BUILDKIT=0 docker build.';
+import { noBuildKit } from './no-buildkit.ts';
 
 /** Query parameters without an equivalent, with what to do instead. */
 const unsupported: Readonly<Record<string, string>> = {

@@ -42,6 +42,6 @@ export function allRoutes(engine: Engine): Route[] {
     ...traceRoutes(engine),
     ...trafficRoutes(engine),
     ...labRoutes(engine),
-    ...unsupportedRoutes(),
+    ...unsupportedRoutes(engine),
   ].map(withRemovals);
 }

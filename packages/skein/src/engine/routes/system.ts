@@ -50,7 +50,13 @@ export function systemRoutes(engine: Engine): Route[] {
 }
 
 /** The body of `docker login`. */
-const credentials = goStruct({ username: goString, password: goString, serveraddress: goString });
+const credentials = goStruct({
+  username: goString,
+  password: goString,
+  identitytoken: goString,
+  registrytoken: goString,
+  serveraddress: goString,
+});
 
 function followEvents(engine: Engine, call: Call, listeners: { count: number }): Reply {
   const filters = parseFilters(call.query.get('filters'), eventFilters);

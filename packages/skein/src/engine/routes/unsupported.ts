@@ -2,9 +2,9 @@
 import { SkeinError } from '../../common/index.ts';
 import { unsupportedError } from '../errors.ts';
 import { pathParameter } from '../parameters.ts';
-import { get, json } from '../reply.ts';
-import type { Route } from '../types.ts';
-import { noBuildKit } from './build.ts';
+import { get, json, post } from '../reply.ts';
+import type { Engine, Route } from '../types.ts';
+import { noBuildKit, refuseBuildKit } from './no-buildkit.ts';
 
 const noPlugins = 'Skein does not support plugins.';
 
@@ -14,14 +14,13 @@ const unsupported: readonly (readonly [Route['method'], string, string])[] = [
   ['GET', '/containers/:id/checkpoints', 'Skein does not support checkpoints.'],
   ['POST', '/containers/:id/checkpoints', 'Skein does not support checkpoints.'],
   ['POST', '/session', noBuildKit],
-  ['POST', '/grpc', noBuildKit],
   ['GET', '/images/search', 'Skein does not support searching registries.'],
   ['GET', '/plugins/privileges', noPlugins],
   ['POST', '/plugins/pull', noPlugins],
   ['POST', '/plugins/create', noPlugins],
 ];
 
-export function unsupportedRoutes(): Route[] {
+export function unsupportedRoutes(engine: Engine): Route[] {
   return [
     ...unsupported.map(([method, path, sentence]) => ({
       method,
@@ -30,6 +29,7 @@ export function unsupportedRoutes(): Route[] {
         throw unsupportedError(sentence);
       },
     })),
+    post('/grpc', (call) => refuseBuildKit(engine, call)),
     get('/plugins', () => json([])),
     get('/plugins/:name/json', (call) => {
       throw new SkeinError('NotFound', `plugin "${pathParameter(call, 'name')}" not found`);
