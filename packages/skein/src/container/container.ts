@@ -273,7 +273,8 @@ export class Container {
     }
     const exit = waitForExit(containerd, { containerId: this.id, execId: '' }, closed, () => this.#hasProcess());
     if (process.status === Status.STOPPED) {
-      await this.#recordExit(exit); // The shim has closed the pipes, so there is nothing to read.
+      if (this.state.Running) await this.#streams.readRest();
+      await this.#recordExit(exit);
       return;
     }
     const answers = process.status !== Status.UNKNOWN;

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { existsSync, readdirSync, readFileSync } from 'node:fs';
+import { closeSync, existsSync, readdirSync, readFileSync } from 'node:fs';
 import { mkdir, mkdtemp, rm, statfs, writeFile } from 'node:fs/promises';
 import { hostname, tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
@@ -19,7 +19,7 @@ import {
   openContainerRuntime,
   stopManagedContainerd,
 } from './index.ts';
-import { makeFifos } from './process/fifos.ts';
+import { holdOutput, initPipes, makeFifos } from './process/fifos.ts';
 import { containerOf, type TestSettings } from './testing/containers.ts';
 import { busyboxArchive, streamOf } from './testing/image.ts';
 import { parseTime } from './time.ts';
@@ -527,6 +527,25 @@ describe('container runtime', { timeout: 120_000 }, () => {
     // Published after the record has been saved.
     for (let tries = 0; tries < 100 && !actionsOf(id).includes('health_status: healthy'); tries++) await sleep(50);
     assert.ok(actionsOf(id).includes('health_status: healthy'), actionsOf(id).join());
+    await runtime.remove(id, { force: true });
+  });
+
+  test('logs the last output of a container that has exited while another process held its pipes', async () => {
+    const id = await create(['sh', '-c', 'trap "printf bye; exit" USR1; echo ready; while :; do sleep 0.1; done']);
+    await runtime.start(id);
+    await eventually('the container is ready', async () => (await logsOf(id)).length > 0);
+    const { Pid } = (await runtime.inspect(id)).State;
+    await runtime[Symbol.asyncDispose]();
+    const held = await holdOutput(join(directory, 'run', id, initPipes));
+    process.kill(Pid, 'SIGUSR1');
+    await eventually('the container has exited', () => !existsSync(`/proc/${Pid}`));
+    runtime = await open();
+    await runtime.wait(id, 'not-running');
+    held.forEach(closeSync);
+    assert.deepEqual(
+      (await logsOf(id)).map(({ line }) => Buffer.from(line).toString()),
+      ['ready\n', 'bye'],
+    );
     await runtime.remove(id, { force: true });
   });
 

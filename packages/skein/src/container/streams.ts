@@ -9,7 +9,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { SkeinError } from '../common/index.ts';
 import { unlessNotFound } from './containerd/client.ts';
 import type { Context } from './context.ts';
-import { type FifoPaths, initPipes, makeFifos, openFifos, presentFifos } from './process/fifos.ts';
+import { endOutput, type FifoPaths, initPipes, makeFifos, openFifos, presentFifos } from './process/fifos.ts';
 import { logAttributes, logFileName, logSettings, logTag } from './process/log-config.ts';
 import { LogFile } from './process/log-file.ts';
 import { type AttachedClient, ProcessOutput } from './process/output.ts';
@@ -90,6 +90,13 @@ export class ContainerStreams {
   /** Opens the pipes of a run that an earlier daemon started. @param fifos by default the existing ones. */
   async reopen(fifos: FifoPaths = presentFifos(this.#fifoDirectory)): Promise<void> {
     this.#run = { output: await this.#connect(fifos), takesInput: true };
+  }
+
+  /** Opens the pipes of a run that ended while no daemon ran. They have content only if another process kept them open. */
+  async readRest(): Promise<void> {
+    const fifos = { ...presentFifos(this.#fifoDirectory), stdin: '' };
+    await this.reopen(fifos);
+    await endOutput(fifos);
   }
 
   /**
