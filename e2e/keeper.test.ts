@@ -7,6 +7,7 @@ import { existsSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
+import type { PeerInfo } from '@skein/gossip';
 import { hasEnded } from '../packages/skein/src/lab/processes.ts';
 import { callApi } from './support/api.ts';
 import { Cluster, eventually } from './support/cluster.ts';
@@ -53,7 +54,15 @@ test('the daemon is away', async (t) => {
       .split('\n')
       .filter((line) => /^[\d.]+$/.test(line))
       .sort();
-  await eventually('all names are known', () => lookUp('tasks.web').length === 2);
+  const networkId = docker('network', 'inspect', '-f', '{{.Id}}', 'net');
+  // A restarted daemon knows the names at once, but forgets them unless gossip confirms them.
+  const isJoined = async (): Promise<boolean> => {
+    const { peers } = (await callApi(paths.socket, 'GET', '/skein/gossip')).body as { peers: PeerInfo[] };
+    const isThere = peers.some(({ state, networks }) => state === 'alive' && networks.includes(networkId));
+    return isThere && lookUp('tasks.web').length === 2;
+  };
+  const untilJoined = () => eventually('node1 has all names from gossip', isJoined, 60_000);
+  await untilJoined();
   const names = (): string[][] =>
     [['web'], ['tasks.web'], ['+tcp', 'web'], ['example.test']].map((words) => lookUp(...words));
   const known = names();
@@ -62,9 +71,6 @@ test('the daemon is away', async (t) => {
   await t.test('a slow restart, of a worker and of the only manager, costs no task and no name', async () => {
     const tasks = (): string => docker('service', 'ps', '--format', '{{.ID}} {{.DesiredState}}', 'web');
     const node2 = (): string => docker('node', 'inspect', '-f', '{{.Status.State}} {{.Status.Message}}', 'node2');
-    const isBack = () =>
-      eventually('node2 is back', () => node2() === 'ready' && lookUp('tasks.web').length === 2, 60_000);
-    await isBack();
     const before = tasks();
     await lab.stopDaemon('node2', 'SIGTERM');
     // More than three heartbeats, and than gossip waits for a silent daemon.
@@ -75,7 +81,8 @@ test('the daemon is away', async (t) => {
     await lab.startDaemon('node1');
     await eventually('the manager still waits', () => node2() === 'ready daemon is restarting');
     await lab.startDaemon('node2');
-    await isBack();
+    await eventually('node2 is back', () => node2() === 'ready', 60_000);
+    await untilJoined();
     assert.equal(tasks(), before);
   });
 
@@ -89,7 +96,7 @@ test('the daemon is away', async (t) => {
       assert.equal(await waiting, 200);
       assert.equal(statSync(paths.socket).ino, statSync(bound).ino);
       await eventually('the former keeper has ended', () => hasEnded(former));
-      await eventually('all names are known', () => lookUp('tasks.web').length === 2);
+      await untilJoined();
     });
   }
 
@@ -130,7 +137,7 @@ test('the daemon is away', async (t) => {
         last,
       );
     const logs = ['stays', 'exits'].map((name) => docker('inspect', '-f', '{{.LogPath}}', name));
-    await eventually('all names are known', () => lookUp('tasks.web').length === 2);
+    await untilJoined();
     await lab.stopDaemon('node1', 'SIGKILL');
     await sleep(awaySeconds * 1000);
     const toldMs = Date.now();
