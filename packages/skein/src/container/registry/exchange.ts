@@ -57,8 +57,8 @@ export async function exchange(
     const location = received.has('location') ? URL.parse(received.get('location') ?? '', url.href) : null;
     if (location) received.set('location', location.href);
     const status = answer.statusCode;
-    // `Response` rejects other characters.
-    const statusText = answer.statusText.replace(/[^ -~]/g, '?');
+    // `Response` rejects other characters. Through a proxy, undici gives no text, despite its types.
+    const statusText = (answer.statusText ?? '').replace(/[^ -~]/g, '?');
     if (!location || !redirects.includes(status)) {
       const isEmpty = method === 'HEAD' || withoutBody.includes(status);
       if (isEmpty) answer.body.resume();
