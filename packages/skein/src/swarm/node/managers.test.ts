@@ -175,12 +175,17 @@ test('a worker finds the next leader within seconds if the host of its manager i
   const joinToken = first.node.control().cluster().rootCa?.joinTokens?.worker ?? '';
   await worker.join({ ...request, listenAddress: '127.0.0.1', remoteAddresses: [relayed], joinToken });
   const { nodeId } = worker.status();
+  const former = first.node.control().findNode(nodeId).meta?.version?.index ?? assert.fail();
+  const formerLeader = first.node.status().nodeId;
   cutOff();
   const started = Date.now();
   const stopped = first.node[Symbol.asyncDispose]();
-  const stateOfWorker = () => nodesOf(second.node).find(({ id }) => id === nodeId)?.status?.state;
-  await eventually('the next leader waits for the worker', () => stateOfWorker() === NodeStatus_State.UNKNOWN);
-  await eventually('the worker has a session', () => stateOfWorker() === NodeStatus_State.READY);
+  await eventually('another manager leads', () => statuses(second.node)[formerLeader] === 'unreachable');
+  // The next leader makes the worker unknown, perhaps only for a moment.
+  await eventually('the worker has a new session', () => {
+    const { meta, status } = second.node.control().findNode(nodeId);
+    return (meta?.version?.index ?? 0n) > former && status?.state === NodeStatus_State.READY;
+  });
   t.diagnostic(`the worker had a session after ${Date.now() - started} ms`);
   await stopped;
 });
