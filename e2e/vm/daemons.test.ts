@@ -1,14 +1,17 @@
-/** Whole daemons encrypt their containers' traffic on Debian's own kernel, with cgroup v2 alone. */
+/** Whole daemons on Debian's own kernel, with cgroup v2 alone. The tests share two machines, because each start is slow. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { checkAppArmor } from './apparmor.ts';
 import { Ethernet } from './ethernet.ts';
 import { besideWireguard, capture, formSwarm, inWeb, serveEverywhere, startEngine } from './swarm.ts';
 
-test("two machines with Debian's kernel form encrypted swarms", async (context) => {
+test("two machines with Debian's kernel confine containers and encrypt their traffic", async (context) => {
   await using ethernet = new Ethernet();
   const machines = await Promise.all([ethernet.bootStockKernel(), ethernet.bootStockKernel()]);
   const [one, two] = machines;
   await Promise.all(machines.map((machine) => startEngine(machine)));
+
+  await context.test('AppArmor confines containers, exec and builds', () => checkAppArmor(one));
 
   await context.test('WireGuard carries all traffic between the nodes', async () => {
     await formSwarm(one, [two], 'skein swarm init --data-path wireguard --dispatcher-heartbeat 30s');
