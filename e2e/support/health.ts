@@ -3,6 +3,8 @@
  * because tests leave failed services and stopped nodes on purpose. So are checks that could not run.
  */
 import assert from 'node:assert/strict';
+import { existsSync } from 'node:fs';
+import { join } from 'node:path';
 import { eventually } from '../../packages/skein/src/common/testing.ts';
 import { type CheckName, type DoctorReport, symptomChecks } from '../../packages/skein/src/diagnosis/doctor/index.ts';
 import type { Lab } from '../../packages/skein/src/lab/index.ts';
@@ -15,9 +17,9 @@ export const onlyCauses = `--skip=${symptomChecks.join(',')}`;
 const recoveryMs = 60_000;
 
 /**
- * Asks the first manager whose daemon runs. Without one, there is nothing to check.
+ * Asks the first manager that answers. If no host has a manager's store, there is nothing to check.
  * @param skip checks that find something that the test did on purpose.
- * @throws Error with the findings that remain.
+ * @throws Error with the findings that remain, or if no manager answers.
  */
 export async function assertHealthy(lab: Lab, skip: readonly CheckName[]): Promise<void> {
   for (const { name, daemon } of lab.hosts()) {
@@ -28,6 +30,10 @@ export async function assertHealthy(lab: Lab, skip: readonly CheckName[]): Promi
     await eventually(`skein doctor on ${name} finds nothing`, () => examine(socket, skip), recoveryMs);
     return;
   }
+  const managers = lab
+    .hosts()
+    .filter(({ name }) => existsSync(join(lab.host(name).paths.data, 'swarm/manager/store.db')));
+  assert.deepEqual(managers, [], 'no manager answers; if the test intends that, call skipFinalChecks()');
 }
 
 async function examine(socket: string, skip: readonly CheckName[]): Promise<true> {
