@@ -51,6 +51,9 @@ if [ "$purpose" = "--full" ]; then
   need_command qemu-system-x86_64 qemu-system-x86
   need_command depmod kmod
   need_command apparmor_parser apparmor
+  need_file "/usr/lib/postgresql/*/bin/initdb" postgresql
+  need_command redis-cli redis-tools
+  need_file /lib/systemd/systemd-journald systemd
 fi
 if [ "$purpose" = "--test" ] || [ "$purpose" = "--full" ]; then
   need_command dockerd docker.io
@@ -115,14 +118,12 @@ if [ -n "$missing" ]; then
   echo "skein setup: installing Debian packages:$missing"
   # shellcheck disable=SC2086 # a list of package names
   install_packages $missing
-  # Skein starts an etcd of its own on each manager, and tests need promtool only. Debian's services would start with the
-  # next boot.
-  case "$missing" in
-    *etcd-server*) if command -v systemctl >/dev/null 2>&1; then systemctl disable --quiet etcd.service; fi ;;
-  esac
-  case "$missing" in
-    *prometheus*) if command -v systemctl >/dev/null 2>&1; then systemctl disable --quiet prometheus.service; fi ;;
-  esac
+  # Skein and its tests start these programs themselves. Debian's services would start with the next boot.
+  for service in etcd prometheus postgresql; do
+    case "$missing" in
+      *"$service"*) if command -v systemctl >/dev/null 2>&1; then systemctl disable --quiet "$service.service"; fi ;;
+    esac
+  done
 fi
 
 lock="$(sha256sum package-lock.json | cut -d' ' -f1)"
@@ -147,5 +148,17 @@ if [ "$purpose" = "--test" ] || [ "$purpose" = "--full" ]; then
   # Debian 12's dockerd is too old to compare Skein with.
   unpack dockerd docker.io containerd
 fi
-if [ "$purpose" = "--full" ]; then sh e2e/vm/stock-kernel.sh; fi
+if [ "$purpose" = "--full" ]; then
+  sh e2e/vm/stock-kernel.sh
+  # Debian has no Traefik.
+  traefik="$PWD/node_modules/.cache/traefik"
+  if [ ! -x "$traefik/bin/traefik" ]; then
+    if command -v micromamba >/dev/null 2>&1; then
+      echo "skein setup: installing conda-forge's Traefik in node_modules/.cache/traefik"
+      micromamba create --quiet --yes --prefix "$traefik" --override-channels --channel conda-forge 'traefik=3' >/dev/null
+    else
+      echo "skein setup: the test with Traefik needs micromamba; install it, or put Traefik 3 at $traefik/bin/traefik" >&2
+    fi
+  fi
+fi
 echo "skein setup: ready (node $(node_modules/.bin/node --version))"
