@@ -1,6 +1,5 @@
 /**
  * A dead host's tasks run elsewhere within seconds. A silent daemon and a short outage cost no task.
- * Runs alone: it measures how fast that happens.
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';

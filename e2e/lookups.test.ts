@@ -1,6 +1,5 @@
 /**
  * Containers look up names while their host's daemon restarts. Every lookup succeeds, with all addresses.
- * Runs beside one other lab at most: a lookup waits for eight seconds, and beside other labs a restart can take longer.
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';

@@ -1,6 +1,5 @@
 /**
  * kill -9 of skeind, on either node, while two containers ping each other. No packet is lost, and the new daemon adopts them.
- * Runs beside one other lab at most: it counts lost packets.
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';

@@ -1,6 +1,5 @@
 /**
  * Services as clients see them: virtual IPs, the routing mesh and ports of mode host, under load and changes.
- * Runs beside one other lab at most: it counts failed requests.
  */
 import assert from 'node:assert/strict';
 import { join } from 'node:path';

@@ -28,28 +28,26 @@ const groups: readonly Group[] = [
     tier: 'full',
     atOnce: Math.min(processors, 3),
     patterns: [
-      ...e2e('vm/*'),
+      ...e2e('vm/daemons', 'vm/*'),
       'packages/gossip/src/simulation/{thousand,cluster}.test.ts',
-      ...skein(
-        'swarm/node/{managers,locked-managers,audit,node,root-rotation}',
-        'swarm/replication/chaos',
-        'swarm/manager/server/flood',
-      ),
-      ...skein(
-        'container/{runtime,shared-shims,hostile}',
-        'network/{driver,fast-path/fast-path}',
-        'lab/faults/faults',
-        'traffic/{history,kernel/counters}',
-      ),
+      ...skein('swarm/node/{managers,locked-managers,audit,node,root-rotation}', 'swarm/store/store'),
+      ...skein('swarm/replication/{chaos,replication,election}', 'swarm/manager/server/flood'),
+      ...skein('container/{runtime,shared-shims,hostile}', 'network/{driver,fast-path/fast-path}'),
+      ...skein('lab/faults/faults', 'traffic/{history,kernel/counters}'),
     ],
   },
   // Each file builds a lab. More than three labs overload two processors.
-  { tier: 'full', atOnce: 3, patterns: e2e('**/*'), isRest: true },
+  {
+    tier: 'full',
+    atOnce: 3,
+    patterns: e2e('interop-*', 'package', 'hosts', 'upgrade-*', 'managers*', '**/*'),
+    isRest: true,
+  },
   // These count lost requests and packets, or have deadlines.
   {
     tier: 'full',
     atOnce: 2,
-    patterns: e2e('application', 'lifecycle', 'services', 'restart', 'lookups'),
+    patterns: e2e('real-stack', 'application', 'lifecycle', 'services', 'restart', 'lookups'),
   },
   // These compare the state of the whole machine, or measure time.
   { tier: 'full', atOnce: 1, patterns: e2e('soak', 'leftovers', 'kills', 'deaths', 'support/load') },
