@@ -8,6 +8,13 @@ before(() => state.startState());
 beforeEach(() => {
   state.cluster.value = clusterOf([service('web'), service('api'), service('db')]);
   state.flows.value = [failingFlow('web', 'api', { failedShare: 0.9 }), failingFlow('api', 'db')];
+  state.findings.value = state.flows.value.map(({ client, server }) => ({
+    check: 'traffic',
+    severity: 'fail',
+    subject: `${client} -> ${server}:80`,
+    remedy: `skein trace ${client} ${server}:80`,
+    flow: { client, server },
+  }));
   state.filter.value = '';
   state.subject.value = undefined;
   state.cursor.value = '';

@@ -1,7 +1,7 @@
 /** Mounts and volumes with a separate containerd and real containers. */
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
-import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, mkdtempDisposableSync, readFileSync, writeFileSync } from 'node:fs';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
@@ -152,8 +152,11 @@ describe('mounts and volumes', { timeout: 120_000 }, () => {
   });
 
   test('mounts propagate as requested, or the container is rejected', async () => {
-    const source = place('shared');
-    const inner = place('shared/inner');
+    // A bind below the daemon's own directories would always follow the host.
+    using outside = mkdtempDisposableSync(join(tmpdir(), 'skein-shared-'));
+    const source = outside.path;
+    const inner = join(source, 'inner');
+    mkdirSync(inner);
     execFileSync('mount', ['--bind', source, source]);
     try {
       execFileSync('mount', ['--make-private', source]);

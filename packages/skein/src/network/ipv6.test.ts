@@ -78,6 +78,14 @@ test('IPv6 stays off on networks without it, and a wrong address is refused', as
     const spec = { ...sandbox(first, 'bb', 3), endpoints: endpoint ? [{ ...endpoint, ipv6Address }] : [] };
     await assert.rejects(host.driver.createSandbox(spec), { code: 'InvalidArgument' }, ipv6Address);
   }
+});
+
+test('a network with IPv6 has the MTU that RFC 8200 requires, also on a smaller link', async () => {
+  await using underlay = new TestUnderlay('ipv6-small');
+  const host = await underlay.addHost();
   const small = testNetwork(74, { subnets: [first], mtu: 1300 });
-  await assert.rejects(host.driver.createSandbox(sandbox(first, 'cc', 3, small)), /its MTU on this node is 1250/);
+  const { networkNamespace } = await host.driver.createSandbox(sandbox(first, 'cc', 3, small));
+  using container = NetworkNamespace.open(networkNamespace);
+  using route = RouteSocket.open(container);
+  assert.equal(route.links.get('eth0')?.mtu, 1280);
 });
