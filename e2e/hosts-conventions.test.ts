@@ -1,4 +1,4 @@
-/** What people and tools expect of every Docker host. */
+/** The conventions of a Docker host that people and tools rely on. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Cluster, eventually } from './support/cluster.ts';

@@ -1,4 +1,4 @@
-/** What the first process of a container or task sees, and one of `docker exec`. */
+/** Compares the view of the first process of a container or task, and of one of `docker exec`. */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { eventually } from '../support/cluster.ts';

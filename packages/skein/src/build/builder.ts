@@ -175,7 +175,7 @@ export async function readDockerfile(source: string, name: string): Promise<stri
   return await readFile(path, 'utf8');
 }
 
-/** @returns the text of `.dockerignore`; '' without one. @throws SkeinError InvalidArgument if it is no regular file. */
+/** @returns the text of `.dockerignore`; '' without one. @throws SkeinError InvalidArgument if it is not a regular file. */
 export async function readIgnoreFile(source: string): Promise<string> {
   const name = '.dockerignore';
   if (!(await readdir(source)).includes(name)) return '';

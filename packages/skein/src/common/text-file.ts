@@ -5,7 +5,7 @@ import { SkeinError } from './errors.ts';
 /**
  * @param warn hears of lines whose encoding had to be guessed.
  * @returns the text without a byte order mark, and with `\n` as its line end.
- * @throws SkeinError InvalidArgument if it is no text. Neither message names the file.
+ * @throws SkeinError InvalidArgument if it is not text. Neither message names the file.
  */
 export function decodeText(bytes: Buffer, warn: (message: string) => void): string {
   const decoded = (utf16(bytes) ?? narrow(bytes, warn)).replace(/^\uFEFF/, '');

@@ -144,7 +144,7 @@ export class ContainerStreams {
   /** If the container is stopped, these are the streams of its next run, as `docker start --attach` expects. */
   attach(options: { stdin: boolean }): ProcessStreams {
     const { OpenStdin, Tty } = this.#record.config;
-    // Whoever has seen the exit wants the next run.
+    // A client that has seen the exit wants the next run.
     const run = this.#run?.isOver && !this.#record.state.Running ? undefined : this.#run;
     const client: AttachedClient = {
       stdin: options.stdin && OpenStdin ? new PassThrough() : undefined,

@@ -79,7 +79,7 @@ export class YamlValues {
     const { value, source = '' } = node;
     if (value === null || typeof value === 'string' || typeof value === 'boolean') return value;
     if (typeof value !== 'number') return value instanceof Uint8Array ? Buffer.from(value).toString() : source;
-    // IDs and hashes such as 123456789012345678 and 12e456 are no numbers that JavaScript has.
+    // IDs and hashes such as 123456789012345678 and 12e456 do not fit into a JavaScript number.
     if (!Number.isFinite(value) || Math.abs(value) > Number.MAX_SAFE_INTEGER) return source;
     if (String(value) !== source && !numberKeys.includes(key))
       this.#reports.warn(
