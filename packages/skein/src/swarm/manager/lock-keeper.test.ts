@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { mkdtempSync, rmSync } from 'node:fs';
+import { mkdtempDisposableSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
@@ -8,7 +8,7 @@ import { silentLogger } from '../../common/index.ts';
 import { eventually } from '../../common/testing.ts';
 import { ClusterSchema } from '../gen/objects_pb.js';
 import type { NodeIdentity } from '../identity/index.ts';
-import { isLocked, ManagerKeys } from '../keys/index.ts';
+import { isLocked, ManagerKeys, newUnlockKey } from '../keys/index.ts';
 import { type Commit, openStore } from '../store/index.ts';
 import type { KeyExchange } from './group/index.ts';
 import { LockKeeper } from './lock-keeper.ts';
@@ -39,6 +39,7 @@ test("a manager's files are locked only with an unlock key that cannot be lost a
       keys: ManagerKeys.open(directory),
       exchange: { exchange: async () => {} } as unknown as KeyExchange,
       identity: { protect: async () => {} } as unknown as NodeIdentity,
+      current: async () => {},
       logger,
     });
 
@@ -56,3 +57,28 @@ test("a manager's files are locked only with an unlock key that cannot be lost a
   safe.resolve();
   await eventually('the files are locked', () => isLocked(directory));
 });
+
+for (const isAutolocked of [true, false])
+  test(`a manager that was away catches up before it removes its lock; autolock is ${isAutolocked}`, async () => {
+    using directory = mkdtempDisposableSync(join(tmpdir(), 'skein-lock-'));
+    const logger = silentLogger();
+    using store = openStore({ path: ':memory:', logger });
+    store.update((tx) => tx.create('cluster', create(ClusterSchema, { id: 'c' })));
+    const [keys, key] = [ManagerKeys.open(directory.path), newUnlockKey()];
+    // Another manager has sent a new data key, with its own lock.
+    keys.add([Buffer.alloc(32, 7)], key);
+    const unlockKeys = isAutolocked ? [{ subsystem: 'swarm-manager', key, lamportTime: 1n }] : [];
+    await using _keeper = await LockKeeper.start({
+      store,
+      keys,
+      exchange: { exchange: async () => {} } as unknown as KeyExchange,
+      identity: { protect: async () => {} } as unknown as NodeIdentity,
+      current: async () => {
+        store.update((tx) =>
+          tx.update('cluster', create(ClusterSchema, { id: 'c', meta: tx.get('cluster', 'c')?.meta, unlockKeys })),
+        );
+      },
+      logger,
+    });
+    assert.equal(isLocked(directory.path), isAutolocked);
+  });

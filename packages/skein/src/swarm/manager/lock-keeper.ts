@@ -18,6 +18,8 @@ export interface LockKeeperOptions {
   readonly keys: ManagerKeys;
   readonly exchange: KeyExchange;
   readonly identity: NodeIdentity;
+  /** Resolves when the store has everything that was acknowledged before. */
+  readonly current: (signal: AbortSignal) => Promise<void>;
   readonly logger: Logger;
 }
 
@@ -79,12 +81,19 @@ export class LockKeeper implements AsyncDisposable {
   }
 
   async #apply(): Promise<void> {
-    const { store, keys, logger } = this.#options;
-    const cluster = store.view((tx) => tx.list('cluster'))[0];
+    const { store, keys, current, logger } = this.#options;
+    const read = () => store.view((tx) => tx.list('cluster'))[0];
+    let cluster = read();
     if (!cluster) return;
     try {
+      const signal = AbortSignal.timeout(settleTimeoutMs);
+      // A manager that was away can get the new data key before its store hears of the lock.
+      if (keys.unlockKey && !unlockKeyOf(cluster)) {
+        await current(signal);
+        cluster = read() ?? cluster;
+      }
       // A leader may lose its last changes. Nobody would ever know an unlock key from there.
-      await unlessAborted(store.settled(), AbortSignal.timeout(settleTimeoutMs));
+      await unlessAborted(store.settled(), signal);
     } catch {
       return this.#later();
     }

@@ -161,7 +161,16 @@ export class Manager implements AsyncDisposable {
         },
       };
     });
-    parts.use(await LockKeeper.start({ store, keys: options.keys, exchange, identity, logger }));
+    parts.use(
+      await LockKeeper.start({
+        store,
+        keys: options.keys,
+        exchange,
+        identity,
+        current: (signal) => replication.current(signal),
+        logger,
+      }),
+    );
     await replaceExpiredCertificate(store, identity, logger);
     parts.defer(() => port.refuse());
     return new Manager(options, replication, peers, leader, parts.move());
