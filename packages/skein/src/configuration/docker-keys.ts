@@ -83,7 +83,7 @@ export const dockerKeys: Readonly<Record<string, DockerKey>> = {
   'storage-opts': rejected('limit volumes with the options of a file system'),
   'swarm-default-advertise-addr': rejected('give --advertise-addr to `docker swarm init` and `docker swarm join`'),
   'swarm-raft-heartbeat-tick': rejected('the heartbeat is fixed; `swarm-raft-election-tick` sets the election timeout'),
-  'userland-proxy': harmless(z.boolean(), 'Skein needs no proxy, because the kernel forwards all published ports'),
+  'userland-proxy': harmless(z.boolean(), 'Skein runs no proxy program for published ports'),
   'userland-proxy-path': harmless(z.string(), 'Skein runs no proxy program'),
   'userns-remap': rejected('Skein has no user namespaces; run services as another user with `--user`'),
 };

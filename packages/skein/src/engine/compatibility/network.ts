@@ -14,7 +14,7 @@ export const networkCreate: Fields = {
   'IPAM.Driver': supported('--ipam-driver', '`default` only'),
   'IPAM.Config[].Subnet': supported(
     '--subnet',
-    'a subnet that overlaps another network or a route of a node is rejected, with both named',
+    'a subnet that overlaps another network, or covers the subnet of a node, is rejected with both named',
   ),
   'IPAM.Config[].IPRange': supported('--ip-range'),
   'IPAM.Config[].Gateway': supported('--gateway'),
@@ -22,7 +22,10 @@ export const networkCreate: Fields = {
   'IPAM.Options': rejected({ a: 'b' }, 'the default IPAM driver has no options', '--ipam-opt'),
   EnableIPv4: supported('--ipv4', '`--ipv4=false` is rejected'),
   EnableIPv6: supported('--ipv6', 'also for overlay networks, where Docker ignores it'),
-  Options: supported('--opt', 'what a driver does not support is rejected: see [networks](networks.md)'),
+  Options: supported(
+    '--opt',
+    'a known option that the driver does not support is rejected: see [networks](networks.md)',
+  ),
   Labels: supported('--label'),
 };
 
