@@ -1,5 +1,5 @@
 /** Finds and ends the processes of a lab, which an environment variable marks. */
-import { readdirSync, readFileSync, rmdirSync } from 'node:fs';
+import { readdirSync, readFileSync, rmdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 
@@ -76,9 +76,16 @@ export async function endProcesses(lab: string, cgroup: string): Promise<void> {
         if ((error as NodeJS.ErrnoException).code !== 'ESRCH') throw error;
       }
     }
+    thaw(cgroup);
     await sleep(roundMs);
   }
   throw new Error(`lab ${lab}: processes ${[...labProcesses(lab, cgroup)].join(', ')} did not exit`);
+}
+
+/** With cgroup v1, the processes of a paused container do not even act on SIGKILL. */
+function thaw(cgroup: string): void {
+  for (const state of labCgroups(cgroup).map((directory) => join(directory, 'freezer.state')))
+    if (read(state).startsWith('FR')) writeFileSync(state, 'THAWED');
 }
 
 /** @returns the lab's cgroup directories in all hierarchies (cgroup v1 and v2), deepest first. */
