@@ -47,7 +47,7 @@ before(async () => {
     return cluster.must('node1', [...words.split(' '), script]);
   };
   create('db', `--constraint node.hostname==${databaseHost}`, database);
-  // With IPv6 turned off, a task has no IPv6 route back to the routing mesh. That is no fault.
+  // With IPv6 turned off, a task has no IPv6 route back to the routing mesh. That is not a fault.
   const web = '--mode global --publish 8080:80 --publish 8081:80 --sysctl net.ipv6.conf.all.disable_ipv6=1';
   create('web', web, `httpd -p 80; ${load('/flags', ['db:5432'])}`);
   await eventually(
@@ -93,7 +93,7 @@ test('a healthy application passes, and so does a trace from a service to its ow
   assert.match(cluster.run('node1', 'skein trace db db:81').stdout, /no program listens on port 81/);
 });
 
-test('a rolling update is no failure', async () => {
+test('a rolling update is not a failure', async () => {
   cluster.must('node1', 'docker service update --detach --force --update-monitor 1s web');
   const isComplete = (): true | undefined => {
     const report = examine();

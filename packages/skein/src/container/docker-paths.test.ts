@@ -25,7 +25,7 @@ test("dockerd's paths lead to Skein's volumes and logs, unless the host has data
   assert.deepEqual(readdirSync(top), ['skein'], "nothing is created in dockerd's place");
 
   make('docker/volumes');
-  assert.equal(bound('docker/volumes'), 'skein/volumes', 'an empty directory is no data');
+  assert.equal(bound('docker/volumes'), 'skein/volumes', 'an empty directory does not count as data');
   make('docker/volumes/data/_data');
   for (const path of ['docker', 'docker/volumes', 'docker/volumes/data/_data']) assert.equal(bound(path), path);
 });

@@ -239,7 +239,7 @@ test('without the other host, the trace ends at the underlay and says so', () =>
   assert.equal(because, 'node2 was not asked: it runs dockerd');
 });
 
-test('packets of a container to itself are routed over lo, which is no fault', () => {
+test('packets of a container to itself are routed over lo, which is not a fault', () => {
   const own = side(0, []);
   const looped = inside(own, { route: { link: 'lo', error: '' }, listeners: [] });
   const base = evidence(0, looped);

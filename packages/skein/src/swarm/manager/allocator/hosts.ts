@@ -1,4 +1,4 @@
-/** What the hosts' own networks mean for overlay networks: the subnets that are in use, and the MTU. */
+/** Derives the subnets that overlay networks must avoid, and their MTU, from the hosts' own networks. */
 import type { HostNetwork } from '../../gen/types_pb.js';
 import type { ReadTransaction } from '../../store/index.ts';
 import { parseSubnet, type Subnet } from './subnet.ts';
