@@ -10,6 +10,7 @@ export { type ErrorCode, errorText, RpcError, SkeinError } from './errors.ts';
 export { type EngineEvent, EventBus } from './events.ts';
 export { loadExisting } from './existing.ts';
 export { FairSlots, type Release } from './fair-slots.ts';
+export { builtInFeaturePlugins, type Feature, featurePlugin, hasFeature } from './features.ts';
 export { explainFullDisks, isDiskFull } from './full-disk.ts';
 export { generateName } from './generate-name.ts';
 export { newHexId, newObjectId, objectIdLength } from './identifiers.ts';

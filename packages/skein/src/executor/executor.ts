@@ -1,6 +1,6 @@
 import { arch, cpus, totalmem } from 'node:os';
 import { create } from '@bufbuild/protobuf';
-import { type Logger, RepeatedMessages } from '../common/index.ts';
+import { builtInFeaturePlugins, type Logger, RepeatedMessages } from '../common/index.ts';
 import { logDrivers } from '../container/index.ts';
 import type { ContainerRuntime } from '../container/types.ts';
 import type { ClusterNetwork, ContainerNetwork, HostNetwork } from '../sandbox/index.ts';
@@ -32,8 +32,7 @@ const plugins = [
   { type: 'Network', name: 'null' },
   { type: 'Network', name: 'overlay' },
   { type: 'Volume', name: 'local' },
-  // Not in Docker: networks can get more subnets while containers run.
-  { type: 'Skein', name: 'growing-networks' },
+  ...builtInFeaturePlugins,
 ];
 /** Node's architecture names → those of `uname -m`, which the swarm protocol uses. */
 const machineNames: Readonly<Record<string, string>> = { x64: 'x86_64', arm64: 'aarch64', ia32: 'i686' };

@@ -8,6 +8,7 @@ import { NodeSpec_Availability, type ServiceSpec, type TaskSpec } from '../gen/s
 import { type Mount, Mount_Type, NodeStatus_State, TaskState } from '../gen/types_pb.js';
 import type { ReadTransaction } from '../store/index.ts';
 import { messages } from './dispatcher/index.ts';
+import { unmetNeed } from './needs.ts';
 import { isAlive, isWanted, satisfiesPlacement, stateOf } from './tasks.ts';
 
 /** Label of a service that chooses when a task on an unreachable node is replaced. */
@@ -65,7 +66,8 @@ export function mayFailOver(tx: ReadTransaction, service: Service, task: Task): 
     node.id !== task.nodeId &&
     node.status?.state === NodeStatus_State.READY &&
     node.spec?.availability === NodeSpec_Availability.ACTIVE &&
-    satisfiesPlacement(node, service.spec?.task);
+    satisfiesPlacement(node, service.spec?.task) &&
+    !unmetNeed(tx, task, node);
   return hasMissedHeartbeats(tx, task) && tx.list('node').some(couldRun);
 }
 

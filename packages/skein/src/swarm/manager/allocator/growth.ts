@@ -1,5 +1,5 @@
 import { clone, create } from '@bufbuild/protobuf';
-import { RpcError } from '../../../common/index.ts';
+import { hasFeature, RpcError } from '../../../common/index.ts';
 import { type Network, NetworkSchema, type Node, NodeSchema } from '../../gen/objects_pb.js';
 import { type NetworkSpec, NetworkSpecSchema } from '../../gen/specs_pb.js';
 import { DriverSchema, type IPAMConfig, IPAMOptionsSchema } from '../../gen/types_pb.js';
@@ -7,9 +7,6 @@ import type { WriteTransaction } from '../../store/index.ts';
 import { attachedNetworks } from './attachments.ts';
 import { allocateNetwork, isAddressOf, isOverlay, type NetworkAllocationOptions, networkName } from './networks.ts';
 import { vxlanIdsOption } from './vxlan.ts';
-
-/** Plugin entry of nodes whose overlay networks can gain subnets while containers run. A dockerd has no such entry. */
-export const growingNetworksPlugin = { type: 'Skein', name: 'growing-networks' } as const;
 
 /**
  * Adds subnets after a network's existing ones, which do not change. Nodes on the network that support it are told.
@@ -37,7 +34,7 @@ export function growNetwork(
   grown.ipam = wanted.ipam;
   grown.driverState = wanted.driverState;
   tx.update('network', grown);
-  for (const node of tx.list('node')) if (supportsGrowth(node)) tellNode(tx, node, grown);
+  for (const node of tx.list('node')) if (hasFeature(node, 'growing-networks')) tellNode(tx, node, grown);
   return grown;
 }
 
@@ -50,11 +47,6 @@ function requestSubnets(network: Network, configs: readonly IPAMConfig[]): void 
   const ipam = specOf(network).ipam ?? create(IPAMOptionsSchema);
   ipam.configs = [...configs];
   specOf(network).ipam = ipam;
-}
-
-function supportsGrowth({ description }: Node): boolean {
-  const { type, name } = growingNetworksPlugin;
-  return description?.engine?.plugins.some((plugin) => plugin.type === type && plugin.name === name) ?? false;
 }
 
 function tellNode(tx: WriteTransaction, stored: Node, network: Network): void {

@@ -8,7 +8,7 @@
 export { AddressBook } from './addresses.ts';
 export { Allocator } from './allocator.ts';
 export { allocateNodeFor, attachedNetworks, overlayNetworks } from './attachments.ts';
-export { growingNetworksPlugin, growNetwork, knowsSubnet } from './growth.ts';
+export { growNetwork, knowsSubnet } from './growth.ts';
 export { permanentObstacle } from './holder.ts';
 export { type LocalRoute, mtuOption } from './hosts.ts';
 export {

@@ -1,13 +1,13 @@
 /** Who may become a manager, and who may stop being one. */
 import { hostname } from 'node:os';
-import { RpcError, SkeinError } from '../../../common/index.ts';
+import { featurePlugin, hasFeature, RpcError, SkeinError } from '../../../common/index.ts';
 import type { Node } from '../../gen/objects_pb.js';
 import { NodeRole } from '../../gen/types_pb.js';
 import { etcdVersion, findEtcd, type ReplicationMember } from '../../replication/index.ts';
 
 /** Skein's nodes list these among their engine plugins. The second one says that etcd is installed, and a third one names its version. */
-const managerPlugin = { type: 'Skein', name: 'manager' } as const;
-const etcdPlugin = { type: 'Skein', name: 'etcd' } as const;
+const managerPlugin = featurePlugin('manager');
+const etcdPlugin = featurePlugin('etcd');
 const versionPlugin = /^etcd-(\d+\.\d+)$/;
 /** Metadata with which a Skein host requests its first certificate. */
 const joining = { host: 'skein-host', etcd: 'skein-etcd', version: 'skein-etcd-version' } as const;
@@ -66,18 +66,14 @@ function etcdVersionOf({ description }: Node): string {
   return plugins.flatMap(({ name }) => versionPlugin.exec(name)?.[1] ?? [])[0] ?? '';
 }
 
-function hasPlugin({ description }: Node, { type, name }: typeof managerPlugin | typeof etcdPlugin): boolean {
-  return description?.engine?.plugins.some((plugin) => plugin.type === type && plugin.name === name) ?? false;
-}
-
 /** @returns false for a dockerd. */
-export const runsSkein = (node: Node): boolean => hasPlugin(node, managerPlugin);
+export const runsSkein = (node: Node): boolean => hasFeature(node, 'manager');
 
 /** @throws SkeinError if the node cannot be a manager. */
 export function checkCanManage(node: Node, nodes: readonly Node[]): void {
   if (!runsSkein(node)) throw dockerdAsManager();
   const host = node.description?.hostname ?? node.id;
-  if (!hasPlugin(node, etcdPlugin)) throw noEtcd(host);
+  if (!hasFeature(node, 'etcd')) throw noEtcd(host);
   checkEtcdVersion(host, etcdVersionOf(node), nodes);
 }
 

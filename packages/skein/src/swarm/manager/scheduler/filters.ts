@@ -4,6 +4,7 @@ import { type Mount, Mount_Type, NodeStatus_State, type Platform, type PluginDes
 import type { ReadTransaction } from '../../store/index.ts';
 import { type AddressBook, attachedNetworks, knowsSubnet, overlayNetworks } from '../allocator/index.ts';
 import { isRestarting } from '../dispatcher/index.ts';
+import { meetsNeed, needs } from '../needs.ts';
 import { satisfiesPlacement } from '../tasks.ts';
 import { genericAmounts, hostPortsOf, type NodeLoad } from './node-load.ts';
 
@@ -44,6 +45,13 @@ export const filters: readonly Filter[] = [
     explain: (count) => `scheduling constraints not satisfied on ${nodes(count)}`,
   },
   { passes: hasPlatform, explain: (count) => `unsupported platform on ${nodes(count)}` },
+  // Not in swarmkit.
+  ...needs.map(
+    (need): Filter => ({
+      passes: (task, { node }, { tx }) => meetsNeed(tx, task, node, need),
+      explain: (count) => `${need.setting} is not available on ${nodes(count)}: ${need.remedy}`,
+    }),
+  ),
   {
     passes: (task, load) => hostPortsOf(task).every((port) => !load.hostPorts.has(port)),
     explain: (count) => `host-mode port already in use on ${nodes(count)}`,

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { clone, create } from '@bufbuild/protobuf';
-import { silentLogger } from '../../../common/index.ts';
+import { builtInFeaturePlugins, silentLogger } from '../../../common/index.ts';
 import { type Node, NodeSchema, type Service, type Task, TaskSchema } from '../../gen/objects_pb.js';
 import { NetworkSpecSchema, NodeSpec_Availability, type ServiceSpec, ServiceSpecSchema } from '../../gen/specs_pb.js';
 import { NodeStatus_State, RootCASchema, TaskState } from '../../gen/types_pb.js';
 import { openStore, type Store } from '../../store/index.ts';
-import { growingNetworksPlugin, type LocalRoute, Quarantine } from '../allocator/index.ts';
+import { type LocalRoute, Quarantine } from '../allocator/index.ts';
 import { createControl } from '../control/index.ts';
 import { startManagerLoops } from '../loops.ts';
 import { createClusterObjects } from '../predefined.ts';
@@ -83,7 +83,7 @@ export class TestCluster implements AsyncDisposable {
           engine: {
             plugins: [
               ...['overlay', 'bridge', 'host'].map((name) => ({ type: 'Network', name })),
-              growingNetworksPlugin,
+              ...builtInFeaturePlugins,
             ],
           },
         },

@@ -1,0 +1,38 @@
+/**
+ * A node announces what it can do as engine plugins of the type `Skein` in its description, which every manager stores
+ * unchanged. A dockerd announces nothing, and an earlier release only what it had.
+ */
+
+const pluginType = 'Skein';
+
+/** Features that every node of this version has. */
+const builtIn = [
+  // Overlay networks can get more subnets while containers run.
+  'growing-networks',
+] as const;
+
+/** Features that depend on the host or its configuration. The daemon adds them to the executor's `morePlugins`. */
+type Conditional = 'manager' | 'etcd' | 'broadcast';
+
+export type Feature = (typeof builtIn)[number] | Conditional;
+
+interface Plugin {
+  readonly type: string;
+  readonly name: string;
+}
+
+/** The part of swarmkit's `Node` that has the plugins. */
+interface DescribedNode {
+  readonly description?: { readonly engine?: { readonly plugins: readonly Plugin[] } | undefined } | undefined;
+}
+
+/** @returns the entry with which a node announces a feature. */
+export function featurePlugin(name: Feature): Plugin {
+  return { type: pluginType, name };
+}
+
+export const builtInFeaturePlugins: readonly Plugin[] = builtIn.map(featurePlugin);
+
+export function hasFeature({ description }: DescribedNode, feature: Feature): boolean {
+  return description?.engine?.plugins.some(({ type, name }) => type === pluginType && name === feature) ?? false;
+}

@@ -1,0 +1,48 @@
+/** The features that a task needs from its node. A node without them would ignore a setting, or fail the task. */
+import { type Feature, hasFeature } from '../../common/index.ts';
+import type { Network, Node, Task } from '../gen/objects_pb.js';
+import type { ReadTransaction } from '../store/index.ts';
+
+/** A task, with the present state of its service and networks. The task's own copies are never updated. */
+export interface Demand {
+  readonly task: Task;
+  /** The service's labels. The attachment of a standalone container has none. */
+  readonly labels: Readonly<Record<string, string>>;
+  readonly networks: readonly Network[];
+  readonly tx: ReadTransaction;
+}
+
+export interface Need {
+  readonly feature: Feature;
+  /** The setting as users know it. `service ps` shows "SETTING is not available on 2 nodes: REMEDY". */
+  readonly setting: string;
+  readonly remedy: string;
+  applies(demand: Demand): boolean;
+}
+
+const upgrade = 'run this version of Skein there, or exclude such nodes with a constraint';
+
+export const needs: readonly Need[] = [
+  {
+    feature: 'broadcast',
+    setting: 'a network with skein.broadcast',
+    remedy: upgrade,
+    applies: ({ networks }) => networks.some(({ spec }) => spec?.annotations?.labels['skein.broadcast'] === 'true'),
+  },
+];
+
+/** @returns whether the node has the feature, or the task does not need it. */
+export function meetsNeed(tx: ReadTransaction, task: Task, node: Node, need: Need): boolean {
+  return hasFeature(node, need.feature) || !need.applies(demandOf(tx, task));
+}
+
+/** @returns the first need of the task that the node does not meet. */
+export function unmetNeed(tx: ReadTransaction, task: Task, node: Node): Need | undefined {
+  return needs.find((need) => !meetsNeed(tx, task, node, need));
+}
+
+function demandOf(tx: ReadTransaction, task: Task): Demand {
+  const annotations = tx.get('service', task.serviceId)?.spec?.annotations ?? task.serviceAnnotations;
+  const networks = task.networks.flatMap(({ network }) => (network ? (tx.get('network', network.id) ?? network) : []));
+  return { task, labels: annotations?.labels ?? {}, networks, tx };
+}
