@@ -4,6 +4,7 @@
  */
 
 export { type Clock, delay, longestTimeoutMs, systemClock, type Timer, unlessAborted } from './clock.ts';
+export { closest, didYouMean } from './closest.ts';
 export { descriptorLimit } from './descriptor-limit.ts';
 export { parseDuration } from './duration.ts';
 export { type ErrorCode, errorText, RpcError, SkeinError } from './errors.ts';

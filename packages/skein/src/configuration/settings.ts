@@ -1,8 +1,7 @@
 /** Combines configuration file, flags and defaults. */
 import { readFileSync } from 'node:fs';
-import { decodeText, errorText, SkeinError } from '../common/index.ts';
+import { decodeText, didYouMean, errorText, SkeinError } from '../common/index.ts';
 import { checked } from './checked.ts';
-import { closest } from './closest.ts';
 import { dockerKeys } from './docker-keys.ts';
 import { flagValues, type GivenFlags } from './flags.ts';
 import { type Key, keys, type Settings } from './keys.ts';
@@ -69,15 +68,10 @@ function fileValues(path: string, isRequired: boolean): Map<string, unknown> {
     if (key) values.set(name, checked(key.schema, value, fail));
     else if (other?.state === 'harmless') checked(other.schema, value, fail);
     else if (other) throw fileError(path, `${name} is not supported: ${other.note}`);
-    else unknown.push(`${name}${suggestion(name)}`);
+    else unknown.push(`${name}${didYouMean(name, supported.keys())}`);
   }
   if (unknown.length === 0) return values;
   throw fileError(path, `the following directives don't match any configuration option: ${unknown.join(', ')}`);
-}
-
-function suggestion(name: string): string {
-  const found = closest(name, supported.keys());
-  return found === undefined ? '' : ` (did you mean "${found}"?)`;
 }
 
 /** @returns the file's members, with those of `proxies` beside the others. */

@@ -25,3 +25,9 @@ function distance(left: string, right: string): number {
   }
   return row.at(-1) ?? 0;
 }
+
+/** @returns ` (did you mean "…"?)` for the end of an error message, or '' if no candidate is similar. */
+export function didYouMean(word: string, candidates: Iterable<string>): string {
+  const found = closest(word, candidates);
+  return found === undefined ? '' : ` (did you mean "${found}"?)`;
+}
