@@ -1,12 +1,5 @@
 /** `Status` of GET /networks/{id}: how many addresses of each subnet are used and free. */
-import {
-  contains,
-  familyOf,
-  lastAddress,
-  parseAddress,
-  parseSubnet,
-  type Subnet,
-} from '../../swarm/manager/allocator/subnet.ts';
+import { contains, familyOf, lastAddress, parseAddress, parseSubnet, type Subnet } from '../../common/subnet.ts';
 import type { JsonObject } from '../json.ts';
 import type { Engine } from '../types.ts';
 import type { NetworkView } from './network.ts';

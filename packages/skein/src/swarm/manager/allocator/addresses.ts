@@ -1,8 +1,3 @@
-import type { Network, NetworkAttachment } from '../../gen/objects_pb.js';
-import type { ReadTransaction } from '../../store/index.ts';
-import { isAlive } from '../tasks.ts';
-import { networkName } from './networks.ts';
-import { addressSpace, type Quarantine } from './quarantine.ts';
 import {
   type Address,
   contains,
@@ -16,7 +11,12 @@ import {
   parseAddress,
   parseSubnet,
   type Subnet,
-} from './subnet.ts';
+} from '../../../common/subnet.ts';
+import type { Network, NetworkAttachment } from '../../gen/objects_pb.js';
+import type { ReadTransaction } from '../../store/index.ts';
+import { isAlive } from '../tasks.ts';
+import { networkName } from './networks.ts';
+import { addressSpace, type Quarantine } from './quarantine.ts';
 
 /** Kinds of objects that hold addresses, as named in the error for a full network. */
 const holders = ['gateway', 'reserved address', 'virtual IP', 'task', "node's load balancer"] as const;

@@ -1,7 +1,7 @@
+import { parseAddress } from '../../../common/subnet.ts';
 import type { Network } from '../../gen/objects_pb.js';
 import type { ReadTransaction } from '../../store/index.ts';
 import { isAddressOf } from './networks.ts';
-import { parseAddress } from './subnet.ts';
 
 /**
  * @returns why a container cannot have an address for as long as the network is used as it is, '' if it may get it. Tasks

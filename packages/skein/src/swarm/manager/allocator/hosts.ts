@@ -1,7 +1,8 @@
 /** Derives the subnets that overlay networks must avoid, and their MTU, from the hosts' own networks. */
+
+import { parseSubnet, type Subnet } from '../../../common/subnet.ts';
 import type { HostNetwork } from '../../gen/types_pb.js';
 import type { ReadTransaction } from '../../store/index.ts';
-import { parseSubnet, type Subnet } from './subnet.ts';
 
 /** Option of a network with the MTU between the hosts (libnetwork netlabel). Nodes subtract the tunnel's headers. */
 export const mtuOption = 'com.docker.network.driver.mtu';

@@ -5,6 +5,7 @@
  * (quarantine.ts).
  */
 
+export { contains, formatSubnet, overlaps, parseAddress, parseSubnet } from '../../../common/subnet.ts';
 export { AddressBook } from './addresses.ts';
 export { Allocator } from './allocator.ts';
 export { allocateNodeFor, attachedNetworks, overlayNetworks } from './attachments.ts';
@@ -25,5 +26,4 @@ export { checkAddressPools, defaultAddressPools, defaultSubnetSize } from './poo
 export { isIngressPort, publishesThroughIngress } from './ports.ts';
 export { Quarantine, quarantineMs } from './quarantine.ts';
 export { attachmentConfigs, virtualIpLabel, wantedVirtualIps } from './services.ts';
-export { contains, formatSubnet, overlaps, parseAddress, parseSubnet } from './subnet.ts';
 export { vxlanIdsOption } from './vxlan.ts';

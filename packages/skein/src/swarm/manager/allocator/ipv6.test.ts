@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { clone, create } from '@bufbuild/protobuf';
+import { formatSubnet } from '../../../common/subnet.ts';
 import { NetworkSchema } from '../../gen/objects_pb.js';
 import { type NetworkSpec, NetworkSpecSchema } from '../../gen/specs_pb.js';
 import { IPAMConfig_AddressFamily, IPAMConfigSchema, TaskState } from '../../gen/types_pb.js';
@@ -8,7 +9,6 @@ import { serviceSpec, TestCluster } from '../testing/cluster.ts';
 import { AddressBook } from './addresses.ts';
 import { allocateNetwork } from './networks.ts';
 import { Quarantine, quarantineMs } from './quarantine.ts';
-import { formatSubnet } from './subnet.ts';
 import { uniqueLocalSubnet } from './unique-local.ts';
 import { vxlanIdsOption } from './vxlan.ts';
 

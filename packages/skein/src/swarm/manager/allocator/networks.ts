@@ -1,5 +1,16 @@
 import { clone, create } from '@bufbuild/protobuf';
 import { RpcError } from '../../../common/index.ts';
+import {
+  contains,
+  type Family,
+  familyOf,
+  formatAddress,
+  formatSubnet,
+  overlaps,
+  parseAddress,
+  parseSubnet,
+  type Subnet,
+} from '../../../common/subnet.ts';
 import type { Cluster, Network, NetworkAttachment } from '../../gen/objects_pb.js';
 import {
   DriverSchema,
@@ -14,17 +25,6 @@ import { isAlive } from '../tasks.ts';
 import { type HostSubnet, hostSubnets, type LocalRoute, mtuOption, underlayMtu } from './hosts.ts';
 import { addressPools, firstFreeSubnet } from './pools.ts';
 import { ipv6SubnetSpace, type Quarantine, subnetSpace, vxlanSpace } from './quarantine.ts';
-import {
-  contains,
-  type Family,
-  familyOf,
-  formatAddress,
-  formatSubnet,
-  overlaps,
-  parseAddress,
-  parseSubnet,
-  type Subnet,
-} from './subnet.ts';
 import { uniqueLocalSubnet } from './unique-local.ts';
 import { parseVxlanIds, vxlanIdsOption } from './vxlan.ts';
 

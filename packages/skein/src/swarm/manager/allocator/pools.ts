@@ -1,5 +1,4 @@
 import { SkeinError } from '../../../common/index.ts';
-import type { Cluster } from '../../gen/objects_pb.js';
 import {
   type Address,
   contains,
@@ -11,7 +10,8 @@ import {
   parseSubnet,
   type Subnet,
   subnetAt,
-} from './subnet.ts';
+} from '../../../common/subnet.ts';
+import type { Cluster } from '../../gen/objects_pb.js';
 
 /** Default address pool (swarmkit api/defaults, libnetwork ipamutils). */
 export const defaultAddressPools: readonly string[] = ['10.0.0.0/8'];

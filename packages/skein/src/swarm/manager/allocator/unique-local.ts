@@ -3,7 +3,7 @@
  * the IDs of swarm and network.
  */
 import { uniqueLocalSubnets } from '../../../common/index.ts';
-import { overlaps, parseSubnet, type Subnet } from './subnet.ts';
+import { overlaps, parseSubnet, type Subnet } from '../../../common/subnet.ts';
 
 /**
  * @returns a free /64 for the network: the one derived from its ID, or the next free one. undefined if all are taken.

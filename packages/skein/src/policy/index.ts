@@ -1,0 +1,19 @@
+/**
+ * policy: the `skein.policy.*` labels, the rule set of a swarm, and the verdict for a connection (docs/policy.md).
+ * Its functions are pure, so that managers, nodes and the command line share them.
+ */
+
+export {
+  type Access,
+  accessOf,
+  commandFor,
+  decide,
+  decideEgress,
+  isInternet,
+  matchesName,
+  notInternet,
+} from './decide.ts';
+export { parsePorts } from './entries.ts';
+export { egressLabel, fromLabel, isPolicyLabel, modeLabel, readLabels, stackLabel } from './labels.ts';
+export { compileRules, noRules } from './rule-set.ts';
+export * from './types.ts';
