@@ -3,6 +3,7 @@ import { join } from 'node:path';
 import { type Clock, delay, errorText, type Logger } from '../../common/index.ts';
 import type { Node } from '../gen/objects_pb.js';
 import type { NodeIdentity } from '../identity/index.ts';
+import { readHandover } from './handover.ts';
 import { type KnownManager, KnownManagers } from './managers.ts';
 import { SessionKeeper } from './session-keeper.ts';
 import { SessionSettings } from './session-settings.ts';
@@ -79,6 +80,7 @@ export class Agent {
       logger,
       report: (taskId, status) => reporter.report(taskId, status),
       started: (task) => this.#keeper.session?.taskStarted(task),
+      handedOver: readHandover(options.stateDirectory, logger),
     });
     this.#settings = new SessionSettings({ executor, identity, managers, logger });
     this.#keeper = new SessionKeeper({

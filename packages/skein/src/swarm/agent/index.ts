@@ -3,5 +3,6 @@
  * and the record of both on disk. The executor behind `types.ts` owns containers and networks.
  */
 export { Agent, type AgentOptions, type AgentStatus } from './agent.ts';
+export { removeHandover, writeHandover } from './handover.ts';
 export type { KnownManager } from './managers.ts';
 export * from './types.ts';

@@ -40,6 +40,7 @@ function setUp(t: { after(action: () => unknown): void }, path?: string) {
       reports.push(`${TaskState[state]} ${err}`);
     },
     started: () => {},
+    handedOver: new Set(['moved', 'moved-ended']),
   });
   t.after(async () => {
     await worker.close();
@@ -214,4 +215,18 @@ test('all statuses are reported again on demand', async (t) => {
   reported.clear();
   worker.reportAll();
   assert.deepEqual(reported.get('t1'), ['RUNNING']);
+});
+
+test('a running task of the former engine starts again once, and other running tasks do not', async (t) => {
+  const { worker, executor } = setUp(t);
+  const states = { moved: TaskState.RUNNING, 'moved-ended': TaskState.COMPLETE, other: TaskState.RUNNING };
+  const changes = Object.entries(states).map(([id, state]) =>
+    change(create(TaskSchema, { id, desiredState: TaskState.RUNNING, status: { state } })),
+  );
+  for (const _session of [1, 2]) {
+    worker.assign(changes);
+    await settle();
+  }
+  const calls = Object.keys(states).map((id) => executor.controllers.get(id)?.calls);
+  assert.deepEqual(calls, [['prepare', 'start', 'wait'], [], ['wait']]);
 });

@@ -20,6 +20,8 @@ export interface WorkerOptions {
   readonly report: (taskId: string, status: TaskStatus) => void;
   /** This host started to manage a task. */
   readonly started: (manager: TaskManager) => void;
+  /** IDs of tasks whose containers stopped with this host's former engine. */
+  readonly handedOver?: ReadonlySet<string>;
 }
 
 /**
@@ -131,7 +133,15 @@ export class Worker implements Dependencies {
     }
   }
 
-  #assignTask(task: Task): void {
+  /** A task of the former engine begins again. The manager ignores the states below the one that it knows. */
+  #rewound(task: Task): Task {
+    const isAlive = task.desiredState < TaskState.SHUTDOWN && (task.status?.state ?? 0) <= TaskState.RUNNING;
+    if (!isAlive || !this.#options.handedOver?.has(task.id)) return task;
+    return Object.assign(clone(TaskSchema, task), { status: create(TaskStatusSchema, { state: TaskState.ASSIGNED }) });
+  }
+
+  #assignTask(assigned: Task): void {
+    const task = this.#rewound(assigned);
     const manager = this.#managers.get(task.id);
     const pending = this.#removals.get(task.id);
     if (manager === undefined && pending !== undefined) {
