@@ -3,6 +3,8 @@ import { dockerKeys } from './docker-keys.ts';
 import { type Key, keys, type Settings } from './keys.ts';
 import { readConfigFile } from './settings.ts';
 
+type Values = Readonly<Record<string, unknown>>;
+
 const proxies = ['http-proxy', 'https-proxy', 'no-proxy'];
 /** Keys whose values belong to dockerd, which may run beside Skein. */
 const ofDockerd: Readonly<Record<string, string>> = {
@@ -14,9 +16,15 @@ const ofDockerd: Readonly<Record<string, string>> = {
 
 /** @returns the text of Skein's file, and a line for each key that was left out or changed. @throws SkeinError. */
 export function importDockerConfiguration(path: string): { text: string; notes: string[] } {
+  const { kept, notes } = convertDockerSettings(readConfigFile(path, true));
+  return { text: configurationText(kept), notes };
+}
+
+/** @returns the values that Skein uses, and a line `key: remark` for each key that was left out or changed. */
+export function convertDockerSettings(values: Values): { kept: Record<string, unknown>; notes: string[] } {
   const notes: string[] = [];
   const kept: Record<string, unknown> = {};
-  for (const [name, value] of Object.entries(readConfigFile(path, true))) {
+  for (const [name, value] of Object.entries(values)) {
     const note = noteOf(name, value);
     if (note === undefined) kept[name] = name === 'hosts' ? ownHosts(value, notes) : value;
     else notes.push(`${name}: ${note}`);
@@ -27,10 +35,15 @@ export function importDockerConfiguration(path: string): { text: string; notes: 
     delete kept['default-runtime'];
     notes.push('default-runtime: left out, because runtimes does not define it any more');
   }
+  return { kept, notes };
+}
+
+/** @returns the text of a configuration file. */
+export function configurationText(kept: Values): string {
   const nested = Object.entries(kept).filter(([name]) => proxies.includes(name));
   const plain = Object.entries(kept).filter(([name]) => !proxies.includes(name));
   const result = { ...Object.fromEntries(plain), ...(nested.length > 0 && { proxies: Object.fromEntries(nested) }) };
-  return { text: `${JSON.stringify(result, undefined, 2)}\n`, notes };
+  return `${JSON.stringify(result, undefined, 2)}\n`;
 }
 
 /** @returns why a key is left out; undefined if Skein uses it. */

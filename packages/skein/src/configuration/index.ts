@@ -4,7 +4,14 @@
  * `keys.ts` lists what Skein supports, `docker-keys.ts` what else dockerd has. The help of `skein daemon`, the tables of
  * docs/configuration.md and all checks come from these lists.
  */
+export { commandLineValues } from './command-line.ts';
 export { daemonFlags } from './flags.ts';
-export { importDockerConfiguration } from './import.ts';
+export { configurationText, convertDockerSettings, importDockerConfiguration } from './import.ts';
 export type { AddressPool, DockerUlimit, Settings } from './keys.ts';
-export { type ConfigurationSource, defaultConfigFile, readSettings, reloadSettings } from './settings.ts';
+export {
+  type ConfigurationSource,
+  defaultConfigFile,
+  readConfigFile,
+  readSettings,
+  reloadSettings,
+} from './settings.ts';

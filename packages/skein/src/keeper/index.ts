@@ -5,6 +5,6 @@
  * the daemon's end. Then it becomes `skein keeper` (stand-in.ts), answers the containers' lookups and logs their output. Each
  * daemon replaces the keeper that it finds. The keeper owns `<exec-root>/keeper`.
  */
-export { keeperFiles } from './files.ts';
+export { keeperFiles, ownCommand } from './files.ts';
 export { Keeper } from './keeper.ts';
 export { renewSocketMounts } from './mounts.ts';

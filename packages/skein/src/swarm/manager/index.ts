@@ -7,6 +7,7 @@ export { leaderTimeoutMs, noLeader } from '../replication/index.ts';
 export { NotLeader } from '../store/index.ts';
 export { defaultAddressPools } from './allocator/index.ts';
 export { checkedAuthority } from './ca/index.ts';
+export { checkNetworkSettings, checkServiceSpec } from './control/index.ts';
 export { isNotPromoted, joinMetadata, managerPlugins } from './group/index.ts';
 export type { LocalRoute } from './loops.ts';
 export { Manager, type ManagerOptions, type NewClusterOptions } from './manager.ts';

@@ -73,6 +73,14 @@ function checkNetworkSpec(tx: ReadTransaction, spec: NetworkSpec): void {
       `label ${predefinedLabel} is for internally created predefined networks and cannot be applied by users`,
     );
   if (tx.findByName('network', name)) throw new SkeinError('AlreadyExists', `network with name ${name} already exists`);
+  checkNetworkSettings(spec);
+  const ingress = spec.ingress ? findIngress(tx) : undefined;
+  if (ingress) throw new RpcError('AlreadyExists', `ingress network (${ingress.id}) is already present`);
+}
+
+/** Checks a network spec without looking at other objects. @throws SkeinError */
+export function checkNetworkSettings(spec: NetworkSpec): void {
+  const name = spec.annotations?.name;
   checkDriver(spec);
   checkNetworkOptions(spec);
   if (spec.ipv6Enabled && spec.ingress)
@@ -83,8 +91,6 @@ function checkNetworkSpec(tx: ReadTransaction, spec: NetworkSpec): void {
     checkAddresses(config);
     checkReserved(config);
   }
-  const ingress = spec.ingress ? findIngress(tx) : undefined;
-  if (ingress) throw new RpcError('AlreadyExists', `ingress network (${ingress.id}) is already present`);
 }
 
 function checkDriver(spec: NetworkSpec): void {
