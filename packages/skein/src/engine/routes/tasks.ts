@@ -1,9 +1,8 @@
 /** Lists and inspects tasks. */
-import { create, equals } from '@bufbuild/protobuf';
 import type { Filters } from '../../container/types.ts';
-import type { Service, Task } from '../../swarm/gen/objects_pb.js';
-import { EndpointSpecSchema, TaskSpecSchema } from '../../swarm/gen/specs_pb.js';
+import type { Task } from '../../swarm/gen/objects_pb.js';
 import { NodeStatus_State } from '../../swarm/gen/types_pb.js';
+import { isOutdated } from '../../swarm/manager/tasks.ts';
 import type { Control } from '../../swarm/manager/types.ts';
 import { task, taskStates } from '../convert/task.ts';
 import { unclassified } from '../errors.ts';
@@ -54,8 +53,7 @@ function taskMatches(transaction: ReadTransaction, each: Task, filters: Filters)
     matches(filters, 'desired-state', (value) => taskStates[value] === each.desiredState) &&
     // A task has no labels of its own, so its service's labels count.
     matchesLabels(filters, each.serviceAnnotations?.labels ?? {}) &&
-    (upToDate !== true ||
-      (isUpToDate(transaction.get('service', each.serviceId), each) && !isOnDownNode(transaction, each)))
+    (upToDate !== true || (isUpToDate(transaction, each) && !isOnDownNode(transaction, each)))
   );
 }
 
@@ -70,14 +68,7 @@ function isOnDownNode(transaction: ReadTransaction, { nodeId }: Task): boolean {
   return transaction.get('node', nodeId)?.status?.state === NodeStatus_State.DOWN;
 }
 
-/** @returns whether the task matches the service's current spec (swarmkit orchestrator: IsTaskDirty). */
-function isUpToDate(service: Service | undefined, { spec, specVersion, endpoint }: Task): boolean {
-  if (service === undefined) return false;
-  if (specVersion !== undefined && specVersion.index === service.specVersion?.index) return true;
-  const wanted = service.spec?.task;
-  if (wanted === undefined || spec === undefined || !equals(TaskSpecSchema, wanted, spec)) return false;
-  const wantedEndpoint = service.spec?.endpoint ?? create(EndpointSpecSchema);
-  return (
-    endpoint === undefined || equals(EndpointSpecSchema, wantedEndpoint, endpoint.spec ?? create(EndpointSpecSchema))
-  );
+function isUpToDate(transaction: ReadTransaction, each: Task): boolean {
+  const service = transaction.get('service', each.serviceId);
+  return service !== undefined && !isOutdated(transaction, service, each);
 }

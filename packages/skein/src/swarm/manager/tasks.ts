@@ -11,6 +11,7 @@ import {
 } from '../gen/specs_pb.js';
 import { NodeStatus_State, PlacementSchema, TaskState } from '../gen/types_pb.js';
 import type { ReadTransaction, WriteTransaction } from '../store/index.ts';
+import { comparableSpec } from './comparable-spec.ts';
 import { parseConstraints, satisfiesConstraints } from './constraints.ts';
 
 export function stateOf(task: Task): TaskState {
@@ -141,7 +142,7 @@ export function hasSameSpec(a: Task, b: Task): boolean {
 }
 
 function withoutPlacement({ spec }: Task): TaskSpec {
-  const copy = clone(TaskSpecSchema, spec ?? create(TaskSpecSchema));
+  const copy = comparableSpec(spec);
   copy.placement = undefined;
   if (copy.runtime.case === 'container') copy.runtime.value.pullOptions = undefined;
   return copy;
@@ -154,8 +155,8 @@ function withoutPlacement({ spec }: Task): TaskSpec {
  */
 export function isOutdated(tx: ReadTransaction, service: Service, task: Task): boolean {
   if ((task.specVersion?.index ?? 0n) === (service.specVersion?.index ?? 0n)) return false;
-  const wanted = clone(TaskSpecSchema, service.spec?.task ?? create(TaskSpecSchema));
-  const actual = clone(TaskSpecSchema, task.spec ?? create(TaskSpecSchema));
+  const wanted = comparableSpec(service.spec?.task);
+  const actual = comparableSpec(task.spec);
   const node = tx.get('node', task.nodeId);
   if (node && satisfiesPlacement(node, wanted)) {
     wanted.placement = create(PlacementSchema);
