@@ -29,6 +29,11 @@ export const addressFilter: Filter = {
   explain: (count) => `no address left for the load balancer of ${nodes(count)}`,
 };
 
+export const hostPortFilter: Filter = {
+  passes: (task, load) => hostPortsOf(task).every((port) => !load.hostPorts.has(port)),
+  explain: (count) => `host-mode port already in use on ${nodes(count)}`,
+};
+
 /** The filters in the order in which they apply (swarmkit manager/scheduler/{pipeline,filter}.go). */
 export const filters: readonly Filter[] = [
   {
@@ -52,14 +57,12 @@ export const filters: readonly Filter[] = [
       explain: (count) => `${need.setting} is not available on ${nodes(count)}: ${need.remedy}`,
     }),
   ),
-  {
-    passes: (task, load) => hostPortsOf(task).every((port) => !load.hostPorts.has(port)),
-    explain: (count) => `host-mode port already in use on ${nodes(count)}`,
-  },
+  hostPortFilter,
   {
     passes: (task, load) => {
       const limit = task.spec?.placement?.maxReplicas ?? 0n;
-      return limit === 0n || BigInt(load.tasksOf(task.serviceId)) < limit;
+      // Differs from swarmkit, where a start-first update of a service that fills its nodes never begins.
+      return limit === 0n || BigInt(load.tasksOf(task.serviceId) - load.tasksInSlotOf(task)) < limit;
     },
     explain: () => 'max replicas per node limit exceed',
   },

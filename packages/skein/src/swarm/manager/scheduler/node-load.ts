@@ -16,6 +16,7 @@ export class NodeLoad {
   readonly generic = new Map<string, bigint>();
   readonly hostPorts = new Set<string>();
   readonly #byService = new Map<string, number>();
+  readonly #bySlot = new Map<string, number>();
   readonly #failures = new Map<string, number>();
   total = 0;
 
@@ -32,6 +33,11 @@ export class NodeLoad {
     return this.#byService.get(serviceId) ?? 0;
   }
 
+  /** @returns the number of wanted tasks on the node that have this task's slot. */
+  tasksInSlotOf({ serviceId, slot }: Task): number {
+    return this.#bySlot.get(`${serviceId}.${slot}`) ?? 0;
+  }
+
   recentFailures(serviceId: string): number {
     return this.#failures.get(serviceId) ?? 0;
   }
@@ -46,6 +52,7 @@ export class NodeLoad {
     for (const port of hostPortsOf(task)) this.hostPorts.add(port);
     if (!isWanted(task)) return;
     this.total++;
+    this.#bySlot.set(`${task.serviceId}.${task.slot}`, this.tasksInSlotOf(task) + 1);
     this.#byService.set(task.serviceId, this.tasksOf(task.serviceId) + 1);
   }
 

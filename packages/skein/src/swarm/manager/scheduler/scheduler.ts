@@ -5,10 +5,11 @@ import { TaskState } from '../../gen/types_pb.js';
 import type { StoreEvent, WriteTransaction } from '../../store/index.ts';
 import { AddressBook, allocateNodeFor, type Quarantine } from '../allocator/index.ts';
 import type { LoopContext, LoopTask } from '../loop.ts';
-import { isAlive, isWanted, setStatus, stateOf } from '../tasks.ts';
+import { isAlive, isWanted, setDesiredState, setStatus, stateOf } from '../tasks.ts';
 import { chooseNode } from './choose.ts';
 import { claimResources } from './generic-resources.ts';
 import { NodeLoad } from './node-load.ts';
+import { blockingPredecessor } from './predecessor.ts';
 
 /** Messages of an assigned task (swarmkit manager/scheduler). */
 const assignedMessage = 'scheduler assigned task to node';
@@ -55,8 +56,11 @@ export class Scheduler implements LoopTask {
       if (tx.isFull) return;
       const preassigned = loads.get(task.nodeId);
       if (task.nodeId !== '' && !preassigned) continue;
-      const choice = chooseNode(task, preassigned ? [preassigned] : [...loads.values()], context);
+      const candidates = preassigned ? [preassigned] : [...loads.values()];
+      const choice = chooseNode(task, candidates, context);
       if ('reason' in choice) {
+        const old = blockingPredecessor(task, candidates, context);
+        if (old) setDesiredState(tx, old.id, TaskState.SHUTDOWN);
         explain(tx, task, now, choice.reason);
         continue;
       }

@@ -190,8 +190,8 @@ function isWithinLimit(all: Snapshot, task: Task): void {
   const limit = task.spec?.placement?.maxReplicas ?? 0n;
   const beside = siblingsOn(all, task, task.nodeId).filter(({ spec }) => spec?.placement?.maxReplicas === limit).length;
   assert.ok(
-    limit === 0n || BigInt(beside) <= limit,
-    `${beside} tasks like ${task.id} on one node, the limit is ${limit}`,
+    limit === 0n || BigInt(beside) < limit,
+    `${beside + 1} tasks like ${task.id} on one node, the limit is ${limit}`,
   );
 }
 
@@ -236,9 +236,15 @@ function staysUnreachable(all: Snapshot, service: Service, task: Task, node: Nod
   return node.status?.message === 'host does not answer' || others.length === 0;
 }
 
+/** @returns the tasks of the service's other slots on a node. */
 function siblingsOn({ tasks }: Snapshot, task: Task, nodeId: string): Task[] {
   return tasks.filter(
-    (other) => other.serviceId === task.serviceId && other.nodeId === nodeId && isWanted(other) && isOnNode(other),
+    (other) =>
+      other.serviceId === task.serviceId &&
+      other.slot !== task.slot &&
+      other.nodeId === nodeId &&
+      isWanted(other) &&
+      isOnNode(other),
   );
 }
 

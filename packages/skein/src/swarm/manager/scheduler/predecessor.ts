@@ -1,0 +1,36 @@
+/** An update with `start-first` needs room for a new task beside the old one of its slot, its predecessor. */
+import type { Task } from '../../gen/objects_pb.js';
+import { TaskState, UpdateStatus_UpdateState as UpdateState } from '../../gen/types_pb.js';
+import { isAlive, isOutdated, isWanted, stateOf } from '../tasks.ts';
+import { type FilterContext, filters, hostPortFilter } from './filters.ts';
+import { hostPortsOf, type NodeLoad } from './node-load.ts';
+
+/**
+ * Call it for a task that no node can take.
+ * @returns its predecessor, if only that one's host ports are in the way. Unless it stops first, the update never ends.
+ */
+export function blockingPredecessor(
+  task: Task,
+  candidates: readonly NodeLoad[],
+  context: FilterContext,
+): Task | undefined {
+  const { tx } = context;
+  const service = tx.get('service', task.serviceId);
+  const state = service?.updateStatus?.state;
+  if (!service || (state !== UpdateState.UPDATING && state !== UpdateState.ROLLBACK_STARTED)) return undefined;
+  if (hostPortsOf(task).length === 0 || isOutdated(tx, service, task)) return undefined;
+  const placed = tx
+    .tasksByService(service.id)
+    .filter((other) => isAlive(other) && stateOf(other) >= TaskState.ASSIGNED)
+    .filter((other) => candidates.some(({ node }) => node.id === other.nodeId));
+  // A task that stops, or is about to be replaced, frees a node soon.
+  if (!placed.every(isWanted) || new Set(placed.map(({ slot }) => slot)).size < placed.length) return undefined;
+  const old = placed.find((other) => other.slot === task.slot && isOutdated(tx, service, other));
+  const load = candidates.find(({ node }) => node.id === old?.nodeId);
+  if (!old || !load) return undefined;
+  const freed = hostPortsOf(old);
+  const fits =
+    hostPortsOf(task).every((port) => freed.includes(port) || !load.hostPorts.has(port)) &&
+    filters.every((filter) => filter === hostPortFilter || filter.passes(task, load, context));
+  return fits ? old : undefined;
+}
