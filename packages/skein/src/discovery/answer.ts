@@ -10,7 +10,7 @@ import {
   recordType,
   responseCode,
 } from './message.ts';
-import type { NameTable, SearchedNetwork } from './names.ts';
+import type { Names, SearchedNetwork } from './names.ts';
 import type { Resolver } from './types.ts';
 
 /**
@@ -31,7 +31,7 @@ const ownTypes: readonly number[] = [recordType.A, recordType.AAAA, recordType.M
  */
 export function answerQuestion(
   question: Question,
-  table: NameTable,
+  table: Names,
   networks: readonly SearchedNetwork[],
   shuffle: <T>(items: readonly T[]) => readonly T[] = shuffled,
   links?: Resolver['links'],
@@ -44,7 +44,7 @@ export function answerQuestion(
 
 function findAnswers(
   question: Question,
-  table: NameTable,
+  table: Names,
   networks: readonly SearchedNetwork[],
   links: Resolver['links'],
 ): readonly Answer[] | undefined {

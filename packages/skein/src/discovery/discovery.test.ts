@@ -642,6 +642,35 @@ test('names spread to other hosts by gossip, and disappear with their records', 
   await within(async () => (await right.ask('A', 'test')).rcode === 'SERVFAIL');
 });
 
+test('tasks that are not healthy yet find each other, and clients of their service do not find them', async () => {
+  await using left = new Names('starting-left');
+  await using right = new Names('starting-right');
+  await using one = new NetworkDB({ bindAddress: '127.0.0.1', port: 0 });
+  await using two = new NetworkDB({ bindAddress: '127.0.0.1', port: 0 });
+  await one.start();
+  await two.start();
+  await two.bootstrap([`127.0.0.1:${one.address.port}`]);
+  await Promise.all([one.joinNetwork(network.id), two.joinNetwork(network.id)]);
+  left.discovery.announce('c3', [endpoint(3, { aliases: ['db'], taskAliases: ['m3', 'db'] })]);
+  left.discovery.joinCluster(one);
+  right.discovery.joinCluster(two);
+  await right.discovery.attach(right.resolver());
+  const found = async (name: string): Promise<string> => data(await right.ask('A', name)).join();
+  await within(async () => (await found('m3')) === '10.0.1.3');
+  for (const name of ['test', 'db', 'tasks.test']) assert.equal(await found(name), '', name);
+  assert.deepEqual([...two.entries(endpointTable, network.id)], [], 'no balancer learns of the task');
+
+  right.discovery.publish(endpoint(5, { taskAliases: ['m3'] }));
+  assert.equal(await found('m3'), '10.0.1.5', 'a healthy task with the same name comes first');
+  right.discovery.announce('c1', [endpoint(4, { serviceId: 'other', serviceName: 'other' })]);
+  assert.deepEqual([await found('db'), await found('tasks.test')], ['10.0.1.3', '10.0.1.5']);
+  right.discovery.announce('c1', [endpoint(4)]);
+  assert.deepEqual([await found('test'), await found('tasks.test')], ['10.0.1.5', '10.0.1.3,10.0.1.4,10.0.1.5']);
+
+  left.discovery.announce('c3', []);
+  await within(async () => (await found('test.3.task3')) === '');
+});
+
 test('names of another host stay while its daemon is down or restarts', async () => {
   await using here = new Names('peer-restarts', { rememberMs: 300 });
   let tell: WatchHandler = () => assert.fail('not watched');

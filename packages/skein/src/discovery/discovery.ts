@@ -13,6 +13,7 @@ import { resolveQuery } from './resolve.ts';
 import { connectionSlots, DnsServer, type Handler } from './server.ts';
 import { ServerList } from './server-list.ts';
 import { loadPortProgram } from './server-port.ts';
+import { StartingNames } from './starting.ts';
 import type { Discovery, DiscoveryReport, PublishedEndpoint, Resolver } from './types.ts';
 
 export interface DiscoveryOptions {
@@ -62,6 +63,7 @@ class NameService implements Discovery {
   readonly #portProgram: BpfProgram | undefined;
   readonly #tables: TableKeeper;
   readonly #names = new NameTable();
+  readonly #starting: StartingNames;
   readonly #history = new QueryHistory();
   /** By container ID. BOUNDED by the containers of this host. */
   readonly #attachments = new Map<string, Attachment>();
@@ -86,6 +88,7 @@ class NameService implements Discovery {
   constructor(options: DiscoveryOptions) {
     const { logger, hostNamespace, forwardTimeoutMs, auditIntervalMs, namesFile, serversFile } = options;
     this.#logger = logger;
+    this.#starting = new StartingNames(logger);
     this.#ownsHost = hostNamespace === undefined;
     this.#host = hostNamespace ?? NetworkNamespace.current();
     this.#forwarder = new Forwarder(forwardTimeoutMs);
@@ -107,6 +110,7 @@ class NameService implements Discovery {
     if (this.#gossip?.db === gossip) return;
     this.#gossip?.unwatch();
     for (const endpointId of this.#foreign.keys()) this.#forgetSoon(endpointId);
+    this.#starting.joinCluster(gossip);
     this.#gossip = { db: gossip, unwatch: () => undefined };
     this.#gossip.unwatch = gossip.watch(endpointTable, undefined, (change) => this.#take(change, gossip.nodeName));
     for (const { endpoint, isDisabled } of this.#own.values()) {
@@ -121,6 +125,7 @@ class NameService implements Discovery {
   leaveCluster(): void {
     for (const { endpoint } of this.#own.values()) this.#erase(endpoint);
     this.#forgetOthers();
+    this.#starting.leaveCluster();
     this.#gossip = undefined;
   }
 
@@ -170,6 +175,10 @@ class NameService implements Discovery {
     this.#put(endpoint, false);
   }
 
+  announce(containerId: string, endpoints: readonly PublishedEndpoint[]): void {
+    this.#starting.announce(containerId, endpoints);
+  }
+
   disable(endpointId: string): void {
     const own = this.#own.get(endpointId);
     if (own !== undefined && !own.isDisabled) this.#put(own.endpoint, true);
@@ -196,6 +205,7 @@ class NameService implements Discovery {
   async [Symbol.asyncDispose](): Promise<void> {
     this.#gossip?.unwatch();
     this.#gossip = undefined;
+    this.#starting.leaveCluster();
     for (const timer of this.#unconfirmed.values()) clearTimeout(timer);
     this.#remembered?.[Symbol.dispose]();
     this.#tables[Symbol.dispose]();
@@ -298,7 +308,8 @@ class NameService implements Discovery {
   }
 
   #handle(containerId: string, ...query: Parameters<Handler>): ReturnType<Handler> {
-    const sources = { names: this.#names, host: this.#host, forwarder: this.#forwarder, history: this.#history };
+    const names = this.#starting.seenBy(containerId, this.#names);
+    const sources = { names, host: this.#host, forwarder: this.#forwarder, history: this.#history };
     return resolveQuery(sources, containerId, this.#attachments.get(containerId), ...query);
   }
 

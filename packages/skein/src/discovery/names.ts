@@ -118,6 +118,9 @@ class NetworkNames {
   }
 }
 
+/** Looks up names and addresses. */
+export type Names = Pick<NameTable, 'addresses' | 'nameOf'>;
+
 export class NameTable {
   /** BOUNDED by the networks that exist on this host. */
   readonly #networks = new Map<string, NetworkNames>();

@@ -4,7 +4,7 @@ import { answerQuestion, asksForAddress } from './answer.ts';
 import { resolverAddress } from './files.ts';
 import type { Forwarder, ForwardResult, Transport, Upstream } from './forwarder.ts';
 import { type Query, type Question, responseCode, responseCodeOf } from './message.ts';
-import type { NameTable } from './names.ts';
+import type { Names } from './names.ts';
 import type { QueryHistory } from './query-history.ts';
 import type { Outcome } from './server.ts';
 import type { QueryResult, Resolver } from './types.ts';
@@ -13,7 +13,7 @@ const domainPort = 53;
 
 /** Shared by all containers of a host. */
 export interface Sources {
-  readonly names: NameTable;
+  readonly names: Names;
   /** The namespace from which the host's DNS servers are asked. */
   readonly host: NetworkNamespace;
   readonly forwarder: Forwarder;

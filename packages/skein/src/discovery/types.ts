@@ -104,6 +104,8 @@ export interface Discovery extends AsyncDisposable {
    * the overlay driver does when it creates the sandbox.
    */
   publish(endpoint: PublishedEndpoint): void;
+  /** Sets the endpoints of a task that is not healthy yet; none when that is over. They get names, but no traffic of its service. */
+  announce(containerId: string, endpoints: readonly PublishedEndpoint[]): void;
   /** Disables the record, so that the endpoint gets no new traffic before it stops. */
   disable(endpointId: string): void;
   /** Deletes the record. */

@@ -40,6 +40,7 @@ function scene(
     },
     hostNetwork: () => ({ networkNamespace: '', ...files }),
     openPorts: nothing,
+    announce: () => undefined,
     publish: () => undefined,
     drain: nothing,
     down: async (id: string) => void sandboxes.delete(id),

@@ -50,6 +50,7 @@ export interface ControllerContext {
     | 'up'
     | 'hostNetwork'
     | 'openPorts'
+    | 'announce'
     | 'publish'
     | 'drain'
     | 'down'
@@ -120,6 +121,8 @@ export class ContainerController implements TaskController {
           this.#started.resolve();
         });
       }
+      if (this.#context.runtime.state(this.containerId).Health?.Status === 'starting')
+        this.#context.network.announce(this.containerId);
       await this.#untilHealthy(signal);
       this.#context.network.publish(this.containerId);
       this.#isPublished = true;

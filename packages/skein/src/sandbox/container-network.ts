@@ -161,6 +161,17 @@ export class ContainerNetwork implements Disposable {
     this.#ports.apply();
   }
 
+  /** Lets a task that is not healthy yet be found by its own names. Its service sends it no connections. */
+  announce(containerId: string): void {
+    const record = this.#records.get(containerId);
+    if (record === undefined) return;
+    const endpoints = this.#topology.endpoints(record).filter(({ isIngress }) => !isIngress);
+    this.#options.discovery.announce(
+      containerId,
+      endpoints.map((endpoint) => publishedEndpoint(record.spec, endpoint)),
+    );
+  }
+
   /** Announces the container's names and addresses, so that it gets connections. */
   publish(containerId: string): void {
     this.#published.add(containerId);
@@ -178,11 +189,13 @@ export class ContainerNetwork implements Disposable {
       const masqueradedSubnets = returnsToEntrance ? coveringSubnets(this.#topology.subnets(record)) : [];
       discovery.publish({ ...published, endpointIpv6, returnsToEntrance, masqueradedSubnets });
     }
+    discovery.announce(containerId, []);
   }
 
   /** Stops new connections to the container, and waits until other hosts know. */
   async drain(containerId: string, signal: AbortSignal): Promise<void> {
     this.#published.delete(containerId);
+    this.#options.discovery.announce(containerId, []);
     const record = this.#records.get(containerId);
     const endpoints = record ? this.#topology.endpoints(record) : [];
     for (const { id } of endpoints) this.#options.discovery.disable(id);
@@ -193,6 +206,7 @@ export class ContainerNetwork implements Disposable {
   async down(containerId: string): Promise<void> {
     const { host, namespaces, overlay, discovery, logger } = this.#options;
     this.#published.delete(containerId);
+    discovery.announce(containerId, []);
     const record = this.#records.get(containerId);
     const targets =
       record && record.ports.length > 0
