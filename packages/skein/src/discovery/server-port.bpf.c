@@ -5,24 +5,14 @@
  * While no daemon runs, the kernel would refuse queries, and lookups would fail at once. These refusals are dropped, so
  * clients send their query again until the next daemon answers.
  */
-#include <linux/bpf.h>
+#include "../common/bpf.h"
 
-typedef __u8 u8;
-typedef __u16 u16;
-typedef __u32 u32;
-typedef __u64 u64;
-
-#define SECTION(name) __attribute__((section(name), used))
 #define BIG_ENDIAN_16(value) __builtin_bswap16(value)
 #define BIG_ENDIAN_32(value) __builtin_bswap32(value)
 
-/* Verdicts, linux/pkt_cls.h: let the packet pass, or drop it. */
+/* TC_ACT_OK, linux/pkt_cls.h */
 #define PASS 0
-#define DROP 2
-/* linux/in.h */
-#define PROTOCOL_ICMP 1
-#define PROTOCOL_TCP 6
-#define PROTOCOL_UDP 17
+/* RFC 792 */
 #define DESTINATION_UNREACHABLE 3
 
 /* 127.0.0.11. server.ts has the same address and ports. */
@@ -30,7 +20,6 @@ typedef __u64 u64;
 #define DOMAIN_PORT BIG_ENDIAN_16(53)
 #define SERVER_PORT BIG_ENDIAN_16(61053)
 
-#define ETHERNET_SIZE 14
 #define FRAGMENT_OFFSET BIG_ENDIAN_16(0x1fff)
 #define RESET 0x04
 

@@ -2,14 +2,7 @@
  * Counts the marked packets that the kernel drops, by reason and place. Runs at the tracepoint kfree_skb during a trace.
  * The offsets of struct members differ between kernels: drops.ts reads them from BTF.
  */
-#include <linux/bpf.h>
-
-typedef __u8 u8;
-typedef __u16 u16;
-typedef __u32 u32;
-typedef __u64 u64;
-
-#define SECTION(name) __attribute__((section(name), used))
+#include "../../common/bpf.h"
 
 struct settings {
 	/* struct sk_buff */
@@ -30,15 +23,8 @@ struct drop {
 	u32 field;
 };
 
-struct map {
-	u32 type, key_size, value_size, max_entries, map_flags;
-};
 struct map settings SECTION("maps") = { BPF_MAP_TYPE_ARRAY, sizeof(u32), sizeof(struct settings), 1, 0 };
 struct map drops SECTION("maps") = { BPF_MAP_TYPE_HASH, sizeof(struct drop), sizeof(u32), 256, 0 };
-
-static void *(*lookup)(void *map, const void *key) = (void *)BPF_FUNC_map_lookup_elem;
-static long (*update)(void *map, const void *key, const void *value, u64 flags) = (void *)BPF_FUNC_map_update_elem;
-static long (*read_kernel)(void *to, u32 size, const void *from) = (void *)BPF_FUNC_probe_read_kernel;
 
 SECTION("raw_tracepoint") int skein_drops(struct bpf_raw_tracepoint_args *event)
 {

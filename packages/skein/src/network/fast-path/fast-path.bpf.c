@@ -8,33 +8,13 @@
  * their peers. So a veth pair, the gate, connects sandbox and host, but nothing is ever sent on it. The programs pass
  * unusual packets, and those without an entry in the maps, to the kernel. Addresses are in network order.
  */
-#include <linux/bpf.h>
+#include "../../common/bpf.h"
 
-typedef __u8 u8;
-typedef __u16 u16;
-typedef __u32 u32;
-typedef __u64 u64;
-
-#define SECTION(name) __attribute__((section(name), used))
-#define INLINE static inline __attribute__((always_inline))
-#define ntohs(value) __builtin_bswap16(value)
-#define htons(value) __builtin_bswap16(value)
-#define ntohl(value) __builtin_bswap32(value)
-#define htonl(value) __builtin_bswap32(value)
-
-/* enum tcx_action_base, linux/bpf.h since 6.6; TC_ACT_UNSPEC and TC_ACT_SHOT, linux/pkt_cls.h */
-#define NEXT -1
-#define DROP 2
 /* linux/socket.h */
 #define AF_INET 2
 /* linux/if_packet.h */
 #define PACKET_HOST 0
-/* linux/if_ether.h, linux/in.h */
-#define ETHERTYPE_IPV4 0x0800
-#define PROTOCOL_TCP 6
-#define PROTOCOL_UDP 17
-/* RFC 791: version 4 and a header of five words, without options; the flag MF and the fragment offset. RFC 3168: ECN. */
-#define VERSION_AND_LENGTH 0x45
+/* RFC 791: the flag MF and the fragment offset. RFC 3168: ECN. */
 #define FRAGMENT 0x3fff
 #define ECN_MASK 3
 #define ECN_CONGESTION 3
@@ -150,10 +130,6 @@ struct sandbox {
 	u32 mtu;
 };
 
-struct map {
-	u32 type, key_size, value_size, max_entries, map_flags;
-};
-
 /* Shared by all networks of the host. */
 struct map peers SECTION("maps") = {
 	BPF_MAP_TYPE_HASH, sizeof(struct address), sizeof(struct peer), 1 << 17, BPF_F_NO_PREALLOC
@@ -171,9 +147,7 @@ struct map residents SECTION("maps") = {
 };
 struct map sandbox SECTION("maps") = { BPF_MAP_TYPE_ARRAY, sizeof(u32), sizeof(struct sandbox), 1, 0 };
 
-static void *(*lookup)(void *map, const void *key) = (void *)BPF_FUNC_map_lookup_elem;
 static u32 (*random)(void) = (void *)BPF_FUNC_get_prandom_u32;
-static long (*load_bytes)(const void *packet, u32 offset, void *to, u32 length) = (void *)BPF_FUNC_skb_load_bytes;
 static long (*store_bytes)(struct __sk_buff *packet, u32 offset, const void *from, u32 length, u64 flags) =
 	(void *)BPF_FUNC_skb_store_bytes;
 static long (*pull_data)(struct __sk_buff *packet, u32 length) = (void *)BPF_FUNC_skb_pull_data;
@@ -192,15 +166,6 @@ INLINE void *head(struct __sk_buff *packet, u32 length)
 	if ((void *)(long)packet->data + length > (void *)(long)packet->data_end)
 		return 0;
 	return (void *)(long)packet->data;
-}
-
-INLINE int same_mac(const u8 *left, const u8 *right)
-{
-	u8 difference = 0;
-#pragma unroll
-	for (int byte = 0; byte < 6; byte++)
-		difference |= left[byte] ^ right[byte];
-	return difference == 0;
 }
 
 /* @returns whether the packet is unfragmented TCP or UDP without IP options. The kernel handles all others. */

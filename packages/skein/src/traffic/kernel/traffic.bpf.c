@@ -5,38 +5,12 @@
  * A packet is counted once, where it is sent. On docker_gwbridge, the other end is not counted anywhere, so packets in both
  * directions are. Addresses are in network order.
  */
-#include <linux/bpf.h>
+#include "../../common/bpf.h"
 
-typedef __u8 u8;
-typedef __u16 u16;
-typedef __u32 u32;
-typedef __u64 u64;
-
-#define SECTION(name) __attribute__((section(name), used))
-#define INLINE static inline __attribute__((always_inline))
-#define ntohs(value) __builtin_bswap16(value)
-#define htons(value) __builtin_bswap16(value)
-#define ntohl(value) __builtin_bswap32(value)
-
-/* enum tcx_action_base, linux/bpf.h since 6.6 */
-#define NEXT -1
-/* linux/if_ether.h, linux/in.h */
-#define ETHERTYPE_IPV4 0x0800
-#define PROTOCOL_TCP 6
-#define PROTOCOL_UDP 17
-/* RFC 791: version 4 and a header of five words, without options; the fragment offset. */
-#define VERSION_AND_LENGTH 0x45
+/* RFC 791: the fragment offset. */
 #define FRAGMENT_OFFSET 0x1fff
-#define ETHERNET_SIZE 14
-/* RFC 9293 */
-#define SYN 0x02
-#define RST 0x04
-#define ACK 0x10
 /* Subnets of a network that are told apart from the outside. */
 #define SUBNETS 8
-/* Ports of the doctor's probes (diagnosis/facts/probes.ts), which are not counted. */
-#define PROBED_PORT 9
-#define PROBING_PORT 61009
 /* include/net/tcp_states.h */
 #define TCP_SYN_SENT 2
 
@@ -88,9 +62,6 @@ struct network {
 	} subnets[SUBNETS];
 };
 
-struct map {
-	u32 type, key_size, value_size, max_entries, map_flags;
-};
 /* Shared by all networks of the host. */
 struct map pairs SECTION("maps") = {
 	BPF_MAP_TYPE_HASH, sizeof(struct pair), sizeof(struct count), 1 << 14, BPF_F_NO_PREALLOC
@@ -99,11 +70,6 @@ struct map pairs SECTION("maps") = {
 struct map rest SECTION("maps") = { BPF_MAP_TYPE_ARRAY, sizeof(u32), sizeof(struct count), 1, 0 };
 /* Per network. */
 struct map network SECTION("maps") = { BPF_MAP_TYPE_ARRAY, sizeof(u32), sizeof(struct network), 1, 0 };
-
-static void *(*lookup)(void *map, const void *key) = (void *)BPF_FUNC_map_lookup_elem;
-static long (*update)(void *map, const void *key, const void *value, u64 flags) = (void *)BPF_FUNC_map_update_elem;
-static long (*load_bytes)(const void *packet, u32 offset, void *to, u32 length) = (void *)BPF_FUNC_skb_load_bytes;
-static long (*read_kernel)(void *to, u32 size, const void *from) = (void *)BPF_FUNC_probe_read_kernel;
 
 /* Reads from the linear part of the packet, where senders put the headers. The helper costs as much as everything else. */
 INLINE int read_headers(struct __sk_buff *packet, struct headers *headers)
