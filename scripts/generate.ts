@@ -14,6 +14,7 @@ const modules: ReadonlyArray<readonly [string, string]> = [
   ['packages/gossip/proto', 'packages/gossip/src/networkdb/gen'],
   ['packages/skein/proto/swarmkit', 'packages/skein/src/swarm/gen'],
   ['packages/skein/proto/etcd', 'packages/skein/src/swarm/replication/gen'],
+  ['packages/skein/proto/raft', 'packages/skein/src/migration/swarm/gen'],
   ['packages/skein/proto/containerd', 'packages/skein/src/container/gen'],
   ['packages/skein/proto/overlay', 'packages/skein/src/network/gen'],
   ['packages/skein/proto/discovery', 'packages/skein/src/discovery/gen'],

@@ -4,7 +4,7 @@ import { type Clock, delay, errorText, type Logger } from '../../common/index.ts
 import type { Node } from '../gen/objects_pb.js';
 import type { NodeIdentity } from '../identity/index.ts';
 import { readHandover } from './handover.ts';
-import { type KnownManager, KnownManagers } from './managers.ts';
+import { type KnownManager, KnownManagers, knownManagersPath } from './managers.ts';
 import { SessionKeeper } from './session-keeper.ts';
 import { SessionSettings } from './session-settings.ts';
 import { StatusReporter } from './status-reporter.ts';
@@ -17,7 +17,6 @@ const leaveTimeoutMs = 30_000;
 /** How long closing waits for calls of the executor that are in progress. */
 const closeTimeoutMs = 10_000;
 const taskFile = 'tasks.db';
-const managersFile = 'managers.json';
 
 /** The manager on this host. Like dockerd, the node uses its local address: behind NAT the advertised one may not work. */
 export interface OwnManager {
@@ -101,7 +100,7 @@ export class Agent {
   static async start(options: AgentOptions): Promise<Agent> {
     await mkdir(options.stateDirectory, { recursive: true, mode: 0o700 });
     const managers = await KnownManagers.open(
-      join(options.stateDirectory, managersFile),
+      knownManagersPath(options.stateDirectory),
       options.managers,
       options.logger,
     );

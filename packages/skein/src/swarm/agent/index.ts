@@ -4,5 +4,5 @@
  */
 export { Agent, type AgentOptions, type AgentStatus } from './agent.ts';
 export { removeHandover, writeHandover } from './handover.ts';
-export type { KnownManager } from './managers.ts';
+export { type KnownManager, KnownManagers, knownManagersPath } from './managers.ts';
 export * from './types.ts';

@@ -1,4 +1,5 @@
 import { readFile } from 'node:fs/promises';
+import { join } from 'node:path';
 import { errorText, type Logger } from '../../common/index.ts';
 import { writeDurably } from '../../state/index.ts';
 import type { WeightedPeer } from '../gen/types_pb.js';
@@ -10,6 +11,8 @@ export interface KnownManager {
   /** `host:port`. */
   readonly address: string;
 }
+
+export const knownManagersPath = (directory: string): string => join(directory, 'managers.json');
 
 /** Longest accepted list of managers. */
 const maxManagers = 1_000;

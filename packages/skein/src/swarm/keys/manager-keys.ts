@@ -54,10 +54,10 @@ export class ManagerKeys implements Sealer {
   }
 
   /** Stores the data keys of a cluster, which a new manager got from another one. */
-  static create(directory: string, keys: readonly Uint8Array[]): ManagerKeys {
+  static create(directory: string, keys: readonly Uint8Array[], unlockKey?: Uint8Array): ManagerKeys {
     makeDirectoryDurably(directory);
     const created = new ManagerKeys(keysPath(directory), new DataKeys(keys), undefined);
-    created.adopt(keys);
+    created.adopt(keys, unlockKey);
     return created;
   }
 

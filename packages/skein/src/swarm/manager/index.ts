@@ -13,4 +13,4 @@ export type { LocalRoute } from './loops.ts';
 export { Manager, type ManagerOptions, type NewClusterOptions } from './manager.ts';
 export { type TunnelOffer, tunnelMetadata } from './tunnel.ts';
 export type { ClusterLogMessage, ClusterLogRequest, ClusterLogs, Control } from './types.ts';
-export { unlockKeyOf } from './unlock-key.ts';
+export { unlockKeyOf, withKnownKey } from './unlock-key.ts';

@@ -4,8 +4,18 @@
  * executor that it is given.
  */
 
+export {
+  addressTowards,
+  defaultSwarmPort,
+  formatHostPort,
+  listensEverywhere,
+  type NodeAddresses,
+  parseHostPort,
+  tunnelAddress,
+} from './addresses.ts';
 export { auditSwarm } from './audit.ts';
 export { openSwarmNode, type SwarmNodeOptions } from './node.ts';
+export { agentDirectory, certificateDirectory, managerDirectory, readMembership, writeMembership } from './state.ts';
 export type {
   Availability,
   HostExecutor,

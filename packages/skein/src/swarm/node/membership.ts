@@ -1,6 +1,5 @@
 import { existsSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
-import { join } from 'node:path';
 import type { Duplex } from 'node:stream';
 import { type Logger, SkeinError, systemClock } from '../../common/index.ts';
 import { makeDirectoryDurably } from '../../state/index.ts';
@@ -10,7 +9,14 @@ import { type LocalRoute, Manager, type NewClusterOptions } from '../manager/ind
 import { hasVote, killStrayEtcd } from '../replication/index.ts';
 import { formatHostPort, localAddress, tunnelAddress } from './addresses.ts';
 import type { KeyHolder } from './key-holder.ts';
-import { type MembershipState, managerDirectory, recordRemoving, removeMembership, writeMembership } from './state.ts';
+import {
+  agentDirectory,
+  type MembershipState,
+  managerDirectory,
+  recordRemoving,
+  removeMembership,
+  writeMembership,
+} from './state.ts';
 import { readTunnelKey } from './tunnel-key.ts';
 import type { HostExecutor, HostExecutorFactory } from './types.ts';
 
@@ -97,7 +103,7 @@ export class Membership implements AsyncDisposable {
       identity,
       managers: state.role === 'manager' ? [advertised, ...state.managers] : state.managers,
       ownManager: () => (membership.#manager === undefined ? undefined : own),
-      stateDirectory: join(context.stateDirectory, 'agent'),
+      stateDirectory: agentDirectory(context.stateDirectory),
       clock: systemClock,
       logger: context.logger,
     });

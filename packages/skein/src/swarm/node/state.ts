@@ -36,6 +36,7 @@ export type MembershipState = z.infer<typeof schema>;
 
 /** @returns the directory of a node's manager. */
 export const managerDirectory = (directory: string): string => join(directory, 'manager');
+export const agentDirectory = (directory: string): string => join(directory, 'agent');
 export const certificateDirectory = (directory: string): string => join(directory, 'certificates');
 /** @returns the directory that exists while a node that could not start leaves the swarm. */
 export const leavingDirectory = (directory: string): string => join(directory, 'leaving');

@@ -7,8 +7,8 @@ export { auditReplication } from './audit.ts';
 export { noLeader } from './errors.ts';
 export { etcdVersion, findEtcd } from './etcd-program.ts';
 export { readLine } from './read-line.ts';
-export { killStrayEtcd, openReplication } from './replication.ts';
-export { hasVote } from './saved-state.ts';
+export { killStrayEtcd, openReplication, storePath } from './replication.ts';
+export { hasVote, readSavedState } from './saved-state.ts';
 export { leaderTimeoutMs } from './timing.ts';
 export type {
   CurrentOptions,
