@@ -53,7 +53,10 @@ function comparable({ endings, requests }: Deployed): string {
     endings: endings.map(({ exitCode, stdout, stderr }) => ({
       exitCode,
       stdout: stdout.split('\n').sort(),
-      stderr: stderr.split('\n').sort(),
+      stderr: stderr
+        .split('\n')
+        .filter((line) => !line.includes('use --compose'))
+        .sort(),
     })),
     requests: requests
       .map(({ line, body }) => ({ line, body: withoutEmpty(body) }))
@@ -293,6 +296,7 @@ container_name: Setting the container name is not supported.
 
 expose: Exposing ports is unnecessary - services on the same network can access each other's containers on any port.
 
+WARNING: use --compose to apply these as well: "restart: no", build, container_name, depends_on
 `,
     );
     const spec = requests.find(({ body }) => body.Name === 'app_a')?.body ?? {};
@@ -375,7 +379,7 @@ expose: Exposing ports is unnecessary - services on the same network can access 
 const faults: readonly (readonly [file: string, message: string])[] = [
   ['[]', 'top-level object must be a mapping'],
   ['a: [', 'yaml: line 1: Flow sequence in block collection must be sufficiently indented and end with a ]'],
-  ['version: "2.4"', 'unsupported Compose file version: 2.4'],
+  ['version: "4.1"', 'unsupported Compose file version: 4.1'],
   ['foo: 1', '(root) Additional property foo is not allowed'],
   ['services: []', 'services must be a mapping'],
   ['services: { "a b": { image: a } }', 'services Additional property a b is not allowed'],
@@ -388,12 +392,12 @@ const faults: readonly (readonly [file: string, message: string])[] = [
   [web('foo: 1'), 'services.web Additional property foo is not allowed'],
   [web('ports: 80'), 'services.web.ports must be a list'],
   [web('ports: ["80:x"]'), "services.web.ports.0 Does not match format 'ports'"],
-  [web('ports: [{ target: "80" }]'), 'services.web.ports.0.target must be a integer'],
-  [web('environment: { A: true }'), 'services.web.environment.A must be a string, number or null'],
+  [web('ports: [{ target: http }]'), 'services.web.ports.0.target must be a integer'],
+  [web('environment: { A: [] }'), 'services.web.environment.A must be a string, number, boolean or null'],
   [web('dns: [a, a]'), 'services.web.dns array items[0,1] must be unique'],
   [web('volumes: [{ target: /x }]'), 'services.web.volumes.0 type is required'],
   [web('stop_grace_period: 5x'), "services.web.stop_grace_period Does not match format 'duration'"],
-  [web('deploy: { replicas: "3" }'), 'services.web.deploy.replicas must be a integer'],
+  [web('deploy: { replicas: three }'), 'services.web.deploy.replicas must be a integer'],
   [
     web('deploy: { mode: global, replicas: 2 }'),
     'service web: replicas can only be used with replicated or replicated-job mode',
@@ -420,12 +424,10 @@ const faults: readonly (readonly [file: string, message: string])[] = [
     'error while interpolating services.web.tty: failed to cast to expected type: invalid boolean: some text',
   ],
   [
-    web('extends: x, cpuset: "1"'),
+    web('volume_driver: x'),
     `Compose file contains unsupported options:
 
-cpuset: Set resource limits using deploy.resources
-
-extends: Support for \`extends\` is not implemented yet.
+volume_driver: Instead of setting the volume driver on the service, define a volume using the top-level \`volumes\` option and specify the driver there.
 `,
   ],
 ];

@@ -8,7 +8,7 @@ import { at } from '../../client/json.ts';
 import { readYaml } from './compose/yaml.ts';
 import { RecordingEngine } from './testing.ts';
 
-const read = (text: string) => readYaml(text, (warning) => assert.fail(warning));
+const read = (text: string) => readYaml(text, (warning) => assert.fail(warning)).source;
 const withEnvironment = (text: string): string => `services:\n  a:\n    image: x\n    environment: ${text}\n`;
 const utf16 = (text: string): Buffer => Buffer.from(text, 'utf16le');
 
@@ -66,7 +66,7 @@ test('lines in Windows-1252 keep their letters and are named, and binary files a
 test('quotes and comments stay in the values of an env file, and are named', async () => {
   assert.deepEqual(await deploy(`${withEnvironment('{}')}    env_file: v.env\n`, 'A="x y"\nB=z # c\nC=a#"b"\n'), {
     env: ['A="x y"', 'B=z # c', 'C=a#"b"'],
-    stderr: 'WARNING: v.env: quotes and comments are part of the value of A, B, unlike in docker compose\n',
+    stderr: 'WARNING: v.env: quotes and comments are part of the value of A, B, unless you use --compose\n',
   });
 });
 
@@ -114,7 +114,7 @@ test('keys without effect are named, and the file deploys', async () => {
   assert.deepEqual(env, ['A=1']);
   assert.deepEqual(stderr.match(/(?<=^WARNING: s\.yml: services\.a\.)\S+(?= is ignored: )/gm), [
     'depends_on.b',
-    'networks.default.ipv4_address',
     'volumes.0.tmpfs.mode',
+    'networks.default.ipv4_address',
   ]);
 });

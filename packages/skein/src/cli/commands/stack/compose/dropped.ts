@@ -1,51 +1,74 @@
-/** Keys that a stack file may have, but that change nothing. Docker drops them without a word. */
+/** Takes the keys that change nothing out of a file, and names them. Docker drops many of them without a word. */
 import { asList, asObject, type Json, type JsonObject } from '../../../client/json.ts';
+import { CommandError } from '../../../command/errors.ts';
+import {
+  composeOnlyKeys,
+  deprecatedOptions,
+  explained,
+  forbiddenOptions,
+  ignoredKeys,
+  unsupportedOptions,
+} from './options.ts';
+import type { Reading } from './reading.ts';
 
 /** The keys that count, for mappings in which the schema accepts any key. */
-const mountKeys: Readonly<Record<string, readonly string[]>> = {
-  bind: ['propagation'],
-  volume: ['nocopy', 'subpath'],
-  image: ['subpath'],
-  tmpfs: ['size'],
-  cluster: [],
-};
 const fileKeys = ['source', 'target', 'uid', 'gid', 'mode'];
+const knownKeys: Readonly<Record<string, readonly string[]>> = {
+  'services.*.volumes.*.bind': ['propagation', 'create_host_path', 'recursive'],
+  'services.*.volumes.*.volume': ['nocopy', 'subpath'],
+  'services.*.volumes.*.image': ['subpath'],
+  'services.*.volumes.*.tmpfs': ['size', 'mode'],
+  'services.*.volumes.*.cluster': [],
+  'services.*.secrets.*': fileKeys,
+  'services.*.configs.*': fileKeys,
+};
 
-/** @param source a valid file. @returns a message for each such key. */
-export function droppedKeys(source: JsonObject): string[] {
-  return Object.entries(asObject(source.services)).flatMap(([name, service]) =>
-    droppedOf(asObject(service)).map(([path, why]) => `services.${name}.${path} is ignored: ${why}`),
+interface Place {
+  readonly path: string;
+  readonly parent: JsonObject;
+  readonly key: string;
+}
+
+/** @param pattern keys with dots between them, where `*` is any key or item. */
+function placesOf(value: Json | undefined, pattern: string, above = ''): Place[] {
+  const [step = '', ...rest] = pattern.split('.');
+  const parent = asObject(value);
+  const children = Array.isArray(value) ? Object.fromEntries(asList(value).entries()) : parent;
+  const keys = step === '*' ? Object.keys(children) : Object.hasOwn(parent, step) ? [step] : [];
+  return keys.flatMap((key) =>
+    rest.length === 0
+      ? [{ path: above + key, parent, key }]
+      : placesOf(children[key], rest.join('.'), `${above}${key}.`),
   );
 }
 
-type Dropped = [path: string, why: string];
-
-function droppedOf(service: JsonObject): Dropped[] {
-  const conditions = Object.entries(asObject(service.depends_on)).map(
-    ([other]): Dropped => [
-      `depends_on.${other}`,
-      `services start in any order, so the program must wait for ${other} itself`,
-    ],
-  );
-  const addresses = Object.entries(asObject(service.networks)).flatMap(([network, attachment]) =>
-    ['ipv4_address', 'ipv6_address']
-      .filter((key) => key in asObject(attachment))
-      .map(
-        (key): Dropped => [`networks.${network}.${key}`, 'the swarm assigns addresses, so use the name of the service'],
-      ),
-  );
-  const mounts = asList(service.volumes).flatMap((mount, index) =>
-    Object.entries(mountKeys).flatMap(([kind, known]) =>
-      others(`volumes.${index}.${kind}`, asObject(mount)[kind], known),
-    ),
-  );
-  const files = ['secrets', 'configs'].flatMap((kind) =>
-    asList(service[kind]).flatMap((file, index) => others(`${kind}.${index}`, file, fileKeys)),
-  );
-  return [...conditions, ...addresses, ...mounts, ...files];
-}
-
-function others(path: string, value: Json | undefined, known: readonly string[]): Dropped[] {
-  const keys = Object.keys(asObject(value)).filter((key) => !known.includes(key) && !key.startsWith('x-'));
-  return keys.map((key) => [`${path}.${key}`, 'stack files have no such option']);
+/** Changes `source`. @param name of the file. @throws CommandError for keys that it would be wrong to ignore. */
+export function dropKeys(reading: Reading, name: string, source: JsonObject): void {
+  const options = (keys: readonly string[]) => keys.flatMap((key) => placesOf(source, `services.*.${key}`));
+  const drop = ({ path, parent, key }: Place, why?: string): void => {
+    delete parent[key];
+    if (why) reading.warn(name, `${path} is ignored: ${why}`);
+  };
+  const forbidden = [...new Set(options(Object.keys(forbiddenOptions)).map(({ key }) => key))];
+  if (forbidden.length > 0)
+    throw new CommandError(`Compose file contains unsupported options:\n\n${explained(forbidden, forbiddenOptions)}\n`);
+  if (!reading.compose) {
+    const reported = options([...unsupportedOptions, ...Object.keys(deprecatedOptions)]);
+    for (const place of placesOf(source, 'services.*.depends_on.*'))
+      if (place.key in place.parent) drop(place, 'services start in any order, unless you use --compose');
+    for (const place of options(composeOnlyKeys)) {
+      reading.withhold(place.key);
+      drop(place, place.path.includes('.volumes.') ? 'it needs --compose' : undefined);
+    }
+    for (const place of reported) {
+      reading.ignore(place.key);
+      // Despite Docker's message, `restart` applies if `deploy` has no restart policy.
+      if (place.key !== 'restart') drop(place);
+    }
+  }
+  for (const [pattern, why] of ignoredKeys) for (const place of placesOf(source, pattern)) drop(place, why);
+  for (const [pattern, known] of Object.entries(knownKeys))
+    for (const place of placesOf(source, `${pattern}.*`))
+      if (place.key in place.parent && !known.includes(place.key) && !place.key.startsWith('x-'))
+        drop(place, 'stack files have no such option');
 }

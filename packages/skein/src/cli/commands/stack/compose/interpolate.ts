@@ -2,16 +2,19 @@
 import type { Json, JsonObject } from '../../../client/json.ts';
 import { CommandError } from '../../../command/errors.ts';
 import { syntaxError } from '../../../command/values.ts';
+import { unsetVariable } from './dotenv.ts';
+import type { Reading } from './reading.ts';
+import { expand, type Lookup } from './template.ts';
+import { booleanOf } from './values.ts';
 
-type Environment = Readonly<Record<string, string | undefined>>;
 type Cast = (text: string) => Json;
 
 const variable = '([_a-z][_a-z0-9]*)(?:(:?[-?])([^}]*))?';
 /** A dollar sign followed by another one, a variable, a variable in braces, or none of these. */
 const pattern = new RegExp(`\\$(?:(\\$)|${variable}|\\{${variable}\\}|)`, 'gi');
 
-/** Replaces the variables in a text. @throws CommandError quoting the invalid part. */
-export function substitute(template: string, environment: Environment, path: string): string {
+/** Replaces variables as `docker stack deploy` does. @throws CommandError quoting the invalid part. */
+function substitute(template: string, variables: Lookup, path: string): string {
   const invalid = (what: string): CommandError =>
     new CommandError(
       `invalid interpolation format for ${path}: ${JSON.stringify(what)}; you may need to escape any $ with another $`,
@@ -22,7 +25,7 @@ export function substitute(template: string, environment: Environment, path: str
     if (name === undefined) throw invalid(template);
     const mark: string = plainMark ?? bracedMark ?? '';
     const rest: string = plainRest ?? bracedRest ?? '';
-    const value = environment[name];
+    const value = variables(name);
     const isThere = value !== undefined && (value !== '' || !mark.startsWith(':'));
     if (isThere || mark === '') return value ?? '';
     if (mark.endsWith('?')) throw invalid(`required variable ${name} is missing a value: ${rest}`);
@@ -39,9 +42,9 @@ const toNumber: Cast = (text) => {
   return Number(text);
 };
 const toBoolean: Cast = (text) => {
-  if (/^(y|yes|true|on)$/i.test(text)) return true;
-  if (/^(n|no|false|off)$/i.test(text)) return false;
-  throw new CommandError(`invalid boolean: ${text}`);
+  const value = booleanOf(text);
+  if (value === undefined) throw new CommandError(`invalid boolean: ${text}`);
+  return value;
 };
 
 /** Fields in which a variable's text becomes a number or a boolean (docker/cli: interpolateTypeCastMapping). */
@@ -82,26 +85,34 @@ function castFor(path: readonly string[]): Cast | undefined {
   return casts.find(([steps]) => matches(steps.split('.')))?.[1];
 }
 
-/**
- * @returns the file with all variables replaced. @throws CommandError in docker's words, with the path of the value.
- */
-export function interpolate(file: JsonObject, environment: Environment): JsonObject {
-  return mapped(file, [], environment) as JsonObject;
+/** @returns a copy with all variables replaced. @throws CommandError in docker's words, with the path of the value. */
+export function interpolate(reading: Reading, name: string, file: JsonObject, variables: Lookup): JsonObject {
+  const noting: Lookup = (variable, hasFallback) => {
+    const value = variables(variable);
+    if (value === undefined && !hasFallback) reading.warn(name, unsetVariable(variable));
+    return value;
+  };
+  return mapped(file, [], (template, path) => {
+    if (reading.options.skipInterpolation) return template;
+    if (reading.compose) return atPath(path, '', () => expand(template, noting));
+    if (/\$\{\w+(:?\+|:?[-?][^}$]*\$[{\w])/.test(template)) reading.withhold('nested variables and alternative values');
+    const text = substitute(template, variables, path.join('.'));
+    return atPath(path, 'failed to cast to expected type: ', () => castFor(path)?.(text) ?? text);
+  }) as JsonObject;
 }
 
-function mapped(value: Json, path: readonly string[], environment: Environment): Json {
-  if (Array.isArray(value)) return value.map((item) => mapped(item, [...path, '[]'], environment));
+function mapped(value: Json, path: readonly string[], replace: (text: string, path: readonly string[]) => Json): Json {
+  if (Array.isArray(value)) return value.map((item) => mapped(item, [...path, '[]'], replace));
   if (value !== null && typeof value === 'object')
-    return Object.fromEntries(
-      Object.entries(value).map(([key, item]) => [key, mapped(item, [...path, key], environment)]),
-    );
-  if (typeof value !== 'string' || !value.includes('$')) return value;
-  const text = substitute(value, environment, path.join('.'));
+    return Object.fromEntries(Object.entries(value).map(([key, item]) => [key, mapped(item, [...path, key], replace)]));
+  return typeof value === 'string' && value.includes('$') ? replace(value, path) : value;
+}
+
+function atPath(path: readonly string[], step: string, work: () => Json): Json {
   try {
-    return castFor(path)?.(text) ?? text;
+    return work();
   } catch (error) {
     if (!(error instanceof CommandError)) throw error;
-    const where = `error while interpolating ${path.join('.')}`;
-    throw new CommandError(`${where}: failed to cast to expected type: ${error.message}`, 1, { cause: error });
+    throw new CommandError(`error while interpolating ${path.join('.')}: ${step}${error.message}`, 1, { cause: error });
   }
 }

@@ -1,87 +1,111 @@
 /** Loads the files of `--compose-file`: parses, interpolates, validates, resolves and merges them into one stack. */
-import { dirname, isAbsolute, join, resolve } from 'node:path';
+import { basename, dirname, join, resolve } from 'node:path';
 import { addAbortSignal } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
-import { asObject, asText, type JsonObject } from '../../../client/json.ts';
+import { asText } from '../../../client/json.ts';
 import type { Context } from '../../../command/command.ts';
 import { CommandError } from '../../../command/errors.ts';
-import { keyValues } from '../../each.ts';
-import { readEnvironmentFile } from '../../environment.ts';
-import { readTextFile, textOf, warnerFor } from '../../text-file.ts';
-import { droppedKeys } from './dropped.ts';
+import { readTextFile, textOf } from '../../text-file.ts';
+import { adapted } from './adapt.ts';
+import type { LoadOptions } from './flags.ts';
 import { interpolate } from './interpolate.ts';
-import { mergeFiles } from './merge.ts';
-import { deprecatedOptions, forbiddenOptions, unsupportedOptions } from './options.ts';
-import { type ComposeFile, type ComposeFileObject, type ComposeService, checkFile } from './schema.ts';
-import type { Volume } from './short-syntax.ts';
-import { readYaml } from './yaml.ts';
+import { Project, parseSource, type Source } from './project.ts';
+import { Reading } from './reading.ts';
+import type { ComposeFile } from './schema.ts';
+import { selectServices } from './selection.ts';
+import type { Lookup } from './template.ts';
+import { inFile, isFile, lookupIn, projectVariables } from './variables.ts';
 
 const newestVersion = 13;
+
+/** The merged files. `build` and `depends_on` are only present if they are to take effect. */
+export interface Stack extends ComposeFile {
+  readonly name: string;
+  /** Services that were left out because their profiles are off. */
+  readonly inactive: readonly string[];
+}
 
 /**
  * Loads the stack, and warns on standard error about options without effect. @throws CommandError in docker's words.
  */
-export async function loadStack(context: Context, paths: readonly string[]): Promise<ComposeFile> {
-  const [first] = paths;
-  if (first === undefined) throw new CommandError('Specify a Compose file (with --compose-file)');
-  const directory = first === '-' && paths.length === 1 ? process.cwd() : dirname(resolve(first));
-  const sources: JsonObject[] = [];
-  for (const path of paths) {
-    try {
-      sources.push(await readSource(context, path));
-    } catch (error) {
-      // Docker's words do not say which of several files is wrong.
-      if (paths.length === 1 || !(error instanceof CommandError) || error.message.includes(nameOf(path))) throw error;
-      throw new CommandError(`${nameOf(path)}: ${error.message}`, 1, { cause: error });
-    }
+export async function loadStack(context: Context, paths: readonly string[], options: LoadOptions = {}): Promise<Stack> {
+  const reading = new Reading(context, options);
+  try {
+    const stack = await load(reading, paths.length > 0 ? paths : defaultFiles(reading));
+    for (const line of listeningRemarks(stack)) context.err.write(`${line}\n`);
+    if (!options.skipInterpolation)
+      for (const [name, { image }] of Object.entries(stack.services)) checkImage(name, image);
+    return stack;
+  } finally {
+    // After an error, the notes tell whether --compose would help.
+    reading.report();
   }
-  checkVersions(sources);
-  const files = sources.map((source, index) => {
-    checkForbidden(source);
-    const file = checkFile(interpolate(source, context.environment));
-    droppedKeys(source).forEach(warnerFor(context, nameOf(paths[index] ?? '')));
-    return resolved(file, directory, context);
-  });
-  const stack = files.reduce(mergeFiles);
-  for (const line of [...listeningRemarks(stack), ...remarks(sources)]) context.err.write(`${line}\n`);
-  for (const [name, { image }] of Object.entries(stack.services)) checkImage(name, image);
-  return stack;
 }
 
-const nameOf = (path: string): string => (path === '-' ? 'standard input' : path);
-
-async function readSource(context: Context, path: string): Promise<JsonObject> {
-  const text =
-    path === '-'
-      ? textOf(context, nameOf(path), await buffer(addAbortSignal(context.signal, context.stdin)))
-      : readTextFile(context, path);
-  return readYaml(text, warnerFor(context, nameOf(path)));
+async function load(reading: Reading, paths: readonly string[]): Promise<Stack> {
+  const { context, options, compose } = reading;
+  const [first = '-'] = paths;
+  const directory = first === '-' && paths.length === 1 ? process.cwd() : dirname(resolve(first));
+  const sources: Source[] = [];
+  for (const path of paths) {
+    const name = path === '-' ? 'standard input' : path;
+    const text =
+      path === '-'
+        ? textOf(context, name, await buffer(addAbortSignal(context.signal, context.stdin)))
+        : readTextFile(context, path);
+    const parse = () => parseSource(reading, name, text);
+    // Docker's words do not say which of several files is wrong.
+    sources.push(paths.length === 1 ? parse() : inFile(name, parse));
+  }
+  if (!compose) checkVersions(sources);
+  const own = projectVariables(reading, directory, options.envFiles ?? [], lookupIn(context.environment));
+  const name = options.stack ?? projectName(reading, sources, directory, own);
+  const variables: Lookup = (key) => (compose && key === 'COMPOSE_PROJECT_NAME' ? name : own(key));
+  const project = new Project(reading, directory, variables);
+  const merged = project.merge(sources);
+  const profiles = options.profiles?.length ? options.profiles : (variables('COMPOSE_PROFILES') ?? '').split(',');
+  const { file, inactive } = selectServices(reading, merged, profiles);
+  return { ...adapted(reading, project.complete(file), name, directory), name, inactive };
 }
 
-/** Accepts version 3.x or no version. All are handled alike. */
-function checkVersions(sources: readonly JsonObject[]): void {
-  const [first, ...others] = sources.map(({ version }) => asText(version).replace(/^3?$/, `3.${newestVersion}`));
+const fileNames = ['compose.yaml', 'compose.yml', 'docker-compose.yml', 'docker-compose.yaml'];
+
+/** Without `--compose`, a forgotten `--compose-file` must not replace a stack with a developer's files. */
+function defaultFiles(reading: Reading): string[] {
+  const directory = process.cwd();
+  const find = (names: readonly string[]) => names.filter((name) => isFile(join(directory, name)));
+  const [found, ...others] = find(fileNames);
+  const missing = 'Specify a Compose file (with --compose-file)';
+  if (!reading.compose) throw new CommandError(found ? `${missing}, or use --compose to read ${found}` : missing);
+  const environment = lookupIn(reading.context.environment);
+  const variables = projectVariables(reading, directory, reading.options.envFiles ?? [], environment);
+  const listed = variables('COMPOSE_FILE');
+  if (listed) return listed.split(variables('COMPOSE_PATH_SEPARATOR') || ':');
+  if (!found) throw new CommandError(`${missing}: ${directory} has none of ${fileNames.join(', ')}`);
+  if (others.length > 0) reading.warn(others.join(', '), `ignored in favor of ${found}`);
+  const overrides = find(fileNames.map((name) => name.replace('.', '.override.')));
+  return [found, ...overrides.slice(0, 1)];
+}
+
+function projectName(reading: Reading, sources: readonly Source[], directory: string, variables: Lookup): string {
+  const named = sources.findLast(({ source }) => source.name);
+  const written = named && interpolate(reading, named.name, { name: named.source.name ?? '' }, variables).name;
+  const name = variables('COMPOSE_PROJECT_NAME') || asText(written) || basename(directory);
+  return name
+    .toLowerCase()
+    .replace(/[^a-z0-9_-]/g, '')
+    .replace(/^[_-]+/, '');
+}
+
+/** Accepts versions 2.x and 3.x, or no version. All are handled alike. */
+function checkVersions(sources: readonly Source[]): void {
+  const [first, ...others] = sources.map(({ source }) => asText(source.version).replace(/^3?$/, `3.${newestVersion}`));
   const other = others.find((version) => version !== first);
   if (other !== undefined)
     throw new CommandError(`version mismatched between two composefiles : ${first} and ${other}`);
   const minor = /^3\.(\d+)$/.exec(first ?? '')?.[1];
-  if (minor === undefined || Number(minor) > newestVersion)
+  if (!/^2(\.[0-4])?$/.test(first ?? '') && (minor === undefined || Number(minor) > newestVersion))
     throw new CommandError(`unsupported Compose file version: ${first}`);
-}
-
-const servicesOf = (source: JsonObject): JsonObject[] => Object.values(asObject(source.services)).map(asObject);
-
-function usedOptions(sources: readonly JsonObject[], options: readonly string[]): string[] {
-  return options.filter((option) => sources.flatMap(servicesOf).some((service) => option in service)).sort();
-}
-
-const explained = (options: readonly string[], texts: Readonly<Record<string, string>>): string =>
-  options.map((option) => `${option}: ${texts[option]}`).join('\n\n');
-
-function checkForbidden(source: JsonObject): void {
-  const found = usedOptions([source], Object.keys(forbiddenOptions));
-  if (found.length > 0)
-    throw new CommandError(`Compose file contains unsupported options:\n\n${explained(found, forbiddenOptions)}\n`);
 }
 
 /** Warnings for ports with a listen address, which services ignore. */
@@ -92,15 +116,6 @@ function listeningRemarks({ services }: ComposeFile): string[] {
       ? [`ignoring IP-address (${address}:${published}:${target}/${protocol}) service will listen on '0.0.0.0'`]
       : [],
   );
-}
-
-function remarks(sources: readonly JsonObject[]): string[] {
-  const unsupported = usedOptions(sources, unsupportedOptions);
-  const deprecated = usedOptions(sources, Object.keys(deprecatedOptions));
-  return [
-    ...(unsupported.length > 0 ? [`Ignoring unsupported options: ${unsupported.join(', ')}\n`] : []),
-    ...(deprecated.length > 0 ? [`Ignoring deprecated options:\n\n${explained(deprecated, deprecatedOptions)}\n`] : []),
-  ];
 }
 
 /** `[host[:port]/]name[/name…][:tag][@digest]` (distribution/reference). */
@@ -116,91 +131,4 @@ function checkImage(service: string, image: string | undefined): void {
   if (name !== name.toLowerCase())
     throw invalid(`invalid reference format: repository name (${name}) must be lowercase`);
   throw invalid('invalid reference format');
-}
-
-type Environment = Readonly<Record<string, string | undefined>>;
-
-/** Fills in what depends on the context: variables, the file's directory, and names that default to the key. */
-function resolved(file: ComposeFile, directory: string, context: Context): ComposeFile {
-  const { environment } = context;
-  return {
-    ...file,
-    services: mapValues(file.services, (service) => ({
-      ...service,
-      environment: environmentOf(service, directory, context),
-      ...(service.volumes && { volumes: service.volumes.map((volume) => boundPath(volume, directory, environment)) }),
-    })),
-    networks: mapValues(file.networks, (network, name) => withExternalName('network', name, network)),
-    volumes: mapValues(file.volumes, (volume, name) => {
-      const conflict =
-        volume.external?.external && (['driver', 'driver_opts', 'labels'] as const).find((key) => volume[key]);
-      if (conflict)
-        throw new CommandError(`conflicting parameters "external" and "${conflict}" specified for volume "${name}"`);
-      return withExternalName('volume', name, volume);
-    }),
-    secrets: mapValues(file.secrets, (secret, name) => fileObject('secret', name, secret, directory)),
-    configs: mapValues(file.configs, (config, name) => fileObject('config', name, config, directory)),
-  };
-}
-
-function mapValues<From, To>(values: Record<string, From>, map: (value: From, name: string) => To): Record<string, To> {
-  return Object.fromEntries(Object.entries(values).map(([name, value]) => [name, map(value, name)]));
-}
-
-/** @returns a service's environment; a variable without a value takes it from the command's environment. */
-function environmentOf(
-  { env_file: files = [], environment: own = {} }: ComposeService,
-  directory: string,
-  context: Context,
-): Record<string, string | null> {
-  const { environment } = context;
-  const lines = files
-    .flatMap((path) => readVariables(context, resolve(directory, path)))
-    .filter((line) => line.includes('=') || environment[line] !== undefined);
-  const variables = { ...keyValues(lines), ...own };
-  return mapValues(variables, (value, name) => value || (environment[name] ?? value));
-}
-
-/** Compose v2 removes quotes and comments from the values of an env file. `docker stack deploy` does not. */
-function readVariables(context: Context, path: string): string[] {
-  const lines = readEnvironmentFile(context, path);
-  const names = lines.flatMap((line) => /^([^=]+)=(?:(["']).*\2\s*$|.* #)/.exec(line)?.[1] ?? []);
-  if (names.length > 0)
-    warnerFor(
-      context,
-      path,
-    )(`quotes and comments are part of the value of ${names.join(', ')}, unlike in docker compose`);
-  return lines;
-}
-
-function boundPath(volume: Volume, directory: string, environment: Environment): Volume {
-  if (volume.type !== 'bind') return volume;
-  if (!volume.source) throw new CommandError('invalid mount config for type "bind": field Source must not be empty');
-  const source = volume.source.startsWith('~') ? (environment.HOME ?? '~') + volume.source.slice(1) : volume.source;
-  return { ...volume, source: isAbsolute(source) ? source : join(directory, source) };
-}
-
-interface Nameable {
-  readonly name?: string | undefined;
-  readonly external?: { readonly external: boolean; readonly name?: string | undefined } | undefined;
-}
-
-/** An external object has its explicit name, or else its key. */
-function withExternalName<Item extends Nameable>(kind: string, key: string, item: Item): Item {
-  if (!item.external?.external) return item;
-  if (item.external.name && item.name)
-    throw new CommandError(`${kind} ${key}: ${kind}.external.name and ${kind}.name conflict; only use ${kind}.name`);
-  return { ...item, name: item.external.name ?? item.name ?? key };
-}
-
-function fileObject(
-  kind: 'secret' | 'config',
-  key: string,
-  item: ComposeFileObject,
-  directory: string,
-): ComposeFileObject {
-  if (item.external?.external) return withExternalName(kind, key, item);
-  if (item.driver && item.file)
-    throw new CommandError(`${kind} ${key}: ${kind}.driver and ${kind}.file conflict; only use ${kind}.driver`);
-  return item.driver ? item : { ...item, file: resolve(directory, item.file ?? '') };
 }

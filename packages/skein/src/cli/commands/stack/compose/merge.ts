@@ -1,4 +1,5 @@
 import type { ComposeFile, ComposeService } from './schema.ts';
+import { isMapping } from './values.ts';
 
 type Merge = (base: unknown, override: unknown) => unknown;
 
@@ -39,7 +40,54 @@ const serviceRules: Readonly<Record<string, Merge>> = {
   networks: (base, override) => merged(base, override, {}, attachment),
 };
 
-/** Merges two files. The values of `override` take precedence. */
+/** Appends the items of a list. An item with the identity of an earlier one takes its place. */
+function unique(identity: (item: Record<string, unknown>, text: string) => unknown): Merge {
+  return (base, override) => {
+    const items = [...asList(base), ...asList(override)];
+    return [...new Map(items.map((item) => [identity(isMapping(item) ? item : {}, String(item)), item])).values()];
+  };
+}
+
+const byText = unique((_item, text) => text);
+const byTarget = unique(({ target, source }) => target ?? source);
+const lists = 'cap_add cap_drop dns dns_opt dns_search extra_hosts group_add links profiles security_opt'.split(' ');
+
+/** The rules of the Compose specification. */
+const composeRules: Readonly<Record<string, Merge>> = {
+  ...serviceRules,
+  ...Object.fromEntries(lists.map((key) => [key, byText])),
+  ports: unique(({ address, published, target, protocol = 'tcp' }) => [address, published, target, protocol].join()),
+  volumes: byTarget,
+  secrets: unique(({ target, source }) => String(target ?? source).replace(/^\/run\/secrets\//, '')),
+  configs: byTarget,
+  devices: unique((_item, text) => text.split(':')[1] ?? text),
+  tmpfs: unique((_item, text) => text.split(':')[0]),
+  networks: (base, override) => merged(base, override, {}, (left, right) => merged(left, right, { aliases: byText })),
+};
+
+/** Merges a service into the one that it extends. */
+export function mergeServices(base: ComposeService, override: ComposeService): ComposeService {
+  return merged(base, override, composeRules) as ComposeService;
+}
+
+/** Merges two files as `docker compose` does. The values of `override` take precedence. */
+export function mergeComposeFiles(base: ComposeFile, override: ComposeFile): ComposeFile {
+  const subnets: Merge = (left, right) => merged(left, right, { config: unique(({ subnet }) => subnet) });
+  const each =
+    (rules: Readonly<Record<string, Merge>>): Merge =>
+    (left, right) =>
+      merged(left, right, {}, (one, other) => merged(one, other, rules));
+  return merged(base, override, { services: each(composeRules), networks: each({ ipam: subnets }) }) as ComposeFile;
+}
+
+/** @returns a copy without the value at `path`. */
+export function without<Value>(value: Value, [key = '', ...rest]: readonly string[]): Value {
+  if (!isMapping(value) || !Object.hasOwn(value, key)) return value;
+  if (rest.length > 0) return { ...value, [key]: without(value[key], rest) };
+  return Object.fromEntries(Object.entries(value).filter(([other]) => other !== key)) as Value;
+}
+
+/** Merges two files as `docker stack deploy` does. The values of `override` take precedence. */
 export function mergeFiles(base: ComposeFile, override: ComposeFile): ComposeFile {
   const service: Merge = (left, right) => merged(left, right, serviceRules);
   const section = <Item>(left: Record<string, Item>, right: Record<string, Item>): Record<string, Item> => ({
@@ -76,12 +124,11 @@ function merged(
   return Object.fromEntries(
     [...keys].map((key) => [
       key,
-      both(key) ? (rules[key] ?? otherwise)(base[key], override[key]) : (override[key] ?? base[key]),
+      both(key)
+        ? ((Object.hasOwn(rules, key) && rules[key]) || otherwise)(base[key], override[key])
+        : (override[key] ?? base[key]),
     ]),
   );
 }
 
 const asList = (value: unknown): unknown[] => (Array.isArray(value) ? value : []);
-
-const isMapping = (value: unknown): value is Record<string, unknown> =>
-  value !== null && typeof value === 'object' && !Array.isArray(value);

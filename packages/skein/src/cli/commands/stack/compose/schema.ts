@@ -1,15 +1,15 @@
 /**
- * The schema of Compose files (version 3 or no version). It validates a file and converts every short syntax to the
- * long one, so that other code handles only the long one.
+ * The schema of Compose files, without the keys that `dropKeys` takes out. It validates a file and converts every short
+ * syntax to the long one, so that other code handles only the long one.
  */
+import { isIP } from 'node:net';
 import { z } from 'zod';
 import { CommandError } from '../../../command/errors.ts';
-import { ignoredOptions } from './options.ts';
-import { type Port, parsePort, parseVolume, type Volume } from './short-syntax.ts';
+import { listenAddress, type Port, parsePort, parseVolume, publishedPorts, type Volume } from './short-syntax.ts';
 import {
   bytes,
   duration,
-  extensible,
+  fileMode,
   flag,
   formatted,
   hosts,
@@ -20,9 +20,11 @@ import {
   mappingProblem,
   named,
   number,
+  oneOf,
   options,
   pairs,
   text,
+  textOrNumber,
   textOrTexts,
   texts,
   whole,
@@ -40,9 +42,15 @@ const ports = list(
     mapping({
       mode: text.optional(),
       target: whole.optional(),
-      published: whole.optional(),
+      published: z.union([whole, formatted('ports', publishedPorts)]).optional(),
       protocol: text.optional(),
-    }).transform((port): Port[] => [port]),
+      host_ip: formatted('ip', (ip) => (ip === '' || isIP(ip.replace(/^\[|\]$/g, '')) ? ip : undefined)).optional(),
+      name: text.optional(),
+    }).transform(({ host_ip: ip = '', published, ...port }): Port[] =>
+      [published]
+        .flat()
+        .map((each) => ({ ...port, ...listenAddress(ip), ...(each !== undefined && { published: each }) })),
+    ),
   ]),
 ).transform((entries) => entries.flat());
 
@@ -54,10 +62,19 @@ const volume = z.union([
     target: text.optional(),
     read_only: flag.optional(),
     consistency: text.optional(),
-    bind: z.object({ propagation: text.optional() }, mappingProblem).optional(),
+    bind: z
+      .object(
+        {
+          propagation: text.optional(),
+          create_host_path: flag.optional(),
+          recursive: oneOf('enabled', 'disabled', 'writable', 'readonly').optional(),
+        },
+        mappingProblem,
+      )
+      .optional(),
     volume: z.object({ nocopy: flag.optional(), subpath: text.optional() }, mappingProblem).optional(),
     image: z.object({ subpath: text.optional() }, mappingProblem).optional(),
-    tmpfs: z.object({ size: whole.optional() }, mappingProblem).optional(),
+    tmpfs: z.object({ size: bytes.optional(), mode: fileMode.optional() }, mappingProblem).optional(),
     cluster: z.object({}, mappingProblem).optional(),
   }).transform((mount): Volume => mount),
 ]);
@@ -80,7 +97,7 @@ const fileReference = z.union([
         target: text.optional(),
         uid: text.optional(),
         gid: text.optional(),
-        mode: number.optional(),
+        mode: fileMode.optional(),
       },
       mappingProblem,
     )
@@ -90,8 +107,6 @@ const fileReference = z.union([
 const attachment = mapping({
   aliases: texts.optional(),
   driver_opts: options.optional(),
-  ipv4_address: text.optional(),
-  ipv6_address: text.optional(),
 });
 
 const attachments = z.union([
@@ -111,19 +126,68 @@ const healthcheck = mapping({
   start_interval: duration.optional(),
 });
 
-const order = z.enum(['start-first', 'stop-first'], 'must be one of the following: "start-first", "stop-first"');
 const rollout = mapping({
   parallelism: whole.optional(),
   delay: duration.optional(),
   failure_action: text.optional(),
   monitor: duration.optional(),
   max_failure_ratio: number.optional(),
-  order: order.optional(),
+  order: oneOf('start-first', 'stop-first').optional(),
 });
 
 const genericResource = mapping({
   discrete_resource_spec: mapping({ kind: text.default(''), value: number.default(0) }).optional(),
 });
+
+/** GPUs, or other devices that CDI describes. */
+const deviceRequest = mapping({
+  capabilities: list(text).optional(),
+  count: z.union([z.literal('all'), whole]).optional(),
+  device_ids: list(textOrNumber).optional(),
+  driver: text.optional(),
+});
+
+const device = z.union([
+  text,
+  mapping({ source: text, target: text.optional(), permissions: text.optional() }).transform(
+    ({ source, target, permissions }) =>
+      [source, target || (permissions && source), permissions].filter(Boolean).join(':'),
+  ),
+]);
+
+const build = z.preprocess(
+  (value) => (typeof value === 'string' ? { context: value } : value),
+  mapping({
+    context: text.optional(),
+    dockerfile: text.optional(),
+    dockerfile_inline: text.optional(),
+    args: pairs.optional(),
+    target: text.optional(),
+    labels: labels.optional(),
+    no_cache: flag.optional(),
+    pull: flag.optional(),
+    network: text.optional(),
+    extra_hosts: hosts.optional(),
+    tags: list(text).optional(),
+  }),
+);
+
+const dependency = mapping({
+  condition: oneOf('service_started', 'service_healthy', 'service_completed_successfully').default('service_started'),
+  required: flag.default(true),
+});
+
+export const started: Dependency = { condition: 'service_started', required: true };
+
+const dependencies = z.union([
+  list(text).transform((names): Record<string, Dependency> => Object.fromEntries(names.map((name) => [name, started]))),
+  named(dependency),
+]);
+
+const envFile = z.preprocess(
+  (value) => (typeof value === 'string' ? { path: value } : value),
+  mapping({ path: text, required: flag.optional(), format: oneOf('raw').optional() }),
+);
 
 const deploy = mapping({
   mode: text.optional(),
@@ -133,9 +197,10 @@ const deploy = mapping({
   rollback_config: rollout.optional(),
   update_config: rollout.optional(),
   resources: mapping({
-    limits: mapping({ cpus: text.optional(), memory: bytes.optional(), pids: whole.optional() }).optional(),
+    limits: mapping({ cpus: textOrNumber.optional(), memory: bytes.optional(), pids: whole.optional() }).optional(),
     reservations: mapping({
-      cpus: text.optional(),
+      cpus: textOrNumber.optional(),
+      devices: list(deviceRequest).optional(),
       memory: bytes.optional(),
       generic_resources: list(genericResource).optional(),
     }).optional(),
@@ -153,71 +218,106 @@ const deploy = mapping({
   }).optional(),
 });
 
-const service = extensible(
-  {
-    cap_add: texts.optional(),
-    cap_drop: texts.optional(),
-    command: words.optional(),
-    configs: list(fileReference).optional(),
-    credential_spec: mapping({
-      config: text.optional(),
-      file: text.optional(),
-      registry: text.optional(),
-    }).optional(),
-    deploy: deploy.nullable().optional(),
-    dns: textOrTexts.optional(),
-    dns_search: textOrTexts.optional(),
-    entrypoint: words.optional(),
-    env_file: textOrTexts.optional(),
-    environment: pairs.optional(),
-    extra_hosts: hosts.optional(),
-    healthcheck: healthcheck.optional(),
-    hostname: text.optional(),
-    image: text.optional(),
-    init: flag.optional(),
-    isolation: text.optional(),
-    labels: labels.optional(),
-    logging: mapping({ driver: text.optional(), options: options.optional() }).optional(),
-    networks: attachments.optional(),
-    oom_score_adj: whole.optional(),
-    ports: ports.optional(),
-    read_only: flag.optional(),
-    restart: text.optional(),
-    secrets: list(fileReference).optional(),
-    stdin_open: flag.optional(),
-    stop_grace_period: duration.optional(),
-    stop_signal: text.optional(),
-    sysctls: labels.optional(),
-    tty: flag.optional(),
-    ulimits: z
-      .record(
-        z.string(),
-        z.union([whole.transform((limit) => ({ soft: limit, hard: limit })), mapping({ soft: whole, hard: whole })]),
-        'must be a mapping',
-      )
-      .optional(),
-    user: text.optional(),
-    volumes: list(volume).optional(),
-    working_dir: text.optional(),
-  },
-  ignoredOptions,
-);
+const service = mapping({
+  build: build.optional(),
+  cap_add: list(text).optional(),
+  cap_drop: list(text).optional(),
+  command: words.optional(),
+  configs: list(fileReference).optional(),
+  container_name: text.optional(),
+  cpu_period: number.optional(),
+  cpu_quota: number.optional(),
+  cpus: textOrNumber.optional(),
+  credential_spec: mapping({
+    config: text.optional(),
+    file: text.optional(),
+    registry: text.optional(),
+  }).optional(),
+  depends_on: dependencies.optional(),
+  deploy: deploy.nullable().optional(),
+  devices: list(device).optional(),
+  dns: textOrTexts.optional(),
+  dns_opt: list(text).optional(),
+  dns_search: textOrTexts.optional(),
+  entrypoint: words.optional(),
+  env_file: z.preprocess((value) => (typeof value === 'string' ? [value] : value), list(envFile)).optional(),
+  environment: pairs.optional(),
+  expose: list(textOrNumber).optional(),
+  extends: z
+    .preprocess(
+      (value) => (typeof value === 'string' ? { service: value } : value),
+      mapping({ service: text, file: text.optional() }),
+    )
+    .optional(),
+  extra_hosts: hosts.optional(),
+  gpus: z.preprocess((value) => (value === 'all' ? [{}] : value), list(deviceRequest)).optional(),
+  group_add: list(textOrNumber).optional(),
+  healthcheck: healthcheck.optional(),
+  hostname: text.optional(),
+  image: text.optional(),
+  init: flag.optional(),
+  isolation: text.optional(),
+  label_file: textOrTexts.optional(),
+  labels: labels.optional(),
+  links: list(text).optional(),
+  logging: mapping({ driver: text.optional(), options: options.optional() }).optional(),
+  mem_limit: bytes.optional(),
+  mem_reservation: bytes.optional(),
+  network_mode: text.optional(),
+  networks: attachments.optional(),
+  oom_score_adj: whole.optional(),
+  pids_limit: whole.optional(),
+  ports: ports.optional(),
+  privileged: flag.optional(),
+  profiles: list(text).optional(),
+  read_only: flag.optional(),
+  restart: text.optional(),
+  scale: whole.optional(),
+  secrets: list(fileReference).optional(),
+  security_opt: list(text).optional(),
+  shm_size: bytes.optional(),
+  stdin_open: flag.optional(),
+  stop_grace_period: duration.optional(),
+  stop_signal: text.optional(),
+  sysctls: labels.optional(),
+  tmpfs: textOrTexts.optional(),
+  tty: flag.optional(),
+  ulimits: z
+    .record(
+      z.string(),
+      z.union([whole.transform((limit) => ({ soft: limit, hard: limit })), mapping({ soft: whole, hard: whole })]),
+      'must be a mapping',
+    )
+    .optional(),
+  user: text.optional(),
+  volumes: list(volume).optional(),
+  working_dir: text.optional(),
+});
 
-const network = extensible({
+const network = mapping({
   name: text.optional(),
   driver: text.optional(),
   driver_opts: options.optional(),
   ipam: mapping({
     driver: text.optional(),
-    config: list(mapping({ subnet: text.optional() })).optional(),
+    config: list(
+      mapping({
+        subnet: text.optional(),
+        ip_range: text.optional(),
+        gateway: text.optional(),
+        aux_addresses: options.optional(),
+      }),
+    ).optional(),
   }).optional(),
   external: external.optional(),
   internal: flag.optional(),
   attachable: flag.optional(),
+  enable_ipv4: flag.optional(),
+  enable_ipv6: flag.optional(),
   labels: labels.optional(),
 });
 
-const namedVolume = extensible({
+const namedVolume = mapping({
   name: text.optional(),
   driver: text.optional(),
   driver_opts: options.optional(),
@@ -225,9 +325,11 @@ const namedVolume = extensible({
   labels: labels.optional(),
 });
 
-const fileObject = extensible({
+const fileObject = mapping({
   name: text.optional(),
   file: text.optional(),
+  content: text.optional(),
+  environment: text.optional(),
   external: external.optional(),
   labels: labels.optional(),
   driver: text.optional(),
@@ -235,8 +337,15 @@ const fileObject = extensible({
   template_driver: text.optional(),
 });
 
-const file = extensible({
-  version: text.optional(),
+const include = z.preprocess(
+  (value) => (typeof value === 'string' ? { path: value } : value),
+  mapping({ path: textOrTexts, env_file: textOrTexts.optional(), project_directory: text.optional() }),
+);
+
+const file = mapping({
+  version: textOrNumber.optional(),
+  name: text.optional(),
+  include: list(include).optional(),
   services: named(service).default({}),
   networks: named(network.nullable().transform((value) => value ?? {})).default({}),
   volumes: named(namedVolume.nullable().transform((value) => value ?? {})).default({}),
@@ -251,6 +360,10 @@ export type ComposeNetwork = z.output<typeof network>;
 export type ComposeVolume = z.output<typeof namedVolume>;
 export type ComposeFileObject = z.output<typeof fileObject>;
 export type Attachment = z.output<typeof attachment>;
+export type ComposeBuild = z.output<typeof build>;
+export type Dependency = z.output<typeof dependency>;
+export type DeviceRequest = z.output<typeof deviceRequest>;
+export type Include = z.output<typeof include>;
 export type Rollout = z.output<typeof rollout>;
 
 /**

@@ -6,6 +6,7 @@ import { CommandError } from '../../../command/errors.ts';
 export interface Port {
   /** The requested listen address; services ignore it and listen on all addresses. */
   readonly address?: string | undefined;
+  readonly name?: string | undefined;
   readonly mode?: string | undefined;
   readonly target?: number | undefined;
   readonly published?: number | undefined;
@@ -38,9 +39,8 @@ export function parsePort(text: string): Port[] | undefined {
   const published = host === '' ? undefined : portRange(host);
   if (!target || (host !== '' && !published)) return undefined;
   const ports = portPairs(target, published);
-  const isAny = ['', '0.0.0.0', '::'].includes(address);
   return ports?.map(([to, from]) => ({
-    ...(!isAny && { address }),
+    ...listenAddress(address),
     mode: 'ingress',
     protocol,
     target: to,
@@ -48,11 +48,23 @@ export function parsePort(text: string): Port[] | undefined {
   }));
 }
 
+export function listenAddress(ip: string): Pick<Port, 'address'> {
+  const address = ip.replace(/^\[|\]$/g, '');
+  return ['', '0.0.0.0', '::'].includes(address) ? {} : { address };
+}
+
+/** Parses `published` of the long syntax: a range, or nothing for any port. */
+export function publishedPorts(text: string): (number | undefined)[] | undefined {
+  const range = portRange(text);
+  return text === '' ? [undefined] : range && numbers(range);
+}
+
 type Range = readonly [first: number, last: number];
+
+const numbers = ([first, last]: Range) => Array.from({ length: last - first + 1 }, (_none, index) => first + index);
 
 /** Pairs two ranges. A single target gets every published port. The ports are sorted as text, as in Docker. */
 function portPairs(target: Range, published: Range | undefined): [number, number | undefined][] | undefined {
-  const numbers = ([first, last]: Range) => Array.from({ length: last - first + 1 }, (_none, index) => first + index);
   const targets = numbers(target);
   if (!published) return targets.map((to): [number, undefined] => [to, undefined]).sort(byText);
   const from = numbers(published);
@@ -73,10 +85,18 @@ export interface Volume {
   readonly read_only?: boolean | undefined;
   readonly consistency?: string | undefined;
   readonly volume?: { readonly nocopy?: boolean | undefined; readonly subpath?: string | undefined } | undefined;
-  readonly bind?: { readonly propagation?: string | undefined } | undefined;
+  readonly bind?:
+    | {
+        readonly propagation?: string | undefined;
+        readonly create_host_path?: boolean | undefined;
+        readonly recursive?: string | undefined;
+      }
+    | undefined;
   readonly image?: { readonly subpath?: string | undefined } | undefined;
-  readonly tmpfs?: { readonly size?: number | undefined } | undefined;
+  readonly tmpfs?: { readonly size?: number | undefined; readonly mode?: number | undefined } | undefined;
   readonly cluster?: object | undefined;
+  /** Marks a bind mount in the short syntax, whose source `docker compose` creates. */
+  readonly isShort?: boolean;
 }
 
 const propagations = ['rprivate', 'private', 'rshared', 'shared', 'rslave', 'slave'];
@@ -96,7 +116,7 @@ export function parseVolume(text: string): Volume {
   const words = options.split(',');
   const propagation = words.find((word) => propagations.includes(word));
   return {
-    type: /^[./~]/.test(first) ? 'bind' : 'volume',
+    ...(/^[./~]/.test(first) ? { type: 'bind', isShort: true } : { type: 'volume' }),
     source: first,
     target,
     ...(words.findLast((word) => word === 'ro' || word === 'rw') === 'ro' && { read_only: true }),

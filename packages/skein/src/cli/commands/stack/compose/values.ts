@@ -12,13 +12,36 @@ const mustBe = (kind: string) => ({
 });
 
 export const text = z.string(mustBe('string'));
-export const whole = z.int(mustBe('integer'));
-export const number = z.number(mustBe('number'));
-export const flag = z.boolean(mustBe('boolean'));
-export const scalar = z.custom<string | number | null>(
-  (value) => value === null || ['string', 'number'].includes(typeof value),
-  'must be a string, number or null',
+
+/** Numbers and booleans may be written as text, which is all that a variable can give. */
+const fromText = (read: (text: string) => unknown) => (value: unknown) =>
+  typeof value === 'string' ? (read(value) ?? value) : value;
+const decimal = fromText((digits) => (/^[+-]?\d*\.?\d+$/.test(digits) ? Number(digits) : undefined));
+
+export function booleanOf(word: string): boolean | undefined {
+  if (/^(y|yes|true|on)$/i.test(word)) return true;
+  return /^(n|no|false|off)$/i.test(word) ? false : undefined;
+}
+
+export const whole = z.preprocess(decimal, z.int(mustBe('integer')));
+export const number = z.preprocess(decimal, z.number(mustBe('number')));
+export const flag = z.preprocess(fromText(booleanOf), z.boolean(mustBe('boolean')));
+/** Permissions, which are octal as text. */
+export const fileMode = z.preprocess(
+  fromText((digits) => (/^(0o)?[0-7]+$/.test(digits) ? Number.parseInt(digits.replace('o', ''), 8) : undefined)),
+  z.number(mustBe('number')),
 );
+export const textOrNumber = z.preprocess((value) => (typeof value === 'number' ? String(value) : value), text);
+
+type Scalar = string | number | boolean | null;
+export const scalar = z.custom<Scalar>(
+  (value) => value === null || ['string', 'number', 'boolean'].includes(typeof value),
+  'must be a string, number, boolean or null',
+);
+
+export function oneOf<const Word extends string>(...choices: Word[]) {
+  return z.enum(choices, `must be one of the following: ${choices.map((word) => `"${word}"`).join(', ')}`);
+}
 
 export function list<Item extends z.ZodType>(item: Item) {
   return z.array(item, 'must be a list');
@@ -36,23 +59,23 @@ export const mappingProblem = {
     issue.code === 'unrecognized_keys' ? `Additional property ${issue.keys[0]} is not allowed` : 'must be a mapping',
 };
 
+/** A mapping with these keys, and any extensions (`x-…`). */
 export function mapping<Shape extends z.core.$ZodLooseShape>(shape: Shape) {
-  return z.strictObject(shape, mappingProblem);
-}
-
-/** A mapping that also accepts extensions (`x-…`) and `ignored` keys. */
-export function extensible<Shape extends z.core.$ZodLooseShape>(
-  shape: Shape,
-  ignored: ReadonlySet<string> = new Set(),
-) {
-  const isRead = ([key]: readonly [string, unknown]) => !key.startsWith('x-') && !ignored.has(key);
+  const isRead = ([key]: readonly [string, unknown]) => !key.startsWith('x-');
   return z.preprocess(
     (value) => (isMapping(value) ? Object.fromEntries(Object.entries(value).filter(isRead)) : value),
-    mapping(shape),
+    z.strictObject(shape, mappingProblem),
   );
 }
 
-const isMapping = (value: unknown): value is Record<string, unknown> =>
+export function mapValues<From, To>(
+  values: Readonly<Record<string, From>>,
+  map: (value: From, name: string) => To,
+): Record<string, To> {
+  return Object.fromEntries(Object.entries(values).map(([name, value]) => [name, map(value, name)]));
+}
+
+export const isMapping = (value: unknown): value is Record<string, unknown> =>
   value !== null && typeof value === 'object' && !Array.isArray(value);
 
 /** A mapping from names to values of one type. */
@@ -83,15 +106,18 @@ function attempt<Value>(read: () => Value): Value | undefined {
 }
 
 export const duration = formatted('duration', parseDuration);
-export const bytes = text.transform(parseBytes);
-export const words = z.union([text.transform(splitWords), list(text)]);
+export const bytes = textOrNumber.transform(parseBytes);
+export const words = z
+  .union([text.transform(splitWords), list(text)])
+  .nullable()
+  .transform((value) => value ?? undefined);
 export const textOrTexts = z.union([text.transform((value) => [value]), texts]);
 export const options = z.record(z.string(), scalar, 'must be a mapping').transform(withoutNull);
 
 /** `{a: b}` or `[a=b]`; a name without `=` has no value. */
 export const pairs = z.union([
   z.record(z.string(), scalar, 'must be a mapping').transform(textValues),
-  texts.transform((items) => Object.fromEntries(items.map((item) => splitAt(item, '=')))),
+  list(text).transform((items) => Object.fromEntries(items.map((item) => splitAt(item, '=')))),
 ]);
 export const labels = pairs.transform(withoutNull);
 
@@ -100,20 +126,19 @@ function splitAt(item: string, mark: string): [string, string | null] {
   return index < 0 ? [item, null] : [item.slice(0, index), item.slice(index + 1)];
 }
 
-function textValues(values: Readonly<Record<string, string | number | null>>): Record<string, string | null> {
+function textValues(values: Readonly<Record<string, Scalar>>): Record<string, string | null> {
   return Object.fromEntries(Object.entries(values).map(([key, value]) => [key, value === null ? null : String(value)]));
 }
 
-function withoutNull(values: Readonly<Record<string, string | number | null>>): Record<string, string> {
+function withoutNull(values: Readonly<Record<string, Scalar>>): Record<string, string> {
   return Object.fromEntries(Object.entries(values).map(([key, value]) => [key, value === null ? '' : String(value)]));
 }
 
 /** `{host: address}`, `[host:address]` or `[host=address]`, as `host:address`. */
 export const hosts = z.union([
-  z.record(z.string(), scalar, 'must be a mapping').transform((values) =>
+  z.record(z.string(), z.union([list(text), scalar]), 'must be a mapping').transform((values) =>
     Object.entries(values)
-      .filter(([, address]) => address !== null)
-      .map(([host, address]) => `${host}:${address}`)
+      .flatMap(([host, addresses]) => [addresses ?? []].flat().map((address) => `${host}:${address}`))
       .sort(),
   ),
   texts.transform((items) =>

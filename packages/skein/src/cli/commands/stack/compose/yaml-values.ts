@@ -17,6 +17,18 @@ interface Value {
   readonly members?: ReadonlyMap<string, Value>;
   /** Of a list. */
   readonly items?: readonly Value[];
+  readonly tag?: MergeTag['tag'];
+}
+
+/** A value that removes (`!reset`) or replaces (`!override`) the one of an earlier file. */
+export interface MergeTag {
+  readonly path: readonly string[];
+  readonly tag: '!reset' | '!override';
+}
+
+function tagsOf({ members = new Map(), tag }: Value, path: readonly string[]): MergeTag[] {
+  if (tag && path.length > 0) return [{ path, tag }];
+  return [...members].flatMap(([key, member]) => tagsOf(member, [...path, key]));
 }
 
 export interface Reports {
@@ -46,8 +58,9 @@ export class YamlValues {
   }
 
   /** @throws the errors of `reports`. */
-  json(node: unknown): Json {
-    return this.#read(node, '').json;
+  document(node: unknown): { json: Json; tags: MergeTag[] } {
+    const value = this.#read(node, '');
+    return { json: value.json, tags: tagsOf(value, []) };
   }
 
   /** @param key of the mapping entry that has this node as its value. */
@@ -63,6 +76,7 @@ export class YamlValues {
       const items = node.items.map((item) => this.#read(item, ''));
       slot.value = { ...this.#sum(items, node), items, json: items.map(({ json }) => json) };
     }
+    if (node.tag === '!reset' || node.tag === '!override') slot.value = { ...slot.value, tag: node.tag };
     return slot.value;
   }
 

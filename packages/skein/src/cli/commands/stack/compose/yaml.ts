@@ -2,7 +2,7 @@ import { Composer, type CST, isScalar, LineCounter, Parser, type ScalarTag, type
 import { asObject, type JsonObject } from '../../../client/json.ts';
 import { CommandError } from '../../../command/errors.ts';
 import { LenientLexer } from './yaml-lexer.ts';
-import { limits, type Reports, tooDeep, YamlValues } from './yaml-values.ts';
+import { limits, type MergeTag, type Reports, tooDeep, YamlValues } from './yaml-values.ts';
 
 /** `0440` is octal in YAML 1.1 and for Docker; YAML 1.2 only has `0o440`. */
 const octal: ScalarTag = {
@@ -15,11 +15,16 @@ const octal: ScalarTag = {
 /** Docker needs no space before a comment that follows a quote or a bracket. */
 const isTolerated = ({ message }: YAMLError): boolean => message.startsWith('Comments must be separated');
 
+export interface YamlDocument {
+  readonly source: JsonObject;
+  readonly tags: readonly MergeTag[];
+}
+
 /**
  * Parses a document that is a mapping at the top. Resolves anchors and merge keys (`<<`).
  * @param warn hears of what is read differently than it is written. @throws CommandError
  */
-export function readYaml(text: string, warn: (message: string) => void): JsonObject {
+export function readYaml(text: string, warn: (message: string) => void): YamlDocument {
   const lines = new LineCounter();
   const at = (offset: number, message: string): string => `line ${lines.linePos(offset).line}: ${message}`;
   const reports: Reports = {
@@ -34,10 +39,10 @@ export function readYaml(text: string, warn: (message: string) => void): JsonObj
   const ignored = others.find(({ contents }) => contents !== null && !(isScalar(contents) && contents.value === null));
   if (ignored)
     reports.warn(ignored.range[0], 'only the first YAML document is read: put the others into files of their own');
-  const value = new YamlValues(reports).json(first?.contents);
+  const { json: value, tags } = new YamlValues(reports).document(first?.contents);
   if (value === null || typeof value !== 'object' || Array.isArray(value))
     throw new CommandError('top-level object must be a mapping');
-  return asObject(value);
+  return { source: asObject(value), tags };
 }
 
 function* tokensOf(text: string, lines: LineCounter, reports: Reports): Generator<CST.Token> {

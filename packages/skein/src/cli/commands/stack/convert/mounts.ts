@@ -1,6 +1,6 @@
 import type { JsonObject } from '../../../client/json.ts';
 import { CommandError } from '../../../command/errors.ts';
-import type { ComposeVolume } from '../compose/schema.ts';
+import type { ComposeService, ComposeVolume } from '../compose/schema.ts';
 import type { Volume } from '../compose/short-syntax.ts';
 import { present, scoped, stackLabels } from './scope.ts';
 
@@ -51,16 +51,38 @@ function optionsFor(volume: Volume, stack: string, volumes: Volumes): JsonObject
   switch (volume.type) {
     case 'bind':
     case 'npipe':
-      return volume.bind ? { BindOptions: present({ Propagation: volume.bind.propagation }) } : {};
+      return volume.bind ? { BindOptions: bindOptions(volume.bind) } : {};
     case 'image':
       return volume.image ? { ImageOptions: present({ Subpath: volume.image.subpath }) } : {};
     case 'tmpfs':
-      return volume.tmpfs ? { TmpfsOptions: present({ SizeBytes: volume.tmpfs.size }) } : {};
+      return volume.tmpfs ? { TmpfsOptions: present({ SizeBytes: volume.tmpfs.size, Mode: volume.tmpfs.mode }) } : {};
     case 'cluster':
       return { ClusterOptions: {} };
     default:
       return volume.source ? { VolumeOptions: volumeOptions(volume, stack, volumes[volume.source]) } : {};
   }
+}
+
+function bindOptions({ propagation, create_host_path, recursive }: NonNullable<Volume['bind']>): JsonObject {
+  return present({
+    Propagation: propagation,
+    ...(create_host_path && { CreateMountpoint: true }),
+    ...(recursive === 'disabled' && { NonRecursive: true }),
+    ...(recursive === 'writable' && { ReadOnlyNonRecursive: true }),
+    ...(recursive === 'readonly' && { ReadOnlyForceRecursive: true }),
+  });
+}
+
+/** Converts `tmpfs` and `shm_size`. An entry of `volumes` or `tmpfs` at /dev/shm takes precedence, as in Docker. */
+export function memoryMounts({ tmpfs = [], shm_size, volumes = [] }: ComposeService): JsonObject[] {
+  const mounts = tmpfs.map((entry) => {
+    const [Target = '', options = ''] = entry.split(/:(.*)/s, 2);
+    const Options = options.split(',').flatMap((option) => (option ? [option.split(/=(.*)/s, 2)] : []));
+    return { Type: 'tmpfs', Target, TmpfsOptions: present({ Options }) };
+  });
+  const targets = [...mounts.map(({ Target }) => Target), ...volumes.map(({ target }) => target ?? '')];
+  if (!shm_size || targets.some((target) => /^\/dev\/shm\/?$/.test(target))) return mounts;
+  return [...mounts, { Type: 'tmpfs', Target: '/dev/shm', TmpfsOptions: { SizeBytes: shm_size } }];
 }
 
 function volumeOptions({ volume }: Volume, stack: string, declared: ComposeVolume | undefined): JsonObject {

@@ -33,7 +33,9 @@ export function networkName(stack: string, key: string, network: ComposeNetwork 
 /** @returns the body of POST /networks/create. */
 export function networkRequest(stack: string, key: string, network: ComposeNetwork = {}): JsonObject {
   const { driver, config = [] } = network.ipam ?? {};
-  const subnets = config.map(({ subnet }) => present({ Subnet: subnet }));
+  const subnets = config.map(({ subnet, ip_range, gateway, aux_addresses }) =>
+    present({ Subnet: subnet, IPRange: ip_range, Gateway: gateway, AuxiliaryAddresses: aux_addresses }),
+  );
   return present({
     Name: networkName(stack, key, network),
     Driver: network.driver || 'overlay',
@@ -41,6 +43,8 @@ export function networkRequest(stack: string, key: string, network: ComposeNetwo
     Labels: stackLabels(stack, network.labels),
     ...(network.internal && { Internal: true }),
     ...(network.attachable && { Attachable: true }),
+    EnableIPv4: network.enable_ipv4,
+    EnableIPv6: network.enable_ipv6,
     ...((driver || subnets.length > 0) && { IPAM: present({ Driver: driver, Config: subnets }) }),
   });
 }
@@ -50,10 +54,17 @@ export function fileSpec(stack: string, key: string, item: ComposeFileObject): J
   return present({
     Name: item.name ?? scoped(stack, key),
     Labels: stackLabels(stack, item.labels),
-    Data: item.driver ? undefined : readData(item.file ?? ''),
+    Data: item.driver ? undefined : dataOf(key, item),
     ...(item.driver && { Driver: present({ Name: item.driver, Options: item.driver_opts }) }),
     ...(item.template_driver && { Templating: { Name: item.template_driver } }),
   });
+}
+
+function dataOf(key: string, { file, content, environment }: ComposeFileObject): string {
+  if (content !== undefined) return Buffer.from(content).toString('base64');
+  if (environment !== undefined) throw new CommandError(`${key}: set the variable ${environment}, which has its value`);
+  if (file === undefined) throw new CommandError(`${key}: specify file, content, environment or external`);
+  return readData(file);
 }
 
 function readData(path: string): string {

@@ -4,8 +4,9 @@ import { CommandError } from '../../../command/errors.ts';
 import { parseDecimal } from '../../../command/units.ts';
 import { capability } from '../../service/syntax.ts';
 import type { Attachment, ComposeFile, ComposeService, Rollout } from '../compose/schema.ts';
-import { mountOf } from './mounts.ts';
+import { memoryMounts, mountOf } from './mounts.ts';
 import { defaultNetwork, isUserDefined, networkName } from './objects.ts';
+import { deviceLabels, securityOptions } from './privileges.ts';
 import { present, scoped, stackLabels } from './scope.ts';
 
 /** Label with the image as named in the file, before its digest is resolved (docker/cli: LabelImage). */
@@ -53,13 +54,19 @@ function containerSpec(stack: string, service: ComposeService, file: ComposeFile
     Hostname: service.hostname,
     Hosts: service.extra_hosts?.map(hostLine),
     DNSConfig:
-      service.dns || service.dns_search ? present({ Nameservers: service.dns, Search: service.dns_search }) : undefined,
+      service.dns || service.dns_search || service.dns_opt
+        ? present({ Nameservers: service.dns, Search: service.dns_search, Options: service.dns_opt })
+        : undefined,
     Healthcheck: service.healthcheck && healthcheckOf(service.healthcheck),
     Env: environmentOf(service.environment ?? {}),
-    Labels: stackLabels(stack, service.labels),
+    Labels: stackLabels(stack, { ...service.labels, ...deviceLabels(service) }),
     Dir: service.working_dir,
     User: service.user,
-    Mounts: service.volumes?.map((volume) => mountOf(volume, stack, file.volumes)),
+    Groups: service.group_add,
+    Mounts: [
+      ...(service.volumes ?? []).map((volume) => mountOf(volume, stack, file.volumes)),
+      ...memoryMounts(service),
+    ],
     StopGracePeriod: service.stop_grace_period,
     StopSignal: service.stop_signal,
     ...(service.tty && { TTY: true }),
@@ -67,7 +74,10 @@ function containerSpec(stack: string, service: ComposeService, file: ComposeFile
     ...(service.read_only && { ReadOnly: true }),
     Secrets: references.secrets,
     Configs: references.configs,
-    Privileges: service.credential_spec ? { CredentialSpec: credentialSpec(service.credential_spec) } : {},
+    Privileges: {
+      ...(service.credential_spec && { CredentialSpec: credentialSpec(service.credential_spec) }),
+      ...securityOptions(service.security_opt ?? []),
+    },
     Isolation: service.isolation,
     Init: service.init,
     Sysctls: service.sysctls,
@@ -216,7 +226,7 @@ function portsOf({ ports = [] }: ComposeService): JsonObject[] {
   const published = (port: { readonly published?: number | undefined }) => port.published ?? 0;
   return [...ports]
     .sort((left, right) => published(left) - published(right))
-    .map(({ protocol, target, mode, published: port }) =>
-      present({ Protocol: protocol, TargetPort: target, PublishedPort: port, PublishMode: mode }),
+    .map(({ protocol, target, mode, name, published: port }) =>
+      present({ Name: name, Protocol: protocol, TargetPort: target, PublishedPort: port, PublishMode: mode }),
     );
 }

@@ -1,0 +1,82 @@
+/** Fills in what depends on the place of a file: absolute paths, and names that default to the key. */
+import { isAbsolute, join, resolve } from 'node:path';
+import { CommandError } from '../../../command/errors.ts';
+import type { ComposeFile, ComposeFileObject, ComposeService } from './schema.ts';
+import type { Volume } from './short-syntax.ts';
+import type { Lookup } from './template.ts';
+import { mapValues } from './values.ts';
+
+export function resolvedFile(file: ComposeFile, directory: string, variables: Lookup): ComposeFile {
+  return {
+    ...file,
+    services: mapValues(file.services, (service) => resolvedService(service, directory, variables)),
+    networks: mapValues(file.networks, (network, name) => withExternalName('network', name, network)),
+    volumes: mapValues(file.volumes, (volume, name) => {
+      const conflict =
+        volume.external?.external && (['driver', 'driver_opts', 'labels'] as const).find((key) => volume[key]);
+      if (conflict)
+        throw new CommandError(`conflicting parameters "external" and "${conflict}" specified for volume "${name}"`);
+      return withExternalName('volume', name, volume);
+    }),
+    secrets: mapValues(file.secrets, (secret, name) => fileObject('secret', name, secret, directory, variables)),
+    configs: mapValues(file.configs, (config, name) => fileObject('config', name, config, directory, variables)),
+  };
+}
+
+function resolvedService(service: ComposeService, directory: string, variables: Lookup): ComposeService {
+  const { volumes, env_file, label_file, build, security_opt } = service;
+  const absolute = (path: string) => resolve(directory, withHome(path, variables));
+  const isLocal = build?.context !== undefined && !/^([a-z]+:\/\/|git@|github\.com\/)/.test(build.context);
+  return {
+    ...service,
+    ...(volumes && { volumes: volumes.map((volume) => boundPath(volume, directory, variables)) }),
+    ...(env_file && { env_file: env_file.map((file) => ({ ...file, path: absolute(file.path) })) }),
+    ...(label_file && { label_file: label_file.map(absolute) }),
+    ...(security_opt && {
+      security_opt: security_opt.map((option) =>
+        option.replace(/^seccomp[=:](?!unconfined$|builtin$)(.+)/, (_all, path) => `seccomp=${absolute(path)}`),
+      ),
+    }),
+    ...(isLocal && { build: { ...build, context: absolute(build.context ?? '') } }),
+  };
+}
+
+const withHome = (path: string, variables: Lookup): string =>
+  /^~(\/|$)/.test(path) ? (variables('HOME') ?? '~') + path.slice(1) : path;
+
+function boundPath(volume: Volume, directory: string, variables: Lookup): Volume {
+  if (volume.type !== 'bind') return volume;
+  if (!volume.source) throw new CommandError('invalid mount config for type "bind": field Source must not be empty');
+  const source = volume.source.startsWith('~') ? (variables('HOME') ?? '~') + volume.source.slice(1) : volume.source;
+  return { ...volume, source: isAbsolute(source) ? source : join(directory, source) };
+}
+
+interface Nameable {
+  readonly name?: string | undefined;
+  readonly external?: { readonly external: boolean; readonly name?: string | undefined } | undefined;
+}
+
+/** An external object has its explicit name, or else its key. */
+function withExternalName<Item extends Nameable>(kind: string, key: string, item: Item): Item {
+  if (!item.external?.external) return item;
+  if (item.external.name && item.name)
+    throw new CommandError(`${kind} ${key}: ${kind}.external.name and ${kind}.name conflict; only use ${kind}.name`);
+  return { ...item, name: item.external.name ?? item.name ?? key };
+}
+
+function fileObject(
+  kind: 'secret' | 'config',
+  key: string,
+  item: ComposeFileObject,
+  directory: string,
+  variables: Lookup,
+): ComposeFileObject {
+  if (item.external?.external) return withExternalName(kind, key, item);
+  if (item.driver && item.file)
+    throw new CommandError(`${kind} ${key}: ${kind}.driver and ${kind}.file conflict; only use ${kind}.driver`);
+  if (item.environment !== undefined) {
+    const content = variables(item.environment);
+    return content === undefined ? item : { ...item, content };
+  }
+  return item.file === undefined ? item : { ...item, file: resolve(directory, withHome(item.file, variables)) };
+}

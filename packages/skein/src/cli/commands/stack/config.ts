@@ -1,0 +1,37 @@
+/** `stack config`: prints the stack that the Compose files describe. It needs no daemon. */
+import { command } from '../../command/command.ts';
+import { CommandError } from '../../command/errors.ts';
+import { fileFlags, loadOptions } from './compose/flags.ts';
+
+export const configCommand = command(
+  'config [OPTIONS] [STACK]',
+  'Outputs the final config file, after doing merges and interpolations',
+  `
+  ${fileFlags}
+  --format string=yaml  Format of the output ("yaml", "json")
+  -q, --quiet           Only check the files
+  --services            Print the names of the services, one per line
+  --skip-interpolation  Skip interpolation and output only merged config
+  `,
+  async (context, flags, [name]) => {
+    const format = flags.text('format');
+    if (format !== 'yaml' && format !== 'json') throw new CommandError(`invalid format ${format}: use yaml or json`);
+    // The parser for Compose files is loaded for the commands that read them only.
+    const [{ loadStack }, { stackDocument }, { checkServices }, { stringify }] = await Promise.all([
+      import('./compose/load.ts'),
+      import('./compose/print.ts'),
+      import('./convert/check.ts'),
+      import('yaml'),
+    ]);
+    const skipInterpolation = flags.on('skip-interpolation');
+    const options = { ...loadOptions(flags), stack: name, skipInterpolation };
+    const stack = await loadStack(context, flags.list('compose-file'), options);
+    if (!skipInterpolation) checkServices(stack);
+    if (flags.on('quiet')) return;
+    const document = stackDocument(stack, !skipInterpolation);
+    if (flags.on('services')) for (const service of Object.keys(stack.services)) context.out.write(`${service}\n`);
+    else if (format === 'json') context.out.write(`${JSON.stringify(document, undefined, 2)}\n`);
+    // YAML 1.1 quotes more, such as `no` and `22:22`, so that every parser reads the same.
+    else context.out.write(stringify(document, { compat: 'yaml-1.1', lineWidth: 0 }));
+  },
+);
