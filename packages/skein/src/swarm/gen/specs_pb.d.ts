@@ -508,6 +508,13 @@ export declare type ContainerSpec = Message<"docker.swarmkit.v1.ContainerSpec"> 
    * @generated from field: int64 oom_score_adj = 30;
    */
   oomScoreAdj: bigint;
+
+  /**
+   * Skein's own, which swarmkit skips: the image on a manager that `image` stands for.
+   *
+   * @generated from field: docker.swarmkit.v1.ImagePin image_pin = 1010;
+   */
+  imagePin?: ImagePin | undefined;
 };
 
 /**
@@ -610,6 +617,47 @@ export enum ContainerSpec_Isolation {
  * Describes the enum docker.swarmkit.v1.ContainerSpec.Isolation.
  */
 export declare const ContainerSpec_IsolationSchema: GenEnum<ContainerSpec_Isolation>;
+
+/**
+ * Skein's own: an image that was built or loaded on a manager.
+ *
+ * @generated from message docker.swarmkit.v1.ImagePin
+ */
+export declare type ImagePin = Message<"docker.swarmkit.v1.ImagePin"> & {
+  /**
+   * The digest of its config.
+   *
+   * @generated from field: string id = 1;
+   */
+  id: string;
+
+  /**
+   * The digest of its platform, layers and settings, without its history.
+   *
+   * @generated from field: string content = 2;
+   */
+  content: string;
+
+  /**
+   * For example linux/arm64.
+   *
+   * @generated from field: string platform = 3;
+   */
+  platform: string;
+
+  /**
+   * When it got its name, in milliseconds since the epoch.
+   *
+   * @generated from field: double tagged_ms = 4;
+   */
+  taggedMs: number;
+};
+
+/**
+ * Describes the message docker.swarmkit.v1.ImagePin.
+ * Use `create(ImagePinSchema)` to create a new message.
+ */
+export declare const ImagePinSchema: GenMessage<ImagePin>;
 
 /**
  * @generated from message docker.swarmkit.v1.EndpointSpec
