@@ -23,7 +23,7 @@ const aliases: Readonly<Record<string, string>> = {
 export function commandLineValues(words: readonly string[]): Record<string, unknown> {
   const given = new Map<string, string[]>();
   for (const [index, word] of words.entries()) {
-    const [, flag, attached] = /^--([^=]+)(?:=(.*))?$/s.exec(word) ?? /^-(\w)=?(.+)?$/s.exec(word) ?? [];
+    const [, flag, attached] = /^--([^=]+)(?:=(.*))?$/s.exec(word) ?? /^-([A-Za-z])=?(.+)?$/s.exec(word) ?? [];
     if (flag === undefined) continue;
     const next = words[index + 1];
     const value = attached ?? (next === undefined || /^-\D/.test(next) ? 'true' : next);
@@ -38,7 +38,7 @@ function entryOf(flag: string, texts: readonly string[]): [string, unknown] {
   const [name, key] = Object.entries<Key>(keys).find(([, each]) => flagOf(each).name === flag) ?? [];
   if (name === undefined || key === undefined) {
     if (`${flag}s` in dockerKeys && !(flag in dockerKeys)) return [`${flag}s`, texts];
-    return [flag, /^(true|false|\d+)$/.test(last) ? JSON.parse(last) : last];
+    return [flag, /^(true|false|0|[1-9]\d*)$/.test(last) ? JSON.parse(last) : last];
   }
   const { kind } = flagOf(key);
   if (kind === 'bool') return [name, /^(1|t|true)$/i.test(last)];

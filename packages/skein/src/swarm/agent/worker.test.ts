@@ -228,5 +228,5 @@ test('a running task of the former engine starts again once, and other running t
     await settle();
   }
   const calls = Object.keys(states).map((id) => executor.controllers.get(id)?.calls);
-  assert.deepEqual(calls, [['prepare', 'start', 'wait'], [], ['wait']]);
+  assert.deepEqual(calls, [['prepare', 'start', 'wait', 'update'], ['update'], ['wait', 'update']]);
 });
