@@ -47,7 +47,7 @@ const folders = {
     'swarm/manager',
     'swarm/agent',
   ],
-  executor: ['common', 'policy', 'swarm/gen', 'swarm/agent', 'swarm/template', 'container', 'sandbox'],
+  executor: ['common', 'state', 'policy', 'swarm/gen', 'swarm/agent', 'swarm/template', 'container', 'sandbox'],
   'diagnosis/doctor': ['common', 'policy'],
   diagnosis: [
     'common',

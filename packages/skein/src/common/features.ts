@@ -12,7 +12,7 @@ const builtIn = [
 ] as const;
 
 /** Features that depend on the host or its configuration. The daemon adds them to the executor's `morePlugins`. */
-type Conditional = 'manager' | 'etcd' | 'broadcast';
+type Conditional = 'manager' | 'etcd' | 'policy' | 'egress' | 'broadcast';
 
 export type Feature = (typeof builtIn)[number] | Conditional;
 

@@ -32,7 +32,7 @@ export class Attachments {
   /** Assigned attachments by task ID. BOUNDED by the assignments of this node. */
   readonly #assigned = new Map<string, Attachment>();
   /** Attachments that a container waits for. BOUNDED by the current requests. */
-  readonly #awaited = new Map<string, (attachment: Attachment) => void>();
+  readonly #awaited = new Map<string, PromiseWithResolvers<Attachment>>();
 
   constructor(logger: Logger) {
     this.#logger = logger;
@@ -65,7 +65,7 @@ export class Attachments {
     const known = this.#assigned.get(id);
     if (known) return known;
     const { promise, resolve, reject } = Promise.withResolvers<Attachment>();
-    this.#awaited.set(id, resolve);
+    this.#awaited.set(id, { promise, resolve, reject });
     const why = `attaching to network ${target} failed: the manager assigned no address within ${attachTimeoutMs / 1000} s; a requested address may be taken`;
     const timer = setTimeout(() => reject(new SkeinError('DeadlineExceeded', why)), attachTimeoutMs);
     try {
@@ -84,7 +84,12 @@ export class Attachments {
   /** Called when the attachment is assigned to this node. */
   assigned(attachment: Attachment): void {
     this.#assigned.set(attachment.id, attachment);
-    this.#awaited.get(attachment.id)?.(attachment);
+    this.#awaited.get(attachment.id)?.resolve(attachment);
+  }
+
+  /** Called when this node cannot use the attachment that it was assigned. */
+  refused(id: string, reason: unknown): void {
+    this.#awaited.get(id)?.reject(reason);
   }
 
   /** Called when the attachment is no longer assigned. */
@@ -107,9 +112,12 @@ function attachError(target: string, error: unknown): unknown {
 /** An attachment task runs nothing. It only reserves an address while its container is on the network. */
 export class AttachmentController implements TaskController {
   readonly #attachments: Attachments;
+  readonly #admit: () => void;
   #task: Task;
 
-  constructor(task: Task, attachments: Attachments) {
+  /** @param admit throws if the container would lack its policy rules. */
+  constructor(task: Task, attachments: Attachments, admit = (): void => {}) {
+    this.#admit = admit;
     this.#task = task;
     this.#attachments = attachments;
   }
@@ -119,6 +127,12 @@ export class AttachmentController implements TaskController {
   }
 
   async prepare(): Promise<void> {
+    try {
+      this.#admit();
+    } catch (error) {
+      this.#attachments.refused(this.#task.id, error);
+      throw error;
+    }
     this.#attachments.assigned(attachmentOf(this.#task));
   }
 

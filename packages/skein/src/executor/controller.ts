@@ -63,6 +63,8 @@ export interface ControllerContext {
   readonly logger: Logger;
   /** For what repeats with each task. */
   readonly repeats: RepeatedMessages;
+  /** @throws Error if the task would run without its policy rules. */
+  readonly admit?: () => void;
   /** Resolves once the host has joined the cluster's gossip. */
   readonly joined: (signal: AbortSignal) => Promise<void>;
 }
@@ -96,6 +98,7 @@ export class ContainerController implements TaskController {
 
   async prepare(signal: AbortSignal): Promise<void> {
     const spec = this.#spec();
+    this.#context.admit?.();
     checkBindSources(spec, this.#template());
     if (!this.#exists()) await this.#pull(spec, signal);
     signal.throwIfAborted();

@@ -5,7 +5,7 @@ import { logDrivers } from '../container/index.ts';
 import type { ContainerRuntime } from '../container/types.ts';
 import type { ClusterNetwork, ContainerNetwork, HostNetwork } from '../sandbox/index.ts';
 import type { Dependencies, Executor, TaskController } from '../swarm/agent/types.ts';
-import type { TunnelNode } from '../swarm/gen/dispatcher_pb.js';
+import type { PolicyRules, TunnelNode } from '../swarm/gen/dispatcher_pb.js';
 import type { Node, Task } from '../swarm/gen/objects_pb.js';
 import {
   type EncryptionKey,
@@ -19,6 +19,7 @@ import {
 import { AttachmentController, type Attachments } from './attachments.ts';
 import { ContainerController } from './controller.ts';
 import { isOverlay, overlayNetworkOf } from './overlay-network.ts';
+import type { NodePolicy } from './policy.ts';
 import { SlotGuard } from './slot-guard.ts';
 import { TaskPulls } from './task-pulls.ts';
 
@@ -54,6 +55,7 @@ export interface ContainerExecutorOptions {
   readonly cluster: ClusterNetwork;
   /** Learns about the attachment tasks of standalone containers. */
   readonly attachments: Attachments;
+  readonly policy?: Pick<NodePolicy, 'receive' | 'admit' | 'leave'>;
   /** @returns this node's trust root and issuer. */
   readonly tlsInfo: () => NodeTLSInfo | undefined;
   /** @returns whether the daemon is stopping in order to restart. */
@@ -124,6 +126,10 @@ export class ContainerExecutor implements Executor, AsyncDisposable {
     await this.#options.cluster.setKeys(keys);
   }
 
+  async setPolicy(rules: PolicyRules | undefined): Promise<void> {
+    await this.#options.policy?.receive(rules);
+  }
+
   isRestarting(): boolean {
     return this.#options.isRestarting?.() ?? false;
   }
@@ -131,6 +137,7 @@ export class ContainerExecutor implements Executor, AsyncDisposable {
   /** Leaves the cluster's networks. */
   async leave(): Promise<void> {
     await this.#options.cluster.leave();
+    await this.#options.policy?.leave();
   }
 
   /** Changes nothing in the kernel: containers stay connected while no daemon runs. */
@@ -140,7 +147,9 @@ export class ContainerExecutor implements Executor, AsyncDisposable {
   }
 
   controller(task: Task, dependencies: Dependencies): TaskController {
-    if (task.spec?.runtime.case === 'attachment') return new AttachmentController(task, this.#options.attachments);
+    const admit = () => this.#options.policy?.admit(task);
+    if (task.spec?.runtime.case === 'attachment')
+      return new AttachmentController(task, this.#options.attachments, admit);
     const node = { id: this.#options.nodeId, description: create(NodeDescriptionSchema, this.#identity()) };
     return new ContainerController(task, dependencies, {
       runtime: this.#options.runtime,
@@ -150,6 +159,7 @@ export class ContainerExecutor implements Executor, AsyncDisposable {
       node: () => node,
       logger: this.#options.logger,
       repeats: this.#repeats,
+      admit,
       joined: (signal) => this.#options.cluster.joined(signal),
     });
   }

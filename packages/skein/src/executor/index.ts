@@ -9,3 +9,4 @@ export { type Attachment, Attachments } from './attachments.ts';
 export { ContainerExecutor, type ContainerExecutorOptions } from './executor.ts';
 export { parseGenericResource } from './generic-resources.ts';
 export { containerIdOf, taskLabel } from './names.ts';
+export { NodePolicy } from './policy.ts';

@@ -163,24 +163,30 @@ function blockOf(subnet: string): ((address: string) => boolean) | undefined {
 
 const update = command(
   'update [OPTIONS] NETWORK',
-  'Add subnets to a swarm network while its containers are running',
+  'Add subnets to a swarm network or change its labels while its containers are running',
   `
   --aux-address map      Auxiliary IPv4 or IPv6 addresses used by the network driver
   --gateway strings      Gateway for an added subnet
   --ip-range strings     Allocate container IP from a sub-range of an added subnet
+  --label-add list       Add or update a network label ("key=value")
+  --label-rm list        Remove a label by its key
   --subnet-add strings   Subnet in CIDR format, or "auto" to choose a free one
   `,
   async (context, flags, [name = '']) => {
     const subnets = flags.list('subnet-add');
-    if (subnets.length === 0) throw new CommandError('nothing to update: specify a subnet with --subnet-add');
+    const labels = { Add: keyValues(flags.list('label-add')), Remove: [...flags.list('label-rm')] };
+    const changesLabels = flags.changed('label-add') || flags.changed('label-rm');
+    if (subnets.length === 0 && !changesLabels)
+      throw new CommandError('nothing to update: specify a subnet with --subnet-add, or --label-add or --label-rm');
     const free = subnets.filter((subnet) => subnet === 'auto').map(() => ({ Subnet: '' }));
     const named = addressPools(
       flags,
       subnets.filter((subnet) => subnet !== 'auto'),
     );
-    await context.client.json('POST', `/skein/networks/${encodeURIComponent(name)}/subnets`, {
-      body: { Config: [...named, ...free] },
-    });
+    const path = `/skein/networks/${encodeURIComponent(name)}`;
+    if (changesLabels) await context.client.json('POST', `${path}/labels`, { body: labels });
+    if (subnets.length > 0)
+      await context.client.json('POST', `${path}/subnets`, { body: { Config: [...named, ...free] } });
     context.out.write(`${name}\n`);
   },
 );

@@ -5,6 +5,7 @@ import { requirePrintable } from '../../common/index.ts';
 import { parseReference } from '../../container/index.ts';
 import { invalid, unsupportedError } from '../errors.ts';
 import type { ContainerCreateBody as Body } from './container-body.ts';
+import { refusePolicyLabels } from './policy-labels.ts';
 
 type Host = Body['HostConfig'];
 
@@ -71,7 +72,8 @@ function refuseEndpoints(endpoints: Body['NetworkingConfig']['EndpointsConfig'])
 }
 
 /** Rejects at the creation, as dockerd does, what would fail at the start. @throws SkeinError InvalidArgument. */
-export function checkValues({ Env, Image, HostConfig: { PortBindings } }: Body): void {
+export function checkValues({ Env, Image, Labels, HostConfig: { PortBindings } }: Body): void {
+  refusePolicyLabels(Labels, 'a container');
   if (!/^(sha256:)?[0-9a-f]+$/.test(Image)) parseReference(Image);
   const unnamed = Env.find((variable) => variable === '' || variable.startsWith('='));
   if (unnamed !== undefined) throw invalid(`invalid environment variable: ${unnamed}`);

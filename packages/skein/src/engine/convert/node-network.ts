@@ -6,6 +6,7 @@ import { unknownOptions } from '../../network/index.ts';
 import type { NetworkConfig, NodeDriverName, NodeSubnet } from '../../sandbox/types.ts';
 import { invalid, unsupportedError } from '../errors.ts';
 import { goBool, goMap, goString, goStruct } from '../schema.ts';
+import { refusePolicyLabels } from './policy-labels.ts';
 
 export const networkCreateBody = goStruct({
   Name: goString,
@@ -78,6 +79,7 @@ export function checkConfigReferences(body: NetworkCreateBody): void {
 
 /** @returns the settings for a network of this host. @throws SkeinError InvalidArgument, NotFound or Unimplemented. */
 export function nodeNetworkConfig({ EnableIPv6, IPAM, Labels, Options }: NetworkCreateBody): NetworkConfig {
+  refusePolicyLabels(Labels, 'a network of one host');
   if (!isDefaultIpam(IPAM?.Driver)) throw new SkeinError('NotFound', `plugin "${IPAM?.Driver}" not found`);
   const configs = IPAM?.Config ?? [];
   const isIpv6 = ({ Subnet, Gateway }: IpamConfig): boolean => `${Subnet}${Gateway}`.includes(':');

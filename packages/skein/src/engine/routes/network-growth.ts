@@ -1,10 +1,10 @@
-/** /skein/networks/…: adds subnets to an existing network, which Docker cannot do. */
+/** /skein/networks/…: adds subnets to an existing network and changes its labels, which Docker cannot do. */
 import * as z from 'zod';
 import { ipamConfigToSpec } from '../convert/network.ts';
 import { invalid } from '../errors.ts';
 import { pathParameter } from '../parameters.ts';
 import { json, post } from '../reply.ts';
-import { decodeBody, goMap, goString, goStruct } from '../schema.ts';
+import { decodeBody, goMap, goString, goStrings, goStruct } from '../schema.ts';
 import type { Engine, Route } from '../types.ts';
 
 const growBody = goStruct({
@@ -12,6 +12,8 @@ const growBody = goStruct({
     .array(goStruct({ Subnet: goString, IPRange: goString, Gateway: goString, AuxiliaryAddresses: goMap }))
     .default(() => []),
 });
+
+const labelsBody = goStruct({ Add: goMap, Remove: goStrings });
 
 export function networkGrowthRoutes(engine: Engine): Route[] {
   return [
@@ -22,6 +24,12 @@ export function networkGrowthRoutes(engine: Engine): Route[] {
       const { id } = control.findNetwork(pathParameter(call, 'id'));
       const network = control.growNetwork(id, Config.map(ipamConfigToSpec));
       return json({ Subnets: network.ipam?.configs.map(({ subnet }) => subnet) ?? [] });
+    }),
+    post('/skein/networks/:id/labels', async (call) => {
+      const { Add, Remove } = decodeBody(labelsBody, await call.json(), 'NetworkLabels');
+      const control = engine.swarm.control();
+      const { id } = control.findNetwork(pathParameter(call, 'id'));
+      return json({ Labels: control.relabelNetwork(id, Add, Remove).spec?.annotations?.labels ?? {} });
     }),
   ];
 }

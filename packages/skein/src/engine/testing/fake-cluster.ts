@@ -72,6 +72,9 @@ export class FakeControl {
       growNetwork: () => {
         throw new RpcError('Unimplemented', 'the pretended cluster has networks of one subnet');
       },
+      relabelNetwork: () => {
+        throw new RpcError('Unimplemented', 'the pretended cluster keeps the labels of its networks');
+      },
       removeNetwork: (id) => {
         const user = (this.#store.list('service') as never as MessageShape<typeof ServiceSchema>[]).find((service) =>
           service.spec?.task?.networks.some(({ target }) => target === id),

@@ -250,8 +250,13 @@ export class Session {
     for (let lost = true; lost; ) {
       lost = false;
       let applied: string | undefined;
-      for await (const message of this.#dispatcher.assignments({ sessionId: this.#sessionId }, { signal })) {
-        if (message.type === AssignmentsMessage_Type.COMPLETE) {
+      const request = { sessionId: this.#sessionId, wantsPolicy: true };
+      for await (const message of this.#dispatcher.assignments(request, { signal })) {
+        const isComplete = message.type === AssignmentsMessage_Type.COMPLETE;
+        if (isComplete || message.policy !== undefined) await worker.setPolicy(message.policy);
+        // A later session may have begun meanwhile.
+        signal.throwIfAborted();
+        if (isComplete) {
           worker.assign(message.changes);
         } else if (message.appliesTo === applied) {
           worker.update(message.changes);

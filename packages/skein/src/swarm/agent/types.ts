@@ -2,7 +2,7 @@
  * The contract between agent and executor. The agent owns the session with the manager, the assignments and the task
  * state machine. The executor owns containers and networks.
  */
-import type { TunnelNode } from '../gen/dispatcher_pb.js';
+import type { PolicyRules, TunnelNode } from '../gen/dispatcher_pb.js';
 import type { Config, Node, Secret, Task } from '../gen/objects_pb.js';
 import type { EncryptionKey, NodeDescription, PortStatus, WeightedPeer } from '../gen/types_pb.js';
 
@@ -91,6 +91,8 @@ export interface Executor {
   setTunnel(nodes: readonly TunnelNode[]): Promise<void>;
   /** Applies a new key set: three gossip keys and three IPsec keys. */
   setNetworkKeys(keys: readonly EncryptionKey[]): Promise<void>;
+  /** Resolves when the rules are in force. undefined: the manager does not know policy. */
+  setPolicy?(rules: PolicyRules | undefined): Promise<void>;
   /** @returns whether the daemon is stopping in order to restart. The agent then tells the manager when it closes. */
   isRestarting?(): boolean;
   controller(task: Task, dependencies: Dependencies): TaskController;

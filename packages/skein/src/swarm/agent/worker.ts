@@ -1,7 +1,7 @@
 import { clone, create } from '@bufbuild/protobuf';
 import { timestampFromMs } from '@bufbuild/protobuf/wkt';
 import { type Clock, delay, errorText, type Logger, RepeatedMessages } from '../../common/index.ts';
-import { type AssignmentChange, AssignmentChange_AssignmentAction } from '../gen/dispatcher_pb.js';
+import { type AssignmentChange, AssignmentChange_AssignmentAction, type PolicyRules } from '../gen/dispatcher_pb.js';
 import { type Config, type Secret, type Task, TaskSchema } from '../gen/objects_pb.js';
 import { TaskState, type TaskStatus, TaskStatusSchema } from '../gen/types_pb.js';
 import type { TaskDatabase } from './task-database.ts';
@@ -74,6 +74,11 @@ export class Worker implements Dependencies {
   reportAll(): void {
     const tasks = [...this.managers().map(({ task }) => task), ...this.#rejected.values(), ...this.#waiting.values()];
     for (const { id, status } of tasks) if (status !== undefined) this.#options.report(id, status);
+  }
+
+  /** Applies the policy rules of a message. Its tasks must wait for that. */
+  async setPolicy(rules: PolicyRules | undefined): Promise<void> {
+    await this.#options.executor.setPolicy?.(rules);
   }
 
   /** Applies a COMPLETE message: it lists all assignments, and everything else is removed. */

@@ -311,6 +311,13 @@ export declare type AssignmentsRequest = Message<"docker.swarmkit.v1.Assignments
    * @generated from field: string session_id = 1;
    */
   sessionId: string;
+
+  /**
+   * Skein's own, which swarmkit skips: the node enforces policy rules.
+   *
+   * @generated from field: bool wants_policy = 1000;
+   */
+  wantsPolicy: boolean;
 };
 
 /**
@@ -344,6 +351,14 @@ export declare type AssignmentsMessage = Message<"docker.swarmkit.v1.Assignments
    * @generated from field: repeated docker.swarmkit.v1.AssignmentChange changes = 4;
    */
   changes: AssignmentChange[];
+
+  /**
+   * Skein's own, for nodes that want it: in a COMPLETE message, and after each change. It is in this stream so that no
+   * task arrives before its rules.
+   *
+   * @generated from field: docker.swarmkit.v1.PolicyRules policy = 1000;
+   */
+  policy?: PolicyRules | undefined;
 };
 
 /**
@@ -371,6 +386,69 @@ export enum AssignmentsMessage_Type {
  * Describes the enum docker.swarmkit.v1.AssignmentsMessage.Type.
  */
 export declare const AssignmentsMessage_TypeSchema: GenEnum<AssignmentsMessage_Type>;
+
+/**
+ * The policy labels of the whole swarm.
+ *
+ * @generated from message docker.swarmkit.v1.PolicyRules
+ */
+export declare type PolicyRules = Message<"docker.swarmkit.v1.PolicyRules"> & {
+  /**
+   * @generated from field: repeated docker.swarmkit.v1.PolicyObject networks = 1;
+   */
+  networks: PolicyObject[];
+
+  /**
+   * @generated from field: repeated docker.swarmkit.v1.PolicyObject services = 2;
+   */
+  services: PolicyObject[];
+
+  /**
+   * @generated from field: repeated string node_addresses = 3;
+   */
+  nodeAddresses: string[];
+};
+
+/**
+ * Describes the message docker.swarmkit.v1.PolicyRules.
+ * Use `create(PolicyRulesSchema)` to create a new message.
+ */
+export declare const PolicyRulesSchema: GenMessage<PolicyRules>;
+
+/**
+ * @generated from message docker.swarmkit.v1.PolicyObject
+ */
+export declare type PolicyObject = Message<"docker.swarmkit.v1.PolicyObject"> & {
+  /**
+   * @generated from field: string id = 1;
+   */
+  id: string;
+
+  /**
+   * @generated from field: string name = 2;
+   */
+  name: string;
+
+  /**
+   * The policy labels and the stack's label.
+   *
+   * @generated from field: map<string, string> labels = 3;
+   */
+  labels: { [key: string]: string };
+
+  /**
+   * The networks of a service.
+   *
+   * @generated from field: repeated string network_ids = 4;
+   */
+  networkIds: string[];
+};
+
+/**
+ * Describes the message docker.swarmkit.v1.PolicyObject.
+ * Use `create(PolicyObjectSchema)` to create a new message.
+ */
+export declare const PolicyObjectSchema: GenMessage<PolicyObject>;
 
 /**
  * @generated from message docker.swarmkit.v1.AssignmentChange

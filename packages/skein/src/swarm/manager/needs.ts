@@ -1,7 +1,9 @@
 /** The features that a task needs from its node. A node without them would ignore a setting, or fail the task. */
 import { type Feature, hasFeature } from '../../common/index.ts';
+import { egressLabel, fromLabel } from '../../policy/index.ts';
 import type { Network, Node, Task } from '../gen/objects_pb.js';
 import type { ReadTransaction } from '../store/index.ts';
+import { enforcesEgress, isEnforced } from './policy.ts';
 
 /** A task, with the present state of its service and networks. The task's own copies are never updated. */
 export interface Demand {
@@ -28,6 +30,18 @@ export const needs: readonly Need[] = [
     setting: 'a network with skein.broadcast',
     remedy: upgrade,
     applies: ({ networks }) => networks.some(({ spec }) => spec?.annotations?.labels['skein.broadcast'] === 'true'),
+  },
+  {
+    feature: 'policy',
+    setting: `a network with ${fromLabel}`,
+    remedy: upgrade,
+    applies: ({ networks, tx }) => networks.some((network) => isEnforced(tx, network)),
+  },
+  {
+    feature: 'egress',
+    setting: egressLabel,
+    remedy: upgrade,
+    applies: ({ task, tx }) => enforcesEgress(tx.get('service', task.serviceId)),
   },
 ];
 

@@ -41,6 +41,8 @@ export interface Control {
   findNetwork(reference: string): Network;
   /** Adds subnets to a network. An empty `subnet` chooses a free one. @throws RpcError */
   growNetwork(id: string, subnets: readonly IPAMConfig[]): Network;
+  /** Removes and then adds labels of an overlay network. @throws RpcError */
+  relabelNetwork(id: string, add: Readonly<Record<string, string>>, remove: readonly string[]): Network;
   /** @throws RpcError FailedPrecondition `network X is in use by service Y` / `… by task Z`. */
   removeNetwork(id: string): void;
 

@@ -14,6 +14,7 @@ import type { ComposeFile, FileReference } from './compose/schema.ts';
 import { fileSpec, isUserDefined, networkName, networkRequest, usedNetworks } from './convert/objects.ts';
 import { scoped } from './convert/scope.ts';
 import { imageLabel, type References, serviceSpec } from './convert/service.ts';
+import { policyChange } from './network-policy.ts';
 import { labelled, nameOf } from './objects.ts';
 
 /** Reads the Compose files and deploys them as `stack`. @throws CommandError in docker's words. */
@@ -87,14 +88,28 @@ class Deployment {
     const { networks } = this.#file;
     const used = usedNetworks(this.#file);
     for (const key of used) if (networks[key]?.external?.external) await this.#checkExternal(networks[key].name ?? key);
-    const existing = new Set((await labelled(this.#context, '/networks', this.#stack)).map(nameOf));
+    const existing = await labelled(this.#context, '/networks', this.#stack);
     for (const key of used) {
       const name = networkName(this.#stack, key, networks[key]);
-      if (networks[key]?.external?.external || existing.has(name)) continue;
-      this.#say(`Creating network ${name}`);
+      if (networks[key]?.external?.external) continue;
       const body = networkRequest(this.#stack, key, networks[key]);
+      const network = existing.find((each) => nameOf(each) === name);
+      if (network !== undefined) {
+        await this.#updatePolicy(network, body);
+        continue;
+      }
+      this.#say(`Creating network ${name}`);
       await this.#do(`create network ${name}`, 'POST', '/networks/create', { body });
     }
+  }
+
+  async #updatePolicy(network: JsonObject, wanted: JsonObject): Promise<void> {
+    const body = policyChange(network, wanted);
+    if (body === undefined) return;
+    this.#say(`Updating the policy of network ${nameOf(network)}`);
+    await this.#do(`update network ${nameOf(network)}`, 'POST', `/skein/networks/${asText(network.Id)}/labels`, {
+      body,
+    });
   }
 
   /** Checks an external network, except for those that Docker predefines on every node. */

@@ -1,6 +1,7 @@
 import type { Control } from '../types.ts';
 import { clusterControl } from './cluster.ts';
 import { configControl } from './configs.ts';
+import { networkLabelControl } from './network-labels.ts';
 import { networkControl } from './networks.ts';
 import { nodeControl } from './nodes.ts';
 import type { ControlOptions } from './options.ts';
@@ -15,6 +16,7 @@ export function createControl(options: ControlOptions): Control {
     ...clusterControl(options),
     ...nodeControl(options),
     ...networkControl(options),
+    ...networkLabelControl(options),
     ...serviceControl(options),
     ...taskControl(options),
     ...secretControl(options),

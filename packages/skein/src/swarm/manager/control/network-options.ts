@@ -1,7 +1,10 @@
+import { create } from '@bufbuild/protobuf';
 import { RpcError, SkeinError } from '../../../common/index.ts';
+import { NetworkSchema } from '../../gen/objects_pb.js';
 import type { NetworkSpec } from '../../gen/specs_pb.js';
 import type { IPAMConfig } from '../../gen/types_pb.js';
 import { contains, mtuOption, parseAddress, parseSubnet } from '../allocator/index.ts';
+import { checkNetworkPolicy } from './policy.ts';
 
 /** The largest IP packet (RFC 791). */
 const largestMtu = 65_535;
@@ -15,6 +18,7 @@ const vxlanOverhead = 50;
  * SkeinError in the words of those failures.
  */
 export function checkNetworkOptions(spec: NetworkSpec): void {
+  checkNetworkPolicy(create(NetworkSchema, { spec }));
   const options = spec.driverConfig?.options ?? {};
   const mtu = options[mtuOption];
   if (mtu !== undefined && !(/^\d+$/.test(mtu) && Number(mtu) <= largestMtu))

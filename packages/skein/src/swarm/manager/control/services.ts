@@ -24,6 +24,7 @@ import { isJob } from '../tasks.ts';
 import type { Control } from '../types.ts';
 import { find, get, startFrom } from './lookup.ts';
 import type { ControlOptions } from './options.ts';
+import { checkServicePolicy } from './policy.ts';
 import { checkServiceSpec } from './service-spec.ts';
 
 type ServiceControl = Pick<Control, 'createService' | 'findService' | 'updateService' | 'removeService'>;
@@ -133,6 +134,7 @@ function checkAgainstOthers(tx: ReadTransaction, service: Service, before?: Serv
   if (!before || !equals(EndpointSpecSchema, endpoint, before.spec?.endpoint ?? noEndpoint)) checkPorts(tx, service);
   checkReferencedObjects(tx, service);
   checkNetworks(tx, service);
+  checkServicePolicy(tx, service, before);
   if (publishesThroughIngress(service) && !findIngress(tx))
     throw new RpcError('FailedPrecondition', 'service needs ingress network, but no ingress network is present');
 }

@@ -8,7 +8,7 @@ import { durationMs } from '@bufbuild/protobuf/wkt';
 import { createClient } from '@connectrpc/connect';
 import { silentLogger } from '../../../common/index.ts';
 import { AssignmentsMessage_Type, Dispatcher as DispatcherService } from '../../gen/dispatcher_pb.js';
-import { NodeSchema, TaskSchema } from '../../gen/objects_pb.js';
+import { NodeSchema, ServiceSchema, TaskSchema } from '../../gen/objects_pb.js';
 import { NodeSpec_Availability } from '../../gen/specs_pb.js';
 import {
   CertificateSchema,
@@ -300,6 +300,30 @@ test('a manager that no longer leads ends its sessions, and tries no more to wri
   const attempts = mock.callCount();
   await clock.advance(10_000);
   assert.equal(mock.callCount(), attempts);
+});
+
+test('policy rules arrive with the task that needs them, and only at nodes that want them', async (t) => {
+  const { clock, client, openSession, store, identity } = await setUp(t);
+  const { sessionId } = await openSession();
+  const abort = new AbortController();
+  t.after(() => abort.abort());
+  const follow = (wantsPolicy: boolean) =>
+    client.assignments({ sessionId, wantsPolicy }, { signal: abort.signal })[Symbol.asyncIterator]();
+  const messages = follow(true);
+  assert.deepEqual((await messages.next()).value?.policy?.services, []);
+  await clock.advance(1000);
+  store.update((transaction) => {
+    const annotations = { name: 'db', labels: { 'skein.policy.from': 'api' } };
+    transaction.create('service', create(ServiceSchema, { id: 's1', spec: { annotations } }));
+    const task = { id: 't1', serviceId: 's1', nodeId: identity.nodeId, status: { state: TaskState.ASSIGNED } };
+    transaction.create('task', create(TaskSchema, task));
+  });
+  const next = messages.next();
+  await new Promise((resolve) => setImmediate(resolve));
+  await clock.advance(100);
+  const { policy, changes } = (await next).value;
+  assert.deepEqual([policy?.services[0]?.name, changes.length], ['db', 1]);
+  assert.equal((await follow(false).next()).value?.policy, undefined);
 });
 
 test('assignments start with a COMPLETE message, followed by numbered batches of changes', async (t) => {

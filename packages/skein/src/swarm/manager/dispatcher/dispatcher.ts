@@ -6,6 +6,7 @@ import {
   type AssignmentsMessage,
   AssignmentsMessage_Type,
   AssignmentsMessageSchema,
+  type AssignmentsRequest,
   type Dispatcher as DispatcherService,
   type SessionMessage,
   SessionMessageSchema,
@@ -33,6 +34,7 @@ import {
 } from './constants.ts';
 import { HostWatch } from './host-watch.ts';
 import { NodeStatuses } from './node-status.ts';
+import { PolicyFeed } from './policy-feed.ts';
 import { type RegisteredNode, SessionTable } from './sessions.ts';
 import { StatusBatch } from './status-batch.ts';
 
@@ -56,6 +58,7 @@ export class Dispatcher {
   readonly #sessions: SessionTable;
   readonly #statuses: NodeStatuses;
   readonly #batch: StatusBatch;
+  readonly #policy: PolicyFeed;
   readonly #sessionCalls = new LatestCalls();
   readonly #assignmentCalls = new LatestCalls();
   readonly #stopping = new AbortController();
@@ -67,6 +70,7 @@ export class Dispatcher {
     const { store, clock, logger, nodeId } = options;
     this.#statuses = new NodeStatuses(store, clock, logger);
     this.#batch = new StatusBatch({ store, clock, logger, managerId: nodeId });
+    this.#policy = new PolicyFeed(store);
     this.#sessions = new SessionTable({
       clock,
       heartbeatPeriodMs: () => this.#heartbeatPeriodMs(),
@@ -80,6 +84,7 @@ export class Dispatcher {
       throw error;
     }
     this.#unwatch = store.watch((events) => {
+      this.#policy.notice(events);
       for (const { table, action, object } of events) {
         if (table === 'node' && action === 'delete') this.#removed(object.id);
       }
@@ -142,7 +147,7 @@ export class Dispatcher {
         this.#sessions.get(callerOf(values).nodeId, sessionId);
         return {};
       },
-      assignments: ({ sessionId }, context) => this.#assignments(sessionId, context),
+      assignments: (request, context) => this.#assignments(request, context),
     };
   }
 
@@ -185,7 +190,10 @@ export class Dispatcher {
     }
   }
 
-  async *#assignments(sessionId: string, context: HandlerContext): AsyncGenerator<AssignmentsMessage> {
+  async *#assignments(
+    { sessionId, wantsPolicy }: AssignmentsRequest,
+    context: HandlerContext,
+  ): AsyncGenerator<AssignmentsMessage> {
     this.#checkRunning();
     const { nodeId } = callerOf(context.values);
     const session = this.#sessions.get(nodeId, sessionId);
@@ -202,7 +210,7 @@ export class Dispatcher {
           else assigned.update(object, transaction);
         }
       });
-      if (assigned.changeCount > 0) wakeup.notify();
+      if (assigned.changeCount > 0 || (wantsPolicy && this.#policy.notice(events))) wakeup.notify();
     });
     try {
       store.view((transaction) => {
@@ -211,11 +219,20 @@ export class Dispatcher {
       let sequence = 1;
       const changes = assigned.takeChanges();
       let sentAt = clock.elapsed();
-      yield create(AssignmentsMessageSchema, { type: AssignmentsMessage_Type.COMPLETE, resultsIn: '1', changes });
+      const currentPolicy = () => (wantsPolicy ? this.#policy.current() : undefined);
+      let sentPolicy = currentPolicy();
+      yield create(AssignmentsMessageSchema, {
+        type: AssignmentsMessage_Type.COMPLETE,
+        resultsIn: '1',
+        changes,
+        policy: sentPolicy,
+      });
       while (await wakeup.next(ended)) {
         await delay(clock, Math.max(0, sentAt + assignmentBatchMs - clock.elapsed()), ended);
         const changes = assigned.takeChanges();
-        if (changes.length === 0) continue;
+        const policy = currentPolicy() === sentPolicy ? undefined : currentPolicy();
+        if (changes.length === 0 && policy === undefined) continue;
+        sentPolicy = policy ?? sentPolicy;
         sentAt = clock.elapsed();
         const [appliesTo, resultsIn] = [String(sequence), String(++sequence)];
         yield create(AssignmentsMessageSchema, {
@@ -223,6 +240,7 @@ export class Dispatcher {
           appliesTo,
           resultsIn,
           changes,
+          policy,
         });
       }
     } catch (error) {

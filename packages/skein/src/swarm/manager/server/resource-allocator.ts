@@ -1,12 +1,13 @@
 import { create } from '@bufbuild/protobuf';
 import { timestampFromMs } from '@bufbuild/protobuf/wkt';
 import type { ServiceImpl } from '@connectrpc/connect';
-import { type Clock, newObjectId, RpcError } from '../../../common/index.ts';
+import { type Clock, hasFeature, newObjectId, RpcError } from '../../../common/index.ts';
 import { type Network, type Task, TaskSchema } from '../../gen/objects_pb.js';
 import type { ResourceAllocator } from '../../gen/resource_pb.js';
 import { TaskState } from '../../gen/types_pb.js';
 import type { ReadTransaction, Store } from '../../store/types.ts';
 import { networkName, permanentObstacle } from '../allocator/index.ts';
+import { isEnforced } from '../policy.ts';
 import { callerOf } from './peer.ts';
 
 /** Maximum number of attachments per node. Hosts run fewer containers. */
@@ -21,6 +22,11 @@ export function resourceAllocator(store: Store, clock: Clock): ServiceImpl<typeo
       const attachmentId = newObjectId();
       store.update((transaction) => {
         const network = attachableNetwork(transaction, config.target);
+        const node = transaction.get('node', nodeId);
+        if (node && !hasFeature(node, 'policy') && isEnforced(transaction, network)) {
+          const text = `network ${networkName(network)} has policy rules, which this node cannot enforce: run the container on a node with the managers' version of Skein`;
+          throw new RpcError('FailedPrecondition', text);
+        }
         // Nodes give out the addresses of other networks themselves.
         const addresses = (network.spec?.driverConfig?.name || 'overlay') === 'overlay' ? config.addresses : [];
         for (const address of addresses) {

@@ -1,0 +1,46 @@
+import { clone } from '@bufbuild/protobuf';
+import { printable, RpcError } from '../../../common/index.ts';
+import { type Network, NetworkSchema } from '../../gen/objects_pb.js';
+import { isOverlay, networkName, predefinedLabel } from '../allocator/index.ts';
+import { enforcesFrom } from '../policy.ts';
+import type { Control } from '../types.ts';
+import { get } from './lookup.ts';
+import type { ControlOptions } from './options.ts';
+import { checkMembers, checkNetworkPolicy } from './policy.ts';
+
+/** Nodes read these once, when they build the network. */
+const fixedLabels = ['skein.broadcast', predefinedLabel];
+
+export function networkLabelControl({ store }: ControlOptions): Pick<Control, 'relabelNetwork'> {
+  return {
+    relabelNetwork: (id, add, remove) =>
+      store.update((tx) => {
+        const stored = get(tx, 'network', id);
+        const network = relabelled(stored, add, remove);
+        checkNetworkPolicy(network, stored);
+        if (enforcesFrom(network)) checkMembers(tx, stored);
+        tx.update('network', network);
+        return network;
+      }),
+  };
+}
+
+function relabelled(stored: Network, add: Readonly<Record<string, string>>, remove: readonly string[]): Network {
+  const network = clone(NetworkSchema, stored);
+  const annotations = network.spec?.annotations;
+  const invalid = (text: string) => new RpcError('InvalidArgument', `network ${networkName(stored)}: ${text}`);
+  if (annotations === undefined || !isOverlay(stored))
+    throw invalid('only the labels of overlay networks can change: create the network again');
+  const before = annotations.labels;
+  const absent = remove.find((key) => !Object.hasOwn(before, key));
+  if (absent !== undefined)
+    throw invalid(`it has no label "${printable(absent)}": "skein network inspect" lists its labels`);
+  if (Object.hasOwn(add, '')) throw invalid('a label has an empty key: write KEY=VALUE');
+  annotations.labels = {
+    ...Object.fromEntries(Object.entries(before).filter(([key]) => !remove.includes(key))),
+    ...add,
+  };
+  const fixed = fixedLabels.find((key) => annotations.labels[key] !== before[key]);
+  if (fixed !== undefined) throw invalid(`the label ${fixed} is fixed at creation: create the network again`);
+  return network;
+}

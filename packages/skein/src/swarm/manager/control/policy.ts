@@ -1,0 +1,115 @@
+/** Checks the policy labels of services and networks. Only changes are checked: earlier releases stored any label. */
+import { type Feature, hasFeature, printable, RpcError } from '../../../common/index.ts';
+import { egressLabel, fromLabel, isPolicyLabel, type Labels, modeLabel, readLabels } from '../../../policy/index.ts';
+import type { Network, Service, Task } from '../../gen/objects_pb.js';
+import { NodeStatus_State, TaskState } from '../../gen/types_pb.js';
+import type { ReadTransaction } from '../../store/index.ts';
+import { enforcesEgress, enforcesFrom, isEnforced, labelsOf, nameOf, networkIdsOf, rulesOf } from '../policy.ts';
+import { isAlive, isWanted, stateOf } from '../tasks.ts';
+
+const shownMembers = 5;
+
+/** Call it before the store has `service`. @throws RpcError InvalidArgument or FailedPrecondition */
+export function checkServicePolicy(tx: ReadTransaction, service: Service, before: Service | undefined): void {
+  const name = nameOf(service);
+  const changed = checkLabels('service', service, before);
+  const [misplaced] = changedKeys(containerLabels(service), containerLabels(before));
+  if (misplaced !== undefined)
+    throw new RpcError(
+      'InvalidArgument',
+      `service ${name}: ${printable(misplaced)} has no effect as a container label: use --label, or deploy.labels in a stack file`,
+    );
+  const { from, egress } = rulesOf(service);
+  if (from === undefined && egress === undefined) return;
+  const networks = networkIdsOf(service).flatMap((id) => tx.get('network', id) ?? []);
+  for (const network of networks) {
+    if (!changed && networkIdsOf(before).includes(network.id)) continue;
+    const obstacle = driverObstacle(network) ?? (from && broadcastObstacle(network));
+    if (obstacle !== undefined)
+      throw new RpcError(
+        'InvalidArgument',
+        `service ${name} cannot have policy labels, because its network ${nameOf(network)} ${obstacle}: remove the labels or the network`,
+      );
+  }
+  if (enforcesFrom(service)) for (const network of networks) checkMembers(tx, network);
+  if (enforcesEgress(service) && !enforcesEgress(before))
+    refuseUnable(tx, tx.tasksByService(service.id), 'egress', `${egressLabel} of service ${name}`);
+}
+
+/** @throws RpcError InvalidArgument */
+export function checkNetworkPolicy(network: Network, before?: Network): void {
+  if (!checkLabels('network', network, before) || rulesOf(network).from === undefined) return;
+  const obstacle = network.spec?.ingress
+    ? 'carries published ports, which stay public'
+    : (driverObstacle(network) ?? broadcastObstacle(network));
+  if (obstacle !== undefined)
+    throw new RpcError(
+      'InvalidArgument',
+      `network ${nameOf(network)} cannot have policy labels, because it ${obstacle}: remove them`,
+    );
+}
+
+/** @returns whether a policy label is new or has a new value. */
+function checkLabels(
+  kind: 'service' | 'network',
+  object: Service | Network,
+  before: typeof object | undefined,
+): boolean {
+  const changed = changedKeys(labelsOf(object), labelsOf(before));
+  const problem = readLabels(kind, nameOf(object), labelsOf(object)).problems.find(({ key }) => changed.includes(key));
+  if (problem !== undefined) throw new RpcError('InvalidArgument', `${kind} ${nameOf(object)}: ${problem.message}`);
+  // Removing `mode: audit` enforces the labels beside it.
+  return changed.length > 0 || labelsOf(object)[modeLabel] !== labelsOf(before)[modeLabel];
+}
+
+function changedKeys(labels: Labels, before: Labels): string[] {
+  return Object.keys(labels).filter((key) => isPolicyLabel(key) && labels[key] !== before[key]);
+}
+
+function containerLabels(service: Service | undefined): Labels {
+  const runtime = service?.spec?.task?.runtime;
+  return runtime?.case === 'container' ? runtime.value.labels : {};
+}
+
+function driverObstacle({ spec }: Network): string | undefined {
+  const driver = spec?.driverConfig?.name || 'overlay';
+  return driver === 'overlay' ? undefined : `has the driver ${driver}, and only overlay networks enforce rules`;
+}
+
+function broadcastObstacle(network: Network): string | undefined {
+  return labelsOf(network)['skein.broadcast'] === 'true'
+    ? 'has skein.broadcast=true, which lets members use any address'
+    : undefined;
+}
+
+/**
+ * Enforcement would cut off the members on nodes without policy, and leave them open to each other.
+ * @throws RpcError FailedPrecondition with their names.
+ */
+export function checkMembers(tx: ReadTransaction, stored: Network): void {
+  if (isEnforced(tx, stored)) return;
+  const members = tx.list('task').filter(({ networks }) => networks.some(({ network }) => network?.id === stored.id));
+  refuseUnable(tx, members, 'policy', `${fromLabel} on network ${nameOf(stored)}`);
+}
+
+function refuseUnable(tx: ReadTransaction, tasks: readonly Task[], feature: Feature, what: string): void {
+  const unable = tasks.flatMap((task) => {
+    const node = tx.get('node', task.nodeId);
+    if (node === undefined || hasFeature(node, feature) || !isAlive(task) || stateOf(task) < TaskState.ASSIGNED)
+      return [];
+    if (!isWanted(task) && node.status?.state === NodeStatus_State.DOWN) return [];
+    return [`${memberName(task)} on ${node.description?.hostname || node.id}`];
+  });
+  if (unable.length === 0) return;
+  const more = unable.length > shownMembers ? ` and ${unable.length - shownMembers} more` : '';
+  throw new RpcError(
+    'FailedPrecondition',
+    `cannot enforce ${what}, because some nodes do not support it: ${unable.sort().slice(0, shownMembers).join(', ')}${more}. ` +
+      `Run this version of Skein there, move these containers, or set ${modeLabel}=audit`,
+  );
+}
+
+function memberName({ spec, serviceAnnotations, slot }: Task): string {
+  if (spec?.runtime.case === 'attachment') return `container ${spec.runtime.value.containerId.slice(0, 12)}`;
+  return `${serviceAnnotations?.name}${slot > 0n ? `.${slot}` : ''}`;
+}
