@@ -271,6 +271,11 @@ export declare type Member = Message<"skein.raft.Member"> & {
    * @generated from field: string addr = 3;
    */
   addr: string;
+
+  /**
+   * @generated from field: bytes status = 4;
+   */
+  status: Uint8Array;
 };
 
 /**
