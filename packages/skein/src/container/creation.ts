@@ -29,7 +29,10 @@ import type { ContainerCreate } from './types.ts';
 import { prepareVolumes, removeAnonymousVolumes } from './volumes.ts';
 
 /** Rejects what would fail at the start. @throws SkeinError InvalidArgument. */
-export function validateCreate(spec: ContainerCreate, { runtimes }: ContainerDefaults): void {
+export function validateCreate(
+  spec: Pick<ContainerCreate, 'config' | 'hostConfig'>,
+  { runtimes }: Pick<ContainerDefaults, 'runtimes'>,
+): void {
   const { hostConfig } = spec;
   const { Runtime = stockRuntime } = hostConfig;
   if (Runtime !== stockRuntime && !(Runtime in runtimes))

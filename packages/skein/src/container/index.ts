@@ -16,6 +16,8 @@ export { hostAppArmor } from './apparmor.ts';
 export { missingProtections } from './confinement.ts';
 export type { ManagedContainerd } from './containerd/supervisor.ts';
 export { stopManagedContainerd } from './containerd/supervisor.ts';
+export { validateCreate } from './creation.ts';
+export { checkDriver } from './volumes-driver.ts';
 export type { ContainerDefaults } from './defaults.ts';
 export { isDockerPath } from './docker-paths.ts';
 export { defaultCgroupParent, unifiedCgroup } from './host.ts';

@@ -183,6 +183,16 @@ export class ImageStore implements Images {
     await this.#publish('tag', id, familiarReference(withDefaultTag(reference)));
   }
 
+  async addDigests(image: string, digests: readonly string[]): Promise<void> {
+    const id = await this.find(image);
+    const names = digests.map((text) => {
+      const reference = parseReference(text);
+      if (reference.digest !== undefined) return `${repositoryName(reference)}@${reference.digest}`;
+      throw new SkeinError('InvalidArgument', `${text} has no digest: use the form repository@sha256:…`);
+    });
+    for (const name of names) await this.#addName(id, name);
+  }
+
   async #setTag(id: string, reference: Reference): Promise<void> {
     const target = await this.#addName(id, fullReference(reference));
     await putRecord(this.#containerd, id, id, target, { [lastTagLabel]: nowText() });

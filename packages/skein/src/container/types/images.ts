@@ -98,6 +98,8 @@ export interface Images {
   inspect(reference: string): Promise<ImageInspect>;
   history(reference: string): Promise<Record<string, unknown>[]>;
   tag(source: string, target: string): Promise<void>;
+  /** Records under which `repository@sha256:…` another engine has pulled the image. Archives do not tell. */
+  addDigests(image: string, digests: readonly string[]): Promise<void>;
   /** @returns Docker's `[{"Untagged": …}, {"Deleted": …}]`. */
   remove(
     reference: string,

@@ -48,6 +48,11 @@ export function imageRoutes(engine: Engine): Route[] {
         }),
       ),
     ),
+    post('/skein/images/:id/digests', async (call) => {
+      const { Digests } = decodeBody(goStruct({ Digests: goStrings }), await call.json(), 'ImageDigests');
+      await images.addDigests(pathParameter(call, 'id'), Digests);
+      return empty(204);
+    }),
     get('/distribution/*', async (call) => {
       const [name, action] = splitAction(call);
       if (action !== 'json') throw new SkeinError('NotFound', 'page not found');

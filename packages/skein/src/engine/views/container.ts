@@ -221,7 +221,7 @@ function plainNetworks(
         ...unplaced(networkId),
         IPAMConfig: ipamConfig(requested.ipv4Address, requested.ipv6Address),
         Aliases: aliases.length > 0 ? [...new Set(aliases)] : null,
-        MacAddress: endpoint?.mac ?? '',
+        MacAddress: endpoint?.mac ?? requested.mac,
         DriverOpts: requested.options ?? null,
         GwPriority: requested.gatewayPriority ?? 0,
         EndpointID: endpoint?.id ?? '',
