@@ -17,7 +17,6 @@ export { missingProtections } from './confinement.ts';
 export type { ManagedContainerd } from './containerd/supervisor.ts';
 export { stopManagedContainerd } from './containerd/supervisor.ts';
 export { validateCreate } from './creation.ts';
-export { checkDriver } from './volumes-driver.ts';
 export type { ContainerDefaults } from './defaults.ts';
 export { isDockerPath } from './docker-paths.ts';
 export { defaultCgroupParent, unifiedCgroup } from './host.ts';
@@ -32,3 +31,4 @@ export { decodeRegistryAuth, decodeRegistryConfig } from './registry/credentials
 export type { RegistrySettings } from './registry/settings.ts';
 export { signalNumber } from './signals.ts';
 export type * from './types.ts';
+export { checkDriver } from './volumes-driver.ts';

@@ -313,6 +313,7 @@ function fakeImages(image: ImageInspect, summary: Record<string, unknown>): Imag
       { Id: image.Id, Created: 1795477843, CreatedBy: '', Tags: ['ubuntu:latest'], Size: 1, Comment: '' },
     ],
     tag: async (source) => void require(source),
+    addDigests: async (source) => void require(source),
     remove: async (reference) => {
       require(reference);
       return [{ Untagged: 'ubuntu:latest' }, { Deleted: image.Id }];

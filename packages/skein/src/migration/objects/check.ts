@@ -1,0 +1,138 @@
+/** Finds what Skein would refuse or do differently, with the engine's own checks, and the disk space that a move needs. */
+import { execFile } from 'node:child_process';
+import { existsSync, statSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { promisify } from 'node:util';
+import { SkeinError } from '../../common/index.ts';
+import { checkDriver, validateCreate } from '../../container/index.ts';
+import { rejectUnsupportedFields } from '../../engine/compatibility/reject.ts';
+import { containerCreateBody } from '../../engine/convert/container-body.ts';
+import { plainContainer, startIntervalSince } from '../../engine/convert/container-create.ts';
+import { isNodeDriver, networkCreateBody, nodeNetworkConfig, withIpv6 } from '../../engine/convert/node-network.ts';
+import { decodeBody } from '../../engine/schema.ts';
+import { containerRequest, inOrder, missingOwners } from './container-request.ts';
+import { linkTarget, mountIn } from './directories.ts';
+import type { Container, Inventory, Network, Volume } from './inventory.ts';
+import { logFiles, logPlace } from './logs.ts';
+import { networkRequest, userNetworks } from './networks.ts';
+import { hasOptions } from './volumes.ts';
+
+const run = promisify(execFile);
+const measureTimeoutMs = 3600_000;
+
+export interface Finding {
+  /** Whether the move must not begin. */
+  readonly blocks: boolean;
+  /** Names the object, and for an obstacle the remedy. */
+  readonly text: string;
+}
+
+const obstacle = (text: string): Finding => ({ blocks: true, text });
+const difference = (text: string): Finding => ({ blocks: false, text });
+
+/** @param runtimes the names of the runtimes in Skein's configuration. */
+export async function checkInventory(inventory: Inventory, runtimes: readonly string[] = []): Promise<Finding[]> {
+  const { plugins, volumes, networks, containers } = inventory;
+  const findings = plugins.map((name) =>
+    obstacle(`plugin ${name}: Skein has no plugins. Run "docker plugin disable ${name}" once nothing needs it`),
+  );
+  for (const volume of volumes) findings.push(...(await checkVolume(inventory, volume)));
+  return [
+    ...findings,
+    ...userNetworks(networks).flatMap((network) => refused(`network ${network.Name}`, () => checkNetwork(network))),
+    ...inOrder(containers).flatMap((container) => checkContainer(inventory, container, runtimes)),
+  ];
+}
+
+function refused(what: string, check: () => void): Finding[] {
+  try {
+    check();
+    return [];
+  } catch (error) {
+    if (!(error instanceof SkeinError)) throw error;
+    return [obstacle(`${what}: ${error.message.replace(/\.$/, '')}. Remove it, or create it again without that`)];
+  }
+}
+
+const dataOf = ({ dataRoot }: Inventory, { Name }: Volume): string => join(dataRoot, 'volumes', Name, '_data');
+
+async function checkVolume(inventory: Inventory, volume: Volume): Promise<Finding[]> {
+  const what = `volume ${volume.Name}`;
+  const findings = refused(what, () => checkDriver(volume.Driver, volume.Options));
+  const mounted = findings.length > 0 || hasOptions(volume) ? undefined : await mountIn(dataOf(inventory, volume));
+  if (mounted === undefined) return findings;
+  return [obstacle(`${what}: ${mounted} is a mount point. Mount it elsewhere, and put a symbolic link in its place`)];
+}
+
+function checkNetwork(network: Network): void {
+  const { ConfigOnly, Driver, EnableIPv4 } = network;
+  if (!ConfigOnly && !isNodeDriver(Driver)) throw new SkeinError('Unimplemented', `Skein has no driver ${Driver}`);
+  if (!ConfigOnly && !EnableIPv4) throw new SkeinError('Unimplemented', 'Skein does not support --ipv4=false');
+  const request = networkRequest(network);
+  rejectUnsupportedFields('network create', request);
+  nodeNetworkConfig(withIpv6(decodeBody(networkCreateBody, request, 'NetworkCreateRequest')));
+}
+
+function checkContainer(
+  { containers, images }: Inventory,
+  container: Container,
+  runtimes: readonly string[],
+): Finding[] {
+  const { Name, Image, State, HostConfig: host } = container;
+  const what = `container ${Name}`;
+  if (!images.some(({ Id }) => Id === Image))
+    return [obstacle(`${what}: its image was removed. Remove the container, or create it again`)];
+  const [owner] = missingOwners(container, containers);
+  if (owner !== undefined)
+    return [obstacle(`${what}: it shares a namespace with ${owner}, which is a task or was removed. Remove it`)];
+  const { body, endpoints } = containerRequest(container, containers);
+  const request = { ...body, Image, NetworkingConfig: { EndpointsConfig: Object.fromEntries(endpoints) } };
+  const findings = refused(what, () => {
+    rejectUnsupportedFields('container create', request);
+    const decoded = decodeBody(containerCreateBody, request, 'ContainerCreate');
+    const known = Object.fromEntries(runtimes.map((name) => [name, name]));
+    validateCreate(plainContainer(Name, decoded, startIntervalSince), { runtimes: known });
+  });
+  const ports = Object.values(host.PortBindings).flat();
+  const differences = [
+    [host.Links.length > 0, 'its links become names only, without variables such as DB_PORT'],
+    [host.LogConfig.Type === 'local', 'its log of the driver "local" begins anew'],
+    [State.Running && host.AutoRemove, 'it has --rm, so files that it writes while it stops are kept only in volumes'],
+    [
+      State.Running && (host.PublishAllPorts || ports.some(({ HostPort }) => HostPort === '')),
+      'ports that dockerd has chosen for it change',
+    ],
+  ] as const;
+  return [...findings, ...differences.filter(([applies]) => applies).map(([, text]) => difference(`${what}: ${text}`))];
+}
+
+/** @returns the bytes that the move takes on the file system of Skein's data root, which need not exist yet. */
+export async function spaceNeeded(inventory: Inventory, skeinRoot: string): Promise<number> {
+  const { dataRoot, layerBytes, containers, volumes } = inventory;
+  const device = deviceOf(skeinRoot);
+  const changed = containers.reduce((sum, { SizeRw }) => sum + SizeRw, 0);
+  // Skein keeps each layer as an archive and unpacked. dockerd stores the changed files once more.
+  let bytes = 2 * (layerBytes + changed) + (deviceOf(dataRoot) === device ? changed : 0);
+  const logs = containers.flatMap(({ Id }) => {
+    const place = logPlace(dataRoot, Id);
+    return logFiles(place).map((name) => join(place.directory, name));
+  });
+  const data = volumes.filter((volume) => !hasOptions(volume)).map((volume) => dataOf(inventory, volume));
+  for (const path of [...data, ...logs])
+    if (existsSync(path) && linkTarget(path) === undefined && deviceOf(path) !== device) bytes += await sizeOf(path);
+  return bytes;
+}
+
+const deviceOf = (path: string): number => statSync(path, { throwIfNoEntry: false })?.dev ?? deviceOf(dirname(path));
+
+async function sizeOf(path: string): Promise<number> {
+  const options = ['--summarize', '--one-file-system', '--block-size=1'];
+  // du fails if a running container deletes a file meanwhile, and still prints the sum.
+  const { stdout } = await run('du', [...options, path], { timeout: measureTimeoutMs }).catch(
+    (error: { stdout?: string }) => {
+      if (!error.stdout) throw error;
+      return { stdout: error.stdout };
+    },
+  );
+  return Number.parseInt(stdout, 10);
+}

@@ -1,0 +1,113 @@
+/** Stops an engine's standalone containers, and keeps what is needed to create them elsewhere. */
+import * as z from 'zod';
+import { type Engine, unlessMissing } from './engine.ts';
+import { shortId } from './images.ts';
+import {
+  type Container,
+  containerShape,
+  hasChanges,
+  holderLabel,
+  type Inventory,
+  listedContainers,
+  readInventory,
+} from './inventory.ts';
+import { keepLog } from './logs.ts';
+import type { Passage } from './move.ts';
+
+export const created = z.object({ Id: z.string() });
+export const findContainer = (engine: Engine, reference: string): Promise<Container | undefined> =>
+  engine.find(`/containers/${reference}/json`, containerShape);
+
+export async function setRestartPolicy(engine: Engine, id: string, RestartPolicy: object): Promise<void> {
+  await engine.send('POST', `/containers/${id}/update`, { body: { RestartPolicy } });
+}
+
+export const restartsItself = ({ HostConfig }: Container): boolean =>
+  !['', 'no'].includes(HostConfig.RestartPolicy.Name);
+
+/** @returns the engine's objects, which are also in the record. */
+export async function depart(passage: Passage): Promise<Inventory> {
+  const { from, leg, record } = passage;
+  const now = await readInventory(from, { sizes: false });
+  for (const { Id, State } of now.containers) if (State.Running) delete leg.commits[Id];
+  const inventory = { ...now, containers: withEarlierState(now.containers, leg.inventory?.containers ?? []) };
+  leg.inventory = inventory;
+  record.save();
+  // All stop at once, as when their engine stops. A failure waits for the others.
+  const outcomes = await Promise.allSettled(inventory.containers.map((container) => stop(passage, container)));
+  for (const outcome of outcomes) if (outcome.status === 'rejected') throw outcome.reason;
+  for (const container of inventory.containers) {
+    const stopped = await findContainer(from, container.Id);
+    if (stopped === undefined) continue;
+    // A stopped container shows only the addresses that its user has asked for.
+    container.NetworkSettings = stopped.NetworkSettings;
+    await keepFiles(passage, container);
+  }
+  record.save();
+  await removeHolders(from);
+  return inventory;
+}
+
+/** An interrupted attempt has stopped containers, changed their restart policies, and thereby removed those with `--rm`. */
+function withEarlierState(now: readonly Container[], earlier: readonly Container[]): Container[] {
+  const gone = earlier.filter(({ Id, HostConfig }) => HostConfig.AutoRemove && !now.some((each) => each.Id === Id));
+  const present = now.map((container) => {
+    const before = earlier.find(({ Id }) => Id === container.Id);
+    if (before === undefined) return container;
+    const { RestartPolicy } = (restartsItself(container) ? container : before).HostConfig;
+    const State = container.State.Running ? container.State : before.State;
+    return { ...container, State, HostConfig: { ...container.HostConfig, RestartPolicy } };
+  });
+  return [...present, ...gone.filter(({ Name }) => !now.some((each) => each.Name === Name))];
+}
+
+async function stop(passage: Passage, container: Container): Promise<void> {
+  const { move, from } = passage;
+  const { Id, Name, HostConfig } = container;
+  const now = await findContainer(from, Id);
+  if (now === undefined) return;
+  // Otherwise dockerd would run it again at its next start, with the volumes that its successor uses.
+  if (from.name === 'dockerd' && restartsItself(now)) await setRestartPolicy(from, Id, { Name: 'no' });
+  if (!now.State.Running) return;
+  move.progress(`stopping container ${Name}`);
+  if (HostConfig.AutoRemove) {
+    await holdVolumes(from, container);
+    await keepFiles(passage, container);
+  }
+  if (now.State.Paused) await from.send('POST', `/containers/${Id}/unpause`);
+  await from.send('POST', `/containers/${Id}/stop`).catch(unlessMissing);
+  if (HostConfig.AutoRemove)
+    await from.send('POST', `/containers/${Id}/wait`, { query: { condition: 'removed' } }).catch(unlessMissing);
+}
+
+async function keepFiles(passage: Passage, container: Container): Promise<void> {
+  const { move, from, leg, record } = passage;
+  const { Id, Name } = container;
+  if (leg.commits[Id] !== undefined) return;
+  await keepLog(passage, Id);
+  let image = '';
+  if (await hasChanges(from, container)) {
+    move.progress(`saving the changed files of container ${Name}`);
+    const query = { container: Id, comment: `files of container ${Name}, kept by skein migrate` };
+    image = created.parse(await from.send('POST', '/commit', { query, body: {} })).Id;
+  }
+  leg.commits[Id] = image;
+  record.save();
+}
+
+/** `--rm` deletes a container's anonymous volumes when it stops, unless another container has them. */
+async function holdVolumes(engine: Engine, { Id, Image, Mounts }: Container): Promise<void> {
+  const name = `skein-migrate-${shortId(Id)}`;
+  const Binds = Mounts.filter(({ Type }) => Type === 'volume').map(
+    ({ Name, Destination }) => `${Name}:${Destination}:nocopy`,
+  );
+  if (Binds.length === 0 || (await findContainer(engine, name))) return;
+  const body = { Image, Cmd: ['true'], Labels: { [holderLabel]: '' }, HostConfig: { Binds, NetworkMode: 'none' } };
+  await engine.send('POST', '/containers/create', { query: { name }, body });
+}
+
+export async function removeHolders(engine: Engine): Promise<void> {
+  const query = { all: true, filters: JSON.stringify({ label: [holderLabel] }) };
+  for (const { Id } of await engine.get('/containers/json', listedContainers, query))
+    await engine.remove(`/containers/${Id}`);
+}

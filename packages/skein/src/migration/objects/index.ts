@@ -1,0 +1,26 @@
+/**
+ * migration/objects: moves what an engine has besides its swarm from dockerd to Skein, and back: images, volumes, local
+ * networks and standalone containers. It starts and stops no daemon, and keeps its own record in `Move.directory`.
+ *
+ * Each step can be repeated after a crash at any line. The way back can begin after any step, complete or not.
+ *
+ * | step                | dockerd  | skeind                     |
+ * |---------------------|----------|----------------------------|
+ * | `copyImages`        | runs     | runs, in no swarm          |
+ * | `stopContainers`    | runs     | runs, in no swarm          |
+ * | `moveVolumes`       | stopped  | stopped, or in no swarm    |
+ * | `createObjects`     | stopped  | runs, in no swarm          |
+ * | `startContainers`   | stopped  | runs, and its node is up   |
+ * | `finishObjects`     | stopped  | any                        |
+ * | the way back:       |          |                            |
+ * | `leaveSkein`        | stopped  | runs; needed only if `needsSkeinToLeave` |
+ * | `returnVolumes`     | stopped  | runs no container          |
+ * | `restoreObjects`    | runs, best in no swarm | stopped      |
+ * | `restartContainers` | runs, and its node is up | stopped    |
+ */
+export { checkInventory, type Finding, spaceNeeded } from './check.ts';
+export { Engine } from './engine.ts';
+export { bridgeSettings, type Inventory, inventoryShape, readInventory } from './inventory.ts';
+export type { Move } from './move.ts';
+export { leaveSkein, needsSkeinToLeave, restartContainers, restoreObjects, returnVolumes } from './to-dockerd.ts';
+export { copyImages, createObjects, finishObjects, moveVolumes, startContainers, stopContainers } from './to-skein.ts';

@@ -1,0 +1,29 @@
+/** Creates the local networks of one engine in the other. */
+import * as z from 'zod';
+import type { Engine } from './engine.ts';
+import type { Network } from './inventory.ts';
+
+export const gatewayName = 'docker_gwbridge';
+
+/** @returns the networks that can be created. Config-only ones come first, because others refer to them. */
+export const userNetworks = (networks: readonly Network[]): Network[] =>
+  networks.filter(({ Name }) => Name !== 'bridge').sort((a, b) => Number(b.ConfigOnly) - Number(a.ConfigOnly));
+
+export const subnetsOf = ({ IPAM }: Network): string => IPAM.Config.map(({ Subnet }) => Subnet).join(', ');
+
+/** @returns the body of POST /networks/create. It names the subnets, so that addresses stay. */
+export function networkRequest(network: Network): object {
+  const { Name, Driver, Internal, Attachable, ConfigOnly, ConfigFrom, IPAM, Options, Labels } = network;
+  const own = { Name, CheckDuplicate: true, ...(ConfigOnly ? { ConfigOnly } : { Driver, Internal, Attachable }) };
+  if (ConfigFrom?.Network) return { ...own, ConfigFrom };
+  // dockerd 20.10 shows an IPv6 gateway with a prefix length, and rejects it in a request.
+  const Config = IPAM.Config.map((subnet) => ({ ...subnet, Gateway: subnet.Gateway.replace(/\/\d+$/, '') }));
+  const { EnableIPv4, EnableIPv6 } = network;
+  return { ...own, EnableIPv4, EnableIPv6, IPAM: { ...IPAM, Config }, Options, Labels };
+}
+
+/** @returns the new network's ID. */
+export async function createNetwork(engine: Engine, network: Network): Promise<string> {
+  const created = await engine.send('POST', '/networks/create', { body: networkRequest(network) });
+  return z.object({ Id: z.string() }).parse(created).Id;
+}

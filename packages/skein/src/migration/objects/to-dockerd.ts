@@ -1,0 +1,231 @@
+/** The steps from Skein back to dockerd, with the objects as Skein has them by then. */
+import { createReadStream, createWriteStream } from 'node:fs';
+import { rm } from 'node:fs/promises';
+import { join } from 'node:path';
+import { pipeline } from 'node:stream/promises';
+import { SkeinError } from '../../common/index.ts';
+import { makeDirectoryDurably, renameDurably, unfinishedSuffix } from '../../state/index.ts';
+import { createContainer, findNamed, startSuccessors } from './arrival.ts';
+import { dependenciesOf, fingerprint, inOrder } from './container-request.ts';
+import { depart, findContainer, removeHolders, restartsItself, setRestartPolicy } from './departure.ts';
+import { isPresent } from './directories.ts';
+import { refusal, unlessMissing } from './engine.ts';
+import {
+  findImage,
+  imageName,
+  loadImages,
+  nameImages,
+  returnTag,
+  saveImages,
+  shortId,
+  unnamedImage,
+} from './images.ts';
+import { type Container, type Image, readInventory, readNetworks } from './inventory.ts';
+import { deliverLog } from './logs.ts';
+import { back, type Move, openRecord, type Passage, reach } from './move.ts';
+import { createNetwork, gatewayName, userNetworks } from './networks.ts';
+import { dockerVolumes, dropLink, isEmpty, placesOf, returnVolume, skeinVolumes } from './volumes.ts';
+
+/** @returns whether Skein may have networks or containers of this move. */
+export function needsSkeinToLeave(move: Move): boolean {
+  const { reached } = openRecord(move);
+  return reached.includes('creating') && !reached.includes('left');
+}
+
+/** Saves the images that dockerd lacks to files. Then stops, saves and removes standalone containers and local networks. */
+export async function leaveSkein(move: Move): Promise<void> {
+  const passage = back(move);
+  const { from, leg, record } = passage;
+  if (!record.reached.includes('saved')) {
+    await returnTag({ ...passage, to: from, leg: record.there });
+    // This takes longest and may fill the disk, so it is done while the containers run.
+    await saveToFiles(passage, (await readInventory(from, { sizes: false })).images);
+    await depart(passage);
+    await saveToFiles(passage, imagesOf(passage));
+    reach(record, 'saved');
+  }
+  for (const { Id } of inOrder(leg.inventory?.containers ?? []).reverse())
+    await from.remove(`/containers/${Id}`, { force: true });
+  // Tasks may still use the others.
+  const networks = userNetworks(leg.inventory?.networks ?? []).filter(
+    (each) => !each.ConfigOnly && each.Name !== gatewayName,
+  );
+  for (const { Id } of networks) await from.remove(`/networks/${Id}`);
+  reach(record, 'left');
+}
+
+function imagesOf({ leg }: Passage): Image[] {
+  const commits = Object.values(leg.commits).filter((id) => id !== '');
+  return [...(leg.inventory?.images ?? []), ...commits.map(unnamedImage)];
+}
+
+const archiveOf = ({ directory }: Move, id: string): string => join(directory, 'images', `${id.replace(':', '-')}.tar`);
+
+async function saveToFiles({ move, from, leg, record }: Passage, images: readonly Image[]): Promise<void> {
+  const original = new Map(Object.entries(record.there.images).map(([old, id]) => [id, old]));
+  makeDirectoryDurably(join(move.directory, 'images'));
+  for (const image of images) {
+    const known = original.get(image.Id);
+    const path = archiveOf(move, image.Id);
+    if (known !== undefined) leg.images[image.Id] = known;
+    if (known !== undefined || isPresent(path)) continue;
+    move.progress(`saving image ${imageName(image)}`);
+    try {
+      const archive = await saveImages(from, [image]);
+      await pipeline(archive, createWriteStream(path + unfinishedSuffix, { mode: 0o600, flush: true }));
+      renameDurably(path + unfinishedSuffix, path);
+    } finally {
+      await rm(path + unfinishedSuffix, { force: true });
+    }
+  }
+  record.save();
+}
+
+export async function returnVolumes(move: Move): Promise<void> {
+  const record = openRecord(move);
+  if (record.there.inventory === undefined) return;
+  const old = dockerVolumes(move, record.there.inventory.volumes);
+  const root = join(move.skeinRoot, 'volumes');
+  if (!isPresent(root) && old.some(({ Name }) => placesOf(move, Name).isLinked))
+    throw new SkeinError(
+      'FailedPrecondition',
+      `${root} is missing, and the volumes were moved there: mount or restore it`,
+    );
+  const known = new Set(record.returnedVolumes?.map(({ Name }) => Name));
+  const added = skeinVolumes(move).filter(({ Name }) => !known.has(Name));
+  record.returnedVolumes = [...(record.returnedVolumes ?? []), ...added];
+  record.save();
+  if (record.returnedVolumes.length > 0) move.progress(`moving ${record.returnedVolumes.length} volumes back`);
+  for (const volume of record.returnedVolumes) await returnVolume(move, volume);
+  for (const { Name } of old) await dropLink(move, Name);
+}
+
+/** Gives dockerd the images, networks, containers and labels of volumes that Skein had. */
+export async function restoreObjects(move: Move): Promise<void> {
+  const passage = back(move);
+  const { to, record } = passage;
+  await returnTag(passage);
+  for (const { Name, Labels, Options: DriverOpts } of record.returnedVolumes ?? [])
+    await to.send('POST', '/volumes/create', { body: { Name, Labels, DriverOpts } });
+  if (record.reached.includes('saved')) {
+    await loadFromFiles(passage);
+    await restoreNetworks(passage);
+  }
+  await restoreContainers(passage);
+  await removeHolders(to);
+  await removeVolumes(passage);
+}
+
+async function loadFromFiles(passage: Passage): Promise<void> {
+  const { move, to, leg, record } = passage;
+  const images = imagesOf(passage);
+  for (const image of images) {
+    const path = archiveOf(move, image.Id);
+    if (leg.images[image.Id] === undefined) {
+      move.progress(`loading image ${imageName(image)}`);
+      leg.images[image.Id] = (await findImage(to, image.Id))?.Id ?? (await loadImages(to, createReadStream(path)));
+      record.save();
+    }
+    await rm(path, { force: true });
+  }
+  await nameImages(passage, images);
+}
+
+async function restoreNetworks({ move, to, leg, record }: Passage): Promise<void> {
+  const wanted = userNetworks(leg.inventory?.networks ?? []).filter(({ Name }) => Name !== gatewayName);
+  const added = wanted.filter(({ Name, Id }) => record.there.networks[Name] !== Id && leg.networks[Name] === undefined);
+  const isOutdated = (name: string): boolean =>
+    added.some(({ Name }) => Name === name) ||
+    (name !== gatewayName && Object.hasOwn(record.there.networks, name) && !wanted.some(({ Name }) => Name === name));
+  const warn = (action: string) => (error: unknown) => move.warn(`dockerd could not ${action}: ${refusal(error)}`);
+  for (const { Name, Id } of userNetworks(await readNetworks(to)).reverse())
+    if (isOutdated(Name)) await to.remove(`/networks/${Id}`).catch(warn(`remove network ${Name}`));
+  for (const network of added) {
+    move.progress(`creating network ${network.Name}`);
+    leg.networks[network.Name] = (await createNetwork(to, network).catch(warn(`create network ${network.Name}`))) ?? '';
+    record.save();
+  }
+}
+
+/** @returns the containers that dockerd must have: Skein's, and its own that never got there. */
+function returningContainers({ leg, record }: Passage): Container[] {
+  const { inventory, containers: successors } = record.there;
+  const old = inventory?.containers ?? [];
+  if (!record.reached.includes('saved')) return old;
+  // A successor that was never complete is dropped. One that has never started still has to start.
+  const ofSkein = (leg.inventory?.containers ?? []).flatMap((container) => {
+    if (!container.State.Running && old.some(({ Id, Name }) => successors[Id] === '' && Name === container.Name))
+      return [];
+    const before = old.find(({ Id }) => successors[Id] === container.Id && !record.there.started.includes(Id));
+    return [before?.State.Running ? { ...container, State: before.State } : container];
+  });
+  return [...old.filter(({ Id, Name }) => !successors[Id] && !ofSkein.some((each) => each.Name === Name)), ...ofSkein];
+}
+
+/** dockerd's own container is used again if nothing about it has changed. Otherwise a new one replaces it. */
+async function restoreContainers(passage: Passage): Promise<void> {
+  const { to, leg, record } = passage;
+  const old = record.there.inventory?.containers ?? [];
+  const containers = inOrder(returningContainers(passage));
+  const isOld = (id: string | undefined): boolean => old.some(({ Id }) => Id === id);
+  for (const container of containers.filter(({ Id }) => leg.containers[Id] === undefined)) {
+    const id = isOld(container.Id) ? container.Id : unchangedOriginal(passage, container);
+    const keepsOthers = dependenciesOf(container, containers).every(({ Id }) => isOld(leg.containers[Id]));
+    if (id === undefined || !keepsOthers || !(await findContainer(to, id))) continue;
+    if (id !== container.Id) await deliverLog(passage, container.Id, id);
+    leg.containers[container.Id] = id;
+    record.save();
+  }
+  const replaced = old.filter(({ Id }) => !Object.values(leg.containers).includes(Id));
+  for (const { Id, Name } of replaced) {
+    if ((await findNamed(passage, Name))?.Id !== Id) continue;
+    await to.send('POST', `/containers/${Id}/rename`, { query: { name: `${Name}-before-skein-${shortId(Id)}` } });
+  }
+  for (const container of containers) {
+    const image = (isOld(container.Id) ? record.there : leg).commits[container.Id] || container.Image;
+    await createContainer(passage, container, leg.images[image] ?? image, containers);
+  }
+  // The old containers stay if one of the new ones is missing.
+  if (containers.every(({ Id }) => leg.containers[Id]))
+    for (const { Id } of inOrder(replaced).reverse()) await to.remove(`/containers/${Id}`);
+}
+
+/** @returns the ID in dockerd of a container that has kept its files, settings and networks under Skein. */
+function unchangedOriginal({ leg, record }: Passage, container: Container): string | undefined {
+  const [id] = Object.entries(record.there.containers).find(([, successor]) => successor === container.Id) ?? [];
+  const hasNewNetwork = Object.keys(container.NetworkSettings.Networks).some((name) =>
+    Object.hasOwn(leg.networks, name),
+  );
+  if (id === undefined || leg.commits[container.Id] || hasNewNetwork) return undefined;
+  return record.there.fingerprints[id] === fingerprint(container) ? id : undefined;
+}
+
+/** Removes dockerd's records of the volumes that were removed under Skein. It never removes data. */
+async function removeVolumes({ move, to, record }: Passage): Promise<void> {
+  if (!record.reached.includes('volumes moved') || record.returnedVolumes === undefined) return;
+  const returned = new Set(record.returnedVolumes.map(({ Name }) => Name));
+  for (const { Name } of record.there.inventory?.volumes ?? []) {
+    if (returned.has(Name) || !isEmpty(placesOf(move, Name).dockerData)) continue;
+    await to
+      .remove(`/volumes/${Name}`)
+      .catch((error: unknown) => move.warn(`dockerd keeps the empty volume ${Name}: ${refusal(error)}`));
+  }
+}
+
+/** Gives the containers their restart policies, starts those that were running, and removes the record. */
+export async function restartContainers(move: Move): Promise<void> {
+  const passage = back(move);
+  const { to, leg } = passage;
+  const containers = returningContainers(passage);
+  for (const { Id, HostConfig } of containers.filter(restartsItself)) {
+    const id = leg.containers[Id];
+    if (id) await setRestartPolicy(to, id, HostConfig.RestartPolicy).catch(unlessMissing);
+  }
+  await startSuccessors(passage, containers);
+  if (!isPresent(move.directory)) return;
+  const kept = `${move.directory}-${Date.now()}`;
+  renameDurably(move.directory, kept);
+  const missing = containers.filter(({ Id }) => !leg.containers[Id]).map(({ Name }) => Name);
+  if (missing.length > 0) move.warn(`the settings and logs of ${missing.join(', ')} are in ${kept}`);
+  else await rm(kept, { recursive: true });
+}
