@@ -53,9 +53,10 @@ export function dockerVolumes(roots: Roots, known: readonly Volume[]): Volume[] 
   return namesIn(join(roots.dockerRoot, 'volumes')).flatMap((Name) => {
     const volume = byName.get(Name);
     if (volume) return [volume];
+    if (!isDirectory(join(roots.dockerRoot, 'volumes', Name))) return [];
     const { docker, hidden, skein, dockerData } = placesOf(roots, Name);
     // A volume with options that a task has created is created again by the task.
-    if (!isDirectory(docker) || isPresent(join(docker, 'opts.json'))) return [];
+    if (isPresent(join(docker, 'opts.json'))) return [];
     return [dockerData, hidden, skein].some(isPresent) ? [volumeShape.parse({ Name })] : [];
   });
 }
