@@ -3,8 +3,8 @@ import { createHash } from 'node:crypto';
 import { posix } from 'node:path';
 import { shortId } from './images.ts';
 import type { Container } from './inventory.ts';
+import { predefinedNetworks } from './networks.ts';
 
-const predefined = ['bridge', 'host', 'none'];
 const joined = (mode: string): string | undefined => /^container:(.+)$/.exec(mode)?.[1];
 const cleanPath = (path: string): string => posix.resolve('/', path);
 
@@ -96,7 +96,7 @@ function endpointsOf({ Id, State, HostConfig, NetworkSettings }: Container, Link
     // An endpoint that is up shows its MAC address also if the engine has chosen it.
     const isChosen = State.Running && IPAddress !== '';
     const settings = { MacAddress: isChosen ? '' : MacAddress, DriverOpts, GwPriority };
-    return [name, predefined.includes(name) ? settings : { ...settings, ...named }] as const;
+    return [name, predefinedNetworks.includes(name) ? settings : { ...settings, ...named }] as const;
   });
 }
 

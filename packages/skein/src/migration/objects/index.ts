@@ -4,21 +4,23 @@
  *
  * Each step can be repeated after a crash at any line. The way back can begin after any step, complete or not.
  *
- * | step                | dockerd  | skeind                     |
- * |---------------------|----------|----------------------------|
- * | `copyImages`        | runs     | runs, in no swarm          |
- * | `stopContainers`    | runs     | runs, in no swarm          |
- * | `moveVolumes`       | stopped  | stopped, or in no swarm    |
- * | `createObjects`     | stopped  | runs, in no swarm          |
- * | `startContainers`   | stopped  | runs, and its node is up   |
- * | `finishObjects`     | stopped  | any                        |
- * | the way back:       |          |                            |
- * | `leaveSkein`        | stopped  | runs; needed only if `needsSkeinToLeave` |
- * | `returnVolumes`     | stopped  | runs no container          |
- * | `restoreObjects`    | runs, best in no swarm | stopped      |
- * | `restartContainers` | runs, and its node is up | stopped    |
+ * | step                | dockerd                  | skeind                       |
+ * |---------------------|--------------------------|------------------------------|
+ * | `copyImages`        | runs                     | runs, in no swarm            |
+ * | `stopContainers`    | runs                     | runs, in no swarm            |
+ * | `moveVolumes`       | stopped                  | stopped, or in no swarm      |
+ * | `createObjects`     | stopped                  | runs, in no swarm            |
+ * | `startContainers`   | stopped                  | runs, and its node is up     |
+ * | `finishObjects`     | stopped                  | any                          |
+ * | the way back:       |                          |                              |
+ * | `leaveSkein`        | stopped                  | runs, if `needsSkeinToLeave` |
+ * | `returnVolumes`     | stopped                  | runs no container            |
+ * | `restoreObjects`    | runs, best in no swarm   | stopped                      |
+ * | `restoreDigests`    | stopped                  | stopped                      |
+ * | `restartContainers` | runs, and its node is up | stopped                      |
  */
 export { checkInventory, type Finding, spaceNeeded } from './check.ts';
+export { restoreDigests } from './digests.ts';
 export { Engine } from './engine.ts';
 export { bridgeSettings, type Inventory, inventoryShape, readInventory } from './inventory.ts';
 export type { Move } from './move.ts';

@@ -4,6 +4,7 @@ import type { Engine } from './engine.ts';
 import type { Network } from './inventory.ts';
 
 export const gatewayName = 'docker_gwbridge';
+export const predefinedNetworks: readonly string[] = ['bridge', 'host', 'none'];
 
 /** @returns the networks that can be created. Config-only ones come first, because others refer to them. */
 export const userNetworks = (networks: readonly Network[]): Network[] =>

@@ -23,7 +23,7 @@ import {
 import { type Container, type Image, readInventory, readNetworks } from './inventory.ts';
 import { deliverLog } from './logs.ts';
 import { back, type Move, openRecord, type Passage, reach } from './move.ts';
-import { createNetwork, gatewayName, userNetworks } from './networks.ts';
+import { createNetwork, gatewayName, predefinedNetworks, userNetworks } from './networks.ts';
 import { dockerVolumes, dropLink, isEmpty, placesOf, returnVolume, skeinVolumes } from './volumes.ts';
 
 /** @returns whether Skein may have networks or containers of this move. */
@@ -192,12 +192,16 @@ async function restoreContainers(passage: Passage): Promise<void> {
 
 /** @returns the ID in dockerd of a container that has kept its files, settings and networks under Skein. */
 function unchangedOriginal({ leg, record }: Passage, container: Container): string | undefined {
-  const [id] = Object.entries(record.there.containers).find(([, successor]) => successor === container.Id) ?? [];
-  const hasNewNetwork = Object.keys(container.NetworkSettings.Networks).some((name) =>
-    Object.hasOwn(leg.networks, name),
-  );
-  if (id === undefined || leg.commits[container.Id] || hasNewNetwork) return undefined;
-  return record.there.fingerprints[id] === fingerprint(container) ? id : undefined;
+  const { inventory, containers, fingerprints } = record.there;
+  const original = inventory?.containers.find(({ Id }) => containers[Id] === container.Id);
+  if (!original || leg.commits[container.Id] || fingerprints[original.Id] !== fingerprint(container)) return undefined;
+  // dockerd's container refers to its networks by ID. Those of the swarm have the same ID in both engines.
+  const isRecreated = Object.entries(container.NetworkSettings.Networks).some(([name, { NetworkID }]) => {
+    if (Object.hasOwn(leg.networks, name)) return true;
+    const isLocal = predefinedNetworks.includes(name) || Object.hasOwn(record.there.networks, name);
+    return !isLocal && NetworkID !== '' && NetworkID !== original.NetworkSettings.Networks[name]?.NetworkID;
+  });
+  return isRecreated ? undefined : original.Id;
 }
 
 /** Removes dockerd's records of the volumes that were removed under Skein. It never removes data. */
