@@ -63,8 +63,10 @@ const folders = {
     'sandbox',
   ],
   traffic: ['common', 'policy', 'network', 'discovery', 'diagnosis'],
+  'image-sharing': ['common', 'container', 'diagnosis', 'swarm/gen', 'swarm/manager', 'swarm/node'],
   engine: [
     'common',
+    'image-sharing',
     'policy',
     'build',
     'diagnosis',
@@ -104,6 +106,7 @@ const folders = {
     'traffic',
     'engine',
     'keeper',
+    'image-sharing',
   ],
 };
 const folderRules = Object.entries(folders).map(([folder, allowed]) => ({

@@ -9,6 +9,8 @@ const pluginType = 'Skein';
 const builtIn = [
   // Overlay networks can get more subnets while containers run.
   'growing-networks',
+  // Tasks get images that were built or loaded on a manager from there.
+  'shared-images',
 ] as const;
 
 /** Features that depend on the host or its configuration. The daemon adds them to the executor's `morePlugins`. */

@@ -21,7 +21,7 @@ export type { ContainerDefaults } from './defaults.ts';
 export { isDockerPath } from './docker-paths.ts';
 export { defaultCgroupParent, unifiedCgroup } from './host.ts';
 export { decompressed } from './images/archive.ts';
-export { bestPlatform } from './images/platform.ts';
+export { bestPlatform, runsOnHost } from './images/platform.ts';
 export { isMountPoint, mountsBelow, unmount } from './mounts.ts';
 export { defaultCapabilities, mayFilterPackets } from './oci/capabilities.ts';
 export { type ContainerRuntimeOptions, openContainerRuntime } from './open.ts';

@@ -170,7 +170,7 @@ export class Runtime implements ContainerRuntime {
     const spec = { ...request, hostConfig: withDefaults(request.hostConfig, defaults) };
     validateCreate(spec, defaults);
     await checkKernelLimits(spec.hostConfig, this.#context.cgroupVersion);
-    const imageId = await this.images.find(spec.config.Image);
+    const imageId = await this.images.find(spec.imageId ?? spec.config.Image);
     const image = await this.images.get(imageId);
     const config = mergeConfig(
       { ...spec.config, Hostname: spec.config.Hostname || spec.id.slice(0, 12) },

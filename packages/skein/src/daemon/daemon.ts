@@ -22,6 +22,7 @@ import {
   type ContainerExecutorOptions,
   parseGenericResource,
 } from '../executor/index.ts';
+import { ImageDownloads, ImagePins, serveImages } from '../image-sharing/index.ts';
 import { Keeper, keeperFiles, renewSocketMounts } from '../keeper/index.ts';
 
 import { createOverlayDriver, HostGuard, hostRoutes, NodeNetworks, type OverlayDriver } from '../network/index.ts';
@@ -233,6 +234,12 @@ async function runParts(
     }),
   );
   const stop = { isRestart: false };
+  const sharing = { queries: diagnosis.queries, images: runtime.images.exchange };
+  const downloads = new ImageDownloads({
+    ...sharing,
+    managers: () => diagnosis.otherManagers(),
+    logger: logger.child({ component: 'executor' }),
+  });
   const swarm = parts.use(
     await openSwarmNode({
       stateDirectory: layout.swarm,
@@ -249,6 +256,7 @@ async function runParts(
         genericResources: settings['node-generic-resources'].map(parseGenericResource),
         logger,
         diagnosis,
+        downloadImage: (image, signal) => downloads.download(image, signal),
         local: () => local,
         isRestarting: () => stop.isRestart,
       }),
@@ -259,6 +267,7 @@ async function runParts(
     }),
   );
   diagnosis.follow(swarm);
+  serveImages({ ...sharing, swarm });
   const tracer = createTracer({
     host,
     namespaceDirectory: join(options.execRoot, 'netns'),
@@ -330,6 +339,7 @@ async function runParts(
       }),
       containerNetwork: network,
       swarm,
+      imagePins: new ImagePins({ queries: diagnosis.queries, swarm }),
       events,
       logger: logger.child({ component: 'engine' }),
       version: productVersion,
@@ -441,6 +451,7 @@ interface ExecutorParts {
   readonly genericResources: ContainerExecutorOptions['genericResources'];
   readonly logger: Logger;
   readonly diagnosis: DaemonDiagnosis;
+  readonly downloadImage: ContainerExecutorOptions['downloadImage'];
   /** Called when the node leaves a swarm. */
   readonly local: () => LocalContainers;
   readonly isRestarting: () => boolean;

@@ -53,6 +53,7 @@ export class DaemonDiagnosis implements Diagnosis, Disposable {
   #traffic: (signal: AbortSignal) => Promise<CountedTraffic> = async () => ({ traffic: [], uncounted: [] });
   /** Undefined until the daemon has opened it. */
   #swarm: SwarmNode | undefined;
+  readonly #opened = Promise.withResolvers<SwarmNode>();
 
   constructor(parts: DiagnosisParts) {
     this.#parts = parts;
@@ -123,6 +124,13 @@ export class DaemonDiagnosis implements Diagnosis, Disposable {
   /** Lets the diagnosis ask this host's manager, if it is one. */
   follow(swarm: SwarmNode): void {
     this.#swarm = swarm;
+    this.#opened.resolve(swarm);
+  }
+
+  /** @returns the node IDs of the managers that this host knows, without its own. Waits until the swarm node is open. */
+  async otherManagers(): Promise<string[]> {
+    const { nodeId: own, remoteManagers } = (await this.#opened.promise).status();
+    return remoteManagers.map(({ nodeId }) => nodeId).filter((nodeId) => nodeId !== '' && nodeId !== own);
   }
 
   /** Lets the doctor ask for traffic that is not healthy. */

@@ -22,6 +22,7 @@ export { collectFacts, type FactSources, type RunningContainer } from './facts/c
 export { membershipOf } from './facts/reach.ts';
 export { recordsOf } from './facts/records.ts';
 export { announcementOf, hostnameIn } from './queries/announcement.ts';
+export { Channel } from './queries/channel.ts';
 export { type QueriedCluster, Queries } from './queries/queries.ts';
 export type * from './queries/types.ts';
 export {

@@ -14,6 +14,7 @@ import {
   fakeLocal,
   fakeOverlay,
   fakeTraffic,
+  noImagePins,
   plainSettings,
 } from './testing/fake-engine.ts';
 
@@ -214,6 +215,7 @@ describe('the HTTP server', () => {
       diagnosis: fakeDiagnosis,
       tracer: { trace: () => Promise.reject(new Error()) },
       traffic: fakeTraffic,
+      imagePins: noImagePins,
     };
     await assert.rejects(
       startEngine({ ...options, socketPath: engine.socketPath }),

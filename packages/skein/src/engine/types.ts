@@ -6,6 +6,7 @@ import type { Builder } from '../build/index.ts';
 import type { EventBus, Logger } from '../common/index.ts';
 import type { ContainerRuntime } from '../container/types.ts';
 import type { Doctor, Finding, HostFacts as HostDiagnosis, NetworkUsage, Tracer } from '../diagnosis/index.ts';
+import type { ImagePins } from '../image-sharing/index.ts';
 import type { OverlayDriver } from '../network/types.ts';
 import type { ContainerNetwork } from '../sandbox/index.ts';
 import type { LocalContainers } from '../standalone/types.ts';
@@ -110,6 +111,7 @@ export interface EngineOptions {
     | 'removeConfigNetwork'
   >;
   readonly swarm: SwarmNode;
+  readonly imagePins: Pick<ImagePins, 'resolve' | 'pin' | 'pinned'>;
   readonly events: EventBus;
   readonly logger: Logger;
   readonly version: ProductVersion;

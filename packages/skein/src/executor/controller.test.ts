@@ -72,6 +72,7 @@ function scene(
   const controller = new ContainerController(task, partOf<Dependencies>({}), {
     runtime,
     pulls: new TaskPulls(images),
+    pinned: partOf({}),
     slots: new SlotGuard(runtime, silentLogger()),
     network,
     node: () => ({ id: 'node', description: create(NodeDescriptionSchema, { hostname: 'node1' }) }),

@@ -29,6 +29,7 @@ import {
 import { containerIdOf } from './names.ts';
 import { usesDefaultBridge } from './node-network.ts';
 import { usesHostNetwork } from './overlay-network.ts';
+import type { PinnedImages } from './pinned-images.ts';
 import type { SlotGuard } from './slot-guard.ts';
 import { checkBindSources } from './task-mounts.ts';
 import { openedPorts, taskNetworkSpec } from './task-network.ts';
@@ -44,6 +45,7 @@ const healthPollMs = 500;
 export interface ControllerContext {
   readonly runtime: ContainerRuntime;
   readonly pulls: TaskPulls;
+  readonly pinned: Pick<PinnedImages, 'provide'>;
   readonly slots: SlotGuard;
   readonly network: Pick<
     ContainerNetwork,
@@ -100,11 +102,11 @@ export class ContainerController implements TaskController {
     const spec = this.#spec();
     this.#context.admit?.();
     checkBindSources(spec, this.#template());
-    if (!this.#exists()) await this.#pull(spec, signal);
+    const imageId = this.#exists() ? undefined : await this.#provideImage(spec, signal);
     signal.throwIfAborted();
     await this.#orShutdown(signal, async () => {
       const network = await this.#networkUp(signal);
-      if (!this.#exists()) await this.#create(spec, network);
+      if (!this.#exists()) await this.#create(spec, network, imageId);
     });
   }
 
@@ -303,16 +305,24 @@ export class ContainerController implements TaskController {
     }
   }
 
-  async #create(spec: ContainerSpec, network: StartNetwork): Promise<void> {
+  async #create(spec: ContainerSpec, network: StartNetwork, imageId: string | undefined): Promise<void> {
     const template = this.#template();
     await this.#context.runtime.create({
       id: this.containerId,
       name: taskNameOf(this.#task),
       config: containerConfig(spec, this.containerId, template),
+      imageId,
       hostConfig: hostConfig(spec, template),
       ...network,
       files: taskFiles(spec, this.#dependencies, template),
     });
+  }
+
+  /** @returns the image's ID, unless the spec's name leads to it. */
+  async #provideImage(spec: ContainerSpec, signal: AbortSignal): Promise<string | undefined> {
+    if (spec.imagePin) return await this.#context.pinned.provide(spec.image, spec.imagePin, signal);
+    await this.#pull(spec, signal);
+    return undefined;
   }
 
   /** Asks the registry unless an ID or a digest names a local image, as dockerd does. Falls back to a local image. */

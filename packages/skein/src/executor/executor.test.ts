@@ -15,6 +15,7 @@ test('a node advertises each log driver that its containers can use', async () =
     morePlugins: () => [],
     genericResources: [],
     runtime: { images: {} } as ContainerRuntime,
+    downloadImage: async () => {},
     network: {} as ContainerNetwork,
     cluster: {} as ClusterNetwork,
     attachments: new Attachments(silentLogger()),

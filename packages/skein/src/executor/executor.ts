@@ -19,6 +19,7 @@ import {
 import { AttachmentController, type Attachments } from './attachments.ts';
 import { ContainerController } from './controller.ts';
 import { isOverlay, overlayNetworkOf } from './overlay-network.ts';
+import { type DownloadImage, PinnedImages } from './pinned-images.ts';
 import type { NodePolicy } from './policy.ts';
 import { SlotGuard } from './slot-guard.ts';
 import { TaskPulls } from './task-pulls.ts';
@@ -51,6 +52,7 @@ export interface ContainerExecutorOptions {
   /** Resources of this host that services can reserve. */
   readonly genericResources: readonly GenericResource[];
   readonly runtime: ContainerRuntime;
+  readonly downloadImage: DownloadImage;
   readonly network: ContainerNetwork;
   readonly cluster: ClusterNetwork;
   /** Learns about the attachment tasks of standalone containers. */
@@ -67,12 +69,14 @@ export interface ContainerExecutorOptions {
 export class ContainerExecutor implements Executor, AsyncDisposable {
   readonly #options: ContainerExecutorOptions;
   readonly #pulls: TaskPulls;
+  readonly #pinned: PinnedImages;
   readonly #slots: SlotGuard;
   readonly #repeats: RepeatedMessages;
 
   constructor(options: ContainerExecutorOptions) {
     this.#options = options;
     this.#pulls = new TaskPulls(options.runtime.images);
+    this.#pinned = new PinnedImages(options.runtime.images.exchange, options.downloadImage);
     this.#repeats = new RepeatedMessages(options.logger);
     this.#slots = new SlotGuard(options.runtime, options.logger);
   }
@@ -154,6 +158,7 @@ export class ContainerExecutor implements Executor, AsyncDisposable {
     return new ContainerController(task, dependencies, {
       runtime: this.#options.runtime,
       pulls: this.#pulls,
+      pinned: this.#pinned,
       slots: this.#slots,
       network: this.#options.network,
       node: () => node,

@@ -21,6 +21,7 @@ import { nowText } from '../time.ts';
 import type { Filters, ImageInspect, ImageMirror, ImageSummary, Images, PullProgress, RegistryAuth } from '../types.ts';
 import { readDocument } from './content.ts';
 import { historyOf, inspectOf, summaryOf, usageOf } from './documents.ts';
+import { ContainerdImageExchange } from './exchange.ts';
 import { matchesFilters, withReferences } from './filters.ts';
 import { importImage } from './import.ts';
 import { loadImages } from './load.ts';
@@ -41,6 +42,7 @@ export type ImageUsers = (imageId: string) => { id: string; running: boolean }[]
 const idPrefix = /^(?:sha256:)?([0-9a-f]{1,64})$/;
 
 export class ImageStore implements Images {
+  readonly exchange: ContainerdImageExchange;
   readonly #containerd: Containerd;
   readonly #events: EventBus;
   readonly #usersOf: ImageUsers;
@@ -49,6 +51,7 @@ export class ImageStore implements Images {
   #recent: { readonly id: string; readonly config: ImageConfig; readonly topLayer: string } | undefined;
 
   constructor(containerd: Containerd, events: EventBus, usersOf: ImageUsers, registries: () => RegistrySettings) {
+    this.exchange = new ContainerdImageExchange(containerd);
     this.#registries = registries;
     this.#containerd = containerd;
     this.#events = events;

@@ -116,6 +116,12 @@ export function acceptedPlatforms(wanted?: Platform): readonly Platform[] {
   return ofHost;
 }
 
+/** @param text '' for an image that names no platform. @returns whether this machine runs an image's programs. */
+export function runsOnHost(text: string): boolean {
+  const [os = '', architecture = '', variant] = text.split('/');
+  return acceptedPlatforms().some((own) => suitsPlatform({ os, architecture, variant }, own));
+}
+
 /** @returns the best entry of an index. An entry without a platform is the last resort. */
 export function selectPlatform(
   manifests: readonly Descriptor[],

@@ -180,6 +180,8 @@ export interface ContainerCreate {
   /** Without leading slash. */
   name: string;
   config: ContainerConfig;
+  /** The image to run, if `config.Image` does not name it on this host. */
+  imageId?: string | undefined;
   hostConfig: HostConfig;
   /** Path of the container's network namespace (an nsfs file); '' means the host's namespace. */
   networkNamespace: string;

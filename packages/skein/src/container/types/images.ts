@@ -53,7 +53,50 @@ export interface ImageMirror extends AsyncDisposable {
   readonly domains: readonly string[];
 }
 
+/** What a name or ID means on a host. */
+export interface ImageFacts {
+  readonly id: string;
+  /** The digest of its platform, layers and settings. Images that differ only in their history have the same. */
+  readonly content: string;
+  /** For example `linux/arm64`; '' if the image does not say. */
+  readonly platform: string;
+  /** When the image got this name, in milliseconds since the epoch. */
+  readonly taggedMs: number;
+  /** Whether it was never pulled from the name's repository, nor pushed there. Always true for an ID. */
+  readonly isLocal: boolean;
+}
+
+export interface ImageBlob {
+  readonly digest: string;
+  readonly size: number;
+}
+
+/** An image that a host is ready to give. */
+export interface ImageOffer {
+  readonly config: ImageBlob;
+  /** Archives, in the order of the config's diff IDs. */
+  readonly layers: readonly ImageBlob[];
+  readonly read: (blob: ImageBlob) => AsyncIterable<Uint8Array>;
+}
+
+/** Moves images between hosts. */
+export interface ImageExchange {
+  /**
+   * @param text a name or an ID. A digest after a name is tried as an ID, and ignored otherwise.
+   * @returns undefined without such an image. @throws SkeinError InvalidArgument for an invalid name.
+   */
+  describe(text: string): Promise<ImageFacts | undefined>;
+  /** @throws SkeinError NotFound. */
+  offer(id: string, signal: AbortSignal): Promise<ImageOffer>;
+  /**
+   * Reads the layers that this host lacks, verifies them, and stores the image without a name.
+   * @param downloaded is called when the offer is no longer needed. @returns the bytes of the layers that were read.
+   */
+  receive(id: string, offer: ImageOffer, signal: AbortSignal, downloaded: () => void): Promise<number>;
+}
+
 export interface Images {
+  readonly exchange: ImageExchange;
   /**
    * Yields progress, and ends when the image is complete. A name without tag and digest means all tags.
    * @throws SkeinError in Docker's words (`manifest for X not found: …`, `pull access denied …`).

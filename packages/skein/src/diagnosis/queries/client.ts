@@ -1,9 +1,11 @@
 /** Sends questions to other nodes. */
 import type { Socket } from 'node:net';
 import { connect, type TLSSocket } from 'node:tls';
-import { errorText, SkeinError } from '../../common/index.ts';
+import { errorText, SkeinError, unlessAborted } from '../../common/index.ts';
 import type { Credentials } from '../../swarm/identity/index.ts';
+import { Channel } from './channel.ts';
 import {
+  channelQuestion,
   encodeLine,
   maximumBytes,
   parseAnswer,
@@ -19,6 +21,8 @@ import type { JsonValue, QueriedNode } from './types.ts';
 const connectTimeoutMs = 1_300;
 /** Time for the handshake with a daemon that may be busy. */
 const handshakeTimeoutMs = 2_000;
+/** Time for a node to accept a channel. */
+const channelTimeoutMs = 15_000;
 /** Nodes that try to relay a question. The first that reaches the target does it. */
 const maximumRelays = 2;
 
@@ -65,6 +69,34 @@ export async function askNode(node: Address, asker: Asker, question: Question, s
     signal.removeEventListener('abort', abort);
   }
   return { value: parseAnswer(line), relay: connection.relay };
+}
+
+/** Opens a channel to a node. Nobody relays it, because relayed connections are short. @throws SkeinError as `askNode`. */
+export async function openChannel(
+  node: Address,
+  asker: Asker,
+  wanted: Question,
+  signal: AbortSignal,
+): Promise<Channel> {
+  signal.throwIfAborted();
+  using opened = new DisposableStack();
+  const limit = AbortSignal.any([signal, AbortSignal.timeout(channelTimeoutMs)]);
+  let socket: TLSSocket;
+  let line: string;
+  try {
+    socket = await unlessAborted(secured(node, asker, opened), limit);
+    socket.write(encodeLine({ name: channelQuestion, request: { ...wanted } } satisfies Question));
+    line = await unlessAborted(readLine(socket, maximumBytes.question), limit);
+  } catch (cause) {
+    signal.throwIfAborted();
+    const text = `${node.address} does not answer on TCP ${asker.port}: ${errorText(cause)}`;
+    throw new SkeinError('Unavailable', text, { cause });
+  }
+  parseAnswer(line);
+  opened.move();
+  const channel = new Channel(socket.setNoDelay());
+  signal.addEventListener('abort', () => channel.close(signal.reason), { once: true, signal: channel.closed });
+  return channel;
 }
 
 interface Connection {

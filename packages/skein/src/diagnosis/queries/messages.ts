@@ -25,6 +25,9 @@ export const maximumBytes = { question: 256 * 1024, answer: 4 * 1024 * 1024 } as
  */
 export const relayQuestion = 'relay';
 
+/** Asks a node to open the channel that it names. After the answer follow the frames of `channel.ts`. */
+export const channelQuestion = 'channel';
+
 export interface Question {
   readonly name: string;
   readonly request: JsonValue;
@@ -46,6 +49,8 @@ export function failureLine(error: unknown): string {
 
 /** @throws Error if the line is not a question. */
 export const parseQuestion = (line: string): Question => questionShape.parse(JSON.parse(line));
+/** @returns name and request of the channel that a `channelQuestion` asks for. */
+export const parseChannelRequest = (request: JsonValue): Question => questionShape.parse(request);
 
 /** @returns the answer. @throws SkeinError that the other node reported. */
 export function parseAnswer(line: string): JsonValue {
@@ -54,15 +59,17 @@ export function parseAnswer(line: string): JsonValue {
   throw new SkeinError(parsed.error.code as ErrorCode, parsed.error.message);
 }
 
-/** Reads one line. @throws SkeinError if the peer ends first, or sends more than `limit` bytes. */
+/** Reads one line, and leaves what follows it. @throws SkeinError if the peer ends first, or sends more than `limit` bytes. */
 export async function readLine(socket: TLSSocket, limit: number): Promise<string> {
   const chunks: Buffer[] = [];
   let size = 0;
   for await (const chunk of socket.iterator({ destroyOnReturn: false }) as AsyncIterable<Buffer>) {
-    size += chunk.length;
+    const length = chunk.indexOf(newline) + 1 || chunk.length;
+    size += length;
     if (size > limit) throw new SkeinError('ResourceExhausted', `a message of more than ${limit} bytes`);
-    chunks.push(chunk);
-    if (chunk.at(-1) === newline) return Buffer.concat(chunks).toString();
+    chunks.push(chunk.subarray(0, length));
+    if (length < chunk.length) socket.unshift(chunk.subarray(length));
+    if (chunk[length - 1] === newline) return Buffer.concat(chunks).toString();
   }
   throw new SkeinError('Unavailable', 'the connection ended early');
 }

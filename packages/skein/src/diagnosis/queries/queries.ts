@@ -3,9 +3,18 @@ import { GOSSIP_PORT, type PeerInfo } from '@skein/gossip';
 import { type Logger, SkeinError } from '../../common/index.ts';
 import type { NodeIdentity } from '../../swarm/identity/index.ts';
 import { queriedNodes } from './announcement.ts';
-import { askNode } from './client.ts';
+import type { Channel } from './channel.ts';
+import { askNode, openChannel } from './client.ts';
 import { QueryServer } from './server.ts';
-import type { Caller, JsonValue, NodeQueries, QueriedNode, QuestionHandler } from './types.ts';
+import type {
+  Caller,
+  ChannelHandler,
+  JsonValue,
+  NodeChannels,
+  NodeQueries,
+  QueriedNode,
+  QuestionHandler,
+} from './types.ts';
 
 /** This host's place in a swarm. */
 export interface QueriedCluster {
@@ -21,11 +30,13 @@ export interface QueriedCluster {
 }
 
 /** Questions between the nodes of a swarm. Outside of a swarm, this host can only ask itself. */
-export class Queries implements NodeQueries, Disposable {
+export class Queries implements NodeQueries, NodeChannels, Disposable {
   readonly #logger: Logger;
   readonly #port: number;
   /** BOUNDED by the questions that this version knows. */
   readonly #handlers = new Map<string, QuestionHandler>();
+  /** BOUNDED by the channels that this version knows. */
+  readonly #channels = new Map<string, ChannelHandler>();
   /** Node ID → the host that relayed the last question to it. BOUNDED by the nodes in gossip. */
   readonly #relays = new Map<string, string>();
   #cluster: QueriedCluster | undefined;
@@ -58,6 +69,24 @@ export class Queries implements NodeQueries, Disposable {
     return value;
   }
 
+  serve(name: string, handler: ChannelHandler): void {
+    this.#channels.set(name, handler);
+  }
+
+  async open(nodeId: string, name: string, request: JsonValue, signal: AbortSignal): Promise<Channel> {
+    const cluster = this.#cluster;
+    const node = this.nodes().find((each) => each.nodeId === nodeId);
+    if (cluster === undefined || node === undefined)
+      throw new SkeinError('Unavailable', `gossip does not know node ${nodeId}: check that port ${this.#port} is open`);
+    const asker = {
+      port: this.#port,
+      credentials: cluster.identity.credentials,
+      relays: [],
+      dial: this.#dialer(cluster),
+    };
+    return await openChannel(node, asker, { name, request }, signal);
+  }
+
   /** @returns the host that relayed the last question to a node. Undefined if the node was asked directly. */
   relayOf(nodeId: string): string | undefined {
     return this.#relays.get(nodeId);
@@ -86,6 +115,7 @@ export class Queries implements NodeQueries, Disposable {
         isManager: (nodeId) => cluster.isManager(nodeId),
         dial: this.#dialer(cluster),
         reply: ({ name, request }, caller, signal) => this.#reply(name, request, caller, signal),
+        channel: (name) => this.#channels.get(name),
         logger: this.#logger,
       });
   }

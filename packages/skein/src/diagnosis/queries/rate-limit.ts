@@ -14,8 +14,8 @@ export class RateLimit {
     this.#now = now;
   }
 
-  /** @param party undefined for a stranger. */
-  allows(party: string | undefined): boolean {
+  /** @param party undefined for a stranger. @param factor by which this party may exceed the limit. */
+  allows(party: string | undefined, factor = 1): boolean {
     const now = this.#now();
     if (now >= this.#until) {
       this.#counts.clear();
@@ -23,6 +23,6 @@ export class RateLimit {
     }
     const count = (this.#counts.get(party ?? strangers) ?? 0) + 1;
     this.#counts.set(party ?? strangers, count);
-    return count <= this.#perSecond;
+    return count <= this.#perSecond * factor;
   }
 }

@@ -3,10 +3,13 @@ import type { Socket } from 'node:net';
 import { createServer, type TLSSocket } from 'node:tls';
 import { errorText, type Logger, SkeinError } from '../../common/index.ts';
 import { type Credentials, managerRole, type NodeIdentity } from '../../swarm/identity/index.ts';
+import { Channel } from './channel.ts';
 import {
+  channelQuestion,
   encodeLine,
   failureLine,
   maximumBytes,
+  parseChannelRequest,
   parseQuestion,
   peerOf,
   protocolName,
@@ -15,7 +18,7 @@ import {
   relayQuestion,
 } from './messages.ts';
 import { RateLimit } from './rate-limit.ts';
-import type { Caller, JsonValue, QueriedNode } from './types.ts';
+import type { Caller, ChannelHandler, JsonValue, QueriedNode } from './types.ts';
 
 /** Time for the handshake and the question. Nodes send both in one go. */
 const questionTimeoutMs = 3_000;
@@ -27,6 +30,8 @@ const connectionTimeoutMs = 30_000;
 /** Connections at once, of strangers and of nodes. */
 const maximumConnections = { strangers: 16, nodes: 256 } as const;
 const questionsPerSecond = 20;
+/** A manager may ask this many times as often: it asks about the image of each service of a stack. */
+const managerFactor = 10;
 /** Other nodes hear of a new manager after this time at the latest. Certificates are valid from an hour before their issue. */
 const newManagerMs = 3_600_000 + 300_000;
 
@@ -37,6 +42,7 @@ export interface QueryServerOptions {
   /** Connects to a node's gossip port. */
   readonly dial: (address: string) => Socket;
   readonly reply: (question: Question, caller: Caller, signal: AbortSignal) => Promise<JsonValue>;
+  readonly channel: (name: string) => ChannelHandler | undefined;
   readonly logger: Logger;
 }
 
@@ -75,10 +81,12 @@ export class QueryServer implements Disposable {
   /** Takes a connection whose first bytes are a TLS handshake. */
   accept(socket: Socket): void {
     const { remoteAddress: address = '' } = socket;
-    const isKnown = this.#options.nodes().some((node) => node.address === address);
+    const node = this.#options.nodes().find((each) => each.address === address);
+    const isKnown = node !== undefined;
+    const factor = node?.answers && this.#options.isManager(node.nodeId) ? managerFactor : 1;
     const count = [...this.#open.values()].filter((known) => known === isKnown).length;
     const hasRoom = count < (isKnown ? maximumConnections.nodes : maximumConnections.strangers);
-    if (!hasRoom || !this.#handshakes.allows(isKnown ? address : undefined)) {
+    if (!hasRoom || !this.#handshakes.allows(isKnown ? address : undefined, factor)) {
       socket.destroy();
       return;
     }
@@ -97,7 +105,7 @@ export class QueryServer implements Disposable {
     socket.on('error', () => {});
     socket.once('close', () => closed.abort(new SkeinError('Canceled', 'the caller has gone away')));
     const silence = setTimeout(() => socket.destroy(), questionTimeoutMs);
-    const limit = setTimeout(() => socket.destroy(), connectionTimeoutMs);
+    let limit = setTimeout(() => socket.destroy(), connectionTimeoutMs);
     socket.once('close', () => clearTimeout(limit));
     try {
       const caller = this.#callerOf(socket);
@@ -105,6 +113,14 @@ export class QueryServer implements Disposable {
       clearTimeout(silence);
       if (question.name === relayQuestion) {
         await this.#relay(socket, question.request, caller, closed.signal);
+        return;
+      }
+      if (question.name === channelQuestion) {
+        clearTimeout(limit);
+        await this.#converse(socket, parseChannelRequest(question.request), caller);
+        // The caller may not have read everything, and closing with unread input would reset the connection.
+        if (!socket.destroyed) limit = setTimeout(() => socket.destroy(), connectionTimeoutMs);
+        socket.end().resume();
         return;
       }
       const signal = AbortSignal.any([closed.signal, AbortSignal.timeout(answerTimeoutMs)]);
@@ -142,10 +158,29 @@ export class QueryServer implements Disposable {
     socket.pipe(target).pipe(socket);
   }
 
+  async #converse(socket: TLSSocket, { name, request }: Question, caller: Caller): Promise<void> {
+    socket.setNoDelay().write(encodeLine({ answer: null }));
+    const channel = new Channel(socket);
+    try {
+      this.#count(caller);
+      const handler = this.#options.channel(name);
+      if (handler === undefined) throw new SkeinError('Unimplemented', `unknown channel: ${name}`);
+      await handler(request, caller, channel);
+    } catch (error) {
+      channel.fail(error);
+    }
+  }
+
+  /** @throws SkeinError ResourceExhausted if the caller asks too often. */
+  #count({ nodeId, manager }: Caller): void {
+    const factor = manager ? managerFactor : 1;
+    if (!this.#questions.allows(nodeId, factor))
+      throw new SkeinError('ResourceExhausted', `more than ${questionsPerSecond * factor} questions per second`);
+  }
+
   async #answer(question: Question, caller: Caller, signal: AbortSignal): Promise<string> {
     try {
-      if (!this.#questions.allows(caller.nodeId))
-        throw new SkeinError('ResourceExhausted', `more than ${questionsPerSecond} questions per second`);
+      this.#count(caller);
       const line = encodeLine({ answer: await this.#options.reply(question, caller, signal) });
       if (Buffer.byteLength(line) <= maximumBytes.answer) return line;
       throw new SkeinError('ResourceExhausted', `the answer has more than ${maximumBytes.answer} bytes`);

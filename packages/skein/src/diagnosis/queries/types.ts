@@ -1,4 +1,5 @@
-/** The contract of questions between nodes. Questions never change anything that lasts. */
+/** The contract of questions and channels between nodes. Questions never change anything that lasts. */
+import type { Channel } from './channel.ts';
 
 export type JsonValue =
   | null
@@ -22,6 +23,19 @@ export interface NodeQueries {
   /** @returns the other nodes known from gossip. Managers leave out dead ones that were removed from the swarm. */
   nodes(): readonly QueriedNode[];
 }
+
+/** Opens lasting conversations with other nodes, and serves theirs. */
+export interface NodeChannels {
+  /** Serves channels called `name`. The channel ends with the handler, whose error goes to the caller. */
+  serve(name: string, handler: ChannelHandler): void;
+  /**
+   * Opens a channel to another node. The caller disposes of it, and `signal` also closes it.
+   * @throws SkeinError Unavailable if the node does not answer, Unimplemented for an older node.
+   */
+  open(nodeId: string, name: string, request: JsonValue, signal: AbortSignal): Promise<Channel>;
+}
+
+export type ChannelHandler = (request: JsonValue, caller: Caller, channel: Channel) => Promise<void>;
 
 export type QuestionHandler = (request: JsonValue, caller: Caller, signal: AbortSignal) => Promise<JsonValue>;
 

@@ -56,10 +56,22 @@ export function imageRoutes(engine: Engine): Route[] {
     get('/distribution/*', async (call) => {
       const [name, action] = splitAction(call);
       if (action !== 'json') throw new SkeinError('NotFound', 'page not found');
+      const local = resolvesForService(call) ? await engine.imagePins.resolve(name) : undefined;
+      if (local) {
+        const annotations = { 'skein.image-id': local.id };
+        return json({ Descriptor: { mediaType: localImageType, digest: local.content, annotations }, Platforms: [] });
+      }
       const { descriptor, platforms } = await images.resolve(name, registryAuth(call));
       return json({ Descriptor: descriptor, Platforms: platforms });
     }),
   ];
+}
+
+const localImageType = 'application/vnd.skein.local-image';
+
+/** The docker command asks only to pin a service's image. Other programs may want to know what the registry has. */
+function resolvesForService(call: Call): boolean {
+  return flagParameter(call, 'local') || (call.headers['user-agent'] ?? '').startsWith('Docker-Client/');
 }
 
 /** Until this API version, an image without names has placeholders, without which Docker's client does not list it. */
@@ -188,13 +200,13 @@ async function writeImage(engine: Engine, call: Call): Promise<Reply> {
   }
 }
 
-/** Removes untagged images, or with `dangling=false` all images without a container. */
-async function pruneImages({ runtime, logger, events }: Engine, call: Call): Promise<Reply> {
+/** Removes untagged images, or with `dangling=false` all images without a container. Services keep their pinned images. */
+async function pruneImages({ runtime, imagePins, logger, events }: Engine, call: Call): Promise<Reply> {
   const filters = parseFilters(call.query.get('filters'), [...pruneFilters, 'dangling']);
   const until = untilOf(filters);
   const all = booleanFilter(filters, 'dangling') === false;
   const { images } = runtime;
-  const used = new Set((await runtime.list()).map(({ Image }) => Image));
+  const used = new Set([...(await runtime.list()).map(({ Image }) => Image), ...imagePins.pinned()]);
   const deleted: Awaited<ReturnType<typeof images.remove>> = [];
   let space = 0;
   for (const image of await images.list(all ? {} : { dangling: ['true'] }, { all: false, digests: false })) {

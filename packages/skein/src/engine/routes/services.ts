@@ -37,8 +37,9 @@ export function serviceRoutes(engine: Engine): Route[] {
       rejectUnsupportedFields('service create', body);
       const spec = serviceSpec.decode(body, 'ServiceSpec');
       prepare(engine, control, spec, call, registryAuth(call));
+      const warnings = await engine.imagePins.pin(spec);
       ensureName(control, spec);
-      return json({ ID: control.createService(spec).id, Warnings: null }, 201);
+      return json({ ID: control.createService(spec).id, Warnings: warnings.length > 0 ? warnings : null }, 201);
     }),
     get('/services/:id', (call) => {
       const control = engine.swarm.control();
@@ -95,8 +96,9 @@ async function updateService({ swarm, ...engine }: Engine, call: Call): Promise<
   rejectUnsupportedFields('service create', body);
   const spec = serviceSpec.decode(body, 'ServiceSpec');
   prepare({ swarm, ...engine }, control, spec, call, registryAuth(call) || inheritedAuth(call, current));
+  const warnings = rollback === 'previous' ? [] : await engine.imagePins.pin(spec, current);
   control.updateService(current.id, version, spec, { rollback: rollback === 'previous' ? 'previous' : 'none' });
-  return json({ Warnings: null });
+  return json({ Warnings: warnings.length > 0 ? warnings : null });
 }
 
 const registryAuth = (call: Call): string => {

@@ -73,6 +73,12 @@ export const fakeTraffic: EngineOptions['traffic'] = {
   queries: () => ({ own: 3 }),
 };
 
+export const noImagePins: EngineOptions['imagePins'] = {
+  resolve: async () => undefined,
+  pin: async () => [],
+  pinned: () => new Set(),
+};
+
 export const fakeBuilder: Builder = {
   build: () => {
     throw new SkeinError('Unimplemented', 'the fake builds no images');
@@ -183,6 +189,7 @@ export class FakeEngine implements AsyncDisposable {
       builder: fakeBuilder,
       containerNetwork: engine.containerNetwork(),
       swarm: engine.swarm,
+      imagePins: noImagePins,
       events: engine.events,
       logger: silentLogger(),
       version: { version: '0.1.0', gitCommit: 'abcdef0', buildTime: '2026-11-25T00:00:00Z' },

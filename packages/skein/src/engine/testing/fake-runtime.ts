@@ -318,6 +318,9 @@ function fakeImages(image: ImageInspect, summary: Record<string, unknown>): Imag
       require(reference);
       return [{ Untagged: 'ubuntu:latest' }, { Deleted: image.Id }];
     },
+    get exchange(): never {
+      throw new SkeinError('Unimplemented', 'the fake exchanges no images');
+    },
     openMirror: async () => {
       throw new SkeinError('Unimplemented', 'the fake has no registry');
     },

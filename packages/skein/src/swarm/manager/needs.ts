@@ -26,6 +26,16 @@ const upgrade = 'run this version of Skein there, or exclude such nodes with a c
 
 export const needs: readonly Need[] = [
   {
+    feature: 'shared-images',
+    setting: 'an image from a manager',
+    remedy: 'run this version of Skein there, or push the image to a registry',
+    // Other nodes can find a plain name or a plain ID among their own images, but not NAME@ID.
+    applies: ({ task: { spec } }) =>
+      spec?.runtime.case === 'container' &&
+      spec.runtime.value.imagePin !== undefined &&
+      spec.runtime.value.image.includes('@'),
+  },
+  {
     feature: 'broadcast',
     setting: 'a network with skein.broadcast',
     remedy: upgrade,

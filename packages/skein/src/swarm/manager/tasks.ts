@@ -4,6 +4,7 @@ import { newObjectId } from '../../common/index.ts';
 import { type Cluster, type Node, type Service, type Task, TaskSchema } from '../gen/objects_pb.js';
 import {
   EndpointSpecSchema,
+  type ImagePin,
   NodeSpec_Availability,
   ServiceSpecSchema,
   type TaskSpec,
@@ -141,7 +142,22 @@ export function hasSameSpec(a: Task, b: Task): boolean {
   );
 }
 
-function withoutPlacement({ spec }: Task): TaskSpec {
+/** @returns whether a change from one template to the other replaces no running task, apart from the image's pin. */
+export function isSameTemplate(a: TaskSpec | undefined, b: TaskSpec | undefined): boolean {
+  const unpinned = (spec: TaskSpec | undefined): TaskSpec => {
+    const copy = withoutPlacement({ spec });
+    if (copy.runtime.case === 'container') copy.runtime.value.imagePin = undefined;
+    return copy;
+  };
+  return equals(TaskSpecSchema, unpinned(a), unpinned(b));
+}
+
+/** @returns the image on a manager that tasks with this spec run. */
+export function imagePinOf(spec: TaskSpec | undefined): ImagePin | undefined {
+  return spec?.runtime.case === 'container' ? spec.runtime.value.imagePin : undefined;
+}
+
+function withoutPlacement({ spec }: Pick<Task, 'spec'>): TaskSpec {
   const copy = comparableSpec(spec);
   copy.placement = undefined;
   if (copy.runtime.case === 'container') copy.runtime.value.pullOptions = undefined;
@@ -165,6 +181,8 @@ export function isOutdated(tx: ReadTransaction, service: Service, task: Task): b
   const hasImage = isWanted(task) && stateOf(task) >= TaskState.READY && stateOf(task) <= TaskState.RUNNING;
   if (hasImage && wanted.runtime.case === 'container' && actual.runtime.case === 'container')
     wanted.runtime.value.pullOptions = actual.runtime.value.pullOptions;
+  // A manager of an earlier release drops the pin when it updates a service.
+  if (!imagePinOf(wanted) && actual.runtime.case === 'container') actual.runtime.value.imagePin = undefined;
   const noEndpoint = create(EndpointSpecSchema);
   return (
     !equals(TaskSpecSchema, wanted, actual) ||

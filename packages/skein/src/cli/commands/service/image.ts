@@ -47,7 +47,7 @@ export async function resolveDigest(
     const found = await context.client.json(
       'GET',
       `/distribution/${image.split('/').map(encodeURIComponent).join('/')}/json`,
-      { headers },
+      { headers, query: { local: 'true' } },
     );
     const digest = asText(at(found, 'Descriptor', 'digest'));
     if (digest && !image.includes('@')) container.Image = `${image}@${digest}`;

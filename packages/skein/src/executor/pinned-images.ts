@@ -1,0 +1,46 @@
+import { errorText, SkeinError } from '../common/index.ts';
+import { runsOnHost } from '../container/index.ts';
+import type { ImageExchange } from '../container/types.ts';
+import type { ImagePin } from '../swarm/gen/specs_pb.js';
+import { TaskPulls } from './task-pulls.ts';
+
+/** Gets an image from the managers. @throws SkeinError that says why none of them gave it. */
+export type DownloadImage = (id: string, signal: AbortSignal) => Promise<void>;
+
+/** Provides the images of tasks that are pinned to an image on a manager. It never asks a registry. */
+export class PinnedImages {
+  readonly #images: Pick<ImageExchange, 'describe'>;
+  readonly #downloads: TaskPulls;
+
+  constructor(images: Pick<ImageExchange, 'describe'>, download: DownloadImage) {
+    this.#images = images;
+    this.#downloads = new TaskPulls({
+      async *pull(id, { signal = new AbortController().signal }) {
+        await download(id, signal);
+        yield { status: 'Download complete' };
+      },
+    });
+  }
+
+  /** @param name the image as the service names it. @returns the ID of the local image that the task runs. */
+  async provide(name: string, pin: ImagePin, signal: AbortSignal): Promise<string> {
+    if (await this.#images.describe(pin.id)) return pin.id;
+    const own = name.includes('@') ? undefined : await this.#images.describe(name);
+    if (own?.content === pin.content) return own.id;
+    if (!runsOnHost(pin.platform)) {
+      // In a swarm of several platforms, each one may have been given its own build under the same name.
+      if (own?.isLocal) return own.id;
+      throw new SkeinError(
+        'FailedPrecondition',
+        `image ${name} was built for ${pin.platform}, which this node cannot run: add a constraint on node.platform.arch, or use a registry`,
+      );
+    }
+    try {
+      await this.#downloads.pull(pin.id, undefined, signal);
+    } catch (error) {
+      signal.throwIfAborted();
+      throw new SkeinError('NotFound', `could not get image ${name}: ${errorText(error)}`, { cause: error });
+    }
+    return pin.id;
+  }
+}

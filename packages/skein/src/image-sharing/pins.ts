@@ -1,0 +1,153 @@
+/** Decides which image a service's name stands for, if that name was built or loaded on a manager. */
+import { create } from '@bufbuild/protobuf';
+import { timestampMs } from '@bufbuild/protobuf/wkt';
+import { errorText, hasFeature, SkeinError, unlessAborted } from '../common/index.ts';
+import type { ImageFacts } from '../container/index.ts';
+import type { NodeQueries } from '../diagnosis/index.ts';
+import type { Node, Service } from '../swarm/gen/objects_pb.js';
+import { type ContainerSpec, type ImagePin, ImagePinSchema, type ServiceSpec } from '../swarm/gen/specs_pb.js';
+import { imagePinOf, isAlive, isSameTemplate } from '../swarm/manager/index.ts';
+import type { SwarmNode } from '../swarm/node/index.ts';
+import { factsQuestion, factsShape } from './protocol.ts';
+
+const answerTimeoutMs = 5_000;
+
+export interface ImagePinsOptions {
+  readonly queries: Pick<NodeQueries, 'ask' | 'nodes'>;
+  readonly swarm: Pick<SwarmNode, 'control' | 'status'>;
+}
+
+interface Lookup {
+  /** The image with that ID, or else the one that got the name last. */
+  readonly found: (ImageFacts & { readonly host: string }) | undefined;
+  /** The managers that did not answer, with the reason. */
+  readonly silent: readonly string[];
+}
+
+export class ImagePins {
+  readonly #options: ImagePinsOptions;
+
+  constructor(options: ImagePinsOptions) {
+    this.#options = options;
+  }
+
+  /**
+   * Answers a client that wants a registry's digest for a name. The client appends `content` to the name, which tells
+   * `pin` that the user wants the name's present image.
+   * @returns undefined if the name is a registry's business.
+   */
+  async resolve(name: string): Promise<ImageFacts | undefined> {
+    if (name.includes('@') || !this.#options.swarm.status().controlAvailable) return undefined;
+    // A leader of an earlier release would store the digest, which no node can find.
+    if (!this.#managers().every(sharesImages)) return undefined;
+    const { found } = await this.#lookUp(name);
+    return found?.isLocal ? found : undefined;
+  }
+
+  /** Sets the pin of a new spec. @param current the service that gets the spec. @returns warnings for the user. */
+  async pin(spec: ServiceSpec, current?: Service): Promise<string[]> {
+    const container = spec.task?.runtime.case === 'container' ? spec.task.runtime.value : undefined;
+    if (container === undefined) return [];
+    const before = current?.spec?.task;
+    const held = imagePinOf(before);
+    const isUnchanged = (): boolean => isSameTemplate(spec.task, before);
+    // A change that replaces no task, such as scaling, keeps the image even if its tag has moved.
+    if (current && isUnchanged()) {
+      container.imagePin = held;
+      return [];
+    }
+    const { found, silent } = await this.#lookUp(container.image);
+    const isAsked = found !== undefined && container.image.endsWith(`@${found.content}`);
+    if (isAsked) container.image = container.image.slice(0, container.image.lastIndexOf('@'));
+    // The first deployment after an upgrade must not restart a service whose image is the same.
+    if (current && !held && found && isUnchanged() && found.taggedMs <= updatedMs(current)) return [];
+    const isSameName = before?.runtime.case === 'container' && before.runtime.value.image === container.image;
+    container.imagePin = choosePin(container, { found, silent }, isSameName ? held : undefined);
+    const source = `image ${container.image} was built or loaded on ${found?.host}: nodes get it from the managers, not from a registry`;
+    return [
+      ...(isAsked ? [source] : []),
+      ...silent.map((text) => `image ${container.image} may have been built or loaded on ${text}`),
+      ...this.#aboutOtherNodes(container),
+    ];
+  }
+
+  /** @returns the IDs of images that services run, or would run after a rollback. None on a worker. */
+  pinned(): ReadonlySet<string> {
+    const { swarm } = this.#options;
+    if (!swarm.status().controlAvailable) return new Set();
+    const specs = swarm.control().store.view((tx) => [
+      ...tx.list('service').flatMap(({ spec, previousSpec }) => [spec?.task, previousSpec?.task]),
+      ...tx
+        .list('task')
+        .filter(isAlive)
+        .map(({ spec }) => spec),
+    ]);
+    return new Set(specs.flatMap((spec) => imagePinOf(spec)?.id ?? []));
+  }
+
+  #nodes(): Node[] {
+    return this.#options.swarm.control().store.view((tx) => tx.list('node'));
+  }
+
+  #managers(): Node[] {
+    return this.#nodes().filter(({ managerStatus }) => managerStatus !== undefined);
+  }
+
+  async #lookUp(text: string): Promise<Lookup> {
+    const { nodeId, description } = this.#options.swarm.status();
+    const own = await this.#ask(nodeId, description?.hostname ?? nodeId, text);
+    if (own.found && namesId(text, own.found.id)) return own;
+    const others = this.#managers().filter((node) => node.id !== nodeId && sharesImages(node));
+    const answers = [own, ...(await Promise.all(others.map((node) => this.#ask(node.id, hostOf(node), text))))];
+    const all = answers.flatMap(({ found }) => found ?? []).sort((a, b) => b.taggedMs - a.taggedMs);
+    const exact = all.find(({ id }) => namesId(text, id));
+    return { found: exact ?? all[0], silent: exact ? [] : answers.flatMap(({ silent }) => silent) };
+  }
+
+  async #ask(nodeId: string, host: string, text: string): Promise<Lookup> {
+    const { queries } = this.#options;
+    const limit = AbortSignal.timeout(answerTimeoutMs);
+    try {
+      if (queries.nodes().some((node) => node.nodeId === nodeId && !node.alive))
+        throw new SkeinError('Unavailable', 'it is down');
+      const facts = factsShape.parse(await unlessAborted(queries.ask(nodeId, factsQuestion, text, limit), limit));
+      return { found: facts ? { ...facts, host } : undefined, silent: [] };
+    } catch (error) {
+      // The checks of a spec refuse an invalid name, in Docker's words.
+      const isInvalid = error instanceof SkeinError && error.code === 'InvalidArgument';
+      const silent = isInvalid ? [] : [`manager ${host}, which could not be asked: ${errorText(error)}`];
+      return { found: undefined, silent };
+    }
+  }
+
+  /** The scheduler keeps a service off such nodes only if it names the image's ID, because they may have a copy. */
+  #aboutOtherNodes({ image, imagePin }: ContainerSpec): string[] {
+    if (imagePin === undefined || namesId(image, imagePin.id)) return [];
+    const others = this.#nodes().filter((node) => node.description !== undefined && !sharesImages(node));
+    if (others.length === 0) return [];
+    const hosts = others.slice(0, 5).map(hostOf).join(', ') + (others.length > 5 ? ' and others' : '');
+    return [
+      `${hosts} cannot get images from managers, and will look for ${image} in a registry and then locally. To keep the service off such nodes, use the image ${image}@${imagePin.id}`,
+    ];
+  }
+}
+
+/** @param held the service's pin for the same name. */
+function choosePin(
+  { image }: ContainerSpec,
+  { found, silent }: Lookup,
+  held: ImagePin | undefined,
+): ImagePin | undefined {
+  // A digest that is not an image ID is a registry's.
+  if (found === undefined || (image.includes('@') && !namesId(image, found.id))) return held;
+  // An older image gets no chance just because the manager with the newer one is away.
+  if (held && silent.length > 0 && found.taggedMs < held.taggedMs) return held;
+  if (!found.isLocal) return undefined;
+  const { id, content, platform, taggedMs } = found;
+  return id === held?.id ? held : create(ImagePinSchema, { id, content, platform, taggedMs });
+}
+
+const namesId = (text: string, id: string): boolean => text.endsWith(id.slice('sha256:'.length));
+const sharesImages = (node: Node): boolean => hasFeature(node, 'shared-images');
+const hostOf = (node: Node): string => node.description?.hostname ?? node.id;
+const updatedMs = ({ meta }: Service): number => (meta?.updatedAt ? timestampMs(meta.updatedAt) : 0);
