@@ -11,6 +11,7 @@ import { buildVersion, versionFile } from '../packaging/version.ts';
 const root = resolve(import.meta.dirname, '..');
 const programs = [
   'network/fast-path/fast-path.bpf',
+  'network/guard/guard.bpf',
   'balancer/connect-time/connect-time.bpf',
   'discovery/server-port.bpf',
   'diagnosis/trace/drops.bpf',

@@ -71,6 +71,9 @@ export function listListeners(namespace: NetworkNamespace | undefined, protocol:
 
 /** A TCP connection, or a UDP socket with a fixed peer. */
 export interface Connection {
+  /** Address and port of this end. */
+  readonly source: string;
+  readonly sourcePort: number;
   /** Address and port of the other end. An IPv6 socket connected over IPv4 has '::ffff:10.0.0.1'. */
   readonly destination: string;
   readonly destinationPort: number;
@@ -162,6 +165,8 @@ function decode(payload: Uint8Array): Connection {
   const name = Buffer.from(payload.subarray(message.size, message.size + NAME_SIZE));
   const size = family === AF_INET ? 4 : ADDRESS_SIZE;
   return {
+    source: formatAddress(name.subarray(SOURCE_OFFSET, SOURCE_OFFSET + size)),
+    sourcePort: name.readUInt16BE(0),
     destination: formatAddress(name.subarray(DESTINATION_OFFSET, DESTINATION_OFFSET + size)),
     destinationPort: name.readUInt16BE(DESTINATION_PORT_OFFSET),
     inode: owner.decode(payload.subarray(message.size + NAME_SIZE + queues.size)).inode,

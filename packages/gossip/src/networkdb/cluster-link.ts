@@ -40,15 +40,31 @@ export class ClusterLink {
   /**
    * Broadcasts that this node joins or leaves a network. Before `open` it does nothing: the first push/pull tells it.
    */
-  announceNetwork({ id, lTime, leaving }: OwnNetwork): void {
+  announceNetwork(network: OwnNetwork): void {
+    this.#memberlist?.queueBroadcast(`network ${network.id} ${this.#context.self}`, this.#networkEvent(network));
+  }
+
+  /** Sends a table event to each peer of its network over TCP. Resolves when each has it or has failed. */
+  async sendToPeers(network: OwnNetwork, event: Uint8Array): Promise<void> {
+    const { peers, codec } = this.#context;
+    // A peer takes no event from a node that it does not know to be on the network.
+    const message = codec.encode({ type: 'compound', body: [this.#networkEvent(network), event] });
+    await Promise.all(peers.activeOn(network.id).map((peer) => this.#deliver(peer, message)));
+  }
+
+  #networkEvent({ id, lTime, leaving }: OwnNetwork): Uint8Array {
     const { self, codec } = this.#context;
     const body = { type: leaving ? 'leave' : 'join', lTime, nodeName: self, networkId: id } as const;
-    this.#memberlist?.queueBroadcast(`network ${id} ${self}`, codec.encode({ type: 'network', body }));
+    return codec.encode({ type: 'network', body });
   }
 
   /** Sends a message to a peer over TCP, in the background. */
   send(peer: Peer, data: Uint8Array): void {
-    this.memberlist.sendUserStream(peer.address, data).catch((error: unknown) => {
+    void this.#deliver(peer, data);
+  }
+
+  #deliver(peer: Peer, data: Uint8Array): Promise<void> {
+    return this.memberlist.sendUserStream(peer.address, data).catch((error: unknown) => {
       this.#context.logger.debug('could not deliver message', { peer: peer.name, error });
     });
   }

@@ -265,6 +265,20 @@ export class NetworkDB implements AsyncDisposable {
     this.#writer.write('delete', network, table, key, this.#writer.tombstone(entry.value));
   }
 
+  /**
+   * Sends an entry to all peers of its network now, without waiting for rounds of gossip. Resolves when each has it or
+   * has failed. Throws `NetworkDBError`: not-attached, not-found.
+   */
+  async sendEntry(table: string, networkId: string, key: string): Promise<void> {
+    const { network, entry } = this.#existing(table, networkId, key);
+    const { lTime, owner: nodeName, value } = entry;
+    const body = { lTime, nodeName, networkId, tableName: table, key, value, residualReapTime: 0 };
+    await this.#link.sendToPeers(
+      network,
+      this.#context.codec.encode({ type: 'table', body: { type: 'create', ...body } }),
+    );
+  }
+
   #existing(table: string, networkId: string, key: string): { network: OwnNetwork; entry: Entry } {
     const network = this.#attachedTo(networkId);
     const entry = this.#context.store.get(networkId, table, key);

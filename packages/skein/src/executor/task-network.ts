@@ -1,6 +1,7 @@
 /** Translates a task's networks and ports for `sandbox/`. */
 import { mayFilterPackets } from '../container/index.ts';
 import type { HostConfig } from '../container/types.ts';
+import { stackLabel } from '../policy/index.ts';
 import type { ContainerNetworkSpec, NetworkPlace, PublishedPort, ServiceMembership } from '../sandbox/types.ts';
 import type { Task } from '../swarm/gen/objects_pb.js';
 import { type PortConfig, PortConfig_PublishMode } from '../swarm/gen/types_pb.js';
@@ -29,6 +30,7 @@ export function taskNetworkSpec(
     settings: container.hostConfig,
     exposedPorts: [],
     filtersPackets,
+    stack: task.serviceAnnotations?.labels[stackLabel] ?? '',
     service: serviceOf(task, filtersPackets),
   };
 }

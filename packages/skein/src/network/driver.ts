@@ -3,11 +3,13 @@ import { join } from 'node:path';
 import { NetworkNamespace, RouteSocket } from '@skein/netlink';
 import { type EventBus, errorText, type Logger, SkeinError } from '../common/index.ts';
 import { TableKeeper } from '../nftables/index.ts';
+import type { Member, RuleSet } from '../policy/index.ts';
 import { Gateway } from './bridge/gateway.ts';
 import { HostGuard } from './bridge/host-guard.ts';
 import { defaultGatewayOptions } from './bridge/prepared-gateway.ts';
 import { Encryption } from './encryption/encryption.ts';
 import { type FastPathMode, openFastPath } from './fast-path/index.ts';
+import { Enforcement, enforceAll } from './guard/index.ts';
 import { foreignSubnets } from './host-routes.ts';
 import { hasIpv6 } from './ipv6.ts';
 import { type LoadBalancerAddresses, LocalNetworks } from './local-networks.ts';
@@ -42,6 +44,7 @@ import type {
   EndpointSpec,
   ForwardingReport,
   GatewayNetwork,
+  GuardReport,
   HostNetwork,
   LocalNetwork,
   NodeNetworkCreate,
@@ -50,6 +53,7 @@ import type {
   SandboxSpec,
   SandboxState,
   TunnelSpec,
+  VerdictCount,
 } from './types.ts';
 import { linkMtu } from './underlay.ts';
 import { Underlay, wireguardMtu } from './wireguard/underlay.ts';
@@ -112,6 +116,7 @@ class Driver implements OverlayDriver {
     this.#host = {
       namespace,
       fastPath: openFastPath(namespace, options.fastPath ?? 'auto', logger),
+      enforcement: new Enforcement(options.fastPath === 'clsact' ? 'clsact' : undefined),
       encryption: new Encryption(namespace, state, this.#tables, logger),
       underlay: new Underlay(namespace, namespaceDirectory, logger),
       namespaces: new NamespaceDirectory(namespaceDirectory, isNetworkNamespaceName),
@@ -134,8 +139,27 @@ class Driver implements OverlayDriver {
     return this.#host.fastPath.status;
   }
 
-  async adopt(containerIds: ReadonlySet<string>): Promise<void> {
-    await this.#queue.run(() => this.#adopt(containerIds));
+  async adopt(containerIds: ReadonlySet<string>, members: ReadonlyMap<string, Member> = new Map()): Promise<void> {
+    await this.#queue.run(async () => {
+      await this.#host.enforcement.whileAdopting(() => this.#adopt(containerIds, members));
+      for (const guard of this.#networks.guards()) guard.enforceOrLog();
+    });
+  }
+
+  async setRules(rules: RuleSet): Promise<void> {
+    await this.#queue.run(() => {
+      this.#host.enforcement.rules = rules;
+      return enforceAll(this.#networks.guards());
+    });
+  }
+
+  takeVerdicts(): VerdictCount[] {
+    for (const guard of this.#networks.guards()) guard.collect();
+    return this.#host.enforcement.takeCounts();
+  }
+
+  guards(): GuardReport[] {
+    return this.#networks.guards().flatMap((guard) => guard.inspect() ?? []);
   }
 
   async joinCluster(attachment: ClusterAttachment): Promise<void> {
@@ -200,7 +224,7 @@ class Driver implements OverlayDriver {
   async createSandbox(given: SandboxSpec): Promise<SandboxState> {
     const wanted = withNetworks(given, (network) => this.#networks.current(network));
     for (const endpoint of wanted.endpoints) validateEndpoint(endpoint);
-    return this.#queue.run(async () => {
+    const built = await this.#queue.run(async () => {
       const existing = this.#sandboxes.get(given.containerId);
       const isPresent = ({ network, address }: EndpointSpec): boolean =>
         existing?.spec.endpoints.some((other) => other.network.id === network.id && other.address === address) ?? false;
@@ -225,8 +249,10 @@ class Driver implements OverlayDriver {
         if (existing === undefined) this.#remove(spec.containerId);
         throw error;
       }
-      return sandboxState(stored);
+      return stored;
     });
+    await Promise.all(placedEndpoints(built).map((endpoint) => this.#networks.spread(endpoint)));
+    return sandboxState(built);
   }
 
   async removeSandbox(containerId: string): Promise<void> {
@@ -301,14 +327,14 @@ class Driver implements OverlayDriver {
     if (this.#ownsHostNamespace) this.#host.namespace[Symbol.dispose]();
   }
 
-  async #adopt(containerIds: ReadonlySet<string>): Promise<void> {
+  async #adopt(containerIds: ReadonlySet<string>, members: ReadonlyMap<string, Member>): Promise<void> {
     const { state } = this.#host;
     const networks = state.networks.all();
     const adopted: StoredSandbox[] = [];
     for (const [containerId, stored] of state.sandboxes.all()) {
       // The network's own record has its subnets on this host. The sandbox's copy may have fewer or more.
       const spec = withNetworks(stored.spec, (network) => networks.get(network.id)?.network ?? network);
-      const renewed = renewSandbox({ ...stored, spec });
+      const renewed = renewSandbox({ ...stored, spec: { ...spec, member: spec.member ?? members.get(containerId) } });
       this.#sandboxes.set(containerId, renewed);
       const isWhole = stored.spec.endpoints.every(({ network }) => networks.has(network.id));
       const isRunning = containerIds.has(containerId) && NetworkNamespace.exists(stored.spec.networkNamespace);

@@ -13,6 +13,8 @@ export interface EndpointPlan extends InterfacePlan {
   readonly largestSegment?: number;
   readonly alias: string;
   readonly port: BridgePort;
+  /** Runs when the port exists, before it goes up. */
+  readonly beforeUp?: () => void;
 }
 
 /**
@@ -28,6 +30,7 @@ export function ensureEndpoint(
   using outside = RouteSocket.open(bridgeNamespace);
   const link = ensurePair(inside, outside, bridgeNamespace, plan);
   ensureLargestSegment(inside, link, plan);
+  plan.beforeUp?.();
   attachPort(outside, plan);
   configureInterface(container, inside, link.index, plan);
 }

@@ -5,6 +5,7 @@
 import type { NetworkNamespace } from '@skein/netlink';
 import { errorText } from '../common/index.ts';
 import { planEndpoints, planPeers, takesFastPath } from './fast-path/index.ts';
+import type { NetworkGuard } from './guard/index.ts';
 import { networkNamespaceName, plainAddress, plainAddresses } from './names.ts';
 import type { TunnelEnd } from './network-sandbox.ts';
 import type { OverlayHost } from './overlay-host.ts';
@@ -30,6 +31,7 @@ export interface LocalPart {
   /** Endpoint ID → name of its port on the bridge. */
   readonly ports: ReadonlyMap<string, string>;
   readonly loadBalancer: StoredEndpoint | undefined;
+  readonly guard: NetworkGuard;
 }
 
 interface MutableRows extends PeerRows {
@@ -74,6 +76,7 @@ export class ForwardingTables {
   /** From now on, rows without a record are removed. */
   confirmPeers(): void {
     this.#keepsUnknownRows = false;
+    this.#local().guard.confirmPeers();
     this.rebuild();
   }
 
@@ -97,6 +100,11 @@ export class ForwardingTables {
   touch(endpoint: StoredEndpoint): void {
     this.#peers.touch([...plainAddresses(endpoint), endpoint.mac]);
     this.#schedule();
+  }
+
+  /** @returns the addresses of other hosts' endpoints, and who has them. */
+  members(): ReturnType<PeerTable['members']> {
+    return this.#peers.members(viewOf(this.#local()));
   }
 
   /** Compares the kernel with the records, without changing anything. */
@@ -136,6 +144,9 @@ export class ForwardingTables {
     try {
       using sandbox = this.#host.namespaces.open(networkNamespaceName(local.network.id));
       this.#peers.expire(Date.now());
+      if (this.#written === undefined) local.guard.distrust();
+      // The guard comes first, so that it knows a new peer before a packet can be sent there.
+      local.guard.enforceOrLog();
       if (local.network.encrypted)
         this.#host.encryption.connect(local.network.id, this.#peers.vteps(), !this.#keepsUnknownRows);
       const written = this.#written;
@@ -187,6 +198,7 @@ export class ForwardingTables {
       ...tunnel,
       endpoints: planEndpoints(network, endpoints, ports),
       peers: planPeers(network, rows, this.#peers),
+      beforeOpen: () => local.guard.enforce(),
     });
   }
 

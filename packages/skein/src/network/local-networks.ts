@@ -4,6 +4,7 @@
  */
 import { type Family, familyOf, type NetworkNamespace } from '@skein/netlink';
 import { type EventBus, errorText, SkeinError } from '../common/index.ts';
+import type { NetworkGuard } from './guard/index.ts';
 import { LocalOverlay } from './local-overlay.ts';
 import type { OverlayHost } from './overlay-host.ts';
 import { PeerExchange } from './peer-exchange.ts';
@@ -158,20 +159,33 @@ export class LocalNetworks {
   /** Creates the endpoint, and its network if needed. `isKnown` means that it existed before this daemon started. */
   async attach(
     container: NetworkNamespace,
-    { containerId, containerName }: SandboxSpec,
+    { containerId, containerName, member, networkNamespace }: SandboxSpec,
     { network, stored, state }: PlacedEndpoint,
     isKnown: boolean,
   ): Promise<void> {
     const isRepair = this.#networks.get(network.id)?.endpoints.has(stored.id) ?? false;
     const overlay = await this.#ensure(network, isRepair);
     const isNew = !isKnown && !overlay.endpoints.has(stored.id);
-    overlay.endpoints.set(stored.id, { containerId, containerName, endpoint: { ...state, network: overlay.network } });
+    const endpoint = { ...state, network: overlay.network };
+    overlay.endpoints.set(stored.id, { containerId, containerName, endpoint, member, networkNamespace });
     overlay.attach(container, stored, state.interfaceName, containerId);
-    this.#cluster?.exchange.publish(network.id, stored);
+    this.#cluster?.exchange.publish(network.id, stored, member);
     if (!isNew) return;
     // Otherwise, the first packets to the container would go to the link that had its address before.
     overlay.tables.flush();
     this.#publishEvent('connect', network, { container: containerId });
+  }
+
+  /** On a guarded network, packets from an unknown address are dropped. So a container waits until its record has spread. */
+  async spread({ network, stored }: PlacedEndpoint): Promise<void> {
+    const overlay = this.#networks.get(network.id);
+    if (!overlay?.guard.isGuarded) return;
+    await this.#cluster?.exchange.spread(network.id, stored.id);
+    overlay.tables.flush();
+  }
+
+  guards(): NetworkGuard[] {
+    return [...this.#networks.values()].map(({ guard }) => guard);
   }
 
   /** Removes the endpoint. A network without endpoints is removed from this host. */
@@ -246,8 +260,8 @@ export class LocalNetworks {
     const exchange = this.#cluster?.exchange;
     if (exchange === undefined) return;
     exchange.join(overlay.network.id);
-    for (const { endpoint } of overlay.endpoints.values()) {
-      exchange.publish(overlay.network.id, endpoint);
+    for (const { endpoint, member } of overlay.endpoints.values()) {
+      exchange.publish(overlay.network.id, endpoint, member);
     }
   }
 

@@ -5,9 +5,11 @@
 import { isDeepStrictEqual } from 'node:util';
 import { familyOf, type NetworkNamespace } from '@skein/netlink';
 import { errorText } from '../common/index.ts';
+import type { Member } from '../policy/index.ts';
 import { ensureEndpoint, removeEndpoint } from './endpoint-links.ts';
 import { defaultLargestSegment, takesFastPath } from './fast-path/index.ts';
 import { ForwardingTables } from './forwarding-tables.ts';
+import { type GuardedEndpoint, NetworkGuard } from './guard/index.ts';
 import {
   bridgeName,
   containerInterfaceName,
@@ -29,6 +31,9 @@ export interface LocalEndpoint {
   readonly containerId: string;
   readonly containerName: string;
   readonly endpoint: EndpointState;
+  readonly member: Member | undefined;
+  /** nsfs file of the container. */
+  readonly networkNamespace: string;
 }
 
 /** Stands for a container ID in the aliases of the load balancer's links. */
@@ -39,6 +44,7 @@ const containerPort = { learning: true, unicastFlood: false } as const;
 export class LocalOverlay {
   readonly created: Date;
   readonly tables: ForwardingTables;
+  readonly guard: NetworkGuard;
   /** By endpoint ID. BOUNDED by the containers of this host. */
   readonly endpoints = new Map<string, LocalEndpoint>();
   /** Endpoint ID → name of its port on the bridge. BOUNDED by the containers of this host. */
@@ -69,7 +75,13 @@ export class LocalOverlay {
       endpoints: [...this.endpoints.values()].map(({ endpoint }) => endpoint),
       ports: this.#ports,
       loadBalancer: this.#loadBalancer,
+      guard: this.guard,
     }));
+    this.guard = new NetworkGuard(host, adopted, {
+      network: () => this.#network,
+      endpoints: () => this.#guardedEndpoints(),
+      peers: () => this.tables.members(),
+    });
   }
 
   /** Creates a network that is not on this host yet. @throws SkeinError FailedPrecondition if it cannot be encrypted. */
@@ -149,6 +161,7 @@ export class LocalOverlay {
   /** Makes the endpoint's link into the container's namespace. */
   attach(container: NetworkNamespace, endpoint: StoredEndpoint, interfaceName: string, owner: string): void {
     using sandbox = this.#host.namespaces.open(this.#namespaceName);
+    this.#ports.set(endpoint.id, endpoint.portName);
     ensureEndpoint(container, sandbox, {
       interfaceName,
       portName: endpoint.portName,
@@ -162,8 +175,8 @@ export class LocalOverlay {
       alias: linkAlias(this.network.id, owner),
       port: containerPort,
       routes: subnetRoutes(this.network, endpoint),
+      beforeUp: () => this.guard.enforce(),
     });
-    this.#ports.set(endpoint.id, endpoint.portName);
     this.tables.touch(endpoint);
   }
 
@@ -193,6 +206,7 @@ export class LocalOverlay {
 
   /** Removes everything of this network from the host. Safe to repeat. */
   remove(): void {
+    this.guard.collect();
     this.close();
     this.#host.fastPath.forget(this.network.id);
     this.#removeLoadBalancer();
@@ -209,6 +223,15 @@ export class LocalOverlay {
   close(): void {
     this.#isClosed = true;
     this.tables.close();
+    this.guard.close();
+  }
+
+  #guardedEndpoints(): GuardedEndpoint[] {
+    const containers = [...this.endpoints.values()].flatMap(({ endpoint, member, networkNamespace }) => {
+      const portName = this.#ports.get(endpoint.id);
+      return portName === undefined ? [] : [{ ...endpoint, portName, member, networkNamespace }];
+    });
+    return this.#loadBalancer === undefined ? containers : [...containers, this.#loadBalancer];
   }
 
   /** @returns whether a tunnel was created. */
@@ -218,7 +241,14 @@ export class LocalOverlay {
     const { namespace: underlay } = this.#host.underlay;
     // The security associations are those of the VTEP's address.
     const isTranslated = !network.encrypted && !hasAddress(underlay, this.#tunnel.vtep);
-    return await ensureNetworkSandbox(underlay, sandbox, { network, mtu: this.#mtu, isTranslated, ...this.#tunnel });
+    const hasNewTunnel = await ensureNetworkSandbox(underlay, sandbox, {
+      network,
+      mtu: this.#mtu,
+      isTranslated,
+      ...this.#tunnel,
+    });
+    if (hasNewTunnel) this.guard.enforce();
+    return hasNewTunnel;
   }
 
   #ensureLoadBalancer(endpoint: StoredEndpoint): void {

@@ -2,6 +2,7 @@ import type { NetworkNamespace } from '@skein/netlink';
 import type { Logger } from '../common/index.ts';
 import type { Encryption } from './encryption/encryption.ts';
 import type { FastPath } from './fast-path/index.ts';
+import type { Enforcement } from './guard/index.ts';
 import type { NamespaceDirectory } from './namespaces.ts';
 import type { OverlayState } from './state.ts';
 import type { Underlay } from './wireguard/underlay.ts';
@@ -13,6 +14,7 @@ export interface OverlayHost {
   readonly state: OverlayState;
   readonly logger: Logger;
   readonly fastPath: FastPath;
+  readonly enforcement: Enforcement;
   readonly encryption: Encryption;
   readonly underlay: Underlay;
   /** Repairs of rows that other programs changed. Labs pause them, so that a fault stays. */

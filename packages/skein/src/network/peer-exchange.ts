@@ -2,7 +2,8 @@
 import { create, fromBinary, toBinary } from '@bufbuild/protobuf';
 import { GOSSIP_PORT, type NetworkDB, NetworkDBError, parseAddress, type TableChange } from '@skein/gossip';
 import { familyOf } from '@skein/netlink';
-import { errorText, type Logger } from '../common/index.ts';
+import { errorText, type Logger, unlessAborted } from '../common/index.ts';
+import type { Member } from '../policy/index.ts';
 import { PeerRecordSchema } from './gen/overlay_pb.js';
 import { type Peer, peerOfRecord } from './peers.ts';
 import type { StoredEndpoint } from './state.ts';
@@ -13,6 +14,8 @@ export const peerTable = 'overlay_peer_table';
 const keepUnreachableMs = 24 * 60 * 60 * 1000;
 /** Time for a restarted daemon to publish its records again under its new node name. */
 const keepLeftMs = 60_000;
+/** A host that does not answer delays a container's start by this much. */
+const spreadTimeoutMs = 1000;
 
 /** A change of an endpoint on another host. */
 export type PeerChange =
@@ -35,8 +38,10 @@ export class PeerExchange {
   readonly #own: OwnHost;
   readonly #logger: Logger;
   readonly #onChange: (networkId: string, change: PeerChange) => void;
-  /** Network ID → IDs of the endpoints that are published there. BOUNDED by this host's endpoints. */
-  readonly #published = new Map<string, Set<string>>();
+  /** Network ID → endpoint ID → its published record. BOUNDED by this host's endpoints. */
+  readonly #published = new Map<string, Map<string, Uint8Array>>();
+  /** Network ID → its first synchronization. BOUNDED by this host's networks. */
+  readonly #joined = new Map<string, Promise<void>>();
   /** VTEPs of the other address family that were logged. BOUNDED by the cluster's hosts. */
   readonly #outOfReach = new Set<string>();
   readonly #unwatch: () => void;
@@ -57,31 +62,47 @@ export class PeerExchange {
   /** Joins the network's gossip, without waiting for the first synchronization. */
   join(networkId: string): void {
     if (this.#published.has(networkId)) return;
-    this.#published.set(networkId, new Set());
-    this.#gossip.joinNetwork(networkId).catch((error) => {
+    this.#published.set(networkId, new Map());
+    const joined = this.#gossip.joinNetwork(networkId).catch((error) => {
       this.#logger.warn({ networkId, error: errorText(error) }, 'the first synchronization of a network failed');
     });
+    this.#joined.set(networkId, joined);
   }
 
   leave(networkId: string): void {
     if (!this.#published.delete(networkId)) return;
+    this.#joined.delete(networkId);
     this.#gossip.leaveNetwork(networkId);
   }
 
   /** Publishes an endpoint of this host. Idempotent. */
-  publish(networkId: string, { id, address, ipv6Address = '', mac }: PublishedPeer): void {
+  publish(networkId: string, { id, address, ipv6Address = '', mac }: PublishedPeer, member?: Member): void {
     const records = this.#published.get(networkId);
-    if (records === undefined || records.has(id)) return;
+    if (records === undefined) return;
     const record = create(PeerRecordSchema, {
       endpointIp: address,
       endpointMac: mac,
       tunnelEndpointIp: this.#own.vtep,
       endpointIpv6: ipv6Address,
       takesLargeSegments: this.#own.takesLargeSegments,
+      ...(member && { memberName: member.name, memberStack: member.stack, isStandalone: member.standalone }),
     });
     const value = toBinary(PeerRecordSchema, record);
-    this.#gossip.createEntry(peerTable, networkId, id, value);
-    records.add(id);
+    const before = records.get(id);
+    if (before === undefined) this.#gossip.createEntry(peerTable, networkId, id, value);
+    else if (Buffer.compare(before, value) !== 0) this.#gossip.updateEntry(peerTable, networkId, id, value);
+    records.set(id, value);
+  }
+
+  /** Waits until the network's other hosts have the endpoint's record, and this host has theirs. Never rejects. */
+  async spread(networkId: string, endpointId: string): Promise<void> {
+    if (!this.#published.get(networkId)?.has(endpointId)) return;
+    const exchanges = [this.#joined.get(networkId), this.#gossip.sendEntry(peerTable, networkId, endpointId)];
+    try {
+      await unlessAborted(Promise.all(exchanges), AbortSignal.timeout(spreadTimeoutMs));
+    } catch (error) {
+      this.#logger.info({ networkId, error: errorText(error) }, 'some hosts will learn of an endpoint only by gossip');
+    }
   }
 
   withdraw(networkId: string, endpointId: string): void {

@@ -4,6 +4,7 @@
  */
 import { isIP, isIPv4, isIPv6 } from 'node:net';
 import { normalizeAddress } from '@skein/netlink';
+import type { Member } from '../policy/index.ts';
 import type { PeerRecord } from './gen/overlay_pb.js';
 import { plainAddress } from './names.ts';
 
@@ -17,6 +18,8 @@ export interface Peer {
   readonly vtep: string;
   /** Its host accepts tunnel packets of more than 64 KB, whose length fields are 0. */
   readonly takesLargeSegments?: true;
+  /** Load balancers have none, and hosts of dockerd and of earlier releases publish none. */
+  readonly member?: Member;
 }
 
 /** This host's own addresses and MACs. They need no rows, and override records of other hosts. */
@@ -37,7 +40,7 @@ export interface PeerRows {
 /** @returns the peer that a record describes, or undefined if the record is malformed. Other nodes write the records. */
 export function peerOfRecord(
   record: Pick<PeerRecord, 'endpointIp' | 'endpointMac' | 'tunnelEndpointIp'> &
-    Partial<Pick<PeerRecord, 'endpointIpv6' | 'takesLargeSegments'>>,
+    Partial<Pick<PeerRecord, 'endpointIpv6' | 'takesLargeSegments' | 'memberName' | 'memberStack' | 'isStandalone'>>,
 ): Peer | undefined {
   const address = plainAddress(record.endpointIp);
   const mac = record.endpointMac.toLowerCase();
@@ -45,13 +48,14 @@ export function peerOfRecord(
   if (!isIPv4(address) || !isUnicastMac(mac) || vtep === undefined) return undefined;
   const ipv6 = plainAddress(record.endpointIpv6 ?? '');
   const ipv6Address = isIPv6(ipv6) ? canonical(ipv6) : undefined;
-  const { takesLargeSegments } = record;
+  const { takesLargeSegments, memberName: name, memberStack: stack = '', isStandalone: standalone = false } = record;
   return {
     address,
     ...(ipv6Address && { ipv6Address }),
     mac,
     vtep,
     ...(takesLargeSegments && { takesLargeSegments }),
+    ...(name && { member: { name, stack, standalone } }),
   };
 }
 
@@ -65,7 +69,9 @@ const addressesOf = ({ address, ipv6Address }: Peer): string[] =>
 
 function isSamePeer(left: Peer | undefined, right: Peer): boolean {
   const textOf = (peer: Peer): string =>
-    [peer.mac, peer.vtep, peer.takesLargeSegments === true, ...addressesOf(peer)].join(' ');
+    [peer.mac, peer.vtep, peer.takesLargeSegments === true, JSON.stringify(peer.member), ...addressesOf(peer)].join(
+      ' ',
+    );
   return left !== undefined && textOf(left) === textOf(right);
 }
 
@@ -187,6 +193,15 @@ export class PeerTable {
   /** @returns the same rows for diagnosis, without marking them as written. */
   rows(local: LocalView): PeerRows {
     return rowsOf([...this.#records.values()], local);
+  }
+
+  /** @returns the addresses that have a row, each with the member that the row's record names. */
+  members(local: LocalView): { address: string; mac: string; member: Member | undefined }[] {
+    return [...this.rows(local).neighbours].map(([address, mac]) => {
+      const claims = [...(this.#claims.get(address) ?? [])].flatMap((id) => this.#records.get(id) ?? []);
+      const newest = claims.findLast(({ peer }) => peer.mac === mac && peer.vtep !== local.vtep);
+      return { address, mac, member: newest?.peer.member };
+    });
   }
 
   /** Marks the rows of these addresses and MACs as changed, because this host's own endpoints changed. */

@@ -92,6 +92,7 @@ export function sandboxState(stored: StoredSandbox): SandboxState {
     containerId: spec.containerId,
     containerName: spec.containerName,
     networkNamespace: spec.networkNamespace,
+    ...(spec.member && { member: spec.member }),
     endpoints: placedEndpoints(stored).map(({ state }) => state),
     gateway: gateway && {
       id: gateway.id,

@@ -93,6 +93,8 @@ export class TestNode {
     this.#gossip.broadcast({ type: 'update', table, networkId, key, value, owner: this.nodeName });
   }
 
+  async sendEntry(): Promise<void> {}
+
   deleteEntry(table: string, networkId: string, key: string): void {
     this.#delete(`${networkId}/${table}/${key}`);
   }
@@ -302,7 +304,7 @@ export function withNamespaces(driver: OverlayDriver, directory: string): TestDr
       }
     },
     removeSandbox: (containerId) => driver.removeSandbox(containerId).finally(removeUnused),
-    adopt: (containerIds) => driver.adopt(containerIds).finally(removeUnused),
+    adopt: (containerIds, members) => driver.adopt(containerIds, members).finally(removeUnused),
   };
   return new Proxy(driver, {
     get(target, key) {
@@ -399,10 +401,10 @@ export interface Flow extends AsyncDisposable {
   missing(): Promise<number[]>;
 }
 
-export async function steadyFlow(from: string, to: string, address: string): Promise<Flow> {
+export async function steadyFlow(from: string, to: string, address: string, port = 0): Promise<Flow> {
   using source = NetworkNamespace.open(from);
   using target = NetworkNamespace.open(to);
-  const server = await udpSocketIn(target, { address: '0.0.0.0', port: 0 });
+  const server = await udpSocketIn(target, { address: '0.0.0.0', port });
   const client = await udpSocketIn(source, { address: '0.0.0.0', port: 0 });
   server.on('message', (message, sender) => server.send(message, sender.port, sender.address));
   const unanswered = new Set<number>();

@@ -1,8 +1,11 @@
 /** The overlay networks of this host's containers. Callers provide VNIs, subnets and addresses from the manager. */
 import type { NetworkDB } from '@skein/gossip';
 import type { NetworkNamespace, WireguardEndpoint } from '@skein/netlink';
+import type { Member, RuleSet } from '../policy/index.ts';
+import type { GuardReport, VerdictCount } from './guard/types.ts';
 import type { NodeNetworkCreate, NodeSubnet } from './node/types.ts';
 
+export type { GuardReport, Refusals, VerdictCount } from './guard/types.ts';
 export type { ConfigNetwork } from './node/config-networks.ts';
 export type * from './node/types.ts';
 
@@ -47,6 +50,8 @@ export interface Ipv6Subnet {
 export interface SandboxSpec {
   readonly containerId: string;
   readonly containerName: string;
+  /** Who the container is in rules of network policy. */
+  readonly member?: Member | undefined;
   /** nsfs file of the container's network namespace. The caller makes it before, and removes it after the sandbox. */
   readonly networkNamespace: string;
   readonly endpoints: readonly EndpointSpec[];
@@ -87,6 +92,7 @@ export interface EndpointState {
 export interface SandboxState {
   readonly containerId: string;
   readonly containerName: string;
+  readonly member?: Member;
   /** nsfs file of the container's network namespace. */
   readonly networkNamespace: string;
   readonly endpoints: readonly EndpointState[];
@@ -227,8 +233,22 @@ export interface ClusterAttachment {
 export interface OverlayDriver extends AsyncDisposable {
   /** How the fast path is attached to links, or why it is off. For `docker info`. */
   readonly fastPath: string;
-  /** Takes over the sandboxes of `containerIds` from an earlier daemon without interrupting traffic, and removes all others. */
-  adopt(containerIds: ReadonlySet<string>): Promise<void>;
+  /**
+   * Takes over the sandboxes of `containerIds` from an earlier daemon without interrupting traffic, and removes all others.
+   * @param members by container ID, for sandboxes of releases that stored none.
+   */
+  adopt(containerIds: ReadonlySet<string>, members?: ReadonlyMap<string, Member>): Promise<void>;
+  /**
+   * Enforces `skein.policy.from`, and closes the connections that it forbids. Resolves when the rules are in force. Until the
+   * first call, the rules of an earlier daemon stay.
+   * @throws SkeinError FailedPrecondition if a network of this host cannot be guarded. The others are. This one takes no new
+   * endpoints, and each repair tries again.
+   */
+  setRules(rules: RuleSet): Promise<void>;
+  /** @returns the attempts that rules have denied or audited since the last call. */
+  takeVerdicts(): VerdictCount[];
+  /** Compares the guarded networks of this host with their rules, for diagnosis. Changes nothing. */
+  guards(): GuardReport[];
   /** Creates docker_gwbridge, publishes this host's endpoints in the gossip, and programs those of other hosts. */
   joinCluster(attachment: ClusterAttachment): Promise<void>;
   /** The namespace that has this host's VTEP: the host's own, or that of the WireGuard tunnel. */

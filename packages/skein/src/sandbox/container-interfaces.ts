@@ -5,6 +5,7 @@ import { addressesOf, endpointSettings, type NodeNetworks } from '../network/ind
 import type { EndpointSpec, OverlayDriver, SandboxState } from '../network/types.ts';
 import { twinAddress, withIpv6Twin } from './ingress-twin.ts';
 import { interfaceNames, placeInterfaces } from './interface-names.ts';
+import { memberOf } from './member.ts';
 import type { ContainerNamespaces } from './namespaces.ts';
 import { byEndpointOrder } from './network-order.ts';
 import { gatewayKey, networkIdOf, type SandboxRecord, type SandboxRecords } from './records.ts';
@@ -107,6 +108,7 @@ export class ContainerInterfaces {
     return overlay.createSandbox({
       containerId,
       containerName,
+      member: memberOf(record.spec),
       networkNamespace: namespaces.path(containerId),
       endpoints,
       gateway: gatewayPosition !== undefined,

@@ -12,11 +12,13 @@ import type { Discovery, Resolver } from '../discovery/types.ts';
 import { defaultNetworkName, type NodeNetworks, plainAddress, plainAddresses } from '../network/index.ts';
 import type { OverlayDriver, SandboxState } from '../network/types.ts';
 import type { TableRepair } from '../nftables/index.ts';
+import type { Labels } from '../policy/index.ts';
 import { ContainerInterfaces } from './container-interfaces.ts';
 import { balancedClient, type Endpoint, publishedEndpoint } from './endpoint.ts';
 import { type HostFilesOptions, hostNetworkFiles, isolatedFiles, resolverOf, sandboxFiles } from './host-files.ts';
 import { ingressSandboxId } from './ingress-entrance.ts';
 import { interfaceNames } from './interface-names.ts';
+import { memberOf, presumedStack } from './member.ts';
 import { type ContainerNamespaces, sandboxIdOf } from './namespaces.ts';
 import { bySearchOrder } from './network-order.ts';
 import { PublishedPorts } from './published-ports.ts';
@@ -84,10 +86,15 @@ export class ContainerNetwork implements Disposable {
   /**
    * Adopts the networks of running containers from an earlier daemon without interrupting them, and removes all others.
    * Errors are logged, so that one container cannot prevent the daemon from starting.
+   * @param labels of the containers, by ID. Earlier releases did not record stacks.
    */
-  async adopt(running: ReadonlySet<string>): Promise<void> {
+  async adopt(running: ReadonlySet<string>, labels: ReadonlyMap<string, Labels> = new Map()): Promise<void> {
     const { namespaces, overlay, nodeNetworks, logger } = this.#options;
-    await overlay.adopt(new Set([...running, ingressSandboxId]));
+    const members = this.#records.all().map(({ spec }) => {
+      const stack = spec.stack ?? presumedStack(spec.containerName, labels.get(spec.containerId) ?? {});
+      return [spec.containerId, memberOf({ ...spec, stack })] as const;
+    });
+    await overlay.adopt(new Set([...running, ingressSandboxId]), new Map(members));
     nodeNetworks.ensureAll();
     const entrance = overlay.sandbox(ingressSandboxId)?.gateway;
     await this.#options.balancer.retainMeshPorts(entrance && plainAddress(entrance.address));

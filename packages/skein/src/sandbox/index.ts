@@ -16,6 +16,7 @@ export {
 } from './cluster-network.ts';
 export { ContainerNetwork } from './container-network.ts';
 export { ingressSandboxId } from './ingress-entrance.ts';
+export { presumedStack, projectLabel } from './member.ts';
 export { ContainerNamespaces, containerNamespaceName } from './namespaces.ts';
 export { gatewayKey, sandboxRecords } from './records.ts';
 export type * from './types.ts';

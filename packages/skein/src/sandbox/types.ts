@@ -101,6 +101,8 @@ export interface ContainerNetworkSpec {
   readonly exposedPorts: readonly string[];
   /** The container may change packet filters (CAP_NET_ADMIN). */
   readonly filtersPackets: boolean;
+  /** The stack of its service, or its Compose project. */
+  readonly stack?: string | undefined;
   /** For tasks. */
   readonly service?: ServiceMembership | undefined;
 }

@@ -10,7 +10,7 @@ import {
 } from '../common/index.ts';
 import { signalNumber } from '../container/index.ts';
 import type { ContainerInspect, ContainerRuntime, HostConfig } from '../container/types.ts';
-import type { ContainerNetwork } from '../sandbox/index.ts';
+import { type ContainerNetwork, projectLabel } from '../sandbox/index.ts';
 import type { EndpointRequest } from '../sandbox/types.ts';
 import { AttachmentSweep } from './attachment-sweep.ts';
 import { Connections, networksOf } from './connections.ts';
@@ -138,6 +138,7 @@ class PlainContainers implements LocalContainers {
       name: name.replace(/^\//, ''),
       hostname,
       mode,
+      project: request.config.Labels?.[projectLabel],
       networks: [],
       stopped: false,
     };

@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs';
 import { errorText, type Logger, SkeinError } from '../common/index.ts';
 import { mayFilterPackets } from '../container/index.ts';
 import type { ContainerInspect, ContainerRuntime } from '../container/types.ts';
-import type { ContainerNetwork } from '../sandbox/index.ts';
+import { type ContainerNetwork, presumedStack } from '../sandbox/index.ts';
 import type { NetworkPlace, StartNetwork } from '../sandbox/types.ts';
 import type { NetworkRecord, PlainRecord } from './record.ts';
 import type { NetworkAttacher, PlainNetworking } from './types.ts';
@@ -41,6 +41,7 @@ export class Networking {
     for (const each of record.networks) networks.push(await this.#place(record, each));
     const start = await network.up({
       ...{ containerId, containerName, hostname, networks, settings },
+      stack: record.project ?? presumedStack(containerName, container.Config.Labels),
       domain: container.Config.Domainname as string | undefined,
       exposedPorts: Object.keys((container.Config.ExposedPorts as object | undefined) ?? {}),
       filtersPackets: mayFilterPackets(settings),

@@ -24,6 +24,8 @@ export interface PlainRecord {
   name: string;
   readonly hostname: string;
   readonly mode: NetworkMode;
+  /** Its Compose project according to its own labels, without those of the image. */
+  readonly project?: string | undefined;
   networks: NetworkRecord[];
   /** The user stopped it: only the policy `always` starts it again. */
   stopped: boolean;

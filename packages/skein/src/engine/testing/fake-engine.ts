@@ -128,6 +128,9 @@ class FakeNetworking {
       fastPath: 'tcx',
       adopt: unused,
       setEncryptionKeys: unused,
+      setRules: unused,
+      takeVerdicts: () => [],
+      guards: () => [],
       encryption: () => this.encryption(),
       requireEncryption: () => {},
       get underlay(): never {

@@ -70,6 +70,7 @@ export class NetworkPath implements Disposable {
     for (const peer of plan.peers) this.#planned.set(peer.address, peer);
     const residents = residentsOf(sandbox, plan.endpoints);
     const gate = ensureGate(this.#host, sandbox, plan.networkId);
+    plan.beforeOpen?.();
     this.#gate = gate.outside;
     this.#own.sandbox.set(indexKey(0), sandboxValue(gate.inside, plan.mtu));
     this.#residents.reconcile(residents);

@@ -24,6 +24,8 @@ export const programNames = {
   /** At the gate's end in the sandbox. */
   enter: 'skein_enter',
 } as const;
+/** These take packets past all programs that come after them on a link of the sandbox. */
+export const redirectingPrograms: readonly string[] = [programNames.send, programNames.enter];
 /** It is next to this file, both in the source tree and in the bundle. */
 const objectPath = fileURLToPath(new URL('./fast-path.bpf.o', import.meta.url));
 

@@ -19,6 +19,8 @@ export interface NetworkPlan {
   readonly dataPathPort: number;
   readonly endpoints: readonly PlannedEndpoint[];
   readonly peers: readonly RemoteEndpoint[];
+  /** Runs when the gate exists, before packets pass it. If it throws, none do. */
+  readonly beforeOpen?: () => void;
 }
 
 /** Carries packets past the bridge and the VXLAN device, or does nothing. Its failures never stop a packet. */

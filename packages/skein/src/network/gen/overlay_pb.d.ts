@@ -51,6 +51,25 @@ export declare type PeerRecord = Message<"overlay.PeerRecord"> & {
    * @generated from field: bool takes_large_segments = 1002;
    */
   takesLargeSegments: boolean;
+
+  /**
+   * Skein's own, for network policy: the endpoint's service or standalone container. Empty for a load balancer.
+   *
+   * @generated from field: string member_name = 1003;
+   */
+  memberName: string;
+
+  /**
+   * Its stack or Compose project.
+   *
+   * @generated from field: string member_stack = 1004;
+   */
+  memberStack: string;
+
+  /**
+   * @generated from field: bool is_standalone = 1005;
+   */
+  isStandalone: boolean;
 };
 
 /**

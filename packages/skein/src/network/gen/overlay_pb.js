@@ -11,7 +11,7 @@ import { fileDesc, messageDesc } from "@bufbuild/protobuf/codegenv2";
  * Describes the file overlay.proto.
  */
 export const file_overlay = /*@__PURE__*/
-  fileDesc("Cg1vdmVybGF5LnByb3RvEgdvdmVybGF5IooBCgpQZWVyUmVjb3JkEhMKC2VuZHBvaW50X2lwGAEgASgJEhQKDGVuZHBvaW50X21hYxgCIAEoCRIaChJ0dW5uZWxfZW5kcG9pbnRfaXAYAyABKAkSFgoNZW5kcG9pbnRfaXB2NhjpByABKAkSHQoUdGFrZXNfbGFyZ2Vfc2VnbWVudHMY6gcgASgIYgZwcm90bzM");
+  fileDesc("Cg1vdmVybGF5LnByb3RvEgdvdmVybGF5Is8BCgpQZWVyUmVjb3JkEhMKC2VuZHBvaW50X2lwGAEgASgJEhQKDGVuZHBvaW50X21hYxgCIAEoCRIaChJ0dW5uZWxfZW5kcG9pbnRfaXAYAyABKAkSFgoNZW5kcG9pbnRfaXB2NhjpByABKAkSHQoUdGFrZXNfbGFyZ2Vfc2VnbWVudHMY6gcgASgIEhQKC21lbWJlcl9uYW1lGOsHIAEoCRIVCgxtZW1iZXJfc3RhY2sY7AcgASgJEhYKDWlzX3N0YW5kYWxvbmUY7QcgASgIYgZwcm90bzM");
 
 /**
  * Describes the message overlay.PeerRecord.
