@@ -66,8 +66,8 @@ async function stop(passage: Passage, container: Container): Promise<void> {
   const { Id, Name, HostConfig } = container;
   const now = await findContainer(from, Id);
   if (now === undefined) return;
-  // Otherwise dockerd would run it again at its next start, with the volumes that its successor uses.
-  if (from.name === 'dockerd' && restartsItself(now)) await setRestartPolicy(from, Id, { Name: 'no' });
+  // Otherwise the engine would run it again at its next start, with the volumes that its successor uses.
+  if (restartsItself(now)) await setRestartPolicy(from, Id, { Name: 'no' });
   if (!now.State.Running) return;
   move.progress(`stopping container ${Name}`);
   if (HostConfig.AutoRemove) {

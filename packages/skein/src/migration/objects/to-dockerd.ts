@@ -3,6 +3,7 @@ import { createReadStream, createWriteStream } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { pipeline } from 'node:stream/promises';
+import { isDeepStrictEqual } from 'node:util';
 import { SkeinError } from '../../common/index.ts';
 import { makeDirectoryDurably, renameDurably, unfinishedSuffix } from '../../state/index.ts';
 import { createContainer, findNamed, startSuccessors } from './arrival.ts';
@@ -20,7 +21,7 @@ import {
   shortId,
   unnamedImage,
 } from './images.ts';
-import { type Container, type Image, readInventory, readNetworks } from './inventory.ts';
+import { type Container, type Image, readInventory, readNetworks, type Volume, volumeShape } from './inventory.ts';
 import { deliverLog } from './logs.ts';
 import { back, type Move, openRecord, type Passage, reach } from './move.ts';
 import { createNetwork, gatewayName, predefinedNetworks, userNetworks } from './networks.ts';
@@ -81,6 +82,7 @@ async function saveToFiles({ move, from, leg, record }: Passage, images: readonl
   record.save();
 }
 
+/** Returns the volumes that dockerd knows. It takes labels only when it creates a volume, so new ones wait for `restoreObjects`. */
 export async function returnVolumes(move: Move): Promise<void> {
   const record = openRecord(move);
   if (record.there.inventory === undefined) return;
@@ -96,17 +98,17 @@ export async function returnVolumes(move: Move): Promise<void> {
   record.returnedVolumes = [...(record.returnedVolumes ?? []), ...added];
   record.save();
   if (record.returnedVolumes.length > 0) move.progress(`moving ${record.returnedVolumes.length} volumes back`);
-  for (const volume of record.returnedVolumes) await returnVolume(move, volume);
+  for (const volume of record.returnedVolumes)
+    if (isPresent(placesOf(move, volume.Name).docker)) await returnVolume(move, volume);
   for (const { Name } of old) await dropLink(move, Name);
 }
 
-/** Gives dockerd the images, networks, containers and labels of volumes that Skein had. */
+/** Gives dockerd the new volumes, images, networks and containers that Skein had. */
 export async function restoreObjects(move: Move): Promise<void> {
   const passage = back(move);
   const { to, record } = passage;
   await returnTag(passage);
-  for (const { Name, Labels, Options: DriverOpts } of record.returnedVolumes ?? [])
-    await to.send('POST', '/volumes/create', { body: { Name, Labels, DriverOpts } });
+  for (const volume of record.returnedVolumes ?? []) await restoreVolume(move, volume);
   if (record.reached.includes('saved')) {
     await loadFromFiles(passage);
     await restoreNetworks(passage);
@@ -114,6 +116,17 @@ export async function restoreObjects(move: Move): Promise<void> {
   await restoreContainers(passage);
   await removeHolders(to);
   await removeVolumes(passage);
+}
+
+async function restoreVolume(move: Move, volume: Volume): Promise<void> {
+  const { Name, Labels, Options } = volume;
+  const body = { Name, Labels, DriverOpts: Options };
+  const shown = volumeShape.parse(await move.dockerd.send('POST', '/volumes/create', { body }));
+  if (!isDeepStrictEqual([shown.Labels, shown.Options], [Labels, Options]))
+    move.warn(
+      `dockerd shows the labels and options of its earlier volume named ${Name}, not those that it had in Skein`,
+    );
+  await returnVolume(move, volume);
 }
 
 async function loadFromFiles(passage: Passage): Promise<void> {
@@ -181,13 +194,16 @@ async function restoreContainers(passage: Passage): Promise<void> {
     if ((await findNamed(passage, Name))?.Id !== Id) continue;
     await to.send('POST', `/containers/${Id}/rename`, { query: { name: `${Name}-before-skein-${shortId(Id)}` } });
   }
-  for (const container of containers) {
-    const image = (isOld(container.Id) ? record.there : leg).commits[container.Id] || container.Image;
-    await createContainer(passage, container, leg.images[image] ?? image, containers);
-  }
+  for (const container of containers) await createInDockerd(passage, container, containers);
   // The old containers stay if one of the new ones is missing.
   if (containers.every(({ Id }) => leg.containers[Id]))
     for (const { Id } of inOrder(replaced).reverse()) await to.remove(`/containers/${Id}`);
+}
+
+async function createInDockerd(passage: Passage, container: Container, all: readonly Container[]): Promise<void> {
+  const { leg, record } = passage;
+  const image = leg.commits[container.Id] || record.there.commits[container.Id] || container.Image;
+  await createContainer(passage, container, leg.images[image] ?? image, all);
 }
 
 /** @returns the ID in dockerd of a container that has kept its files, settings and networks under Skein. */
@@ -220,7 +236,15 @@ async function removeVolumes({ move, to, record }: Passage): Promise<void> {
 export async function restartContainers(move: Move): Promise<void> {
   const passage = back(move);
   const { to, leg } = passage;
-  const containers = returningContainers(passage);
+  const containers = inOrder(returningContainers(passage));
+  // A dockerd that starts removes the containers with `--rm`, also those that have never run.
+  for (const container of containers.filter(
+    ({ Id, HostConfig }) => HostConfig.AutoRemove && !leg.started.includes(Id),
+  )) {
+    const id = leg.containers[container.Id];
+    if (id && !(await findContainer(to, id))) leg.containers[container.Id] = '';
+    await createInDockerd(passage, container, containers);
+  }
   for (const { Id, HostConfig } of containers.filter(restartsItself)) {
     const id = leg.containers[Id];
     if (id) await setRestartPolicy(to, id, HostConfig.RestartPolicy).catch(unlessMissing);

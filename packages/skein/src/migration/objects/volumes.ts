@@ -100,7 +100,7 @@ export function skeinVolumes(roots: Roots): Volume[] {
   });
 }
 
-/** Gives a volume of Skein to dockerd, which finds it at its next start. */
+/** Gives a volume of Skein to dockerd, where no container may run with it. */
 export async function returnVolume(move: Move, volume: Volume): Promise<void> {
   const { docker, skein, hidden, dockerData, skeinData, hiddenData, isLinked, isAtDockerd } = placesOf(
     move,
@@ -116,7 +116,6 @@ export async function returnVolume(move: Move, volume: Volume): Promise<void> {
     renameDurably(skein, hidden);
   }
   if (!isPresent(hidden)) return;
-  makeDirectoryDurably(docker, 0o701);
   completeCopy(dockerData, hiddenData);
   if (isLinked) await rm(dockerData);
   if (hasOptions(volume)) {
