@@ -6,7 +6,7 @@ import { type Containerd, unlessNotFound } from '../containerd/client.ts';
 import type { Image } from '../gen/images_pb.js';
 import { fullReference, parseReference, repositoryName } from '../references.ts';
 import type { ImageExchange, ImageFacts, ImageOffer } from '../types.ts';
-import { openLease, readBlob, readDocument, writeBlob } from './content.ts';
+import { hasBlob, openLease, readBlob, readDocument, writeBlob } from './content.ts';
 import { findLayer, keepLayer, type LayerArchive } from './layers.ts';
 import { digestOf, maximumDocumentBytes, parseImageConfig } from './manifest.ts';
 import { platformText } from './platform.ts';
@@ -68,8 +68,11 @@ export class ContainerdImageExchange implements ImageExchange {
       let digest = await keepLayer(containerd, lease, diffId, diffId);
       const blob = offer.layers[position];
       if (digest === undefined && blob !== undefined) {
-        ({ digest } = await writeBlob(containerd, lease, blob, offer.read(blob), signal));
-        received += blob.size;
+        ({ digest } = blob);
+        // The blob is there, but not unpacked yet, if the image has it twice or an earlier attempt broke.
+        await containerd.leases.addResource({ id: lease.id, resource: { id: digest, type: 'content' } });
+        if (!(await hasBlob(containerd, digest)))
+          received += (await writeBlob(containerd, lease, blob, offer.read(blob), signal)).size;
       }
       const archive = await findLayer(containerd, diffId, digest);
       if (archive === undefined) throw new SkeinError('InvalidArgument', `layer ${diffId} was not offered`);
