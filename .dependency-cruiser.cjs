@@ -63,9 +63,20 @@ const folders = {
     'sandbox',
   ],
   traffic: ['common', 'policy', 'network', 'discovery', 'diagnosis'],
-  'image-sharing': ['common', 'container', 'diagnosis', 'swarm/gen', 'swarm/manager', 'swarm/node'],
+  'image-sharing': ['common', 'container', 'diagnosis', 'swarm/gen', 'swarm/identity', 'swarm/manager', 'swarm/node'],
+  'task-exec': [
+    'common',
+    'container',
+    'diagnosis',
+    'executor',
+    'swarm/gen',
+    'swarm/identity',
+    'swarm/manager',
+    'swarm/node',
+  ],
   engine: [
     'common',
+    'task-exec',
     'image-sharing',
     'policy',
     'build',
@@ -107,6 +118,7 @@ const folders = {
     'engine',
     'keeper',
     'image-sharing',
+    'task-exec',
   ],
 };
 const folderRules = Object.entries(folders).map(([folder, allowed]) => ({

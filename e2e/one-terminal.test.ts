@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
 import { eventually } from '../packages/skein/src/common/testing.ts';
-import { Cluster } from './support/cluster.ts';
+import { Cluster, skeinBinary } from './support/cluster.ts';
 
 const quick = '--detach --stop-grace-period 0s --restart-delay 1s --update-monitor 1s --rollback-monitor 1s';
 const patienceMs = 90_000;
@@ -88,4 +88,81 @@ test('a swarm without a registry', async (context) => {
     await untilError('foreign', /image foreign:latest was built for linux\/s390x, which this node cannot run/);
     must('node1', 'docker service rm lost foreign');
   });
+
+  const exec = `${skeinBinary} service exec`;
+  const untilCommands = (count: number) =>
+    eventually(
+      `${count} commands run`,
+      () => must('node3', 'docker top $(docker ps -q -f name=app.)').split('sleep 777').length - 1 === count,
+      patienceMs,
+    );
+  await eventually(
+    'the managers know that the tasks run',
+    () => ['app', 'other.node1', 'other.node2'].every((task) => shell('node2', `${exec} ${task} true`).exitCode === 0),
+    patienceMs,
+  );
+
+  await context.test('a command gets its settings and input, and returns its output and exit code', () => {
+    const script = `'cat; echo $A $(id -u) $PWD $(cat /version); echo wrong >&2; exit 7'`;
+    const outcome = shell('node2', `echo typed | ${exec} -i -e A=b -u 12 -w /etc app.1 sh -c ${script}`);
+    assert.deepEqual(outcome, { stdout: 'typed\nb 12 /etc one\n', stderr: 'wrong\n', exitCode: 7 });
+    const events = must('node3', 'docker events --since 0 --until $(($(date +%s) + 1)) --format {{.Action}}');
+    assert.match(events, /^exec_start: sh -c cat; echo/m);
+    const own = must('node1', 'docker ps -q -f name=other.');
+    assert.equal(must('node1', `${exec} other.node1 cat /etc/hostname`), own);
+  });
+
+  await context.test('long input and output arrive whole, also at a slow reader', () => {
+    const sum = 'seq 3000000 | md5sum';
+    for (const task of ['app', 'other.node1'])
+      assert.equal(must('node1', `seq 3000000 | ${exec} -i ${task} cat | (sleep 1; md5sum)`), must('node1', sum));
+    assert.equal(must('node1', `yes | ${exec} -i app head -n 1`), 'y');
+  });
+
+  await context.test('a terminal is raw, and follows the size of the window', () => {
+    // Only a raw terminal passes Ctrl-C on to the command.
+    const inner = `trap "echo interrupted; exit 3" INT; stty size; touch /sized; until [ "$(stty size)" = "30 100" ]; do sleep 0.1; done; touch /resized; while :; do sleep 0.1; done`;
+    const after = (file: string) => `until ${exec} app test -e ${file} </dev/null >/dev/null 2>&1; do sleep 0.2; done`;
+    const session = `stty rows 20 cols 90; (${after('/sized')}; stty rows 30 cols 100 </dev/tty) & exec ${exec} -it app sh -c "$INNER"`;
+    const script = `(${after('/resized')}; printf '\\003') | SHELL=/bin/sh INNER="$1" script -qec "$2" /dev/null`;
+    const { stdout, exitCode } = cluster.run('node1', ['sh', '-c', script, 'sh', inner, session], {
+      timeoutMs: patienceMs,
+    });
+    assert.match(stdout, /20 90\s.*interrupted/s);
+    assert.equal(exitCode, 3);
+  });
+
+  await context.test('errors name the cause', () => {
+    assert.match(shell('node1', `${exec} app.2 true`).stderr, /app\.2 has no running task: try app\.1/);
+    assert.match(shell('node3', `${exec} app true`).stderr, /This node is not a swarm manager/);
+    const { stderr, exitCode } = shell('node1', `${exec} app nosuch`);
+    assert.match(stderr, /"nosuch": executable file not found/);
+    assert.equal(exitCode, 127);
+  });
+
+  await context.test('a command ends when its client is killed', async () => {
+    const client = cluster.start('node1', ['skein', 'service', 'exec', 'app', 'sleep', '777']);
+    await untilCommands(1);
+    await client.stop('SIGKILL');
+    await untilCommands(0);
+  });
+
+  await context.test(
+    "a command ends when the manager's daemon is killed, and a client when the node's is",
+    async () => {
+      const ofManager = cluster.start('node2', ['skein', 'service', 'exec', 'app', 'sleep', '777']);
+      await untilCommands(1);
+      await cluster.lab.stopDaemon('node2', 'SIGKILL');
+      await untilCommands(0);
+      await cluster.lab.startDaemon('node2');
+      assert.notEqual((await ofManager.finished).exitCode, 0);
+      const client = cluster.start('node1', ['skein', 'service', 'exec', 'app', 'sleep', '777']);
+      await untilCommands(1);
+      await cluster.lab.stopDaemon('node3', 'SIGKILL');
+      const { stderr, exitCode } = await client.finished;
+      await cluster.lab.startDaemon('node3');
+      assert.match(stderr, /^lost the command on node3: /);
+      assert.equal(exitCode, 255);
+    },
+  );
 });

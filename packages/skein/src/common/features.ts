@@ -11,6 +11,8 @@ const builtIn = [
   'growing-networks',
   // Tasks get images that were built or loaded on a manager from there.
   'shared-images',
+  // Managers can run commands in the node's tasks.
+  'task-exec',
 ] as const;
 
 /** Features that depend on the host or its configuration. The daemon adds them to the executor's `morePlugins`. */

@@ -12,6 +12,7 @@ import type { Container } from './container.ts';
 import { openRunningRoot } from './container-root.ts';
 import { fromContainerd, isNotFound, unlessNotFound } from './containerd/client.ts';
 import type { Context } from './context.ts';
+import { execInspect } from './exec-inspect.ts';
 import { Status } from './gen/task_types_pb.js';
 import type { ProbeResult } from './health.ts';
 import { availableCapabilities, capabilitiesOf } from './oci/capabilities.ts';
@@ -303,29 +304,16 @@ export class ContainerExecs implements Execs {
     await this.#context.containerd.tasks.resizePty({ containerId: exec.container.id, execId: exec.id, width, height });
   }
 
+  async hangUp(execId: string): Promise<void> {
+    const exec = this.#execs.get(execId);
+    if (exec === undefined || exec.endedAt !== 0) return;
+    if (exec.started) await this.#kill(exec, 'HUP');
+    else this.#execs.delete(execId);
+  }
+
   inspect(execId: string): ExecInspect {
     const exec = this.#get(execId);
-    const [entrypoint = '', ...rest] = exec.spec.Cmd;
-    const { Tty, Privileged, User } = exec.spec;
-    return {
-      ID: exec.id,
-      Running: exec.started && exec.endedAt === 0,
-      ExitCode: exec.exitCode,
-      ProcessConfig: {
-        tty: Tty,
-        entrypoint,
-        arguments: rest,
-        privileged: Privileged,
-        ...(User !== '' && { user: User }),
-      },
-      OpenStdin: exec.spec.AttachStdin,
-      OpenStderr: exec.spec.AttachStderr,
-      OpenStdout: exec.spec.AttachStdout,
-      CanRemove: exec.endedAt !== 0,
-      ContainerID: exec.container.id,
-      DetachKeys: exec.spec.DetachKeys ?? '',
-      Pid: exec.pid,
-    };
+    return execInspect(exec.id, exec.container.id, exec.spec, { ...exec, isOver: exec.endedAt !== 0 });
   }
 
   /** Runs a command and kills it after `timeoutMs`. @returns undefined if nobody saw its exit. */
@@ -346,14 +334,14 @@ export class ContainerExecs implements Execs {
     );
     const timedOut = await Promise.race([exec.ended.then(() => false), timeout]);
     timer.abort();
-    if (timedOut) await this.#kill(exec);
+    if (timedOut) await this.#kill(exec, 'KILL');
     else if (exec.isLost) return undefined;
     return { exitCode: exec.exitCode ?? -1, output, timedOut };
   }
 
-  async #kill(exec: Exec): Promise<void> {
+  async #kill(exec: Exec, signal: string): Promise<void> {
     const process = { containerId: exec.container.id, execId: exec.id };
-    await unlessNotFound(this.#context.containerd.tasks.kill({ ...process, signal: signalNumber('KILL') }));
+    await unlessNotFound(this.#context.containerd.tasks.kill({ ...process, signal: signalNumber(signal) }));
   }
 }
 

@@ -19,6 +19,7 @@ export { stopManagedContainerd } from './containerd/supervisor.ts';
 export { validateCreate } from './creation.ts';
 export type { ContainerDefaults } from './defaults.ts';
 export { isDockerPath } from './docker-paths.ts';
+export { execInspect } from './exec-inspect.ts';
 export { defaultCgroupParent, unifiedCgroup } from './host.ts';
 export { decompressed } from './images/archive.ts';
 export { bestPlatform, runsOnHost } from './images/platform.ts';

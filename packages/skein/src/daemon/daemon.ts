@@ -38,6 +38,7 @@ import { type LocalContainers, openLocalContainers } from '../standalone/index.t
 import { layoutOf, lockDataRoot } from '../state/index.ts';
 import { managerPlugins } from '../swarm/manager/index.ts';
 import { type HostExecutorFactory, openSwarmNode } from '../swarm/node/index.ts';
+import { serveExecs, TaskExecs } from '../task-exec/index.ts';
 import { preferDaemon } from './cpu-share.ts';
 import { DaemonDiagnosis } from './diagnosis.ts';
 import { dockerSocketPath, linkDockerSocket } from './docker-socket.ts';
@@ -268,6 +269,13 @@ async function runParts(
   );
   diagnosis.follow(swarm);
   serveImages({ ...sharing, swarm });
+  serveExecs({
+    queries: diagnosis.queries,
+    execs: runtime.execs,
+    isManager: (node) => swarm.status().remoteManagers.some(({ nodeId }) => nodeId === node),
+    logger: logger.child({ component: 'executor' }),
+  });
+  const taskExecs = parts.use(new TaskExecs({ queries: diagnosis.queries, swarm }));
   const tracer = createTracer({
     host,
     namespaceDirectory: join(options.execRoot, 'netns'),
@@ -339,6 +347,7 @@ async function runParts(
       }),
       containerNetwork: network,
       swarm,
+      taskExecs,
       imagePins: new ImagePins({ queries: diagnosis.queries, swarm }),
       events,
       logger: logger.child({ component: 'engine' }),

@@ -216,6 +216,7 @@ describe('the HTTP server', () => {
       tracer: { trace: () => Promise.reject(new Error()) },
       traffic: fakeTraffic,
       imagePins: noImagePins,
+      taskExecs: engine.taskExecs,
     };
     await assert.rejects(
       startEngine({ ...options, socketPath: engine.socketPath }),

@@ -11,6 +11,7 @@ import type { OverlayDriver } from '../network/types.ts';
 import type { ContainerNetwork } from '../sandbox/index.ts';
 import type { LocalContainers } from '../standalone/types.ts';
 import type { SwarmNode } from '../swarm/node/types.ts';
+import type { TaskExecs } from '../task-exec/index.ts';
 import type { LocalTraffic, Traffic } from '../traffic/index.ts';
 
 /** Skein's version, for /version and the Server header. */
@@ -112,6 +113,7 @@ export interface EngineOptions {
   >;
   readonly swarm: SwarmNode;
   readonly imagePins: Pick<ImagePins, 'resolve' | 'pin' | 'pinned'>;
+  readonly taskExecs: TaskExecs;
   readonly events: EventBus;
   readonly logger: Logger;
   readonly version: ProductVersion;

@@ -42,7 +42,7 @@ export class ImageDownloads {
     const failures = new Map<string, Failure>();
     const isWorthAsking = (nodeId: string): boolean => {
       const failure = failures.get(nodeId);
-      return failure === undefined || clock.now() - failure.since < (patienceMs[failure.code] ?? -Infinity);
+      return failure === undefined || clock.elapsed() - failure.since < (patienceMs[failure.code] ?? -Infinity);
     };
     // The list is read in each round, because managers come and go.
     for (let left = await managers(); left.length > 0; left = (await managers()).filter(isWorthAsking)) {
@@ -54,7 +54,7 @@ export class ImageDownloads {
           signal.throwIfAborted();
           const code = error instanceof SkeinError ? error.code : 'Unknown';
           const before = failures.get(nodeId);
-          failures.set(nodeId, { error, code, since: before?.code === code ? before.since : clock.now() });
+          failures.set(nodeId, { error, code, since: before?.code === code ? before.since : clock.elapsed() });
         }
       }
     }
@@ -64,7 +64,7 @@ export class ImageDownloads {
   async #transfer(nodeId: string, id: string, signal: AbortSignal): Promise<void> {
     const { queries, images, logger } = this.#options;
     using channel = await queries.open(nodeId, imageChannel, id, signal);
-    const offer = offerShape.parse(JSON.parse((await channel.expect(frames.offer)).toString()));
+    const offer = await channel.expectJson(frames.offer, offerShape);
     const blobs = new BlobReader(channel);
     try {
       const source = { ...offer, read: (blob: ImageBlob) => blobs.read(blob) };

@@ -74,6 +74,8 @@ export interface Execs {
   /** Waits for the exit code. Returns at once if the container is gone. @param execId in full. */
   waitForExit(execId: string, signal: AbortSignal): Promise<void>;
   resize(execId: string, size: TerminalSize): Promise<void>;
+  /** Sends SIGHUP to an exec that still runs, and forgets one that has not started. @param execId in full. */
+  hangUp(execId: string): Promise<void>;
   /** @throws SkeinError NotFound `No such exec instance: X`. */
   inspect(execId: string): ExecInspect;
 }

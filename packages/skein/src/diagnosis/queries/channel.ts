@@ -3,6 +3,7 @@
  * length (four bytes, big endian) and a payload. Nothing is queued: a sender waits until its peer reads.
  */
 import type { Duplex } from 'node:stream';
+import type { ZodType } from 'zod';
 import { errorText, SkeinError } from '../../common/index.ts';
 import { failureLine, parseAnswer } from './messages.ts';
 
@@ -78,9 +79,23 @@ export class Channel implements Disposable {
     throw new SkeinError('InvalidArgument', `expected a frame of kind ${kind}, but got ${frame.kind}`);
   }
 
-  /** Makes the peer's `receive` throw this error. */
-  fail(error: unknown): void {
-    if (this.#socket.writable) this.#write(failure, Buffer.from(failureLine(error)).subarray(0, maximumFrameBytes));
+  /** @throws Error if the next frame is of another kind or shape. */
+  async expectJson<T>(kind: number, shape: ZodType<T>): Promise<T> {
+    return shape.parse(JSON.parse((await this.expect(kind)).toString()));
+  }
+
+  /** Serves this end with `work`, whose error goes to the peer. */
+  async serve(work: () => Promise<void>): Promise<void> {
+    try {
+      await work();
+    } catch (error) {
+      if (this.#socket.writable) this.#write(failure, Buffer.from(failureLine(error)).subarray(0, maximumFrameBytes));
+    }
+    // The peer may not have read everything, and closing with unread input would reset the connection.
+    this.#socket.end().resume();
+    if (this.closed.aborted) return;
+    const timer = setTimeout(() => this[Symbol.dispose](), this.#silenceMs).unref();
+    this.closed.addEventListener('abort', () => clearTimeout(timer));
   }
 
   /** Ends the connection at once. Waiting calls throw `reason`. */
@@ -88,6 +103,13 @@ export class Channel implements Disposable {
     clearInterval(this.#pings);
     this.#closed.abort(reason);
     this.#socket.destroy();
+  }
+
+  /** Closes the channel when `signal` aborts. */
+  closeOn(signal: AbortSignal): this {
+    if (signal.aborted) this.close(signal.reason);
+    else signal.addEventListener('abort', () => this.close(signal.reason), { signal: this.closed });
+    return this;
   }
 
   [Symbol.dispose](): void {

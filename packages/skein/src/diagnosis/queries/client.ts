@@ -94,9 +94,7 @@ export async function openChannel(
   }
   parseAnswer(line);
   opened.move();
-  const channel = new Channel(socket.setNoDelay());
-  signal.addEventListener('abort', () => channel.close(signal.reason), { once: true, signal: channel.closed });
-  return channel;
+  return new Channel(socket.setNoDelay()).closeOn(signal);
 }
 
 interface Connection {

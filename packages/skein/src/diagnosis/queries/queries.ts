@@ -1,9 +1,10 @@
 import { connect, type Socket } from 'node:net';
+import { duplexPair } from 'node:stream';
 import { GOSSIP_PORT, type PeerInfo } from '@skein/gossip';
 import { type Logger, SkeinError } from '../../common/index.ts';
 import type { NodeIdentity } from '../../swarm/identity/index.ts';
 import { queriedNodes } from './announcement.ts';
-import type { Channel } from './channel.ts';
+import { Channel } from './channel.ts';
 import { askNode, openChannel } from './client.ts';
 import { QueryServer } from './server.ts';
 import type {
@@ -75,6 +76,7 @@ export class Queries implements NodeQueries, NodeChannels, Disposable {
 
   async open(nodeId: string, name: string, request: JsonValue, signal: AbortSignal): Promise<Channel> {
     const cluster = this.#cluster;
+    if (nodeId === cluster?.identity.nodeId) return this.#openOwn(nodeId, name, request).closeOn(signal);
     const node = this.nodes().find((each) => each.nodeId === nodeId);
     if (cluster === undefined || node === undefined)
       throw new SkeinError('Unavailable', `gossip does not know node ${nodeId}: check that port ${this.#port} is open`);
@@ -115,7 +117,7 @@ export class Queries implements NodeQueries, NodeChannels, Disposable {
         isManager: (nodeId) => cluster.isManager(nodeId),
         dial: this.#dialer(cluster),
         reply: ({ name, request }, caller, signal) => this.#reply(name, request, caller, signal),
-        channel: (name) => this.#channels.get(name),
+        converse: ({ name, request }, caller, channel) => this.#converse(name, request, caller, channel),
         logger: this.#logger,
       });
   }
@@ -132,6 +134,21 @@ export class Queries implements NodeQueries, NodeChannels, Disposable {
 
   #dialer({ dial }: QueriedCluster): (address: string) => Socket {
     return dial ?? ((host) => connect({ host, port: this.#port }));
+  }
+
+  #openOwn(nodeId: string, name: string, request: JsonValue): Channel {
+    const [near, far] = duplexPair();
+    near.once('close', () => far.destroy());
+    far.once('close', () => near.destroy());
+    const served = new Channel(far);
+    void served.serve(() => this.#converse(name, request, itself(nodeId), served));
+    return new Channel(near);
+  }
+
+  async #converse(name: string, request: JsonValue, caller: Caller, channel: Channel): Promise<void> {
+    const handler = this.#channels.get(name);
+    if (handler === undefined) throw new SkeinError('Unimplemented', `unknown channel: ${name}`);
+    await handler(request, caller, channel);
   }
 
   async #reply(name: string, request: JsonValue, caller: Caller, signal: AbortSignal): Promise<JsonValue> {

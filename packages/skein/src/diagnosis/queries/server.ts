@@ -18,7 +18,7 @@ import {
   relayQuestion,
 } from './messages.ts';
 import { RateLimit } from './rate-limit.ts';
-import type { Caller, ChannelHandler, JsonValue, QueriedNode } from './types.ts';
+import type { Caller, JsonValue, QueriedNode } from './types.ts';
 
 /** Time for the handshake and the question. Nodes send both in one go. */
 const questionTimeoutMs = 3_000;
@@ -42,7 +42,7 @@ export interface QueryServerOptions {
   /** Connects to a node's gossip port. */
   readonly dial: (address: string) => Socket;
   readonly reply: (question: Question, caller: Caller, signal: AbortSignal) => Promise<JsonValue>;
-  readonly channel: (name: string) => ChannelHandler | undefined;
+  readonly converse: (wanted: Question, caller: Caller, channel: Channel) => Promise<void>;
   readonly logger: Logger;
 }
 
@@ -105,7 +105,7 @@ export class QueryServer implements Disposable {
     socket.on('error', () => {});
     socket.once('close', () => closed.abort(new SkeinError('Canceled', 'the caller has gone away')));
     const silence = setTimeout(() => socket.destroy(), questionTimeoutMs);
-    let limit = setTimeout(() => socket.destroy(), connectionTimeoutMs);
+    const limit = setTimeout(() => socket.destroy(), connectionTimeoutMs);
     socket.once('close', () => clearTimeout(limit));
     try {
       const caller = this.#callerOf(socket);
@@ -118,9 +118,6 @@ export class QueryServer implements Disposable {
       if (question.name === channelQuestion) {
         clearTimeout(limit);
         await this.#converse(socket, parseChannelRequest(question.request), caller);
-        // The caller may not have read everything, and closing with unread input would reset the connection.
-        if (!socket.destroyed) limit = setTimeout(() => socket.destroy(), connectionTimeoutMs);
-        socket.end().resume();
         return;
       }
       const signal = AbortSignal.any([closed.signal, AbortSignal.timeout(answerTimeoutMs)]);
@@ -158,17 +155,13 @@ export class QueryServer implements Disposable {
     socket.pipe(target).pipe(socket);
   }
 
-  async #converse(socket: TLSSocket, { name, request }: Question, caller: Caller): Promise<void> {
+  async #converse(socket: TLSSocket, wanted: Question, caller: Caller): Promise<void> {
     socket.setNoDelay().write(encodeLine({ answer: null }));
     const channel = new Channel(socket);
-    try {
+    await channel.serve(async () => {
       this.#count(caller);
-      const handler = this.#options.channel(name);
-      if (handler === undefined) throw new SkeinError('Unimplemented', `unknown channel: ${name}`);
-      await handler(request, caller, channel);
-    } catch (error) {
-      channel.fail(error);
-    }
+      await this.#options.converse(wanted, caller, channel);
+    });
   }
 
   /** @throws SkeinError ResourceExhausted if the caller asks too often. */

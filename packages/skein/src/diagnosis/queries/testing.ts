@@ -8,6 +8,7 @@ import {
   type CertificateRole,
   type Credentials,
   createCertificateRequest,
+  createRootCa,
   signNodeCertificate,
 } from '../../swarm/identity/index.ts';
 import { announcementOf } from './announcement.ts';
@@ -98,4 +99,25 @@ export class Nodes {
     });
     return queries;
   }
+}
+
+/** Starts a node for each role in one new swarm, at 127.0.0.`first` and the following addresses. */
+export async function startSwarm<const Roles extends readonly CertificateRole[]>(
+  context: TestContext,
+  first: number,
+  roles: Roles,
+): Promise<{ [Position in keyof Roles]: TestNode }> {
+  const [authority, swarm, nodes] = [await createRootCa(Date.now()), newObjectId(), new Nodes(context)];
+  const started: TestNode[] = [];
+  for (const role of roles) {
+    const credentials = await testCredentials(authority, role, swarm);
+    const queries = await nodes.start(`127.0.0.${first + started.length}`, credentials);
+    started.push({ nodeId: credentials.nodeId, queries });
+  }
+  return started as { [Position in keyof Roles]: TestNode };
+}
+
+export interface TestNode {
+  readonly nodeId: string;
+  readonly queries: Queries;
 }

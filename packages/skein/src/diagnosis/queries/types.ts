@@ -29,7 +29,7 @@ export interface NodeChannels {
   /** Serves channels called `name`. The channel ends with the handler, whose error goes to the caller. */
   serve(name: string, handler: ChannelHandler): void;
   /**
-   * Opens a channel to another node. The caller disposes of it, and `signal` also closes it.
+   * Opens a channel to a node, which may be this one. The caller disposes of it, and `signal` also closes it.
    * @throws SkeinError Unavailable if the node does not answer, Unimplemented for an older node.
    */
   open(nodeId: string, name: string, request: JsonValue, signal: AbortSignal): Promise<Channel>;

@@ -16,6 +16,7 @@ import type {
 } from '../../network/types.ts';
 import type { PublishedPort } from '../../sandbox/types.ts';
 import type { LocalContainers } from '../../standalone/types.ts';
+import { TaskExecs } from '../../task-exec/index.ts';
 import type { FlowsReport } from '../../traffic/types.ts';
 import { startEngine } from '../server.ts';
 import type { Diagnosis, EngineOptions, EngineServer, EngineSettings } from '../types.ts';
@@ -173,6 +174,10 @@ export const plainSettings: EngineSettings = {
 export class FakeEngine implements AsyncDisposable {
   readonly runtime = new FakeRuntime(reference.imageInspect, reference.imageSummary);
   readonly swarm = new FakeSwarmNode(reference.caCertificate);
+  readonly taskExecs = new TaskExecs({
+    swarm: this.swarm,
+    queries: { open: () => Promise.reject(new SkeinError('Unavailable', 'the fake has no nodes')) },
+  });
   readonly networking = new FakeNetworking();
   readonly local = fakeLocal();
   readonly taskPorts = new Map<string, readonly PublishedPort[]>();
@@ -193,6 +198,7 @@ export class FakeEngine implements AsyncDisposable {
       containerNetwork: engine.containerNetwork(),
       swarm: engine.swarm,
       imagePins: noImagePins,
+      taskExecs: engine.taskExecs,
       events: engine.events,
       logger: silentLogger(),
       version: { version: '0.1.0', gitCommit: 'abcdef0', buildTime: '2026-11-25T00:00:00Z' },

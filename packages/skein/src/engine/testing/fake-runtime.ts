@@ -55,6 +55,8 @@ class FakeExecs implements Execs {
     return id;
   }
 
+  async hangUp(): Promise<void> {}
+
   async start(id: string): Promise<ProcessStreams> {
     const exec = this.#get(id);
     exec.running = true;

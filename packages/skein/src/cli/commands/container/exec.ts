@@ -1,6 +1,7 @@
-import { asNumber, asText, at } from '../../client/json.ts';
+import { asNumber, asText, at, type JsonObject } from '../../client/json.ts';
 import { type Context, command } from '../../command/command.ts';
 import { CommandError, SilentExit } from '../../command/errors.ts';
+import type { Flags } from '../../command/flags.ts';
 import { environmentOf } from '../environment.ts';
 import { requireTerminal, runSession } from './session.ts';
 
@@ -25,19 +26,12 @@ export const exec = command(
     // Checked first, so that an unknown container is reported before a missing terminal.
     await context.client.text('GET', `/containers/${encodeURIComponent(container)}/json`);
     if (!detach) requireTerminal(context, session.tty, session.stdin);
-    const size = session.tty ? consoleSize(context) : undefined;
     const body = {
-      User: flags.text('user'),
+      ...execBody(context, flags, words, session),
       Privileged: flags.on('privileged'),
-      Tty: session.tty,
-      AttachStdin: session.stdin,
       AttachStdout: !detach,
       AttachStderr: !detach,
       DetachKeys: flags.text('detach-keys'),
-      Env: environmentOf(context, flags, 'env'),
-      WorkingDir: flags.text('workdir'),
-      Cmd: words,
-      ...(size && { ConsoleSize: size }),
     };
     const created = await context.client.json('POST', `/containers/${encodeURIComponent(container)}/exec`, { body });
     const id = asText(at(created, 'Id'));
@@ -46,12 +40,34 @@ export const exec = command(
       await context.client.text('POST', `/exec/${id}/start`, { body: { Detach: true, Tty: session.tty } });
       return;
     }
-    await attach(context, id, session, flags.text('detach-keys'));
+    await attachExec(context, id, session, flags.text('detach-keys'));
   },
   { interspersed: false },
 );
 
-async function attach(
+/** @returns the request to create an attached exec, from the flags that all exec commands have. */
+export function execBody(
+  context: Context,
+  flags: Flags,
+  words: readonly string[],
+  session: { tty: boolean; stdin: boolean },
+): JsonObject {
+  const size = session.tty ? consoleSize(context) : undefined;
+  return {
+    User: flags.text('user'),
+    Tty: session.tty,
+    AttachStdin: session.stdin,
+    AttachStdout: true,
+    AttachStderr: true,
+    Env: environmentOf(context, flags, 'env'),
+    WorkingDir: flags.text('workdir'),
+    Cmd: [...words],
+    ...(size && { ConsoleSize: size }),
+  };
+}
+
+/** Starts an exec and connects the terminal to it. @throws SilentExit with its exit code, unless that is 0. */
+export async function attachExec(
   context: Context,
   id: string,
   session: { tty: boolean; stdin: boolean },

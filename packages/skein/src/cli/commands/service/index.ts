@@ -9,6 +9,7 @@ import { program } from '../../program.ts';
 import { forEachName } from '../each.ts';
 import { inspectFlag } from '../flags.ts';
 import { create } from './create.ts';
+import { exec } from './exec.ts';
 import { list, ps } from './list.ts';
 import { logs } from './logs.ts';
 import { prettyService } from './pretty.ts';
@@ -106,4 +107,4 @@ function parseScale(word: string): { name: string; replicas: number } {
 }
 
 /** `skein service …`. */
-export const serviceCommands = [create, inspect, list, logs, ps, remove, rollback, scale, update];
+export const serviceCommands = [create, exec, inspect, list, logs, ps, remove, rollback, scale, update];

@@ -228,3 +228,9 @@ export function setImage(spec: ServiceSpec, image: string): void {
 export function addressesOf(task: Task): Record<string, string> {
   return Object.fromEntries(task.networks.map(({ network, addresses }) => [network?.id ?? '', addresses[0] ?? '']));
 }
+
+/** Makes a node look like a dockerd. */
+export function withoutFeatures({ description }: Node): void {
+  if (description?.engine)
+    description.engine.plugins = description.engine.plugins.filter(({ type }) => type !== 'Skein');
+}
