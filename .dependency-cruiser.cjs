@@ -94,6 +94,26 @@ const folders = {
   lab: ['common', 'network', 'discovery', 'balancer', 'diagnosis'],
   // The types of the traffic API have no code.
   cli: ['common', 'policy', 'lab', 'template', 'diagnosis/doctor', 'traffic'],
+  // It runs the checks of the daemon and the API without a daemon.
+  migration: [
+    'common',
+    'state',
+    'configuration',
+    'cli',
+    'container',
+    'daemon',
+    'engine',
+    'keeper',
+    'network',
+    'swarm/gen',
+    'swarm/keys',
+    'swarm/identity',
+    'swarm/store',
+    'swarm/replication',
+    'swarm/manager',
+    'swarm/agent',
+    'swarm/node',
+  ],
   daemon: [
     'common',
     'policy',

@@ -11,14 +11,17 @@ cp packaging/debian/postrm /mnt/root/postrm; cd /mnt/root
 mount -t proc proc proc; mount --bind /dev dev; mount -t tmpfs tmpfs run; mount -t tmpfs tmpfs var/lib
 exec chroot . sh -c '
   cd /var/lib; mkdir -p skein/volumes/db/_data database; ln -s missing skein/program; echo precious >database/table
+  mkdir skein-migration; touch skein-migration/journal.json
+  sh /postrm purge 2>/dev/null || echo "migrating: $(ls skein)"
+  rm -r skein-migration
   mount --bind database skein/volumes/db/_data
   sh -c "sleep 1000; true" /run/skein/containerd.sock & shim=$!
   sh /postrm purge 2>/dev/null || echo "refused: $(ls)"
   kill $shim; wait $shim 2>/dev/null || true
   sh /postrm purge 2>/dev/null; ls; cat database/table'`;
 
-test('a purge keeps the directory of a volume, and the files of containers that still run', () => {
+test('a purge keeps the directory of a volume, the files of containers that still run, and those of a migration', () => {
   const words = ['--mount', '--pid', '--fork', '--kill-child', '--propagation', 'private', 'sh', '-ec', script];
   const output = execFileSync('unshare', words, { cwd: resolve(import.meta.dirname, '..'), encoding: 'utf8' });
-  assert.equal(output, 'refused: database\nskein\ndatabase\nprecious\n');
+  assert.equal(output, 'migrating: program\nvolumes\nrefused: database\nskein\ndatabase\nprecious\n');
 });

@@ -17,6 +17,7 @@ const files: readonly (readonly [string, string])[] = [
   ['/etc/skein/certs.d/HOST:PORT', 'Certificates for registries: ca.crt, client.cert and client.key.'],
   ['/run/skein.sock', "The API's socket. Where no dockerd runs, /run/docker.sock leads to it."],
   ['/var/lib/skein', 'Images, containers, volumes and the state of the swarm.'],
+  ['/var/lib/skein-migration', 'The journal of skein migrate.'],
 ];
 
 export async function manualPage(version: string): Promise<string> {
@@ -50,6 +51,7 @@ command works as well.
 Each command explains itself with
 .BR \\-\\-help .
 ${commands.join('\n')}
+${entry('skein migrate', "Replace this host's dockerd with Skein, as the same node: --dry-run, --undo, --finish.")}
 .SH OPTIONS OF THE DAEMON
 Each option is also a key of /etc/skein/daemon.json.
 ${entry('--config-file FILE', 'Configuration file.')}

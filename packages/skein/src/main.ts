@@ -1,5 +1,5 @@
 /**
- * skein: the entry point of the command line. It adds `daemon` and `lab` to Docker's commands from `cli/`, and loads
+ * skein: the entry point of the command line. It adds `daemon`, `lab` and `migrate` to Docker's commands from `cli/`, and loads
  * them only when they are called.
  */
 import {
@@ -41,6 +41,12 @@ const lab: ExtraCommand = {
   },
 };
 
+const migrate: ExtraCommand = {
+  name: 'migrate',
+  summary: "Replace this host's dockerd with Skein, as the same node of the same swarm",
+  run: async (argv) => (await import('./migration/index.ts')).runMigrate(argv, streams, migrate.summary),
+};
+
 /** Stops the waiting. The next signal ends the process. */
 const interrupt = (signal: InterruptingSignal): void => {
   process.off('SIGINT', interrupt).off('SIGTERM', interrupt);
@@ -50,6 +56,8 @@ const [word = '', ...rest] = process.argv.slice(2);
 // Only the daemon runs these two, so they have no help.
 if (word === 'keeper' && rest.length >= 2) await (await import('./keeper/stand-in.ts')).runKeeper(rest);
 if (word === 'keeper-rebind' && rest.length >= 4) (await import('./keeper/rebind.ts')).rebind(rest);
+// Only `skein migrate` runs this one.
+if (word === 'migrate-stand-in') await (await import('./migration/stand-in.ts')).runStandIn();
 // The daemon and the lab handle their signals themselves.
 if (!['daemon', 'lab'].includes(word)) process.on('SIGINT', interrupt).on('SIGTERM', interrupt);
 // Exit silently if the reader has gone away (`skein ps | head`).
@@ -58,4 +66,4 @@ process.stdout.on('error', (error: NodeJS.ErrnoException) => {
   throw error;
 });
 
-process.exitCode = await run(process.argv.slice(2), streams, [daemon, lab]);
+process.exitCode = await run(process.argv.slice(2), streams, [daemon, lab, migrate]);

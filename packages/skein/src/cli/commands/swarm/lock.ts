@@ -38,11 +38,15 @@ export const unlock = command('unlock', 'Unlock swarm', '', async (context) => {
   await context.client.text('POST', '/swarm/unlock', { body: { UnlockKey: key } });
 });
 
-/** Reads the key from standard input, without showing it on a terminal. */
-async function askForKey({ client, stdin, out, signal }: Context): Promise<string> {
-  const state = asText(at(await client.json('GET', '/info'), 'Swarm', 'LocalNodeState'));
+async function askForKey(context: Context): Promise<string> {
+  const state = asText(at(await context.client.json('GET', '/info'), 'Swarm', 'LocalNodeState'));
   if (state === 'inactive') throw new CommandError('Error: This node is not part of a swarm');
   if (state !== 'locked') throw new CommandError('Error: swarm is not locked');
+  return await readUnlockKey(context, 'no unlock key was entered');
+}
+
+/** Reads the key from standard input, without showing it on a terminal. @param missing the error if the input ends first. */
+export async function readUnlockKey({ stdin, out, signal }: Omit<Context, 'client'>, missing: string): Promise<string> {
   const isTerminal = 'setRawMode' in stdin && 'isTTY' in stdin && stdin.isTTY === true;
   if (isTerminal) out.write('Please enter unlock key: ');
   const silent = new Writable({ write: (_chunk, _encoding, done) => done() });
@@ -50,7 +54,7 @@ async function askForKey({ client, stdin, out, signal }: Context): Promise<strin
   try {
     // Ctrl-C on a terminal ends the input.
     for await (const line of lines) return line.trim();
-    throw new CommandError('no unlock key was entered');
+    throw new CommandError(missing);
   } finally {
     lines.close();
     if (isTerminal) out.write('\n');

@@ -1,0 +1,82 @@
+/** Hosts of a lab that have dockerd, and an idle skeind beside it, as after the package's installation. */
+import assert from 'node:assert/strict';
+import { join } from 'node:path';
+import { Cluster, eventually, skeinBinary } from './cluster.ts';
+import { type DockerdVersion, dockerdSocket, startDockerd } from './dockerd.ts';
+
+/** The command has its own timeouts. */
+export const migrateTimeoutMs = 600_000;
+
+export class MigratingSwarm implements AsyncDisposable {
+  readonly cluster: Cluster;
+  readonly hosts: readonly string[];
+
+  private constructor(cluster: Cluster) {
+    this.cluster = cluster;
+    this.hosts = cluster.lab.hosts().map(({ name }) => name);
+  }
+
+  /** The first hosts are the managers. */
+  static async start(name: string, nodes: number, managers: number, version: DockerdVersion): Promise<MigratingSwarm> {
+    await using starting = new AsyncDisposableStack();
+    const cluster = starting.use(await Cluster.start(name, nodes, { daemons: false }));
+    // The command restarts the daemons, so the lab no longer knows them.
+    cluster.skipFinalChecks();
+    const swarm = new MigratingSwarm(cluster);
+    await Promise.all(
+      swarm.hosts.map(async (host) => {
+        await startDockerd(cluster, host, { current: version === '26.1' });
+        await cluster.lab.startDaemon(host);
+      }),
+    );
+    const { address = '' } = cluster.lab.hosts()[0] ?? {};
+    swarm.docker('node1', `swarm init --advertise-addr ${address}`);
+    for (const [index, host] of swarm.hosts.entries()) {
+      if (index === 0) continue;
+      const token = swarm.docker('node1', `swarm join-token --quiet ${index < managers ? 'manager' : 'worker'}`);
+      swarm.docker(host, `swarm join --token ${token} ${address}:2377`);
+    }
+    starting.move();
+    return swarm;
+  }
+
+  /** Reaches the engine that has Docker's socket. Text is split at spaces. */
+  docker(host: string, command: string | readonly string[], input?: string): string {
+    const words = ['docker', '-H', dockerdSocket, ...(typeof command === 'string' ? command.split(' ') : command)];
+    return this.cluster.must(host, words, input === undefined ? {} : { input }).trim();
+  }
+
+  /** All hosts of a lab share /var/lib, so each needs a journal of its own. */
+  directory(host: string): string {
+    return join(this.cluster.lab.paths.data, `${host}-migration`);
+  }
+
+  migrateCommand(host: string, flags: readonly string[] = []): string[] {
+    return [skeinBinary, 'migrate', '--directory', this.directory(host), ...flags];
+  }
+
+  /** Runs `skein migrate`, which has to succeed without a warning. */
+  migrate(host: string, flags: readonly string[] = [], input = ''): string {
+    const output = this.cluster.must(host, this.migrateCommand(host, flags), { timeoutMs: migrateTimeoutMs, input });
+    assert.doesNotMatch(output, /WARNING/);
+    return output;
+  }
+
+  /** @returns a line with the name and process ID of each running container. */
+  processes(host: string): string[] {
+    const ids = this.docker(host, 'ps --quiet').split('\n').filter(Boolean);
+    if (ids.length === 0) return [];
+    return this.docker(host, ['inspect', '--format', '{{.Name}} {{.State.Pid}}', ...ids])
+      .split('\n')
+      .sort();
+  }
+
+  async untilRunning(service: string, replicas: number): Promise<void> {
+    const shown = (): string => this.docker('node1', `service ls --filter name=${service} --format {{.Replicas}}`);
+    await eventually(`${service} runs`, () => shown() === `${replicas}/${replicas}` || undefined, 120_000);
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.cluster[Symbol.asyncDispose]();
+  }
+}

@@ -1,0 +1,148 @@
+/** The steps from Skein back to dockerd. They can follow any step of the way there, complete or not. */
+import { existsSync, rmSync } from 'node:fs';
+import { SkeinError } from '../common/index.ts';
+import { gatewayBridgeName } from '../network/index.ts';
+import { namesIn, removeDurably, renameDurably, unfinishedSuffix, writeDurablySync } from '../state/index.ts';
+import { readMembership } from '../swarm/node/index.ts';
+import { aliveTaskIds, containersOf, infoOf, isInSwarm, removeTaskContainers, untilActive } from './api.ts';
+import { writeDockerTasks } from './docker-tasks.ts';
+import { removeDockerLeftovers, removeSkeinBridge } from './host/leftovers.ts';
+import { waitUntil } from './host/wait.ts';
+import type { Journal } from './journal.ts';
+import type { Migration, Step } from './migration.ts';
+import {
+  leaveSkein,
+  needsSkeinToLeave,
+  restartContainers,
+  restoreDigests,
+  restoreObjects,
+  returnVolumes,
+} from './objects/index.ts';
+import { startStandIn, stopStandIn } from './stand-in.ts';
+import { writeDockerSwarm } from './swarm/index.ts';
+import { stopDockerd } from './there.ts';
+
+const leaveTimeoutMs = 120_000;
+
+/** @returns the steps that undo what the journal lists. */
+export function stepsToDockerd(journal: Journal): Step[] {
+  if (!journal.hasBegun(stopDockerd.name)) return [restoreContainers];
+  return [leaveContainers, leaveSwarm, moveVolumesBack, prepareDockerd, convertBack, startDockerd];
+}
+
+/** dockerd has run all the time, and so have its tasks. */
+const restoreContainers: Step = {
+  name: 'restore-containers',
+  title: "Restoring dockerd's standalone containers",
+  async run(migration) {
+    await migration.dockerd.start();
+    await restoreObjects(migration.move);
+    await restartContainers(migration.move);
+  },
+};
+
+const leaveContainers: Step = {
+  name: 'leave-containers',
+  title: 'Saving new images, and stopping standalone containers',
+  async run(migration) {
+    if (!migration.journal.isDone(stopDockerd.name)) await stopDockerd.run(migration);
+    if (!needsSkeinToLeave(migration.move)) return;
+    await migration.skeind.start();
+    await leaveSkein(migration.move);
+  },
+};
+
+const leaveSwarm: Step = {
+  name: 'leave-swarm',
+  title: "Converting the node's state, and stopping tasks",
+  async run(migration) {
+    const { journal, skeind, swarm } = migration;
+    if (!journal.hasBegun('create-networks')) return;
+    await skeind.start();
+    const engine = migration.engine('skeind');
+    // A daemon that is leaving says so at once, and then takes its time.
+    if (isInSwarm(await infoOf(engine))) await handOver(migration);
+    if (!(await waitUntil(() => readMembership(swarm.skeind) === undefined, leaveTimeoutMs)))
+      throw new SkeinError('Unavailable', 'skeind has not left the swarm');
+    await removeTaskContainers(engine);
+    await engine.remove(`/networks/${gatewayBridgeName}`);
+  },
+};
+
+/** A node that leaves tells the managers nothing, so to them its tasks still run. */
+async function handOver(migration: Migration): Promise<void> {
+  const { journal, swarm } = migration;
+  const engine = migration.engine('skeind');
+  const state = await migration.readSkeinSwarm();
+  rmSync(swarm.returning, { recursive: true, force: true });
+  await writeDockerSwarm(state, swarm.returning);
+  // Right after the way there, some tasks have no container yet.
+  const tasks = journal.isDone('start-containers') ? [] : journal.record.tasks;
+  journal.update({ tasks: [...new Set([...tasks, ...aliveTaskIds(await containersOf(engine))])] });
+  // A manager needs the stand-in, too: it goes on scheduling while its own tasks stop.
+  await Promise.all([engine.send('POST', '/swarm/leave', { query: { force: true } }), startStandIn(state)]);
+}
+
+const moveVolumesBack: Step = {
+  name: 'return-volumes',
+  title: 'Stopping skeind, and moving volumes back',
+  async run(migration) {
+    const { journal, skeind, swarm, move } = migration;
+    const { settings, dockerd, bridges } = journal.record;
+    await migration.dockerd.stop('SIGTERM');
+    await skeind.stop('SIGINT');
+    skeind.configure('disable');
+    for (const suffix of ['', unfinishedSuffix]) rmSync(swarm.arriving + suffix, { recursive: true, force: true });
+    // With dockerd's addresses and ports, skeind could not run beside it.
+    if (journal.hasBegun('create-networks')) {
+      if (settings.before === undefined) removeDurably(settings.path);
+      else writeDurablySync(settings.path, settings.before, 0o644);
+    }
+    removeSkeinBridge();
+    await removeDockerLeftovers(dockerd.execRoot, bridges);
+    await returnVolumes(move);
+  },
+};
+
+const prepareDockerd: Step = {
+  name: 'restore-objects',
+  title: 'Restoring images, networks and containers in dockerd',
+  async run(migration) {
+    migration.dockerd.configure('unmask');
+    await migration.dockerd.start();
+    // A task that starts again needs the name of its old container.
+    await removeTaskContainers(migration.engine('dockerd'));
+    await restoreObjects(migration.move);
+  },
+};
+
+const convertBack: Step = {
+  name: 'convert-back',
+  title: "Giving dockerd the node's state",
+  async run({ journal, dockerd, swarm, move }) {
+    // The old state is only right as long as Skein has not been this node.
+    const isOutdated = journal.hasBegun('start-skeind') || existsSync(swarm.returning);
+    const source = isOutdated ? swarm.returning : swarm.retired;
+    if (!existsSync(source) || namesIn(swarm.dockerd).length > 0) return;
+    await dockerd.stop('SIGTERM');
+    restoreDigests(move);
+    writeDockerTasks(source, journal.record.tasks);
+    renameDurably(source, swarm.dockerd);
+  },
+};
+
+const startDockerd: Step = {
+  name: 'start-dockerd',
+  title: 'Starting dockerd and containers',
+  async run(migration) {
+    await migration.dockerd.start();
+    const engine = migration.engine('dockerd');
+    const hasSwarm = isInSwarm(await infoOf(engine));
+    if (hasSwarm) await untilActive(engine, () => migration.terminal.unlockKey());
+    stopStandIn();
+    // It has the secrets of an earlier time.
+    if (hasSwarm) rmSync(migration.swarm.retired, { recursive: true, force: true });
+    await restartContainers(migration.move);
+    if (hasSwarm) await migration.untilTasksRun('dockerd');
+  },
+};

@@ -1,0 +1,60 @@
+/** Removes what a stopped engine leaves in the kernel, and what would be in the other engine's way. */
+import { join } from 'node:path';
+import { hasCode, Nftables, RouteSocket, Xfrm } from '@skein/netlink';
+import { mountsBelow, unmount } from '../../container/index.ts';
+import { requestId } from '../../network/encryption/associations.ts';
+import { defaultBridgeName, isOurAlias } from '../../network/index.ts';
+import { removalOfDockerRules } from './docker-rules.ts';
+import { runIfInstalled, runProgram } from './programs.ts';
+
+/** @param bridges those of dockerd's networks. */
+export async function removeDockerLeftovers(execRoot: string, bridges: readonly string[]): Promise<void> {
+  // The namespace of an overlay network would keep its VNI.
+  for (const place of await mountsBelow(join(execRoot, 'netns'))) await unmount(place);
+  removeBridges(bridges);
+  for (const program of ['iptables', 'ip6tables']) {
+    const removal = removalOfDockerRules(runIfInstalled(`${program}-save`, []) ?? '', bridges);
+    if (removal !== '') runProgram(`${program}-restore`, ['--noflush', '--wait'], removal);
+  }
+  using nft = Nftables.open();
+  for (const table of nft.tables()) if (table.name === 'docker-bridges') nft.deleteTable(table);
+  removeAssociations();
+}
+
+/** A network may use a bridge of the user's, perhaps the one with the host's own address. That bridge has a port that is no veth. */
+function removeBridges(names: readonly string[]): void {
+  using route = RouteSocket.open();
+  const links = route.links.list();
+  for (const { name, index, kind, alias } of links) {
+    if (kind !== 'bridge' || !names.includes(name) || isOurAlias(alias)) continue;
+    if (links.every((port) => port.master !== index || port.kind === 'veth')) route.links.delete(index);
+  }
+}
+
+/** Both engines mark their IPsec state with the same number. */
+function removeAssociations(): void {
+  let opened: Xfrm;
+  try {
+    opened = Xfrm.open();
+  } catch (error) {
+    if (hasCode(error, 'EPROTONOSUPPORT')) return;
+    throw error;
+  }
+  using xfrm = opened;
+  for (const { spi, ...policy } of xfrm.listPolicies())
+    if (policy.requestId === requestId && spi !== undefined) xfrm.deletePolicy({ ...policy, spi, requestId });
+  for (const state of xfrm.listStates()) if (state.requestId === requestId) xfrm.deleteState(state);
+}
+
+/** docker0 needs its subnet back. A later skeind creates the bridge again. */
+export function removeSkeinBridge(): void {
+  using route = RouteSocket.open();
+  const bridge = route.links.get(defaultBridgeName);
+  if (bridge && isOurAlias(bridge.alias)) route.links.delete(bridge.index);
+}
+
+/** @returns whether iptables-legacy drops forwarded packets. Skein can only open the chain of iptables-nft. */
+export function dropsInLegacyTables(): boolean {
+  if (!runIfInstalled('iptables', ['--version'])?.includes('legacy')) return false;
+  return /^:FORWARD DROP/m.test(runProgram('iptables-save', ['-t', 'filter']));
+}

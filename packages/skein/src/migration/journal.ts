@@ -1,0 +1,103 @@
+/** The record of a migration. It is outside both data roots, so that it is found while no daemon runs. */
+import { rmSync } from 'node:fs';
+import { createServer } from 'node:net';
+import { join } from 'node:path';
+import * as z from 'zod';
+import { SkeinError } from '../common/index.ts';
+import { json, makeDirectoryDurably, readStored, removeDurably, writeDurablySync } from '../state/index.ts';
+import { launchShape } from './host/daemon.ts';
+
+/** The package's scripts look for the journal there, too. */
+export const defaultDirectory = '/var/lib/skein-migration';
+
+const engineShape = z.object({ launch: launchShape, socket: z.string(), dataRoot: z.string(), execRoot: z.string() });
+const shape = z.object({
+  format: z.literal(1),
+  phase: z.enum(['to-skein', 'on-skein', 'to-dockerd', 'finishing']),
+  /** Names of steps. */
+  begun: z.array(z.string()),
+  done: z.array(z.string()),
+  dockerd: engineShape,
+  skeind: engineShape,
+  /** Skein's configuration file, and its text. `before` is absent if there was no file. */
+  settings: z.object({ path: z.string(), before: z.string().optional(), after: z.string() }),
+  /** Absent on a host that is in no swarm. */
+  nodeAddress: z.string().optional(),
+  /** These three are what the engine had when it stopped. */
+  bridges: z.array(z.string()),
+  containers: z.array(z.string()),
+  tasks: z.array(z.string()),
+});
+
+export type EngineRecord = z.infer<typeof engineShape>;
+export type JournalRecord = z.infer<typeof shape>;
+
+const pathIn = (directory: string): string => join(directory, 'journal.json');
+
+export class Journal {
+  readonly directory: string;
+  #record: JournalRecord;
+
+  private constructor(directory: string, record: JournalRecord) {
+    this.directory = directory;
+    this.#record = record;
+  }
+
+  /** @returns undefined if no migration has begun. @throws DamagedState */
+  static open(directory: string): Journal | undefined {
+    const record = readStored(pathIn(directory), json(shape), 'restore it from a backup');
+    return record && new Journal(directory, record);
+  }
+
+  static create(directory: string, record: JournalRecord): Journal {
+    makeDirectoryDurably(directory);
+    const journal = new Journal(directory, record);
+    // A crash may have interrupted the removal of an earlier migration's files.
+    rmSync(journal.objectsDirectory, { recursive: true, force: true });
+    journal.update({});
+    return journal;
+  }
+
+  get record(): Readonly<JournalRecord> {
+    return this.#record;
+  }
+
+  get objectsDirectory(): string {
+    return join(this.directory, 'objects');
+  }
+
+  /** The change is on the disk when this returns. */
+  update(changes: Partial<JournalRecord>): void {
+    const record = { ...this.#record, ...changes };
+    writeDurablySync(pathIn(this.directory), `${JSON.stringify(record, undefined, 2)}\n`);
+    this.#record = record;
+  }
+
+  hasBegun(step: string): boolean {
+    return this.#record.begun.includes(step);
+  }
+
+  isDone(step: string): boolean {
+    return this.#record.done.includes(step);
+  }
+
+  remove(): void {
+    removeDurably(pathIn(this.directory));
+    rmSync(this.objectsDirectory, { recursive: true, force: true });
+  }
+}
+
+/**
+ * Allows one run at a time. The kernel frees an abstract socket when its process dies.
+ * @throws SkeinError FailedPrecondition if another run has the lock.
+ */
+export function lockHost(): Promise<AsyncDisposable> {
+  const server = createServer((connection) => connection.destroy()).unref();
+  return new Promise((resolve, reject) => {
+    server.once('error', (error: NodeJS.ErrnoException) => {
+      const taken = 'another "skein migrate" runs on this host: wait until it has ended';
+      reject(error.code === 'EADDRINUSE' ? new SkeinError('FailedPrecondition', taken) : error);
+    });
+    server.listen('\0skein-migrate', () => resolve(server));
+  });
+}

@@ -1,0 +1,87 @@
+/**
+ * Sends a worker's heartbeats while it has no engine. Otherwise the managers would start its tasks on other nodes after 15 s,
+ * where their volumes are empty. It is a process of its own, so it outlives a command that is killed.
+ */
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { text } from 'node:stream/consumers';
+import { finished } from 'node:stream/promises';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { durationMs } from '@bufbuild/protobuf/wkt';
+import { createClient } from '@connectrpc/connect';
+import { listListeners } from '@skein/netlink';
+import { ownCommand } from '../keeper/files.ts';
+import { Dispatcher } from '../swarm/gen/dispatcher_pb.js';
+import { connectManager, managerRole, type StoredIdentity } from '../swarm/identity/index.ts';
+import { findProcesses, signalProcess } from './host/processes.ts';
+import { waitUntil } from './host/wait.ts';
+import type { SwarmState } from './swarm/index.ts';
+
+/** The hidden command that runs it. */
+const word = 'migrate-stand-in';
+/** After this time, the swarm treats the node like any other that is down. */
+const standInMinutes = 15;
+const gossipPort = 7946;
+const callTimeoutMs = 4_000;
+/** A new engine takes the session, and then needs a moment to open the gossip's port. */
+const retryMs = 2_000;
+
+interface Order {
+  readonly identity: StoredIdentity;
+  readonly managers: readonly string[];
+}
+
+/** Call it once the old engine has been told to stop. The node's key goes through a pipe. */
+export async function startStandIn({ identity, managers }: SwarmState): Promise<void> {
+  stopStandIn();
+  const child = spawn(process.execPath, ownCommand(word), {
+    cwd: '/',
+    detached: true,
+    stdio: ['pipe', 'ignore', 'ignore'],
+  });
+  await once(child, 'spawn');
+  child.unref();
+  const order: Order = { identity, managers: managers.map(({ address }) => address) };
+  await finished(child.stdin.end(JSON.stringify(order)), { readable: false });
+}
+
+export function stopStandIn(): void {
+  const isStandIn = (words: readonly string[]): boolean => words[0] === process.execPath && words.at(-1) === word;
+  for (const pid of findProcesses(isStandIn)) signalProcess(pid, 'SIGKILL');
+}
+
+/** Ends the process when another engine has joined the gossip, or when the time is up. */
+export async function runStandIn(): Promise<never> {
+  const order = JSON.parse(await text(process.stdin)) as Order;
+  const gossips = (): boolean => listListeners(undefined, 'tcp').some(({ port }) => port === gossipPort);
+  let hasStopped = false;
+  const isReplaced = (): boolean => {
+    if (gossips()) return hasStopped;
+    hasStopped = true;
+    return false;
+  };
+  void keepSessions(order);
+  await waitUntil(isReplaced, standInMinutes * 60_000);
+  process.exit(0);
+}
+
+async function keepSessions({ identity, managers }: Order): Promise<never> {
+  for (let attempt = 0; ; attempt++) {
+    // Any failure has the same remedy. If no manager answers, the command reports that when the new engine tries.
+    await Promise.allSettled([keepSession(identity, managers[attempt % managers.length] ?? '')]);
+    await sleep(retryMs);
+  }
+}
+
+/** Without a description, the manager keeps the one that it has. */
+async function keepSession({ rootCa, certificate, key }: StoredIdentity, address: string): Promise<void> {
+  using connection = connectManager(address, { rootCa, serverName: managerRole, client: { certificate, key } });
+  const dispatcher = createClient(Dispatcher, connection.transport);
+  const messages = dispatcher.session({})[Symbol.asyncIterator]();
+  const first = await Promise.race([messages.next(), sleep(callTimeoutMs)]);
+  if (!first || first.done) return;
+  for (;;) {
+    const { period } = await dispatcher.heartbeat({ sessionId: first.value.sessionId }, { timeoutMs: callTimeoutMs });
+    await sleep(period ? durationMs(period) : retryMs);
+  }
+}

@@ -1,0 +1,137 @@
+/** The steps from dockerd to Skein. */
+import { existsSync, rmSync } from 'node:fs';
+import { dirname } from 'node:path';
+import { SkeinError } from '../common/index.ts';
+import { makeDirectoryDurably, renameDurably, writeDurablySync } from '../state/index.ts';
+import { removeHandover, writeHandover } from '../swarm/agent/index.ts';
+import { agentDirectory, readMembership } from '../swarm/node/index.ts';
+import { aliveTaskIds, bridgesOf, containersOf, untilActive } from './api.ts';
+import { removeDockerLeftovers } from './host/leftovers.ts';
+import { processesOf } from './host/processes.ts';
+import { waitUntil } from './host/wait.ts';
+import type { Migration, Step } from './migration.ts';
+import { copyImages, createObjects, moveVolumes, startContainers, stopContainers } from './objects/index.ts';
+import { runtimesIn } from './settings.ts';
+import { startStandIn, stopStandIn } from './stand-in.ts';
+import { writeSkeinSwarm } from './swarm/index.ts';
+
+const containersTimeoutMs = 30_000;
+
+const hasSwarm = ({ journal }: Migration): boolean => journal.record.nodeAddress !== undefined;
+
+async function startBoth({ dockerd, skeind }: Migration): Promise<void> {
+  await dockerd.start();
+  await skeind.start();
+}
+
+async function recordContainers(migration: Migration): Promise<void> {
+  const engine = migration.engine('dockerd');
+  const containers = await containersOf(engine);
+  const bridges = await bridgesOf(engine);
+  migration.journal.update({ bridges, containers: containers.map(({ id }) => id), tasks: aliveTaskIds(containers) });
+}
+
+export const stopDockerd: Step = {
+  name: 'stop-dockerd',
+  title: 'Stopping dockerd and its tasks',
+  async run(migration) {
+    const { journal, dockerd, swarm } = migration;
+    const isRetired = existsSync(swarm.retired);
+    const state = hasSwarm(migration)
+      ? await migration.readDockerSwarm(isRetired ? swarm.retired : swarm.dockerd)
+      : undefined;
+    // A dockerd that an interrupted run has told to stop no longer answers. Then the last record applies.
+    if (dockerd.isRunning && !isRetired)
+      await recordContainers(migration).catch((error: unknown) => {
+        if (!(error instanceof SkeinError && error.code === 'Unavailable')) throw error;
+      });
+    await dockerd.stop('SIGTERM', async () => (state?.role === 'worker' ? startStandIn(state) : undefined));
+    dockerd.configure('mask');
+    if (state && !isRetired) renameDurably(swarm.dockerd, swarm.retired);
+    const left = (): number[] => processesOf(journal.record.containers);
+    if (!(await waitUntil(() => left().length === 0, containersTimeoutMs)))
+      throw new SkeinError('FailedPrecondition', `containers of dockerd still run: end processes ${left().join(', ')}`);
+  },
+};
+
+export const stepsToSkein: readonly Step[] = [
+  {
+    name: 'copy-images',
+    title: 'Copying images, while all containers run',
+    async run(migration) {
+      await startBoth(migration);
+      await copyImages(migration.move);
+    },
+  },
+  {
+    name: 'stop-containers',
+    title: 'Stopping standalone containers',
+    async run(migration) {
+      await startBoth(migration);
+      await stopContainers(migration.move);
+      await recordContainers(migration);
+    },
+  },
+  stopDockerd,
+  {
+    name: 'move-volumes',
+    title: 'Moving volumes',
+    async run({ dockerd, move }) {
+      // Without systemd, a reboot starts it again.
+      await dockerd.stop('SIGTERM');
+      await moveVolumes(move);
+    },
+  },
+  {
+    name: 'create-networks',
+    title: 'Moving settings, local networks and standalone containers',
+    async run(migration) {
+      const { dockerd, bridges, settings } = migration.journal.record;
+      await removeDockerLeftovers(dockerd.execRoot, bridges);
+      makeDirectoryDurably(dirname(settings.path), 0o755);
+      writeDurablySync(settings.path, settings.after);
+      // A container can only be created with a runtime that the daemon knows.
+      if (runtimesIn(settings.after).length > 0) await migration.skeind.stop('SIGTERM');
+      await migration.skeind.start();
+      await createObjects(migration.move);
+    },
+  },
+  {
+    name: 'convert',
+    title: "Converting the node's state",
+    async run(migration) {
+      const { journal, skeind, swarm } = migration;
+      const isNeeded = hasSwarm(migration) && readMembership(swarm.skeind) === undefined;
+      const [state] = await Promise.all([isNeeded && migration.readDockerSwarm(swarm.retired), skeind.stop('SIGTERM')]);
+      if (!state) return;
+      rmSync(swarm.arriving, { recursive: true, force: true });
+      await writeSkeinSwarm(state, swarm.arriving);
+      writeHandover(agentDirectory(swarm.arriving), journal.record.tasks);
+      renameDurably(swarm.arriving, swarm.skeind);
+    },
+  },
+  {
+    name: 'start-skeind',
+    title: 'Starting skeind',
+    async run(migration) {
+      migration.skeind.configure('enable');
+      await startNode(migration);
+    },
+  },
+  {
+    name: 'start-containers',
+    title: 'Starting containers',
+    async run(migration) {
+      await startNode(migration);
+      await startContainers(migration.move);
+      await migration.untilTasksRun('skeind');
+      removeHandover(agentDirectory(migration.swarm.skeind));
+    },
+  },
+];
+
+async function startNode(migration: Migration): Promise<void> {
+  await migration.skeind.start();
+  if (hasSwarm(migration)) await untilActive(migration.engine('skeind'), () => migration.terminal.unlockKey());
+  stopStandIn();
+}
