@@ -350,10 +350,8 @@ test('--config names the directory with the credentials for registries', async (
 });
 
 test('global flags that would have no effect are refused', async () => {
-  for (const flag of ['--context', '--log-level']) {
-    const { code, err } = await skein([flag, 'debug', 'ps']);
-    assert.deepEqual([code, err], [125, `${flag} is not supported, see skein --help\n`]);
-  }
+  const { code, err } = await skein(['--log-level', 'debug', 'ps']);
+  assert.deepEqual([code, err], [125, '--log-level is not supported, see skein --help\n']);
 });
 
 test('--debug shows where an unexpected error comes from', async () => {

@@ -1,8 +1,8 @@
 import type { Readable, Writable } from 'node:stream';
 import { SkeinError } from '../common/errors.ts';
 import { Client } from './client/client.ts';
-import { resolveHost } from './client/host.ts';
-import { type Command, type CommandGroup, type Context, checkArity } from './command/command.ts';
+import { resolveHost, targetFlags, targetVariables } from './client/target.ts';
+import { type Command, type CommandGroup, checkArity } from './command/command.ts';
 import { CommandError, FlagError, SilentExit, usageExitCode } from './command/errors.ts';
 import { type Flags, flagTable, type ParsedLine, parseLine } from './command/flags.ts';
 import { commandHelp, entryLines, flagLines, groupHelp, usageLine } from './command/help.ts';
@@ -31,9 +31,8 @@ export interface ExtraCommand {
 
 const globalFlags = flagTable(`
   --config string         Location of client config files
-  -c, --context string    Not supported: Skein has no contexts, use -H
   -D, --debug             Show a stack trace for unexpected errors
-  -H, --host list         Daemon socket to connect to
+  ${targetFlags}
   -l, --log-level string  Not supported: only the daemon writes a log
   -v, --version           Print version information and quit
 `);
@@ -80,6 +79,7 @@ function report(error: unknown, { err, signal, environment }: Streams): number {
 function environmentOf(flags: Flags, environment: Streams['environment']): Streams['environment'] {
   return {
     ...environment,
+    ...targetVariables(flags),
     ...(flags.changed('config') && { DOCKER_CONFIG: flags.text('config') }),
     ...(flags.on('debug') && { SKEIN_DEBUG: '1' }),
   };
@@ -90,8 +90,8 @@ async function dispatch(
   streams: Streams,
   extras: readonly ExtraCommand[],
 ): Promise<number> {
-  for (const name of ['context', 'log-level'])
-    if (flags.changed(name)) throw new CommandError(`--${name} is not supported, see ${program} --help`, usageExitCode);
+  if (flags.changed('log-level'))
+    throw new CommandError(`--log-level is not supported, see ${program} --help`, usageExitCode);
   let words = args;
   if (flags.on('version')) {
     streams.out.write(`Skein version ${clientVersion}\n`);
@@ -105,6 +105,8 @@ async function dispatch(
     return 0;
   }
   const extra = extras.find((candidate) => candidate.name === name);
+  if (extra && flags.changed('context'))
+    throw new CommandError(`${program} ${name} acts on this machine, and takes no --context`, usageExitCode);
   if (extra) return await extra.run(help || asked ? ['--help'] : rest);
   const found = await findTarget(name, help || asked ? [...rest, '--help'] : rest);
   if (typeof found === 'string') {
@@ -173,12 +175,18 @@ async function runCommand({ path, command, group, argv }: Target, globals: Flags
       { cause: error },
     );
   }
-  await command.run(contextOf(globals, streams), flags, args);
+  using client = clientOf(globals, streams);
+  await command.run({ ...streams, client }, flags, args);
 }
 
-function contextOf(globals: Flags, streams: Streams): Context {
-  const client = new Client(resolveHost(globals.text('host'), streams.environment), streams.signal);
-  return { ...streams, client };
+function clientOf(globals: Flags, { environment, signal, err }: Streams): Client {
+  const resolve = () => {
+    const host = resolveHost(globals, environment);
+    // Scripts may read standard error.
+    if (host.note && 'isTTY' in err && err.isTTY === true) err.write(`WARNING: ${host.note}\n`);
+    return host;
+  };
+  return new Client(resolve, signal, environment);
 }
 
 /** @returns the names of a command as help lists them: `skein container ls, skein ps, …`. */

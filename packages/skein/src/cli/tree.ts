@@ -3,6 +3,7 @@ import type { Command, CommandGroup } from './command/command.ts';
 /** The command groups. Each is loaded when one of its commands is called, so that `skein --version` starts fast. */
 export const groups: readonly (CommandGroup & { readonly section: 'management' | 'swarm' })[] = [
   { section: 'management', name: 'container', summary: 'Manage containers', load: () => container() },
+  { section: 'management', name: 'context', summary: 'Manage contexts', load: () => context() },
   { section: 'management', name: 'image', summary: 'Manage images', load: () => image() },
   { section: 'management', name: 'network', summary: 'Manage networks', load: () => network() },
   { section: 'management', name: 'system', summary: 'Manage Skein', load: () => system() },
@@ -16,16 +17,21 @@ export const groups: readonly (CommandGroup & { readonly section: 'management' |
 ];
 
 const container = async () => (await import('./commands/container/index.ts')).containerCommands;
+const context = async () => (await import('./commands/context.ts')).contextCommands;
 const image = async () => (await import('./commands/image.ts')).imageCommands;
 const network = async () => (await import('./commands/network.ts')).networkCommands;
 const system = async () => {
-  const [{ systemCommands }, { dashboard }, { flows }, { trace }] = await Promise.all([
-    import('./commands/system.ts'),
-    import('./commands/dashboard/index.ts'),
-    import('./commands/flows.ts'),
-    import('./commands/trace.ts'),
-  ]);
-  return [...systemCommands, dashboard, flows, trace];
+  const [{ systemCommands }, { dashboard }, { dialStdio }, { login, logout }, { flows }, { trace }] = await Promise.all(
+    [
+      import('./commands/system.ts'),
+      import('./commands/dashboard/index.ts'),
+      import('./commands/dial-stdio.ts'),
+      import('./commands/login.ts'),
+      import('./commands/flows.ts'),
+      import('./commands/trace.ts'),
+    ],
+  );
+  return [...systemCommands, dashboard, dialStdio, flows, login, logout, trace];
 };
 const node = async () => (await import('./commands/node.ts')).nodeCommands;
 const service = async () => (await import('./commands/service/index.ts')).serviceCommands;
@@ -69,6 +75,8 @@ import    image import       Import the contents from a tarball to create a file
 inspect   system inspect     Return low-level information on Skein objects
 kill      container kill     Kill one or more running containers
 load      image load         Load an image from a tar archive or STDIN
+login     system login       Authenticate to a registry
+logout    system logout      Log out from a registry
 logs      container logs     Fetch the logs of a container
 pause     container pause    Pause all processes within one or more containers
 port      container port     List port mappings or a specific mapping for the container
@@ -116,6 +124,8 @@ export const shortcutOnly = new Set([
   'system dashboard',
   'system doctor',
   'system flows',
+  'system login',
+  'system logout',
   'system trace',
 ]);
 

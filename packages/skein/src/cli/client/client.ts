@@ -1,10 +1,12 @@
-import type { ClientRequest, IncomingHttpHeaders, IncomingMessage, RequestOptions } from 'node:http';
+import type { Agent, ClientRequest, IncomingHttpHeaders, IncomingMessage } from 'node:http';
 import type { Duplex, Readable } from 'node:stream';
 import { text as readText } from 'node:stream/consumers';
 import { CommandError } from '../command/errors.ts';
 import { clientApiVersion } from '../version.ts';
 import type { Host } from './host.ts';
 import { type Json, parseJson } from './json.ts';
+import type { Environment } from './settings.ts';
+import { agentFor, dialer } from './transport.ts';
 
 /** An import would also load Node's client for fetch(), and every command would take 60 ms longer. */
 const { request } = process.getBuiltinModule('node:http');
@@ -59,18 +61,42 @@ export interface Hijacked {
   readonly contentType: string;
 }
 
-/** A client for the Docker Engine API over a unix socket or TCP. */
-export class Client {
-  readonly host: Host;
+/** A client for the Docker Engine API over a unix socket, TCP, TLS or ssh. */
+export class Client implements Disposable {
+  readonly #host: Host | (() => Host);
+  readonly #environment: Environment;
+  #resolved: Host | undefined;
+  #agent: Promise<Agent> | undefined;
+  #opened: Agent | undefined;
   readonly #signal: AbortSignal | undefined;
   #version: Promise<string> | undefined;
   /** The headers of the first reply to `/_ping`. */
   #ping: IncomingHttpHeaders = {};
 
-  /** @param signal aborts all requests. */
-  constructor(host: Host, signal?: AbortSignal) {
-    this.host = host;
+  /**
+   * @param host a function is called on first use, so that commands without requests work despite a broken context.
+   * @param signal aborts all requests.
+   * @param environment for ssh.
+   */
+  constructor(host: Host | (() => Host), signal?: AbortSignal, environment: Environment = process.env) {
+    this.#host = host;
     this.#signal = signal;
+    this.#environment = environment;
+  }
+
+  get host(): Host {
+    this.#resolved ??= typeof this.#host === 'function' ? this.#host() : this.#host;
+    return this.#resolved;
+  }
+
+  /** @returns a connection of its own to the daemon, which the caller closes. */
+  async dial(): Promise<Duplex> {
+    return (await dialer(this.host, this.#environment))();
+  }
+
+  /** Ends the ssh processes that wait for further requests. */
+  [Symbol.dispose](): void {
+    if (this.#resolved?.kind === 'ssh') this.#opened?.destroy();
   }
 
   /** @returns the newest API version that both sides support, negotiated with `GET /_ping` on the first call. */
@@ -87,7 +113,8 @@ export class Client {
 
   async #negotiate(): Promise<string> {
     const reply = await this.#send('GET', '/_ping', {});
-    reply.body.resume();
+    // The connection is free for the next request once its body has been read.
+    await readText(reply.body);
     this.#ping = reply.headers;
     const offered = String(reply.headers['api-version'] ?? fallbackApiVersion);
     return olderVersion(offered, newestApiVersion);
@@ -113,12 +140,12 @@ export class Client {
 
   /** Sends a request with `Upgrade: tcp` and takes over the connection. */
   async hijack(path: string, options: CallOptions = {}): Promise<Hijacked> {
-    const outgoing = this.#request('POST', `/v${await this.version()}${path}`, {
+    const outgoing = await this.#request('POST', `/v${await this.version()}${path}`, {
       ...options,
       headers: { ...options.headers, Connection: 'Upgrade', Upgrade: 'tcp' },
     });
     return await new Promise<Hijacked>((resolve, reject) => {
-      outgoing.once('error', (error) => reject(this.#explain(error)));
+      outgoing.once('error', (error) => reject(this.explain(error)));
       outgoing.once('upgrade', (incoming: IncomingMessage, socket: Duplex, head: Buffer) => {
         if (head.length > 0) socket.unshift(head);
         resolve({ socket, contentType: String(incoming.headers['content-type'] ?? '') });
@@ -131,25 +158,24 @@ export class Client {
     });
   }
 
-  #request(method: string, path: string, options: CallOptions): ClientRequest {
-    const target: RequestOptions =
-      this.host.kind === 'unix'
-        ? { socketPath: this.host.socketPath, headers: { Host: 'skein' } }
-        : { host: this.host.address, port: this.host.port };
+  async #request(method: string, path: string, options: CallOptions): Promise<ClientRequest> {
+    const { host } = this;
+    this.#agent ??= agentFor(host, this.#environment);
+    this.#opened = await this.#agent;
     const signal = options.signal === undefined ? this.#signal : options.signal;
     const type = options.stream ? 'application/x-tar' : options.body === undefined ? undefined : 'application/json';
     return request({
-      ...target,
+      ...(host.kind === 'tcp' ? { host: host.address, port: host.port } : { host: 'skein' }),
       method,
       path: path + queryText(options.query ?? {}),
-      agent: false,
-      headers: { ...target.headers, ...(type && { 'Content-Type': type }), ...options.headers },
+      agent: this.#opened,
+      headers: { ...(type && { 'Content-Type': type }), ...options.headers },
       ...(signal && { signal }),
     });
   }
 
   async #send(method: string, path: string, options: CallOptions): Promise<Reply> {
-    const outgoing = this.#request(method, path, options);
+    const outgoing = await this.#request(method, path, options);
     return await new Promise<Reply>((resolve, reject) => {
       const timer = setTimeout(() => outgoing.destroy(new Error('connection timed out')), connectTimeoutMs);
       outgoing.once('socket', (socket) => {
@@ -158,7 +184,7 @@ export class Client {
       });
       outgoing.once('error', (error) => {
         clearTimeout(timer);
-        reject(this.#explain(error));
+        reject(this.explain(error));
       });
       outgoing.once('response', (body) => resolve({ status: body.statusCode ?? 0, headers: body.headers, body }));
       if (options.stream) options.stream.once('error', (error) => outgoing.destroy(error)).pipe(outgoing);
@@ -167,7 +193,7 @@ export class Client {
   }
 
   /** @returns an error that tells the user why the connection failed and what to do. */
-  #explain(error: Error & { code?: string }): Error {
+  explain(error: Error & { code?: string }): Error {
     if (error.name === 'AbortError') return error;
     if (error.code === 'EACCES' && this.host.kind === 'unix') {
       return new CommandError(
@@ -177,8 +203,9 @@ export class Client {
       );
     }
     if (error.code && ['ENOENT', 'ECONNREFUSED', 'ETIMEDOUT', 'EHOSTUNREACH', 'ENOTFOUND'].includes(error.code)) {
+      const note = this.host.note ? `\n${this.host.note}` : '';
       return new CommandError(
-        `Cannot connect to the Skein daemon at ${this.host.text}. Is the daemon running? Start it with: skein daemon`,
+        `Cannot connect to the Skein daemon at ${this.host.text}. Is the daemon running? Start it with: skein daemon${note}`,
         1,
         { cause: error },
       );

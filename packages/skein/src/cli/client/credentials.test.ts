@@ -11,7 +11,7 @@ function withConfig(config: unknown, image: string): unknown {
   try {
     const text = typeof config === 'string' ? config : JSON.stringify(config);
     if (config !== undefined) writeFileSync(join(directory, 'config.json'), text);
-    const header = registryCredentials(image, { DOCKER_CONFIG: directory });
+    const header = registryCredentials(image, { DOCKER_CONFIG: directory, PATH: directory });
     return header === undefined ? undefined : JSON.parse(Buffer.from(header, 'base64url').toString());
   } finally {
     rmSync(directory, { recursive: true });
@@ -60,12 +60,12 @@ test('an identity token replaces the password', () => {
   });
 });
 
-test('credentials in a helper are rejected, naming the helper, but only for its registries', () => {
+test('a missing helper is named, but only for its registries', () => {
   const helped = { credHelpers: { 'a.example': 'pass' } };
-  assert.throws(() => withConfig(helped, 'a.example/x'), /stored by the helper docker-credential-pass/);
+  assert.throws(() => withConfig(helped, 'a.example/x'), /docker-credential-pass is not in PATH/);
   assert.equal(withConfig(helped, 'ubuntu'), undefined);
   const stored = { credsStore: 'desktop', auths: { 'a.example': {} } };
-  assert.throws(() => withConfig(stored, 'a.example/x'), /stored by the helper docker-credential-desktop/);
+  assert.throws(() => withConfig(stored, 'a.example/x'), /docker-credential-desktop is not in PATH/);
   assert.equal(withConfig(stored, 'ubuntu'), undefined, 'nobody logged in there');
 });
 

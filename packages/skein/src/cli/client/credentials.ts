@@ -1,8 +1,7 @@
-import { readFileSync } from 'node:fs';
-import { homedir } from 'node:os';
-import { join } from 'node:path';
 import { CommandError } from '../command/errors.ts';
-import { asObject, asText, at, type JsonObject, parseJson } from './json.ts';
+import { CredentialHelper, type Login } from './credential-helper.ts';
+import { asObject, asText, at, type JsonObject } from './json.ts';
+import { type Environment, readSettings, settingsPath, writeSettings } from './settings.ts';
 
 /** Docker Hub's host in image names, and the key of its credentials in Docker's configuration file. */
 const hub = 'docker.io';
@@ -11,45 +10,83 @@ const hubServer = 'https://index.docker.io/v1/';
 /** An entry without any of these only marks that a helper has the credentials. */
 const secrets = ['auth', 'password', 'identitytoken', 'registrytoken'];
 
-type Environment = Readonly<Record<string, string | undefined>>;
-
 /**
- * Reads the credentials for an image's registry from Docker's configuration file, which `docker login` writes.
- * @returns the value of the header `X-Registry-Auth` (base64url JSON), or undefined if there are none.
- * @throws CommandError if the file is invalid, or if a credential helper stores them.
+ * @returns the value of the header `X-Registry-Auth` (base64url JSON) for an image's registry, or undefined if the user
+ * has no credentials for it. @throws CommandError if the file is invalid, or if a credential helper fails.
  */
 export function registryCredentials(image: string, environment: Environment): string | undefined {
-  const path = join(environment.DOCKER_CONFIG || join(environment.HOME || homedir(), '.docker'), 'config.json');
-  const config = readConfiguration(path);
-  const registry = registryOf(image);
-  const server = registry === hub ? hubServer : registry;
-  const entry = Object.entries(asObject(config.auths)).find(([name]) => hostOf(name) === hostOf(server));
-  const found = asObject(entry?.[1]);
-  const helper = asText(at(config.credHelpers, server)) || asText(at(config.credHelpers, registry));
-  const isKept = entry !== undefined && secrets.every((name) => asText(found[name]) === '');
-  const keeper = helper || (isKept ? asText(config.credsStore) : '');
-  if (keeper)
-    throw new CommandError(
-      `the credentials for ${registry} are stored by the helper docker-credential-${keeper}, which Skein does not support: remove credsStore and credHelpers from ${path} and run docker login again`,
-    );
-  if (!entry || isKept) return undefined;
-  const json = JSON.stringify({ ...login(found, registry, path), serveraddress: server });
+  const serveraddress = serverOf(registryOf(image));
+  const found = new CredentialStore(environment).get(serveraddress);
+  if (!found) return undefined;
   // Node's base64url has no padding, which dockerd requires.
-  return Buffer.from(json).toString('base64').replaceAll('+', '-').replaceAll('/', '_');
+  const base64 = Buffer.from(JSON.stringify({ ...found, serveraddress })).toString('base64');
+  return base64.replaceAll('+', '-').replaceAll('/', '_');
 }
 
-function readConfiguration(path: string): JsonObject {
-  let text: string;
-  try {
-    text = readFileSync(path, 'utf8');
-  } catch (error) {
-    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return {};
-    throw new CommandError(`cannot read ${path}: ${(error as Error).message}`, 1, { cause: error });
+/** @param address a registry's host or URL; empty for Docker Hub. @returns the key of its credentials. */
+export function serverOf(address: string): string {
+  const host = hostOf(address);
+  return address === '' || [hub, 'index.docker.io', 'registry-1.docker.io'].includes(host) ? hubServer : host;
+}
+
+/** The credentials in Docker's configuration file, and in the helpers that it names. All methods throw CommandError. */
+export class CredentialStore {
+  readonly #environment: Environment;
+  readonly #path: string;
+
+  constructor(environment: Environment) {
+    this.#environment = environment;
+    this.#path = settingsPath(environment, 'config.json');
   }
-  try {
-    return asObject(parseJson(text));
-  } catch (error) {
-    throw new CommandError(`${path} is not valid JSON: ${(error as Error).message}`, 1, { cause: error });
+
+  /** @returns the members of an AuthConfig. */
+  get(server: string): JsonObject | undefined {
+    const { entry, own, general } = this.#read(server);
+    if (own) return own.get(server);
+    if (entry && secrets.some((name) => asText(entry[name]) !== '')) return login(entry, server, this.#path);
+    if (entry) return general?.get(server);
+    try {
+      return general?.get(server);
+    } catch (error) {
+      // Nobody has logged in here, and a public image must not need a helper that works.
+      if (error instanceof CommandError) return undefined;
+      throw error;
+    }
+  }
+
+  /** @returns the path of the file if it now holds the secret, because there is no helper. */
+  save(server: string, credentials: Login): string | undefined {
+    const { config, others, own, general } = this.#read(server);
+    const helper = own ?? general;
+    helper?.store(server, credentials);
+    const { username, password, identitytoken } = credentials;
+    const auth = Buffer.from(`${username}:${password}`).toString('base64');
+    const entry = helper ? {} : { auth, ...(identitytoken && { identitytoken }) };
+    writeSettings(this.#path, { ...config, auths: { ...others, [server]: entry } });
+    return helper ? undefined : this.#path;
+  }
+
+  /** @returns whether there were credentials. */
+  erase(server: string): boolean {
+    const { config, entry, others, own, general } = this.#read(server);
+    const wasHelped = (own ?? general)?.erase(server) ?? false;
+    if (entry) writeSettings(this.#path, { ...config, auths: others });
+    return wasHelped || entry !== undefined;
+  }
+
+  #read(server: string) {
+    const config = readSettings(this.#path);
+    const entries = Object.entries(asObject(config.auths));
+    const found = entries.find(([name]) => hostOf(name) === hostOf(server));
+    const helper = (name: string) => (name ? new CredentialHelper(name, this.#environment) : undefined);
+    const named = (key: string) => asText(at(config.credHelpers, key));
+    return {
+      config,
+      entry: found && asObject(found[1]),
+      others: Object.fromEntries(entries.filter(([name]) => hostOf(name) !== hostOf(server))),
+      own: helper(named(server) || (server === hubServer ? named(hub) : '')),
+      general: helper(asText(config.credsStore)),
+    };
   }
 }
 

@@ -3,21 +3,57 @@ import { CommandError } from '../command/errors.ts';
 /** The daemon's default socket. */
 export const defaultHost = 'unix:///run/skein.sock';
 const defaultTcpPort = 2375;
+const defaultTlsPort = 2376;
 
-/** The daemon's address: a unix socket or a TCP port. */
-export type Host =
-  | { readonly kind: 'unix'; readonly socketPath: string; readonly text: string }
-  | { readonly kind: 'tcp'; readonly address: string; readonly port: number; readonly text: string };
+/** Paths of PEM files. Without `ca`, the system's authorities apply. */
+export interface Tls {
+  readonly verify: boolean;
+  readonly ca?: string | undefined;
+  readonly cert?: string | undefined;
+  readonly key?: string | undefined;
+}
 
-/**
- * @returns the daemon's address: the `-H` flag, else SKEIN_HOST, else DOCKER_HOST, else the default socket.
- * @throws CommandError for an invalid address.
- */
-export function resolveHost(flag: string, environment: Readonly<Record<string, string | undefined>>): Host {
-  const text = flag || environment.SKEIN_HOST || environment.DOCKER_HOST || defaultHost;
+export interface SshHost {
+  readonly kind: 'ssh';
+  readonly address: string;
+  readonly user: string;
+  readonly port: string;
+  /** On the other machine. Empty for its default. */
+  readonly socketPath: string;
+}
+
+/** The daemon's address: a unix socket, a TCP port, or a machine that ssh reaches. */
+export type Host = (
+  | { readonly kind: 'unix'; readonly socketPath: string }
+  | { readonly kind: 'tcp'; readonly address: string; readonly port: number; readonly tls?: Tls | undefined }
+  | SshHost
+) & {
+  readonly text: string;
+  /** For the user, who may have expected another address. */
+  readonly note?: string | undefined;
+};
+
+const unbracketed = (address: string): string => address.replace(/^\[|\]$/g, '');
+
+/** @param tls applies to TCP only. @throws CommandError for an invalid address. */
+export function parseHost(text: string, tls?: Tls): Host {
   if (text.startsWith('unix://')) return { kind: 'unix', socketPath: text.slice('unix://'.length), text };
+  if (text.startsWith('ssh://')) return { ...parseSsh(text), text };
   const match = /^tcp:\/\/(\[[^\]]+\]|[^:/]*)(?::(\d+))?\/?$/.exec(text);
-  if (!match) throw new CommandError(`invalid daemon address ${text}: use unix:///path/to.sock or tcp://host:port`);
-  const address = (match[1] ?? '').replace(/^\[|\]$/g, '') || '127.0.0.1';
-  return { kind: 'tcp', address, port: Number(match[2] ?? defaultTcpPort), text };
+  if (!match)
+    throw new CommandError(
+      `invalid daemon address ${text}: use unix:///path/to.sock, tcp://host:port or ssh://user@host`,
+    );
+  const address = unbracketed(match[1] ?? '') || '127.0.0.1';
+  return { kind: 'tcp', address, port: Number(match[2] ?? (tls ? defaultTlsPort : defaultTcpPort)), text, tls };
+}
+
+function parseSsh(text: string): SshHost {
+  if (/^ssh:\/\/[^/@]*:[^/]*@/.test(text))
+    throw new CommandError('an ssh address cannot have a password: use a key, or let ssh ask for the password');
+  // ssh may hand the names to a shell (ProxyCommand), and must not read them as options.
+  const match = /^ssh:\/\/(?:(\w[\w.@-]*)@)?(\[[\w:.%]+\]|\w[\w.-]*)(?::(\d{1,5}))?(\/[^?#]*)?$/.exec(text);
+  if (!match) throw new CommandError(`invalid daemon address ${text}: use ssh://[user@]host[:port][/path/to.sock]`);
+  const [, user = '', address = '', port = '', path = ''] = match;
+  return { kind: 'ssh', address: unbracketed(address), user, port, socketPath: path === '/' ? '' : path };
 }

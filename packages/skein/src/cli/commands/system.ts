@@ -3,6 +3,7 @@ import { jsonText, printable } from '../../common/index.ts';
 import type { Value } from '../../template/index.ts';
 import { EngineError } from '../client/client.ts';
 import { asNumber, asObject, asText, asTexts, at, type Json, type JsonObject, parseJson } from '../client/json.ts';
+import { currentContext } from '../client/target.ts';
 import { type Context, command } from '../command/command.ts';
 import { CommandError } from '../command/errors.ts';
 import { inspectAll, printTemplate, readTemplate, timestampOf } from '../output/index.ts';
@@ -25,7 +26,7 @@ async function clientFacts(context: Context, connected: boolean): Promise<JsonOb
     NodeVersion: process.version.slice(1),
     Os: process.platform,
     Arch: process.arch === 'x64' ? 'amd64' : process.arch,
-    Context: 'default',
+    Context: currentContext(context.environment),
   };
 }
 
@@ -111,13 +112,15 @@ const info = command('info [OPTIONS]', 'Display system-wide information', inspec
   const template =
     format && format !== 'json' ? readTemplate(format, 'template parsing error', badTemplateExitCode) : undefined;
   const { value, failure } = await orFailure(() => context.client.json('GET', '/info'));
-  const client = { Version: clientVersion, Context: 'default', Debug: false };
+  const client = { Version: clientVersion, Context: currentContext(context.environment), Debug: false };
   if (format === 'json') context.out.write(`${jsonText({ ...asObject(value), ClientInfo: client }, true)}\n`);
   else if (template) {
     if (failure) throw failure;
     printTemplate(context.out, template, { ...asObject(value), ClientInfo: client } as Value);
   } else {
-    context.out.write(`Client:\n Version:    ${clientVersion}\n Context:    default\n Debug Mode: false\n\nServer:\n`);
+    context.out.write(
+      `Client:\n Version:    ${clientVersion}\n Context:    ${client.Context}\n Debug Mode: false\n\nServer:\n`,
+    );
     if (!failure) context.out.write(`${infoText(printableData(asObject(value)))}\n`);
     for (const warning of (at(value, 'Warnings') ?? []) as string[]) context.err.write(`${warning}\n`);
   }

@@ -1,0 +1,82 @@
+/** Docker's contexts: named addresses with their TLS files, stored as `docker context` stores them. */
+import { existsSync, readdirSync, rmSync } from 'node:fs';
+import { join } from 'node:path';
+import { CommandError } from '../command/errors.ts';
+import { type Host, parseHost } from './host.ts';
+import { asText, at, type JsonObject } from './json.ts';
+import { type Environment, readSettings, settingsPath, writeSettings, writeUserFile } from './settings.ts';
+
+/** Stands for the address that applies without a context. It is not stored. */
+export const defaultContext = 'default';
+export const tlsParts = ['ca', 'cert', 'key'] as const;
+export type TlsPart = (typeof tlsParts)[number];
+export type TlsFiles = Partial<Record<TlsPart, string>>;
+
+/** @returns the paths of those of ca.pem, cert.pem and key.pem that exist. */
+export function tlsFilesIn(directory: string): TlsFiles {
+  const files = tlsParts.map((part) => [part, join(directory, `${part}.pem`)] as const);
+  return Object.fromEntries(files.filter(([, path]) => existsSync(path)));
+}
+
+export class ContextStore {
+  readonly #directory: string;
+
+  constructor(environment: Environment) {
+    this.#directory = settingsPath(environment, 'contexts');
+  }
+
+  paths(name: string): { MetadataPath: string; TLSPath: string } {
+    // An import would slow down the commands that use no context.
+    const id = process.getBuiltinModule('node:crypto').hash('sha256', name);
+    return { MetadataPath: join(this.#directory, 'meta', id), TLSPath: join(this.#directory, 'tls', id) };
+  }
+
+  #metadataFile(name: string): string {
+    return join(this.paths(name).MetadataPath, 'meta.json');
+  }
+
+  #tlsDirectory(name: string): string {
+    return join(this.paths(name).TLSPath, 'docker');
+  }
+
+  has(name: string): boolean {
+    return existsSync(this.#metadataFile(name));
+  }
+
+  /** @throws CommandError */
+  metadata(name: string): JsonObject {
+    if (!this.has(name)) throw new CommandError(`context "${name}" does not exist: see skein context ls`);
+    return readSettings(this.#metadataFile(name));
+  }
+
+  /** @returns the metadata of all contexts. @throws CommandError */
+  list(): JsonObject[] {
+    const directory = join(this.#directory, 'meta');
+    const files = (existsSync(directory) ? readdirSync(directory) : []).map((id) => join(directory, id, 'meta.json'));
+    return files.filter((file) => existsSync(file)).map(readSettings);
+  }
+
+  tlsFiles(name: string): TlsFiles {
+    return tlsFilesIn(this.#tlsDirectory(name));
+  }
+
+  /** @throws CommandError */
+  host(name: string): Host {
+    const endpoint = at(this.metadata(name), 'Endpoints', 'docker');
+    const files = this.tlsFiles(name);
+    const verify = at(endpoint, 'SkipTLSVerify') !== true;
+    const tls = !verify || Object.keys(files).length > 0 ? { verify, ...files } : undefined;
+    return parseHost(asText(at(endpoint, 'Host')), tls);
+  }
+
+  /** The metadata comes last, so that a context never lacks its TLS files. */
+  create(name: string, metadata: JsonObject, material: ReadonlyMap<TlsPart, Buffer>): void {
+    this.remove(name);
+    for (const [part, pem] of material) writeUserFile(join(this.#tlsDirectory(name), `${part}.pem`), pem);
+    writeSettings(this.#metadataFile(name), { Name: name, ...metadata });
+  }
+
+  remove(name: string): void {
+    for (const path of Object.values(this.paths(name))) rmSync(path, { recursive: true, force: true });
+  }
+}

@@ -1,0 +1,68 @@
+/** Reaches a daemon through the system's ssh, which runs `skein system dial-stdio` on the other machine. */
+import { type ChildProcessWithoutNullStreams, spawn } from 'node:child_process';
+import { Duplex } from 'node:stream';
+import type { SshHost } from './host.ts';
+import type { Environment } from './settings.ts';
+
+const connectTimeoutSeconds = 30;
+/** ssh gives up after three probes without an answer. */
+const probeSeconds = 15;
+const maxErrorCharacters = 4_096;
+/** A shell's status for a command that it cannot find. */
+const notFound = 127;
+
+const quoted = (word: string): string => `'${word.replaceAll("'", `'\\''`)}'`;
+
+function sshArguments({ address, user, port, socketPath }: SshHost): string[] {
+  const socket = socketPath ? ` --host ${quoted(`unix://${socketPath}`)}` : '';
+  return [
+    ...['-T', '-o', `ConnectTimeout=${connectTimeoutSeconds}`, '-o', `ServerAliveInterval=${probeSeconds}`],
+    ...(user ? ['-l', user] : []),
+    ...(port ? ['-p', port] : []),
+    ...['--', address, `skein${socket} system dial-stdio`],
+  ];
+}
+
+/** One connection to the daemon, and the ssh process that carries it. */
+export class SshConnection extends Duplex {
+  readonly #ssh: ChildProcessWithoutNullStreams;
+
+  constructor(host: SshHost, environment: Environment) {
+    super({ allowHalfOpen: false });
+    // Ctrl-C reaches the whole process group, but the command still needs the connection to pass it on to a container.
+    const words = ['-c', 'trap "" INT; exec ssh "$@"', 'ssh', ...sshArguments(host)];
+    this.#ssh = spawn('/bin/sh', words, { env: environment });
+    let said = '';
+    this.#ssh.stderr.setEncoding('utf8').on('data', (text: string) => {
+      said = (said + text).slice(-maxErrorCharacters);
+    });
+    this.#ssh.stdout.on('data', (chunk: Buffer) => this.push(chunk) || this.#ssh.stdout.pause());
+    // A write fails when ssh has ended, and its status tells why.
+    this.#ssh.stdin.on('error', () => {});
+    this.#ssh.once('error', (error) => this.destroy(error));
+    this.#ssh.once('close', (status, signal) => {
+      if (status === 0) return void this.push(null);
+      const remedy = status === notFound ? ' (this machine needs ssh, and the other one needs skein in its PATH)' : '';
+      this.destroy(new Error(`ssh ended with ${signal ?? `status ${status}`}: ${said.trim()}${remedy}`));
+    });
+  }
+
+  override _read(): void {
+    this.#ssh.stdout.resume();
+  }
+
+  override _write(chunk: Buffer, _encoding: string, done: () => void): void {
+    this.#ssh.stdin.write(chunk, () => done());
+  }
+
+  override _final(done: () => void): void {
+    this.#ssh.stdin.end();
+    done();
+  }
+
+  override _destroy(error: Error | null, done: (error: Error | null) => void): void {
+    this.#ssh.kill();
+    for (const stream of this.#ssh.stdio) stream?.destroy();
+    done(error);
+  }
+}
