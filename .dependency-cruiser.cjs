@@ -62,7 +62,7 @@ const folders = {
     'balancer',
     'sandbox',
   ],
-  traffic: ['common', 'policy', 'network', 'discovery', 'diagnosis'],
+  traffic: ['common', 'state', 'policy', 'network', 'discovery', 'diagnosis'],
   'image-sharing': ['common', 'container', 'diagnosis', 'swarm/gen', 'swarm/identity', 'swarm/manager', 'swarm/node'],
   'task-exec': [
     'common',

@@ -4,7 +4,18 @@ import { liveEvents } from './api/client.ts';
 import type { ServerEvent } from './api/events.ts';
 import type { ClusterState, FindingsUpdate, FlowsUpdate } from './api/types.ts';
 import { updateFlows } from './model/flows.ts';
-import { checkedAt, cluster, connection, findings, flowSeconds, flows, missing, now, verdict } from './state.ts';
+import {
+  checkedAt,
+  cluster,
+  connection,
+  denials,
+  findings,
+  flowSeconds,
+  flows,
+  missing,
+  now,
+  verdict,
+} from './state.ts';
 
 /** The daemon sends something every 2 s. */
 const silenceMs = 10_000;
@@ -60,6 +71,7 @@ function take({ name, data }: ServerEvent): void {
       const update = JSON.parse(data) as FlowsUpdate;
       flows.value = updateFlows(flows.value, update);
       flowSeconds.value = update.seconds;
+      denials.value = update.denials ?? [];
       missing.value = update.missing;
     }
   });

@@ -1,6 +1,6 @@
 /** What the page knows and shows. Views read these signals; keys and clicks write them. */
 import { computed, effect, signal } from '@preact/signals';
-import type { ClusterState, Finding, Flow, Verdict } from './api/types.ts';
+import type { ClusterState, Denial, Finding, Flow, Verdict } from './api/types.ts';
 import { keyOf } from './model/flows.ts';
 import { isFormer, type Problem, problemsOf } from './model/problems.ts';
 import { type TraceTarget, traceOf } from './model/trace.ts';
@@ -19,6 +19,7 @@ export const flows = signal<readonly Flow[]>([]);
 export const flowSeconds = signal<number | undefined>(undefined);
 /** Nodes whose counters are missing. */
 export const missing = signal<readonly { readonly node: string; readonly reason: string }[]>([]);
+export const denials = signal<readonly Denial[]>([]);
 export const findings = signal<readonly Finding[]>([]);
 export const verdict = signal<Verdict>('unknown');
 export const checkedAt = signal('');

@@ -1,4 +1,11 @@
 /** The API that the page knows. These files contain types only. */
 export type { DoctorReport, Finding, FindingsUpdate, Verdict } from '../../../skein/src/diagnosis/doctor/types.ts';
 export type { Cause, Hop, TracedTask, TraceReport, TraceRequest } from '../../../skein/src/diagnosis/trace/types.ts';
-export type { ClusterState, Flow, FlowState, FlowsReport, FlowsUpdate } from '../../../skein/src/traffic/types.ts';
+export type {
+  ClusterState,
+  Denial,
+  Flow,
+  FlowState,
+  FlowsReport,
+  FlowsUpdate,
+} from '../../../skein/src/traffic/types.ts';

@@ -14,6 +14,7 @@ import {
   subject,
   verdict,
 } from '../state.ts';
+import { Denials } from './denials.tsx';
 import { Flows, Problems } from './lists.tsx';
 import { SubjectPanel } from './subject.tsx';
 
@@ -32,6 +33,7 @@ function Overview() {
     <>
       <Headline />
       <Problems />
+      <Denials concerns={({ client, server }) => matches(`${client} ${server}`)} />
       <Flows title="Busiest connections" flows={others} />
     </>
   );

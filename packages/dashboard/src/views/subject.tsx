@@ -5,6 +5,7 @@ import { unfold, unfolded } from '../map-state.ts';
 import { serverText } from '../model/flows.ts';
 import { plural } from '../model/format.ts';
 import { cluster, flows, hosts, type Subject, subject } from '../state.ts';
+import { Denials } from './denials.tsx';
 import { Flows, Problems, Section } from './lists.tsx';
 
 type Task = ClusterState['tasks'][number];
@@ -82,6 +83,7 @@ function Service({ name, state }: Props) {
         </dl>
       )}
       <Problems />
+      <Denials concerns={({ client, server }) => client === name || server === name} />
       <Flows title="Connects to" flows={flows.value.filter(({ client }) => client === name)} nameOf={serverText} />
       <Flows
         title="Serves"
@@ -133,6 +135,7 @@ function Network({ name, state }: Props) {
         <dd>{network?.subnets.join(', ') || 'none'}</dd>
       </dl>
       <Problems />
+      <Denials concerns={({ network }) => network === name} />
       <Section title={plural(services.length, 'service')}>
         <ServiceLinks names={services.map((service) => service.name)} />
       </Section>

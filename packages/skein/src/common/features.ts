@@ -11,12 +11,14 @@ const builtIn = [
   'growing-networks',
   // Tasks get images that were built or loaded on a manager from there.
   'shared-images',
+  // The kernel enforces skein.policy.from. If it cannot, tasks fail with the reason.
+  'policy',
   // Managers can run commands in the node's tasks.
   'task-exec',
 ] as const;
 
 /** Features that depend on the host or its configuration. The daemon adds them to the executor's `morePlugins`. */
-type Conditional = 'manager' | 'etcd' | 'policy' | 'egress' | 'broadcast';
+type Conditional = 'manager' | 'etcd' | 'egress' | 'broadcast';
 
 export type Feature = (typeof builtIn)[number] | Conditional;
 

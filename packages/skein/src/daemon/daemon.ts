@@ -20,6 +20,7 @@ import {
   Attachments,
   ContainerExecutor,
   type ContainerExecutorOptions,
+  type NodePolicy,
   parseGenericResource,
 } from '../executor/index.ts';
 import { ImageDownloads, ImagePins, serveImages } from '../image-sharing/index.ts';
@@ -39,6 +40,7 @@ import { layoutOf, lockDataRoot } from '../state/index.ts';
 import { managerPlugins } from '../swarm/manager/index.ts';
 import { type HostExecutorFactory, openSwarmNode } from '../swarm/node/index.ts';
 import { serveExecs, TaskExecs } from '../task-exec/index.ts';
+import type { Verdicts } from '../traffic/index.ts';
 import { preferDaemon } from './cpu-share.ts';
 import { DaemonDiagnosis } from './diagnosis.ts';
 import { dockerSocketPath, linkDockerSocket } from './docker-socket.ts';
@@ -50,6 +52,7 @@ import { LoopMonitor } from './loop-monitor.ts';
 import { hostNameservers } from './nameservers.ts';
 import { systemdNotifier } from './notify.ts';
 import { managedContainerd, type Paths, pathsOf, protectDirectories } from './paths.ts';
+import { openPolicy, openVerdicts } from './policy.ts';
 import { removeDirectories, removeObjects } from './removal.ts';
 import { openStoredState } from './stored-state/index.ts';
 import { createTracer } from './tracer.ts';
@@ -212,6 +215,8 @@ async function runParts(
       logger: logger.child({ component: 'sandbox' }),
     }),
   );
+  const policyParts = { layout, overlay, logger: logger.child({ component: 'policy' }) };
+  const policy = await openPolicy(policyParts);
   await stopContainers(runtime, stored.toStop);
   await network.adopt(await networkedContainers(runtime));
   // It may depend on a lost record. A member of a swarm creates it again.
@@ -234,6 +239,7 @@ async function runParts(
       logger: logger.child({ component: 'diagnosis' }),
     }),
   );
+  const verdicts = parts.use(openVerdicts(policyParts, { policy, queries: diagnosis.queries, hostname: hostname() }));
   const stop = { isRestart: false };
   const sharing = { queries: diagnosis.queries, images: runtime.images.exchange };
   const downloads = new ImageDownloads({
@@ -253,6 +259,8 @@ async function runParts(
         balancer,
         network,
         attachments,
+        policy,
+        verdicts,
         labels: () => labelsOf(live.current),
         genericResources: settings['node-generic-resources'].map(parseGenericResource),
         logger,
@@ -293,6 +301,7 @@ async function runParts(
       overlay,
       discovery,
       diagnosis,
+      verdicts,
       mode: settings.flows,
       hostname: hostname(),
       events,
@@ -322,6 +331,8 @@ async function runParts(
     // No gossip will tell which names and services of a former swarm are gone.
     discovery.leaveCluster();
     balancer.leaveCluster();
+    await policy.leave();
+    verdicts.forget();
     if (stored.hasLosses) {
       await overlay.leaveCluster({ removeGateway: true });
       await overlay.setTunnel(undefined);
@@ -370,6 +381,7 @@ async function runParts(
       diagnosis,
       tracer,
       traffic,
+      verdicts,
       lab: process.env.SKEIN_LAB === undefined ? undefined : labControls(overlay, diagnosis),
     }),
   );
@@ -456,6 +468,8 @@ interface ExecutorParts {
   readonly balancer: LoadBalancer;
   readonly network: ContainerNetwork;
   readonly attachments: Attachments;
+  readonly policy: NodePolicy;
+  readonly verdicts: Verdicts;
   readonly labels: () => Readonly<Record<string, string>>;
   readonly genericResources: ContainerExecutorOptions['genericResources'];
   readonly logger: Logger;
@@ -498,6 +512,7 @@ function executorFactory(parts: ExecutorParts): HostExecutorFactory {
         diagnosis.leave();
         await parts.local().leaveSwarm();
         await executor.leave();
+        parts.verdicts.forget();
       },
       [Symbol.asyncDispose]: () => executor[Symbol.asyncDispose](),
     };

@@ -3,18 +3,19 @@ import { parseAddress } from '@skein/gossip';
 import { hostnameIn } from '../diagnosis/index.ts';
 import type { Discovery } from '../discovery/index.ts';
 import type { EngineOptions } from '../engine/index.ts';
-import { LocalTraffic, type LocalTrafficOptions, type Party, Traffic } from '../traffic/index.ts';
+import { LocalTraffic, type LocalTrafficOptions, type Party, Traffic, type Verdicts } from '../traffic/index.ts';
 import type { DaemonDiagnosis } from './diagnosis.ts';
 
 type Parts = Omit<LocalTrafficOptions, 'records' | 'nodeName'> & {
   readonly diagnosis: DaemonDiagnosis;
   readonly discovery: Pick<Discovery, 'inspect'>;
+  readonly verdicts: Verdicts;
 };
 
 /** Answers the engine's questions about traffic. */
 export type DaemonTraffic = EngineOptions['traffic'] & Disposable;
 
-export function openTraffic({ diagnosis, discovery, ...parts }: Parts): DaemonTraffic {
+export function openTraffic({ diagnosis, discovery, verdicts, ...parts }: Parts): DaemonTraffic {
   const local = new LocalTraffic({
     ...parts,
     records: diagnosis.records,
@@ -25,6 +26,7 @@ export function openTraffic({ diagnosis, discovery, ...parts }: Parts): DaemonTr
   });
   const traffic = new Traffic({
     local,
+    verdicts,
     queries: diagnosis.queries,
     node: () => diagnosis.node(),
     names: () => namesOf(diagnosis),

@@ -14,6 +14,7 @@ import {
   fakeLocal,
   fakeOverlay,
   fakeTraffic,
+  fakeVerdicts,
   noImagePins,
   plainSettings,
 } from './testing/fake-engine.ts';
@@ -215,6 +216,7 @@ describe('the HTTP server', () => {
       diagnosis: fakeDiagnosis,
       tracer: { trace: () => Promise.reject(new Error()) },
       traffic: fakeTraffic,
+      verdicts: fakeVerdicts,
       imagePins: noImagePins,
       taskExecs: engine.taskExecs,
     };

@@ -12,7 +12,7 @@ import type { ContainerNetwork } from '../sandbox/index.ts';
 import type { LocalContainers } from '../standalone/types.ts';
 import type { SwarmNode } from '../swarm/node/types.ts';
 import type { TaskExecs } from '../task-exec/index.ts';
-import type { LocalTraffic, Traffic } from '../traffic/index.ts';
+import type { LocalTraffic, Traffic, Verdicts } from '../traffic/index.ts';
 
 /** Skein's version, for /version and the Server header. */
 export interface ProductVersion {
@@ -125,6 +125,7 @@ export interface EngineOptions {
       /** @returns the number of containers' DNS queries by result. */
       queries(): Readonly<Record<string, number>>;
     };
+  readonly verdicts: Pick<Verdicts, 'ask' | 'totals'>;
   /** Only for the daemons of a lab. */
   readonly lab?: LabControls | undefined;
 }

@@ -59,14 +59,14 @@ test('with a damaged file, the kernel keeps its rules and tasks wait for the man
   assert.throws(() => policy.admit(taskOf(labels)), TemporaryError);
   await policy.receive(source);
   policy.admit(taskOf(labels));
-  assert.equal((await start()).rules.version, version);
+  assert.equal((await start()).rules?.version, version);
 });
 
 test('under a manager without policy, the last rules stay, and tasks that need others fail', async (t) => {
   const policy = await setUp(t).start();
   await policy.receive(source);
   await policy.receive(undefined);
-  assert.equal(policy.rules.version, version);
+  assert.equal(policy.rules?.version, version);
   for (const own of [labels, {}, { [fromLabel]: 'web', [modeLabel]: 'audit' }] as Labels[]) policy.admit(taskOf(own));
   assert.throws(
     () => policy.admit(taskOf({ [fromLabel]: 'web' })),

@@ -24,10 +24,8 @@ export interface NodePolicyOptions {
 /** Puts the rules from the managers in force, and saves them for the next daemon. */
 export class NodePolicy {
   readonly #options: NodePolicyOptions;
-  /** Undefined until the file or a manager has told them. The kernel keeps those of the previous daemon meanwhile. */
   #rules: RuleSet | undefined;
   #manager: 'unheard' | 'sends rules' | 'lacks policy' = 'unheard';
-  #problem = '';
   /** Rules are applied one after the other. */
   #last: Promise<void> = Promise.resolve();
 
@@ -35,13 +33,9 @@ export class NodePolicy {
     this.#options = options;
   }
 
-  get rules(): RuleSet {
-    return this.#rules ?? noRules;
-  }
-
-  /** Why `rules` did not take effect completely; '' if they did. */
-  get problem(): string {
-    return this.#problem;
+  /** Undefined until the file or a manager has told them. The kernel keeps those of the previous daemon meanwhile. */
+  get rules(): RuleSet | undefined {
+    return this.#rules;
   }
 
   /** Puts the saved rules in force. */
@@ -58,7 +52,7 @@ export class NodePolicy {
   /** @param source undefined if the manager is a dockerd or an earlier release. The last rules then stay in force. */
   receive(source: RuleSource | undefined): Promise<void> {
     return this.#inTurn(async () => {
-      const rules = source === undefined ? this.rules : compileRules(source);
+      const rules = source === undefined ? (this.#rules ?? noRules) : compileRules(source);
       const isNew = rules.version !== this.#rules?.version;
       if (isNew) await this.#enforce(rules);
       if (source !== undefined && (isNew || this.#manager === 'unheard')) await this.#save(rules, source);
@@ -80,7 +74,7 @@ export class NodePolicy {
    * @throws Error if the task would run without rules that it should have; TemporaryError before a manager has answered.
    */
   admit(task: Task): void {
-    const missing = this.#manager === 'sends rules' ? undefined : missingRules(this.rules, task);
+    const missing = this.#manager === 'sends rules' ? undefined : missingRules(this.#rules ?? noRules, task);
     if (missing === undefined) return;
     if (this.#manager === 'unheard') throw new TemporaryError(`waiting for the policy rules of ${missing}`);
     throw new SkeinError(
@@ -100,10 +94,9 @@ export class NodePolicy {
     const { enforce, logger } = this.#options;
     try {
       await enforce(rules);
-      this.#problem = '';
-      if (rules.version !== this.rules.version) logger.info({ version: rules.version }, 'policy rules are in force');
+      if (rules.version !== (this.#rules?.version ?? ''))
+        logger.info({ version: rules.version }, 'policy rules are in force');
     } catch (error) {
-      this.#problem = errorText(error);
       logger.error({ err: error, version: rules.version }, 'cannot enforce all policy rules');
     }
     this.#rules = rules;

@@ -4,10 +4,12 @@ import { formatEgressEntry, formatFromEntry, formatList, lastPort, portsOf } fro
 import { egressLabel, fromLabel } from './labels.ts';
 import {
   type AllowingLabel,
+  type Attempt,
   type Connection,
   type Decision,
   type EgressConnection,
   type Entry,
+  type Labels,
   type Member,
   type PortRange,
   type Protocol,
@@ -63,6 +65,10 @@ export function decideEgress(rules: RuleSet, connection: EgressConnection): Deci
   });
   const check: Check = { kind: 'service', owner, key: egressLabel, rule: owner.egress, entries };
   return explain([check], protocol, port, () => formatEgressEntry(isHost ? 'host' : address, portsOf(protocol, port)));
+}
+
+export function decideAttempt(rules: RuleSet, attempt: Attempt): Decision {
+  return 'client' in attempt ? decide(rules, attempt) : decideEgress(rules, attempt);
 }
 
 export function isInternet(rules: RuleSet, address: string): boolean {
@@ -174,6 +180,11 @@ function explain(
 
 /** @returns the shell command that sets the label. */
 export function commandFor({ kind, name, key, value }: AllowingLabel): string {
+  return commandToSet(kind, name, { [key]: value });
+}
+
+export function commandToSet(kind: AllowingLabel['kind'], name: string, labels: Labels): string {
   const shellWord = (text: string) => (/^[\w.-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`);
-  return `skein ${kind} update --label-add ${shellWord(`${key}=${value}`)} ${shellWord(name)}`;
+  const flags = Object.entries(labels).map(([key, value]) => `--label-add ${shellWord(`${key}=${value}`)}`);
+  return `skein ${kind} update ${flags.join(' ')} ${shellWord(name)}`;
 }

@@ -3,11 +3,14 @@
  * Its functions are pure, so that managers, nodes and the command line share them.
  */
 
+export type * from './api.ts';
 export {
   type Access,
   accessOf,
   commandFor,
+  commandToSet,
   decide,
+  decideAttempt,
   decideEgress,
   isInternet,
   matchesName,
@@ -16,4 +19,5 @@ export {
 export { parsePorts } from './entries.ts';
 export { egressLabel, fromLabel, isPolicyLabel, modeLabel, readLabels, stackLabel } from './labels.ts';
 export { compileRules, noRules } from './rule-set.ts';
+export { type Audited, auditedIn, type Suggestion, suggest } from './suggest.ts';
 export * from './types.ts';

@@ -120,3 +120,8 @@ export interface Decision {
   /** Absent if the connection needs no label. */
   readonly label?: AllowingLabel;
 }
+
+export type Attempt = Connection | EgressConnection;
+
+/** Attempts that the kernel has denied, or would have denied. A member on a node without policy has the name ''. */
+export type CountedAttempt = Attempt & { readonly verdict: 'audit' | 'deny'; readonly count: number };

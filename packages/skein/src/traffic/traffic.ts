@@ -5,10 +5,12 @@ import type { TrafficFacts } from '../diagnosis/doctor/facts.ts';
 import type { JsonValue, NodeQueries, QueriedNode } from '../diagnosis/queries/types.ts';
 import type { Party } from './endpoints.ts';
 import { flowsOf } from './flows.ts';
-import { type CountedWay, steadyTime, type Window } from './history.ts';
+import { type Window as Counted, type CountedWay, steadyTime } from './history.ts';
 import type { LocalTraffic } from './local-traffic.ts';
+import { isWanted, summed } from './policy/denials.ts';
+import type { Verdicts } from './policy/verdicts.ts';
 import { troubleIn } from './trouble.ts';
-import type { FlowOptions, FlowsReport } from './types.ts';
+import type { Denial, FlowOptions, FlowsReport } from './types.ts';
 
 const question = 'flows';
 const answerTimeoutMs = 4_000;
@@ -21,7 +23,11 @@ const longestRecentMs = 20_000;
 /** An interval of a node's history: the last seconds, or since the end of an earlier answer. */
 type WindowRequest = { readonly seconds: number } | { readonly since: number };
 
+/** Earlier releases send no denials. */
+type Window = Counted & { readonly denials?: readonly Denial[] };
+
 export interface TrafficOptions {
+  readonly verdicts?: Pick<Verdicts, 'window'>;
   readonly local: Pick<LocalTraffic, 'window' | 'unavailable'>;
   readonly queries: NodeQueries;
   /** This host. */
@@ -83,9 +89,13 @@ export class Traffic {
   }
 
   #own(request: WindowRequest): Window {
-    const { local } = this.#options;
+    const { local, verdicts } = this.#options;
     if (local.unavailable !== '') throw new SkeinError('Unavailable', local.unavailable);
-    return local.window('since' in request ? request.since : steadyTime() - request.seconds * 1000);
+    const since = 'since' in request ? request.since : steadyTime() - request.seconds * 1000;
+    const window = local.window(since);
+    // A follower asks for the rest next time.
+    const denials = verdicts?.window(since, 'since' in request ? window.until : Number.POSITIVE_INFINITY) ?? [];
+    return { ...window, ...(denials.length > 0 && { denials }) };
   }
 
   async #ask(request: (nodeId: string) => WindowRequest, signal: AbortSignal): Promise<Answers> {
@@ -127,11 +137,13 @@ export class Traffic {
     const ways = this.#named(all.flatMap((window) => window.ways));
     const milliseconds = Math.max(0, ...all.map(({ from, until }) => until - from));
     const sum = (name: 'bytes' | 'packets'): number => all.reduce((total, { other }) => total + other[name], 0);
+    const denials = summed(all.flatMap((window) => window.denials ?? []).filter((each) => isWanted(each, options)));
     return {
       seconds: Math.round(milliseconds / 100) / 10,
       flows: flowsOf(ways, options, options.by === 'task' ? this.#options.currentTasks?.() : undefined),
       other: { bytes: sum('bytes'), packets: sum('packets') },
       missing,
+      ...(denials.length > 0 && { denials }),
     };
   }
 

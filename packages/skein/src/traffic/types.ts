@@ -24,6 +24,31 @@ export type FlowsReport = {
   readonly other: Volume;
   /** Nodes whose counters are missing, and why. */
   readonly missing: readonly { readonly node: string; readonly reason: string }[];
+  /** The most frequent connections that policy rules denied or would deny. Absent if there are none. */
+  readonly denials?: readonly Denial[];
+};
+
+/** Attempts from one client to one port that a policy rule does not allow. */
+export type Denial = {
+  /** The name of a service or container. */
+  readonly client: string;
+  /** The same; for `skein.policy.egress`, an address or `host`. */
+  readonly server: string;
+  /** Such as `5432/tcp`, `icmp` or `other`. */
+  readonly port: string;
+  /** Empty for `skein.policy.egress`. */
+  readonly network: string;
+  /** `audit`: the attempts passed, because the rule is only audited. */
+  readonly verdict: 'deny' | 'audit';
+  /** Includes the repetitions of a packet that got no answer. */
+  readonly count: number;
+  /** Host names of the nodes that counted them. */
+  readonly nodes: readonly string[];
+  readonly reason: string;
+  /** The item that the label `key` of a service or network lacks. Absent if no label can allow the connection. */
+  readonly label?: { readonly kind: string; readonly name: string; readonly key: string; readonly entry: string };
+  /** The command that adds it. */
+  readonly command?: string;
 };
 
 /** Everything between one client and one server. Both are services, unless the report is by task. */

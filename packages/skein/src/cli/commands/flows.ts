@@ -1,7 +1,7 @@
 /** `skein flows`: who talks to whom, worst first. */
 import { createInterface } from 'node:readline';
 import { jsonText } from '../../common/index.ts';
-import type { Flow, FlowsReport } from '../../traffic/types.ts';
+import type { Denial, Flow, FlowsReport } from '../../traffic/types.ts';
 import { parseJson } from '../client/json.ts';
 import { type Context, command } from '../command/command.ts';
 import { CommandError } from '../command/errors.ts';
@@ -36,7 +36,11 @@ export const flows = command(
     const { client, out, err } = context;
     const answer = await client.text('GET', '/skein/flows', { query: { ...queryOf(flags), seconds } });
     const report = JSON.parse(answer) as FlowsReport;
-    out.write(format === 'json' ? `${jsonText(report, true)}\n` : flowsTable(printableData(report)));
+    out.write(
+      format === 'json'
+        ? `${jsonText(report, true)}\n`
+        : flowsTable(printableData(report)) + denialsText(printableData(report)),
+    );
     if (format === '') err.write(missingText(printableData(report)));
   },
 );
@@ -55,7 +59,13 @@ async function follow({ client, out, err }: Context, flags: Flags): Promise<void
     if (missing !== missingText(report)) err.write(missingText(report));
     missing = missingText(report);
     if (flags.text('format') === 'json') out.write(`${line}\n`);
-    else out.write(report.flows.map((flow) => `${eventLine(flow, report.seconds)}\n`).join(''));
+    else {
+      const lines = [
+        ...report.flows.map((flow) => eventLine(flow, report.seconds)),
+        ...(report.denials ?? []).map(denialLine),
+      ];
+      out.write(lines.map((text) => `${text}\n`).join(''));
+    }
   }
 }
 
@@ -74,6 +84,32 @@ function eventLine(flow: Flow, seconds: number): string {
           ? ['lost', `${flow.retransmits} packets were sent again${place}`]
           : ['ok', `${rate(flow.toServer.bytes, seconds)} to server, ${rate(flow.toClient.bytes, seconds)} to client`];
   return `${time}  ${`${flow.client} -> ${serverOf(flow)}`.padEnd(32)}  ${what.padEnd(8)}  ${detail}`;
+}
+
+export const verdictWords = { allow: 'allowed', audit: 'would be denied', deny: 'denied' } as const;
+
+const targetOf = ({ server, port }: Denial): string => `${server}:${port.replace(/\/tcp$/, '')}`;
+const remedyOf = ({ label, reason }: Denial): string =>
+  label === undefined ? reason : `add "${label.entry}" to ${label.key} of ${label.kind} ${label.name}`;
+
+function denialLine(denial: Denial): string {
+  const time = new Date().toTimeString().slice(0, 8);
+  const ends = `${denial.client} -> ${targetOf(denial)}`.padEnd(32);
+  return `${time}  ${ends}  ${verdictWords[denial.verdict].padEnd(8)}  ${remedyOf(denial)}`;
+}
+
+/** @returns a second table, if policy rules have denied something. */
+function denialsText({ denials = [] }: FlowsReport): string {
+  const rows = denials.map((each) => [
+    each.client,
+    targetOf(each),
+    verdictWords[each.verdict],
+    `${each.count}`,
+    remedyOf(each),
+  ]);
+  return rows.length === 0
+    ? ''
+    : `\n${alignColumns([['CLIENT', 'SERVER', 'POLICY', 'COUNT', 'TO ALLOW IT'], ...rows], 5)}`;
 }
 
 const missingText = ({ missing }: FlowsReport): string =>

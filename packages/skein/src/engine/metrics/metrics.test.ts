@@ -25,6 +25,7 @@ test('metrics have the names of dockerd, and pass the checks of Prometheus', asy
     /^process_cpu_seconds_total \d/m,
     /^skein_connection_unanswered_total\{source="web",destination="db"\} 1$/m,
     /^skein_dropped_packets_total\{network="shop",reason="NETFILTER_DROP"\} 4$/m,
+    /^skein_policy_denials_total\{source="web",.*,verdict="deny",owner="service db",.*,entry="web:5432"\} 2$/m,
     /^skein_dns_questions_total\{result="own"\} 3$/m,
   ])
     assert.match(text, line);

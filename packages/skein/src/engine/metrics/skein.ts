@@ -1,10 +1,10 @@
 /** Metrics that only Skein has. */
 import { updateOf } from '../../diagnosis/doctor/index.ts';
-import type { Counts, Total } from '../../traffic/index.ts';
+import type { Counts, Denial, Total } from '../../traffic/index.ts';
 import type { Engine } from '../types.ts';
 import { gaugeBy, type Labels, type Metric } from './exposition.ts';
 
-export function skeinMetrics({ diagnosis, swarm, traffic }: Engine): Metric[] {
+export function skeinMetrics({ diagnosis, swarm, traffic, verdicts }: Engine): Metric[] {
   const peers = { alive: 0, suspect: 0, failed: 0 };
   for (const { state } of diagnosis.gossip()?.peers ?? []) if (state !== 'left') peers[state]++;
   const doctor = updateOf(diagnosis);
@@ -21,6 +21,7 @@ export function skeinMetrics({ diagnosis, swarm, traffic }: Engine): Metric[] {
       ...gaugeBy('skein_dns_questions_total', 'DNS queries of containers by result.', 'result', traffic.queries()),
       kind: 'counter' as const,
     },
+    denials(verdicts.totals()),
     findings(doctor.findings),
     gaugeBy('skein_doctor_verdict', 'The verdict of "skein doctor" in the background has the value 1.', 'verdict', {
       ...{ pass: 0, unknown: 0, warn: 0, fail: 0 },
@@ -30,6 +31,20 @@ export function skeinMetrics({ diagnosis, swarm, traffic }: Engine): Metric[] {
   // Only managers see the whole cluster.
   return swarm.status().controlAvailable ? [...metrics, addresses(diagnosis.networks())] : metrics;
 }
+
+const denials = (totals: readonly Denial[]): Metric => ({
+  name: 'skein_policy_denials_total',
+  help: 'Attempts that policy rules denied, or would deny. Adding "entry" to "label" of "owner" allows them.',
+  kind: 'counter',
+  samples: totals.map(({ client: source, server: destination, port, network, verdict, label, count }) => {
+    const remedy = {
+      owner: label ? `${label.kind} ${label.name}` : '',
+      label: label?.key ?? '',
+      entry: label?.entry ?? '',
+    };
+    return [{ source, destination, port, network, verdict, ...remedy }, count];
+  }),
+});
 
 function findings(found: ReturnType<Engine['diagnosis']['findings']>): Metric {
   const groups = Map.groupBy(found, ({ check, severity }) => `${check} ${severity}`);

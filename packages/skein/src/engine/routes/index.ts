@@ -11,6 +11,7 @@ import { logRoutes } from './logs.ts';
 import { networkGrowthRoutes } from './network-growth.ts';
 import { networkRoutes } from './networks.ts';
 import { nodeRoutes } from './nodes.ts';
+import { policyRoutes } from './policy.ts';
 import { secretRoutes } from './secrets.ts';
 import { serviceRoutes } from './services.ts';
 import { swarmRoutes } from './swarm.ts';
@@ -41,6 +42,7 @@ export function allRoutes(engine: Engine): Route[] {
     ...diagnosisRoutes(engine),
     ...traceRoutes(engine),
     ...trafficRoutes(engine),
+    ...policyRoutes(engine),
     ...labRoutes(engine),
     ...unsupportedRoutes(engine),
   ].map(withRemovals);

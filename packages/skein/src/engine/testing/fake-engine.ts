@@ -80,6 +80,13 @@ export const noImagePins: EngineOptions['imagePins'] = {
   pinned: () => new Set(),
 };
 
+const label = { kind: 'service', name: 'db', key: 'skein.policy.from', entry: 'web:5432' };
+const denied = { client: 'web', server: 'db', port: '5432/tcp', network: 'shop', nodes: [], reason: '', label };
+export const fakeVerdicts: EngineOptions['verdicts'] = {
+  ask: async () => ({ version: '', problems: [], since: {}, fullAt: 0, attempts: [] }),
+  totals: () => [{ ...denied, verdict: 'deny', count: 2 }],
+};
+
 export const fakeBuilder: Builder = {
   build: () => {
     throw new SkeinError('Unimplemented', 'the fake builds no images');
@@ -213,6 +220,7 @@ export class FakeEngine implements AsyncDisposable {
       },
       diagnosis: fakeDiagnosis,
       traffic: fakeTraffic,
+      verdicts: fakeVerdicts,
       tracer: { trace: () => Promise.reject(new SkeinError('NotFound', 'this engine has no containers')) },
     });
     return engine;

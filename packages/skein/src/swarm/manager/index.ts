@@ -11,6 +11,8 @@ export { checkNetworkSettings, checkServiceSpec } from './control/index.ts';
 export { isNotPromoted, joinMetadata, managerPlugins } from './group/index.ts';
 export type { LocalRoute } from './loops.ts';
 export { Manager, type ManagerOptions, type NewClusterOptions } from './manager.ts';
+export { labelsOf, nameOf, networkIdsOf } from './policy.ts';
+export { currentRules, policyWarnings } from './policy-report.ts';
 export { imagePinOf, isAlive, isSameTemplate, isWanted } from './tasks.ts';
 export { type TunnelOffer, tunnelMetadata } from './tunnel.ts';
 export type { ClusterLogMessage, ClusterLogRequest, ClusterLogs, Control } from './types.ts';

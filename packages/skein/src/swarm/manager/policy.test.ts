@@ -9,8 +9,8 @@ import { PluginDescriptionSchema } from '../gen/types_pb.js';
 import { PolicyFeed } from './dispatcher/policy-feed.ts';
 import { serviceSpec, setImage, TestCluster } from './testing/cluster.ts';
 
-const features = (['policy', 'egress'] as const).map((name) => create(PluginDescriptionSchema, featurePlugin(name)));
-const able = (node: Node) => node.description?.engine?.plugins.push(...features);
+const egress = create(PluginDescriptionSchema, featurePlugin('egress'));
+const able = (node: Node) => node.description?.engine?.plugins.push(egress);
 const dockerd = (node: Node) => node.description?.engine?.plugins.splice(3);
 const label = (labels: Labels) => (spec: ServiceSpec) => Object.assign(spec.annotations?.labels ?? {}, labels);
 const audit = { [modeLabel]: 'audit' };

@@ -1,0 +1,34 @@
+/** What the routes below `/skein/policy` answer, as plain JSON. */
+import type { Suggestion } from './suggest.ts';
+import type { Decision } from './types.ts';
+
+export interface PolicyStatus {
+  /** The version of the managers' rules. Empty if there are none. */
+  readonly version: string;
+  readonly nodes: readonly {
+    readonly hostname: string;
+    /** `unsupported`: a dockerd or an earlier release. `unknown`: the node did not answer. */
+    readonly state: 'current' | 'outdated' | 'failed' | 'unsupported' | 'unknown';
+    /** The version that the node enforces. */
+    readonly version: string;
+    readonly problem: string;
+  }[];
+  /** Stored labels that are invalid, and names in rules that match no service. */
+  readonly warnings: readonly string[];
+}
+
+export interface PolicyCheck {
+  /** One for each network that both share; one without a network for an address. */
+  readonly decisions: readonly (Decision & { readonly network: string; readonly command?: string })[];
+  readonly warnings: readonly string[];
+}
+
+export interface PolicySuggestions {
+  readonly suggestions: readonly Suggestion[];
+  /** RFC 3339: since when all answering nodes have audited all of these. */
+  readonly since: string;
+  /** The host names of the nodes that answered. */
+  readonly nodes: readonly string[];
+  /** Nodes whose record is missing or incomplete. */
+  readonly missing: readonly { readonly node: string; readonly reason: string }[];
+}
