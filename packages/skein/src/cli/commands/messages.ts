@@ -8,9 +8,14 @@ import { verbatim } from '../output/terminal.ts';
 /**
  * Shows the daemon's progress messages (pull, load, import), one JSON object per line. On a terminal the line of each
  * layer is redrawn in place; elsewhere progress bars are omitted.
+ * @param onResult gets the messages that are meant for programs, such as the ID of a built image.
  * @throws CommandError with the message of an `error` line.
  */
-export async function showMessages(source: Readable, out: Writable): Promise<void> {
+export async function showMessages(
+  source: Readable,
+  out: Writable,
+  onResult?: (aux: JsonObject) => void,
+): Promise<void> {
   const isTerminal = (out as NodeJS.WriteStream).isTTY === true;
   const rows: string[] = [];
   for await (const line of createInterface({ input: source, crlfDelay: Number.POSITIVE_INFINITY })) {
@@ -18,6 +23,10 @@ export async function showMessages(source: Readable, out: Writable): Promise<voi
     const message = asObject(parseJson(line));
     const error = asText(at(message, 'errorDetail', 'message')) || asText(message.error);
     if (error) throw new CommandError(error);
+    if (onResult && message.aux !== undefined) {
+      onResult(asObject(message.aux));
+      continue;
+    }
     const bar = progressText(message);
     if (bar && !isTerminal) continue;
     const id = asText(message.id);

@@ -13,8 +13,13 @@ const permissions = 0o7777;
 
 /** Packs a file or directory into an archive whose top-level entry is called `name`. */
 export function packLocal(path: string, name: string): Readable {
+  return packWith((archive) => addTree(archive, path, name));
+}
+
+/** @returns an archive with the entries that `fill` adds while it is read. */
+export function packWith(fill: (archive: Pack) => Promise<void>): Readable {
   const archive = pack();
-  addTree(archive, path, name).then(
+  fill(archive).then(
     () => archive.finalize(),
     (error: unknown) => archive.destroy(error instanceof Error ? error : new Error(String(error))),
   );
@@ -23,17 +28,26 @@ export function packLocal(path: string, name: string): Readable {
 
 async function addTree(archive: Pack, path: string, name: string): Promise<void> {
   const stat = await lstat(path);
-  const header = headerOf(stat, name);
-  if (stat.isSymbolicLink()) await addEntry(archive, { ...header, type: 'symlink', linkname: await readlink(path) });
-  else if (stat.isDirectory()) {
-    await addEntry(archive, { ...header, type: 'directory' });
+  await addFile(archive, path, stat, headerOf(stat, name));
+  if (stat.isDirectory())
     for (const child of await readdir(path)) await addTree(archive, join(path, child), `${name}/${child}`);
-  } else if (stat.isFile()) {
+}
+
+/** Adds a file, a link, or a directory without its contents. */
+export async function addFile(
+  archive: Pack,
+  path: string,
+  stat: Stats,
+  header: ReturnType<typeof headerOf>,
+): Promise<void> {
+  if (stat.isSymbolicLink()) await addEntry(archive, { ...header, type: 'symlink', linkname: await readlink(path) });
+  else if (stat.isDirectory()) await addEntry(archive, { ...header, type: 'directory' });
+  else if (stat.isFile()) {
     await pipeline(createReadStream(path), archive.entry({ ...header, type: 'file', size: stat.size }));
   } else throw new CommandError(`${path}: only files, directories and links can be copied`);
 }
 
-const headerOf = ({ mode, uid, gid, mtime }: Stats, name: string) => ({
+export const headerOf = ({ mode, uid, gid, mtime }: Stats, name: string) => ({
   name,
   mode: mode & permissions,
   uid,

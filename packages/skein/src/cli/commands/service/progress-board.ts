@@ -46,6 +46,11 @@ export class ProgressBoard {
     this.#last = name;
   }
 
+  /** Call it after other text was printed: the lines above it can no longer be redrawn. */
+  continueBelow(): void {
+    if (this.#isTerminal) this.#lines.clear();
+  }
+
   #redraw(name: string, line: string): void {
     const names = [...this.#lines.keys()];
     const index = names.indexOf(name);

@@ -13,11 +13,19 @@ const pollMs = 200;
 const defaultMonitorNanos = 5e9;
 const nanosPerMs = 1e6;
 
+/** Runs with each poll. It may add to the board, or throw to end the waiting. */
+export type Observer = (service: JsonObject, board: ProgressBoard) => Promise<void>;
+
 /** Shows progress until all tasks have been running for the monitoring period. Ctrl-C only stops the waiting. */
-export async function waitForService(context: Context, service: string, quiet: boolean): Promise<void> {
+export async function waitForService(
+  context: Context,
+  service: string,
+  quiet: boolean,
+  observe?: Observer,
+): Promise<void> {
   const board = new ProgressBoard(quiet ? undefined : context.out);
   try {
-    await new Watch(context, service, board).run();
+    await new Watch(context, service, board).run(observe);
   } catch (error) {
     if (!context.signal.aborted) throw error;
     context.err.write(
@@ -40,9 +48,10 @@ class Watch {
     this.#board = board;
   }
 
-  async run(): Promise<void> {
+  async run(observe?: Observer): Promise<void> {
     for (;;) {
       const service = await this.#get(`/services/${encodeURIComponent(this.#name)}`);
+      await observe?.(asObject(service), this.#board);
       if (this.#updateEnded(service)) return;
       const monitor = asNumber(at(service, 'Spec', 'UpdateConfig', 'Monitor')) || defaultMonitorNanos;
       const left =
@@ -123,7 +132,7 @@ class Watch {
 }
 
 /** @returns the host names of all nodes that are not down, by ID. */
-function activeNodes(nodes: Json): ReadonlyMap<string, string> {
+export function activeNodes(nodes: Json): ReadonlyMap<string, string> {
   const active = asList(nodes)
     .map(asObject)
     .filter((node: JsonObject) => at(node, 'Status', 'State') !== 'down');

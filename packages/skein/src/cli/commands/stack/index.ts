@@ -1,11 +1,14 @@
 import { asText, asTexts, at } from '../../client/json.ts';
-import { type Context, command } from '../../command/command.ts';
+import { type Context, checkArity, command } from '../../command/command.ts';
 import { CommandError } from '../../command/errors.ts';
 import { type Listing, printList } from '../../output/index.ts';
+import { program } from '../../program.ts';
 import { filterFlag, formatFlag } from '../flags.ts';
 import { naturalOrder } from '../order.ts';
 import { printServices } from '../service/list.ts';
 import { printTasks, taskFlags } from '../tasks.ts';
+import { fileFlags } from './compose/flags.ts';
+import { configCommand } from './config.ts';
 import { checkedName, labelled, nameOf, namespaceLabel } from './objects.ts';
 
 interface Stack {
@@ -23,23 +26,44 @@ const listing: Listing<Stack> = {
   },
 };
 
+const timeoutFlag = '--wait-timeout duration  Fail if the services have not converged after this time';
+
 const deploy = command(
-  'deploy [OPTIONS] STACK',
+  'deploy [OPTIONS] [STACK]',
   'Deploy a new stack or update an existing stack',
   `
-  -c, --compose-file strings    Path to a Compose file, or "-" to read from stdin
-  -d, --detach bool=true        Exit immediately instead of waiting for the stack services to converge
+  ${fileFlags}
+  -d, --detach bool=true        Exit immediately instead of waiting for the stack services to converge (false with --compose)
+  --dry-run                     Show what would change and restart, and leave the stack as it is
   --prune                       Prune services that are no longer referenced
   -q, --quiet                   Suppress progress output
   --resolve-image string=always Query the registry to resolve image digest and supported platforms ("always", "changed", "never")
+  ${timeoutFlag}
   --with-registry-auth          Send registry authentication details to Swarm agents
   `,
-  async (context, flags, [name = '']) => {
+  async (context, flags, [name]) => {
+    // Only a Compose project has a name of its own.
+    if (!flags.on('compose')) checkArity(`${program} stack deploy`, { min: 1, max: 1 }, name === undefined ? 0 : 1);
     // The parser for Compose files is loaded for this command only.
     const { deployStack } = await import('./deploy.ts');
-    await deployStack(context, flags, checkedName(name));
+    await deployStack(context, flags, name === undefined ? name : checkedName(name));
   },
   { aliases: ['up'] },
+);
+
+const rollback = command(
+  'rollback [OPTIONS] STACK',
+  'Revert the services that the latest deployment changed',
+  `
+  -d, --detach  Exit immediately instead of waiting for the services to converge
+  --dry-run     Show what would change, and leave the stack as it is
+  -q, --quiet   Suppress progress output
+  ${timeoutFlag}
+  `,
+  async (context, flags, [name = '']) => {
+    const { rollBackStack } = await import('./rollback.ts');
+    await rollBackStack(context, flags, checkedName(name));
+  },
 );
 
 const list = command(
@@ -148,4 +172,4 @@ async function tasksGone(context: Context, name: string): Promise<void> {
 }
 
 /** `skein stack …`. */
-export const stackCommands = [deploy, list, ps, remove, services];
+export const stackCommands = [configCommand, deploy, list, ps, remove, rollback, services];

@@ -25,6 +25,12 @@ export async function labelled(
   return asList(found).map(asObject);
 }
 
+/** @returns the names of all networks by ID. */
+export async function networkNames(context: Context): Promise<ReadonlyMap<string, string>> {
+  const networks = asList(await context.client.json('GET', '/networks')).map(asObject);
+  return new Map(networks.map((network) => [asText(network.Id), nameOf(network)]));
+}
+
 /** @throws CommandError in docker's words for an invalid stack name. */
 export function checkedName(name: string): string {
   if (name.trim() !== '' && !/['"`\s]/.test(name)) return name;

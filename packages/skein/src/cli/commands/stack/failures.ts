@@ -1,0 +1,147 @@
+/** Reports the tasks that fail while a command waits, with their last log lines. */
+import { text as readText } from 'node:stream/consumers';
+import { errorText, printable } from '../../../common/index.ts';
+import { demultiplex } from '../../client/demultiplex.ts';
+import { asNumber, asText, at, type JsonObject } from '../../client/json.ts';
+import type { Context } from '../../command/command.ts';
+import { CommandError } from '../../command/errors.ts';
+import type { Flags } from '../../command/flags.ts';
+import { parseDuration } from '../../command/units.ts';
+import type { Observer } from '../service/progress.ts';
+import type { ProgressBoard } from '../service/progress-board.ts';
+import { isTerminal } from '../service/progress-state.ts';
+import { NameResolver } from '../tasks.ts';
+import { isJob, modeOf } from './changes.ts';
+import { labelled, nameOf } from './objects.ts';
+import type { Target } from './target.ts';
+
+const logLines = 10;
+/** The task's node may be gone. */
+const logTimeoutMs = 10_000;
+/** Under `docker compose up`, too, tasks may fail for a while, until the services that they need are ready. */
+export const shortPatienceMs = 60_000;
+/** For stacks without an order, whose tasks rely on restarts. */
+export const longPatienceMs = 5 * 60_000;
+
+export const stateOf = (task: JsonObject): string => asText(at(task, 'Status', 'State'));
+export const hasFailed = (task: JsonObject): boolean => ['failed', 'rejected'].includes(stateOf(task));
+const slotOf = (service: JsonObject, task: JsonObject): string =>
+  modeOf(service.Spec).startsWith('Global') ? asText(task.NodeID) : String(asNumber(task.Slot));
+
+/** @returns whether the manager restarts a task that exits with code 0. */
+export const runsForever = (service: JsonObject): boolean =>
+  !isJob(service.Spec) && (at(service, 'Spec', 'TaskTemplate', 'RestartPolicy', 'Condition') ?? 'any') === 'any';
+
+/** @returns whether no task takes the place of one that has ended, because of its restart policy. */
+export function isFinal(service: JsonObject, task: JsonObject, tasks: readonly JsonObject[]): boolean {
+  const isRelated = (other: JsonObject): boolean =>
+    slotOf(service, other) === slotOf(service, task) &&
+    at(other, 'JobIteration', 'Index') === at(task, 'JobIteration', 'Index');
+  const goesOn = (other: JsonObject): boolean =>
+    ['ready', 'running', 'complete'].includes(asText(other.DesiredState)) ||
+    (stateOf(other) === 'complete' && asText(other.CreatedAt) > asText(task.CreatedAt));
+  return !tasks.some((other) => isRelated(other) && goesOn(other));
+}
+
+export class Failures {
+  readonly #context: Context;
+  readonly #stack: string;
+  readonly #patienceMs: number;
+  readonly #deadline: number;
+  readonly #names: NameResolver;
+  /** IDs of the ended tasks that are old or counted. BOUNDED by the time of waiting. */
+  readonly #known: Set<string>;
+  /** The first failure of each slot, by service and slot. */
+  readonly #failingSince = new Map<string, number>();
+  /** Services and their errors. */
+  readonly #shown = new Set<string>();
+  /** The latest failed task, by service ID. */
+  readonly #latest = new Map<string, JsonObject>();
+
+  private constructor(context: Context, stack: string, patienceMs: number, timeoutMs: number, known: Set<string>) {
+    this.#context = context;
+    this.#stack = stack;
+    this.#patienceMs = patienceMs;
+    this.#deadline = timeoutMs > 0 ? Date.now() + timeoutMs : Number.POSITIVE_INFINITY;
+    this.#known = known;
+    this.#names = new NameResolver(context, false);
+  }
+
+  /**
+   * Call it before the services change.
+   * @param patienceMs how long the tasks of a slot may keep failing.
+   */
+  static async watch({ context, stack }: Target, flags: Flags, patienceMs: number): Promise<Failures> {
+    const timeoutMs = flags.changed('wait-timeout') ? parseDuration(flags.text('wait-timeout')) / 1e6 : 0;
+    const ended = (await labelled(context, '/tasks', stack)).filter((task) => isTerminal(stateOf(task)));
+    return new Failures(context, stack, patienceMs, timeoutMs, new Set(ended.map(({ ID }) => asText(ID))));
+  }
+
+  /** For `waitForService`. */
+  readonly observe: Observer = async (service, board) => {
+    const tasks = await labelled(this.#context, '/tasks', this.#stack, [`service=${asText(service.ID)}`]);
+    const problem = await this.check(service, tasks, board);
+    if (problem !== undefined) throw new CommandError(problem);
+    this.checkDeadline([nameOf(service)]);
+  };
+
+  /** Prints each new error of a service's tasks once. @returns why more waiting is pointless, if it is. */
+  async check(service: JsonObject, tasks: readonly JsonObject[], board: ProgressBoard): Promise<string | undefined> {
+    const failed = tasks.filter((task) => hasFailed(task) || (stateOf(task) === 'complete' && runsForever(service)));
+    let problem: string | undefined;
+    for (const task of failed.filter(({ ID }) => !this.#known.has(asText(ID)))) {
+      this.#known.add(asText(task.ID));
+      this.#latest.set(asText(service.ID), task);
+      await this.#show(task, board);
+      const slot = `${service.ID} ${slotOf(service, task)}`;
+      const since = this.#failingSince.get(slot) ?? Date.now();
+      this.#failingSince.set(slot, since);
+      if (Date.now() - since > this.#patienceMs) problem = `its tasks keep failing: ${errorOf(task)}`;
+    }
+    const latest = failed.find(({ ID }) => ID === this.#latest.get(asText(service.ID))?.ID);
+    const isRollingBack = asText(at(service, 'UpdateStatus', 'State')).startsWith('rollback');
+    if (latest && !isRollingBack && isFinal(service, latest, tasks)) return `its task failed: ${errorOf(latest)}`;
+    return problem;
+  }
+
+  /** @throws CommandError after `--wait-timeout`. */
+  checkDeadline(waiting: readonly string[]): void {
+    if (Date.now() > this.#deadline) throw new CommandError(`timed out waiting for ${waiting.join(', ')}`);
+  }
+
+  async #show(task: JsonObject, board: ProgressBoard): Promise<void> {
+    const key = `${task.ServiceID} ${errorOf(task)}`;
+    if (this.#shown.has(key)) return;
+    this.#shown.add(key);
+    const node = await this.#names.node(asText(task.NodeID));
+    const lines = [`Task ${await this.#names.task(task)} failed on ${node}: ${errorOf(task)}`];
+    if (stateOf(task) !== 'rejected') lines.push(...(await this.#logOf(task)));
+    this.#context.err.write(lines.map((line) => `${printable(line, '\t')}\n`).join(''));
+    board.continueBelow();
+  }
+
+  async #logOf(task: JsonObject): Promise<string[]> {
+    const query = { stdout: true, stderr: true, tail: logLines };
+    const signal = AbortSignal.any([this.#context.signal, AbortSignal.timeout(logTimeoutMs)]);
+    let log = '';
+    try {
+      const { body } = await this.#context.client.call('GET', `/tasks/${asText(task.ID)}/logs`, { query, signal });
+      if (at(task, 'Spec', 'ContainerSpec', 'TTY') === true) log = await readText(body);
+      else
+        await demultiplex(body, async (_stream, piece) => {
+          log += piece.toString();
+        });
+    } catch (error) {
+      this.#context.signal.throwIfAborted();
+      return [`  Its log is unavailable: ${errorText(error)}`];
+    }
+    return log === ''
+      ? []
+      : log
+          .trimEnd()
+          .split(/\r?\n/)
+          .map((line) => `  | ${line}`);
+  }
+}
+
+const errorOf = (task: JsonObject): string => asText(at(task, 'Status', 'Err')) || 'it exited with code 0';

@@ -1,0 +1,62 @@
+/** `stack rollback`: returns the services that the latest deployment changed to their previous specs. */
+import { asObject, asText, at, type JsonObject } from '../../client/json.ts';
+import type { Context } from '../../command/command.ts';
+import { CommandError } from '../../command/errors.ts';
+import type { Flags } from '../../command/flags.ts';
+import { naturalOrder } from '../order.ts';
+import { readService, writeService } from '../service/update.ts';
+import { changesOf, deploymentOf, describe, isJob, latestDeployment } from './changes.ts';
+import { Failures, shortPatienceMs } from './failures.ts';
+import { labelled, nameOf, networkNames } from './objects.ts';
+import { failing, Target } from './target.ts';
+import { waitForAll } from './wait.ts';
+
+export async function rollBackStack(context: Context, flags: Flags, stack: string): Promise<void> {
+  const target = new Target(context, stack, flags.on('dry-run'));
+  const all = await labelled(context, '/services', stack);
+  if (all.length === 0) throw new CommandError(`nothing found in stack: ${stack}`);
+  all.sort((left, right) => naturalOrder(nameOf(left), nameOf(right)));
+  const services = ofLatestDeployment(all).filter((service) => {
+    const reason = whyItStays(service);
+    if (reason !== undefined) target.say(`Keeping service ${nameOf(service)}: ${reason}`);
+    return reason === undefined;
+  });
+  if (services.length === 0) throw new CommandError(`nothing to roll back in stack: ${stack}`);
+  const waits = !target.isDryRun && !flags.on('detach');
+  const failures = waits ? await Failures.watch(target, flags, shortPatienceMs) : undefined;
+  const networks = await networkNames(context);
+  for (const service of services) {
+    const name = nameOf(service);
+    target.say(`${target.isDryRun ? 'Would roll back' : 'Rolling back'} service ${name}`);
+    for (const change of changesOf(service.Spec, service.PreviousSpec, networks)) target.say(`  ${describe(change)}`);
+    if (!target.isDryRun) await failing(`roll back service ${name}`, rollBack(target, service));
+  }
+  const ids = services.map(({ ID }) => asText(ID));
+  if (failures) await waitForAll(context, ids, failures, flags.on('quiet'));
+}
+
+/** Without `--compose`, a deployment writes every service, and numbers none. */
+function ofLatestDeployment(services: readonly JsonObject[]): readonly JsonObject[] {
+  if (services.every(({ Spec }) => deploymentOf(Spec) === 0)) return services;
+  const latest = latestDeployment(services);
+  const changed = services.filter(({ Spec }) => deploymentOf(Spec) === latest);
+  const lost = changed.filter(({ Spec, PreviousSpec }) => !isJob(Spec) && deploymentOf(PreviousSpec) === latest);
+  if (lost.length === 0) return changed;
+  throw new CommandError(
+    `${lost.map(nameOf).join(', ')} changed after the latest deployment, and a service keeps only one previous spec: deploy the earlier files instead`,
+  );
+}
+
+function whyItStays(service: JsonObject): string | undefined {
+  // An earlier migration rarely undoes a later one, and may fail on its data.
+  if (isJob(service.Spec)) return 'jobs are not rolled back';
+  if (asText(at(service, 'UpdateStatus', 'State')).startsWith('rollback')) return 'it was rolled back already';
+  return service.PreviousSpec ? undefined : 'it has no previous spec';
+}
+
+async function rollBack(target: Target, service: JsonObject): Promise<void> {
+  const current = await readService(target.context, asText(service.ID));
+  const query = { rollback: 'previous' };
+  for (const warning of await writeService(target.context, current, asObject(at(current, 'Spec')), { query }))
+    target.warn(warning);
+}

@@ -1,0 +1,23 @@
+import type { Context } from '../../command/command.ts';
+import { CommandError } from '../../command/errors.ts';
+import { waitForService } from '../service/progress.ts';
+import type { Failures } from './failures.ts';
+
+/** Waits for one service after the other, as docker does. @throws CommandError that names those that failed. */
+export async function waitForAll(
+  context: Context,
+  services: readonly string[],
+  failures: Failures,
+  quiet: boolean,
+): Promise<void> {
+  const errors: string[] = [];
+  for (const service of services) {
+    try {
+      await waitForService(context, service, quiet, failures.observe);
+    } catch (error) {
+      if (!(error instanceof CommandError)) throw error;
+      errors.push(`${service}: ${error.message}`);
+    }
+  }
+  if (errors.length > 0) throw new CommandError(errors.join('\n'));
+}
