@@ -62,6 +62,8 @@ export async function writeImages(path: string, images: readonly Image[]): Promi
       architecture: process.arch === 'x64' ? 'amd64' : process.arch,
       os: 'linux',
       config: image.config,
+      // buildah builds only on images with a history.
+      history: image.layers.map(() => ({ created: '2020-01-01T00:00:00Z', created_by: 'test' })),
       rootfs: { type: 'layers', diff_ids: image.layers.map(({ digest }) => digest) },
     });
     const name = `${createHash('sha256').update(config).digest('hex')}.json`;

@@ -2,7 +2,7 @@
 import { text as readText } from 'node:stream/consumers';
 import { errorText, printable } from '../../../common/index.ts';
 import { demultiplex } from '../../client/demultiplex.ts';
-import { asNumber, asText, at, type JsonObject } from '../../client/json.ts';
+import { asNumber, asText, at, type Json, type JsonObject } from '../../client/json.ts';
 import type { Context } from '../../command/command.ts';
 import { CommandError } from '../../command/errors.ts';
 import type { Flags } from '../../command/flags.ts';
@@ -32,15 +32,20 @@ const slotOf = (service: JsonObject, task: JsonObject): string =>
 export const runsForever = (service: JsonObject): boolean =>
   !isJob(service.Spec) && (at(service, 'Spec', 'TaskTemplate', 'RestartPolicy', 'Condition') ?? 'any') === 'any';
 
+/** @returns the tasks without those of removed slots and of a job's earlier runs. */
+export function presentTasks(service: JsonObject, tasks: readonly JsonObject[]): JsonObject[] {
+  const runOf = (of: Json | undefined): number => asNumber(at(of, 'JobIteration', 'Index'));
+  return tasks.filter((task) => task.DesiredState !== 'remove' && runOf(task) === runOf(service.JobStatus));
+}
+
 /** @returns whether no task takes the place of one that has ended, because of its restart policy. */
 export function isFinal(service: JsonObject, task: JsonObject, tasks: readonly JsonObject[]): boolean {
-  const isRelated = (other: JsonObject): boolean =>
-    slotOf(service, other) === slotOf(service, task) &&
-    at(other, 'JobIteration', 'Index') === at(task, 'JobIteration', 'Index');
   const goesOn = (other: JsonObject): boolean =>
     ['ready', 'running', 'complete'].includes(asText(other.DesiredState)) ||
     (stateOf(other) === 'complete' && asText(other.CreatedAt) > asText(task.CreatedAt));
-  return !tasks.some((other) => isRelated(other) && goesOn(other));
+  return !presentTasks(service, tasks).some(
+    (other) => slotOf(service, other) === slotOf(service, task) && goesOn(other),
+  );
 }
 
 export class Failures {
@@ -87,7 +92,9 @@ export class Failures {
 
   /** Prints each new error of a service's tasks once. @returns why more waiting is pointless, if it is. */
   async check(service: JsonObject, tasks: readonly JsonObject[], board: ProgressBoard): Promise<string | undefined> {
-    const failed = tasks.filter((task) => hasFailed(task) || (stateOf(task) === 'complete' && runsForever(service)));
+    const failed = presentTasks(service, tasks).filter(
+      (task) => hasFailed(task) || (stateOf(task) === 'complete' && runsForever(service)),
+    );
     let problem: string | undefined;
     for (const task of failed.filter(({ ID }) => !this.#known.has(asText(ID)))) {
       this.#known.add(asText(task.ID));

@@ -3,7 +3,7 @@ import { asText, at, type JsonObject } from '../../client/json.ts';
 import { inside } from '../service/scalars.ts';
 import { deploymentLabel, deploymentOf, isJob, latestDeployment, modeOf, restartsTasks } from './changes.ts';
 import type { Stack } from './compose/load.ts';
-import { hasFailed, isFinal, runsForever, stateOf } from './failures.ts';
+import { hasFailed, isFinal, presentTasks, runsForever, stateOf } from './failures.ts';
 import { labelled } from './objects.ts';
 import { forceUpdate, type PlannedService } from './services.ts';
 import type { Target } from './target.ts';
@@ -33,11 +33,9 @@ export async function keepUnchanged({ context }: Target, stack: Stack, plan: rea
 
 const isPaused = (service: JsonObject): boolean => asText(at(service, 'UpdateStatus', 'State')).endsWith('paused');
 
-/** A job that still runs for the first time is not disturbed. */
+/** A job that still runs, or will try again, is not disturbed. */
 function lastRunFailed(job: JsonObject, tasks: readonly JsonObject[]): boolean {
-  const iteration = at(job, 'JobStatus', 'JobIteration', 'Index') ?? 0;
-  const run = tasks.filter((task) => (at(task, 'JobIteration', 'Index') ?? 0) === iteration);
-  return run.some((task) => stateOf(task) !== 'complete' && isFinal(job, task, run));
+  return presentTasks(job, tasks).some((task) => stateOf(task) !== 'complete' && isFinal(job, task, tasks));
 }
 
 /** @returns whether a task has failed or lost its node, and its restart policy allows no other. */

@@ -19,11 +19,14 @@ export async function deployNetworks(target: Target, file: ComposeFile): Promise
     const wanted = networkRequest(stack, key, networks[key]);
     const network = existing.find((each) => nameOf(each) === name);
     if (network === undefined) await target.create('network', name, wanted);
-    else await updatePolicy(target, network, wanted);
+    else await update(target, network, wanted);
   }
 }
 
-async function updatePolicy(target: Target, network: JsonObject, wanted: JsonObject): Promise<void> {
+async function update(target: Target, network: JsonObject, wanted: JsonObject): Promise<void> {
+  const broadcasts = (of: JsonObject): boolean => at(of, 'Labels', 'skein.broadcast') === 'true';
+  if (broadcasts(network) !== broadcasts(wanted))
+    target.warn(`network ${nameOf(network)} keeps its label skein.broadcast: to change it, remove the stack first`);
   const body = policyChange(network, wanted);
   if (body === undefined) return;
   target.say(`${target.isDryRun ? 'Would update' : 'Updating'} the policy of network ${nameOf(network)}`);

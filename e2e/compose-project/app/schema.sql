@@ -1,0 +1,3 @@
+create table if not exists orders (id serial);
+create table if not exists migrations (id serial);
+insert into migrations default values;
