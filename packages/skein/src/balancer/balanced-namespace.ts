@@ -5,7 +5,14 @@ import { ManagedTable } from '../nftables/index.ts';
 import { type DispatchTable, destinations, dispatchShape } from './dispatch.ts';
 import { forgetFlows } from './flows.ts';
 import type { ReturningTasks, ServiceKey } from './service-table.ts';
-import { ipv6NamespaceTable, isForServices, namespaceTable, returningTasksOf, serviceOfChain } from './tables.ts';
+import {
+  ipv6NamespaceTable,
+  isForServices,
+  isScopedChain,
+  namespaceTable,
+  returningTasksOf,
+  serviceOfChain,
+} from './tables.ts';
 
 export class BalancedNamespace implements Disposable {
   readonly namespace: NetworkNamespace;
@@ -38,16 +45,19 @@ export class BalancedNamespace implements Disposable {
 
   /**
    * Reads the tables of an earlier daemon.
-   * @returns services with their tasks, and tasks that answer through the entrance.
+   * @returns services with their tasks, tasks that answer through the entrance, and ports that are not open everywhere.
    */
-  inherited(): { services: Map<ServiceKey, readonly string[]>; returning: ReturningTasks } {
+  inherited(): { services: Map<ServiceKey, readonly string[]>; returning: ReturningTasks; scoped: Set<ServiceKey> } {
     const objects = [...this.#table.read(), ...(this.#ipv6Table?.read() ?? [])];
     const services = new Map<ServiceKey, readonly string[]>();
+    const scoped = new Set<ServiceKey>();
     for (const [chain, addresses] of destinations(objects)) {
       const key = serviceOfChain(chain);
-      if (key !== undefined) services.set(key, addresses);
+      if (key === undefined) continue;
+      services.set(key, addresses);
+      if (isScopedChain(chain)) scoped.add(key);
     }
-    return { services, returning: returningTasksOf(objects) };
+    return { services, returning: returningTasksOf(objects), scoped };
   }
 
   /** Whether it has a table, from this or an earlier daemon. */

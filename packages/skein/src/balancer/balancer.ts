@@ -2,6 +2,7 @@
  * The load balancer of this host. It connects its parts: what is known of the cluster's services, the containers whose
  * connections are balanced, the routing mesh's entrance, and the published ports.
  */
+
 import type { NetworkDB } from '@skein/gossip';
 import { NetworkNamespace } from '@skein/netlink';
 import type { Logger } from '../common/index.ts';
@@ -12,9 +13,10 @@ import { type ConnectTime, type ConnectTimeOptions, openConnectTime } from './co
 import { MeshEntrance } from './mesh-entrance.ts';
 import { MeshPorts } from './mesh-ports.ts';
 import { Passes } from './passes.ts';
+import { PortScopes } from './port-scopes.ts';
 import { createReport, type Report } from './problems.ts';
 import { Reservations } from './reservations.ts';
-import type { BalancedClient, BalancerReport, IngressEntrance, LoadBalancer } from './types.ts';
+import type { BalancedClient, BalancerReport, IngressEntrance, LoadBalancer, ThisNode } from './types.ts';
 
 export interface LoadBalancerOptions {
   readonly logger: Logger;
@@ -43,6 +45,7 @@ export function createLoadBalancer(options: LoadBalancerOptions): LoadBalancer {
 
 class Balancer implements LoadBalancer {
   readonly reservations: Reservations;
+  readonly scopes: PortScopes;
   readonly #host: NetworkNamespace;
   readonly #ownsHost: boolean;
   readonly #report: Report;
@@ -66,9 +69,10 @@ class Balancer implements LoadBalancer {
     const graceMs = options.lostGraceMs ?? defaultLostGraceMs;
     this.#services = new ClusterServices(graceMs, (networkId) => this.#passes.schedule(networkId));
     this.reservations = new Reservations(this.#host, { logger });
-    this.#meshPorts = new MeshPorts(this.#host, this.reservations, logger);
+    this.scopes = new PortScopes(this.#host);
+    this.#meshPorts = new MeshPorts(this.#host, this.reservations, this.scopes, logger);
     this.#tables.keep(this.#meshPorts, 'of published ports');
-    const shared = { tables: this.#tables, logger, report: this.#report };
+    const shared = { tables: this.#tables, scopes: this.scopes, logger, report: this.#report };
     const context = {
       ...shared,
       services: this.#services.table,
@@ -83,8 +87,14 @@ class Balancer implements LoadBalancer {
     this.#listeners = setInterval(() => {
       this.#clients.findListeners();
       this.#clients.noticeSctp();
+      this.#checkAddresses();
     }, options.listenersIntervalMs ?? defaultListenersIntervalMs);
     this.#listeners.unref();
+  }
+
+  setNode(node: ThisNode): void {
+    this.scopes.setNode(node);
+    for (const networkId of this.#services.table.steeredNetworks()) this.#passes.schedule(networkId);
   }
 
   joinCluster(gossip: NetworkDB): void {
@@ -148,6 +158,14 @@ class Balancer implements LoadBalancer {
     const busyMs = await this.#clients.program(gone, () => this.#passes.isClosed);
     if (!this.#passes.isClosed) this.#entrance.program(gone);
     return busyMs;
+  }
+
+  #checkAddresses(): void {
+    try {
+      this.scopes.checkAddresses();
+    } catch (error) {
+      this.#report("cannot list the host's addresses for published ports", error);
+    }
   }
 
   #forgetOld(): void {

@@ -1,4 +1,5 @@
 /** A container of this host: the rules that balance its connections, and its part in the routing mesh. */
+
 import { isIPv6 } from 'node:net';
 import { NftablesError, Prefix } from '@skein/netlink';
 import { errorText, type Logger } from '../common/index.ts';
@@ -11,13 +12,15 @@ import { ipv6Listeners, udpPortsAt } from './listeners.ts';
 import type { Report } from './problems.ts';
 import { ReturnPath } from './return-path.ts';
 import { type AddressFamily, roundRobinOffset } from './rules.ts';
-import { portKey, type ServiceKey, type ServiceTable } from './service-table.ts';
+import { type Backends, portKey, type ServiceKey, type ServiceTable } from './service-table.ts';
+import { Steering } from './steering.ts';
 import { clientTable, ingressTable, ipv6ClientTable } from './tables.ts';
-import type { BalancedClient, IngressTarget } from './types.ts';
+import type { BalancedClient, HostScopes, IngressTarget } from './types.ts';
 
 /** Shared by all clients of a host. */
 export interface ClientContext {
-  readonly services: Pick<ServiceTable, 'virtualServices'>;
+  readonly services: Pick<ServiceTable, 'virtualServices' | 'steered'>;
+  readonly scopes: Pick<HostScopes, 'node'>;
   readonly connectTime: ConnectTime;
   readonly tables: TableKeeper;
   readonly logger: Logger;
@@ -32,6 +35,7 @@ export class Client implements Disposable {
   readonly kernel: BalancedNamespace;
   #spec: BalancedClient;
   readonly #context: ClientContext;
+  #steering: Steering;
   #hasTables: boolean;
   /** Whether nft translates virtual IPs. It then does so until the container ends, because connections may depend on it. */
   #translatesServices: boolean;
@@ -46,6 +50,7 @@ export class Client implements Disposable {
     this.#spec = spec;
     this.kernel = kernel;
     this.#context = context;
+    this.#steering = new Steering(spec.containerId);
     this.#hasTables = kernel.hasTables;
     this.#translatesServices = kernel.translatesServices;
   }
@@ -98,6 +103,11 @@ export class Client implements Disposable {
     return this.#returnPath !== undefined && path !== undefined && !ReturnPath.isWhole(this.kernel.namespace, path);
   }
 
+  /** Continues with the near and sticky choices of an earlier daemon. */
+  inherit(services: Backends): void {
+    this.#steering = new Steering(this.#spec.containerId, services);
+  }
+
   /** Applies `spec` to the namespace. Errors are reported. */
   apply(spec: BalancedClient): void {
     this.#spec = spec;
@@ -108,10 +118,11 @@ export class Client implements Disposable {
 
   /** Writes rules for the current tasks. */
   program(): void {
-    const { services, connectTime, tables, report } = this.#context;
+    const { services, scopes, connectTime, tables, report } = this.#context;
     const { spec, kernel } = this;
     const { containerId } = spec;
-    const found = new Map(spec.networks.flatMap(({ id }) => [...services.virtualServices(id)]));
+    const networks = spec.networks.map(({ id }) => [services.virtualServices(id), services.steered(id)] as const);
+    const found = this.#steering.steer(networks, scopes.node);
     const isAtSocket = connectTime.apply(kernel.namespace, found, roundRobinOffset(containerId));
     this.#translatesServices ||= !isAtSocket || this.#needsTranslation();
     if (!this.#translatesServices && spec.ingress === undefined) return;

@@ -43,7 +43,7 @@ export class Clients implements Disposable {
     this.#findListeners(client);
     const networkOf = (service: string): string | undefined =>
       isVirtualIp(service) ? client.networkOf(service) : undefined;
-    this.#services.adopt(client.kernel, networkOf, this.#context.connectTime);
+    client.inherit(this.#services.adopt(client.kernel, networkOf, this.#context.connectTime));
     this.#clients.set(spec.containerId, client);
     opened.move();
     client.apply(spec);

@@ -5,7 +5,7 @@ import type { NetworkDB } from '@skein/gossip';
 import type { BalancedNamespace } from './balanced-namespace.ts';
 import type { ConnectTime } from './connect-time/index.ts';
 import { ServiceFeed } from './service-feed.ts';
-import { ServiceTable } from './service-table.ts';
+import { type Backends, ServiceTable } from './service-table.ts';
 
 export class ClusterServices implements Disposable {
   readonly table = new ServiceTable();
@@ -52,21 +52,24 @@ export class ClusterServices implements Disposable {
   /**
    * Takes over the services in a namespace's tables and maps, until their records arrive.
    * @param networkOf finds the network of a service; undefined skips the service.
+   * @returns what the namespace has.
    */
   adopt(
     kernel: BalancedNamespace,
     networkOf: (service: string) => string | undefined,
     connectTime?: Pick<ConnectTime, 'inherited'>,
-  ): void {
-    if (!this.isAdopting) return;
-    const { services, returning } = kernel.inherited();
+  ): Backends {
+    if (!this.isAdopting) return new Map();
+    const { services, returning, scoped } = kernel.inherited();
     const inMaps = connectTime?.inherited(kernel.namespace) ?? [];
     for (const [service, addresses] of [...inMaps, ...services]) {
       const networkId = networkOf(service);
       if (networkId === undefined) continue;
       for (const address of addresses) this.#noteTask(networkId, address);
-      this.table.adopt(networkId, service, addresses, { until: this.#adoptedUntil, returning });
+      const adoption = { until: this.#adoptedUntil, now: Date.now(), returning, isScoped: scoped.has(service) };
+      this.table.adopt(networkId, service, addresses, adoption);
     }
+    return new Map([...services, ...inMaps]);
   }
 
   /** @returns addresses of tasks that were known at the last call and have no record any more. */

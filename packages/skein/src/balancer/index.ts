@@ -10,7 +10,7 @@ export { type ConnectTimeMode, type ConnectTimeOptions, releasePrograms } from '
 export { forgetFlows, forgetUntranslated } from './flows.ts';
 export { ipv6Listeners } from './listeners.ts';
 export { coveringSubnets, readSubnets } from './masqueraded-subnets.ts';
-export { anyAddress, anyIpv6Address } from './port-place.ts';
+export { anyAddress, anyIpv6Address, ipv6Loopback, type PortPlace } from './port-place.ts';
 export { PortTable } from './port-table.ts';
 export { peerAddressesOf, peerTable } from './records.ts';
 export { PortHeldError, Reservations } from './reservations.ts';

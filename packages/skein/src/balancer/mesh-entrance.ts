@@ -6,10 +6,12 @@ import { BalancedNamespace } from './balanced-namespace.ts';
 import type { ClusterServices } from './cluster-services.ts';
 import { withHiddenRouters } from './entrance-mark.ts';
 import type { Ipv6Mesh, MeshPorts } from './mesh-ports.ts';
+import { parseRangeKey, portsIn } from './port-ranges.ts';
 import type { Report } from './problems.ts';
-import type { ServiceKey } from './service-table.ts';
+import { type Backends, portKey, type ServiceKey } from './service-table.ts';
+import { Steering } from './steering.ts';
 import { entranceTable, parsePortKey } from './tables.ts';
-import type { IngressEntrance } from './types.ts';
+import type { HostScopes, IngressEntrance } from './types.ts';
 
 /** The entrance forwards packets from the host to the ingress network. */
 const forwarding = 'net.ipv4.ip_forward';
@@ -18,17 +20,16 @@ const ipv6Forwarding = 'net.ipv6.conf.all.forwarding';
 export interface MeshEntranceOptions {
   readonly services: ClusterServices;
   readonly meshPorts: MeshPorts;
+  readonly scopes: HostScopes;
   readonly tables: TableKeeper;
   readonly logger: Logger;
   readonly report: Report;
 }
 
-/** Published port → addresses of the tasks behind it. */
-type Backends = ReadonlyMap<ServiceKey, readonly string[]>;
-
 export class MeshEntrance implements Disposable {
   readonly #options: MeshEntranceOptions;
   #open: { spec: IngressEntrance; readonly kernel: BalancedNamespace } | undefined;
+  #steering = steeringOf(new Map());
 
   constructor(options: MeshEntranceOptions) {
     this.#options = options;
@@ -66,15 +67,16 @@ export class MeshEntrance implements Disposable {
     if (spec === undefined || this.#open === undefined) return;
     tables.keep(this.#open.kernel, "of the routing mesh's entrance");
     prepare(this.#open.kernel, spec);
-    services.adopt(this.#open.kernel, () => spec.networkId);
+    this.#steering = steeringOf(services.adopt(this.#open.kernel, () => spec.networkId));
   }
 
   #apply(): void {
     const { services, meshPorts, report } = this.#options;
     const spec = this.#open?.spec;
     const ports: Backends = spec ? services.table.publishedPorts(spec.networkId) : new Map();
+    const scopes = spec ? services.table.scopes(spec.networkId) : new Map();
     try {
-      this.#applyTables(ports);
+      this.#applyTables(ports, scopes);
     } catch (error) {
       report('cannot program the entrance of the routing mesh', error);
     }
@@ -86,19 +88,37 @@ export class MeshEntrance implements Disposable {
       address: spec.gatewayAddress,
       ingressSubnet: spec.ingressSubnet,
       ports: services.table.publishers(spec.networkId),
+      scopes,
       ipv6,
     };
     meshPorts.set(mesh).catch((error) => report('cannot publish the ports of the routing mesh', error));
   }
 
-  #applyTables(ports: Backends): void {
+  #applyTables(ports: Backends, scoped: ReadonlyMap<ServiceKey, unknown>): void {
     if (this.#open === undefined) return;
     const { spec, kernel } = this.#open;
-    const returning = this.#options.services.table.returning(spec.networkId);
-    kernel.apply(withHiddenRouters(entranceTable(spec, onlyOf('ipv4', ports), returning), spec.ingressInterface));
+    const { services, scopes } = this.#options;
+    const returning = services.table.returning(spec.networkId);
+    const steered = (family: Family): Backends =>
+      this.#steering[family].steer([[onlyOf(family, ports), services.table.steered(spec.networkId)]], scopes.node);
+    kernel.apply(
+      withHiddenRouters(entranceTable(spec, steered('ipv4'), returning, spec, scoped), spec.ingressInterface),
+    );
     if (spec.ipv6 === undefined) return;
-    kernel.apply(entranceTable(spec, onlyOf('ipv6', ports), returning, spec.ipv6));
+    kernel.apply(entranceTable(spec, steered('ipv6'), returning, spec.ipv6, scoped));
   }
+}
+
+/** @param inherited by port or range of ports. */
+function steeringOf(inherited: Backends): Record<Family, Steering> {
+  const of = (family: Family): Steering => {
+    const ports = [...onlyOf(family, inherited)].flatMap(([key, tasks]) => {
+      const range = parseRangeKey(key);
+      return range ? portsIn(range).map((port) => [portKey(range.protocol, port), tasks] as const) : [];
+    });
+    return new Steering(undefined, new Map(ports));
+  };
+  return { ipv4: of('ipv4'), ipv6: of('ipv6') };
 }
 
 /** Lets the entrance forward packets of each family that it has. */

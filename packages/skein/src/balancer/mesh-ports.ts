@@ -1,12 +1,13 @@
 /** The ports of the routing mesh on this host. They lead to this node's entrance. */
+import { isIPv6 } from 'node:net';
 import type { NetworkNamespace } from '@skein/netlink';
 import { errorText, type Logger } from '../common/index.ts';
-import { anyAddress } from './port-place.ts';
+import { anyAddress, ipv6Loopback, type PortPlace, placeKey } from './port-place.ts';
 import { PortTable } from './port-table.ts';
 import type { Reservations } from './reservations.ts';
 import { portKey, type ServiceKey } from './service-table.ts';
 import { type Publication, parsePortKey } from './tables.ts';
-import type { BalancerReport } from './types.ts';
+import type { BalancerReport, HostScopes, PortScope } from './types.ts';
 
 const owner = 'mesh';
 const tableName = 'skein-ports';
@@ -27,6 +28,8 @@ interface Mesh {
   readonly ingressSubnet?: string | undefined;
   /** Published port → name of its service. */
   readonly ports: ReadonlyMap<ServiceKey, string>;
+  /** Of the ports that are not open everywhere. Empty until their records arrive after a restart. */
+  readonly scopes: ReadonlyMap<ServiceKey, readonly PortScope[]>;
   readonly ipv6: Ipv6Mesh | undefined;
 }
 
@@ -35,25 +38,28 @@ export class MeshPorts implements Disposable {
   readonly #table: PortTable;
   readonly #ipv6Table: PortTable;
   readonly #reservations: Reservations;
-  /** Reserved ports. BOUNDED by the cluster's published ports. */
-  readonly #held = new Set<ServiceKey>();
-  /** Ports that another program or container has, and why. BOUNDED by the cluster's published ports. */
-  readonly #blocked = new Map<ServiceKey, string>();
-  readonly #unwatch: () => void;
+  readonly #scopes: HostScopes;
+  /** Reserved ports by `placeKey`. BOUNDED by the cluster's published ports, times the host's addresses. */
+  readonly #held = new Map<string, Publication>();
+  /** Ports that another program or container has, and why. BOUNDED likewise. */
+  readonly #blocked = new Map<string, { readonly key: ServiceKey; readonly reason: string }>();
+  readonly #watches = new DisposableStack();
   /** Ports of an earlier daemon that no record has mentioned yet. */
-  readonly #adopted: Map<ServiceKey, Publication>;
+  #adopted: readonly Publication[];
   #mesh: Mesh | undefined;
   #queue: Promise<unknown> = Promise.resolve();
 
-  constructor(host: NetworkNamespace, reservations: Reservations, logger: Logger) {
+  constructor(host: NetworkNamespace, reservations: Reservations, scopes: HostScopes, logger: Logger) {
     this.#logger = logger;
     this.#table = new PortTable(host, { family: 'ip', name: tableName }, logger);
     this.#ipv6Table = new PortTable(host, { family: 'ip6', name: tableName }, logger);
     this.#reservations = reservations;
-    this.#adopted = new Map(inheritedPorts(this.#table).map((port) => [keyOf(port), port]));
-    this.#unwatch = reservations.onIpv6(() => this.#synchronizeSoon());
+    this.#scopes = scopes;
+    this.#adopted = [...inheritedPorts(this.#table), ...inheritedPorts(this.#ipv6Table).filter(isAtIpv6Address)];
+    this.#watches.defer(reservations.onIpv6(() => this.#synchronizeSoon()));
+    this.#watches.defer(scopes.onChange(() => this.#mesh?.scopes.size && this.#synchronizeSoon()));
     // The relays for IPv6 clients ended with the earlier daemon.
-    if (this.#adopted.size > 0) this.#synchronizeSoon();
+    if (this.#adopted.length > 0) this.#synchronizeSoon();
   }
 
   /** Publishes the mesh's ports; undefined closes them. Resolves when that is done. */
@@ -64,11 +70,12 @@ export class MeshPorts implements Disposable {
 
   /** Closes the ports of an earlier daemon that no record has mentioned. @param entrance the mesh's ports to it stay. */
   forgetAdopted(entrance?: string): Promise<void> {
-    const ports = [...this.#adopted].filter(
-      ([, port]) => port.address !== entrance || port.targetPort !== port.publishedPort,
+    const leadsThere = (port: Publication): boolean => port.address === entrance || isAtIpv6Address(port);
+    const kept = this.#adopted.filter(
+      (port) => entrance !== undefined && leadsThere(port) && port.targetPort === port.publishedPort,
     );
-    if (ports.length === 0) return Promise.resolve();
-    for (const [key] of ports) this.#adopted.delete(key);
+    if (kept.length === this.#adopted.length) return Promise.resolve();
+    this.#adopted = kept;
     return this.#inOrder(() => this.#synchronize());
   }
 
@@ -79,13 +86,13 @@ export class MeshPorts implements Disposable {
     return this.#ipv6Table.repair() || isRepaired;
   }
 
-  /** @returns all ports of the mesh with their services, and those that another program or container has. */
+  /** @returns the ports that every node opens with their services, and the ports that another program or container has. */
   inspect(): Pick<BalancerReport, 'published' | 'blocked'> {
-    const published = this.#mesh?.ports ?? new Map<ServiceKey, string>();
-    const blocked = [...this.#blocked].map(([key, reason]) => {
-      return { ...parsePortKey(key), service: published.get(key) ?? '', reason };
+    const ports = this.#mesh?.ports ?? new Map<ServiceKey, string>();
+    const blocked = [...this.#blocked.values()].map(({ key, reason }) => {
+      return { ...parsePortKey(key), service: ports.get(key) ?? '', reason };
     });
-    return { published, blocked };
+    return { published: new Map([...ports].filter(([key]) => !this.#mesh?.scopes.has(key))), blocked };
   }
 
   /** Resolves when the current work has ended. */
@@ -95,7 +102,7 @@ export class MeshPorts implements Disposable {
 
   /** The rules stay. */
   [Symbol.dispose](): void {
-    this.#unwatch();
+    this.#watches.dispose();
     this.#table[Symbol.dispose]();
     this.#ipv6Table[Symbol.dispose]();
   }
@@ -107,51 +114,76 @@ export class MeshPorts implements Disposable {
   }
 
   async #synchronize(): Promise<void> {
-    const { address = '', ingressSubnet: masqueradedSubnet, ports = new Map<ServiceKey, string>() } = this.#mesh ?? {};
-    const wanted = new Map<ServiceKey, Publication>(
-      [...ports.keys()].map((key) => [key, { ...toEntrance(key, address), masqueradedSubnet }]),
-    );
-    for (const [key, publication] of this.#adopted) {
-      if (wanted.has(key)) this.#adopted.delete(key);
-      else wanted.set(key, publication);
+    const wanted = new Map(this.#wanted().map((port) => [placeKey(placeOf(port)), port]));
+    const guarded = [...wanted.values()].filter(({ isScoped }) => isScoped).map(placeOf);
+    const guardedIpv6 = guarded.filter(({ address }) => isIPv6(address));
+    for (const id of [...this.#blocked.keys()]) if (!wanted.has(id)) this.#blocked.delete(id);
+    // First, because a socket at all addresses conflicts with one at a single address. A relay keeps its first target.
+    for (const [id, port] of this.#held) {
+      if (wanted.has(id) && (!isAtIpv6Address(port) || wanted.get(id)?.address === port.address)) continue;
+      this.#reservations.release(placeOf(port));
+      this.#held.delete(id);
     }
-    for (const key of [...this.#blocked.keys()]) if (!wanted.has(key)) this.#blocked.delete(key);
-    for (const key of wanted.keys()) if (!(await this.#hold(key))) wanted.delete(key);
-    for (const key of this.#held) if (!wanted.has(key)) this.#release(key);
-    this.#table.apply([...wanted.values()]);
-    this.#ipv6Table.apply(this.#ipv6Publications());
+    // A relay accepts clients from every link, so its guard comes first.
+    if (guardedIpv6.length > 0) this.#ipv6Table.guard(guardedIpv6);
+    for (const [id, port] of wanted) await this.#hold(id, port);
+    const held = [...wanted].flatMap(([id, port]) => (this.#held.has(id) ? port : []));
+    this.#table.apply(
+      held.filter((port) => !isAtIpv6Address(port)),
+      guarded,
+    );
+    this.#ipv6Table.apply(
+      held.flatMap((port) => this.#ipv6Publication(port)),
+      guarded,
+    );
   }
 
-  #ipv6Publications(): Publication[] {
-    const isHeld = (key: ServiceKey): boolean =>
-      this.#held.has(key) && this.#reservations.holdsIpv6({ ...parsePortKey(key), address: anyAddress });
-    if (this.#mesh === undefined) return inheritedPorts(this.#ipv6Table).filter((port) => isHeld(keyOf(port)));
-    const { ipv6, ports } = this.#mesh;
-    const led = [...(ipv6?.ports ?? [])].filter((key) => ports.has(key) && isHeld(key));
-    return led.map((key) => toEntrance(key, ipv6?.address ?? ''));
+  #wanted(): Publication[] {
+    const { address = '', ingressSubnet: masqueradedSubnet, ports = new Map(), scopes } = this.#mesh ?? {};
+    const isKnown = (key: ServiceKey): boolean => ports.has(key) && scopes?.get(key)?.length !== 0;
+    this.#adopted = this.#adopted.filter((port) => !isKnown(keyOf(port)));
+    const known = [...ports.keys()].flatMap((key) => {
+      const port = { ...toEntrance(key, address), masqueradedSubnet };
+      const own = scopes?.get(key);
+      if (own === undefined) return port;
+      return this.#scopes
+        .addressesFor(own)
+        .map((hostAddress) => (hostAddress === anyAddress ? port : { ...port, hostAddress, isScoped: true }));
+    });
+    return [...known, ...this.#adopted];
   }
 
-  /** @returns whether the port is ours. If not, its holder is logged once. */
-  async #hold(key: ServiceKey): Promise<boolean> {
-    const { protocol, port } = parsePortKey(key);
+  /** @returns none if a relay serves IPv6 clients, or nothing does. */
+  #ipv6Publication(port: Publication): Publication[] {
+    // Packets to ::1 cannot leave the host.
+    if (!this.#reservations.holdsIpv6(placeOf(port)) || port.hostAddress === ipv6Loopback) return [];
+    if (isIPv6(port.address)) return [port];
+    const key = keyOf(port);
+    if (this.#mesh === undefined) {
+      return inheritedPorts(this.#ipv6Table).filter((each) => !each.isScoped && keyOf(each) === key);
+    }
+    const { ipv6 } = this.#mesh;
+    return ipv6?.ports.has(key) ? [{ ...port, address: ipv6.address, masqueradedSubnet: undefined }] : [];
+  }
+
+  /** Reserves the port. If that fails, its holder is logged once. */
+  async #hold(id: string, publication: Publication): Promise<void> {
+    const place = placeOf(publication);
+    const { protocol, port } = place;
+    const key = keyOf(publication);
     const service = this.#mesh?.ports.get(key);
     const holder = service ? `service ${service} in the routing mesh` : 'a service in the routing mesh';
     try {
-      await this.#reservations.hold({ protocol, address: anyAddress, port, owner, holder });
-      this.#held.add(key);
-      if (this.#blocked.delete(key)) this.#logger.info({ port, protocol }, 'a published port is available again');
-      return true;
+      await this.#reservations.hold({ ...place, owner, holder, relayTo: { address: publication.address, port } });
+      this.#held.set(id, publication);
+      if (this.#blocked.delete(id)) this.#logger.info({ port, protocol }, 'a published port is available again');
     } catch (error) {
-      const text = errorText(error);
-      if (this.#blocked.get(key) !== text) this.#logger.error({ port, protocol, error: text }, 'cannot publish port');
-      this.#blocked.set(key, text);
-      return false;
+      const reason = errorText(error);
+      if (this.#blocked.get(id)?.reason !== reason)
+        this.#logger.error({ port, protocol, error: reason }, 'cannot publish port');
+      this.#blocked.set(id, { key, reason });
+      this.#held.delete(id);
     }
-  }
-
-  #release(key: ServiceKey): void {
-    this.#reservations.release({ ...parsePortKey(key), address: anyAddress });
-    this.#held.delete(key);
   }
 
   #inOrder<T>(action: () => Promise<T>): Promise<T> {
@@ -163,6 +195,14 @@ export class MeshPorts implements Disposable {
 
 const keyOf = ({ protocol, publishedPort }: Pick<Publication, 'protocol' | 'publishedPort'>): ServiceKey =>
   portKey(protocol, publishedPort);
+
+const placeOf = ({ protocol, hostAddress: address = anyAddress, publishedPort: port }: Publication): PortPlace => ({
+  protocol,
+  address,
+  port,
+});
+
+const isAtIpv6Address = ({ hostAddress = '' }: Publication): boolean => isIPv6(hostAddress);
 
 const inheritedPorts = ({ inherited }: PortTable): Publication[] => inherited.map((port) => ({ ...port, bridge }));
 

@@ -7,6 +7,7 @@ export type PortProtocol = 'tcp' | 'udp' | 'sctp';
 export const anyAddress = '0.0.0.0';
 /** All IPv6 addresses of the host. */
 export const anyIpv6Address = '::';
+export const ipv6Loopback = '::1';
 
 export interface PortPlace {
   readonly protocol: PortProtocol;

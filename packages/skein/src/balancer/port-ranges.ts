@@ -24,8 +24,8 @@ export function rangesOf<Value>(
   const sorted =
     ports.length < shortestRange ? ports : ports.toSorted((a, b) => compare(a.protocol, b.protocol) || a.port - b.port);
   for (const { protocol, port, value } of sorted) {
-    const text = JSON.stringify(value);
     const run = runs.at(-1);
+    const text = run?.value === value ? run.text : JSON.stringify(value);
     if (run?.protocol === protocol && run.last + 1 === port && run.text === text) run.last = port;
     else runs.push({ protocol, first: port, last: port, value, text });
   }

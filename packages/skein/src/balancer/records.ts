@@ -1,8 +1,10 @@
 /** Decodes the parts of EndpointRecords and PeerRecords that the balancer needs. */
+
 import { isIPv4, isIPv6 } from 'node:net';
 import { fromBinary } from '@bufbuild/protobuf';
 import { type Family, normalizeAddress } from '@skein/netlink';
-import { type EndpointRecord, PortConfig_Protocol } from '../discovery/gen/agent_pb.js';
+import { parseSubnet } from '../common/subnet.ts';
+import { type EndpointRecord, type PortConfig, PortConfig_Protocol } from '../discovery/gen/agent_pb.js';
 import { PeerRecordSchema } from '../network/gen/overlay_pb.js';
 import { readSubnets } from './masqueraded-subnets.ts';
 import type { BackendRecord } from './service-table.ts';
@@ -16,18 +18,34 @@ const protocolNames = {
 /** @returns undefined for standalone containers, which have only names. */
 export function backendOf(record: EndpointRecord): BackendRecord | undefined {
   if (record.serviceId === '' || record.name === '' || !isIPv4(record.endpointIp)) return undefined;
+  const { balancing } = record;
   return {
     virtualIp: isIPv4(record.virtualIp) ? record.virtualIp : '',
     serviceName: record.serviceName,
     address: record.endpointIp,
-    ports: record.ingressPorts.flatMap(({ protocol, publishedPort }) => {
-      const name = protocolNames[protocol];
-      return name === undefined || publishedPort === 0 ? [] : [{ protocol: name, publishedPort }];
-    }),
+    name: record.name,
+    ports: [
+      ...portsOf(record.ingressPorts),
+      // A scope that cannot be read keeps its ports closed.
+      ...record.scopedPorts.flatMap(({ ports, addresses, nodes }) => {
+        const scope = { addresses, nodes };
+        return addresses.every(isSubnet) ? portsOf(ports).map((port) => ({ ...port, scope })) : [];
+      }),
+    ],
+    ...(balancing && { balancing: { prefer: balancing.prefer, place: balancing.place, isSticky: balancing.sticky } }),
     isDisabled: record.serviceDisabled,
     ...returnOf(record, 'ipv4'),
   };
 }
+
+function portsOf(ports: readonly PortConfig[]): BackendRecord['ports'] {
+  return ports.flatMap(({ protocol, publishedPort }) => {
+    const name = protocolNames[protocol];
+    return name === undefined || publishedPort === 0 ? [] : [{ protocol: name, publishedPort }];
+  });
+}
+
+const isSubnet = (text: string): boolean => parseSubnet(text) !== undefined;
 
 /** @returns the same task with its IPv6 addresses, or undefined if it has none. */
 export function ipv6BackendOf(record: EndpointRecord): BackendRecord | undefined {

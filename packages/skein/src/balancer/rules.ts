@@ -1,11 +1,14 @@
 /**
  * Builds nft rules in the JSON of libnftables, exactly as the kernel lists them, so that they can be compared. Pure.
  */
+
 import { createHash } from 'node:crypto';
 import { type NftChain, type NftExpression, type NftObject, type NftStatement, Prefix } from '@skein/netlink';
+import { bridgeGroup } from '../network/index.ts';
 import { exactLink } from '../nftables/index.ts';
 import type { TableName } from './dispatch.ts';
 import { type PortRange, portsIn } from './port-ranges.ts';
+import { isBuckets } from './steering.ts';
 import type { PortProtocol } from './types.ts';
 
 /** NF_IP_PRI_*, linux/netfilter_ipv4.h */
@@ -65,6 +68,14 @@ const loopback = { prefix: { addr: '127.0.0.0', len: 8 } };
 export const toLoopback = equals(payload('ip', 'daddr'), loopback);
 export const fromLoopback = equals(payload('ip', 'saddr'), loopback);
 export const toThisHost = equals({ fib: { result: 'type', flags: ['daddr'] } }, 'local');
+/** Linux accepts packets for a local address on any link. Only in prerouting. */
+export const toOtherLink = compare('!=', { fib: { result: 'type', flags: ['daddr', 'iif'] } }, 'local');
+export const notFromContainer = compare('!=', { meta: { key: 'iifgroup' } }, bridgeGroup);
+/** Reads a statement of `toAddress`. */
+export function addressOfStatement({ match }: NftStatement): string | undefined {
+  const { left, right } = (match ?? {}) as { left?: { payload?: { field?: string } }; right?: unknown };
+  return left?.payload?.field === 'daddr' && typeof right === 'string' ? right : undefined;
+}
 const ofSubnet = (field: 'saddr' | 'daddr', subnet: string, op: '==' | '!='): NftStatement => {
   const { network, length } = Prefix.parse(subnet);
   return compare(op, payload(familyOfText(network), field), { prefix: { addr: network, len: length } });
@@ -161,14 +172,22 @@ export const refuse = (family: AddressFamily): readonly (readonly NftStatement[]
 /** @returns a number derived from the container ID, with which its round robin starts. */
 export const roundRobinOffset = (id: string): number => createHash('sha256').update(id).digest().readUInt32BE();
 
+/** Without a seed, the kernel draws one, and each entrance would choose differently. */
+const stickySeed = 0x534b;
+
 /**
  * Distributes new flows round robin. The start depends on `offset`, because otherwise the first flows of all clients
  * would go to the same task.
- * @param addresses at least one.
+ * @param addresses at least one. Buckets are chosen by the client's address instead.
  */
 export function balance(addresses: readonly string[], offset: number): readonly (readonly NftStatement[])[] {
   const [only] = addresses;
   if (only !== undefined && addresses.length === 1) return [translateTo(only)];
+  if (only !== undefined && isBuckets(addresses)) {
+    const jhash = { mod: addresses.length, seed: stickySeed, expr: payload(familyOfText(only), 'saddr') };
+    const set = addresses.map((address, bucket) => [bucket, address]);
+    return [[{ dnat: { addr: { map: { key: { jhash }, data: { set } } } } }]];
+  }
   const start = offset % addresses.length;
   const set = [...addresses.slice(start), ...addresses.slice(0, start)].map((address, index) => [index, address]);
   const numgen = { mode: 'inc', mod: addresses.length, offset: 0 };

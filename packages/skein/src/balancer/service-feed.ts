@@ -39,7 +39,7 @@ export class ServiceFeed implements Disposable {
   lose(): void {
     this[Symbol.dispose]();
     const { services, lostGraceMs, changed } = this.#options;
-    for (const networkId of services.loseAll(Date.now() + lostGraceMs)) changed(networkId);
+    for (const networkId of services.loseAll(Date.now() + lostGraceMs, Date.now())) changed(networkId);
   }
 
   /** Stops following gossip. */

@@ -9,8 +9,9 @@
  * flows, but gets new ones only if there is no other task.
  */
 import { isIPv6 } from 'node:net';
+import type { TaskBalancing } from '../discovery/types.ts';
 import { parseRangeKey, portsIn } from './port-ranges.ts';
-import type { PortProtocol } from './types.ts';
+import type { PortProtocol, PortScope } from './types.ts';
 
 /** The part of an EndpointRecord that balancing needs. */
 export interface BackendRecord {
@@ -19,7 +20,15 @@ export interface BackendRecord {
   /** '' if unknown. */
   readonly serviceName: string;
   readonly address: string;
-  readonly ports: readonly { readonly protocol: PortProtocol; readonly publishedPort: number }[];
+  /** The task's name. Undefined for a row from the rules of an earlier daemon. */
+  readonly name?: string | undefined;
+  readonly ports: readonly {
+    readonly protocol: PortProtocol;
+    readonly publishedPort: number;
+    /** `unknown`: the rules of an earlier daemon only show that there is one. */
+    readonly scope?: PortScope | 'unknown' | undefined;
+  }[];
+  readonly balancing?: TaskBalancing | undefined;
   /** The task is shutting down and gets no new flows. */
   readonly isDisabled: boolean;
   /**
@@ -33,16 +42,36 @@ export interface BackendRecord {
 /** Address of a task that answers through the entrance → subnets of clients that are masqueraded all the same. */
 export type ReturningTasks = ReadonlyMap<string, readonly string[]>;
 
+/** Virtual IP or published port → addresses of tasks. */
+export type Backends = ReadonlyMap<ServiceKey, readonly string[]>;
+
+export interface SteeredTask extends Pick<BackendRecord, 'address' | 'balancing'> {
+  readonly name: string;
+}
+
+/** What near and sticky balancing need to know about the tasks of a network, by their addresses. */
+export interface SteeredNetwork {
+  /** Empty unless a service of the network has such labels. */
+  readonly tasks: ReadonlyMap<string, SteeredTask>;
+  /** Tasks whose daemon has just restarted, and will probably publish their records again. */
+  readonly doubtful: ReadonlySet<string>;
+  /** Those of them that are only known from the rules of an earlier daemon. */
+  readonly adopted: ReadonlySet<string>;
+}
+
 interface Row {
   readonly record: BackendRecord;
   /** When the record expires, if its owner is lost; milliseconds since the epoch. */
   readonly lostUntil: number | undefined;
+  /** Until when the task counts as doubtful. */
+  readonly doubtUntil?: number | undefined;
 }
 
 interface NetworkRows {
-  /** Cached results of `virtualServices` and `publishedPorts`. Undefined after a change. */
+  /** Cached results of `virtualServices`, `publishedPorts` and `steered`. Undefined after a change. */
   virtual: Map<ServiceKey, readonly string[]> | undefined;
   published: Map<ServiceKey, readonly string[]> | undefined;
+  steered: SteeredNetwork | undefined;
   /** By endpoint ID. BOUNDED by the endpoints of the cluster on this network. */
   readonly rows: Map<string, Row>;
   /** Endpoint IDs of rows whose owner is lost. BOUNDED like the rows. */
@@ -58,10 +87,22 @@ interface NetworkRows {
  * dockerd's DNS may use them for 600 s.
  */
 const retiredMs = 600_000;
+/** A restarted daemon publishes its records within seconds. */
+const doubtMs = 10_000;
+const never = Number.POSITIVE_INFINITY;
 
 /** Identifies a service in a network: its virtual IP, or `<protocol>-<published port>`. */
 export type ServiceKey = string;
 export const portKey = (protocol: PortProtocol, port: number): ServiceKey => `${protocol}-${port}`;
+
+interface Adoption {
+  /** When the rows expire. Infinite until the host is in the gossip. */
+  readonly until: number;
+  readonly now?: number;
+  readonly returning: ReturningTasks;
+  /** The port is not open everywhere. */
+  readonly isScoped?: boolean;
+}
 
 export class ServiceTable {
   /** BOUNDED by the networks that exist on this host. */
@@ -74,14 +115,20 @@ export class ServiceTable {
   /** Marks a record whose owner is lost. @param until when it expires. */
   lose(networkId: string, endpointId: string, until: number, now: number): void {
     const row = this.#networks.get(networkId)?.rows.get(endpointId);
-    if (row !== undefined) this.#put(networkId, endpointId, { ...row, lostUntil: until }, now);
+    if (row === undefined) return;
+    const doubtUntil = until !== never && isCurrent(row) ? now + doubtMs : undefined;
+    this.#put(networkId, endpointId, { ...row, lostUntil: until, doubtUntil }, now);
   }
 
   /** Marks all records as those of lost owners. They expire then, or earlier. @returns the IDs of all networks. */
-  loseAll(until: number): string[] {
+  loseAll(until: number, now = until): string[] {
     for (const network of this.#networks.values()) {
       for (const [endpointId, row] of invalidated(network).rows)
-        setRow(network, endpointId, { ...row, lostUntil: Math.min(row.lostUntil ?? until, until) });
+        setRow(network, endpointId, {
+          ...row,
+          lostUntil: Math.min(row.lostUntil ?? until, until),
+          doubtUntil: row.doubtUntil && Math.min(row.doubtUntil, now + doubtMs),
+        });
       for (const [endpointId, peer] of network.peers)
         network.peers.set(endpointId, { ...peer, lostUntil: Math.min(peer.lostUntil ?? until, until) });
     }
@@ -110,18 +157,22 @@ export class ServiceTable {
     networkId: string,
     key: ServiceKey,
     addresses: readonly string[],
-    { until, returning }: { until: number; returning: ReturningTasks },
+    { until, returning, isScoped, now = until }: Adoption,
   ): void {
     const network = this.#network(networkId);
     const current = new Set([...network.rows.values()].filter(isCurrent).map(({ record }) => record.address));
     const range = parseRangeKey(key);
     const virtualIp = range ? '' : key;
-    const ports = range ? portsIn(range).map((publishedPort) => ({ protocol: range.protocol, publishedPort })) : [];
-    for (const address of addresses) {
+    const scope = isScoped ? ('unknown' as const) : undefined;
+    const ports = range
+      ? portsIn(range).map((publishedPort) => ({ protocol: range.protocol, publishedPort, scope }))
+      : [];
+    const doubtUntil = until === never ? never : now + doubtMs;
+    for (const address of new Set(addresses)) {
       if (current.has(address)) continue;
       const answers = { returnsToEntrance: returning.has(address), masqueradedSubnets: returning.get(address) };
       const record = { virtualIp, serviceName: '', address, ports, isDisabled: false, ...answers };
-      setRow(network, `adopted ${key} ${address}`, { record, lostUntil: until });
+      setRow(network, `adopted ${key} ${address}`, { record, lostUntil: until, doubtUntil });
     }
   }
 
@@ -156,7 +207,7 @@ export class ServiceTable {
       }
       const refused = [...network.retired].filter(([, until]) => until <= now);
       for (const [key] of refused) network.retired.delete(key);
-      if (overdue.length + refused.length > 0 || network.peers.size < peersBefore) {
+      if (endDoubts(network, now) || overdue.length + refused.length > 0 || network.peers.size < peersBefore) {
         invalidated(network);
         changed.push(networkId);
       }
@@ -177,10 +228,53 @@ export class ServiceTable {
   publishedPorts(networkId: string): ReadonlyMap<ServiceKey, readonly string[]> {
     const network = this.#networks.get(networkId);
     if (network === undefined) return new Map();
-    network.published ??= servicesOf(network, ({ ports }) =>
-      ports.map(({ protocol, publishedPort }) => portKey(protocol, publishedPort)),
+    if (network.published !== undefined) return network.published;
+    const scopes = this.scopes(networkId);
+    // A task with a scope never serves a port that is open everywhere, not even as the last resort.
+    network.published = servicesOf(network, ({ ports }) =>
+      ports.flatMap(({ protocol, publishedPort, scope }) => {
+        const key = portKey(protocol, publishedPort);
+        return scope === undefined || scopes.has(key) ? key : [];
+      }),
     );
     return network.published;
+  }
+
+  /**
+   * One task with a scope restricts the port for all, so that an update closes it with its first task. Only a task on an
+   * unreachable node does not outvote others, because its record may stay for hours.
+   * @returns the scopes of the ports that are not open everywhere. They are empty if they are not known yet.
+   */
+  scopes(networkId: string): Map<ServiceKey, PortScope[]> {
+    const rows = [...(this.#networks.get(networkId)?.rows.values() ?? [])];
+    const found = new Map<ServiceKey, Map<string, PortScope>>();
+    if (!rows.some(({ record }) => record.ports.some(({ scope }) => scope))) return new Map();
+    const served = new Set(
+      rows
+        .filter(isCurrent)
+        .flatMap(({ record }) => record.ports.map((port) => portKey(port.protocol, port.publishedPort))),
+    );
+    for (const { record, lostUntil } of rows) {
+      for (const { protocol, publishedPort, scope } of record.ports) {
+        const key = portKey(protocol, publishedPort);
+        if (scope === undefined || (lostUntil === never && served.has(key))) continue;
+        const known = found.get(key) ?? new Map<string, PortScope>();
+        found.set(key, scope === 'unknown' ? known : known.set(JSON.stringify(scope), scope));
+      }
+    }
+    return new Map([...found].map(([key, scopes]) => [key, [...scopes.values()]]));
+  }
+
+  /** @returns the IDs of the networks that have a service with near or sticky balancing. */
+  steeredNetworks(): string[] {
+    return [...this.#networks.keys()].filter((networkId) => this.steered(networkId).tasks.size > 0);
+  }
+
+  steered(networkId: string): SteeredNetwork {
+    const network = this.#networks.get(networkId);
+    if (network === undefined) return steeredOf([]);
+    network.steered ??= steeredOf([...network.rows.values()]);
+    return network.steered;
   }
 
   /** @returns published port → name of its service. */
@@ -227,7 +321,7 @@ export class ServiceTable {
 
   /** @returns the network for a change, which clears its cached results. */
   #network(networkId: string): NetworkRows {
-    const answers = { virtual: undefined, published: undefined };
+    const answers = { virtual: undefined, published: undefined, steered: undefined };
     const empty = { rows: new Map(), lost: new Set<string>(), peers: new Map(), retired: new Map(), ...answers };
     const network = this.#networks.get(networkId) ?? empty;
     this.#networks.set(networkId, network);
@@ -239,7 +333,28 @@ export class ServiceTable {
 function invalidated(network: NetworkRows): NetworkRows {
   network.virtual = undefined;
   network.published = undefined;
+  network.steered = undefined;
   return network;
+}
+
+function steeredOf(rows: readonly Row[]): SteeredNetwork {
+  const addressesOf = (some: readonly Row[]) => new Set(some.map(({ record }) => record.address));
+  const doubtful = rows.filter(({ record, doubtUntil }) => doubtUntil !== undefined && !record.isDisabled);
+  const records = rows.some(({ record }) => record.balancing) ? rows.map(({ record }) => record) : [];
+  return {
+    tasks: new Map(records.map(({ address, name = '', balancing }) => [address, { address, name, balancing }])),
+    doubtful: addressesOf(doubtful),
+    adopted: addressesOf(doubtful.filter(({ record }) => record.name === undefined)),
+  };
+}
+
+/** @returns whether near or sticky balancing may choose differently now. */
+function endDoubts(network: NetworkRows, now: number): boolean {
+  const ended = lostRows(network).filter(([, { doubtUntil }]) => doubtUntil !== undefined && doubtUntil <= now);
+  if (ended.length === 0) return false;
+  for (const [endpointId, row] of ended) setRow(network, endpointId, { ...row, doubtUntil: undefined });
+  network.steered = undefined;
+  return [...network.rows.values()].some(({ record }) => record.balancing);
 }
 
 function virtualServicesOf(network: NetworkRows): Map<ServiceKey, readonly string[]> {

@@ -1,8 +1,10 @@
 /** Builds the nft tables of containers, of the mesh's entrance and of the host. Pure. */
+
 import { isIPv6 } from 'node:net';
-import type { NftObject } from '@skein/netlink';
+import type { NftObject, NftStatement } from '@skein/netlink';
 import type { Branch, DispatchTable, TableName } from './dispatch.ts';
 import { markAnswer, markConnection, markPacket } from './entrance-mark.ts';
+import type { PortPlace } from './port-place.ts';
 import { type PortRange, rangeKey, rangesOf } from './port-ranges.ts';
 import {
   type AddressFamily,
@@ -23,6 +25,7 @@ import {
   isNew,
   isTranslated,
   masquerade,
+  notFromContainer,
   notFromLoopback,
   notToLoopback,
   notTracked,
@@ -36,6 +39,7 @@ import {
   subnetOfStatement,
   toAddress,
   toLoopback,
+  toOtherLink,
   toPorts,
   toSubnet,
   toThisHost,
@@ -63,8 +67,11 @@ const returnedProtocols: readonly PortProtocol[] = ['tcp', 'udp'];
 
 /** @returns the service of a chain for a virtual IP, a port or a range of ports, or undefined for other chains. */
 export function serviceOfChain(chain: string): ServiceKey | undefined {
-  return /^(?:vip|port)-(.+)$/.exec(chain)?.[1]?.replaceAll('_', ':');
+  return /^(?:vip|port|scoped)-(.+)$/.exec(chain)?.[1]?.replaceAll('_', ':');
 }
+
+/** Earlier releases adopt the chains `port-…` and open their ports everywhere. They delete chains of this name. */
+export const isScopedChain = (chain: string): boolean => chain.startsWith('scoped-');
 
 /** @returns whether these are the objects of a table for virtual IPs, even if it has none now. */
 export const isForServices = (objects: readonly NftObject[]): boolean =>
@@ -259,6 +266,7 @@ export function entranceTable(
   ports: ReadonlyMap<ServiceKey, readonly string[]>,
   returning: ReturningTasks,
   addresses: EntranceAddresses = ipv4,
+  scoped: Pick<ReadonlySet<ServiceKey>, 'has'> = new Set(),
 ): DispatchTable {
   const { loadBalancerAddress, gatewaySubnet } = addresses;
   const table = isIPv6(loadBalancerAddress) ? ipv6NamespaceTable : namespaceTable;
@@ -294,10 +302,12 @@ export function entranceTable(
     ];
     branches.set(returningChain(address), { map: returningMap, keys: [address], rules });
   }
-  const served = [...ports].flatMap(([key, tasks]) =>
-    tasks.length === 0 ? [] : { ...parsePortKey(key), value: tasks },
-  );
-  for (const range of rangesOf(served)) addPortBranch(branches, range, balance(range.value, offset));
+  for (const isScoped of [false, true]) {
+    const served = [...ports].flatMap(([key, tasks]) =>
+      tasks.length === 0 || scoped.has(key) !== isScoped ? [] : { ...parsePortKey(key), value: tasks },
+    );
+    for (const range of rangesOf(served)) addPortBranch(branches, range, balance(range.value, offset), isScoped);
+  }
   return { ...table, base: base.objects, branches };
 }
 
@@ -306,6 +316,8 @@ export interface Publication {
   readonly protocol: PortProtocol;
   /** An address of the host; by default all. */
   readonly hostAddress?: string | undefined;
+  /** A service's scope has chosen the address. */
+  readonly isScoped?: boolean | undefined;
   readonly publishedPort: number;
   /** The target, which is on `bridge`. */
   readonly address: string;
@@ -319,14 +331,20 @@ export interface Publication {
  * A table of the host. It translates published ports to the entrance of the mesh or to a container. It does so for
  * clients on other hosts, on this host (including 127.0.0.1) and in containers, but over IPv6 not for ::1 and link-local
  * clients.
+ * @param guarded ports that other hosts reach only over the link that has the address.
  */
-export function hostTable(table: TableName, publications: readonly Publication[]): DispatchTable {
+export function hostTable(
+  table: TableName,
+  publications: readonly Publication[],
+  guarded: readonly PortPlace[] = [],
+): DispatchTable {
   const isIpv4 = table.family === 'ip';
   const forward = [toThisHost, ...(isIpv4 ? [] : beyondLink), dispatchByPort(portsMap)];
   const base = new BaseBuilder(table).dispatch(portsMap, portKeyType);
   // route_localnet would let bridges and neighbours reach 127.0.0.0/8, and the kernel checks this only after DNAT.
   const early = { type: 'filter', hook: 'prerouting', prio: priority.raw } as const;
   if (isIpv4) base.chain('early', early, [notFromLoopback, toLoopback, drop]);
+  if (guarded.length > 0) base.chain('links', early, ...guardRules(guarded));
   // Masquerade, so that answers return through the host: to 127.0.0.1, and between two ports of a bridge.
   const bridges = [...new Set(publications.map(({ bridge }) => bridge))];
   const returning = bridges.flatMap((bridge) => [
@@ -345,13 +363,28 @@ export function hostTable(table: TableName, publications: readonly Publication[]
   return { ...table, base: base.objects, branches: publicationBranches(publications) };
 }
 
+/** Otherwise a neighbour on a public link could route a private address to this host. */
+function guardRules(places: readonly PortPlace[]): NftStatement[][] {
+  return [...Map.groupBy(places, ({ address }) => address)].flatMap(([address, ports]) =>
+    rangesOf(ports.map(({ protocol, port }) => ({ protocol, port, value: null }))).map((range) => [
+      toAddress(address),
+      toPorts(range),
+      notFromLoopback,
+      notFromContainer,
+      toOtherLink,
+      drop,
+    ]),
+  );
+}
+
 function publicationBranches(publications: readonly Publication[]): Map<string, Branch> {
   const branches = new Map<string, Branch>();
   const byPort = Map.groupBy(publications, ({ protocol, publishedPort }) => portKey(protocol, publishedPort));
   const ports = [...byPort].map(([key, targets]) => ({
     ...parsePortKey(key),
-    value: targets.map(({ hostAddress, address, publishedPort, targetPort }) => ({
+    value: targets.map(({ hostAddress, isScoped, address, publishedPort, targetPort }) => ({
       hostAddress,
+      isScoped,
       address,
       shift: targetPort - publishedPort,
     })),
@@ -361,7 +394,12 @@ function publicationBranches(publications: readonly Publication[]): Map<string, 
       ...(hostAddress ? [toAddress(hostAddress)] : []),
       ...translatePorts(range, shift, address),
     ]);
-    addPortBranch(branches, range, rules);
+    addPortBranch(
+      branches,
+      range,
+      rules,
+      range.value.some(({ isScoped }) => isScoped),
+    );
   }
   return branches;
 }
@@ -374,6 +412,15 @@ export function parsePortKey(service: ServiceKey): { protocol: PortProtocol; por
   return { protocol: protocol as PortProtocol, port: Number(port) };
 }
 
-function addPortBranch(branches: Map<string, Branch>, range: PortRange, rules: Branch['rules']): void {
-  branches.set(`port-${rangeKey(range)}`, { map: portsMap, keys: portElements(range), rules });
+function addPortBranch(
+  branches: Map<string, Branch>,
+  range: PortRange,
+  rules: Branch['rules'],
+  isScoped = false,
+): void {
+  branches.set(`${isScoped ? 'scoped' : 'port'}-${rangeKey(range)}`, {
+    map: portsMap,
+    keys: portElements(range),
+    rules,
+  });
 }

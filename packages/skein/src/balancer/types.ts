@@ -3,11 +3,30 @@
  * endpoint records in gossip tell it which tasks belong to a service.
  */
 import type { NetworkDB } from '@skein/gossip';
+import type { PortScope } from '../discovery/types.ts';
 import type { TableRepair } from '../nftables/index.ts';
 import type { PortProtocol } from './port-place.ts';
 import type { Reservations } from './reservations.ts';
 
 export type { PortProtocol } from './port-place.ts';
+export type { PortScope };
+
+/** This node as the manager describes it. */
+export interface ThisNode {
+  /** @returns false if a constraint is malformed. */
+  satisfies(constraints: readonly string[]): boolean;
+  /** @param key as in constraints: `node.labels.zone`. @returns '' if the node has none. */
+  property(key: string): string;
+}
+
+export interface HostScopes {
+  /** Undefined until the manager has sent it. */
+  readonly node: ThisNode | undefined;
+  /** @returns the host's addresses that any of the scopes allows, or only `0.0.0.0` for all. */
+  addressesFor(scopes: readonly PortScope[]): string[];
+  /** Calls `listener` when the node or the host's addresses have changed. @returns a function that ends this. */
+  onChange(listener: () => void): () => void;
+}
 
 /** A container whose connections to virtual IPs are balanced. */
 export interface BalancedClient {
@@ -99,7 +118,7 @@ export interface BalancerReport {
   }[];
   /** IDs of containers whose answers to clients of the mesh have lost their route. */
   readonly withoutReturnPath: readonly string[];
-  /** Ports of the routing mesh on this host, as `tcp-80`, and their services. */
+  /** Ports of the routing mesh that every node opens, as `tcp-80`, and their services. */
   readonly published: ReadonlyMap<string, string>;
   readonly blocked: readonly BlockedPort[];
   /** Tables that other programs had changed. */
@@ -112,6 +131,10 @@ export interface BalancerReport {
 export interface LoadBalancer extends AsyncDisposable {
   /** Owners of this host's ports. All components that publish ports share it. */
   readonly reservations: Reservations;
+  /** Where this host opens ports that have a scope. All components that publish ports share it. */
+  readonly scopes: HostScopes;
+  /** Applies the node's labels to scopes and to near balancing. */
+  setNode(node: ThisNode): void;
   /** Follows the endpoint records in this gossip. */
   joinCluster(gossip: NetworkDB): void;
   leaveCluster(): void;

@@ -10,13 +10,15 @@ const protocols = { tcp: PortConfig_Protocol.TCP, udp: PortConfig_Protocol.UDP, 
 
 /** @returns the record of an endpoint of this host. A disabled one gets no new traffic. */
 export function recordOf(endpoint: PublishedEndpoint, isDisabled: boolean): EndpointRecord {
+  const { balancing } = endpoint;
   return create(EndpointRecordSchema, {
     name: endpoint.name,
     serviceName: endpoint.serviceName,
     serviceId: endpoint.serviceId,
     virtualIp: endpoint.virtualIp === '' ? noAddress : endpoint.virtualIp,
     endpointIp: endpoint.endpointIp,
-    ingressPorts: endpoint.ingressPorts.map((port) => ({ ...port, protocol: protocols[port.protocol] })),
+    ...portsOf(endpoint),
+    ...(balancing && { balancing: { prefer: balancing.prefer, place: balancing.place, sticky: balancing.isSticky } }),
     aliases: [...endpoint.aliases],
     taskAliases: [...endpoint.taskAliases],
     serviceDisabled: isDisabled,
@@ -25,6 +27,20 @@ export function recordOf(endpoint: PublishedEndpoint, isDisabled: boolean): Endp
     endpointIpv6: endpoint.endpointIpv6 ?? '',
     virtualIpv6: endpoint.virtualIpv6 ?? '',
   });
+}
+
+/** Ports of one scope share its entry, because a record should stay small. */
+function portsOf({ ingressPorts }: PublishedEndpoint) {
+  const encode = (ports: PublishedEndpoint['ingressPorts']) =>
+    ports.map(({ scope: _, ...port }) => ({ ...port, protocol: protocols[port.protocol] }));
+  const groups = [...Map.groupBy(ingressPorts, ({ scope }) => JSON.stringify(scope)).values()];
+  return {
+    ingressPorts: encode(ingressPorts.filter(({ scope }) => scope === undefined)),
+    scopedPorts: groups.flatMap((ports) => {
+      const scope = ports[0]?.scope;
+      return scope ? { ports: encode(ports), addresses: [...scope.addresses], nodes: [...scope.nodes] } : [];
+    }),
+  };
 }
 
 export const encodeRecord = (record: EndpointRecord): Uint8Array => toBinary(EndpointRecordSchema, record);

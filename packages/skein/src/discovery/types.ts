@@ -28,6 +28,23 @@ export interface Resolver {
   readonly ndots?: number;
 }
 
+/** Where a published port is open. An empty list does not restrict it. */
+export interface PortScope {
+  /** Subnets in CIDR notation. */
+  readonly addresses: readonly string[];
+  /** Constraints. */
+  readonly nodes: readonly string[];
+}
+
+/** How clients choose among the tasks of a service, if these do not take turns. */
+export interface TaskBalancing {
+  /** The property of nodes that a near task shares with its client, '' for none. */
+  readonly prefer: string;
+  /** Its value on the task's node. */
+  readonly place: string;
+  readonly isSticky: boolean;
+}
+
 /** A task or standalone container on one network. It is published as an EndpointRecord. */
 export interface PublishedEndpoint {
   /** Endpoint ID, 64 hex. */
@@ -48,7 +65,9 @@ export interface PublishedEndpoint {
     readonly protocol: 'tcp' | 'udp' | 'sctp';
     readonly targetPort: number;
     readonly publishedPort: number;
+    readonly scope?: PortScope | undefined;
   }[];
+  readonly balancing?: TaskBalancing | undefined;
   /** Further names of the service. */
   readonly aliases: readonly string[];
   /** Names of this container only: short ID, hostname. */

@@ -7,6 +7,7 @@
  * and repairs what differs. Links carry the alias `skein:…`, and other programs' links, rules and namespaces are never
  * changed. Endpoints are exchanged in the gossip's `overlay_peer_table`. Nothing here talks to the manager.
  */
+export { bridgeGroup } from './bridge/guard-rules.ts';
 export { HostGuard } from './bridge/host-guard.ts';
 export { bridgeSettings, interfacePrefixOf } from './bridge/options.ts';
 export { createOverlayDriver, type OverlayDriverOptions } from './driver.ts';

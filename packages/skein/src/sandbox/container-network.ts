@@ -2,11 +2,13 @@
  * The networks of this host's containers. This file alone knows in which order namespace, endpoints, DNS, load balancing
  * and published ports are created and removed. Every step can be repeated, and is recorded before it changes anything.
  */
+
 import { setTimeout as sleep } from 'node:timers/promises';
+import { isDeepStrictEqual } from 'node:util';
 import { NetworkNamespace } from '@skein/netlink';
 import { coveringSubnets, forgetFlows } from '../balancer/index.ts';
-import type { LoadBalancer } from '../balancer/types.ts';
-import { errorText, type Logger, SkeinError } from '../common/index.ts';
+import type { LoadBalancer, ThisNode } from '../balancer/types.ts';
+import { errorText, KeyedQueue, type Logger, SkeinError } from '../common/index.ts';
 import type { ResolvConf } from '../discovery/index.ts';
 import type { Discovery, Resolver } from '../discovery/types.ts';
 import { defaultNetworkName, type NodeNetworks, plainAddress, plainAddresses } from '../network/index.ts';
@@ -34,6 +36,7 @@ import type {
   NodeNetwork,
   NodeNetworkCreate,
   PublishedPort,
+  ServiceMembership,
   StartNetwork,
 } from './types.ts';
 
@@ -66,6 +69,11 @@ export class ContainerNetwork implements Disposable {
   readonly #ports: PublishedPorts;
   /** Containers that take traffic. BOUNDED by the containers of this host. */
   readonly #published = new Set<string>();
+  /** Tasks whose scoped ports of mode `host` follow the node. BOUNDED likewise. */
+  readonly #following = new Set<string>();
+  /** Changes the ports of one container at a time. */
+  readonly #portChanges = new KeyedQueue();
+  readonly #unwatch: () => void;
 
   constructor(options: ContainerNetworkOptions) {
     const { host, balancer, logger, stateDirectory } = options;
@@ -76,11 +84,13 @@ export class ContainerNetwork implements Disposable {
     this.#ports = new PublishedPorts({
       host,
       reservations: balancer.reservations,
+      scopes: balancer.scopes,
       logger,
       records: () => this.#records.all(),
       portTarget: (record, family) => this.#topology.portTarget(record, family),
       openPorts: (ports) => options.nodeNetworks.openPorts(ports),
     });
+    this.#unwatch = balancer.scopes.onChange(() => this.#followScopes());
   }
 
   /**
@@ -157,15 +167,36 @@ export class ContainerNetwork implements Disposable {
 
   /**
    * Opens the container's published ports, unless they are already open.
-   * @throws SkeinError that names the holder of a taken port. Then none of them is open.
+   * @throws SkeinError that names the holder of a taken port. Then `down` closes the others.
    */
   async openPorts(containerId: string): Promise<void> {
     const record = this.#records.get(containerId);
-    if (record === undefined || record.ports.length > 0) return;
-    const ports = await this.#ports.open(record);
-    if (ports.length === 0) return;
-    this.#records.save({ ...record, ports });
-    this.#ports.apply();
+    if (record === undefined) return;
+    const isNew = record.ports.length === 0;
+    const ports = isNew ? await this.#ports.open(record) : [];
+    if (ports.length > 0) {
+      this.#records.save({ ...record, ports });
+      this.#ports.apply();
+    }
+    if (!record.spec.service?.scopedHostPorts?.length) return;
+    this.#following.add(containerId);
+    const errors = await this.#updateScopedPorts(containerId);
+    if (isNew && errors.length > 0) throw errors[0];
+  }
+
+  /** Applies this node's labels to published ports and to near balancing. */
+  setNode(node: ThisNode): void {
+    this.#options.balancer.setNode(node);
+    for (const id of this.#published) if (this.#records.get(id)?.spec.service?.balancing) this.publish(id);
+  }
+
+  /** Changes how clients choose among the tasks of the container's service. */
+  setBalancing(containerId: string, balancing: ServiceMembership['balancing']): void {
+    const record = this.#records.get(containerId);
+    const service = record?.spec.service;
+    if (record === undefined || service === undefined || isDeepStrictEqual(service.balancing, balancing)) return;
+    this.#records.save({ ...record, spec: { ...record.spec, service: { ...service, balancing } } });
+    if (this.#published.has(containerId)) this.publish(containerId);
   }
 
   /** Lets a task that is not healthy yet be found by its own names. Its service sends it no connections. */
@@ -186,7 +217,7 @@ export class ContainerNetwork implements Disposable {
     const { discovery, balancer } = this.#options;
     for (const endpoint of record === undefined ? [] : this.#topology.endpoints(record)) {
       if (record === undefined) continue;
-      const published = publishedEndpoint(record.spec, endpoint);
+      const published = publishedEndpoint(record.spec, endpoint, balancer.scopes.node);
       if (!endpoint.isIngress) {
         discovery.publish(published);
         continue;
@@ -213,6 +244,8 @@ export class ContainerNetwork implements Disposable {
   async down(containerId: string): Promise<void> {
     const { host, namespaces, overlay, discovery, logger } = this.#options;
     this.#published.delete(containerId);
+    // A change that is under way may still reserve ports.
+    if (this.#following.delete(containerId)) await this.#portChanges.run(containerId, async () => undefined);
     discovery.announce(containerId, []);
     const record = this.#records.get(containerId);
     const targets =
@@ -336,7 +369,33 @@ export class ContainerNetwork implements Disposable {
 
   /** Changes nothing in the kernel: containers stay connected while no daemon runs. */
   [Symbol.dispose](): void {
+    this.#unwatch();
+    this.#following.clear();
     this.#ports[Symbol.dispose]();
+  }
+
+  #followScopes(): void {
+    for (const containerId of this.#following) {
+      this.#updateScopedPorts(containerId).catch((error: unknown) => {
+        this.#options.logger.error({ containerId, error: errorText(error) }, "cannot update a task's published ports");
+      });
+    }
+  }
+
+  /** @returns why ports could not be opened, which is also logged. */
+  #updateScopedPorts(containerId: string): Promise<unknown[]> {
+    return this.#portChanges.run(containerId, async () => {
+      const before = this.#records.get(containerId);
+      if (before === undefined || !this.#following.has(containerId)) return [];
+      const { ports, errors } = await this.#ports.followScopes(before);
+      if (!isDeepStrictEqual(ports, before.ports))
+        this.#records.save({ ...(this.#records.get(containerId) ?? before), ports });
+      this.#ports.apply();
+      const container = before.spec.containerName;
+      for (const error of errors)
+        this.#options.logger.error({ container, error: errorText(error) }, 'cannot publish port');
+      return errors;
+    });
   }
 
   #withdrawDropped(before: SandboxRecord, after: SandboxRecord): void {

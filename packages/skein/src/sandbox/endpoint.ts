@@ -1,5 +1,5 @@
 /** Descriptions of containers for DNS, gossip and the load balancer. */
-import type { BalancedClient, ReturnPathSpec } from '../balancer/types.ts';
+import type { BalancedClient, ReturnPathSpec, ThisNode } from '../balancer/types.ts';
 import type { PublishedEndpoint } from '../discovery/types.ts';
 import { plainAddress, subnetsOf } from '../network/index.ts';
 import type { SandboxState } from '../network/types.ts';
@@ -18,7 +18,7 @@ export interface Endpoint extends EndpointView {
 }
 
 /** @returns the names and addresses by which other containers find the endpoint. */
-export function publishedEndpoint(spec: ContainerNetworkSpec, endpoint: Endpoint): PublishedEndpoint {
+export function publishedEndpoint(spec: ContainerNetworkSpec, endpoint: Endpoint, node?: ThisNode): PublishedEndpoint {
   const { containerId, containerName, hostname, service } = spec;
   const virtualIps = (service?.virtualIps ?? [])
     .filter(({ networkId }) => networkId === endpoint.networkId)
@@ -35,6 +35,7 @@ export function publishedEndpoint(spec: ContainerNetworkSpec, endpoint: Endpoint
     virtualIpv6: endpoint.ipv6Address && virtualIps.find(isIpv6),
     endpointIpv6: endpoint.ipv6Address && plainAddress(endpoint.ipv6Address),
     ingressPorts: endpoint.isIngress ? (service?.ingressPorts ?? []) : [],
+    balancing: service?.balancing && { ...service.balancing, place: node?.property(service.balancing.prefer) ?? '' },
     aliases: endpoint.aliases,
     taskAliases: [...new Set([containerId.slice(0, shortIdLength), hostname])],
     local: endpoint.isLocal,

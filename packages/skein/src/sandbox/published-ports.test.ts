@@ -3,6 +3,7 @@ import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type NetworkNamespace, Nftables, RouteSocket, udpSocketIn, writeSysctl } from '@skein/netlink';
 import { Reservations } from '../balancer/index.ts';
+import { PortScopes } from '../balancer/port-scopes.ts';
 import { greeting, TestSegment } from '../balancer/testing.ts';
 import { silentLogger } from '../common/index.ts';
 import { PublishedPorts } from './published-ports.ts';
@@ -63,6 +64,7 @@ function scene(name: string, protocol: 'tcp' | 'udp') {
   const published = new PublishedPorts({
     host,
     reservations,
+    scopes: new PortScopes(host),
     logger: silentLogger(),
     records: () => [record],
     openPorts: () => undefined,

@@ -1,11 +1,14 @@
 /** Published ports of this host's containers. Sockets reserve them, and nft rules forward them. */
+
 import { isIPv6 } from 'node:net';
 import { isDeepStrictEqual } from 'node:util';
 import { type Family, NetworkNamespace } from '@skein/netlink';
 import {
   anyAddress,
   anyIpv6Address,
+  type HostScopes,
   ipv6Listeners,
+  ipv6Loopback,
   PortTable,
   type Publication,
   portKey,
@@ -15,10 +18,10 @@ import { errorText, type Logger } from '../common/index.ts';
 import { TableKeeper, type TableRepair } from '../nftables/index.ts';
 import { HostPorts, requestedPorts } from './host-ports.ts';
 import type { SandboxRecord } from './records.ts';
+import { ScopedHostPorts } from './scoped-host-ports.ts';
 import type { OpenPort, PublishedPort } from './types.ts';
 
 const tableName = 'skein-published';
-const ipv6Loopback = '::1';
 /** How often containers are checked for IPv6 listeners; milliseconds. Until one is found, a relay serves IPv6 clients. */
 const listenersIntervalMs = 1_000;
 
@@ -42,6 +45,7 @@ export interface PortTarget {
 interface PublishedPortsParts {
   readonly host: NetworkNamespace;
   readonly reservations: Reservations;
+  readonly scopes: HostScopes;
   readonly logger: Logger;
   readonly records: () => readonly SandboxRecord[];
   /** @returns undefined if nothing from outside reaches the container in this family. */
@@ -53,6 +57,7 @@ interface PublishedPortsParts {
 export class PublishedPorts implements Disposable {
   readonly #parts: PublishedPortsParts;
   readonly #ports: HostPorts;
+  readonly #scoped: ScopedHostPorts;
   readonly #rules: Readonly<Record<Family, PortTable>>;
   readonly #tables: TableKeeper;
   readonly #unwatch: () => void;
@@ -67,6 +72,8 @@ export class PublishedPorts implements Disposable {
       ipv4: new PortTable(parts.host, { family: 'ip', name: tableName }, parts.logger),
       ipv6: new PortTable(parts.host, { family: 'ip6', name: tableName }, parts.logger),
     };
+    // A relay accepts clients from every link, so its guard comes first.
+    this.#scoped = new ScopedHostPorts(this.#ports, parts.scopes, (place) => this.#rules.ipv6.guard([place]));
     this.#tables = new TableKeeper(parts.logger);
     for (const table of Object.values(this.#rules)) this.#tables.keep(table, "of containers' published ports");
     this.#unwatch = parts.reservations.onIpv6(() => this.#applyInBackground());
@@ -106,6 +113,22 @@ export class PublishedPorts implements Disposable {
     return opened;
   }
 
+  /**
+   * Reserves and releases a task's scoped ports, as the node's addresses and labels demand now.
+   * @returns all of the container's ports, and why others could not be opened.
+   */
+  async followScopes(record: SandboxRecord): Promise<{ ports: PublishedPort[]; errors: unknown[] }> {
+    const target = this.#parts.portTarget(record, 'ipv4');
+    const { ports, errors } = await this.#scoped.follow({
+      // A routed network has no ports on the host, and would open the container's own address to everybody.
+      wanted: target === undefined || target.isRouted ? [] : (record.spec.service?.scopedHostPorts ?? []),
+      open: record.ports.filter(isScoped),
+      user: userOf(record),
+      relayTo: target?.address ?? '',
+    });
+    return { ports: [...record.ports.filter((port) => !isScoped(port)), ...ports], errors };
+  }
+
   /** Reserves the ports that an earlier daemon opened. Logs those that are taken by now. */
   async resume(record: SandboxRecord): Promise<void> {
     const relayTo = this.#parts.portTarget(record, 'ipv4')?.address;
@@ -134,13 +157,18 @@ export class PublishedPorts implements Disposable {
   /** Updates the rules. */
   apply(): void {
     const all = this.#parts.records().flatMap((record) => record.ports.map((port) => ({ record, port })));
-    this.#parts.openPorts(all.flatMap(({ record, port }) => this.#openPorts(record, port)));
+    this.#parts.openPorts(all.flatMap(({ record, port }) => (isScoped(port) ? [] : this.#openPorts(record, port))));
     const ports = all.filter(({ port }) => isHeld(port));
+    const guarded = ports
+      .filter(({ port }) => isScoped(port))
+      .map(({ port: { protocol, hostAddress, hostPort } }) => ({ protocol, address: hostAddress, port: hostPort }));
     this.#rules.ipv4.apply(
       ports.flatMap(({ record, port }) => this.#publication(port, this.#ipv4Target(record, port))),
+      guarded,
     );
     this.#rules.ipv6.apply(
       ports.flatMap(({ record, port }) => this.#publication(port, this.#ipv6Target(record, port))),
+      guarded,
     );
   }
 
@@ -221,3 +249,4 @@ function userOf({ spec: { containerId, containerName, service } }: SandboxRecord
 
 /** @returns whether a port of the host leads to the container. */
 const isHeld = ({ hostPort }: PublishedPort): boolean => hostPort !== 0;
+const isScoped = ({ scopedIndex }: PublishedPort): boolean => scopedIndex !== undefined;

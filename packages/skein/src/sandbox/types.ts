@@ -1,6 +1,8 @@
 /** Types of containers' networks. */
+import type { PortScope, TaskBalancing } from '../discovery/types.ts';
 import type { EndpointRequest, NodeNetworkCreate, OverlayNetwork } from '../network/types.ts';
 
+export type { ThisNode } from '../balancer/types.ts';
 export type {
   ConfigNetwork,
   EndpointRequest,
@@ -78,6 +80,18 @@ export interface ServiceMembership {
   readonly ingressPorts: readonly IngressPort[];
   /** The routing mesh replaces clients' addresses with the entrance's, as Docker does. */
   readonly hidesClients: boolean;
+  /** Ports of mode `host` that are not open everywhere. The others are in the container's settings. */
+  readonly scopedHostPorts?: readonly ScopedHostPort[] | undefined;
+  /** Undefined if the service's tasks take turns. */
+  readonly balancing?: Omit<TaskBalancing, 'place'> | undefined;
+}
+
+export interface ScopedHostPort {
+  readonly protocol: PortProtocol;
+  readonly containerPort: number;
+  /** 0 lets the host choose. */
+  readonly hostPort: number;
+  readonly scope: PortScope;
 }
 
 export interface IngressPort {
@@ -85,6 +99,8 @@ export interface IngressPort {
   readonly protocol: PortProtocol;
   readonly targetPort: number;
   readonly publishedPort: number;
+  /** Undefined if the port is open everywhere. */
+  readonly scope?: PortScope | undefined;
 }
 
 /** Everything that determines a container's network. */
@@ -163,4 +179,6 @@ export interface PublishedPort {
   readonly hostAddress: string;
   /** 0 = none: the port is only open at the container's own address (gateway mode `routed`). */
   readonly hostPort: number;
+  /** Its place in the service's `scopedHostPorts`, if it is one of those. */
+  readonly scopedIndex?: number | undefined;
 }

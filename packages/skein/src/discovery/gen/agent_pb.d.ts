@@ -105,6 +105,20 @@ export declare type EndpointRecord = Message<"libnetwork.EndpointRecord"> & {
    * @generated from field: repeated string masqueraded_subnets = 1003;
    */
   masqueradedSubnets: string[];
+
+  /**
+   * Skein's own: ports of the mesh that are open on some addresses or nodes only. Nodes that skip them keep them closed.
+   *
+   * @generated from field: repeated libnetwork.ScopedPorts scoped_ports = 1004;
+   */
+  scopedPorts: ScopedPorts[];
+
+  /**
+   * Skein's own: absent if the service's tasks take turns.
+   *
+   * @generated from field: libnetwork.Balancing balancing = 1005;
+   */
+  balancing?: Balancing | undefined;
 };
 
 /**
@@ -112,6 +126,64 @@ export declare type EndpointRecord = Message<"libnetwork.EndpointRecord"> & {
  * Use `create(EndpointRecordSchema)` to create a new message.
  */
 export declare const EndpointRecordSchema: GenMessage<EndpointRecord>;
+
+/**
+ * @generated from message libnetwork.ScopedPorts
+ */
+export declare type ScopedPorts = Message<"libnetwork.ScopedPorts"> & {
+  /**
+   * @generated from field: repeated libnetwork.PortConfig ports = 1;
+   */
+  ports: PortConfig[];
+
+  /**
+   * Subnets in CIDR notation. Empty for all addresses.
+   *
+   * @generated from field: repeated string addresses = 2;
+   */
+  addresses: string[];
+
+  /**
+   * Constraints. Empty for all nodes.
+   *
+   * @generated from field: repeated string nodes = 3;
+   */
+  nodes: string[];
+};
+
+/**
+ * Describes the message libnetwork.ScopedPorts.
+ * Use `create(ScopedPortsSchema)` to create a new message.
+ */
+export declare const ScopedPortsSchema: GenMessage<ScopedPorts>;
+
+/**
+ * @generated from message libnetwork.Balancing
+ */
+export declare type Balancing = Message<"libnetwork.Balancing"> & {
+  /**
+   * A property of nodes, as in constraints, and its value on the task's node. Empty for none.
+   *
+   * @generated from field: string prefer = 1;
+   */
+  prefer: string;
+
+  /**
+   * @generated from field: string place = 2;
+   */
+  place: string;
+
+  /**
+   * @generated from field: bool sticky = 3;
+   */
+  sticky: boolean;
+};
+
+/**
+ * Describes the message libnetwork.Balancing.
+ * Use `create(BalancingSchema)` to create a new message.
+ */
+export declare const BalancingSchema: GenMessage<Balancing>;
 
 /**
  * @generated from message libnetwork.PortConfig

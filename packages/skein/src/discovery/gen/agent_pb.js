@@ -11,7 +11,7 @@ import { enumDesc, fileDesc, messageDesc, tsEnum } from "@bufbuild/protobuf/code
  * Describes the file agent.proto.
  */
 export const file_agent = /*@__PURE__*/
-  fileDesc("CgthZ2VudC5wcm90bxIKbGlibmV0d29yayLMAgoORW5kcG9pbnRSZWNvcmQSDAoEbmFtZRgBIAEoCRIUCgxzZXJ2aWNlX25hbWUYAiABKAkSEgoKc2VydmljZV9pZBgDIAEoCRISCgp2aXJ0dWFsX2lwGAQgASgJEhMKC2VuZHBvaW50X2lwGAUgASgJEi0KDWluZ3Jlc3NfcG9ydHMYBiADKAsyFi5saWJuZXR3b3JrLlBvcnRDb25maWcSDwoHYWxpYXNlcxgHIAMoCRIUCgx0YXNrX2FsaWFzZXMYCCADKAkSGAoQc2VydmljZV9kaXNhYmxlZBgJIAEoCBIcChNyZXR1cm5zX3RvX2VudHJhbmNlGOgHIAEoCBIWCg1lbmRwb2ludF9pcHY2GOkHIAEoCRIVCgx2aXJ0dWFsX2lwdjYY6gcgASgJEhwKE21hc3F1ZXJhZGVkX3N1Ym5ldHMY6wcgAygJIqIBCgpQb3J0Q29uZmlnEgwKBG5hbWUYASABKAkSMQoIcHJvdG9jb2wYAiABKA4yHy5saWJuZXR3b3JrLlBvcnRDb25maWcuUHJvdG9jb2wSEwoLdGFyZ2V0X3BvcnQYAyABKA0SFgoOcHVibGlzaGVkX3BvcnQYBCABKA0iJgoIUHJvdG9jb2wSBwoDVENQEAASBwoDVURQEAESCAoEU0NUUBACYgZwcm90bzM");
+  fileDesc("CgthZ2VudC5wcm90bxIKbGlibmV0d29yayKnAwoORW5kcG9pbnRSZWNvcmQSDAoEbmFtZRgBIAEoCRIUCgxzZXJ2aWNlX25hbWUYAiABKAkSEgoKc2VydmljZV9pZBgDIAEoCRISCgp2aXJ0dWFsX2lwGAQgASgJEhMKC2VuZHBvaW50X2lwGAUgASgJEi0KDWluZ3Jlc3NfcG9ydHMYBiADKAsyFi5saWJuZXR3b3JrLlBvcnRDb25maWcSDwoHYWxpYXNlcxgHIAMoCRIUCgx0YXNrX2FsaWFzZXMYCCADKAkSGAoQc2VydmljZV9kaXNhYmxlZBgJIAEoCBIcChNyZXR1cm5zX3RvX2VudHJhbmNlGOgHIAEoCBIWCg1lbmRwb2ludF9pcHY2GOkHIAEoCRIVCgx2aXJ0dWFsX2lwdjYY6gcgASgJEhwKE21hc3F1ZXJhZGVkX3N1Ym5ldHMY6wcgAygJEi4KDHNjb3BlZF9wb3J0cxjsByADKAsyFy5saWJuZXR3b3JrLlNjb3BlZFBvcnRzEikKCWJhbGFuY2luZxjtByABKAsyFS5saWJuZXR3b3JrLkJhbGFuY2luZyJWCgtTY29wZWRQb3J0cxIlCgVwb3J0cxgBIAMoCzIWLmxpYm5ldHdvcmsuUG9ydENvbmZpZxIRCglhZGRyZXNzZXMYAiADKAkSDQoFbm9kZXMYAyADKAkiOgoJQmFsYW5jaW5nEg4KBnByZWZlchgBIAEoCRINCgVwbGFjZRgCIAEoCRIOCgZzdGlja3kYAyABKAgiogEKClBvcnRDb25maWcSDAoEbmFtZRgBIAEoCRIxCghwcm90b2NvbBgCIAEoDjIfLmxpYm5ldHdvcmsuUG9ydENvbmZpZy5Qcm90b2NvbBITCgt0YXJnZXRfcG9ydBgDIAEoDRIWCg5wdWJsaXNoZWRfcG9ydBgEIAEoDSImCghQcm90b2NvbBIHCgNUQ1AQABIHCgNVRFAQARIICgRTQ1RQEAJiBnByb3RvMw");
 
 /**
  * Describes the message libnetwork.EndpointRecord.
@@ -21,17 +21,31 @@ export const EndpointRecordSchema = /*@__PURE__*/
   messageDesc(file_agent, 0);
 
 /**
+ * Describes the message libnetwork.ScopedPorts.
+ * Use `create(ScopedPortsSchema)` to create a new message.
+ */
+export const ScopedPortsSchema = /*@__PURE__*/
+  messageDesc(file_agent, 1);
+
+/**
+ * Describes the message libnetwork.Balancing.
+ * Use `create(BalancingSchema)` to create a new message.
+ */
+export const BalancingSchema = /*@__PURE__*/
+  messageDesc(file_agent, 2);
+
+/**
  * Describes the message libnetwork.PortConfig.
  * Use `create(PortConfigSchema)` to create a new message.
  */
 export const PortConfigSchema = /*@__PURE__*/
-  messageDesc(file_agent, 1);
+  messageDesc(file_agent, 3);
 
 /**
  * Describes the enum libnetwork.PortConfig.Protocol.
  */
 export const PortConfig_ProtocolSchema = /*@__PURE__*/
-  enumDesc(file_agent, 1, 0);
+  enumDesc(file_agent, 3, 0);
 
 /**
  * @generated from enum libnetwork.PortConfig.Protocol
