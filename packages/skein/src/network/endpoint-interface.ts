@@ -23,6 +23,8 @@ export interface InterfacePlan {
   readonly ipv6Gateway?: string | undefined;
   /** Routes to the network's other subnets. */
   readonly routes?: readonly SubnetRoute[];
+  /** Multicast and broadcast to 255.255.255.255 leave here, instead of following the default route. */
+  readonly takesMulticast?: boolean | undefined;
   /** Limits the IPv4 packets that the container sends to its network, and the TCP segments that it asks for. */
   readonly routeMtu?: number | undefined;
 }
@@ -60,4 +62,17 @@ export function configureInterface(
   }
   for (const route of plan.routes ?? [])
     inside.routes.replace({ ...route, index, ...(familyOf(route.gateway) === 'ipv4' && { mtu }) });
+  if (plan.takesMulticast) routeMulticast(inside, index, plan);
+}
+
+/** RT_TABLE_LOCAL, where the kernel gives each link a route to ff00::/8 with the metric 256. */
+const localTable = 255;
+
+/** Of several such networks, the one that the container joined first has the lowest metric. */
+function routeMulticast(inside: RouteSocket, index: number, { ipv6Address, routeMtu: mtu }: InterfacePlan): void {
+  const metric = Math.min(index, 255);
+  for (const destination of ['224.0.0.0/4', '255.255.255.255/32'])
+    inside.routes.replace({ destination, index, metric, mtu });
+  if (ipv6Address !== undefined)
+    inside.routes.replace({ destination: 'ff00::/8', type: 'multicast', table: localTable, index, metric });
 }

@@ -4,6 +4,7 @@
  */
 import type { NetworkNamespace } from '@skein/netlink';
 import { errorText } from '../common/index.ts';
+import { carriesBroadcast, reconcileFloodRows } from './broadcast/index.ts';
 import { planEndpoints, planPeers, takesFastPath } from './fast-path/index.ts';
 import type { NetworkGuard } from './guard/index.ts';
 import { networkNamespaceName, plainAddress, plainAddresses } from './names.ts';
@@ -154,6 +155,7 @@ export class ForwardingTables {
       this.#written = undefined;
       this.#written =
         written === undefined ? this.#writeAll(sandbox, local) : this.#writeChanges(sandbox, local, written);
+      if (carriesBroadcast(local.network)) this.#writeFloodRows(sandbox, local.network, this.#written);
     } catch (error) {
       this.#host.logger.error({ network: local.network.name, error: errorText(error) }, 'cannot program peers');
     }
@@ -187,6 +189,11 @@ export class ForwardingTables {
     const isDone = this.#host.fastPath.change(sandbox, network.id, keys, { endpoints, peers });
     if (!isDone) this.#writeFastPath(sandbox, local, written);
     return written;
+  }
+
+  #writeFloodRows(sandbox: NetworkNamespace, network: OverlayNetwork, rows: PeerRows): void {
+    for (const position of network.subnets.keys())
+      reconcileFloodRows(sandbox, position, rowsOfSubnet(network, rows, position), !this.#keepsUnknownRows);
   }
 
   #writeFastPath(sandbox: NetworkNamespace, local: LocalPart, rows: PeerRows): void {

@@ -6,6 +6,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { familyOf, type NetworkNamespace } from '@skein/netlink';
 import { errorText } from '../common/index.ts';
 import type { Member } from '../policy/index.ts';
+import { carriesBroadcast } from './broadcast/index.ts';
 import { ensureEndpoint, removeEndpoint } from './endpoint-links.ts';
 import { defaultLargestSegment, takesFastPath } from './fast-path/index.ts';
 import { ForwardingTables } from './forwarding-tables.ts';
@@ -175,6 +176,7 @@ export class LocalOverlay {
       alias: linkAlias(this.network.id, owner),
       port: containerPort,
       routes: subnetRoutes(this.network, endpoint),
+      takesMulticast: carriesBroadcast(this.network),
       beforeUp: () => this.guard.enforce(),
     });
     this.tables.touch(endpoint);

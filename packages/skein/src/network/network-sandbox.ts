@@ -14,6 +14,7 @@ import {
   type VxlanSpec,
   writeSysctl,
 } from '@skein/netlink';
+import { carriesBroadcast, ensureFloodRules } from './broadcast/index.ts';
 import { ensureIpv6Address, ensureIpv6Neighbours } from './ipv6.ts';
 import { bridgeName, gateName, linkAlias, randomMac, vxlanName } from './names.ts';
 import type { OverlayNetwork, OverlaySubnet } from './types.ts';
@@ -48,8 +49,11 @@ const ipv6Forwarding = 'net.ipv6.conf.all.forwarding';
  */
 export const encryptedPorts = { first: 0xf000, last: 0xffff } as const;
 export const plainPorts = { first: 32_768, last: encryptedPorts.first - 1 } as const;
-/** Frames to unknown MACs go to the tunnel, whose forwarding database decides. No MACs are learned from it. */
-const tunnelPort = { learning: false, unicastFlood: true } as const;
+/**
+ * Frames to unknown MACs go to the tunnel, whose forwarding database decides, unless it would copy them to all hosts. No MACs are
+ * learned from it.
+ */
+const tunnelPortOf = (network: OverlayNetwork) => ({ learning: false, unicastFlood: !carriesBroadcast(network) });
 
 /**
  * Creates or repairs the devices of every subnet in the network's namespace. The tunnels' UDP sockets are in `host`.
@@ -61,6 +65,7 @@ export async function ensureNetworkSandbox(
   plan: SandboxPlan,
 ): Promise<boolean> {
   let hasNewTunnel = false;
+  if (carriesBroadcast(plan.network)) ensureFloodRules(sandbox, plan.network.name);
   for (const [position, subnet] of plan.network.subnets.entries()) {
     const bridge = ensureBridge(sandbox, plan, subnet, position);
     if (await ensureVxlan(host, sandbox, plan, subnet, position, bridge)) hasNewTunnel = true;
@@ -114,6 +119,7 @@ async function ensureVxlan(
 ): Promise<boolean> {
   using route = RouteSocket.open(sandbox);
   const name = vxlanName(position);
+  const tunnelPort = tunnelPortOf(plan.network);
   const existing = route.links.get(name);
   if (existing !== undefined && isTunnel(existing, plan, subnet)) {
     const { mtu } = plan;
@@ -132,7 +138,7 @@ async function ensureVxlan(
     local: sourceOf(plan),
     sourcePorts: plan.network.encrypted ? encryptedPorts : plainPorts,
     learning: false,
-    proxy: true,
+    proxy: !carriesBroadcast(plan.network),
     mac: randomMac(),
     mtu: plan.mtu,
     alias: linkAlias(plan.network.id, 'tunnel'),
@@ -151,7 +157,7 @@ function isTunnel({ vxlan }: Link, plan: SandboxPlan, subnet: OverlaySubnet): bo
     vxlan.port === plan.dataPathPort &&
     (vxlan.local ?? anyAddress[familyOf(plan.vtep)]) === sourceOf(plan) &&
     (vxlan.sourcePorts?.first === encryptedPorts.first) === plan.network.encrypted &&
-    vxlan.proxy &&
+    vxlan.proxy !== carriesBroadcast(plan.network) &&
     !vxlan.learning
   );
 }

@@ -1,5 +1,6 @@
 /** Makes the neighbour and forwarding rows of a VXLAN device match the peer records. */
-import { type FdbEntry, type NetworkNamespace, RouteSocket } from '@skein/netlink';
+import { type FdbEntry, type Link, type NetworkNamespace, RouteSocket } from '@skein/netlink';
+import { floodMac } from './broadcast/index.ts';
 import { vxlanName } from './names.ts';
 import { diffRows, type PeerRows } from './peers.ts';
 import type { RowDifference } from './types.ts';
@@ -27,8 +28,9 @@ export function reconcilePeerRows(
   written?: PeerRows,
 ): RowCounts {
   using route = RouteSocket.open(sandbox);
-  const index = tunnelIndex(route, position);
-  const actual = known ?? readPeerRows(route, index);
+  const tunnel = tunnelOf(route, position);
+  const { index } = tunnel;
+  const actual = known ?? readPeerRows(route, tunnel);
   const neighbourChanges = diffRows(desired.neighbours, actual.neighbours, prune);
   const forwardingChanges = diffRows(desired.forwarding, actual.forwarding, prune);
 
@@ -60,7 +62,7 @@ export function inspectPeerRows(
   prune: boolean,
 ): RowDifference[] {
   using route = RouteSocket.open(sandbox);
-  return differences(desired, readPeerRows(route, tunnelIndex(route, position)), prune);
+  return differences(desired, readPeerRows(route, tunnelOf(route, position)), prune);
 }
 
 function differences(desired: PeerRows, actual: PeerRows, prune: boolean): RowDifference[] {
@@ -73,15 +75,17 @@ function differences(desired: PeerRows, actual: PeerRows, prune: boolean): RowDi
   });
 }
 
-function tunnelIndex(route: RouteSocket, position: number): number {
+function tunnelOf(route: RouteSocket, position: number): Link {
   const link = route.links.get(vxlanName(position));
   if (link === undefined) throw new Error(`link ${vxlanName(position)} has disappeared`);
-  return link.index;
+  return link;
 }
 
-function readPeerRows(route: RouteSocket, index: number): PeerRows {
+function readPeerRows(route: RouteSocket, { index, vxlan }: Link): PeerRows {
   const permanent = route.neighbours.list({ index }).filter((entry) => entry.state === 'permanent');
-  const forwarding = route.fdb.list({ index }).filter(isTunnelRow);
+  // `broadcast/` owns them. Only its tunnels leave ARP to the containers.
+  const isFloodRow = ({ mac }: FdbEntry): boolean => mac === floodMac && vxlan?.proxy === false;
+  const forwarding = route.fdb.list({ index }).filter((row) => isTunnelRow(row) && !isFloodRow(row));
   return {
     neighbours: new Map(permanent.map((row) => [row.ip, row.mac ?? ''])),
     forwarding: new Map(forwarding.map((row) => [row.mac, row.destination ?? ''])),
