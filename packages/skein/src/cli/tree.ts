@@ -10,6 +10,7 @@ export const groups: readonly (CommandGroup & { readonly section: 'management' |
   { section: 'management', name: 'volume', summary: 'Manage volumes', load: () => volume() },
   { section: 'swarm', name: 'config', summary: 'Manage Swarm configs', load: () => objects('config') },
   { section: 'swarm', name: 'node', summary: 'Manage Swarm nodes', load: () => node() },
+  { section: 'swarm', name: 'policy', summary: 'Explain the policy between services', load: () => policy() },
   { section: 'swarm', name: 'secret', summary: 'Manage Swarm secrets', load: () => objects('secret') },
   { section: 'swarm', name: 'service', summary: 'Manage Swarm services', load: () => service() },
   { section: 'swarm', name: 'stack', summary: 'Manage Swarm stacks', load: () => stack() },
@@ -34,6 +35,7 @@ const system = async () => {
   return [...systemCommands, dashboard, dialStdio, flows, login, logout, trace];
 };
 const node = async () => (await import('./commands/node.ts')).nodeCommands;
+const policy = async () => (await import('./commands/policy.ts')).policyCommands;
 const service = async () => (await import('./commands/service/index.ts')).serviceCommands;
 const stack = async () => (await import('./commands/stack/index.ts')).stackCommands;
 const swarm = async () => (await import('./commands/swarm/index.ts')).swarmCommands;
