@@ -16,6 +16,17 @@ interface Location {
   readonly entryFile?: string;
 }
 
+const longestReason = 600;
+
+/** @returns the error in one line. Often only the end of a run's output is kept. */
+function reasonOf(error: unknown): string {
+  let cause = error instanceof Error && error.cause !== undefined ? error.cause : error;
+  // A lab's last check often fails because the test did.
+  while (cause instanceof SuppressedError) cause = cause.suppressed;
+  const text = (cause instanceof Error ? cause.message : String(cause)).replaceAll(/\s+/g, ' ').trim();
+  return text && `\n  ${text.slice(0, longestReason)}`;
+}
+
 /** @param files relative to `root`. They start in this order. @param report receives each test's outcome. */
 export async function runFiles(
   root: string,
@@ -46,7 +57,8 @@ export async function runFiles(
     else result.failures.push(`${event.name}: skipped (${omission}), but not listed in scripts/test/skips.ts`);
   });
   stream.on('test:fail', (event) => {
-    if (event.details.type !== 'suite' || event.nesting === 0) resultOf(event).failures.push(event.name);
+    if (event.details.type !== 'suite' || event.nesting === 0)
+      resultOf(event).failures.push(event.name + reasonOf(event.details.error));
   });
   stream.on('test:summary', (event) => {
     if (event.file !== undefined) resultOf(event).milliseconds = event.duration_ms;

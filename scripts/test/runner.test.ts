@@ -30,8 +30,8 @@ function runTest(body: string) {
 }
 
 test('a failed test runs once, and fails the run', () => {
-  assert.deepEqual(runTest("test('good', () => {}); test('bad', () => { throw new Error(); });"), {
-    lines: ['FAILED a.test.mjs: bad', '', '1 passed, 1 failed, 0 skipped'],
+  assert.deepEqual(runTest("test('good', () => {}); test('bad', () => { throw new Error('a reason'); });"), {
+    lines: ['FAILED a.test.mjs: bad', '  a reason', '', '1 passed, 1 failed, 0 skipped'],
     status: 1,
     runs: 1,
   });
