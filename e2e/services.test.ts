@@ -49,14 +49,24 @@ test('clients reach services by virtual IP, by the routing mesh and by ports of 
       )?.[1],
   );
   const url = `http://${virtualIp}/`;
-  await eventually('all four tasks answer on all ways', async () => {
+  const allAnswer = async (): Promise<true | undefined> => {
     const reports = await Promise.all([
       loadFrom(cluster, client.place, url, 1, 8),
       loadFrom(cluster, at('outside'), 'http://172.31.1.5:8080/', 1, 8),
       loadFrom(cluster, at('outside'), 'http://172.31.1.6:8080/', 1, 8),
     ]);
     return reports.every((report) => Object.keys(report.answers).length === 4) || undefined;
-  });
+  };
+  const settled = async (): Promise<void> => {
+    await eventually(
+      'no update',
+      () => !cluster.must('node1', 'docker service inspect web').includes('"updating"'),
+      60_000,
+    );
+    await running(cluster, 'web', 4);
+    await eventually('all four tasks answer on all ways', allAnswer);
+  };
+  await settled();
 
   await context.test(
     'a virtual IP spreads connections evenly over the tasks on both nodes, and answers ping',
@@ -167,7 +177,25 @@ test('clients reach services by virtual IP, by the routing mesh and by ports of 
     for (const report of await Promise.all([inside, outside])) {
       assert.deepEqual(report.failures, {}, JSON.stringify(report));
     }
-    await running(cluster, 'web', 4);
+    await settled();
+  });
+
+  await context.test('a daemon that stalls while tasks elsewhere stop loses no request', async () => {
+    const outside = loadFrom(cluster, at('outside'), 'http://172.31.1.6:8080/', 7, 30);
+    const { daemon } = cluster.lab.host('node2');
+    assert.ok(daemon);
+    process.kill(daemon, 'SIGSTOP');
+    try {
+      const scaled = cluster.start('node1', 'docker service scale -d web=2'.split(' ')).finished;
+      await sleep(3500);
+      assert.equal((await scaled).exitCode, 0);
+    } finally {
+      process.kill(daemon, 'SIGCONT');
+    }
+    const report = await outside;
+    assert.deepEqual(report.failures, {}, JSON.stringify(report));
+    cluster.must('node1', 'docker service scale -d web=4');
+    await settled();
   });
 
   await context.test("flushed tables of Skein's return, and other tables stay unchanged", async () => {

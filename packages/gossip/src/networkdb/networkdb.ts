@@ -41,6 +41,8 @@ export class NetworkDB implements AsyncDisposable {
   readonly #inbox: Inbox;
   readonly #rejoiner: Rejoiner;
   readonly #reaper: Reaper;
+  /** Node name → a question of `awaitPeers`, which all callers share. BOUNDED by the peers. */
+  readonly #asked = new Map<string, Promise<unknown>>();
   #failures = 0;
   #isStarting = false;
   #closed = false;
@@ -353,6 +355,22 @@ export class NetworkDB implements AsyncDisposable {
     const peer = this.#context.peers.all().find(({ address, state }) => address.host === host && state === 'alive');
     if (peer === undefined || !this.#link.isOpen) return false;
     return this.#link.memberlist.answers(peer.name, peer.address, LONGEST_ROUND_TRIP);
+  }
+
+  /**
+   * Waits until each living node on the network has answered a ping. A node that stalls has then read what was sent to it
+   * before. Never rejects. @param timeout for a silent node, in ms.
+   */
+  async awaitPeers(networkId: string, timeout: number): Promise<void> {
+    if (!this.#link.isOpen) return;
+    const answers = this.#context.peers.activeOn(networkId).map(({ name, address }) => {
+      const answer =
+        this.#asked.get(name) ??
+        this.#link.memberlist.answers(name, address, timeout).then(() => this.#asked.delete(name));
+      this.#asked.set(name, answer);
+      return answer;
+    });
+    await Promise.all(answers);
   }
 
   stats(): NetworkDBStats {

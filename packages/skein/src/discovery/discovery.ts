@@ -16,6 +16,9 @@ import { loadPortProgram } from './server-port.ts';
 import { StartingNames } from './starting.ts';
 import type { Discovery, DiscoveryReport, PublishedEndpoint, Resolver } from './types.ts';
 
+/** A host that is silent for longer is no longer waited for. */
+const longestStallMs = 5_000;
+
 export interface DiscoveryOptions {
   readonly logger: Logger;
   /** File for all names, which a restarted daemon knows before its tasks and gossip tell it. */
@@ -182,6 +185,11 @@ class NameService implements Discovery {
   disable(endpointId: string): void {
     const own = this.#own.get(endpointId);
     if (own !== undefined && !own.isDisabled) this.#put(own.endpoint, true);
+  }
+
+  async awaitReaders(endpointId: string): Promise<void> {
+    const own = this.#own.get(endpointId);
+    if (own !== undefined) await this.#gossip?.db.awaitPeers(own.endpoint.networkId, longestStallMs);
   }
 
   withdraw(endpointId: string): void {

@@ -127,6 +127,8 @@ export interface Discovery extends AsyncDisposable {
   announce(containerId: string, endpoints: readonly PublishedEndpoint[]): void;
   /** Disables the record, so that the endpoint gets no new traffic before it stops. */
   disable(endpointId: string): void;
+  /** Waits until the other hosts on the endpoint's network respond, so that none of them stalls. Never rejects. */
+  awaitReaders(endpointId: string): Promise<void>;
   /** Deletes the record. */
   withdraw(endpointId: string): void;
   /** For diagnosis. */

@@ -8,7 +8,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { NetworkNamespace } from '@skein/netlink';
 import { coveringSubnets, forgetFlows } from '../balancer/index.ts';
 import type { LoadBalancer, ThisNode } from '../balancer/types.ts';
-import { errorText, KeyedQueue, type Logger, SkeinError } from '../common/index.ts';
+import { errorText, KeyedQueue, type Logger, SkeinError, unlessAborted } from '../common/index.ts';
 import type { ResolvConf } from '../discovery/index.ts';
 import type { Discovery, Resolver } from '../discovery/types.ts';
 import { defaultNetworkName, type NodeNetworks, plainAddress, plainAddresses } from '../network/index.ts';
@@ -40,8 +40,11 @@ import type {
   StartNetwork,
 } from './types.ts';
 
-/** Time for other hosts to learn that a container takes no new connections (moby executor/container/controller.go). */
-const drainMs = 2000;
+/**
+ * Time for other hosts to learn that a container takes no new connections: two seconds, as in moby. A daemon that waits for
+ * its disk learns nothing, so each pause begins when all of them respond.
+ */
+const drainPausesMs = [1500, 500];
 
 export interface ContainerNetworkOptions {
   /** Folder for the records. */
@@ -237,7 +240,10 @@ export class ContainerNetwork implements Disposable {
     const record = this.#records.get(containerId);
     const endpoints = record ? this.#topology.endpoints(record) : [];
     for (const { id } of endpoints) this.#options.discovery.disable(id);
-    if (endpoints.length > 0) await sleep(drainMs, undefined, { signal });
+    for (const pauseMs of endpoints.length > 0 ? drainPausesMs : []) {
+      await unlessAborted(Promise.all(endpoints.map(({ id }) => this.#options.discovery.awaitReaders(id))), signal);
+      await sleep(pauseMs, undefined, { signal });
+    }
   }
 
   /** Removes the container's network, if there is one. */
