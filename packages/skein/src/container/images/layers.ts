@@ -38,9 +38,11 @@ export async function findLayer(
     const found = digest === undefined ? undefined : await unlessNotFound(containerd.content.info({ digest }));
     if (found?.info) return await describe(containerd, found.info.digest, Number(found.info.size));
   }
+  // A stream that is left early would keep its call open until the timeout.
+  let first: { digest: string; size: bigint } | undefined;
   for await (const { info } of containerd.content.list({ filters: [`labels."${diffIdLabel}"==${diffId}`] }))
-    for (const { digest, size } of info) return await describe(containerd, digest, Number(size));
-  return undefined;
+    first ??= info[0];
+  return first && (await describe(containerd, first.digest, Number(first.size)));
 }
 
 async function describe(containerd: Containerd, digest: string, size: number): Promise<LayerArchive> {
