@@ -98,7 +98,7 @@ test("an image that was pulled or pushed, and a registry's digest, stay with the
   await swarm.change((spec) => setImage(spec, 'app:latest'));
   assert.equal(swarm.pin, digest(1));
   swarm.images.n2 = { ...build(2), isLocal: false };
-  assert.equal(await swarm.pins.resolve('app:latest'), undefined);
+  assert.equal(await swarm.pins.resolve('app:latest', async () => true), undefined);
   await swarm.change(force);
   assert.equal(swarm.pin, undefined);
 });
@@ -137,6 +137,8 @@ test('nodes that cannot get images run a plain name with a warning, and never NA
   await using swarm = new Swarm();
   swarm.addNode('old', withoutFeatures);
   swarm.images.n1 = build(1);
+  assert.equal((await swarm.pins.resolve('app:latest', async () => false))?.digest, build(1).content);
+  assert.equal((await swarm.pins.resolve('app:latest', async () => true))?.digest, digest(1));
   const nodes = () => swarm.running().map(({ nodeId }) => nodeId);
   assert.match((await swarm.create('app:latest', true)).join(), /^host-old cannot get images.* app:latest@sha256:1+$/);
   assert.deepEqual(nodes().sort(), ['n1', 'n2', 'old']);
@@ -148,7 +150,7 @@ test('nodes that cannot get images run a plain name with a warning, and never NA
 test('a client gets no local digest while a manager of an earlier release could store it', async () => {
   await using swarm = new Swarm();
   swarm.images.n1 = build(1);
-  assert.equal((await swarm.pins.resolve('app:latest'))?.id, digest(1));
+  assert.equal((await swarm.pins.resolve('app:latest', async () => true))?.digest, build(1).content);
   swarm.changeNode('n2', withoutFeatures);
-  assert.equal(await swarm.pins.resolve('app:latest'), undefined);
+  assert.equal(await swarm.pins.resolve('app:latest', async () => true), undefined);
 });

@@ -32,16 +32,23 @@ export class ImagePins {
   }
 
   /**
-   * Answers a client that wants a registry's digest for a name. The client appends `content` to the name, which tells
-   * `pin` that the user wants the name's present image.
+   * Answers a client that wants a registry's digest for a name. The client appends the digest to the name. That of
+   * the image's content tells `pin` that the user wants the name's present image.
+   * @param isInRegistry tells whether a registry has an image of this name.
    * @returns undefined if the name is a registry's business.
    */
-  async resolve(name: string): Promise<ImageFacts | undefined> {
+  async resolve(
+    name: string,
+    isInRegistry: () => Promise<boolean>,
+  ): Promise<Record<'id' | 'digest', string> | undefined> {
     if (name.includes('@') || !this.#options.swarm.status().controlAvailable) return undefined;
     // A leader of an earlier release would store the digest, which no node can find.
     if (!this.#managers().every(sharesImages)) return undefined;
     const { found } = await this.#lookUp(name);
-    return found?.isLocal ? found : undefined;
+    if (!found?.isLocal) return undefined;
+    // Nodes that cannot get the image would pull the registry's. The ID keeps the service off them.
+    const isAtRisk = this.#otherNodes().length > 0 && (await isInRegistry());
+    return { id: found.id, digest: isAtRisk ? found.id : found.content };
   }
 
   /** Sets the pin of a new spec. @param current the service that gets the spec. @returns warnings for the user. */
@@ -93,6 +100,11 @@ export class ImagePins {
     return this.#nodes().filter(({ managerStatus }) => managerStatus !== undefined);
   }
 
+  /** @returns the nodes with dockerd or an earlier release. */
+  #otherNodes(): Node[] {
+    return this.#nodes().filter((node) => node.description !== undefined && !sharesImages(node));
+  }
+
   async #lookUp(text: string): Promise<Lookup> {
     const { nodeId, description } = this.#options.swarm.status();
     const own = await this.#ask(nodeId, description?.hostname ?? nodeId, text);
@@ -123,7 +135,7 @@ export class ImagePins {
   /** The scheduler keeps a service off such nodes only if it names the image's ID, because they may have a copy. */
   #aboutOtherNodes({ image, imagePin }: ContainerSpec): string[] {
     if (imagePin === undefined || namesId(image, imagePin.id)) return [];
-    const others = this.#nodes().filter((node) => node.description !== undefined && !sharesImages(node));
+    const others = this.#otherNodes();
     if (others.length === 0) return [];
     const hosts = others.slice(0, 5).map(hostOf).join(', ') + (others.length > 5 ? ' and others' : '');
     return [

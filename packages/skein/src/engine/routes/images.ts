@@ -56,12 +56,18 @@ export function imageRoutes(engine: Engine): Route[] {
     get('/distribution/*', async (call) => {
       const [name, action] = splitAction(call);
       if (action !== 'json') throw new SkeinError('NotFound', 'page not found');
-      const local = resolvesForService(call) ? await engine.imagePins.resolve(name) : undefined;
+      const askRegistry = () => images.resolve(name, registryAuth(call));
+      const isInRegistry = () =>
+        askRegistry().then(
+          () => true,
+          () => false,
+        );
+      const local = resolvesForService(call) ? await engine.imagePins.resolve(name, isInRegistry) : undefined;
       if (local) {
         const annotations = { 'skein.image-id': local.id };
-        return json({ Descriptor: { mediaType: localImageType, digest: local.content, annotations }, Platforms: [] });
+        return json({ Descriptor: { mediaType: localImageType, digest: local.digest, annotations }, Platforms: [] });
       }
-      const { descriptor, platforms } = await images.resolve(name, registryAuth(call));
+      const { descriptor, platforms } = await askRegistry();
       return json({ Descriptor: descriptor, Platforms: platforms });
     }),
   ];
