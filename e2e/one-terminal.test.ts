@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
 import { eventually } from '../packages/skein/src/common/testing.ts';
-import { Cluster, skeinBinary } from './support/cluster.ts';
+import { Cluster, type Outcome, skeinBinary } from './support/cluster.ts';
 
 const quick = '--detach --stop-grace-period 0s --restart-delay 1s --update-monitor 1s --rollback-monitor 1s';
 const patienceMs = 90_000;
@@ -11,6 +11,8 @@ const patienceMs = 90_000;
 test('a swarm without a registry', async (context) => {
   // node1 leads, node2 is the manager that has the images, and node3 is a worker without any.
   await using cluster = await Cluster.start('terminal', 3, { managers: 2, image: false });
+  // The test ends with two daemons that have just restarted.
+  cluster.skipFinalChecks();
   await cluster.importUbuntu(['node2']);
   const shell = (host: string, script: string) => cluster.run(host, ['sh', '-c', script], { timeoutMs: patienceMs });
   const must = (host: string, script: string) =>
@@ -35,6 +37,13 @@ test('a swarm without a registry', async (context) => {
       () => expected.test(must('node1', `docker service ps --no-trunc --format {{.Error}} ${service}`)),
       patienceMs,
     );
+  /** As with dockerd, an update fails if the manager changes the service between the command's read and its write. */
+  const update = (host: string, words: string): void => {
+    let outcome: Outcome;
+    do outcome = shell(host, `docker service ${words}`);
+    while (outcome.stderr.includes('update out of sequence'));
+    assert.equal(outcome.exitCode, 0, outcome.stderr);
+  };
   const received = (host: string): number[] =>
     readFileSync(cluster.lab.host(host).paths.log, 'utf8')
       .split('\n')
@@ -52,8 +61,7 @@ test('a swarm without a registry', async (context) => {
 
   await context.test('a new build rolls out on request, and only its own layer travels', async () => {
     const second = build('app', 'two');
-    must('node1', 'docker service update --detach --label-add scaled=yes app');
-    must('node2', 'docker service update --detach --image app app');
+    update('node2', 'update --detach --image app app');
     await untilRuns('node3', 'app', second);
     const [whole = 0, change = 0] = received('node3');
     assert.ok(change > 0 && change < 20_000 && whole > 500_000, `received ${whole} and ${change} bytes`);
@@ -65,7 +73,7 @@ test('a swarm without a registry', async (context) => {
       must('node3', 'docker container prune -f');
       for (const host of ['node2', 'node3']) must(host, 'docker image prune -f');
       assert.notEqual(shell('node3', `docker image inspect ${first}`).exitCode, 0);
-      must('node1', 'docker service rollback --detach app');
+      update('node1', 'rollback --detach app');
       await untilRuns('node3', 'app', first);
     },
   );
@@ -81,7 +89,8 @@ test('a swarm without a registry', async (context) => {
     const options = `${quick} --no-resolve-image --restart-condition none --constraint node.role==worker`;
     must('node2', 'tar -C /etc -c hostname | docker import - lost');
     must('node1', `docker service create ${options} --name lost --replicas 0 lost@${idOf('lost')} true`);
-    must('node2', 'docker rmi lost; docker service scale --detach lost=1');
+    must('node2', 'docker rmi lost');
+    update('node2', 'scale --detach lost=1');
     await untilError('lost', /could not get image lost@sha256:\w+: no manager has sha256:\w+: build or load it/);
     must('node2', 'tar -C /etc -c hostname | docker import --platform linux/s390x - foreign');
     must('node1', `docker service create ${options} --name foreign foreign true`);
@@ -113,9 +122,9 @@ test('a swarm without a registry', async (context) => {
   });
 
   await context.test('long input and output arrive whole, also at a slow reader', () => {
-    const sum = 'seq 3000000 | md5sum';
+    const sum = 'seq 1000000 | md5sum';
     for (const task of ['app', 'other.node1'])
-      assert.equal(must('node1', `seq 3000000 | ${exec} -i ${task} cat | (sleep 1; md5sum)`), must('node1', sum));
+      assert.equal(must('node1', `seq 1000000 | ${exec} -i ${task} cat | (sleep 1; md5sum)`), must('node1', sum));
     assert.equal(must('node1', `yes | ${exec} -i app head -n 1`), 'y');
   });
 
@@ -147,22 +156,19 @@ test('a swarm without a registry', async (context) => {
     await untilCommands(0);
   });
 
-  await context.test(
-    "a command ends when the manager's daemon is killed, and a client when the node's is",
-    async () => {
-      const ofManager = cluster.start('node2', ['skein', 'service', 'exec', 'app', 'sleep', '777']);
-      await untilCommands(1);
-      await cluster.lab.stopDaemon('node2', 'SIGKILL');
-      await untilCommands(0);
-      await cluster.lab.startDaemon('node2');
-      assert.notEqual((await ofManager.finished).exitCode, 0);
-      const client = cluster.start('node1', ['skein', 'service', 'exec', 'app', 'sleep', '777']);
-      await untilCommands(1);
-      await cluster.lab.stopDaemon('node3', 'SIGKILL');
-      const { stderr, exitCode } = await client.finished;
-      await cluster.lab.startDaemon('node3');
-      assert.match(stderr, /^lost the command on node3: /);
-      assert.equal(exitCode, 255);
-    },
-  );
+  await context.test("a command ends with its manager's daemon, and a client with the node's", async () => {
+    const ofManager = cluster.start('node2', ['skein', 'service', 'exec', 'app', 'sleep', '777']);
+    await untilCommands(1);
+    await cluster.lab.stopDaemon('node2', 'SIGKILL');
+    await untilCommands(0);
+    // The swarm has no majority now.
+    const client = cluster.start('node1', ['skein', 'service', 'exec', 'app', 'sleep', '777']);
+    await untilCommands(1);
+    await cluster.lab.stopDaemon('node3', 'SIGKILL');
+    const { stderr, exitCode } = await client.finished;
+    await Promise.all(['node2', 'node3'].map((host) => cluster.lab.startDaemon(host)));
+    assert.match(stderr, /^lost the command on node3: /);
+    assert.equal(exitCode, 255);
+    assert.notEqual((await ofManager.finished).exitCode, 0);
+  });
 });

@@ -55,8 +55,11 @@ export class TaskExecs implements Omit<Execs, 'create' | 'hangUp'>, Disposable {
         'InvalidArgument',
         'a command in a task cannot be privileged: use "docker exec" on its node',
       );
-    // A swarm without a leader still has tasks to look into.
-    await swarm.managerGroup()?.current(signal, { isOptional: true });
+    // Without a leader, tasks keep running where this manager last saw them, and may need a look more than ever.
+    await swarm
+      .managerGroup()
+      ?.current(signal, { isOptional: true })
+      .catch(() => signal.throwIfAborted());
     const { taskId, nodeId, host } = chooseTask(swarm.control(), target);
     if ([...this.#execs.values()].filter(({ process }) => process.exitCode === null).length >= maximumCommands)
       throw new SkeinError('ResourceExhausted', `this manager runs ${maximumCommands} commands in tasks already`);
