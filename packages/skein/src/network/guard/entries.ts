@@ -17,6 +17,7 @@ const nameSize = 512;
 const mappedPrefix = '00000000000000000000ffff';
 
 export const hex = (bytes: Uint8Array): string => Buffer.from(bytes).toString('hex');
+export const bytesOf = (text: string): Uint8Array => Buffer.from(text, 'hex');
 /** Numbers are little-endian, like the BPF objects that Skein loads. */
 const number = (value: number | bigint, size: number): string =>
   hex(new Uint8Array(BigUint64Array.of(BigInt(value)).buffer, 0, size));
@@ -125,7 +126,10 @@ export function decodePeer(key: string, value: string, names: ReadonlyMap<string
 }
 
 /** struct port */
-export function portValue(member: string, { addresses, bridgeMac }: GuardedPort): string {
+export function portValue(
+  member: string,
+  { addresses, bridgeMac }: Pick<GuardedPort, 'addresses' | 'bridgeMac'>,
+): string {
   const [ipv4 = '0.0.0.0', ipv6 = ipv4] = addresses;
   return member + addressKey(ipv4) + addressKey(ipv6) + hex(parseMac(bridgeMac)) + number(0, 2);
 }

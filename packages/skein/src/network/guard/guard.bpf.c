@@ -332,6 +332,20 @@ SECTION("from_container") int skein_policy(struct __sk_buff *packet)
 	return to ? judge(packet, &port->member, to, &datagram) : NEXT;
 }
 
+/* The source check alone, for a container's port on a bridge whose rules go by source addresses. */
+SECTION("from_source") int skein_source(struct __sk_buff *packet)
+{
+	struct macs macs;
+	struct datagram datagram = {};
+	u32 index = packet->ifindex;
+
+	struct port *port = lookup(&ports, &index);
+	if (!port)
+		return DROP;
+	int result = check_source(packet, port, &macs, &datagram);
+	return result == OWN_DATAGRAM || result == OWN_DISCOVERY ? NEXT : DROP;
+}
+
 /* A frame from another host, at a VXLAN device or at the gate. Its source MAC may be that of a bridge that routed it. */
 SECTION("from_tunnel") int skein_policy_in(struct __sk_buff *packet)
 {

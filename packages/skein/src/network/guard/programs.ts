@@ -6,6 +6,7 @@ import { type BpfMap, BpfObject, type BpfProgram } from '@skein/netlink';
 import { errorText } from '../../common/index.ts';
 import type { Member } from '../../policy/index.ts';
 import {
+  bytesOf,
   decodeAttempt,
   decodeCount,
   decodeName,
@@ -30,7 +31,7 @@ export type Entrance = keyof typeof programNames;
 /** It is next to this file, both in the source tree and in the bundle. */
 const objectPath = fileURLToPath(new URL('./guard.bpf.o', import.meta.url));
 
-const bytesOf = (text: string): Uint8Array => Buffer.from(text, 'hex');
+export const readObject = (): BpfObject => new BpfObject(readFileSync(objectPath));
 
 export class GuardPrograms implements Disposable {
   readonly at: Readonly<Record<Entrance, BpfProgram>>;
@@ -50,7 +51,7 @@ export class GuardPrograms implements Disposable {
   constructor(earlier?: BpfProgram) {
     using opened = new DisposableStack();
     using unused = new DisposableStack();
-    const object = new BpfObject(readFileSync(objectPath));
+    const object = readObject();
     const created = object.mapNames.map((name) => unused.use(object.createMap(name)));
     const found = (earlier?.maps() ?? []).map((map) => opened.use(map));
     this.isAdopted = created.every((map) => found.some(({ spec }) => isSameLayout(spec, map.spec)));

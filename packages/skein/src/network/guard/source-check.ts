@@ -1,0 +1,30 @@
+/** The source check without rules, for a container's port on any bridge. */
+import { attachToLink, detachFromLink, type LinkAttachment, type LinkTarget } from '@skein/netlink';
+import { bytesOf, encodeAccess, identityOf, indexKey, memberValue, nameless, portValue } from './entries.ts';
+import { readObject } from './programs.ts';
+import type { GuardedPort } from './types.ts';
+
+/** Name in guard.bpf.c. */
+const programName = 'skein_source';
+
+/**
+ * Lets only ARP, neighbour discovery and plain IP pass the port, and only from the endpoint's addresses. Each port has a program
+ * of its own, which replaces an earlier one without a gap.
+ * @throws Error if the kernel cannot run it.
+ */
+export function attachSourceCheck(
+  port: Omit<LinkTarget, 'direction'>,
+  { addresses, mac }: Pick<GuardedPort, 'addresses' | 'mac'>,
+  attachment: LinkAttachment,
+): void {
+  const object = readObject();
+  using ports = object.createMap('ports');
+  const member = memberValue(identityOf(nameless), mac, true, encodeAccess({ ports: [], icmp: 'deny', other: 'deny' }));
+  ports.set(bytesOf(indexKey(port.index)), bytesOf(portValue(member, { addresses, bridgeMac: mac })));
+  using program = object.loadProgram(programName, new Map([['ports', ports]]));
+  attachToLink({ ...port, direction: 'ingress' }, program, attachment, 'first');
+}
+
+export function detachSourceCheck(port: Omit<LinkTarget, 'direction'>): void {
+  detachFromLink({ ...port, direction: 'ingress' }, programName);
+}
