@@ -69,3 +69,18 @@ test('IPv4 and IPv6 nodes gossip with each other if they are bound to all addres
   for (const db of [first, second])
     await until('the entry is everywhere', () => db.getEntry('endpoint_table', 'net', 'key') !== undefined);
 });
+
+test('an entry can be sent to all peers without gossip, also by a node that has just joined its network', async () => {
+  const never = 3_600_000;
+  const silent = { ...options, config: { gossipDelay: never, bulkSyncInterval: never } };
+  await using first = new NetworkDB(silent);
+  await using second = new NetworkDB(silent);
+  for (const db of [first, second]) await db.start();
+  await first.joinNetwork('net');
+  await second.bootstrap([`127.0.0.1:${first.address.port}`]);
+  await second.joinNetwork('net');
+  second.createEntry('overlay_peer_table', 'net', 'key', Buffer.from('value'));
+  await second.sendEntry('overlay_peer_table', 'net', 'key');
+  await until('the entry has arrived', () => first.getEntry('overlay_peer_table', 'net', 'key') !== undefined);
+  await assert.rejects(second.sendEntry('overlay_peer_table', 'net', 'other'), { code: 'not-found' });
+});

@@ -3,7 +3,17 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Family, NetworkNamespace, PacketSocket, RouteSocket, udpSocketIn, Xfrm } from '@skein/netlink';
-import { reaches, steadyFlow, TestUnderlay, testNetwork, testSandbox, vxlanPayload } from '../testing.ts';
+import { eventually } from '../../common/testing.ts';
+import { compileRules, fromLabel } from '../../policy/index.ts';
+import {
+  reaches,
+  steadyFlow,
+  type TestHost,
+  TestUnderlay,
+  testNetwork,
+  testSandbox,
+  vxlanPayload,
+} from '../testing.ts';
 import type { EncryptionKey, SandboxState } from '../types.ts';
 import { stateOf } from './associations.ts';
 import { missingModule } from './support.ts';
@@ -53,6 +63,25 @@ for (const [family, mtu] of [
     assert.ok(frames.every((frame) => !frame.includes('knock')));
     for (const host of [left, right]) assert.deepEqual(host.driver.encryption().plaintextFrom, []);
   });
+
+test('rules of network policy hold on an encrypted network', { skip }, async () => {
+  await using underlay = new TestUnderlay('encrypted-policy');
+  const [left, right] = [await underlay.addHost(), await underlay.addHost()];
+  const networks = [{ ...network, labels: { [fromLabel]: 'client:53/udp' } }];
+  // Only the server's host has the rules, so it judges what comes out of the tunnel.
+  await right.driver.setRules(compileRules({ networks, services: [], nodeAddresses: [] }));
+  const start = async ({ driver }: TestHost, name: string, number: number): Promise<string> => {
+    await driver.setEncryptionKeys(keysAfter(0));
+    const member = { name, stack: '', standalone: true };
+    return (await driver.createSandbox({ ...testSandbox(name, number, [network]), member })).networkNamespace;
+  };
+  const [client, server] = [await start(left, 'client', 3), await start(right, 'server', 4)];
+  assert.ok(await reaches(client, server, to, 60_000, 53));
+  await eventually('a denial', async () => {
+    assert.equal(await reaches(client, server, to, 200, 54), false);
+    return right.driver.takeVerdicts().some(({ verdict, port }) => verdict === 'deny' && port === 54);
+  });
+});
 
 test('keys rotate without losing a packet, and the hosts learn of it one after the other', { skip }, async () => {
   await using underlay = new TestUnderlay('encrypted-rotation');

@@ -1,6 +1,6 @@
 /*
  * Enforces `skein.policy.from` wherever frames enter a network's namespace: at containers' ports, at the VXLAN devices and at
- * the gate. The programs run before those of the fast path, and only pass or drop. docs/adr/0021-policy-in-the-kernel.md has
+ * the gate. The programs run before those of the fast path, and only pass or drop. docs/adr/0023-policy-in-the-kernel.md has
  * the reasons.
  */
 #include "packet.h"

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import type { AddressInfo, Socket } from 'node:net';
 import { test } from 'node:test';
+import { setImmediate as turn } from 'node:timers/promises';
 import {
   attachToLink,
   BpfObject,
@@ -239,6 +240,20 @@ test('the rules hold without a daemon, and the next one keeps its peers until th
   await two.driver.setRules(noRules);
   await two.driver.adopt(new Set([blog.id]));
   assert.doesNotMatch(programsOf(two).join(), /policy/);
+});
+
+test('a container on a guarded network starts only when its record was sent to the other hosts', async (t) => {
+  await using underlay = new TestUnderlay('guard-spread');
+  const host = await underlay.addHost();
+  const steps: string[] = [];
+  t.mock.method(host.node, 'sendEntry', async () => {
+    await turn();
+    steps.push('sent');
+  });
+  steps.push((await start(host, 'open', 3)).name);
+  await host.driver.setRules(onlyProxy);
+  steps.push((await start(host, 'guarded', 4)).name);
+  assert.deepEqual(steps, ['open', 'sent', 'guarded']);
 });
 
 test('missing and late programs and changed maps are reported and repaired', async () => {
