@@ -48,6 +48,13 @@ function trafficGoal(what: string, measure: string, over: Contestant, number: nu
   return { what, value, byCpu, relation: '≥', goal: number, unit: '', reference };
 }
 
+/** A rate with so many rules of network policy, over that without policy. */
+function policyGoal(what: string, transaction: string, rules: number): Goal {
+  const [guarded, plain] = [`policy.${transaction}.${rules}`, `policy.${transaction}.0`];
+  const byCpu = ratio(of(`${plain}.cpu`), of(`${guarded}.cpu`));
+  return { ...goal(what, ratio(of(guarded), of(plain)), '≥', 0.95, ''), byCpu };
+}
+
 export const goals: readonly Goal[] = [
   trafficGoal('TCP_RR, overlay ÷ host', 'far.rr', 'bare', 0.9, 'dockerd 0.65, ONCache 0.83–0.94'),
   trafficGoal('TCP_RR, overlay ÷ host, nat rules', 'rules.rr', 'bare', 1),
@@ -106,6 +113,11 @@ export const goals: readonly Goal[] = [
     0.97,
     '',
   ),
+  policyGoal('TCP_RR, 1 rule ÷ no policy', 'rr', 1),
+  policyGoal('TCP_RR, 1,000 rules ÷ no policy', 'rr', 1000),
+  policyGoal('TCP_CRR, 1 rule ÷ no policy', 'crr', 1),
+  policyGoal('TCP_CRR, 1,000 rules ÷ no policy', 'crr', 1000),
+  goal('changed rule enforced on all nodes', figure('relabel.changed'), '≤', 1, 's'),
   goal('DNS queries per second of one CPU', figure('dns.core'), '≥', 25_000, '1/s'),
   goal('DNS latency, p99', figure('dns.p99'), '≤', 2, 'ms'),
   goal('DNS queries per second, Skein ÷ dockerd', overDocker('dns.rate'), '≥', 1, ''),

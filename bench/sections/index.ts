@@ -7,8 +7,22 @@ import { doctor } from './doctor.ts';
 import { growth } from './growth.ts';
 import { managers } from './managers.ts';
 import { many } from './many.ts';
+import { policy, policyChange } from './policy.ts';
 import { start } from './start.ts';
 import { traffic } from './traffic.ts';
 import { vip } from './vip.ts';
 
-export const sections: readonly Section[] = [traffic, dns, api, start, many, vip, cluster, managers, growth, doctor];
+export const sections: readonly Section[] = [
+  traffic,
+  dns,
+  api,
+  start,
+  many,
+  vip,
+  cluster,
+  managers,
+  growth,
+  doctor,
+  policy,
+  policyChange,
+];

@@ -91,8 +91,8 @@ export class Swarm implements AsyncDisposable {
     return this.cluster.lab.host(host).networkNamespace;
   }
 
-  async createNetwork(name: string): Promise<void> {
-    await this.call('node1', 'POST', '/networks/create', { Name: name, Driver: 'overlay' });
+  async createNetwork(name: string, labels: Readonly<Record<string, string>> = {}): Promise<void> {
+    await this.call('node1', 'POST', '/networks/create', { Name: name, Driver: 'overlay', Labels: labels });
   }
 
   async removeNetwork(name: string): Promise<void> {
