@@ -218,7 +218,8 @@ async function runParts(
   const policyParts = { layout, overlay, logger: logger.child({ component: 'policy' }) };
   const policy = await openPolicy(policyParts);
   await stopContainers(runtime, stored.toStop);
-  await network.adopt(await networkedContainers(runtime));
+  const networked = await networkedContainers(runtime);
+  await network.adopt(new Set(networked.keys()), networked);
   // It may depend on a lost record. A member of a swarm creates it again.
   if (stored.hasLosses) await network.down(ingressSandboxId);
   nodeNetworks.renewDefault(network.nodeEndpoints(predefinedId({ host: { id } }, 'bridge')).length > 0);
@@ -452,12 +453,12 @@ async function stopContainers(runtime: ContainerRuntime, ids: ReadonlySet<string
   await Promise.all(running.map(({ Id }) => runtime.stop(Id)));
 }
 
-/** @returns the containers with a network: running ones, and created ones that have not started yet. */
-async function networkedContainers(runtime: ContainerRuntime): Promise<Set<string>> {
+/** @returns the labels of the containers with a network, by ID: running ones, and created ones that have not started. */
+async function networkedContainers(runtime: ContainerRuntime): Promise<Map<string, Record<string, string>>> {
   const containers = await runtime.list();
   const isNetworked = ({ State }: ContainerInspect): boolean =>
     State.Running || State.Paused || State.Status === 'created';
-  return new Set(containers.filter(isNetworked).map(({ Id }) => Id));
+  return new Map(containers.filter(isNetworked).map(({ Id, Config }) => [Id, Config.Labels]));
 }
 
 interface ExecutorParts {
