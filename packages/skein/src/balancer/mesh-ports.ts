@@ -116,7 +116,6 @@ export class MeshPorts implements Disposable {
   async #synchronize(): Promise<void> {
     const wanted = new Map(this.#wanted().map((port) => [placeKey(placeOf(port)), port]));
     const guarded = [...wanted.values()].filter(({ isScoped }) => isScoped).map(placeOf);
-    const guardedIpv6 = guarded.filter(({ address }) => isIPv6(address));
     for (const id of [...this.#blocked.keys()]) if (!wanted.has(id)) this.#blocked.delete(id);
     // First, because a socket at all addresses conflicts with one at a single address. A relay keeps its first target.
     for (const [id, port] of this.#held) {
@@ -124,8 +123,8 @@ export class MeshPorts implements Disposable {
       this.#reservations.release(placeOf(port));
       this.#held.delete(id);
     }
-    // A relay accepts clients from every link, so its guard comes first.
-    if (guardedIpv6.length > 0) this.#ipv6Table.guard(guardedIpv6);
+    // A socket accepts clients from every link, so its guard comes first.
+    for (const table of [this.#table, this.#ipv6Table]) table.guard(guarded);
     for (const [id, port] of wanted) await this.#hold(id, port);
     const held = [...wanted].flatMap(([id, port]) => (this.#held.has(id) ? port : []));
     this.#table.apply(

@@ -9,6 +9,7 @@ import {
   type HostScopes,
   ipv6Listeners,
   ipv6Loopback,
+  type PortPlace,
   PortTable,
   type Publication,
   portKey,
@@ -17,7 +18,7 @@ import {
 import { errorText, type Logger } from '../common/index.ts';
 import { TableKeeper, type TableRepair } from '../nftables/index.ts';
 import { HostPorts, requestedPorts } from './host-ports.ts';
-import type { SandboxRecord } from './records.ts';
+import { isScoped, type SandboxRecord } from './records.ts';
 import { ScopedHostPorts } from './scoped-host-ports.ts';
 import type { OpenPort, PublishedPort } from './types.ts';
 
@@ -72,8 +73,7 @@ export class PublishedPorts implements Disposable {
       ipv4: new PortTable(parts.host, { family: 'ip', name: tableName }, parts.logger),
       ipv6: new PortTable(parts.host, { family: 'ip6', name: tableName }, parts.logger),
     };
-    // A relay accepts clients from every link, so its guard comes first.
-    this.#scoped = new ScopedHostPorts(this.#ports, parts.scopes, (place) => this.#rules.ipv6.guard([place]));
+    this.#scoped = new ScopedHostPorts(this.#ports, parts.scopes, (place) => this.#guard([place]));
     this.#tables = new TableKeeper(parts.logger);
     for (const table of Object.values(this.#rules)) this.#tables.keep(table, "of containers' published ports");
     this.#unwatch = parts.reservations.onIpv6(() => this.#applyInBackground());
@@ -132,6 +132,7 @@ export class PublishedPorts implements Disposable {
   /** Reserves the ports that an earlier daemon opened. Logs those that are taken by now. */
   async resume(record: SandboxRecord): Promise<void> {
     const relayTo = this.#parts.portTarget(record, 'ipv4')?.address;
+    this.#guard(record.ports.filter(isScoped).map(placeOf));
     for (const port of record.ports.filter(isHeld)) {
       const request = { ...port, firstHostPort: port.hostPort, lastHostPort: port.hostPort };
       await this.#ports.hold(request, userOf(record), relayTo).catch((error: unknown) => {
@@ -146,8 +147,8 @@ export class PublishedPorts implements Disposable {
   }
 
   /** @returns whether the port is reserved. If not, another program had it when the daemon started. */
-  isHeld({ protocol, hostAddress: address, hostPort: port }: PublishedPort): boolean {
-    return this.#parts.reservations.holds({ protocol, address, port });
+  isHeld(port: PublishedPort): boolean {
+    return this.#parts.reservations.holds(placeOf(port));
   }
 
   repairs(): readonly TableRepair[] {
@@ -159,9 +160,7 @@ export class PublishedPorts implements Disposable {
     const all = this.#parts.records().flatMap((record) => record.ports.map((port) => ({ record, port })));
     this.#parts.openPorts(all.flatMap(({ record, port }) => (isScoped(port) ? [] : this.#openPorts(record, port))));
     const ports = all.filter(({ port }) => isHeld(port));
-    const guarded = ports
-      .filter(({ port }) => isScoped(port))
-      .map(({ port: { protocol, hostAddress, hostPort } }) => ({ protocol, address: hostAddress, port: hostPort }));
+    const guarded = ports.flatMap(({ port }) => (isScoped(port) ? placeOf(port) : []));
     this.#rules.ipv4.apply(
       ports.flatMap(({ record, port }) => this.#publication(port, this.#ipv4Target(record, port))),
       guarded,
@@ -178,6 +177,11 @@ export class PublishedPorts implements Disposable {
     this.#unwatch();
     this.#tables[Symbol.dispose]();
     for (const table of Object.values(this.#rules)) table[Symbol.dispose]();
+  }
+
+  /** Call it before the ports are reserved: a socket accepts clients from every link. */
+  #guard(places: readonly PortPlace[]): void {
+    for (const table of Object.values(this.#rules)) table.guard(places);
   }
 
   #publication(
@@ -249,4 +253,8 @@ function userOf({ spec: { containerId, containerName, service } }: SandboxRecord
 
 /** @returns whether a port of the host leads to the container. */
 const isHeld = ({ hostPort }: PublishedPort): boolean => hostPort !== 0;
-const isScoped = ({ scopedIndex }: PublishedPort): boolean => scopedIndex !== undefined;
+const placeOf = ({ protocol, hostAddress: address, hostPort: port }: PublishedPort): PortPlace => ({
+  protocol,
+  address,
+  port,
+});

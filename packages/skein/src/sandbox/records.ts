@@ -14,6 +14,25 @@ export interface SandboxRecord {
   ports: readonly PublishedPort[];
 }
 
+/** Earlier releases would open scoped ports on every link, so the file has them in a member that those do not read. */
+interface StoredRecord extends SandboxRecord {
+  readonly scopedPorts?: readonly PublishedPort[];
+}
+
+export const isScoped = ({ scopedIndex }: PublishedPort): boolean => scopedIndex !== undefined;
+
+function stored(record: SandboxRecord): StoredRecord {
+  const scopedPorts = record.ports.filter(isScoped);
+  return scopedPorts.length === 0
+    ? record
+    : { ...record, ports: record.ports.filter((port) => !isScoped(port)), scopedPorts };
+}
+
+const loaded = ({ scopedPorts = [], ...record }: StoredRecord): SandboxRecord => ({
+  ...record,
+  ports: [...record.ports, ...scopedPorts],
+});
+
 /** A container on a network of this host. */
 export interface ConnectedContainer {
   readonly containerId: string;
@@ -30,18 +49,19 @@ const recordShape = z.looseObject({
   positions: z.record(z.string(), z.number()),
   bridgeEndpoints: z.record(z.string(), z.looseObject({ id: z.string(), address: z.string() })),
   ports: z.array(z.looseObject({ hostPort: z.number() })),
+  scopedPorts: z.array(z.looseObject({ hostPort: z.number() })).optional(),
 });
 
 export const sandboxRecords = (directory: string) => ({ directory, shape: recordShape });
 
 export class SandboxRecords {
-  readonly #store: Collection<SandboxRecord>;
+  readonly #store: Collection<StoredRecord>;
   /** By container ID. BOUNDED by the containers of this host. */
   readonly #records: Map<string, SandboxRecord>;
 
   constructor(directory: string, logger: Logger) {
     this.#store = new Collection(directory, logger, recordShape);
-    this.#records = this.#store.all();
+    this.#records = new Map([...this.#store.all()].map(([id, record]) => [id, loaded(record)]));
   }
 
   all(): SandboxRecord[] {
@@ -63,7 +83,7 @@ export class SandboxRecords {
   save(record: SandboxRecord): void {
     const { containerId } = record.spec;
     this.#records.set(containerId, record);
-    this.#store.put(containerId, record);
+    this.#store.put(containerId, stored(record));
   }
 
   delete(containerId: string): void {
