@@ -9,6 +9,7 @@ import {
   UpdateConfigSchema,
 } from '../../gen/types_pb.js';
 import type { WriteTransaction } from '../../store/index.ts';
+import { unmetNeed } from '../needs.ts';
 import { createdMs, isAlive, isOutdated, isWanted, newTask, setDesiredState, stateOf } from '../tasks.ts';
 import { isCutOff } from './restart.ts';
 import { isOccupied } from './scale.ts';
@@ -114,7 +115,11 @@ export class Rollouts {
       const up = progress.seenUp.get(taskId);
       const desired = tx.get('task', taskId)?.desiredState ?? TaskState.REMOVE;
       if (!slot || desired === TaskState.REMOVE) progress.busy.delete(key);
-      else if (up !== undefined) {
+      else if (up === undefined && isBarred(tx, taskId)) {
+        // Waiting would leave the former settings in force on all later nodes, such as a public port.
+        shutDownOthers(tx, slot, taskId);
+        progress.busy.delete(key);
+      } else if (up !== undefined) {
         finishSlot(tx, service, slot);
         if (now >= up + delayMs) progress.busy.delete(key);
         else next = Math.min(next ?? up + delayMs, up + delayMs);
@@ -152,6 +157,13 @@ export class Rollouts {
     else setUpdateStatus(tx, service.id, State.COMPLETED, 'update completed', now);
     return undefined;
   }
+}
+
+/** @returns whether the task belongs to a node that lacks a feature for it. It starts when the node has been upgraded. */
+function isBarred(tx: WriteTransaction, taskId: string): boolean {
+  const task = tx.get('task', taskId);
+  const node = task && tx.get('node', task.nodeId);
+  return task !== undefined && node !== undefined && unmetNeed(tx, task, node) !== undefined;
 }
 
 function specVersion(service: Service): bigint {
