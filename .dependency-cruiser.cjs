@@ -25,7 +25,9 @@ const folders = {
   'swarm/store': ['common', 'state', 'swarm/gen', 'swarm/keys'],
   'swarm/replication': ['common', 'state', 'swarm/gen', 'swarm/keys', 'swarm/identity', 'swarm/store'],
   'swarm/template': ['common', 'template', 'swarm/gen'],
+  'swarm/spec': ['common', 'swarm/gen'],
   'swarm/manager': [
+    'swarm/spec',
     'common',
     'policy',
     'swarm/gen',
@@ -47,7 +49,17 @@ const folders = {
     'swarm/manager',
     'swarm/agent',
   ],
-  executor: ['common', 'state', 'policy', 'swarm/gen', 'swarm/agent', 'swarm/template', 'container', 'sandbox'],
+  executor: [
+    'swarm/spec',
+    'common',
+    'state',
+    'policy',
+    'swarm/gen',
+    'swarm/agent',
+    'swarm/template',
+    'container',
+    'sandbox',
+  ],
   'diagnosis/doctor': ['common', 'policy'],
   diagnosis: [
     'common',
@@ -75,6 +87,7 @@ const folders = {
     'swarm/node',
   ],
   engine: [
+    'swarm/spec',
     'common',
     'task-exec',
     'image-sharing',

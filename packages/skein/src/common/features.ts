@@ -9,6 +9,10 @@ const pluginType = 'Skein';
 const builtIn = [
   // Overlay networks can get more subnets while containers run.
   'growing-networks',
+  // Ports can be published on some addresses or nodes only.
+  'scoped-ports',
+  // Networks can carry broadcast and multicast between hosts.
+  'broadcast',
   // Tasks get images that were built or loaded on a manager from there.
   'shared-images',
   // The kernel enforces skein.policy.from. If it cannot, tasks fail with the reason.
@@ -18,7 +22,7 @@ const builtIn = [
 ] as const;
 
 /** Features that depend on the host or its configuration. The daemon adds them to the executor's `morePlugins`. */
-type Conditional = 'manager' | 'etcd' | 'egress' | 'broadcast';
+type Conditional = 'manager' | 'etcd' | 'egress';
 
 export type Feature = (typeof builtIn)[number] | Conditional;
 

@@ -42,6 +42,7 @@ function scene(
     openPorts: nothing,
     announce: () => undefined,
     publish: () => undefined,
+    setBalancing: () => undefined,
     drain: nothing,
     down: async (id: string) => void sandboxes.delete(id),
     ports: () => [],

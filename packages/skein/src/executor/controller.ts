@@ -1,4 +1,5 @@
 import { setTimeout as sleep } from 'node:timers/promises';
+import { isDeepStrictEqual } from 'node:util';
 import { create } from '@bufbuild/protobuf';
 import { errorText, type Logger, type RepeatedMessages, SkeinError, unlessAborted } from '../common/index.ts';
 import { decodeRegistryAuth, familiarReference, parseReference, withDefaultTag } from '../container/index.ts';
@@ -16,6 +17,7 @@ import {
 import type { Task } from '../swarm/gen/objects_pb.js';
 import type { ContainerSpec } from '../swarm/gen/specs_pb.js';
 import { type PortStatus, PortStatusSchema } from '../swarm/gen/types_pb.js';
+import { balancingOf } from '../swarm/spec/index.ts';
 import type { TemplateContext } from '../swarm/template/index.ts';
 import { taskNameOf } from '../swarm/template/index.ts';
 import {
@@ -26,6 +28,7 @@ import {
   stopGraceSeconds,
   taskFiles,
 } from './container-spec.ts';
+import { checkScopes } from './host-ports.ts';
 import { containerIdOf } from './names.ts';
 import { usesDefaultBridge } from './node-network.ts';
 import { usesHostNetwork } from './overlay-network.ts';
@@ -54,6 +57,7 @@ export interface ControllerContext {
     | 'openPorts'
     | 'announce'
     | 'publish'
+    | 'setBalancing'
     | 'drain'
     | 'down'
     | 'ports'
@@ -93,15 +97,25 @@ export class ContainerController implements TaskController {
   }
 
   update(task: Task): void {
+    const [before, balancing] = [this.#task, task].map(({ serviceAnnotations }) =>
+      balancingOf(serviceAnnotations?.labels ?? {}),
+    );
     this.#task = task;
     this.#isConnected = false;
     this.#context.slots.manage(task);
+    if (isDeepStrictEqual(before, balancing)) return;
+    try {
+      this.#context.network.setBalancing(this.containerId, balancing);
+    } catch (error) {
+      this.#context.logger.error({ err: error, task: task.id }, 'could not apply the changed balancing of a service');
+    }
   }
 
   async prepare(signal: AbortSignal): Promise<void> {
     const spec = this.#spec();
     this.#context.admit?.();
     checkBindSources(spec, this.#template());
+    checkScopes(this.#task);
     const imageId = this.#exists() ? undefined : await this.#provideImage(spec, signal);
     signal.throwIfAborted();
     await this.#orShutdown(signal, async () => {

@@ -22,6 +22,7 @@ import { isOverlay, overlayNetworkOf } from './overlay-network.ts';
 import { type DownloadImage, PinnedImages } from './pinned-images.ts';
 import type { NodePolicy } from './policy.ts';
 import { SlotGuard } from './slot-guard.ts';
+import { thisNode } from './task-network.ts';
 import { TaskPulls } from './task-pulls.ts';
 
 /** Plugins that the scheduler's filter looks for. */
@@ -112,6 +113,7 @@ export class ContainerExecutor implements Executor, AsyncDisposable {
   }
 
   async configure(node: Node): Promise<void> {
+    this.#options.network.setNode(thisNode(node));
     const attachments = node.attachments.flatMap(({ network, addresses: [address] }) =>
       network && address && isOverlay(network) ? [{ network: overlayNetworkOf(network), address }] : [],
     );

@@ -1,20 +1,28 @@
 /** Translates a task's networks and ports for `sandbox/`. */
+import { RpcError } from '../common/index.ts';
 import { mayFilterPackets } from '../container/index.ts';
 import type { HostConfig } from '../container/types.ts';
 import { stackLabel } from '../policy/index.ts';
-import type { ContainerNetworkSpec, NetworkPlace, PublishedPort, ServiceMembership } from '../sandbox/types.ts';
-import type { Task } from '../swarm/gen/objects_pb.js';
-import { type PortConfig, PortConfig_PublishMode } from '../swarm/gen/types_pb.js';
+import type {
+  ContainerNetworkSpec,
+  NetworkPlace,
+  PublishedPort,
+  ServiceMembership,
+  ThisNode,
+} from '../sandbox/types.ts';
+import type { Node, Task } from '../swarm/gen/objects_pb.js';
+import { type PortConfig, PortConfig_PublishMode, type PortScope } from '../swarm/gen/types_pb.js';
+import {
+  balancingOf,
+  ingressSourceLabel,
+  parseConstraints,
+  satisfiesConstraints,
+  spreadValue,
+} from '../swarm/spec/index.ts';
 import { taskNameOf } from '../swarm/template/index.ts';
-import { hostPortsOf, protocolName } from './host-ports.ts';
+import { hostPortsOf, portsOf, protocolName } from './host-ports.ts';
 import { nodePlace } from './node-network.ts';
 import { isOverlay, overlayPlace } from './overlay-network.ts';
-
-/**
- * Service label: `masquerade` makes every entrance of the mesh replace clients' addresses with its own, as Docker does.
- * `client` keeps them.
- */
-const ingressSourceLabel = 'skein.ingress.source';
 
 /** @returns the network of a task's container. @throws Error if the manager has not given it an address. */
 export function taskNetworkSpec(
@@ -46,7 +54,7 @@ export function openedPorts(task: Task, open: readonly PublishedPort[]): PortCon
         (port.publishedPort === 0 || port.publishedPort === hostPort),
     );
     const [opened] = index < 0 ? [] : left.splice(index, 1);
-    return opened ? [{ ...port, publishedPort: opened.hostPort }] : [];
+    return opened ? [{ ...port, scope: undefined, publishedPort: opened.hostPort }] : [];
   });
 }
 
@@ -62,22 +70,53 @@ function placesOf(task: Task): NetworkPlace[] {
   });
 }
 
-function serviceOf({ serviceId, serviceAnnotations, endpoint }: Task, filtersPackets: boolean): ServiceMembership {
+function serviceOf(task: Task, filtersPackets: boolean): ServiceMembership {
+  const { serviceId, serviceAnnotations, endpoint } = task;
   const source = serviceAnnotations?.labels[ingressSourceLabel];
-  const ingressPorts = (endpoint?.ports ?? []).filter(
-    ({ publishMode }) => publishMode === PortConfig_PublishMode.INGRESS,
+  const ingressPorts = portsOf(task).filter(({ publishMode }) => publishMode === PortConfig_PublishMode.INGRESS);
+  const scopedHostPorts = hostPortsOf(task).flatMap(({ protocol, targetPort, publishedPort, scope }) =>
+    scope
+      ? {
+          protocol: protocolName[protocol],
+          containerPort: targetPort,
+          hostPort: publishedPort,
+          scope: plainScope(scope),
+        }
+      : [],
   );
+  const balancing = balancingOf(serviceAnnotations?.labels ?? {});
   return {
     id: serviceId,
     name: serviceAnnotations?.name ?? '',
     virtualIps: (endpoint?.virtualIps ?? []).map(({ networkId, addr: address }) => ({ networkId, address })),
-    ingressPorts: ingressPorts.map(({ name, protocol, targetPort, publishedPort }) => ({
+    ingressPorts: ingressPorts.map(({ name, protocol, targetPort, publishedPort, scope }) => ({
       name,
       protocol: protocolName[protocol],
       targetPort,
       publishedPort,
+      ...(scope && { scope: plainScope(scope) }),
     })),
+    ...(scopedHostPorts.length > 0 && { scopedHostPorts }),
+    ...(balancing && { balancing }),
     // A container's own routes and firewall, such as a VPN's, expect clients of the mesh in a local subnet.
     hidesClients: source === 'masquerade' || (filtersPackets && source !== 'client'),
+  };
+}
+
+const plainScope = ({ addresses, nodes }: PortScope) => ({ addresses, nodes });
+
+/** @returns the node for scopes and for near balancing. */
+export function thisNode(node: Node): ThisNode {
+  return {
+    property: (key) => spreadValue(node, key),
+    satisfies(constraints) {
+      try {
+        return satisfiesConstraints(node, parseConstraints(constraints));
+      } catch (error) {
+        // Another node wrote them.
+        if (error instanceof RpcError) return false;
+        throw error;
+      }
+    },
   };
 }

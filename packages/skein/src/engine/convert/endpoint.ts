@@ -1,14 +1,20 @@
 /** A service's endpoint: resolution mode, published ports, virtual IPs. */
+
 import { SkeinError } from '../../common/index.ts';
 import { type Endpoint_VirtualIP, Endpoint_VirtualIPSchema, EndpointSchema } from '../../swarm/gen/objects_pb.js';
-import { EndpointSpecSchema, EndpointSpec_ResolutionMode as ResolutionMode } from '../../swarm/gen/specs_pb.js';
+import {
+  type EndpointSpec,
+  EndpointSpecSchema,
+  EndpointSpec_ResolutionMode as ResolutionMode,
+} from '../../swarm/gen/specs_pb.js';
 import {
   PortConfigSchema,
   PortConfig_Protocol as Protocol,
   PortConfig_PublishMode as PublishMode,
 } from '../../swarm/gen/types_pb.js';
+import { allPorts } from '../../swarm/spec/index.ts';
 
-import { field, struct, table } from './codec.ts';
+import { type Field, field, struct, table } from './codec.ts';
 import { list, text, uint32, type Value, words } from './values.ts';
 
 /** The highest port number. dockerd accepts larger ones, but the port never works. */
@@ -43,13 +49,20 @@ export const portConfig = table(PortConfigSchema, [
   ),
 ]);
 
+const plainPorts = field('Ports', 'ports', list(portConfig));
+/** Docker's API has one list. The service's labels show the scopes, and the manager derives them again from there. */
+const ports: Field<Pick<EndpointSpec, 'ports' | 'scopedPorts'>> = {
+  encode: (message, json) => plainPorts.encode({ ports: allPorts(message) }, json),
+  decode: plainPorts.decode,
+};
+
 export const endpointSpec = table(EndpointSpecSchema, [
   field(
     'Mode',
     'mode',
     words({ vip: ResolutionMode.VIP, dnsrr: ResolutionMode.DNSRR }, (word) => `invalid resolution mode: "${word}"`),
   ),
-  field('Ports', 'ports', list(portConfig)),
+  ports,
 ]);
 
 const virtualIp = table(Endpoint_VirtualIPSchema, [field('NetworkID', 'networkId', text), field('Addr', 'addr', text)]);
@@ -72,11 +85,7 @@ const optionalSpec = {
   decode: struct('Spec', 'spec', EndpointSpecSchema, endpointSpec).decode,
 };
 
-const endpointTable = table(EndpointSchema, [
-  optionalSpec,
-  field('Ports', 'ports', list(portConfig)),
-  field('VirtualIPs', 'virtualIps', virtualIps),
-]);
+const endpointTable = table(EndpointSchema, [optionalSpec, ports, field('VirtualIPs', 'virtualIps', virtualIps)]);
 
 export const endpoint = {
   encode: (

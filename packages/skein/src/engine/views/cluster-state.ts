@@ -1,4 +1,5 @@
 /** The event `cluster` of /skein/live: what exists, in a few words each. */
+
 import type { Node, Service, Task } from '../../swarm/gen/objects_pb.js';
 import { NodeSpec_Availability } from '../../swarm/gen/specs_pb.js';
 import {
@@ -11,6 +12,7 @@ import {
   PortConfig_PublishMode,
   TaskState,
 } from '../../swarm/gen/types_pb.js';
+import { allPorts } from '../../swarm/spec/index.ts';
 import type { ClusterState } from '../../traffic/types.ts';
 import type { Engine } from '../types.ts';
 import { serviceStatus } from './service-status.ts';
@@ -98,14 +100,17 @@ function managerText({ leader, reachability }: ManagerStatus): string {
 }
 
 function namesOf({ spec, endpoint }: Service, networks: ReadonlyMap<string, string>) {
-  const ports = endpoint?.ports ?? [];
+  const ports = allPorts(endpoint);
   const attached = (spec?.task?.networks ?? []).map(({ target }) => networks.get(target) ?? target);
   return {
     name: spec?.annotations?.name ?? '',
     stack: spec?.annotations?.labels[stackLabel] ?? '',
     networks: [...new Set(attached)],
     ports: ports.map(portText),
-    meshPorts: ports.filter(({ publishMode }) => publishMode === PortConfig_PublishMode.INGRESS).map(portText),
+    // Those that every node opens.
+    meshPorts: (endpoint?.ports ?? [])
+      .filter(({ publishMode }) => publishMode === PortConfig_PublishMode.INGRESS)
+      .map(portText),
   };
 }
 

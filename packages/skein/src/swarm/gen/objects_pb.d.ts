@@ -206,6 +206,13 @@ export declare type Endpoint = Message<"docker.swarmkit.v1.Endpoint"> & {
    * @generated from field: repeated docker.swarmkit.v1.Endpoint.VirtualIP virtual_ips = 3;
    */
   virtualIps: Endpoint_VirtualIP[];
+
+  /**
+   * Skein's own, as in EndpointSpec.
+   *
+   * @generated from field: repeated docker.swarmkit.v1.PortConfig scoped_ports = 1000;
+   */
+  scopedPorts: PortConfig[];
 };
 
 /**

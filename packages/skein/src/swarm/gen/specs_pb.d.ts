@@ -672,6 +672,13 @@ export declare type EndpointSpec = Message<"docker.swarmkit.v1.EndpointSpec"> & 
    * @generated from field: repeated docker.swarmkit.v1.PortConfig ports = 2;
    */
   ports: PortConfig[];
+
+  /**
+   * Skein's own: ports with a scope. Programs that would ignore the scope skip the whole port, which stays closed.
+   *
+   * @generated from field: repeated docker.swarmkit.v1.PortConfig scoped_ports = 1000;
+   */
+  scopedPorts: PortConfig[];
 };
 
 /**

@@ -1180,6 +1180,13 @@ export declare type PortConfig = Message<"docker.swarmkit.v1.PortConfig"> & {
    * @generated from field: docker.swarmkit.v1.PortConfig.PublishMode publish_mode = 5;
    */
   publishMode: PortConfig_PublishMode;
+
+  /**
+   * Skein's own, for ports in `scoped_ports`.
+   *
+   * @generated from field: docker.swarmkit.v1.PortScope scope = 1000;
+   */
+  scope?: PortScope | undefined;
 };
 
 /**
@@ -1232,6 +1239,33 @@ export enum PortConfig_PublishMode {
  * Describes the enum docker.swarmkit.v1.PortConfig.PublishMode.
  */
 export declare const PortConfig_PublishModeSchema: GenEnum<PortConfig_PublishMode>;
+
+/**
+ * Skein's own: where a published port is open. An empty list does not restrict it.
+ *
+ * @generated from message docker.swarmkit.v1.PortScope
+ */
+export declare type PortScope = Message<"docker.swarmkit.v1.PortScope"> & {
+  /**
+   * Subnets in CIDR notation. A node opens the port on its addresses in them.
+   *
+   * @generated from field: repeated string addresses = 1;
+   */
+  addresses: string[];
+
+  /**
+   * Constraints, all of which a node has to satisfy.
+   *
+   * @generated from field: repeated string nodes = 2;
+   */
+  nodes: string[];
+};
+
+/**
+ * Describes the message docker.swarmkit.v1.PortScope.
+ * Use `create(PortScopeSchema)` to create a new message.
+ */
+export declare const PortScopeSchema: GenMessage<PortScope>;
 
 /**
  * @generated from message docker.swarmkit.v1.Mount

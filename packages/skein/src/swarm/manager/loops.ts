@@ -3,6 +3,7 @@
  * keeps no state that it could not restore from there.
  */
 import { Allocator, type LocalRoute, type Quarantine } from './allocator/index.ts';
+import { BalanceLabels } from './balance-labels.ts';
 import { RootRotation } from './ca/index.ts';
 import { KeyManager } from './keymanager.ts';
 import { Loop, type LoopContext } from './loop.ts';
@@ -25,6 +26,7 @@ export function startManagerLoops(options: ManagerLoopsOptions): AsyncDisposable
     new Orchestrator(options),
     new Allocator(options, options.quarantine, { localRoutes: options.localRoutes }),
     new Scheduler(options, options.quarantine),
+    new BalanceLabels(options),
     new OrphanKeeper(options),
     new TaskReaper(options),
     new ReplacementLog(options),

@@ -43,7 +43,7 @@ test('a task waits with the reason until a node announces the feature that it ne
   cluster.changeNode('n1', withoutFeatures);
   const id = deploy(cluster, 'lan', { 'skein.broadcast': 'true' }, 2);
   assert.deepEqual(waiting(cluster, id), [reason, reason]);
-  cluster.addNode('n2', withBroadcast);
+  cluster.addNode('n2');
   cluster.run(500);
   assert.deepEqual(placed(cluster, id), ['n2', 'n2']);
   assert.deepEqual(placed(cluster, deploy(cluster, 'plain', {}, 2)), ['n1', 'n2']);
@@ -52,7 +52,7 @@ test('a task waits with the reason until a node announces the feature that it ne
 test('a global service runs on the nodes with the feature, and on the others after their upgrade', async () => {
   await using cluster = new TestCluster();
   cluster.changeNode('n1', withoutFeatures);
-  cluster.addNode('n2', withBroadcast);
+  cluster.addNode('n2');
   const id = deploy(cluster, 'lan', { 'skein.broadcast': 'true' }, 'global');
   assert.deepEqual([placed(cluster, id), waiting(cluster, id)], [['n2'], [reason]]);
   cluster.changeNode('n1', withBroadcast);

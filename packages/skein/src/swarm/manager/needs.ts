@@ -2,6 +2,7 @@
 import { type Feature, hasFeature } from '../../common/index.ts';
 import { egressLabel, fromLabel } from '../../policy/index.ts';
 import type { Network, Node, Task } from '../gen/objects_pb.js';
+import { hasBroadcast, readScopes } from '../spec/index.ts';
 import type { ReadTransaction } from '../store/index.ts';
 import { enforcesEgress, isEnforced } from './policy.ts';
 
@@ -39,7 +40,16 @@ export const needs: readonly Need[] = [
     feature: 'broadcast',
     setting: 'a network with skein.broadcast',
     remedy: upgrade,
-    applies: ({ networks }) => networks.some(({ spec }) => spec?.annotations?.labels['skein.broadcast'] === 'true'),
+    applies: ({ networks }) => networks.some(({ spec }) => hasBroadcast(spec)),
+  },
+  {
+    feature: 'scoped-ports',
+    setting: 'publishing on one address or some nodes',
+    remedy: upgrade,
+    applies: ({ task, labels }) =>
+      (task.endpoint?.scopedPorts.length ?? 0) > 0 ||
+      // Earlier releases stored the labels without applying them.
+      readScopes(labels, task.endpoint?.spec?.ports ?? []).ports.some(({ scope }) => scope),
   },
   {
     feature: 'policy',

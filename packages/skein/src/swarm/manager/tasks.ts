@@ -11,9 +11,9 @@ import {
   TaskSpecSchema,
 } from '../gen/specs_pb.js';
 import { NodeStatus_State, PlacementSchema, TaskState } from '../gen/types_pb.js';
+import { parseConstraints, satisfiesConstraints } from '../spec/index.ts';
 import type { ReadTransaction, WriteTransaction } from '../store/index.ts';
 import { comparableSpec } from './comparable-spec.ts';
-import { parseConstraints, satisfiesConstraints } from './constraints.ts';
 
 export function stateOf(task: Task): TaskState {
   return task.status?.state ?? TaskState.NEW;

@@ -193,7 +193,7 @@ test('an ingress service has the ingress network first, a virtual IP on each net
   const spec = serviceSpec('web', {
     networks: [net],
     change: (change) => {
-      change.endpoint = { $typeName: 'docker.swarmkit.v1.EndpointSpec', mode: 0, ports: [] };
+      change.endpoint = { $typeName: 'docker.swarmkit.v1.EndpointSpec', mode: 0, ports: [], scopedPorts: [] };
       for (const [targetPort, publishedPort] of [
         [80, 0],
         [443, 8443],

@@ -10,6 +10,7 @@ import {
   TaskSchema,
 } from '../../gen/objects_pb.js';
 import { type NetworkAttachmentConfig, TaskState } from '../../gen/types_pb.js';
+import { allPorts } from '../../spec/index.ts';
 import type { ReadTransaction, WriteTransaction } from '../../store/index.ts';
 import { isAlive, isWanted, setStatus, stateOf } from '../tasks.ts';
 import type { AddressBook } from './addresses.ts';
@@ -33,7 +34,7 @@ export function allocateTask(tx: WriteTransaction, stored: Task, now: number, bo
   }
   const configs = task.spec?.networks.length ? task.spec.networks : attachmentConfigs(service?.spec);
   const wanted: { network: Network; config?: NetworkAttachmentConfig }[] = [];
-  if (task.endpoint?.ports.some(isIngressPort)) {
+  if (allPorts(task.endpoint).some(isIngressPort)) {
     const ingress = findIngress(tx);
     if (!ingress)
       throw new RpcError('FailedPrecondition', 'service needs ingress network, but no ingress network is present');

@@ -7,6 +7,7 @@ import {
   PortConfig_PublishMode,
   PortConfigSchema,
 } from '../../gen/types_pb.js';
+import { allPorts } from '../../spec/index.ts';
 import type { ReadTransaction } from '../../store/index.ts';
 
 /** Range of automatic published ports (swarmkit manager/allocator/portallocator.go). */
@@ -19,7 +20,7 @@ export function isIngressPort(port: PortConfig): boolean {
 
 /** @returns whether a service uses the routing mesh. */
 export function publishesThroughIngress(service: Service): boolean {
-  return (service.spec?.endpoint?.ports ?? []).some(isIngressPort);
+  return allPorts(service.spec?.endpoint).some(isIngressPort);
 }
 
 /**
@@ -27,13 +28,13 @@ export function publishesThroughIngress(service: Service): boolean {
  * the lowest free one from 30000. Host-mode ports are unchanged, as their node chooses. @throws RpcError
  */
 export function allocatePorts(tx: ReadTransaction, service: Service): PortConfig[] {
-  const wanted = (service.spec?.endpoint?.ports ?? []).map((port) => clone(PortConfigSchema, port));
+  const wanted = allPorts(service.spec?.endpoint).map((port) => clone(PortConfigSchema, port));
   const taken = new Set<string>();
   for (const other of tx.list('service'))
     if (other.id !== service.id)
-      for (const port of other.endpoint?.ports ?? []) if (isIngressPort(port)) taken.add(portKey(port));
+      for (const port of allPorts(other.endpoint)) if (isIngressPort(port)) taken.add(portKey(port));
   for (const port of wanted) if (isIngressPort(port) && port.publishedPort !== 0) taken.add(portKey(port));
-  const before = (service.endpoint?.ports ?? []).filter((port) => !taken.has(portKey(port)));
+  const before = allPorts(service.endpoint).filter((port) => !taken.has(portKey(port)));
   for (const port of wanted) {
     if (!isIngressPort(port) || port.publishedPort !== 0) continue;
     const kept = before.findIndex((old) => isIngressPort(old) && samePurpose(old, port));

@@ -11,6 +11,7 @@ import {
 } from '../../gen/objects_pb.js';
 import { EndpointSpec_ResolutionMode, EndpointSpecSchema, type ServiceSpec } from '../../gen/specs_pb.js';
 import type { NetworkAttachmentConfig } from '../../gen/types_pb.js';
+import { separatePorts } from '../../spec/index.ts';
 import type { ReadTransaction, WriteTransaction } from '../../store/index.ts';
 import type { AddressBook } from './addresses.ts';
 import { findIngress, isAddressOf, isOverlay, networkName } from './networks.ts';
@@ -61,7 +62,7 @@ function overlaysOf(tx: ReadTransaction, service: Service): Network[] {
 export function allocateService(tx: WriteTransaction, service: Service, book: () => AddressBook): void {
   const endpoint = create(EndpointSchema, {
     spec: clone(EndpointSpecSchema, service.spec?.endpoint ?? create(EndpointSpecSchema)),
-    ports: allocatePorts(tx, service),
+    ...separatePorts(allocatePorts(tx, service)),
     virtualIps: virtualIps(tx, service, book),
   });
   if (service.endpoint && equals(EndpointSchema, endpoint, service.endpoint)) return;

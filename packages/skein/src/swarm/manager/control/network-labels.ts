@@ -1,6 +1,7 @@
 import { clone } from '@bufbuild/protobuf';
 import { printable, RpcError } from '../../../common/index.ts';
 import { type Network, NetworkSchema } from '../../gen/objects_pb.js';
+import { networkLabelProblems } from '../../spec/index.ts';
 import { isOverlay, networkName, predefinedLabel } from '../allocator/index.ts';
 import { enforcesFrom } from '../policy.ts';
 import type { Control } from '../types.ts';
@@ -42,5 +43,8 @@ function relabelled(stored: Network, add: Readonly<Record<string, string>>, remo
   };
   const fixed = fixedLabels.find((key) => annotations.labels[key] !== before[key]);
   if (fixed !== undefined) throw invalid(`the label ${fixed} is fixed at creation: create the network again`);
+  const known = new Set(stored.spec && networkLabelProblems(stored.spec));
+  const problem = network.spec && networkLabelProblems(network.spec).find((each) => !known.has(each));
+  if (problem !== undefined) throw invalid(problem);
   return network;
 }

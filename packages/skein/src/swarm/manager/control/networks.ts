@@ -3,6 +3,7 @@ import { newObjectId, RpcError, SkeinError } from '../../../common/index.ts';
 import { type Network, NetworkSchema, type Task } from '../../gen/objects_pb.js';
 import { type NetworkSpec, NetworkSpecSchema } from '../../gen/specs_pb.js';
 import type { IPAMConfig } from '../../gen/types_pb.js';
+import { networkLabelProblems } from '../../spec/index.ts';
 import type { ReadTransaction } from '../../store/index.ts';
 import {
   allocateNetwork,
@@ -83,6 +84,8 @@ export function checkNetworkSettings(spec: NetworkSpec): void {
   const name = spec.annotations?.name;
   checkDriver(spec);
   checkNetworkOptions(spec);
+  const [problem] = networkLabelProblems(spec);
+  if (problem !== undefined) throw new RpcError('InvalidArgument', problem);
   if (spec.ipv6Enabled && spec.ingress)
     throw new RpcError('Unimplemented', `network ${name}: the ingress network has IPv4 only; leave --ipv6 out`);
   const ipamDriver = spec.ipam?.driver?.name || defaultIpamDriver;

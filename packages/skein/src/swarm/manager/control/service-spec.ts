@@ -17,9 +17,9 @@ import type {
   RestartPolicy,
   UpdateConfig,
 } from '../../gen/types_pb.js';
+import { allPorts, parseConstraints } from '../../spec/index.ts';
 import { checkContainerTemplates } from '../../template/index.ts';
 import { isIngressPort } from '../allocator/index.ts';
-import { parseConstraints } from '../constraints.ts';
 import { checkFailover } from '../failover.ts';
 import { isImageReference } from './image.ts';
 import { checkName } from './names.ts';
@@ -212,7 +212,7 @@ function checkFile(
 
 function checkEndpoint(endpoint: EndpointSpec): void {
   const published = new Set<string>();
-  for (const port of endpoint.ports) {
+  for (const port of allPorts(endpoint)) {
     if (endpoint.mode === EndpointSpec_ResolutionMode.DNSRR && isIngressPort(port))
       throw invalid("EndpointSpec: port published with ingress mode can't be used with dnsrr mode");
     // Differs from dockerd, which accepts any number for a service that can never work.

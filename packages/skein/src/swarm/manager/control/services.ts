@@ -10,6 +10,7 @@ import {
   UpdateStatusSchema,
   VersionSchema,
 } from '../../gen/types_pb.js';
+import { allPorts } from '../../spec/index.ts';
 import type { ReadTransaction } from '../../store/index.ts';
 import {
   attachmentConfigs,
@@ -22,6 +23,7 @@ import {
 } from '../allocator/index.ts';
 import { isJob } from '../tasks.ts';
 import type { Control } from '../types.ts';
+import { applyLabels } from './labels.ts';
 import { find, get, startFrom } from './lookup.ts';
 import type { ControlOptions } from './options.ts';
 import { checkServicePolicy } from './policy.ts';
@@ -45,7 +47,7 @@ export function serviceControl({ store, now = Date.now }: ControlOptions): Servi
         const service = clone(ServiceSchema, get(tx, 'service', id));
         startFrom(service, version);
         if (rollback === 'previous') rollBack(service, now());
-        else replaceSpec(service, accept(tx, spec), version);
+        else replaceSpec(service, accept(tx, spec, service.spec), version);
         if (isJob(service)) beginIteration(service, (service.jobStatus?.jobIteration?.index ?? 0n) + 1n, now());
         checkAgainstOthers(tx, service, tx.get('service', id));
         tx.update('service', service);
@@ -60,7 +62,7 @@ export function serviceControl({ store, now = Date.now }: ControlOptions): Servi
 }
 
 /** Checks a spec. @returns it as it is stored, with networks by ID. */
-function accept(tx: ReadTransaction, given: ServiceSpec): ServiceSpec {
+function accept(tx: ReadTransaction, given: ServiceSpec, stored?: ServiceSpec): ServiceSpec {
   checkServiceSpec(given);
   const spec = clone(ServiceSpecSchema, given);
   for (const config of [...(spec.task?.networks ?? []), ...spec.networks]) {
@@ -74,6 +76,7 @@ function accept(tx: ReadTransaction, given: ServiceSpec): ServiceSpec {
       );
     config.target = network.id;
   }
+  applyLabels(spec, stored);
   checkHostNetwork(tx, spec);
   return spec;
 }
@@ -89,8 +92,14 @@ function checkHostNetwork(tx: ReadTransaction, spec: ServiceSpec): void {
   if (!names.has('host')) return;
   const reason = 'container cannot be disconnected from host network or connected to host network';
   if (names.size > 1) throw new RpcError('InvalidArgument', `${reason}: use "host" alone or leave it out`);
-  if (spec.endpoint?.ports.some(isIngressPort))
+  if (allPorts(spec.endpoint).some(isIngressPort))
     throw new RpcError('InvalidArgument', `${reason}: publish ports with mode=host`);
+  const [scoped] = spec.endpoint?.scopedPorts ?? [];
+  if (scoped)
+    throw new RpcError(
+      'InvalidArgument',
+      `port ${scoped.targetPort} cannot be limited to addresses or nodes in the network "host", where the program opens it itself: let the program listen on the address, and publish the port without one`,
+    );
 }
 
 /** Makes the current spec the previous one. A running update starts over. */
@@ -156,12 +165,12 @@ function checkNetworks(tx: ReadTransaction, { spec }: Service): void {
 
 /** An ingress port belongs to one service. Host ports may be shared, because the scheduler keeps them apart. */
 function checkPorts(tx: ReadTransaction, service: Service): void {
-  const wanted = (service.spec?.endpoint?.ports ?? []).filter(({ publishedPort }) => publishedPort !== 0);
+  const wanted = allPorts(service.spec?.endpoint).filter(({ publishedPort }) => publishedPort !== 0);
   const keyOf = ({ protocol, publishedPort }: PortConfig) => `${protocol}/${publishedPort}`;
   const byKey = new Map(wanted.map((port) => [keyOf(port), port]));
   for (const other of tx.list('service')) {
     if (other.id === service.id) continue;
-    for (const held of [...(other.spec?.endpoint?.ports ?? []), ...(other.endpoint?.ports ?? [])]) {
+    for (const held of [...allPorts(other.spec?.endpoint), ...allPorts(other.endpoint)]) {
       const clash = byKey.get(keyOf(held));
       if (clash && (isIngressPort(clash) || isIngressPort(held)))
         throw new RpcError(

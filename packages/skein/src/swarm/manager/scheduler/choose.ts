@@ -1,5 +1,5 @@
 import type { Task } from '../../gen/objects_pb.js';
-import { spreadValue } from '../constraints.ts';
+import { spreadValue } from '../../spec/index.ts';
 import { fewerNodes } from '../tasks.ts';
 import { addressFilter, type Filter, type FilterContext, filters, fullNetwork } from './filters.ts';
 import type { NodeLoad } from './node-load.ts';

@@ -1,6 +1,7 @@
 import { timestampMs } from '@bufbuild/protobuf/wkt';
 import type { Node, Task } from '../../gen/objects_pb.js';
 import { type GenericResource, PortConfig_PublishMode, type Resources, TaskState } from '../../gen/types_pb.js';
+import { allPorts } from '../../spec/index.ts';
 import type { ReadTransaction } from '../../store/index.ts';
 import { isAlive, isWanted, stateOf } from '../tasks.ts';
 
@@ -78,7 +79,7 @@ export function genericAmounts(resources: Resources | undefined): Map<string, bi
 
 /** @returns the fixed host-mode ports of a task, as `protocol/port`. */
 export function hostPortsOf(task: Task): string[] {
-  return (task.endpoint?.ports ?? [])
+  return allPorts(task.endpoint)
     .filter((port) => port.publishMode === PortConfig_PublishMode.HOST && port.publishedPort !== 0)
     .map((port) => `${port.protocol}/${port.publishedPort}`);
 }

@@ -1,0 +1,18 @@
+/** Checks and applies a service's labels for publishing and balancing. */
+import { RpcError } from '../../../common/index.ts';
+import type { ServiceSpec } from '../../gen/specs_pb.js';
+import { allPorts, readScopes, separatePorts, serviceLabelProblems } from '../../spec/index.ts';
+
+/**
+ * Gives the spec's ports the scopes of their labels.
+ * @param stored the spec before an update. Earlier releases stored any label, and its mistakes do not block the update.
+ * @throws RpcError InvalidArgument
+ */
+export function applyLabels(spec: ServiceSpec, stored: ServiceSpec | undefined): void {
+  const known = new Set(stored && serviceLabelProblems(stored));
+  const problem = serviceLabelProblems(spec).find((each) => !known.has(each));
+  if (problem !== undefined) throw new RpcError('InvalidArgument', problem);
+  if (spec.endpoint === undefined) return;
+  const { ports } = readScopes(spec.annotations?.labels ?? {}, allPorts(spec.endpoint));
+  Object.assign(spec.endpoint, separatePorts(ports));
+}

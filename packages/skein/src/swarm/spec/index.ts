@@ -1,0 +1,8 @@
+/**
+ * spec: the parts of a service's spec that managers check and nodes evaluate: constraints, and the labels for publishing,
+ * balancing and broadcast. Pure.
+ */
+export { type Balancing, balancingOf, isBalanceLabel } from './balancing.ts';
+export { parseConstraints, satisfiesConstraints, spreadValue } from './constraints.ts';
+export { hasBroadcast, ingressSourceLabel, networkLabelProblems, serviceLabelProblems } from './labels.ts';
+export { allPorts, readScopes, separatePorts } from './port-scopes.ts';

@@ -1,0 +1,70 @@
+/** Finds the mistakes in the labels for publishing, balancing and broadcast. */
+import { closest, didYouMean } from '../../common/index.ts';
+import type { NetworkSpec, ServiceSpec } from '../gen/specs_pb.js';
+import { balanceLabels, balancingProblems } from './balancing.ts';
+import { allPorts, isPublishLabel, publishLabels, readScopes } from './port-scopes.ts';
+import { choiceProblems, invalidLabel, type Labels, quoted } from './problems.ts';
+
+/** `masquerade` makes every entrance of the mesh replace clients' addresses with its own, as Docker does. `client` keeps them. */
+export const ingressSourceLabel = 'skein.ingress.source';
+const broadcastLabel = 'skein.broadcast';
+const fixedServiceLabels = [ingressSourceLabel, ...balanceLabels];
+const ownTopics = ['publish', 'balance', 'broadcast', 'ingress'];
+/** Similar words that are not mistakes for those. */
+const otherTopics = ['policy', 'egress'];
+
+/** @returns whether the key belongs to these features, or is a near miss whose author expects it to. */
+function isMeant(key: string): boolean {
+  const topic = /^skein[._-]([a-z]{1,20})/i.exec(key)?.[1] ?? '';
+  return ownTopics.includes(closest(topic, [...ownTopics, ...otherTopics]) ?? '');
+}
+
+const isServiceLabel = (key: string): boolean => fixedServiceLabels.includes(key) || isPublishLabel(key);
+const meantKeys = (labels: Labels | undefined): string[] => Object.keys(labels ?? {}).filter(isMeant);
+
+function unknownLabel(key: string, known: readonly string[], list: string): string {
+  return `unknown label ${quoted(key)}${didYouMean(key.slice(0, 80), known)}: ${list}`;
+}
+
+export function serviceLabelProblems({ annotations, endpoint, task }: ServiceSpec): string[] {
+  const labels = annotations?.labels ?? {};
+  const ports = allPorts(endpoint);
+  const list = `services can have ${fixedServiceLabels.join(', ')}, skein.publish.PORT.address and skein.publish.PORT.nodes`;
+  const unknown = meantKeys(labels)
+    .filter((key) => !isServiceLabel(key))
+    .map((key) =>
+      key === broadcastLabel
+        ? invalidLabel(key, 'it is for networks: set it when you create the network')
+        : unknownLabel(key, [...fixedServiceLabels, ...publishLabels(ports)], list),
+    );
+  const misplaced = meantKeys(task?.runtime.case === 'container' ? task.runtime.value.labels : {}).map((key) =>
+    invalidLabel(key, 'it has no effect on a container: use --label, or deploy.labels in a stack file'),
+  );
+  return [
+    ...unknown,
+    ...misplaced,
+    ...choiceProblems(labels, ingressSourceLabel, ['client', 'masquerade']),
+    ...balancingProblems(labels),
+    ...readScopes(labels, ports).problems,
+  ];
+}
+
+export const hasBroadcast = (spec: NetworkSpec | undefined): boolean =>
+  spec?.annotations?.labels[broadcastLabel] === 'true';
+
+export function networkLabelProblems(spec: NetworkSpec): string[] {
+  const labels = spec.annotations?.labels ?? {};
+  const unknown = meantKeys(labels)
+    .filter((key) => key !== broadcastLabel)
+    .map((key) =>
+      isServiceLabel(key)
+        ? invalidLabel(key, "it is for services: set it on the network's services")
+        : unknownLabel(key, [broadcastLabel], `networks can have ${broadcastLabel}`),
+    );
+  const problems = [...unknown, ...choiceProblems(labels, broadcastLabel, ['true', 'false'])];
+  if (hasBroadcast(spec) && spec.ingress)
+    problems.push(
+      invalidLabel(broadcastLabel, 'the ingress network carries only published ports: leave the label out'),
+    );
+  return problems;
+}
