@@ -1,4 +1,5 @@
 /** `stack deploy`: builds a stack's images, and creates or updates its networks, secrets, configs and services. */
+
 import { asText, at } from '../../client/json.ts';
 import type { Context } from '../../command/command.ts';
 import { CommandError } from '../../command/errors.ts';
@@ -13,6 +14,7 @@ import { keepUnchanged } from './needed.ts';
 import { deployNetworks } from './networks.ts';
 import { checkedName, labelled, nameOf } from './objects.ts';
 import { OrderedDeployment } from './order.ts';
+import { requirePortScopes } from './port-scopes.ts';
 import { describePlanned, type PlannedService, planServices, writePlanned } from './services.ts';
 import { Target } from './target.ts';
 import { Versions } from './versions.ts';
@@ -32,6 +34,7 @@ export async function deployStack(context: Context, flags: Flags, name: string |
         'In a future release, --detach=false will become the default.\n',
     );
   await checkManager(context);
+  await requirePortScopes(context, stack);
   // An invalid service or a failed build leaves the stack as it is.
   checkServices(stack);
   const built = await BuiltImages.build(context, stack, { isQuiet: flags.on('quiet'), isDryRun });

@@ -32,7 +32,6 @@ export async function loadStack(context: Context, paths: readonly string[], opti
   const reading = new Reading(context, options);
   try {
     const stack = await load(reading, paths.length > 0 ? paths : defaultFiles(reading));
-    for (const line of listeningRemarks(stack)) context.err.write(`${line}\n`);
     if (!options.skipInterpolation)
       for (const [name, { image }] of Object.entries(stack.services)) checkImage(name, image);
     return stack;
@@ -106,16 +105,6 @@ function checkVersions(sources: readonly Source[]): void {
   const minor = /^3\.(\d+)$/.exec(first ?? '')?.[1];
   if (!/^2(\.[0-4])?$/.test(first ?? '') && (minor === undefined || Number(minor) > newestVersion))
     throw new CommandError(`unsupported Compose file version: ${first}`);
-}
-
-/** Warnings for ports with a listen address, which services ignore. */
-function listeningRemarks({ services }: ComposeFile): string[] {
-  const ports = Object.values(services).flatMap((service) => service.ports ?? []);
-  return ports.flatMap(({ address, published, target, protocol }) =>
-    address
-      ? [`ignoring IP-address (${address}:${published}:${target}/${protocol}) service will listen on '0.0.0.0'`]
-      : [],
-  );
 }
 
 /** `[host[:port]/]name[/name…][:tag][@digest]` (distribution/reference). */

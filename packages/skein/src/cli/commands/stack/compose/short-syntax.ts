@@ -4,7 +4,7 @@ import { CommandError } from '../../../command/errors.ts';
 
 /** A port of a service. */
 export interface Port {
-  /** The requested listen address; services ignore it and listen on all addresses. */
+  /** The address of the nodes at which the port is open. Undefined for all. */
   readonly address?: string | undefined;
   readonly name?: string | undefined;
   readonly mode?: string | undefined;
@@ -50,7 +50,7 @@ export function parsePort(text: string): Port[] | undefined {
 
 export function listenAddress(ip: string): Pick<Port, 'address'> {
   const address = ip.replace(/^\[|\]$/g, '');
-  return ['', '0.0.0.0', '::'].includes(address) ? {} : { address };
+  return ['', '0.0.0.0'].includes(address) ? {} : { address };
 }
 
 /** Parses `published` of the long syntax: a range, or nothing for any port. */

@@ -6,6 +6,7 @@ import { capability } from '../../service/syntax.ts';
 import type { Attachment, ComposeFile, ComposeService, Rollout } from '../compose/schema.ts';
 import { memoryMounts, mountOf } from './mounts.ts';
 import { defaultNetwork, isUserDefined, networkName } from './objects.ts';
+import { addressLabels, portsOf } from './ports.ts';
 import { deviceLabels, securityOptions } from './privileges.ts';
 import { present, scoped, stackLabels } from './scope.ts';
 
@@ -25,7 +26,7 @@ export function serviceSpec(stack: string, name: string, file: ComposeFile, refe
   const { placement = {} } = deploy;
   return present({
     Name: scoped(stack, name),
-    Labels: { ...stackLabels(stack, deploy.labels), [imageLabel]: service.image ?? '' },
+    Labels: { ...stackLabels(stack, deploy.labels), ...addressLabels(service), [imageLabel]: service.image ?? '' },
     TaskTemplate: present({
       ContainerSpec: containerSpec(stack, service, file, references),
       Resources: resourcesOf(deploy.resources ?? {}),
@@ -220,13 +221,4 @@ function rolloutOf(rollout: Rollout): JsonObject {
     MaxFailureRatio: rollout.max_failure_ratio ?? 0,
     Order: rollout.order,
   });
-}
-
-function portsOf({ ports = [] }: ComposeService): JsonObject[] {
-  const published = (port: { readonly published?: number | undefined }) => port.published ?? 0;
-  return [...ports]
-    .sort((left, right) => published(left) - published(right))
-    .map(({ protocol, target, mode, name, published: port }) =>
-      present({ Name: name, Protocol: protocol, TargetPort: target, PublishedPort: port, PublishMode: mode }),
-    );
 }

@@ -1,0 +1,34 @@
+import { featurePlugin } from '../../../common/index.ts';
+import { asList, asText, at, type Json } from '../../client/json.ts';
+import type { Context } from '../../command/command.ts';
+import { CommandError } from '../../command/errors.ts';
+import type { ComposeFile } from './compose/schema.ts';
+import { addressLabels } from './convert/ports.ts';
+
+/**
+ * A dockerd or an earlier release as the manager would accept the labels `skein.publish.*`, and open their ports everywhere.
+ * Any manager may lead when the request arrives. @throws CommandError
+ */
+export async function requirePortScopes({ client }: Context, { services }: ComposeFile): Promise<void> {
+  const [name] =
+    Object.entries(services).find(([, service]) =>
+      Object.keys({ ...service.deploy?.labels, ...addressLabels(service) }).some((key) =>
+        key.startsWith('skein.publish.'),
+      ),
+    ) ?? [];
+  if (name === undefined) return;
+  const managers = asList(await client.json('GET', '/nodes')).filter((node) => at(node, 'ManagerStatus'));
+  const unable = managers.filter((node) => !hasScopedPorts(node));
+  if (managers.length > 0 && unable.length === 0) return;
+  const hosts = unable.map((node) => asText(at(node, 'Description', 'Hostname')) || asText(at(node, 'ID')));
+  throw new CommandError(
+    `service ${name} publishes a port on one address or some nodes only, but the manager${hosts.length > 1 ? 's' : ''} ${hosts.join(', ')} would open it everywhere: ` +
+      'run this version of Skein on all managers, or remove the address or the label skein.publish if the port may be public',
+  );
+}
+
+function hasScopedPorts(node: Json): boolean {
+  const { type, name } = featurePlugin('scoped-ports');
+  const plugins = asList(at(node, 'Description', 'Engine', 'Plugins'));
+  return plugins.some((plugin) => at(plugin, 'Type') === type && at(plugin, 'Name') === name);
+}
