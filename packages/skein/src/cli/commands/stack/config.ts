@@ -17,11 +17,10 @@ export const configCommand = command(
     const format = flags.text('format');
     if (format !== 'yaml' && format !== 'json') throw new CommandError(`invalid format ${format}: use yaml or json`);
     // The parser for Compose files is loaded for the commands that read them only.
-    const [{ loadStack }, { stackDocument }, { checkServices }, { stringify }] = await Promise.all([
+    const [{ loadStack }, { stackDocument, yamlText }, { checkServices }] = await Promise.all([
       import('./compose/load.ts'),
       import('./compose/print.ts'),
       import('./convert/check.ts'),
-      import('yaml'),
     ]);
     const skipInterpolation = flags.on('skip-interpolation');
     const options = { ...loadOptions(flags), stack: name, skipInterpolation };
@@ -31,7 +30,6 @@ export const configCommand = command(
     const document = stackDocument(stack, !skipInterpolation);
     if (flags.on('services')) for (const service of Object.keys(stack.services)) context.out.write(`${service}\n`);
     else if (format === 'json') context.out.write(`${JSON.stringify(document, undefined, 2)}\n`);
-    // YAML 1.1 quotes more, such as `no` and `22:22`, so that every parser reads the same.
-    else context.out.write(stringify(document, { compat: 'yaml-1.1', lineWidth: 0 }));
+    else context.out.write(yamlText(document));
   },
 );

@@ -24,10 +24,11 @@ export function adapted(reading: Reading, file: ComposeFile, project: string, di
       .flatMap(([name, { condition }]) => (condition === 'service_completed_successfully' ? name : [])),
   );
   const services = mapValues(limited.services, (service, name): ComposeService => {
-    const { expose: _expose, ...rest } = withLifetime(service, name, awaited.has(name));
     warnOfLocalPaths(reading, name, service, directory);
     return {
-      ...rest,
+      ...withLifetime(service, awaited.has(name)),
+      environment: mapValues(service.environment ?? {}, (value) => value && withoutForeignTemplates(value)),
+      ...(service.healthcheck?.disable && { healthcheck: { disable: true } }),
       ...(service.build && !service.image && { image: `${project}-${name}`.toLowerCase() }),
       // An empty list would leave the image's entrypoint in place.
       ...(service.entrypoint?.length === 0 && { entrypoint: [''] }),
@@ -51,6 +52,14 @@ export function adapted(reading: Reading, file: ComposeFile, project: string, di
 const uniqueBy = <Item>(items: readonly Item[], identity: (item: Item) => unknown): Item[] => [
   ...new Map(items.map((item) => [identity(item), item])).values(),
 ];
+
+const literalBraces = '{{"{{"}}';
+
+/** The swarm fills in templates such as `{{.Task.Slot}}`, and would fail on those meant for the container's program. */
+function withoutForeignTemplates(value: string): string {
+  const isForSwarm = /\{\{[^{}]*\.(Service|Node|Task)\./.test(value) || value.includes(literalBraces);
+  return isForSwarm ? value : value.replaceAll('{{', literalBraces);
+}
 
 /** Microseconds (Linux: cpu.max). */
 const defaultPeriod = 100_000;
@@ -92,11 +101,9 @@ function withResources(service: ComposeService, name: string): ComposeService {
 }
 
 /** A service whose end others wait for is a job. Other services restart by default, or a lost node would end them. */
-function withLifetime(service: ComposeService, name: string, isAwaited: boolean): ComposeService {
+function withLifetime(service: ComposeService, isAwaited: boolean): ComposeService {
   const { mode, restart_policy } = service.deploy ?? {};
-  const job = mode?.endsWith('-job') ? mode : `${mode || 'replicated'}-job`;
-  if (isAwaited && !['replicated-job', 'global-job'].includes(job))
-    throw new CommandError(`service ${name}: Unknown mode: ${mode}`);
+  const job = (mode || 'replicated').replace(/^(replicated|global)$/, '$1-job');
   const runsOnce = !restart_policy && (service.restart === 'no' || (isAwaited && !service.restart));
   if (!isAwaited && !runsOnce) return service;
   return {

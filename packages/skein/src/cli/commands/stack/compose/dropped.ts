@@ -66,9 +66,21 @@ export function dropKeys(reading: Reading, name: string, source: JsonObject): vo
       if (place.key !== 'restart') drop(place);
     }
   }
+  for (const place of options(['command', 'entrypoint'])) cutAtOperator(reading, name, place);
   for (const [pattern, why] of ignoredKeys) for (const place of placesOf(source, pattern)) drop(place, why);
   for (const [pattern, known] of Object.entries(knownKeys))
     for (const place of placesOf(source, `${pattern}.*`))
       if (place.key in place.parent && !known.includes(place.key) && !place.key.startsWith('x-'))
         drop(place, 'stack files have no such option');
+}
+
+/** No shell runs a command. `docker compose` ends it at a shell's operator, and `docker stack deploy` does not. */
+function cutAtOperator(reading: Reading, name: string, { path, parent, key }: Place): void {
+  const line = parent[key];
+  if (!reading.compose || typeof line !== 'string') return;
+  const tokens = line.matchAll(/"(?:\\.|[^"\\])*"|'[^']*'|\\.|\$\([^)]*\)|`[^`]*`|((?<!\S)\d>|[;&|<>])/gs);
+  const operator = tokens.find((token) => token[1]);
+  if (!operator) return;
+  parent[key] = line.slice(0, operator.index);
+  reading.warn(name, `${path} is ignored from "${operator[1]}" on, as in docker compose: run it with sh -c`);
 }

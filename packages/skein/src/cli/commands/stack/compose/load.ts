@@ -90,10 +90,14 @@ function projectName(reading: Reading, sources: readonly Source[], directory: st
   const named = sources.findLast(({ source }) => source.name);
   const written = named && interpolate(reading, named.name, { name: named.source.name ?? '' }, variables).name;
   const name = variables('COMPOSE_PROJECT_NAME') || asText(written) || basename(directory);
-  return name
+  const cleaned = name
     .toLowerCase()
     .replace(/[^a-z0-9_-]/g, '')
     .replace(/^[_-]+/, '');
+  if (cleaned === '') throw new CommandError(`"${name}" has no letter or digit for the stack's name: specify STACK`);
+  if (cleaned !== name && name === written)
+    reading.warn(named?.name ?? '', `name is read as ${cleaned}: it may only have a-z, 0-9, "-" and "_"`);
+  return cleaned;
 }
 
 /** Accepts versions 2.x and 3.x, or no version. All are handled alike. */

@@ -71,6 +71,7 @@ export const ignoredKeys: readonly (readonly [pattern: string, why: string])[] =
   ...keysOf(service, 'cgroup_parent', 'the node chooses the control group'),
   ...keysOf(service, 'device_cgroup_rules', 'use devices'),
   ...keysOf(service, 'domainname', 'use hostname and dns_search'),
+  ...keysOf(service, 'expose', 'services on the same network reach each other on any port'),
   ...keysOf(service, 'external_links', 'attach both services to an external network'),
   ...keysOf(service, 'platform', 'each node runs the image for its own platform; use deploy.placement.constraints'),
   ...keysOf(service, 'post_start pre_stop', 'services have no hooks, so run the command in the entrypoint'),

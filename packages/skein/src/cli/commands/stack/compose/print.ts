@@ -1,4 +1,5 @@
 /** Writes a stack as one file, which deploys the same services. */
+import { stringify } from 'yaml';
 import type { Json, JsonObject } from '../../../client/json.ts';
 import { goDuration } from '../../../output/units.ts';
 import type { Stack } from './load.ts';
@@ -32,6 +33,9 @@ export function stackDocument(stack: Stack, escapes: boolean): JsonObject {
   };
   return { name: stack.name, ...Object.fromEntries(filled.map(([key, items]) => [key, written(items, key)])) };
 }
+
+/** Quotes also what only YAML 1.1 would misread, such as `no` and `22:22`. */
+export const yamlText = (document: JsonObject): string => stringify(document, { compat: 'yaml-1.1', lineWidth: 0 });
 
 function writtenService({ environment = {}, ports, volumes, ...service }: ComposeService): object {
   return {

@@ -8,7 +8,7 @@ import { dropKeys } from './dropped.ts';
 import { interpolate } from './interpolate.ts';
 import { mergeComposeFiles, mergeFiles, mergeServices, without } from './merge.ts';
 import type { Reading } from './reading.ts';
-import { resolvedFile } from './resolve.ts';
+import { resolvedFile, withExternalNames } from './resolve.ts';
 import { type ComposeFile, type ComposeService, checkFile, type Include } from './schema.ts';
 import type { Lookup } from './template.ts';
 import { mapValues } from './values.ts';
@@ -46,7 +46,7 @@ export class Project {
   readonly #variables: Lookup;
   readonly #ancestry: Ancestry;
   readonly #sources = new Map<string, Source>();
-  /** The variables of included services, which come from their own projects. */
+  /** Included services take their variables from their own projects. */
   readonly #included = new Map<string, Project>();
 
   constructor(reading: Reading, directory: string, variables: Lookup, ancestry?: Ancestry) {
@@ -71,7 +71,8 @@ export class Project {
 
   /** Reads the env files of the services, and fills in the defaults that no later file can override. */
   complete(file: ComposeFile): ComposeFile {
-    return { ...file, services: mapValues(file.services, (service, name) => this.#completed(name, service)) };
+    const services = mapValues(file.services, (service, name) => this.#completed(name, service));
+    return withExternalNames({ ...file, services });
   }
 
   #completed(name: string, service: ComposeService): ComposeService {
@@ -92,7 +93,7 @@ export class Project {
   #checked({ name }: Source, part: JsonObject, directory: string): ComposeFile {
     const source = interpolate(this.#reading, name, part, this.#variables);
     dropKeys(this.#reading, name, source);
-    return resolvedFile(checkFile(source), directory, this.#variables);
+    return resolvedFile(checkFile(source), directory, this.#variables, this.#reading.compose);
   }
 
   #read(path: string): Source {

@@ -1,15 +1,45 @@
 /** Fills in what depends on the place of a file: absolute paths, and names that default to the key. */
-import { isAbsolute, join, resolve } from 'node:path';
+import { isAbsolute, join, posix, resolve } from 'node:path';
 import { CommandError } from '../../../command/errors.ts';
 import type { ComposeFile, ComposeFileObject, ComposeService } from './schema.ts';
 import type { Volume } from './short-syntax.ts';
 import type { Lookup } from './template.ts';
 import { mapValues } from './values.ts';
 
-export function resolvedFile(file: ComposeFile, directory: string, variables: Lookup): ComposeFile {
-  return {
+export function resolvedFile(file: ComposeFile, directory: string, variables: Lookup, compose: boolean): ComposeFile {
+  const resolved = {
     ...file,
     services: mapValues(file.services, (service) => resolvedService(service, directory, variables)),
+    secrets: mapValues(file.secrets, (secret, name) => fileObject('secret', name, secret, directory, variables)),
+    configs: mapValues(file.configs, (config, name) => fileObject('config', name, config, directory, variables)),
+  };
+  if (!compose) return resolved;
+  return {
+    ...resolved,
+    services: mapValues(resolved.services, withCleanTargets),
+    volumes: mapValues(file.volumes, (volume) => {
+      const { o, device } = volume.driver_opts ?? {};
+      if (o !== 'bind' || !device || (volume.driver ?? 'local') !== 'local') return volume;
+      return {
+        ...volume,
+        driver_opts: { ...volume.driver_opts, device: resolve(directory, withHome(device, variables)) },
+      };
+    }),
+  };
+}
+
+/** Files are merged by target, and `/data/` is `/data`. */
+function withCleanTargets(service: ComposeService): ComposeService {
+  const volumes = service.volumes?.map((volume) =>
+    volume.target ? { ...volume, target: posix.normalize(volume.target).replace(/(?<=.)\/$/, '') } : volume,
+  );
+  return volumes ? { ...service, volumes } : service;
+}
+
+/** This follows the merge, in which a name from one file must not lose to the default of another. */
+export function withExternalNames(file: ComposeFile): ComposeFile {
+  return {
+    ...file,
     networks: mapValues(file.networks, (network, name) => withExternalName('network', name, network)),
     volumes: mapValues(file.volumes, (volume, name) => {
       const conflict =
@@ -18,8 +48,8 @@ export function resolvedFile(file: ComposeFile, directory: string, variables: Lo
         throw new CommandError(`conflicting parameters "external" and "${conflict}" specified for volume "${name}"`);
       return withExternalName('volume', name, volume);
     }),
-    secrets: mapValues(file.secrets, (secret, name) => fileObject('secret', name, secret, directory, variables)),
-    configs: mapValues(file.configs, (config, name) => fileObject('config', name, config, directory, variables)),
+    secrets: mapValues(file.secrets, (secret, name) => withExternalName('secret', name, secret)),
+    configs: mapValues(file.configs, (config, name) => withExternalName('config', name, config)),
   };
 }
 
@@ -61,7 +91,7 @@ function withExternalName<Item extends Nameable>(kind: string, key: string, item
   if (!item.external?.external) return item;
   if (item.external.name && item.name)
     throw new CommandError(`${kind} ${key}: ${kind}.external.name and ${kind}.name conflict; only use ${kind}.name`);
-  return { ...item, name: item.external.name ?? item.name ?? key };
+  return { ...item, external: { external: true }, name: item.external.name ?? item.name ?? key };
 }
 
 function fileObject(
@@ -71,7 +101,7 @@ function fileObject(
   directory: string,
   variables: Lookup,
 ): ComposeFileObject {
-  if (item.external?.external) return withExternalName(kind, key, item);
+  if (item.external?.external) return item;
   if (item.driver && item.file)
     throw new CommandError(`${kind} ${key}: ${kind}.driver and ${kind}.file conflict; only use ${kind}.driver`);
   if (item.environment !== undefined) {

@@ -242,7 +242,6 @@ const service = mapping({
   entrypoint: words.optional(),
   env_file: z.preprocess((value) => (typeof value === 'string' ? [value] : value), list(envFile)).optional(),
   environment: pairs.optional(),
-  expose: list(textOrNumber).optional(),
   extends: z
     .preprocess(
       (value) => (typeof value === 'string' ? { service: value } : value),

@@ -93,7 +93,7 @@ export function withVariables(reading: Reading, service: ComposeService, variabl
     ...rest,
     environment: filled({ ...environment, ...own }),
     ...(labelFiles && {
-      labels: { ...Object.fromEntries(readDotenv(reading, labelFiles, variables)), ...rest.labels },
+      labels: { ...Object.fromEntries(readDotenv(reading, labelFiles, lookupIn({}))), ...rest.labels },
     }),
     ...(rest.build?.args && { build: { ...rest.build, args: filled(rest.build.args) } }),
   };
