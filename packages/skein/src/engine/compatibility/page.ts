@@ -41,7 +41,8 @@ export const commands: readonly Command[] = [
       '--no-healthcheck': client,
       '--no-resolve-image': client,
       '--quiet': client,
-      '--with-registry-auth': '`skein` reads `auths` of `~/.docker/config.json` and asks no credential helper',
+      '--with-registry-auth':
+        '`skein` reads `~/.docker/config.json` and asks its [credential helpers](client.md#registries)',
     },
   },
   { name: 'network create', request: 'network create', clientFlags: {} },
