@@ -149,6 +149,14 @@ const unhealthy = [failing, degraded];
 export const flows: FlowsUpdate = {
   complete: true,
   seconds,
+  denials: [
+    {
+      ...{ client: 'shop_web', server: 'shop_db', port: '5432/tcp', network: 'shop', verdict: 'deny', count: 3 },
+      nodes: ['node1'],
+      reason: 'skein.policy.from of service shop_db does not list web:5432',
+      command: "skein service update --label-add 'skein.policy.from=api:5432, web:5432' shop_db",
+    },
+  ],
   flows: [
     ...unhealthy,
     ...healthy.filter(

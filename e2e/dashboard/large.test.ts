@@ -67,6 +67,14 @@ test('the keyboard alone leads from the first page to the hop where a connection
   await page.close();
 });
 
+test('a denied connection opens to the command that allows it', async () => {
+  const { page } = await open();
+  await page.getByRole('button', { name: /shop_web → shop_db:5432\s*denied/ }).click();
+  const fix = page.locator('.row.open .fix code', { hasText: 'skein.policy.from' });
+  assert.equal(await fix.textContent(), large.flows.denials?.[0]?.command);
+  await page.close();
+});
+
 test('the form of a trace keeps what the user types while the cluster changes', async () => {
   const { page } = await open();
   await page.evaluate("location.hash = 'trace'");

@@ -79,7 +79,8 @@ function press(key: string): boolean {
     case 'c': {
       // The page of a trace shows the fix that the trace has found.
       const isTrace = route.value.view === 'trace';
-      const fix = isTrace ? document.querySelector('.fix code')?.textContent : openProblem.value?.fix;
+      const shown = document.querySelector(isTrace ? '.fix code' : '.row.open .fix code')?.textContent;
+      const fix = isTrace ? shown : (openProblem.value?.fix ?? shown);
       return fix !== undefined && done(() => void copyFix(fix));
     }
     default:
