@@ -86,8 +86,9 @@ async function suggestions(engine: Engine, name: string, signal: AbortSignal): P
   const now = Date.now();
   const starts = answered.flatMap(({ report }) => keys.map((key) => report.since[key] ?? now));
   const hasEgress = audited.some((each) => each.rules.egress !== undefined);
+  const seesEgress = answered.some(({ node }) => hasFeature(node, 'egress'));
   return {
-    suggestions: audited.map((each) => suggest(rules, each, attempts)),
+    suggestions: audited.map((each) => suggest(rules, seesEgress ? each : withoutImpliedEgress(each), attempts)),
     since: new Date(starts.length === 0 ? now : starts.reduce((a, b) => Math.max(a, b))).toISOString(),
     nodes: answered.map(({ hostname }) => hostname),
     missing: answers.flatMap((answer) => {
@@ -95,6 +96,12 @@ async function suggestions(engine: Engine, name: string, signal: AbortSignal): P
       return reason === '' ? [] : [{ node: answer.hostname, reason }];
     }),
   };
+}
+
+/** Without a node that audits egress, "none" would be a guess. */
+function withoutImpliedEgress(audited: Audited): Audited {
+  const { egress, ...rules } = audited.rules;
+  return egress?.implied ? { ...audited, rules } : audited;
 }
 
 function gapOf({ node, report, problem }: Answer, hasEgress: boolean): string {

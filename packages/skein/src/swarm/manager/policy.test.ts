@@ -64,6 +64,24 @@ test('invalid labels that a release stored do not block updates', async () => {
   assert.equal(cluster.running(id).length, 1);
   assert.equal(compileRules(new PolicyFeed(cluster.store).current()).version, '');
   assert.throws(() => cluster.update(id, label({ [fromLabel]: 'still not!' })), /invalid label/);
+  cluster.update(id, (spec) => delete spec.annotations?.labels[fromLabel]);
+  const { meta, spec = assert.fail() } = cluster.service(id);
+  cluster.control.updateService(id, meta?.version?.index ?? 0n, spec, { rollback: 'previous' });
+  assert.deepEqual(cluster.service(id).spec?.annotations?.labels, stored);
+});
+
+test('labels that a release stored on the ingress network, or for the host network, guard nothing', async () => {
+  await using lab = setUp();
+  const { store, control } = lab.cluster;
+  const id = lab.add('agent', {}, ['host']);
+  store.update((tx) => {
+    const service = clone(ServiceSchema, lab.cluster.service(id));
+    const ingress = clone(NetworkSchema, control.findNetwork('ingress'));
+    for (const { spec } of [service, ingress]) Object.assign(spec?.annotations?.labels ?? {}, { [fromLabel]: 'none' });
+    tx.update('service', service);
+    tx.update('network', ingress);
+  });
+  assert.equal(compileRules(new PolicyFeed(store).current()).networks.size, 0);
 });
 
 test('changed rules restart no task', async () => {

@@ -2,7 +2,7 @@
 import { type Labels, type Rules, readLabels } from '../../policy/index.ts';
 import type { Network, Service } from '../gen/objects_pb.js';
 import type { ReadTransaction } from '../store/index.ts';
-import { attachmentConfigs } from './allocator/index.ts';
+import { attachmentConfigs, isOverlay } from './allocator/index.ts';
 
 export const labelsOf = (object: Service | Network | undefined): Labels => object?.spec?.annotations?.labels ?? {};
 export const nameOf = (object: Service | Network): string => object.spec?.annotations?.name ?? '';
@@ -27,11 +27,15 @@ export function enforcesEgress(service: Service | undefined): boolean {
   return service !== undefined && rulesOf(service).egress?.mode === 'enforce';
 }
 
+/** Managers reject `from` on other networks, but earlier releases stored any label. */
+export const canBeGuarded = (network: Network): boolean => isOverlay(network) && !network.spec?.ingress;
+
 /**
  * @returns whether the network or one of its services enforces `from`. Then all members need a node that checks their
  * packets. An audit restricts no placement, because it must not change how a swarm runs.
  */
 export function isEnforced(tx: ReadTransaction, network: Network): boolean {
+  if (!canBeGuarded(network)) return false;
   return (
     enforcesFrom(network) ||
     tx.list('service').some((service) => enforcesFrom(service) && networkIdsOf(service).includes(network.id))

@@ -12,8 +12,12 @@ const shownMembers = 5;
 /** Call it before the store has `service`. @throws RpcError InvalidArgument or FailedPrecondition */
 export function checkServicePolicy(tx: ReadTransaction, service: Service, before: Service | undefined): void {
   const name = nameOf(service);
-  const changed = checkLabels('service', service, before);
-  const [misplaced] = changedKeys(containerLabels(service), containerLabels(before));
+  // A rollback returns to labels that were stored before.
+  const isRollback =
+    before?.previousSpec !== undefined && service.specVersion?.index === before.previousSpecVersion?.index;
+  const known = isRollback ? service : before;
+  const changed = checkLabels('service', service, known);
+  const [misplaced] = changedKeys(containerLabels(service), containerLabels(known));
   if (misplaced !== undefined)
     throw new RpcError(
       'InvalidArgument',
@@ -23,7 +27,7 @@ export function checkServicePolicy(tx: ReadTransaction, service: Service, before
   if (from === undefined && egress === undefined) return;
   const networks = networkIdsOf(service).flatMap((id) => tx.get('network', id) ?? []);
   for (const network of networks) {
-    if (!changed && networkIdsOf(before).includes(network.id)) continue;
+    if (!changed && networkIdsOf(known).includes(network.id)) continue;
     const obstacle = driverObstacle(network) ?? (from && broadcastObstacle(network));
     if (obstacle !== undefined)
       throw new RpcError(

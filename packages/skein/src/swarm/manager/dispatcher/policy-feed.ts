@@ -4,8 +4,7 @@ import { type PolicyObject, PolicyObjectSchema, type PolicyRules, PolicyRulesSch
 import type { Network, Node, Service, Task } from '../../gen/objects_pb.js';
 import { NodeStatus_State, TaskState } from '../../gen/types_pb.js';
 import type { ReadTransaction, Store, StoreEvent } from '../../store/types.ts';
-import { overlayNetworks } from '../allocator/index.ts';
-import { labelsOf, nameOf, networkIdsOf, rulesOf } from '../policy.ts';
+import { canBeGuarded, labelsOf, nameOf, networkIdsOf, rulesOf } from '../policy.ts';
 import { isAlive, stateOf } from '../tasks.ts';
 
 /**
@@ -77,7 +76,10 @@ export class PolicyFeed {
   }
 
   #networks(tx: ReadTransaction, ofServices: ReadonlySet<string>): PolicyObject[] {
-    const present = tx.list('network').filter((network) => hasRules(network) || ofServices.has(network.id));
+    const present = tx
+      .list('network')
+      .filter(canBeGuarded)
+      .filter((network) => hasRules(network) || ofServices.has(network.id));
     const removed = this.#rules.networks.filter(
       ({ id }) =>
         tx.get('network', id) === undefined &&
@@ -111,7 +113,7 @@ function mayRun(tx: ReadTransaction, task: Task): boolean {
 }
 
 function networksOf(task: Task): string[] {
-  return overlayNetworks(task).flatMap(({ id, spec }) => (spec?.ingress ? [] : [id]));
+  return task.networks.flatMap(({ network }) => (network && canBeGuarded(network) ? [network.id] : []));
 }
 
 const addressOf = (node: Node | undefined): string => node?.status?.addr ?? '';
