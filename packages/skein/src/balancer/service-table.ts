@@ -53,7 +53,7 @@ export interface SteeredTask extends Pick<BackendRecord, 'address' | 'balancing'
 export interface SteeredNetwork {
   /** Empty unless a service of the network has such labels. */
   readonly tasks: ReadonlyMap<string, SteeredTask>;
-  /** Tasks whose daemon has just restarted, and will probably publish their records again. */
+  /** Tasks whose daemon has just restarted, and will probably publish both of their records again. */
   readonly doubtful: ReadonlySet<string>;
   /** Those of them that are only known from the rules of an earlier daemon. */
   readonly adopted: ReadonlySet<string>;
@@ -272,8 +272,8 @@ export class ServiceTable {
 
   steered(networkId: string): SteeredNetwork {
     const network = this.#networks.get(networkId);
-    if (network === undefined) return steeredOf([]);
-    network.steered ??= steeredOf([...network.rows.values()]);
+    if (network === undefined) return steeredOf([], new Set());
+    network.steered ??= steeredOf([...network.rows.values()], peerAddresses(network));
     return network.steered;
   }
 
@@ -337,9 +337,10 @@ function invalidated(network: NetworkRows): NetworkRows {
   return network;
 }
 
-function steeredOf(rows: readonly Row[]): SteeredNetwork {
+function steeredOf(rows: readonly Row[], reachable: ReadonlySet<string>): SteeredNetwork {
   const addressesOf = (some: readonly Row[]) => new Set(some.map(({ record }) => record.address));
-  const doubtful = rows.filter(({ record, doubtUntil }) => doubtUntil !== undefined && !record.isDisabled);
+  const awaitsPeer = (row: Row): boolean => isCurrent(row) && !reachable.has(row.record.address);
+  const doubtful = rows.filter((row) => !row.record.isDisabled && (row.doubtUntil !== undefined || awaitsPeer(row)));
   const records = rows.some(({ record }) => record.balancing) ? rows.map(({ record }) => record) : [];
   return {
     tasks: new Map(records.map(({ address, name = '', balancing }) => [address, { address, name, balancing }])),
@@ -365,11 +366,14 @@ function virtualServicesOf(network: NetworkRows): Map<ServiceKey, readonly strin
   return services;
 }
 
+const peerAddresses = ({ peers }: NetworkRows): Set<string> =>
+  new Set([...peers.values()].map(({ address }) => address));
+
 function servicesOf(
   network: NetworkRows,
   keysOf: (record: BackendRecord) => ServiceKey[],
 ): Map<ServiceKey, readonly string[]> {
-  const reachable = new Set([...network.peers.values()].map(({ address }) => address));
+  const reachable = peerAddresses(network);
   const present = new Map<ServiceKey, Set<string>>();
   const lastResort = new Map<ServiceKey, Set<string>>();
   for (const { record, lostUntil } of network.rows.values()) {

@@ -95,6 +95,9 @@ test('a restarted daemon keeps the choices of the earlier one while the records 
   assert.deepEqual(steer(steering, table), [own]);
   for (const address of [...all.filter((each) => each !== own), own]) {
     put(table, Number(address.at(-1)), sticky);
+    table.deletePeer('net', address);
+    assert.deepEqual(steer(steering, table), [own], 'before the peer record');
+    table.setPeer('net', address, address);
     assert.deepEqual(steer(steering, table), [own]);
   }
 });

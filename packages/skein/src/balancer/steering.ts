@@ -29,21 +29,14 @@ export class Steering {
     const result = new Map<ServiceKey, readonly string[]>();
     // The ports of a range have the same tasks.
     const chosen = new Map<string, readonly string[]>();
-    for (const [services, { tasks, doubtful, adopted }] of networks) {
+    for (const [services, network] of networks) {
       for (const [key, addresses] of services) {
-        const isSteered = tasks.size > 0 && addresses.some((address) => tasks.get(address)?.balancing);
-        const isUnknown = adopted.size > 0 && addresses.length > 0 && addresses.every((each) => adopted.has(each));
         const last = this.#last.get(key) ?? [];
-        if ((isSteered || (isUnknown && isNarrowed(last, addresses))) && isWorthKeeping(last, addresses, doubtful)) {
-          result.set(key, last);
-        } else if (isSteered) {
+        if (isWorthKeeping(last, addresses, network)) result.set(key, last);
+        else if (isSteered(addresses, network)) {
           const id = addresses.join();
-          const list =
-            chosen.get(id) ??
-            this.#choose(
-              addresses.flatMap((each) => tasks.get(each) ?? []),
-              node,
-            );
+          const tasks = addresses.flatMap((address) => network.tasks.get(address) ?? []);
+          const list = chosen.get(id) ?? this.#choose(tasks, node);
           chosen.set(id, list);
           result.set(key, list);
         } else result.set(key, addresses);
@@ -70,15 +63,18 @@ export class Steering {
   }
 }
 
-const isNarrowed = (last: readonly string[], all: readonly string[]): boolean => last.length !== all.length;
+const isSteered = (addresses: readonly string[], { tasks }: SteeredNetwork): boolean =>
+  tasks.size > 0 && addresses.some((address) => tasks.get(address)?.balancing);
 
 /** While a daemon restarts, its tasks have no records for a moment. Their clients should not move away and back. */
-function isWorthKeeping(last: readonly string[], present: readonly string[], doubtful: ReadonlySet<string>): boolean {
-  if (doubtful.size === 0) return false;
-  const tasks = [...new Set(last)];
-  return (
-    tasks.some((task) => doubtful.has(task)) && tasks.every((task) => doubtful.has(task) || present.includes(task))
-  );
+function isWorthKeeping(last: readonly string[], present: readonly string[], network: SteeredNetwork): boolean {
+  const { doubtful, adopted } = network;
+  if (doubtful.size === 0 || !last.some((task) => doubtful.has(task))) return false;
+  const tasks = new Set(last);
+  // The rules of an earlier daemon have no labels, but show their effect.
+  const wasNarrowed = present.some((task) => adopted.has(task) && !tasks.has(task));
+  if (!(wasNarrowed || isBuckets(last) || isSteered([...tasks, ...present], network))) return false;
+  return [...tasks].every((task) => doubtful.has(task) || present.includes(task));
 }
 
 /** `web.3.ID` → `web.3`. A task's replacement takes over its clients. */
