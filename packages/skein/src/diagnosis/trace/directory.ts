@@ -26,6 +26,10 @@ export interface Destination {
   readonly addresses: Readonly<Record<Family, string>>;
   readonly virtualIps: Readonly<Record<Family, string>>;
   readonly publishedPorts: readonly { readonly published: number; readonly target: number }[];
+  /** Published ports that are open on some addresses or nodes only. */
+  readonly scopedPorts?: readonly number[];
+  /** Its service has near or sticky balancing. */
+  readonly isSteered?: boolean;
   /** IPv4 subnets of the mesh's clients that the task does not see. Undefined if it sees no client. */
   readonly masqueradedSubnets?: readonly string[] | undefined;
   /** Name in gossip of the node that wrote the record. */
@@ -54,6 +58,8 @@ export function destinationsOn(records: ReadRecords, networkId: string): Destina
         addresses: { ipv4: endpointIp, ipv6: normalized(endpointIpv6) },
         virtualIps: { ipv4: virtualIp === '<nil>' ? '' : virtualIp, ipv6: normalized(virtualIpv6) },
         publishedPorts: record.ingressPorts.map((port) => ({ published: port.publishedPort, target: port.targetPort })),
+        scopedPorts: record.scopedPorts.flatMap(({ ports }) => ports.map(({ publishedPort }) => publishedPort)),
+        isSteered: record.balancing !== undefined,
         masqueradedSubnets: record.returnsToEntrance ? readSubnets(record.masqueradedSubnets, 'ipv4') : undefined,
         owner,
       },

@@ -30,6 +30,17 @@ export function publicationOf(host: TracedHost, port: number): Publication {
   return { networkId: network.id, port, tasks: destinationsOn(host.records, network.id).filter(isMeant) };
 }
 
+/** The trace connects to each node's own address, and would call a closed port a fault. @throws SkeinError FailedPrecondition */
+export function requirePublic(host: TracedHost, port: number): void {
+  const tasks = destinationsOn(host.records, publicationOf(host, port).networkId);
+  const service = tasks.find(({ scopedPorts }) => scopedPorts?.includes(port))?.service;
+  if (service === undefined) return;
+  throw new SkeinError(
+    'FailedPrecondition',
+    `port ${port} is open on some addresses or nodes only, so it cannot be traced from outside: see the labels skein.publish in "docker service inspect ${service}"`,
+  );
+}
+
 export interface Entrance {
   readonly node: TracedNode;
   readonly port: number;

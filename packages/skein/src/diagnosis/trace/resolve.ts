@@ -76,7 +76,8 @@ function sentence(
 ): string {
   const count = `${tasks.length} ${tasks.length === 1 ? 'task' : 'tasks'}`;
   const [first = ''] = addresses;
-  if (isVirtual) return `"${target}" resolves to ${first}, a virtual IP for ${count} (round robin).`;
+  const method = tasks.some(({ isSteered }) => isSteered) ? 'chosen by its labels skein.balance' : 'round robin';
+  if (isVirtual) return `"${target}" resolves to ${first}, a virtual IP for ${count} (${method}).`;
   if (tasks.length > 0) return `"${target}" resolves to ${addresses.join(', ')}.`;
   return `"${target}" resolves to ${addresses.join(', ')}, outside of the cluster.`;
 }

@@ -5,7 +5,7 @@ import type { Caller, JsonValue } from '../queries/types.ts';
 import type { Catalog, KnownTask } from './catalog.ts';
 import { shortName } from './directory.ts';
 import type { TracedHost, TracedNode } from './host.ts';
-import { publicationOf, traceEntrance } from './mesh.ts';
+import { publicationOf, requirePublic, traceEntrance } from './mesh.ts';
 import { observeFor } from './observe.ts';
 import {
   entranceQuestion,
@@ -72,6 +72,7 @@ export class Tracer {
     const { port, protocol } = request;
     if (port === 0 || protocol !== 'tcp' || request.target !== '')
       throw new SkeinError('InvalidArgument', 'give a published TCP port: skein trace outside :8080');
+    requirePublic(this.#host, port);
     const begin = performance.now();
     const nodes = this.#host.nodes();
     const tasks = await Promise.all(nodes.map((node) => this.#enter(node, port, false, signal)));

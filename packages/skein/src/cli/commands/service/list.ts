@@ -1,3 +1,4 @@
+import { printable } from '../../../common/index.ts';
 import { asList, asNumber, asObject, asText, asTexts, at, type JsonObject } from '../../client/json.ts';
 import { type Context, command } from '../../command/command.ts';
 import { CommandError } from '../../command/errors.ts';
@@ -45,8 +46,23 @@ function ports({ service }: Row): string {
   return asList(at(service, 'Endpoint', 'Ports'))
     .map(asObject)
     .filter((port) => asText(port.PublishMode) !== 'host')
-    .map(portText)
+    .flatMap((port) => addressesOf(port, service).map((address) => portText(port, address)))
     .join(', ');
+}
+
+/** @returns the addresses in the port's label `skein.publish.PORT.address`, or `*`. */
+function addressesOf({ PublishedPort, TargetPort, Protocol }: JsonObject, service: JsonObject): string[] {
+  const labels = asTexts(at(service, 'Spec', 'Labels'));
+  const isFixed = asList(at(service, 'Spec', 'EndpointSpec', 'Ports')).some(
+    (port) => at(port, 'PublishedPort') === PublishedPort,
+  );
+  const number = isFixed ? asNumber(PublishedPort) : `auto-${asNumber(TargetPort)}`;
+  const value =
+    labels[`skein.publish.${number}/${asText(Protocol) || 'tcp'}.address`] ?? labels[`skein.publish.${number}.address`];
+  return (value ?? '*')
+    .split(',')
+    .map((item) => printable(item.trim()))
+    .map((item) => (item.includes(':') && !item.startsWith('[') ? `[${item}]` : item));
 }
 
 const listing: Listing<Row> = {
