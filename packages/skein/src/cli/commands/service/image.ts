@@ -34,12 +34,14 @@ function digestWarning(image: string): string {
 /**
  * Resolves the image's digest and platforms through the daemon and pins the spec to them, so that all nodes run the
  * same image.
+ * @param onLocal gets the image's ID if it was built or loaded on a manager.
  * @returns a warning if the registry cannot be reached; the service is created anyway.
  */
 export async function resolveDigest(
   context: Context,
   spec: JsonObject,
   headers: Readonly<Record<string, string>>,
+  onLocal?: (id: string) => void,
 ): Promise<string[]> {
   const container = inside(spec, 'TaskTemplate', 'ContainerSpec');
   const image = asText(container.Image);
@@ -51,6 +53,8 @@ export async function resolveDigest(
     );
     const digest = asText(at(found, 'Descriptor', 'digest'));
     if (digest && !image.includes('@')) container.Image = `${image}@${digest}`;
+    const id = asText(at(found, 'Descriptor', 'annotations', 'skein.image-id'));
+    if (id) onLocal?.(id);
     const platforms = asList(at(found, 'Platforms')).map(asObject);
     if (platforms.length > 0) {
       inside(spec, 'TaskTemplate', 'Placement').Platforms = platforms.map((platform) => ({

@@ -17,9 +17,9 @@ async function packed(files: Record<string, string>, build = {}): Promise<Record
     if (content.startsWith('-> ')) symlinkSync(content.slice(3), path);
     else writeFileSync(path, content);
   }
-  const { archive } = await packContext({ context: join(directory.path, 'c'), ...build });
+  const { open } = await packContext({ context: join(directory.path, 'c'), ...build });
   const entries: Record<string, string> = {};
-  for await (const entry of archive.pipe(extract()))
+  for await (const entry of open().pipe(extract()))
     entries[entry.header.name] = (await text(entry)) || (entry.header.linkname ?? '');
   return entries;
 }

@@ -21,8 +21,8 @@ interface Entry {
   readonly stat: Stats;
 }
 
-/** @returns a tar archive without the ignored files, and the Dockerfile's text. @throws Error of the file system. */
-export async function packContext(source: Source): Promise<{ archive: Readable; dockerfile: string }> {
+/** @returns `open` for a tar archive without the ignored files, and the Dockerfile's text. @throws Error of the file system. */
+export async function packContext(source: Source): Promise<{ open: () => Readable; dockerfile: string }> {
   const { context, dockerfile_inline: inline } = source;
   const path = resolve(context, source.dockerfile || 'Dockerfile');
   const lowerCase = source.dockerfile ? undefined : await readIfPresent(join(context, 'dockerfile'));
@@ -33,14 +33,15 @@ export async function packContext(source: Source): Promise<{ archive: Readable; 
   const ignored = own ?? (await readIfPresent(join(context, ignoreName))) ?? '';
   const entries = await listEntries(context, '', new IgnoreRules(ignored), -1);
   const hidden = entries.some(({ name }) => name === ignoreName) ? [dockerfileName] : [dockerfileName, ignoreName];
-  const archive = packWith(async (tar) => {
-    tar.entry({ name: dockerfileName }, dockerfile);
-    tar.entry({ name: ignoreName }, [ignored, ...hidden, ''].join('\n'));
-    for (const { name, stat } of entries)
-      if (name !== ignoreName && name !== dockerfileName)
-        await addFile(tar, join(context, name), stat, { ...headerOf(stat, name), uid: 0, gid: 0 });
-  });
-  return { archive, dockerfile };
+  const open = () =>
+    packWith(async (tar) => {
+      tar.entry({ name: dockerfileName }, dockerfile);
+      tar.entry({ name: ignoreName }, [ignored, ...hidden, ''].join('\n'));
+      for (const { name, stat } of entries)
+        if (name !== ignoreName && name !== dockerfileName)
+          await addFile(tar, join(context, name), stat, { ...headerOf(stat, name), uid: 0, gid: 0 });
+    });
+  return { open, dockerfile };
 }
 
 /** Ignored directories are not opened without need: they are often large, or belong to a database's user. */

@@ -1,5 +1,5 @@
 /** Builds the images of a stack's services on the daemon. */
-import { Writable } from 'node:stream';
+import { type Readable, Writable } from 'node:stream';
 import { errorText } from '../../../common/index.ts';
 import { asObject, asText, type JsonObject, parseJson } from '../../client/json.ts';
 import type { Context } from '../../command/command.ts';
@@ -65,11 +65,13 @@ async function buildImage(context: Context, service: string, build: ComposeBuild
     },
   });
   const { context: directory = '.' } = build;
+  let archive: Readable | undefined;
   try {
     if (/^(?:[a-z][a-z0-9+.-]*:\/\/|git@)/i.test(directory))
       throw new CommandError(`Skein does not fetch ${directory}: clone it, and name its directory as the context`);
-    const { archive, dockerfile } = await packContext({ ...build, context: directory });
-    const headers = await registryHeaders(context, dockerfile);
+    const packed = await packContext({ ...build, context: directory });
+    const headers = await registryHeaders(context, packed.dockerfile);
+    archive = packed.open();
     const { body } = await context.client.call('POST', '/build', { query: queryOf(build), headers, stream: archive });
     await showMessages(body, isQuiet ? kept : context.out, (result) => {
       id = asText(result.ID) || id;
@@ -79,7 +81,11 @@ async function buildImage(context: Context, service: string, build: ComposeBuild
   } catch (error) {
     if (context.signal.aborted) throw error;
     context.err.write(output);
-    throw new CommandError(`failed to build service ${service}: ${errorText(error)}`, 1, { cause: error });
+    // An unreadable file ends the request, whose error would blame the connection.
+    const cause = archive?.errored ?? error;
+    throw new CommandError(`failed to build service ${service}: ${errorText(cause)}`, 1, { cause });
+  } finally {
+    archive?.destroy();
   }
 }
 

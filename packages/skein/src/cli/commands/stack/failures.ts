@@ -15,7 +15,7 @@ import { isJob, modeOf } from './changes.ts';
 import { labelled, nameOf } from './objects.ts';
 import type { Target } from './target.ts';
 
-const logLines = 10;
+const logLines = 20;
 /** The task's node may be gone. */
 const logTimeoutMs = 10_000;
 /** Under `docker compose up`, too, tasks may fail for a while, until the services that they need are ready. */

@@ -4,7 +4,6 @@ import type { Context } from '../../command/command.ts';
 import { CommandError } from '../../command/errors.ts';
 import type { Flags } from '../../command/flags.ts';
 import { naturalOrder } from '../order.ts';
-import { readService, writeService } from '../service/update.ts';
 import { changesOf, deploymentOf, describe, isJob, latestDeployment } from './changes.ts';
 import { Failures, shortPatienceMs } from './failures.ts';
 import { labelled, nameOf, networkNames } from './objects.ts';
@@ -51,12 +50,14 @@ function whyItStays(service: JsonObject): string | undefined {
   // An earlier migration rarely undoes a later one, and may fail on its data.
   if (isJob(service.Spec)) return 'jobs are not rolled back';
   if (asText(at(service, 'UpdateStatus', 'State')).startsWith('rollback')) return 'it was rolled back already';
-  return service.PreviousSpec ? undefined : 'it has no previous spec';
+  if (!service.PreviousSpec) return 'it has no previous spec';
+  // Without `--compose`, equal specs may stand for two images that were loaded under one name.
+  const isSame =
+    deploymentOf(service.Spec) > 0 && changesOf(service.Spec, service.PreviousSpec, new Map()).length === 0;
+  return isSame ? 'its previous spec is the same' : undefined;
 }
 
-async function rollBack(target: Target, service: JsonObject): Promise<void> {
-  const current = await readService(target.context, asText(service.ID));
-  const query = { rollback: 'previous' };
-  for (const warning of await writeService(target.context, current, asObject(at(current, 'Spec')), { query }))
-    target.warn(warning);
+async function rollBack(target: Target, { ID, Spec }: JsonObject): Promise<void> {
+  const warnings = await target.writeService(asText(ID), asObject(Spec), { query: { rollback: 'previous' } });
+  for (const warning of warnings) target.warn(warning);
 }

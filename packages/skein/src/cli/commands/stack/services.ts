@@ -1,11 +1,10 @@
 /** Plans the services of a deployment, and writes them. */
 
 import { EngineError } from '../../client/client.ts';
-import { asList, asNumber, asObject, asText, at, type JsonObject } from '../../client/json.ts';
+import { asList, asNumber, asText, at, type JsonObject } from '../../client/json.ts';
 import { CommandError } from '../../command/errors.ts';
 import { credentialHeaders, familiarImage, resolveDigest } from '../service/image.ts';
 import { inside } from '../service/scalars.ts';
-import { writeService } from '../service/update.ts';
 import type { BuiltImages } from './build.ts';
 import { type Change, changesOf, describe, isJob, modeOf, restartsTasks } from './changes.ts';
 import type { Stack } from './compose/load.ts';
@@ -97,25 +96,20 @@ async function prepareImage(
   container.Image = name;
   if (resolveImage === 'never' || (resolveImage === 'changed' && isSame))
     return { headers, warnings: [], hasLocalImage: false, stored: name };
-  const warnings = await resolveDigest(context, spec, headers);
+  let id = '';
+  const warnings = await resolveDigest(context, spec, headers, (local) => {
+    id = local;
+  });
   if (isCompose && warnings.length > 0 && current.includes('@')) {
     // A registry that is down restarts no task.
     container.Image = current;
     const kept = `image ${name} could not be accessed on a registry: service ${key} keeps its digest`;
     return { headers, warnings: [kept], hasLocalImage: false, stored: current };
   }
-  const hasPlatforms = at(spec, 'TaskTemplate', 'Placement', 'Platforms') !== undefined;
-  const id = container.Image === name || hasPlatforms ? '' : await localImageId(context, name);
   // With its ID in the spec, an image that was loaded again is a visible change.
   if (id && isCompose) container.Image = `${name}@${id}`;
   const hasLocalImage = id !== '' && !isCompose;
   return { headers, warnings, hasLocalImage, stored: hasLocalImage ? name : asText(container.Image) };
-}
-
-/** @returns the ID of the image that was built or loaded on a manager under this name; '' if there is none. */
-async function localImageId(context: Target['context'], name: string): Promise<string> {
-  const found = await context.client.json('GET', `/distribution/${name}/json`, { query: { local: 'true' } });
-  return asText(at(found, 'Descriptor', 'annotations', 'skein.image-id'));
 }
 
 /** Creates or updates a service. @returns its ID. */
@@ -129,7 +123,7 @@ export async function writePlanned(target: Target, service: PlannedService): Pro
   }
   if (action === 'update') {
     target.say(`Updating service ${name} (id: ${id})`);
-    const answer = await failing(`update service ${name}`, update(target, service));
+    const answer = await failing(`update service ${name}`, target.writeService(id, spec, { headers }));
     for (const warning of [...service.warnings, ...answer]) target.warn(warning);
     return id;
   }
@@ -137,12 +131,6 @@ export async function writePlanned(target: Target, service: PlannedService): Pro
   const answer = await target.create('service', name, spec, headers);
   for (const warning of asList(at(answer, 'Warnings'))) target.warn(asText(warning));
   return asText(at(answer, 'ID'));
-}
-
-/** The service's version also grows when only its status changes, and the plan may be minutes old. */
-async function update({ context }: Target, { existing, spec, headers }: PlannedService): Promise<string[]> {
-  const current = asObject(await context.client.json('GET', `/services/${asText(existing?.ID)}`));
-  return await writeService(context, current, spec, { headers });
 }
 
 /** Replaces the tasks although their spec is the same. */

@@ -1,7 +1,10 @@
 import { EngineError } from '../../client/client.ts';
-import type { Json } from '../../client/json.ts';
+import type { Json, JsonObject } from '../../client/json.ts';
 import type { Context } from '../../command/command.ts';
 import { CommandError } from '../../command/errors.ts';
+import { readService, writeService } from '../service/update.ts';
+
+const maxAttempts = 3;
 
 /** The stack that a command changes. A dry run only says what would change. */
 export class Target {
@@ -33,6 +36,21 @@ export class Target {
       `create ${kind} ${name}`,
       this.context.client.json('POST', `/${kind}s/create`, { body, headers }),
     );
+  }
+
+  /**
+   * Writes a service's spec. Its version also grows when only its status changes, so it is read just before, and again
+   * if the manager was faster. @returns the daemon's warnings.
+   */
+  async writeService(id: string, spec: JsonObject, options: Parameters<typeof writeService>[3]): Promise<string[]> {
+    for (let attempt = 1; ; attempt++) {
+      try {
+        return await writeService(this.context, await readService(this.context, id), spec, options);
+      } catch (error) {
+        const isStale = error instanceof EngineError && error.reason.includes('update out of sequence');
+        if (!isStale || attempt === maxAttempts) throw error;
+      }
+    }
   }
 
   async remove(kind: string, name: string, id: string): Promise<void> {

@@ -40,7 +40,6 @@ export class Versions {
 
   /** Finds or creates a version with the data of each file. */
   async deploy(): Promise<void> {
-    if (Object.keys(this.#declared).length === 0) return;
     const created = (item: JsonObject): number => Date.parse(asText(item.CreatedAt));
     this.#existing = (await this.#list(`/${this.#kind}s`)).sort((left, right) => created(right) - created(left));
     for (const [key, item] of Object.entries(this.#declared)) {
@@ -73,14 +72,12 @@ export class Versions {
   /** Removes the earlier versions that no service has, no rollback returns to, and no task still uses. */
   async removeUnused(): Promise<void> {
     const chosen = new Set([...this.#chosen.values()].map(({ name }) => name));
-    const earlier = Object.entries(this.#declared).flatMap(([key, { name, external }]) =>
-      external?.external
-        ? []
-        : this.#versionsOf(this.#firstName(key)).filter(
-            // A name from the Compose file may be known to others.
-            (item) => this.#isOwn(item) && nameOf(item) !== name && !chosen.has(nameOf(item)),
-          ),
-    );
+    // A first version with a name from the Compose file may be known to others.
+    const unnamed = Object.entries(this.#declared).filter(([, { name, external }]) => !name && !external?.external);
+    const firstNames = new Set(unnamed.map(([key]) => this.#firstName(key)));
+    const earlier = this.#existing
+      .filter((item) => this.#isOwn(item) && !chosen.has(nameOf(item)))
+      .filter((item) => labelOf(item, versionLabel) !== '' || firstNames.has(nameOf(item)));
     if (earlier.length === 0) return;
     const services = await this.#list('/services');
     const tasks = (await this.#list('/tasks')).filter((task) => !hasEnded(task));
