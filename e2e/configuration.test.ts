@@ -131,6 +131,9 @@ test('daemon.json', async (context) => {
       assert.match(shell(`${login} -p secret`), /Login Succeeded/);
       assert.match(shell(`docker --config /run/cli pull ${image}`), /Status: /);
       assert.match(shell(`docker --config /run/cli push ${image}`), /digest: sha256/);
+      const skein = `${skeinBinary} --config /run/own-cli`;
+      assert.match(shell(`echo secret | ${skein} login -u ann --password-stdin $address:${port}`), /Login Succeeded/);
+      assert.match(shell(`${skein} pull ${image}`), /Status: /);
     }
   });
   await context.test('a mirror that breaks off downloads is replaced by the next one', () => {
