@@ -33,7 +33,7 @@ const groups: readonly Group[] = [
       ...skein('swarm/node/{managers,locked-managers,audit,node,root-rotation}', 'swarm/store/store'),
       ...skein('swarm/replication/{chaos,replication,election}', 'swarm/manager/server/flood'),
       ...skein('container/{runtime,shared-shims,hostile}', 'network/{driver,fast-path/fast-path}'),
-      ...skein('lab/faults/faults', 'traffic/{history,kernel/counters}'),
+      ...skein('lab/faults/faults', 'traffic/{history,kernel/counters}', 'migration/swarm/large-log'),
     ],
   },
   // Each file builds a lab. More than three labs overload two processors.
