@@ -10,6 +10,13 @@ const cgroup = (version1: string, version2: string): string =>
 /** Any block device of the machine. */
 const blockDevice = `/dev/${readdirSync('/sys/block')[0]}`;
 
+const gpus = ['0', '1', '2'].map((name) => ({
+  name,
+  containerEdits: { deviceNodes: [{ path: `/dev/gpu${name}`, hostPath: '/dev/zero' }] },
+}));
+const cdiFile = JSON.stringify({ cdiVersion: '0.6.0', kind: 'nvidia.com/gpu', devices: gpus });
+const describeGpus = `mkdir -p /run/cdi; echo '${cdiFile}' > /run/cdi/gpus.json`;
+
 const health = { 'Healthcheck.Test': ['CMD-SHELL', 'test -e /tmp/never'], 'Healthcheck.Interval': 200_000_000 };
 const inspect = (format: string): string => `docker inspect --format '${format}' $id`;
 
@@ -153,6 +160,22 @@ export const containerProbes: Probes = {
   },
   'HostConfig.Devices[].PathInContainer': 'HostConfig.Devices[].PathOnHost',
   'HostConfig.Devices[].CgroupPermissions': 'HostConfig.Devices[].PathOnHost',
+  'HostConfig.DeviceRequests[].Count': {
+    value: 2,
+    prepare: describeGpus,
+    run: 'ls /dev/gpu*',
+    prints: '/dev/gpu0\n/dev/gpu1',
+    group: 'count of GPUs',
+  },
+  'HostConfig.DeviceRequests[].DeviceIDs': {
+    value: ['nvidia.com/gpu=2'],
+    also: { 'HostConfig.DeviceRequests[].Driver': 'cdi' },
+    prepare: describeGpus,
+    run: 'ls /dev/gpu*',
+    prints: '/dev/gpu2',
+    group: 'CDI device',
+  },
+  'HostConfig.DeviceRequests[].Driver': 'HostConfig.DeviceRequests[].DeviceIDs',
   'HostConfig.DeviceCgroupRules': {
     value: ['c 1:12 rw'],
     run: 'mknod /tmp/device c 1 12; head -c1 /tmp/device 2>&1',

@@ -6,6 +6,8 @@
 export { type Clock, delay, longestTimeoutMs, systemClock, type Timer, unlessAborted } from './clock.ts';
 export { closest, didYouMean } from './closest.ts';
 export { descriptorLimit } from './descriptor-limit.ts';
+export { type Device, type DeviceRequest, isCdiName, parseDevice, requestedCdiNames } from './devices.ts';
+export { allowancePlugins, allowDevices, allowPrivileges, allowsPrivileges, devicesLabel, type HostAccess, hostAccessOf, privilegedLabel, refusedDevice, requireAllowed } from './host-access.ts';
 export { parseDuration } from './duration.ts';
 export { type ErrorCode, errorText, RpcError, SkeinError } from './errors.ts';
 export { type EngineEvent, EventBus } from './events.ts';

@@ -29,7 +29,6 @@ export const dockerKeys: Readonly<Record<string, DockerKey>> = {
     'create networks with the option `com.docker.network.bridge.trusted_host_interfaces`',
   ),
   builder: rejected('Skein has no BuildKit; `docker builder prune` removes the cache of builds'),
-  'cdi-spec-dirs': rejected('Skein has no CDI devices'),
   'containerd-namespace': rejected('Skein uses the namespace `skein`'),
   'containerd-plugin-namespace': rejected(noPlugins),
   'containerd-plugins-namespace': rejected(noPlugins),
@@ -47,8 +46,8 @@ export const dockerKeys: Readonly<Record<string, DockerKey>> = {
   ),
   experimental: harmless(z.boolean(), 'Skein has no experimental features'),
   features: harmless(
-    z.strictObject({ buildkit: z.boolean().optional(), 'containerd-snapshotter': z.literal(true).optional() }),
-    'images are always in containerd, and the client decides about BuildKit',
+    z.strictObject({ buildkit: z.boolean().optional(), cdi: z.literal(true).optional(), 'containerd-snapshotter': z.literal(true).optional() }),
+    'images are always in containerd, CDI is always on, and the client decides about BuildKit',
   ),
   'firewall-backend': only('nftables', 'Skein writes nftables rules'),
   'fixed-cidr': rejected(defaultBridge),

@@ -6,6 +6,7 @@ import { type ContainerDefaults, stockRuntime } from './defaults.ts';
 import { findInit } from './init.ts';
 import { type ContainerMount, givenMounts } from './mounts-requested.ts';
 import { containerCapabilities } from './oci/capabilities.ts';
+import { cdiNamesOf } from './oci/cdi.ts';
 import { deviceRule } from './oci/devices.ts';
 import { validateLimits } from './oci/limits.ts';
 import { mountPoint } from './oci/mounts.ts';
@@ -50,6 +51,7 @@ export function validateCreate(
   securityOptions(hostConfig.SecurityOpt);
   containerCapabilities(hostConfig.CapAdd, hostConfig.CapDrop);
   for (const rule of hostConfig.DeviceCgroupRules ?? []) deviceRule(rule);
+  cdiNamesOf(hostConfig);
 }
 
 /** Creates everything that a container needs. Cleans up after a failure. @returns its record, which is also on disk. */

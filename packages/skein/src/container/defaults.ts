@@ -18,6 +18,8 @@ export interface ContainerDefaults {
   /** OCI runtimes besides `runc`: name → program. */
   readonly runtimes: Readonly<Record<string, string>>;
   readonly runtime: string;
+  /** Directories with descriptions of CDI devices. */
+  readonly cdiDirectories: readonly string[];
 }
 
 export const stockRuntime = 'runc';
@@ -32,6 +34,7 @@ export const plainDefaults: ContainerDefaults = {
   cgroupnsMode: '',
   securityOptions: [],
   stopTimeout: 10,
+  cdiDirectories: [],
   runtimes: {},
   runtime: stockRuntime,
 };

@@ -65,7 +65,7 @@ function fullHostConfig(host: HostConfig, cgroupVersion: '1' | '2'): Record<stri
     CpusetMems: host.CpusetMems ?? '',
     Devices: orNull(host.Devices ?? []),
     DeviceCgroupRules: orNull(host.DeviceCgroupRules ?? []),
-    DeviceRequests: null,
+    DeviceRequests: orNull(host.DeviceRequests ?? []),
     KernelMemory: 0,
     KernelMemoryTCP: 0,
     MemoryReservation: host.MemoryReservation,

@@ -20,6 +20,7 @@ import {
 } from './mounts.ts';
 import { checkPropagation, followingDaemon, rootPropagation } from './mounts-propagation.ts';
 import type { MountSources } from './mounts-sources.ts';
+import { withCdiDevices } from './oci/cdi.ts';
 import { givenDevices } from './oci/devices.ts';
 import { containerMounts } from './oci/mounts.ts';
 import { blockIoOf } from './oci/resources.ts';
@@ -197,11 +198,12 @@ async function buildSpec(
     joined: await joinedNamespaces(context, record),
   });
   const rootfsPropagation = rootPropagation(record.mounts);
-  return {
+  const own = {
     ...spec,
     process: { ...spec.process, apparmorProfile: record.appArmorProfile },
     linux: { ...spec.linux, ...(rootfsPropagation && { rootfsPropagation }) },
   };
+  return await withCdiDevices(own, record.hostConfig, context.defaults().cdiDirectories);
 }
 
 /** @returns what the container's mounts are made from, except the runtime's own. */

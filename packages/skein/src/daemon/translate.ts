@@ -46,6 +46,7 @@ export function containerDefaults(settings: Settings): ContainerDefaults {
     stopTimeout: settings['default-stop-timeout'],
     runtimes: runtimesOf(settings),
     runtime: settings['default-runtime'],
+    cdiDirectories: settings['cdi-spec-dirs'],
   };
 }
 
@@ -85,6 +86,7 @@ export function engineSettings(settings: Settings): EngineSettings {
     logDriver: settings['log-driver'],
     runtimes: runtimesOf(settings),
     defaultRuntime: settings['default-runtime'],
+    cdiDirectories: settings['cdi-spec-dirs'],
     mirrors,
     insecureRegistries: insecure,
     httpProxy: withoutPassword(httpProxy),

@@ -348,7 +348,7 @@ networks:
     );
     await says('This node is already part of a swarm.', 'swarm', 'join', '--token', 'x', '172.31.1.5:2377');
     await says('You are attempting to leave the swarm on a node that is participating as a manager.', 'swarm', 'leave');
-    await says('Skein does not support --gpus', 'run', '--gpus=all', 'ubuntu');
+    await says('Skein does not support --gpus', 'run', '--gpus=options=a=b', 'ubuntu');
     await says('host is a pre-defined network and cannot be removed', 'network', 'rm', 'host');
     await says('No such container: nope', 'exec', 'nope', 'true');
   });

@@ -43,6 +43,7 @@ export interface EngineSettings {
   /** Name → program. */
   readonly runtimes: Readonly<Record<string, string>>;
   readonly defaultRuntime: string;
+  readonly cdiDirectories?: readonly string[];
   readonly mirrors: readonly string[];
   readonly insecureRegistries: readonly string[];
   readonly httpProxy: string;

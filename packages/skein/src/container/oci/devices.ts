@@ -1,7 +1,7 @@
 /** Devices of the host for a container: `--device`, `--device-cgroup-rule`, and all devices for `--privileged`. */
 import { lstat, readdir, realpath } from 'node:fs/promises';
 import { join } from 'node:path';
-import { SkeinError } from '../../common/index.ts';
+import { isCdiName, SkeinError } from '../../common/index.ts';
 import type { DeviceMapping, HostConfig } from '../types.ts';
 import type { DeviceRule, OciDevice } from './types.ts';
 
@@ -49,7 +49,7 @@ export function deviceRule(text: string): DeviceRule {
  */
 export async function givenDevices(host: HostConfig): Promise<GivenDevices> {
   const asked: { devices: OciDevice[]; access: string }[] = [];
-  for (const mapping of host.Devices ?? [])
+  for (const mapping of host.Devices?.filter(({ PathOnHost }) => !isCdiName(PathOnHost)) ?? [])
     asked.push({ devices: await mappedDevices(mapping), access: mapping.CgroupPermissions || 'rwm' });
   const own = asked.flatMap(({ devices }) => devices);
   if (host.Privileged) {
@@ -63,7 +63,7 @@ export async function givenDevices(host: HostConfig): Promise<GivenDevices> {
   return { devices: own, rules: [...defaultRules, ...rules, ...(host.DeviceCgroupRules ?? []).map(deviceRule)] };
 }
 
-async function mappedDevices({ PathOnHost, PathInContainer }: DeviceMapping): Promise<OciDevice[]> {
+export async function mappedDevices({ PathOnHost, PathInContainer }: Omit<DeviceMapping, 'CgroupPermissions'>): Promise<OciDevice[]> {
   const inside = PathInContainer || PathOnHost;
   const failed = (why: string) =>
     new SkeinError(

@@ -113,8 +113,11 @@ export function addedMounts(wanted: WantedMounts): OciMount[] {
   const files = [...wanted.files].map(([source, target]) => bind(source, target, ['ro', 'rprivate']));
   const replaced = new Set(own.map((mount) => mount.destination));
   const added = [...etc, ...own, ...files].filter((mount) => own.includes(mount) || !replaced.has(mount.destination));
-  return added.sort((a, b) => depth(a.destination) - depth(b.destination));
+  return inMountOrder(added);
 }
+
+export const inMountOrder = (mounts: readonly OciMount[]): OciMount[] =>
+  mounts.toSorted((a, b) => depth(a.destination) - depth(b.destination));
 
 /** moby daemon: setBindModeIfNull. An image's own volumes have no mode. */
 const volumeMode = 'z';

@@ -7,7 +7,16 @@ export interface OciSpec {
   hostname?: string;
   mounts: OciMount[];
   linux: OciLinux;
+  /** By the moment at which they run, such as `createContainer`. */
+  hooks?: Record<string, OciHook[]>;
   annotations?: Record<string, string>;
+}
+
+export interface OciHook {
+  path: string;
+  args: string[];
+  env: string[];
+  timeout?: number | undefined;
 }
 
 export interface OciProcess {

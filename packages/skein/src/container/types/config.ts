@@ -1,4 +1,5 @@
 /** What a container is created from. Field names are the Docker Engine API's, so the engine passes them through. */
+import type { DeviceRequest } from '../../common/index.ts';
 import type { MountSpec } from './mounts.ts';
 
 /** Docker's `Config` (Engine API `ContainerConfig`), the fields that Skein supports. */
@@ -83,6 +84,8 @@ export interface HostConfig {
   /** All capabilities and devices; nothing in /proc and /sys is hidden or read-only. */
   Privileged?: boolean;
   Devices?: DeviceMapping[];
+  /** GPUs and other devices of the Container Device Interface. */
+  DeviceRequests?: DeviceRequest[];
   /** `c 1:3 rwm`. */
   DeviceCgroupRules?: string[];
   /** `host`: the host's namespace; `container:ID`: that of another container. */
@@ -148,7 +151,7 @@ export interface DeviceRate {
   Rate: number;
 }
 
-/** One `--device`: a device of the host, or a directory of devices. */
+/** One `--device`: a device of the host, a directory of devices, or a CDI name. */
 export interface DeviceMapping {
   PathOnHost: string;
   PathInContainer: string;

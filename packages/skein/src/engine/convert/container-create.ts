@@ -94,13 +94,14 @@ function publishedKeys({ PortBindings }: HostBody): Record<string, object> {
 }
 
 function hostConfigOf(host: HostBody): HostConfig {
-  const { Init, MemorySwap, MemorySwappiness, MaskedPaths, ReadonlyPaths, DeviceRequests: _, ...rest } = host;
+  const { Init, MemorySwap, MemorySwappiness, MaskedPaths, ReadonlyPaths, DeviceRequests, ...rest } = host;
   return {
     ...rest,
     NetworkMode: host.NetworkMode || 'default',
     Mounts: host.Mounts.map(mountSpec),
     ...(MemorySwap !== 0 && { MemorySwap }),
     ...(MemorySwappiness !== undefined && { MemorySwappiness }),
+    ...(DeviceRequests?.length && { DeviceRequests }),
     ...(MaskedPaths && { MaskedPaths }),
     ...(ReadonlyPaths && { ReadonlyPaths }),
     ...(Init !== null && Init !== undefined && { Init }),

@@ -81,7 +81,7 @@ export async function systemInfo(engine: Engine, eventListeners: number): Promis
     InitCommit: commit(''),
     SecurityOptions: [...facts.securityOptions, ...encryptionOptions(engine)],
     FirewallBackend: { Driver: 'nftables', Info: [['Fast Path', engine.networking.fastPath]] },
-    CDISpecDirs: [],
+    CDISpecDirs: settings.cdiDirectories ?? [],
     Warnings: warnings.length > 0 ? warnings : null,
   };
 }

@@ -1,6 +1,7 @@
 /** The flags of `run` and `create`, and their conversion to the API's request. */
 import { readFileSync } from 'node:fs';
 import { resolve } from 'node:path';
+import { errorText, parseDevice as readDevice } from '../../../common/index.ts';
 import { type JsonObject, parseJson } from '../../client/json.ts';
 import type { Context } from '../../command/command.ts';
 import { CommandError } from '../../command/errors.ts';
@@ -244,15 +245,12 @@ function range(text: string, whole: string): number[] {
   return Array.from({ length: to - from + 1 }, (_none, index) => from + index);
 }
 
-/** Parses `--device`: `HOST[:CONTAINER][:rwm]`. */
 export function parseDevice(text: string): JsonObject {
-  const [host = '', second = '', third = '', ...more] = text.split(':');
-  const isMode = (word: string): boolean => /^[rwm]{1,3}$/.test(word);
-  const [inside, mode] = isMode(second) && third === '' ? [host, second] : [second || host, third || 'rwm'];
-  if (host === '' || more.length > 0) throw new CommandError(`invalid device specification: ${text}`);
-  if (!isMode(mode)) throw new CommandError(`bad mode specified: ${mode}`);
-  if (!inside.startsWith('/')) throw new CommandError(`${inside} is not an absolute path`);
-  return { PathOnHost: host, PathInContainer: inside, CgroupPermissions: mode };
+  try {
+    return readDevice(text);
+  } catch (cause) {
+    throw new CommandError(errorText(cause), 1, { cause });
+  }
 }
 
 /** Parses a limit of a block device: `PATH:VALUE`. */

@@ -1,0 +1,71 @@
+/**
+ * Devices and privileges of services. Docker's service API has no fields for them, so they are container labels. A node
+ * announces what it allows as engine plugins, so the scheduler and the node decide with the same function.
+ */
+import { posix } from 'node:path';
+import { type Device, isCdiName, parseDevice } from './devices.ts';
+import { errorText, SkeinError } from './errors.ts';
+
+export const devicesLabel = 'skein.devices';
+export const privilegedLabel = 'skein.privileged';
+const pluginTypes = { device: 'SkeinDevice', privilege: 'SkeinPrivilege' } as const;
+
+export interface HostAccess {
+  readonly devices: readonly Device[];
+  readonly isPrivileged: boolean;
+}
+
+interface Plugin {
+  readonly type: string;
+  readonly name: string;
+}
+
+/** @param labels of a service's containers. @throws SkeinError InvalidArgument */
+export function hostAccessOf(labels: Readonly<Record<string, string>>): HostAccess {
+  const { [devicesLabel]: list, [privilegedLabel]: privileged = 'false' } = labels;
+  if (privileged !== 'true' && privileged !== 'false')
+    throw new SkeinError('InvalidArgument', `invalid ${privilegedLabel} "${privileged}": use true or false`);
+  return { devices: list ? list.split(',').map(serviceDevice) : [], isPrivileged: privileged === 'true' };
+}
+
+function serviceDevice(text: string): Device {
+  try {
+    const device = parseDevice(text.trim());
+    const source = device.PathOnHost;
+    // `..` could lead out of an allowed directory.
+    if (isCdiName(source) || (source.startsWith('/') && posix.normalize(source) === source)) return device;
+    throw new Error(`${source} is not a plain absolute path`);
+  } catch (cause) {
+    const remedy = 'use a list such as /dev/ttyUSB0,/dev/fuse:/dev/fuse:rw,nvidia.com/gpu=all';
+    throw new SkeinError('InvalidArgument', `invalid ${devicesLabel} "${text}": ${errorText(cause)}; ${remedy}`, { cause });
+  }
+}
+
+/** @param devices paths and CDI names. A directory includes what is below it, and a final `*` any continuation. */
+export function allowancePlugins(devices: readonly string[], privileged: boolean): Plugin[] {
+  const plugins: Plugin[] = devices.map((name) => ({ type: pluginTypes.device, name }));
+  return privileged ? [...plugins, { type: pluginTypes.privilege, name: 'all' }] : plugins;
+}
+
+export const allowsPrivileges = (plugins: readonly Plugin[]): boolean =>
+  plugins.some(({ type }) => type === pluginTypes.privilege);
+
+/** @returns the first device that a node with these plugins does not allow. */
+export function refusedDevice(plugins: readonly Plugin[], { devices }: HostAccess): string | undefined {
+  const covers = (allowed: string, source: string): boolean =>
+    allowed.endsWith('*') ? source.startsWith(allowed.slice(0, -1)) : `${source}/`.startsWith(posix.join(allowed, '/'));
+  const allowed = plugins.filter(({ type }) => type === pluginTypes.device);
+  return devices.find(({ PathOnHost }) => !allowed.some(({ name }) => covers(name, PathOnHost)))?.PathOnHost;
+}
+
+export const allowDevices = 'list the device under "service-devices" in daemon.json there';
+export const allowPrivileges = 'set "service-privileged": true in daemon.json there';
+
+/** @throws SkeinError FailedPrecondition if a node with these plugins does not allow the access. */
+export function requireAllowed(plugins: readonly Plugin[], access: HostAccess): void {
+  const refuse = (what: string, remedy: string): SkeinError =>
+    new SkeinError('FailedPrecondition', `the task's node does not allow ${what}: ${remedy}`);
+  if (access.isPrivileged && !allowsPrivileges(plugins)) throw refuse(privilegedLabel, allowPrivileges);
+  const device = refusedDevice(plugins, access);
+  if (device !== undefined) throw refuse(`the device ${device}`, allowDevices);
+}
