@@ -37,7 +37,9 @@ function serviceDevice(text: string): Device {
     throw new Error(`${source} is not a plain absolute path`);
   } catch (cause) {
     const remedy = 'use a list such as /dev/ttyUSB0,/dev/fuse:/dev/fuse:rw,nvidia.com/gpu=all';
-    throw new SkeinError('InvalidArgument', `invalid ${devicesLabel} "${text}": ${errorText(cause)}; ${remedy}`, { cause });
+    throw new SkeinError('InvalidArgument', `invalid ${devicesLabel} "${text}": ${errorText(cause)}; ${remedy}`, {
+      cause,
+    });
   }
 }
 

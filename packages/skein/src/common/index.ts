@@ -7,7 +7,6 @@ export { type Clock, delay, longestTimeoutMs, systemClock, type Timer, unlessAbo
 export { closest, didYouMean } from './closest.ts';
 export { descriptorLimit } from './descriptor-limit.ts';
 export { type Device, type DeviceRequest, isCdiName, parseDevice, requestedCdiNames } from './devices.ts';
-export { allowancePlugins, allowDevices, allowPrivileges, allowsPrivileges, devicesLabel, type HostAccess, hostAccessOf, privilegedLabel, refusedDevice, requireAllowed } from './host-access.ts';
 export { parseDuration } from './duration.ts';
 export { type ErrorCode, errorText, RpcError, SkeinError } from './errors.ts';
 export { type EngineEvent, EventBus } from './events.ts';
@@ -16,6 +15,18 @@ export { FairSlots, type Release } from './fair-slots.ts';
 export { builtInFeaturePlugins, type Feature, featurePlugin, hasFeature } from './features.ts';
 export { explainFullDisks, isDiskFull } from './full-disk.ts';
 export { generateName } from './generate-name.ts';
+export {
+  allowancePlugins,
+  allowDevices,
+  allowPrivileges,
+  allowsPrivileges,
+  devicesLabel,
+  type HostAccess,
+  hostAccessOf,
+  privilegedLabel,
+  refusedDevice,
+  requireAllowed,
+} from './host-access.ts';
 export { newHexId, newObjectId, objectIdLength } from './identifiers.ts';
 export { jsonText } from './json-text.ts';
 export { KeyedQueue } from './keyed-queue.ts';

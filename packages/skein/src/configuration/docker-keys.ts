@@ -46,7 +46,11 @@ export const dockerKeys: Readonly<Record<string, DockerKey>> = {
   ),
   experimental: harmless(z.boolean(), 'Skein has no experimental features'),
   features: harmless(
-    z.strictObject({ buildkit: z.boolean().optional(), cdi: z.literal(true).optional(), 'containerd-snapshotter': z.literal(true).optional() }),
+    z.strictObject({
+      buildkit: z.boolean().optional(),
+      cdi: z.literal(true).optional(),
+      'containerd-snapshotter': z.literal(true).optional(),
+    }),
     'images are always in containerd, CDI is always on, and the client decides about BuildKit',
   ),
   'firewall-backend': only('nftables', 'Skein writes nftables rules'),

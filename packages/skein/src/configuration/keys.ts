@@ -49,7 +49,9 @@ const mirror = text.refine(isMirror, {
 });
 const endpoint = text.refine(isEndpoint, { error: 'must be an address and a port, such as 127.0.0.1:9323' });
 const label = text.refine((value) => /^[^=\s]+(=|$)/.test(value), { error: 'must be formatted as key=value' });
-const device = text.regex(/^(?:\*|(?:\/|[\w.-]+\/[\w.-]+=)[^*]*\*?)$/, { error: 'must be an absolute path or a CDI name, with * only at its end' });
+const device = text.regex(/^(?:\*|(?:\/|[\w.-]+\/[\w.-]+=)[^*]*\*?)$/, {
+  error: 'must be an absolute path or a CDI name, with * only at its end',
+});
 const ulimit = z.strictObject({ Name: text.optional(), Soft: z.int(), Hard: z.int() });
 const noArguments = z
   .array(z.string())
@@ -63,7 +65,12 @@ export type DockerUlimit = z.output<typeof ulimit>;
 export type AddressPool = z.output<typeof addressPool>;
 
 export const keys = {
-  'cdi-spec-dirs': key('--cdi-spec-dir list', z.array(path), ['/etc/cdi', '/var/run/cdi'], 'Directory with descriptions of CDI devices, such as GPUs'),
+  'cdi-spec-dirs': key(
+    '--cdi-spec-dir list',
+    z.array(path),
+    ['/etc/cdi', '/var/run/cdi'],
+    'Directory with descriptions of CDI devices, such as GPUs',
+  ),
   'cgroup-parent': optional('--cgroup-parent string', path, 'Parent cgroup for all containers'),
   'connect-time': key(
     '--connect-time string',
@@ -134,7 +141,12 @@ export const keys = {
     'Advertise a resource that services can reserve ("SSD=3" or "gpu=UUID1")',
   ),
   pidfile: optional('-p, --pidfile string', path, 'Path to use for the daemon PID file'),
-  'service-devices': key('--service-device list', z.array(device), [], 'Device that services may use on this node ("/dev/dri", "/dev/ttyUSB*", "nvidia.com/gpu=*")'),
+  'service-devices': key(
+    '--service-device list',
+    z.array(device),
+    [],
+    'Device that services may use on this node ("/dev/dri", "/dev/ttyUSB*", "nvidia.com/gpu=*")',
+  ),
   'service-privileged': key('--service-privileged', z.boolean(), false, 'Let services run privileged on this node'),
   'swarm-raft-election-tick': key(
     '--swarm-raft-election-tick int',

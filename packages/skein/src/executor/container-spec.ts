@@ -1,5 +1,5 @@
 import type { Duration } from '@bufbuild/protobuf/wkt';
-import { errorText, hostAccessOf, parseUserId, printable, requireAllowed } from '../common/index.ts';
+import { errorText, hostAccessOf, parseUserId, printable } from '../common/index.ts';
 import type { ContainerConfig, ContainerFile, Healthcheck, HostConfig } from '../container/types.ts';
 import type { Dependencies } from '../swarm/agent/types.ts';
 import type { Task } from '../swarm/gen/objects_pb.js';
@@ -61,8 +61,6 @@ export function hostnameOf(spec: ContainerSpec, containerId: string, context: Te
 export function containerConfig(spec: ContainerSpec, containerId: string, context: TemplateContext): ContainerConfig {
   // The manager only knew an imaginary task, for which the templates may cost less.
   checkTaskTemplates(spec, context);
-  // The scheduler of dockerd or of an earlier release does not know the labels.
-  requireAllowed(context.node.description?.engine?.plugins ?? [], hostAccessOf(spec.labels));
   return {
     Hostname: hostnameOf(spec, containerId, context),
     User: spec.user,

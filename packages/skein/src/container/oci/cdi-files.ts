@@ -95,7 +95,11 @@ async function devicesIn(directory: string, problems: string[]): Promise<Map<str
       const { kind, devices, containerEdits: shared } = fileShape.parse(parse(await readFile(path, 'utf8')));
       for (const { name, containerEdits } of devices) {
         const rival = found.get(`${kind}=${name}`)?.path;
-        found.set(`${kind}=${name}`, { path, edits: shared ? [shared, containerEdits] : [containerEdits], ...(rival && { rival }) });
+        found.set(`${kind}=${name}`, {
+          path,
+          edits: shared ? [shared, containerEdits] : [containerEdits],
+          ...(rival && { rival }),
+        });
       }
     } catch (error) {
       const reason = error instanceof z.ZodError ? z.prettifyError(error) : errorText(error);

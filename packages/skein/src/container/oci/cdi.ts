@@ -8,11 +8,18 @@ import type { OciDevice, OciSpec } from './types.ts';
 
 /** @throws SkeinError InvalidArgument */
 export function cdiNamesOf({ Devices = [], DeviceRequests = [] }: HostConfig): string[] {
-  return [...Devices.map(({ PathOnHost }) => PathOnHost).filter(isCdiName), ...DeviceRequests.flatMap(requestedCdiNames)];
+  return [
+    ...Devices.map(({ PathOnHost }) => PathOnHost).filter(isCdiName),
+    ...DeviceRequests.flatMap(requestedCdiNames),
+  ];
 }
 
 /** @throws SkeinError InvalidArgument if a device is not described, or is missing. */
-export async function withCdiDevices(spec: OciSpec, host: HostConfig, directories: readonly string[]): Promise<OciSpec> {
+export async function withCdiDevices(
+  spec: OciSpec,
+  host: HostConfig,
+  directories: readonly string[],
+): Promise<OciSpec> {
   const all = await cdiEdits(cdiNamesOf(host), directories);
   if (all.length === 0) return spec;
   const edited = structuredClone(spec);

@@ -63,7 +63,10 @@ export async function givenDevices(host: HostConfig): Promise<GivenDevices> {
   return { devices: own, rules: [...defaultRules, ...rules, ...(host.DeviceCgroupRules ?? []).map(deviceRule)] };
 }
 
-export async function mappedDevices({ PathOnHost, PathInContainer }: Omit<DeviceMapping, 'CgroupPermissions'>): Promise<OciDevice[]> {
+export async function mappedDevices({
+  PathOnHost,
+  PathInContainer,
+}: Omit<DeviceMapping, 'CgroupPermissions'>): Promise<OciDevice[]> {
   const inside = PathInContainer || PathOnHost;
   const failed = (why: string) =>
     new SkeinError(

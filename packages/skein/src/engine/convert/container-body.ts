@@ -104,7 +104,19 @@ const hostConfig = goStruct({
     .array(goStruct({ PathOnHost: goString, PathInContainer: goString, CgroupPermissions: goString }))
     .nullish()
     .transform((devices) => devices ?? []),
-  DeviceRequests: z.array(goStruct({ Driver: goString, Count: integer, DeviceIDs: strings, Capabilities: z.array(strings).nullish().transform((sets) => sets ?? []) })).nullish(),
+  DeviceRequests: z
+    .array(
+      goStruct({
+        Driver: goString,
+        Count: integer,
+        DeviceIDs: strings,
+        Capabilities: z
+          .array(strings)
+          .nullish()
+          .transform((sets) => sets ?? []),
+      }),
+    )
+    .nullish(),
   MemoryReservation: integer,
   MemorySwap: integer,
   PidsLimit: z

@@ -1,3 +1,13 @@
+import {
+  allowDevices,
+  allowPrivileges,
+  allowsPrivileges,
+  devicesLabel,
+  type HostAccess,
+  hostAccessOf,
+  privilegedLabel,
+  refusedDevice,
+} from '../../../common/index.ts';
 import type { Network, Task } from '../../gen/objects_pb.js';
 import { NodeSpec_Availability } from '../../gen/specs_pb.js';
 import { type Mount, Mount_Type, NodeStatus_State, type Platform, type PluginDescription } from '../../gen/types_pb.js';
@@ -34,6 +44,26 @@ export const hostPortFilter: Filter = {
   explain: (count) => `host-mode port already in use on ${nodes(count)}`,
 };
 
+/** Not in swarmkit. */
+function accessFilter(
+  setting: string,
+  remedy: string,
+  allows: (plugins: readonly PluginDescription[], access: HostAccess) => boolean,
+): Filter {
+  return {
+    passes: ({ spec }, { node }) => {
+      try {
+        const labels = spec?.runtime.case === 'container' ? spec.runtime.value.labels : {};
+        return allows(node.description?.engine?.plugins ?? [], hostAccessOf(labels));
+      } catch {
+        // Another manager may have stored an invalid label. The node fails the task with the reason.
+        return true;
+      }
+    },
+    explain: (count) => `${setting} is not allowed on ${nodes(count)}: ${remedy}`,
+  };
+}
+
 /** The filters in the order in which they apply (swarmkit manager/scheduler/{pipeline,filter}.go). */
 export const filters: readonly Filter[] = [
   {
@@ -57,6 +87,12 @@ export const filters: readonly Filter[] = [
       explain: (count) => `${need.setting} is not available on ${nodes(count)}: ${need.remedy}`,
     }),
   ),
+  accessFilter(
+    privilegedLabel,
+    allowPrivileges,
+    (plugins, { isPrivileged }) => !isPrivileged || allowsPrivileges(plugins),
+  ),
+  accessFilter(`a device of ${devicesLabel}`, allowDevices, (plugins, access) => !refusedDevice(plugins, access)),
   hostPortFilter,
   {
     passes: (task, load) => {
