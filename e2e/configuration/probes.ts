@@ -20,6 +20,9 @@ const inspect = (format: string): string => `docker inspect -f '${format}' ${spe
 
 export function probesFor(address: string, dir: string): Readonly<Record<keyof Settings, Probe | Elsewhere>> {
   return {
+    'cdi-spec-dirs': 'e2e/devices.test.ts',
+    'service-devices': 'e2e/devices.test.ts',
+    'service-privileged': 'e2e/devices.test.ts',
     'node-generic-resources': 'e2e/service-options.test.ts',
     'connect-time': 'e2e/connect-time.test.ts',
     'swarm-raft-election-tick': 'e2e/managers-chaos.test.ts',

@@ -4,7 +4,14 @@ import { join, relative } from 'node:path';
 import { NetworkNamespace, UnixDatagramClient } from '@skein/netlink';
 import { createLoadBalancer, type LoadBalancer, releasePrograms } from '../balancer/index.ts';
 import { ImageBuilder } from '../build/index.ts';
-import { createAdjustableLogger, createLogger, EventBus, explainFullDisks, type Logger } from '../common/index.ts';
+import {
+  allowancePlugins,
+  createAdjustableLogger,
+  createLogger,
+  EventBus,
+  explainFullDisks,
+  type Logger,
+} from '../common/index.ts';
 import { type ConfigurationSource, readSettings, type Settings } from '../configuration/index.ts';
 import {
   type ContainerInspect,
@@ -264,6 +271,10 @@ async function runParts(
         verdicts,
         labels: () => labelsOf(live.current),
         genericResources: settings['node-generic-resources'].map(parseGenericResource),
+        morePlugins: () => [
+          ...managerPlugins(),
+          ...allowancePlugins(settings['service-devices'], settings['service-privileged']),
+        ],
         logger,
         diagnosis,
         downloadImage: (image, signal) => downloads.download(image, signal),
@@ -473,6 +484,7 @@ interface ExecutorParts {
   readonly verdicts: Verdicts;
   readonly labels: () => Readonly<Record<string, string>>;
   readonly genericResources: ContainerExecutorOptions['genericResources'];
+  readonly morePlugins: ContainerExecutorOptions['morePlugins'];
   readonly logger: Logger;
   readonly diagnosis: DaemonDiagnosis;
   readonly downloadImage: ContainerExecutorOptions['downloadImage'];
@@ -500,7 +512,6 @@ function executorFactory(parts: ExecutorParts): HostExecutorFactory {
       hostname: hostname(),
       engineVersion: productVersion.version,
       engineLabels: labels,
-      morePlugins: managerPlugins,
       hostNetwork: () => parts.overlay.hostNetwork(addresses.dataPath),
       cluster,
       tlsInfo,

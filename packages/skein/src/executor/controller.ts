@@ -69,7 +69,7 @@ export interface ControllerContext {
   readonly logger: Logger;
   /** For what repeats with each task. */
   readonly repeats: RepeatedMessages;
-  /** @throws Error if the task would run without its policy rules. */
+  /** @throws Error if the task would run without its policy rules, or needs what this node does not allow. */
   readonly admit?: () => void;
   /** Resolves once the host has joined the cluster's gossip. */
   readonly joined: (signal: AbortSignal) => Promise<void>;

@@ -1,6 +1,6 @@
 import { arch, cpus, totalmem } from 'node:os';
 import { create } from '@bufbuild/protobuf';
-import { builtInFeaturePlugins, type Logger, RepeatedMessages } from '../common/index.ts';
+import { builtInFeaturePlugins, hostAccessOf, type Logger, RepeatedMessages, requireAllowed } from '../common/index.ts';
 import { logDrivers } from '../container/index.ts';
 import type { ContainerRuntime } from '../container/types.ts';
 import type { ClusterNetwork, ContainerNetwork, HostNetwork } from '../sandbox/index.ts';
@@ -17,6 +17,7 @@ import {
   type WeightedPeer,
 } from '../swarm/gen/types_pb.js';
 import { AttachmentController, type Attachments } from './attachments.ts';
+import { containerSpecOf } from './container-spec.ts';
 import { ContainerController } from './controller.ts';
 import { isOverlay, overlayNetworkOf } from './overlay-network.ts';
 import { type DownloadImage, PinnedImages } from './pinned-images.ts';
@@ -153,7 +154,11 @@ export class ContainerExecutor implements Executor, AsyncDisposable {
   }
 
   controller(task: Task, dependencies: Dependencies): TaskController {
-    const admit = () => this.#options.policy?.admit(task);
+    const admit = (): void => {
+      this.#options.policy?.admit(task);
+      // The scheduler of dockerd or of an earlier release does not know these labels.
+      requireAllowed(this.#options.morePlugins(), hostAccessOf(containerSpecOf(task)?.labels ?? {}));
+    };
     if (task.spec?.runtime.case === 'attachment')
       return new AttachmentController(task, this.#options.attachments, admit);
     const node = { id: this.#options.nodeId, description: create(NodeDescriptionSchema, this.#identity()) };

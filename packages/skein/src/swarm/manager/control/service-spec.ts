@@ -1,6 +1,6 @@
 import type { Duration } from '@bufbuild/protobuf/wkt';
 import { durationMs } from '@bufbuild/protobuf/wkt';
-import { errorText, parseUserId, RpcError, requirePrintable } from '../../../common/index.ts';
+import { errorText, hostAccessOf, parseUserId, RpcError, requirePrintable } from '../../../common/index.ts';
 import {
   type ContainerSpec,
   ContainerSpec_Isolation,
@@ -160,6 +160,7 @@ function checkContainer(container: ContainerSpec): void {
     throw invalid('ContainerSpec: isolation is for Windows containers: use default');
   if (container.privileges?.credentialSpec)
     throw invalid('ContainerSpec: credential specs are for Windows containers: create the service without one');
+  hostAccessOf(container.labels);
   if (container.healthcheck) checkHealth(container.healthcheck);
 }
 
