@@ -54,14 +54,19 @@ test('services get devices and privileges on the nodes that allow them', async (
   const allowed = ['--service-device', '/dev/kmsg', '--service-device', 'nvidia.com/gpu=*'];
   const daemonFlags = { node2: [...allowed, '--cdi-spec-dir', files.path] };
   await using cluster = await Cluster.start('devices', 2, { managers: 1, daemonFlags });
+  const tasksOf = (service: string): string => cluster.must('node1', `docker service ps --no-trunc ${service}`);
   const inTask = async (service: string, script: string): Promise<string> => {
     const list = `docker ps -q --filter name=lab_${service}`;
-    const id = await eventually(`a task of ${service}`, () => cluster.must('node2', list).trim() || undefined, 60_000);
+    const id = await eventually(
+      () => `a task of ${service}: ${tasksOf(`lab_${service}`)}`,
+      () => cluster.must('node2', list).trim() || undefined,
+      60_000,
+    );
     return cluster.must('node2', ['docker', 'exec', id, 'sh', '-c', script]).trim();
   };
   const why = (service: string, reason: RegExp) =>
     eventually(`the reason for ${service}`, () => {
-      assert.match(cluster.must('node1', `docker service ps --no-trunc --format {{.Error}} ${service}`), reason);
+      assert.match(tasksOf(service), reason);
       return true;
     });
   cluster.must('node1', 'skein stack deploy --compose --detach --resolve-image never -c - lab', { input: stack });

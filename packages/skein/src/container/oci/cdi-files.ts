@@ -1,6 +1,7 @@
 /** Finds devices in the files of the Container Device Interface, which vendors' tools write (CDI specification 1.0). */
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { parse } from 'yaml';
 import * as z from 'zod';
 import { errorText, SkeinError } from '../../common/index.ts';
 import { namesIn } from '../../state/index.ts';
@@ -65,7 +66,6 @@ interface Described {
  * @throws SkeinError InvalidArgument for a device that is unknown, ambiguous, or needs what Skein cannot do.
  */
 export async function cdiEdits(names: readonly string[], directories: readonly string[]): Promise<CdiEdits[]> {
-  if (names.length === 0) return [];
   const problems: string[] = [];
   const known = new Map<string, Described>();
   for (const directory of directories) for (const entry of await devicesIn(directory, problems)) known.set(...entry);
@@ -86,8 +86,6 @@ export async function cdiEdits(names: readonly string[], directories: readonly s
 
 /** @param problems gets a sentence for each file that cannot be read. One vendor's damaged file must not stop the others. */
 async function devicesIn(directory: string, problems: string[]): Promise<Map<string, Described>> {
-  // Most hosts never need the parser.
-  const { parse } = await import('yaml');
   const found = new Map<string, Described>();
   for (const file of namesIn(directory).filter((name) => /\.(?:json|yaml)$/.test(name))) {
     const path = join(directory, file);

@@ -1,7 +1,7 @@
 /** Gives a container devices of the Container Device Interface, such as GPUs with their libraries. */
 import { isCdiName, requestedCdiNames } from '../../common/index.ts';
 import type { HostConfig } from '../types.ts';
-import { type CdiEdits, cdiEdits } from './cdi-files.ts';
+import type { CdiEdits } from './cdi-files.ts';
 import { mappedDevices } from './devices.ts';
 import { inMountOrder } from './mounts.ts';
 import type { OciDevice, OciSpec } from './types.ts';
@@ -20,10 +20,12 @@ export async function withCdiDevices(
   host: HostConfig,
   directories: readonly string[],
 ): Promise<OciSpec> {
-  const all = await cdiEdits(cdiNamesOf(host), directories);
-  if (all.length === 0) return spec;
+  const names = cdiNamesOf(host);
+  if (names.length === 0) return spec;
+  // Most daemons never need the YAML parser.
+  const { cdiEdits } = await import('./cdi-files.ts');
   const edited = structuredClone(spec);
-  for (const edits of all) await apply(edited, edits);
+  for (const edits of await cdiEdits(names, directories)) await apply(edited, edits);
   return edited;
 }
 
