@@ -38,7 +38,9 @@ const containersShape = z.array(
     Names: z.array(z.string()).nullish(),
     State: z.string(),
     Labels: labels,
-    Mounts: z.array(z.object({ Type: z.string(), Name: z.string().default('') })).nullish(),
+    Mounts: z
+      .array(z.object({ Type: z.string(), Name: z.string().default(''), Source: z.string().default('') }))
+      .nullish(),
   }),
 );
 
@@ -52,6 +54,8 @@ export interface ListedContainer {
   /** Whether it runs, or is about to run for the first time. */
   readonly isAlive: boolean;
   readonly hasAnonymousVolume: boolean;
+  /** The host's paths that it has mounted. */
+  readonly binds: readonly string[];
 }
 
 export async function containersOf(engine: Engine): Promise<ListedContainer[]> {
@@ -65,6 +69,7 @@ export async function containersOf(engine: Engine): Promise<ListedContainer[]> {
       taskId,
       isRunning,
       isAlive: isRunning || State === 'created',
+      binds: (Mounts ?? []).filter(({ Type }) => Type === 'bind').map(({ Source }) => Source),
       hasAnonymousVolume: Mounts?.some(({ Type, Name }) => Type === 'volume' && /^[0-9a-f]{64}$/.test(Name)) ?? false,
     };
   });

@@ -1,5 +1,5 @@
 /** The steps from Skein back to dockerd. They can follow any step of the way there, complete or not. */
-import { existsSync, rmSync } from 'node:fs';
+import { existsSync, readFileSync, rmSync } from 'node:fs';
 import { SkeinError } from '../common/index.ts';
 import { gatewayBridgeName } from '../network/index.ts';
 import { namesIn, removeDurably, renameDurably, unfinishedSuffix, writeDurablySync } from '../state/index.ts';
@@ -46,18 +46,29 @@ const leaveContainers: Step = {
   title: 'Saving new images, and stopping standalone containers',
   async run(migration) {
     if (!migration.journal.isDone(stopDockerd.name)) await stopDockerd.run(migration);
+    restoreSettings(migration);
     if (!needsSkeinToLeave(migration.move)) return;
     await migration.skeind.start();
     await leaveSkein(migration.move);
   },
 };
 
+/** With dockerd's addresses and ports, skeind cannot run beside it. They may also be the reason why it does not start now. */
+function restoreSettings(migration: Migration): void {
+  const { path, before, after } = migration.journal.record.settings;
+  const current = existsSync(path) ? readFileSync(path, 'utf8') : undefined;
+  if (current === before) return;
+  if (current !== after) migration.warn(`${path} was edited, so it keeps the settings that came from dockerd`);
+  else if (before === undefined) removeDurably(path);
+  else writeDurablySync(path, before);
+}
+
 const leaveSwarm: Step = {
   name: 'leave-swarm',
   title: "Converting the node's state, and stopping tasks",
   async run(migration) {
     const { journal, skeind, swarm } = migration;
-    if (!journal.hasBegun('create-networks')) return;
+    if (!journal.hasBegun('convert') && !skeind.isRunning) return;
     await skeind.start();
     const engine = migration.engine('skeind');
     // A daemon that is leaving says so at once, and then takes its time.
@@ -88,16 +99,11 @@ const moveVolumesBack: Step = {
   title: 'Stopping skeind, and moving volumes back',
   async run(migration) {
     const { journal, skeind, swarm, move } = migration;
-    const { settings, dockerd, bridges } = journal.record;
+    const { dockerd, bridges } = journal.record;
     await migration.dockerd.stop('SIGTERM');
     await skeind.stop('SIGINT');
     skeind.configure('disable');
     for (const suffix of ['', unfinishedSuffix]) rmSync(swarm.arriving + suffix, { recursive: true, force: true });
-    // With dockerd's addresses and ports, skeind could not run beside it.
-    if (journal.hasBegun('create-networks')) {
-      if (settings.before === undefined) removeDurably(settings.path);
-      else writeDurablySync(settings.path, settings.before, 0o644);
-    }
     removeSkeinBridge();
     await removeDockerLeftovers(dockerd.execRoot, bridges);
     await returnVolumes(move);

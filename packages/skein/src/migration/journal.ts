@@ -1,5 +1,5 @@
 /** The record of a migration. It is outside both data roots, so that it is found while no daemon runs. */
-import { rmSync } from 'node:fs';
+import { readFileSync, rmSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { join } from 'node:path';
 import * as z from 'zod';
@@ -87,6 +87,10 @@ export class Journal {
   }
 }
 
+const lockName = 'skein-migrate';
+
+export const isHostLocked = (): boolean => readFileSync('/proc/net/unix', 'utf8').includes(` @${lockName}`);
+
 /**
  * Allows one run at a time. The kernel frees an abstract socket when its process dies.
  * @throws SkeinError FailedPrecondition if another run has the lock.
@@ -98,6 +102,6 @@ export function lockHost(): Promise<AsyncDisposable> {
       const taken = 'another "skein migrate" runs on this host: wait until it has ended';
       reject(error.code === 'EADDRINUSE' ? new SkeinError('FailedPrecondition', taken) : error);
     });
-    server.listen('\0skein-migrate', () => resolve(server));
+    server.listen(`\0${lockName}`, () => resolve(server));
   });
 }

@@ -1,7 +1,7 @@
 /** Checks whether this host can move to Skein, and collects what the report shows. It changes nothing. */
 import { existsSync, mkdtempDisposableSync, readFileSync, statfsSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { dirname, join } from 'node:path';
+import { dirname, join, resolve } from 'node:path';
 import * as z from 'zod';
 import { Flags, flagTable } from '../cli/command/flags.ts';
 import { humanSize } from '../cli/output/units.ts';
@@ -71,6 +71,7 @@ export async function makePlan(directory: string, dropped: readonly string[], te
     ...checkMerged(merged.text, skeind.configFile),
     ...(await checkInventory(inventory, runtimesIn(merged.text))),
     ...(await checkTasks(engine, tasksIn(containers))),
+    ...checkBinds(containers, dockerd.record.dataRoot, skeind.record.dataRoot),
   ];
   const path = skeind.configFile;
   const record: JournalRecord = {
@@ -193,4 +194,17 @@ async function checkTasks(engine: Engine, tasks: readonly ListedContainer[]): Pr
       findings.push(difference(`task ${name} gets a new anonymous volume, as at every restart. The old one stays`));
   }
   return findings;
+}
+
+/** A log shipper or a backup tool would go on reading dockerd's directories, and nobody would notice. */
+function checkBinds(containers: readonly ListedContainer[], from: string, to: string): Finding[] {
+  return containers
+    .filter(({ isAlive }) => isAlive)
+    .flatMap(({ name, binds }) =>
+      ['.', 'containers', 'volumes']
+        .filter((part) => binds.some((source) => resolve(source) === join(from, part)))
+        .map((part) =>
+          difference(`${name} binds ${join(from, part)}, which stays dockerd's: bind ${join(to, part)} instead`),
+        ),
+    );
 }

@@ -15,12 +15,14 @@ import { Dispatcher } from '../swarm/gen/dispatcher_pb.js';
 import { connectManager, managerRole, type StoredIdentity } from '../swarm/identity/index.ts';
 import { findProcesses, signalProcess } from './host/processes.ts';
 import { waitUntil } from './host/wait.ts';
+import { isHostLocked } from './journal.ts';
 import type { SwarmState } from './swarm/index.ts';
 
 /** The hidden command that runs it. */
 const word = 'migrate-stand-in';
-/** After this time, the swarm treats the node like any other that is down. */
+/** This long after the last run of the command, the swarm treats the node like any other that is down. */
 const standInMinutes = 15;
+const lockCheckMs = 10_000;
 const gossipPort = 7946;
 const callTimeoutMs = 4_000;
 /** A new engine takes the session, and then needs a moment to open the gossip's port. */
@@ -61,7 +63,10 @@ export async function runStandIn(): Promise<never> {
     return false;
   };
   void keepSessions(order);
-  await waitUntil(isReplaced, standInMinutes * 60_000);
+  for (let deadline = performance.now() + standInMinutes * 60_000; performance.now() < deadline; ) {
+    if (await waitUntil(isReplaced, lockCheckMs)) break;
+    if (isHostLocked()) deadline = performance.now() + standInMinutes * 60_000;
+  }
   process.exit(0);
 }
 

@@ -6,7 +6,7 @@ import { makeDirectoryDurably, renameDurably, writeDurablySync } from '../state/
 import { removeHandover, writeHandover } from '../swarm/agent/index.ts';
 import { agentDirectory, readMembership } from '../swarm/node/index.ts';
 import { aliveTaskIds, bridgesOf, containersOf, untilActive } from './api.ts';
-import { removeDockerLeftovers } from './host/leftovers.ts';
+import { releaseDataRoot, removeDockerLeftovers } from './host/leftovers.ts';
 import { processesOf } from './host/processes.ts';
 import { waitUntil } from './host/wait.ts';
 import type { Migration, Step } from './migration.ts';
@@ -76,9 +76,10 @@ export const stepsToSkein: readonly Step[] = [
   {
     name: 'move-volumes',
     title: 'Moving volumes',
-    async run({ dockerd, move }) {
+    async run({ journal, dockerd, move }) {
       // Without systemd, a reboot starts it again.
       await dockerd.stop('SIGTERM');
+      await releaseDataRoot(journal.record.dockerd);
       await moveVolumes(move);
     },
   },

@@ -14,7 +14,7 @@ import {
   processLink,
   signalProcess,
 } from './processes.ts';
-import { serviceOf, systemctl, unitProperty } from './systemd.ts';
+import { hasFailed, serviceOf, startUnits, systemctl, unitProperty } from './systemd.ts';
 import { waitUntil } from './wait.ts';
 
 export type DaemonName = 'dockerd' | 'skeind';
@@ -96,13 +96,14 @@ export class Daemon {
   /** Returns when the daemon answers. */
   async start(): Promise<void> {
     const launch = this.#launch;
-    if (launch.by === 'systemd') systemctl('start', '--no-block', ...launch.sockets, launch.service);
+    if (launch.by === 'systemd') startUnits([...launch.sockets, launch.service]);
     else if (!this.isRunning) await spawnDetached(launch);
     let reason = '';
     const answers = async (): Promise<boolean> => {
-      if (launch.by === 'command' && !this.isRunning) throw this.#failure('has ended');
       reason = await this.#ask().then(() => '', errorText);
-      return reason === '';
+      if (reason === '') return true;
+      if (launch.by === 'systemd' ? hasFailed(launch.service) : !this.isRunning) throw this.#failure('did not start');
+      return false;
     };
     if (!(await waitUntil(answers, startTimeoutMs))) throw this.#failure(`does not answer (${reason})`);
   }

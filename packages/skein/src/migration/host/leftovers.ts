@@ -1,7 +1,8 @@
 /** Removes what a stopped engine leaves in the kernel, and what would be in the other engine's way. */
+import { existsSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { hasCode, Nftables, RouteSocket, Xfrm } from '@skein/netlink';
-import { mountsBelow, unmount } from '../../container/index.ts';
+import { isMountPoint, mountsBelow, unmount } from '../../container/index.ts';
 import { requestId } from '../../network/encryption/associations.ts';
 import { defaultBridgeName, isOurAlias } from '../../network/index.ts';
 import { removalOfDockerRules } from './docker-rules.ts';
@@ -44,6 +45,18 @@ function removeAssociations(): void {
   for (const { spi, ...policy } of xfrm.listPolicies())
     if (policy.requestId === requestId && spi !== undefined) xfrm.deletePolicy({ ...policy, spi, requestId });
   for (const state of xfrm.listStates()) if (state.requestId === requestId) xfrm.deleteState(state);
+}
+
+/**
+ * Where mounts are not shared, dockerd mounts its data root on itself, and does not always undo that. No volume could be renamed
+ * out of it. dockerd's marker says that the mount is its own (moby daemon: setupDaemonRootPropagation).
+ */
+export async function releaseDataRoot({ dataRoot, execRoot }: { dataRoot: string; execRoot: string }): Promise<void> {
+  const marker = join(execRoot, 'unmount-on-shutdown');
+  if (!existsSync(marker) || !(await isMountPoint(dataRoot)) || (await mountsBelow(dataRoot)).length > 0) return;
+  // First, because a second run would unmount what is below.
+  rmSync(marker);
+  runProgram('umount', ['--lazy', dataRoot]);
 }
 
 /** docker0 needs its subnet back. A later skeind creates the bridge again. */
