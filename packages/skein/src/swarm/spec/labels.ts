@@ -2,7 +2,7 @@
 import { closest, didYouMean } from '../../common/index.ts';
 import type { NetworkSpec, ServiceSpec } from '../gen/specs_pb.js';
 import { balanceLabels, balancingProblems } from './balancing.ts';
-import { allPorts, isPublishLabel, publishLabels, readScopes } from './port-scopes.ts';
+import { allPorts, isPublishLabel, publishLabelsLike, readScopes } from './port-scopes.ts';
 import { choiceProblems, invalidLabel, type Labels, quoted } from './problems.ts';
 
 /** `masquerade` makes every entrance of the mesh replace clients' addresses with its own, as Docker does. `client` keeps them. */
@@ -35,7 +35,7 @@ export function serviceLabelProblems({ annotations, endpoint, task }: ServiceSpe
     .map((key) =>
       key === broadcastLabel
         ? invalidLabel(key, 'it is for networks: set it when you create the network')
-        : unknownLabel(key, [...fixedServiceLabels, ...publishLabels(ports)], list),
+        : unknownLabel(key, [...fixedServiceLabels, ...publishLabelsLike(key.slice(0, 80), ports)], list),
     );
   const misplaced = meantKeys(task?.runtime.case === 'container' ? task.runtime.value.labels : {}).map((key) =>
     invalidLabel(key, 'it has no effect on a container: use --label, or deploy.labels in a stack file'),

@@ -33,9 +33,12 @@ export function separatePorts(ports: readonly PortConfig[]): { ports: PortConfig
 
 export const isPublishLabel = (key: string): boolean => keyPattern.test(key);
 
-/** @returns the labels that these ports can have. */
-export const publishLabels = (ports: readonly PortConfig[]): string[] =>
-  ports.flatMap((port) => [`${prefix}${namesOf(port)[1]}.address`, `${prefix}${namesOf(port)[1]}.nodes`]);
+/** @returns the labels that a mistyped key may stand for: those of the port in it, or else of the first port. */
+export function publishLabelsLike(key: string, ports: readonly PortConfig[]): string[] {
+  const [first] = ports;
+  const name = /(?:auto-)?\d+(?:\/[a-z]+)?/.exec(key)?.[0] ?? (first && namesOf(first)[1]);
+  return name === undefined ? [] : [`${prefix}${name}.address`, `${prefix}${name}.nodes`];
+}
 
 /** @returns how labels name a port, the more specific name first: `53/udp` and `53`, or `auto-80` for the target 80. */
 function namesOf({ protocol, publishedPort, targetPort }: PortConfig): [string, string] {
@@ -78,7 +81,7 @@ const invalid = (why: string): RpcError => new RpcError('InvalidArgument', why);
 /** A label for the wrong port would leave the right one open. */
 function noSuchPort(key: string, name: string, ports: readonly PortConfig[]): string {
   const byTarget = ports.find(({ targetPort }) => String(targetPort) === name);
-  const all = ports.map((port) => namesOf(port)[1]);
+  const all = ports.slice(0, maxItems).map((port) => namesOf(port)[1]);
   const meant = byTarget ? namesOf(byTarget)[1] : (closest(name.slice(0, 20), all) ?? all[0]);
   const suggestion = meant === undefined ? '' : ` (did you mean "${prefix}${meant}.${key.split('.').at(-1)}"?)`;
   return `the service does not publish port ${quoted(name)}${suggestion}: name a published port, or remove the label`;
