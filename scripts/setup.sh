@@ -52,6 +52,8 @@ if [ "$purpose" = "--full" ]; then
   need_command depmod kmod
   need_command apparmor_parser apparmor
   need_file "/usr/lib/postgresql/*/bin/initdb" postgresql
+  need_command keepalived keepalived
+  need_command avahi-daemon avahi-daemon
   need_command redis-cli redis-tools
   need_file /lib/systemd/systemd-journald systemd
 fi
@@ -119,7 +121,7 @@ if [ -n "$missing" ]; then
   # shellcheck disable=SC2086 # a list of package names
   install_packages $missing
   # Skein and its tests start these programs themselves. Debian's services would start with the next boot.
-  for service in etcd prometheus postgresql; do
+  for service in etcd prometheus postgresql keepalived avahi-daemon; do
     case "$missing" in
       *"$service"*) if command -v systemctl >/dev/null 2>&1; then systemctl disable --quiet "$service.service"; fi ;;
     esac
