@@ -83,6 +83,26 @@ test('rules of network policy hold on an encrypted network', { skip }, async () 
   });
 });
 
+test('broadcasts cross an encrypted network, and only inside ESP', { skip }, async () => {
+  await using underlay = new TestUnderlay('encrypted-broadcast');
+  const [left, right] = [await underlay.addHost(), await underlay.addHost()];
+  const networks = [{ ...network, labels: { 'skein.broadcast': 'true' } }];
+  for (const { driver } of [left, right]) await driver.setEncryptionKeys(keysAfter(0));
+  using capture = PacketSocket.open(right.namespace, 'eth0');
+  const a = await left.driver.createSandbox(testSandbox('aa', 3, networks));
+  const b = await right.driver.createSandbox(testSandbox('bb', 4, networks));
+  using container = NetworkNamespace.open(b.networkNamespace);
+  using route = RouteSocket.open(container);
+  // Only a broadcast of ARP finds an address that has no record.
+  route.addresses.add({ index: route.links.get('eth0')?.index ?? 0, address: '10.77.50.200', prefixLength: 24 });
+  assert.ok(await reaches(a.networkNamespace, b.networkNamespace, '10.77.50.200', 60_000));
+  const protocols = capture
+    .drain()
+    .map(({ data }) => Buffer.from(data))
+    .flatMap((frame) => (frame.readUInt16BE(12) === 0x0800 ? frame.readUInt8(23) : []));
+  assert.ok(protocols.includes(50) && !protocols.includes(17), `IP protocols on the underlay: ${protocols}`);
+});
+
 test('keys rotate without losing a packet, and the hosts learn of it one after the other', { skip }, async () => {
   await using underlay = new TestUnderlay('encrypted-rotation');
   const { left, right, a, b } = await connect(underlay);
