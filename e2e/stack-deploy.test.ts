@@ -68,6 +68,19 @@ services:
     must('docker stack rm stuck');
   });
 
+  await context.test('start-first proceeds with a host port on every node', async () => {
+    const options = '--mode=global --publish=mode=host,published=7002,target=80 --stop-signal=SIGKILL';
+    must(
+      `docker service create -q --name=port ${options} --update-order=start-first --update-monitor=1s ubuntu sleep 1000`,
+    );
+    const before = running('port').split('\n');
+    must('docker service update --detach --force port');
+    const isReplaced = (): boolean =>
+      /^\w+\n\w+$/.test(running('port')) && before.every((id) => !running('port').includes(id));
+    await eventually(() => must('docker service ps --no-trunc port'), isReplaced, patienceMs);
+    must('docker service rm port');
+  });
+
   await context.test('changed files roll out and back, and versions that nothing refers to are removed', () => {
     write(
       'files.yml',

@@ -171,7 +171,8 @@ export class OrderedDeployment {
     const pending = tasks.find(({ state, error }) => ['new', 'pending'].includes(state) && error !== '');
     const next = tasks.find(({ state }) => !good.includes(state));
     const detail = next ? ` (${next.error || next.state})` : progress.isStable || upMs < 0 ? '' : ' (verifying)';
-    const text = `${count(good)} of ${wanted ?? 0} tasks ${job ? 'complete' : 'running'}${detail}`;
+    const hasExited = count(good) > 0 && count(['running']) === 0;
+    const text = `${count(good)} of ${wanted ?? 0} tasks ${job || hasExited ? 'complete' : 'running'}${detail}`;
     if (action !== 'keep' || !progress.isStable || this.#shown.has(name)) this.#show(name, text);
     return lasted('pending', pending !== undefined) > shortPatienceMs ? pending?.error : undefined;
   }
