@@ -55,6 +55,7 @@ if [ "$purpose" = "--full" ]; then
   need_command keepalived keepalived
   need_command avahi-daemon avahi-daemon
   need_command redis-cli redis-tools
+  need_file /usr/sbin/sshd openssh-server
   need_file /lib/systemd/systemd-journald systemd
 fi
 if [ "$purpose" = "--test" ] || [ "$purpose" = "--full" ]; then
@@ -121,7 +122,7 @@ if [ -n "$missing" ]; then
   # shellcheck disable=SC2086 # a list of package names
   install_packages $missing
   # Skein and its tests start these programs themselves. Debian's services would start with the next boot.
-  for service in etcd prometheus postgresql keepalived avahi-daemon; do
+  for service in etcd prometheus postgresql keepalived avahi-daemon ssh; do
     case "$missing" in
       *"$service"*) if command -v systemctl >/dev/null 2>&1; then systemctl disable --quiet "$service.service"; fi ;;
     esac
