@@ -48,13 +48,18 @@ export class Newcomers {
 
   /**
    * Two names at one address are a daemon before and after its restart. The older name may have been learned last, so
-   * the one that answers is taken for the newer. If neither answers, both keep the state that memberlist gave them.
+   * the one that answers is taken for the newer. A starting daemon may be too busy for that, so both are asked
+   * again until one of them answers or fails.
    */
   async resolveSharedAddress(peer: Peer, other: Peer): Promise<void> {
     if (other.state !== 'alive' || (await this.#answers(peer))) {
       this.#end(other);
       if (!this.#closed) this.returned(peer);
     } else if (await this.#answers(other)) this.#end(peer);
+    else if (!this.#closed)
+      this.#later(() => {
+        if (peer.state === 'alive' && other.state === 'alive') void this.resolveSharedAddress(peer, other);
+      });
   }
 
   #answers({ name, address }: Peer): Promise<boolean> {

@@ -143,6 +143,24 @@ test('a restarted daemon replaces its old name', async () => {
   assert.equal(observer.db.peers().find(({ name }) => name === victim.db.nodeName)?.state, 'left');
 });
 
+test('a restarted daemon replaces its old name although it misses the first pings', async () => {
+  await using cluster = await encryptedCluster(3, 2);
+  const [observer, victim] = cluster.nodes;
+  assert.ok(observer && victim);
+  await Promise.all([victim.db.announceRestart(), cluster.clock.advance(SECOND)]);
+  await cluster.crash(victim);
+  const { db: restarted } = await cluster.add(1, KEYS);
+  const stateOf = (db: NetworkDB) => observer.db.peers().find(({ name }) => name === db.nodeName)?.state;
+  // Only datagrams are lost, so the daemon joins but answers no ping.
+  cluster.network.conditions.loss = 1;
+  void restarted.bootstrap([cluster.addressOf(0).host]);
+  assert.ok(await cluster.clock.until(() => stateOf(restarted) === 'alive', SECOND, 1));
+  await cluster.clock.advance(1.2 * SECOND);
+  cluster.network.conditions.loss = 0;
+  await cluster.clock.advance(5 * SECOND);
+  assert.deepEqual([stateOf(victim.db), stateOf(restarted)], ['left', 'alive']);
+});
+
 test('a daemon that returns with another address replaces the entries of its old name', async () => {
   await using cluster = await encryptedCluster(3, 3);
   const [observer, victim] = cluster.nodes;
