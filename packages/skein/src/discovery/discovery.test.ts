@@ -279,7 +279,7 @@ test('only names that no upstream server has are reported as unknown', async () 
 });
 
 test('a flood of queries to a dead server does not delay internal names, and each query gets an answer', async () => {
-  await using names = new Names('flood', { forwardTimeoutMs: 400 });
+  await using names = new Names('flood', { forwardTimeoutMs: 2000 });
   const silent = await upstream(names.host, () => undefined);
   const client = await udpClientIn(names.container, { address: '127.0.0.11', port: 53 });
   try {
