@@ -1,6 +1,6 @@
 /**
  * Generates the protobuf modules in each `gen/` folder from the `.proto` files, with buf and protoc-gen-es, and the tables of
- * docs/compatibility.md and docs/configuration.md from the lists of fields and keys. `--check` changes nothing and fails if committed files differ.
+ * three pages from the lists of commands, fields and keys. `--check` changes nothing and fails if committed files differ.
  */
 import { execFileSync } from 'node:child_process';
 import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -8,6 +8,7 @@ import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { configurationTables } from '../packages/skein/src/configuration/page.ts';
 import { compatibilityTables } from '../packages/skein/src/engine/compatibility/page.ts';
+import { commandTables } from './command-page.ts';
 
 /** Directory of `.proto` files → directory of the generated modules. */
 const modules: ReadonlyArray<readonly [string, string]> = [
@@ -56,7 +57,8 @@ for (const [input, output] of modules) {
 }
 
 /** Pages with generated tables between two marks. */
-const pages: ReadonlyArray<readonly [path: string, tables: () => string]> = [
+const pages: ReadonlyArray<readonly [path: string, tables: () => string | Promise<string>]> = [
+  ['docs/commands.md', commandTables],
   ['docs/compatibility.md', compatibilityTables],
   ['docs/configuration.md', configurationTables],
 ];
@@ -65,7 +67,7 @@ for (const [path, tables] of pages) {
   const page = join(root, path);
   const text = readFileSync(page, 'utf8');
   const [before = '', rest = ''] = text.split(marks[0]);
-  const generated = `${before}${marks[0]}\n\n${tables()}\n\n${marks[1]}${rest.split(marks[1])[1] ?? ''}`;
+  const generated = `${before}${marks[0]}\n\n${await tables()}\n\n${marks[1]}${rest.split(marks[1])[1] ?? ''}`;
   if (!check) writeFileSync(page, generated);
   else if (generated !== text) {
     stale = true;
