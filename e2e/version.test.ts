@@ -15,7 +15,7 @@ test('the program prints the version of its build, and all packages belong to th
   const version = versionIn(versionFile);
   const printed = execFileSync(join(root, 'packages/skein/bin/skein'), ['--version'], { encoding: 'utf8' });
   assert.equal(printed, `Skein version ${version}\n`);
-  const releases = new Set(globSync('packages/*/package.json', { cwd: root }).map(versionIn));
+  const releases = new Set(globSync('{.,packages/*}/package.json', { cwd: root }).map(versionIn));
   assert.deepEqual([...releases], [/^(.+)\+\w/.exec(version)?.[1]]);
 });
 

@@ -8,6 +8,7 @@ import { cpSync, existsSync, mkdirSync, readFileSync, rmSync, symlinkSync, write
 import { dirname, join, resolve } from 'node:path';
 import { gzipSync } from 'node:zlib';
 import { commandTable, completions } from './completions.ts';
+import { licenceOf, licencesFile } from './licences.ts';
 import { manualPage } from './manual.ts';
 import { type BuildVersion, versionFile } from './version.ts';
 
@@ -15,7 +16,7 @@ const root = resolve(import.meta.dirname, '..');
 const cache = join(root, 'node_modules/.cache/package');
 const debian = join(import.meta.dirname, 'debian');
 if (!existsSync(join(root, versionFile))) throw new Error(`${versionFile} is missing: run npm run build`);
-const { version, debianVersion } = JSON.parse(readFileSync(join(root, versionFile), 'utf8')) as BuildVersion;
+const { version, debianVersion, buildTime } = JSON.parse(readFileSync(join(root, versionFile), 'utf8')) as BuildVersion;
 /** Debian's architecture → Node's. */
 const architectures: Readonly<Record<string, string>> = { amd64: 'x64', arm64: 'arm64' };
 const home = 'usr/lib/skein';
@@ -37,6 +38,12 @@ function packageDirectory(name: string, twin: string): string {
   return directory;
 }
 
+function debianChangelog(): string {
+  const [, maintainer] = /^Maintainer: (.*)$/m.exec(readFileSync(join(debian, 'control'), 'utf8')) ?? [];
+  const date = new Date(buildTime).toUTCString().replace('GMT', '+0000');
+  return `skein (${debianVersion}) unstable; urgency=medium\n\n  * See CHANGELOG.md.gz.\n\n -- ${maintainer}  ${date}\n`;
+}
+
 async function buildPackage(architecture: string): Promise<string> {
   const node = architectures[architecture];
   if (node === undefined) throw new Error(`unknown architecture ${architecture}: use amd64 or arm64`);
@@ -49,22 +56,28 @@ async function buildPackage(architecture: string): Promise<string> {
   const copy = (from: string, to: string, isWanted: (path: string) => boolean = () => true): void =>
     cpSync(from, join(tree, to), { recursive: true, dereference: true, filter: isWanted });
 
-  copy(join(root, 'packages/skein/dist'), `${home}/dist`, (path) => !path.endsWith('.map'));
+  copy(
+    join(root, 'packages/skein/dist'),
+    `${home}/dist`,
+    (path) => !path.endsWith('.map') && !path.endsWith(licencesFile),
+  );
   put(`${home}/package.json`, '{ "type": "module" }\n');
   put(`${home}/bin/skein`, readFileSync(join(root, 'packages/skein/bin/skein')), 0o755);
   put(`${home}/bin/skeind`, readFileSync(join(debian, 'skeind')), 0o755);
   const nodeName = (name: string): string => `node-linux-${name}`;
-  copy(
-    join(packageDirectory(nodeName(node), nodeName('x64')), 'bin/node'),
-    `${home}/node_modules/${nodeName(node)}/bin/node`,
-  );
+  const nodePackage = packageDirectory(nodeName(node), nodeName('x64'));
+  copy(join(nodePackage, 'bin/node'), `${home}/node_modules/${nodeName(node)}/bin/node`);
   copy(
     join(root, 'node_modules/koffi'),
     `${home}/node_modules/koffi`,
-    (path) => !/koffi\/(vendor|doc)$|\.(cc|hh|inc|S|asm|md)$/.test(path),
+    (path) => !/koffi\/(vendor|doc)$|(cnoke|trampolines)\.cjs$|\.(cc|hh|inc|S|asm|md)$/.test(path),
   );
   const native = (name: string): string => `@koromix/koffi-linux-${name}`;
-  copy(packageDirectory(native(node), native('x64')), `${home}/node_modules/${native(node)}`);
+  copy(
+    packageDirectory(native(node), native('x64')),
+    `${home}/node_modules/${native(node)}`,
+    (path) => !/\/musl_\w+$/.test(path),
+  );
   mkdirSync(join(tree, 'usr/bin'), { recursive: true });
   symlinkSync('../lib/skein/bin/skein', join(tree, 'usr/bin/skein'));
 
@@ -76,7 +89,16 @@ async function buildPackage(architecture: string): Promise<string> {
   put('usr/lib/systemd/system/skein.service', readFileSync(join(debian, 'skein.service')));
   for (const file of ['alerts.yml', 'grafana-dashboard.json'])
     put(`usr/share/skein/monitoring/${file}`, readFileSync(join(root, 'packaging/monitoring', file)));
-  put('usr/share/doc/skein/copyright', readFileSync(join(root, 'LICENSE')));
+  put('usr/share/doc/skein/copyright', readFileSync(join(debian, 'copyright')));
+  const licences = [nodePackage, join(root, 'node_modules/koffi')].map(licenceOf);
+  const documents = {
+    'THIRD-PARTY-LICENSES': [...licences, readFileSync(join(root, licencesFile), 'utf8')].join('\n'),
+    'CHANGELOG.md': readFileSync(join(root, 'CHANGELOG.md')),
+    changelog: debianChangelog(),
+  };
+  for (const [name, text] of Object.entries(documents))
+    put(`usr/share/doc/skein/${name}.gz`, gzipSync(text, { level: 9 }));
+  put('usr/share/lintian/overrides/skein', readFileSync(join(debian, 'lintian-overrides')));
   mkdirSync(join(tree, 'etc/skein'), { recursive: true });
   const kilobytes = execFileSync('du', ['-sk', tree], { encoding: 'utf8' }).split('\t')[0] ?? '';
   const fields = { VERSION: debianVersion, ARCHITECTURE: architecture, SIZE: kilobytes };

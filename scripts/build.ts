@@ -6,6 +6,7 @@
 import { execFileSync } from 'node:child_process';
 import { copyFileSync, cpSync, existsSync, globSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { basename, join, resolve } from 'node:path';
+import { bundledLicences, licencesFile } from '../packaging/licences.ts';
 import { buildVersion, versionFile } from '../packaging/version.ts';
 
 const root = resolve(import.meta.dirname, '..');
@@ -47,11 +48,14 @@ function compilePrograms(): void {
   }
 }
 
-async function bundleSkein(): Promise<void> {
+/** @returns the files that went into the bundle. */
+async function bundleSkein(): Promise<string[]> {
   const outdir = join(root, 'packages/skein/dist');
   const version = buildVersion(root);
   rmSync(outdir, { recursive: true, force: true });
-  await build({
+  const { metafile } = await build({
+    metafile: true,
+    absWorkingDir: root,
     entryPoints: [join(root, 'packages/skein/src/main.ts')],
     outdir,
     bundle: true,
@@ -79,13 +83,16 @@ async function bundleSkein(): Promise<void> {
   });
   writeFileSync(join(root, versionFile), `${JSON.stringify(version)}\n`);
   for (const program of programs) copyFileSync(`${program}.o`, join(outdir, `${basename(program)}.o`));
+  return Object.keys(metafile.inputs);
 }
 
 /** The page of `skein dashboard`, beside the bundle that serves it. */
-async function bundleDashboard(): Promise<void> {
+async function bundleDashboard(): Promise<string[]> {
   const source = join(root, 'packages/dashboard/src');
   const outdir = join(root, 'packages/skein/dist/dashboard');
-  await build({
+  const { metafile } = await build({
+    metafile: true,
+    absWorkingDir: root,
     entryPoints: {
       main: join(source, 'main.tsx'),
       style: join(source, 'style/index.css'),
@@ -104,6 +111,7 @@ async function bundleDashboard(): Promise<void> {
     logLevel: 'warning',
   });
   for (const file of ['index.html', 'icon.svg']) copyFileSync(join(source, file), join(outdir, file));
+  return Object.keys(metafile.inputs);
 }
 
 function emitPackage(name: string): void {
@@ -122,8 +130,11 @@ requirePackages();
 // A static import would fail before the check.
 const { build } = await import('esbuild');
 compilePrograms();
-await bundleSkein();
-await bundleDashboard();
+const inputs = [...(await bundleSkein()), ...(await bundleDashboard())];
+writeFileSync(join(root, licencesFile), bundledLicences(root, inputs));
+// npm packs only the licence in a package's own directory.
+for (const name of ['skein', 'netlink', 'gossip'])
+  copyFileSync(join(root, 'LICENSE'), join(root, 'packages', name, 'LICENSE'));
 if (!process.argv.includes('--bundle-only')) {
   emitPackage('netlink');
   emitPackage('gossip');
