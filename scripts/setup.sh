@@ -1,6 +1,6 @@
 #!/bin/sh
 # Installs what this project needs and the machine lacks: Debian packages (apt) and npm packages, Node 24 among them.
-# Usage: scripts/setup.sh [--demo | --test | --full | --vm | --bench | --build]   Says what it installs; installs nothing that is there.
+# Usage: scripts/setup.sh [--demo | --test | --full | --vm | --bench | --packages | --build]   Says what it installs; installs nothing that is there.
 set -eu
 cd "$(dirname "$0")/.."
 purpose="${1:---build}"
@@ -32,6 +32,7 @@ if [ "$purpose" = "--bench" ]; then
   need_command gcc gcc
   need_file /usr/include/stdio.h libc6-dev
 fi
+if [ "$purpose" = "--packages" ]; then need_command lintian lintian; fi
 if [ "$purpose" = "--vm" ]; then
   # They build the kernel and the disks of test machines, and run them.
   need_command gcc gcc
@@ -151,17 +152,20 @@ if [ "$purpose" = "--test" ] || [ "$purpose" = "--full" ]; then
   # Debian 12's dockerd is too old to compare Skein with.
   unpack dockerd docker.io containerd
 fi
+# Installs a program that Debian lacks below node_modules/.cache, once. Arguments: its name, and its major version.
+from_conda_forge() {
+  prefix="$PWD/node_modules/.cache/$1"
+  [ ! -x "$prefix/bin/$1" ] || return 0
+  if command -v micromamba >/dev/null 2>&1; then
+    echo "skein setup: installing conda-forge's $1 in node_modules/.cache/$1"
+    micromamba create --quiet --yes --prefix "$prefix" --override-channels --channel conda-forge "$1=$2" >/dev/null
+  else
+    echo "skein setup: a test needs $1; install micromamba, or put version $2 at $prefix/bin/$1" >&2
+  fi
+}
 if [ "$purpose" = "--full" ]; then
   sh e2e/vm/stock-kernel.sh
-  # Debian has no Traefik.
-  traefik="$PWD/node_modules/.cache/traefik"
-  if [ ! -x "$traefik/bin/traefik" ]; then
-    if command -v micromamba >/dev/null 2>&1; then
-      echo "skein setup: installing conda-forge's Traefik in node_modules/.cache/traefik"
-      micromamba create --quiet --yes --prefix "$traefik" --override-channels --channel conda-forge 'traefik=3' >/dev/null
-    else
-      echo "skein setup: the test with Traefik needs micromamba; install it, or put Traefik 3 at $traefik/bin/traefik" >&2
-    fi
-  fi
+  from_conda_forge traefik 3
 fi
+if [ "$purpose" = "--packages" ]; then from_conda_forge actionlint 1; fi
 echo "skein setup: ready (node $(node_modules/.bin/node --version))"
