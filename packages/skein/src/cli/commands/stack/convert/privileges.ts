@@ -1,6 +1,6 @@
 /** Converts a service's access to its node: devices, GPUs, `privileged` and `security_opt`. */
 import { readFileSync } from 'node:fs';
-import { errorText } from '../../../../common/index.ts';
+import { devicesLabel, errorText, privilegedLabel, requestedCdiNames } from '../../../../common/index.ts';
 import type { JsonObject } from '../../../client/json.ts';
 import { CommandError } from '../../../command/errors.ts';
 import { parseBoolean } from '../../../command/flags.ts';
@@ -16,23 +16,18 @@ export function deviceLabels({ devices = [], gpus = [], deploy, privileged }: Co
   const unfit = entries.find((entry) => entry.includes(','));
   if (unfit) throw new CommandError(`invalid device ${unfit}: use a path without a comma, such as a link to it`);
   return {
-    ...(entries.length > 0 && { 'skein.devices': entries.join(',') }),
-    ...(privileged && { 'skein.privileged': 'true' }),
+    ...(entries.length > 0 && { [devicesLabel]: entries.join(',') }),
+    ...(privileged && { [privilegedLabel]: 'true' }),
   };
 }
 
-/** docs/stack-files.md lists this. */
-const maxGpus = 1_024;
-
-function cdiNames({ driver, capabilities = [], count = 'all', device_ids: ids = [] }: DeviceRequest): string[] {
-  const vendor = driver || (capabilities.includes('tpu') ? 'tpu' : 'nvidia');
-  if (vendor === 'cdi' && ids.length > 0) return ids;
-  if (vendor !== 'nvidia' && vendor !== 'amd')
-    throw new CommandError(`cannot choose devices of ${vendor}: use "driver: cdi", with their names in device_ids`);
-  if (ids.length > 0 && count !== 'all') throw new CommandError('count and device_ids conflict: keep one of them');
-  if (count !== 'all' && count > maxGpus) throw new CommandError(`count ${count} is more than ${maxGpus} GPUs`);
-  const counted = count === 'all' || count < 0 ? ['all'] : Array.from({ length: count }, (_none, index) => index);
-  return (ids.length > 0 ? ids : counted).map((id) => `${vendor}.com/gpu=${id}`);
+function cdiNames({ driver = '', capabilities = [], count = 'all', device_ids: ids = [] }: DeviceRequest): string[] {
+  const Count = count === 'all' ? -1 : count;
+  try {
+    return requestedCdiNames({ Driver: driver, Count, DeviceIDs: ids, Capabilities: [capabilities] });
+  } catch (cause) {
+    throw new CommandError(errorText(cause), 1, { cause });
+  }
 }
 
 const selinuxParts: Readonly<Record<string, string>> = { user: 'User', role: 'Role', type: 'Type', level: 'Level' };
