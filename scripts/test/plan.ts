@@ -40,14 +40,14 @@ const groups: readonly Group[] = [
   {
     tier: 'full',
     atOnce: 3,
-    patterns: e2e('interop-*', 'package', 'hosts', 'upgrade-*', 'managers*', '**/*'),
+    patterns: e2e('interop-*', 'migrat*', 'package', 'hosts', 'upgrade-*', 'managers*', '**/*'),
     isRest: true,
   },
   // These count lost requests and packets, or have deadlines.
   {
     tier: 'full',
     atOnce: 2,
-    patterns: e2e('real-stack', 'application', 'lifecycle', 'services', 'restart', 'lookups'),
+    patterns: e2e('real-stack', 'compose-project', 'application', 'lifecycle', 'services', 'restart', 'lookups'),
   },
   // These compare the state of the whole machine, or measure time.
   { tier: 'full', atOnce: 1, patterns: e2e('soak', 'leftovers', 'kills', 'deaths', 'support/load') },
