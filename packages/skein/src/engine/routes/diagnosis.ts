@@ -1,6 +1,6 @@
 /** /skein/…: internals of Skein that Docker's API has no endpoint for. */
 import * as z from 'zod';
-import { SkeinError } from '../../common/index.ts';
+import { builtInFeaturePlugins, SkeinError } from '../../common/index.ts';
 import { selectChecks } from '../../diagnosis/doctor/index.ts';
 import { get, json, post } from '../reply.ts';
 import type { Engine, Route } from '../types.ts';
@@ -21,6 +21,7 @@ export function diagnosisRoutes(engine: Engine): Route[] {
       if (!report) throw new SkeinError('Unavailable', 'This node is not part of a swarm, so it has no gossip state');
       return json(report);
     }),
+    get('/skein/features', () => json(builtInFeaturePlugins.map(({ name }) => name))),
     get('/skein/facts', async () => json(await diagnosis.facts())),
     post('/skein/doctor', async (call) => {
       const parsed = doctorRequest.safeParse((await call.json()) ?? {});

@@ -1,4 +1,5 @@
 import { featurePlugin } from '../../../common/index.ts';
+import { EngineError } from '../../client/client.ts';
 import { asList, asText, at, type Json } from '../../client/json.ts';
 import type { Context } from '../../command/command.ts';
 import { CommandError } from '../../command/errors.ts';
@@ -18,13 +19,26 @@ export async function requirePortScopes({ client }: Context, { services }: Compo
     ) ?? [];
   if (name === undefined) return;
   const managers = asList(await client.json('GET', '/nodes')).filter((node) => at(node, 'ManagerStatus'));
-  const unable = managers.filter((node) => !hasScopedPorts(node));
-  if (managers.length > 0 && unable.length === 0) return;
-  const hosts = unable.map((node) => asText(at(node, 'Description', 'Hostname')) || asText(at(node, 'ID')));
+  const hosts = managers
+    .filter((node) => !hasScopedPorts(node))
+    .map((node) => asText(at(node, 'Description', 'Hostname')) || asText(at(node, 'ID')));
+  if (hosts.length === 0 && !(await answersWithScopedPorts(client)))
+    hosts.push(asText(at(await client.json('GET', '/info'), 'Name')));
+  if (hosts.length === 0) return;
   throw new CommandError(
     `service ${name} publishes a port on one address or some nodes only, but the manager${hosts.length > 1 ? 's' : ''} ${hosts.join(', ')} would open it everywhere: ` +
       'run this version of Skein on all managers, or remove the address or the label skein.publish if the port may be public',
   );
+}
+
+/** Just after a downgrade, a node's description is still that of the later version. */
+async function answersWithScopedPorts(client: Context['client']): Promise<boolean> {
+  try {
+    return asList(await client.json('GET', '/skein/features')).includes(featurePlugin('scoped-ports').name);
+  } catch (error) {
+    if (error instanceof EngineError && error.status === 404) return false;
+    throw error;
+  }
 }
 
 function hasScopedPorts(node: Json): boolean {
