@@ -2,8 +2,8 @@
  * network: the networks of this host: overlays, bridges, macvlan and ipvlan.
  *
  * It owns their parts of the kernel: containers' network namespaces and interfaces, the sandboxes of overlay networks with
- * their VXLAN tunnels, the bridges in the host's namespace, the nft tables `skein`, `skein-local`, `skein-guard` and
- * `skein-encryption`, security associations with other hosts, and the WireGuard tunnels. Every function can be repeated after a crash at any line,
+ * their VXLAN tunnels, the bridges in the host's namespace, the nft tables `skein`, `skein-local`, `skein-guard`,
+ * `skein-egress` and `skein-encryption`, security associations with other hosts, and the WireGuard tunnels. Every function can be repeated after a crash at any line,
  * and repairs what differs. Links carry the alias `skein:…`, and other programs' links, rules and namespaces are never
  * changed. Endpoints are exchanged in the gossip's `overlay_peer_table`. Nothing here talks to the manager.
  */
@@ -11,6 +11,7 @@ export { bridgeGroup } from './bridge/guard-rules.ts';
 export { HostGuard } from './bridge/host-guard.ts';
 export { bridgeSettings, interfacePrefixOf } from './bridge/options.ts';
 export { createOverlayDriver, type OverlayDriverOptions } from './driver.ts';
+export { Egress, type EgressTask, egressObstacle } from './egress/index.ts';
 export { hostRoutes } from './host-routes.ts';
 export {
   containerInterfaceName,

@@ -6,4 +6,4 @@
  */
 export { Enforcement } from './enforcement.ts';
 export { enforceAll, type GuardedEndpoint, NetworkGuard } from './network-guard.ts';
-export { attachSourceCheck, detachSourceCheck } from './source-check.ts';
+export { attachSourceCheck, detachSourceCheck, hasSourceCheck } from './source-check.ts';

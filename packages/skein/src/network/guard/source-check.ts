@@ -1,5 +1,5 @@
 /** The source check without rules, for a container's port on any bridge. */
-import { attachToLink, detachFromLink, type LinkAttachment, type LinkTarget } from '@skein/netlink';
+import { attachToLink, detachFromLink, type LinkAttachment, type LinkTarget, linkPrograms } from '@skein/netlink';
 import { bytesOf, encodeAccess, identityOf, indexKey, memberValue, nameless, portValue } from './entries.ts';
 import { readObject } from './programs.ts';
 import type { GuardedPort } from './types.ts';
@@ -23,6 +23,12 @@ export function attachSourceCheck(
   ports.set(bytesOf(indexKey(port.index)), bytesOf(portValue(member, { addresses, bridgeMac: mac })));
   using program = object.loadProgram(programName, new Map([['ports', ports]]));
   attachToLink({ ...port, direction: 'ingress' }, program, attachment, 'first');
+}
+
+export function hasSourceCheck(port: Omit<LinkTarget, 'direction'>): boolean {
+  using opened = new DisposableStack();
+  const programs = linkPrograms({ ...port, direction: 'ingress' }).map((program) => opened.use(program));
+  return programs.some(({ name }) => name === programName);
 }
 
 export function detachSourceCheck(port: Omit<LinkTarget, 'direction'>): void {

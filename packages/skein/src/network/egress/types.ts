@@ -1,0 +1,16 @@
+import type { CountedAttempt, EgressConnection, PortProtocol, Rule } from '../../policy/index.ts';
+import type { SandboxState } from '../types.ts';
+
+/** A task of a service on this host. */
+export interface EgressTask {
+  readonly service: string;
+  readonly sandbox: SandboxState;
+  /** Its ports in the routing mesh. */
+  readonly meshPorts: readonly { readonly protocol: PortProtocol; readonly publishedPort: number }[];
+}
+
+export interface RuledTask extends EgressTask {
+  readonly rule: Rule;
+}
+
+export type EgressCount = Extract<CountedAttempt, EgressConnection>;
