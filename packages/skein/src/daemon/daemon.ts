@@ -59,7 +59,7 @@ import { LoopMonitor } from './loop-monitor.ts';
 import { hostNameservers } from './nameservers.ts';
 import { systemdNotifier } from './notify.ts';
 import { managedContainerd, type Paths, pathsOf, protectDirectories } from './paths.ts';
-import { openPolicy, openVerdicts } from './policy.ts';
+import { egressPlugins, openEgress, openPolicy, openVerdicts, policyFacts } from './policy.ts';
 import { removeDirectories, removeObjects } from './removal.ts';
 import { openStoredState } from './stored-state/index.ts';
 import { createTracer } from './tracer.ts';
@@ -209,6 +209,7 @@ async function runParts(
       logger: logger.child({ component: 'network' }),
     }),
   );
+  const egress = parts.use(openEgress(host, join(options.execRoot, 'netns'), logger.child({ component: 'policy' })));
   const network = parts.use(
     new ContainerNetwork({
       stateDirectory: layout.sandboxes,
@@ -218,11 +219,13 @@ async function runParts(
       nodeNetworks,
       discovery,
       balancer,
+      egress,
       hostResolver: () => resolverOf(settings),
       logger: logger.child({ component: 'sandbox' }),
     }),
   );
-  const policyParts = { layout, overlay, logger: logger.child({ component: 'policy' }) };
+  const policyParts = { layout, overlay, egress, network, logger: logger.child({ component: 'policy' }) };
+  const egressFeature = egressPlugins(host, policyParts.logger);
   const policy = await openPolicy(policyParts);
   await stopContainers(runtime, stored.toStop);
   const networked = await networkedContainers(runtime);
@@ -248,6 +251,7 @@ async function runParts(
     }),
   );
   const verdicts = parts.use(openVerdicts(policyParts, { policy, queries: diagnosis.queries, hostname: hostname() }));
+  diagnosis.followPolicy(() => policyFacts(policyParts, policy, verdicts));
   const stop = { isRestart: false };
   const sharing = { queries: diagnosis.queries, images: runtime.images.exchange };
   const downloads = new ImageDownloads({
@@ -273,6 +277,7 @@ async function runParts(
         genericResources: settings['node-generic-resources'].map(parseGenericResource),
         morePlugins: () => [
           ...managerPlugins(),
+          ...egressFeature(),
           ...allowancePlugins(settings['service-devices'], settings['service-privileged']),
         ],
         logger,
@@ -304,6 +309,7 @@ async function runParts(
     balancer,
     diagnosis,
     swarm,
+    rules: () => policy.rules,
     logger: logger.child({ component: 'diagnosis' }),
   });
   const traffic = parts.use(

@@ -25,6 +25,7 @@ import {
 import type { Diagnosis } from '../engine/index.ts';
 import type { ClusterNetwork, GossipAnnouncement, GossipReport } from '../sandbox/index.ts';
 import type { NodeIdentity } from '../swarm/identity/index.ts';
+import { currentRules, policyWarnings } from '../swarm/manager/index.ts';
 import type { SwarmNode } from '../swarm/node/index.ts';
 
 /** A container keeps restarting if it has done so this often, and has not run for long since. */
@@ -51,6 +52,7 @@ export class DaemonDiagnosis implements Diagnosis, Disposable {
   readonly #parts: DiagnosisParts;
   #membership: Membership | undefined;
   #traffic: (signal: AbortSignal) => Promise<CountedTraffic> = async () => ({ traffic: [], uncounted: [] });
+  #policy: (() => NonNullable<HostFacts['policy']>) | undefined;
   /** Undefined until the daemon has opened it. */
   #swarm: SwarmNode | undefined;
   readonly #opened = Promise.withResolvers<SwarmNode>();
@@ -72,14 +74,18 @@ export class DaemonDiagnosis implements Diagnosis, Disposable {
         this.#swarm && membershipOf(this.#swarm.status()),
         collectFacts(sources, reached),
       ]);
-      return { ...facts, confinement, failing, ...(swarm && { swarm }), time: Date.now() };
+      const policy = swarm && this.#policy?.();
+      return { ...facts, confinement, failing, ...(swarm && { swarm }), ...(policy && { policy }), time: Date.now() };
     };
     this.#doctor = new Doctor({
       queries: this.queries,
       node: () => this.node(),
       facts: this.#facts,
       records: (networkId) => (this.#membership ? recordsOf(this.#membership.network, networkId) : []),
-      cluster: () => this.cluster(),
+      cluster: () => {
+        const facts = this.cluster();
+        return facts && this.#swarm && { ...facts, policy: wantedPolicy(this.#swarm) };
+      },
       traffic: (signal) => this.#traffic(signal),
       current: async (signal) => this.#swarm?.managerGroup()?.current(signal),
     });
@@ -136,6 +142,11 @@ export class DaemonDiagnosis implements Diagnosis, Disposable {
   /** Lets the doctor ask for traffic that is not healthy. */
   followTraffic(unhealthy: (signal: AbortSignal) => Promise<CountedTraffic>): void {
     this.#traffic = unhealthy;
+  }
+
+  /** Lets the doctor see the state of this host's policy rules. */
+  followPolicy(facts: () => NonNullable<HostFacts['policy']>): void {
+    this.#policy = facts;
   }
 
   facts(): Promise<HostFacts> {
@@ -196,6 +207,11 @@ export class DaemonDiagnosis implements Diagnosis, Disposable {
       manager: this.#swarm?.status().controlAvailable ?? false,
     };
   }
+}
+
+function wantedPolicy(swarm: SwarmNode): NonNullable<ClusterFacts['policy']> {
+  const { store } = swarm.control();
+  return { version: currentRules(store).version, warnings: store.view(policyWarnings) };
 }
 
 async function confinementOf(runtime: ContainerRuntime): Promise<NonNullable<HostFacts['confinement']>> {

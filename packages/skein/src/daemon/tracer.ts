@@ -8,6 +8,7 @@ import type { Logger } from '../common/index.ts';
 import { type QueriedNode, readCatalog, type TracedNode, Tracer } from '../diagnosis/index.ts';
 import { networkNamespaceName } from '../network/names.ts';
 import type { OverlayDriver } from '../network/types.ts';
+import type { RuleSet } from '../policy/index.ts';
 import type { ContainerNetwork } from '../sandbox/index.ts';
 import type { SwarmNode } from '../swarm/node/index.ts';
 import type { DaemonDiagnosis } from './diagnosis.ts';
@@ -21,6 +22,7 @@ export interface TracerParts {
   readonly balancer: Pick<LoadBalancer, 'inspect'>;
   readonly diagnosis: DaemonDiagnosis;
   readonly swarm: Pick<SwarmNode, 'status' | 'control'>;
+  readonly rules: () => RuleSet | undefined;
   readonly logger: Logger;
 }
 
@@ -32,6 +34,7 @@ export function createTracer({
   balancer,
   diagnosis,
   swarm,
+  rules,
   logger,
 }: TracerParts): Tracer {
   const { queries, records } = diagnosis;
@@ -75,6 +78,7 @@ export function createTracer({
         .filter(({ endpoints }) => endpoints.every(({ isLocal }) => isLocal))
         .map(({ name, endpoints }) => ({ name, networks: endpoints.map(({ networkName }) => networkName) })),
     records,
+    rules,
     nodeOf,
     nodes,
     wrongBalances: (containerId: string) => balancer.inspect().wrong.filter((each) => each.containerId === containerId),

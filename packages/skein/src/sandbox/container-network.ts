@@ -11,10 +11,17 @@ import type { LoadBalancer, ThisNode } from '../balancer/types.ts';
 import { errorText, KeyedQueue, type Logger, SkeinError, unlessAborted } from '../common/index.ts';
 import type { ResolvConf } from '../discovery/index.ts';
 import type { Discovery, Resolver } from '../discovery/types.ts';
-import { defaultNetworkName, type NodeNetworks, plainAddress, plainAddresses } from '../network/index.ts';
+import {
+  defaultNetworkName,
+  type Egress,
+  type EgressTask,
+  type NodeNetworks,
+  plainAddress,
+  plainAddresses,
+} from '../network/index.ts';
 import type { OverlayDriver, SandboxState } from '../network/types.ts';
 import type { TableRepair } from '../nftables/index.ts';
-import type { Labels } from '../policy/index.ts';
+import type { Labels, RuleSet } from '../policy/index.ts';
 import { ContainerInterfaces } from './container-interfaces.ts';
 import { balancedClient, type Endpoint, publishedEndpoint } from './endpoint.ts';
 import { type HostFilesOptions, hostNetworkFiles, isolatedFiles, resolverOf, sandboxFiles } from './host-files.ts';
@@ -55,6 +62,8 @@ export interface ContainerNetworkOptions {
   readonly nodeNetworks: NodeNetworks;
   readonly discovery: Discovery;
   readonly balancer: LoadBalancer;
+  /** Without it, no task has an egress rule. */
+  readonly egress?: Egress;
   /** The host's resolver settings, read for each container because they may change. */
   readonly hostResolver: () => ResolvConf;
   readonly logger: Logger;
@@ -74,6 +83,8 @@ export class ContainerNetwork implements Disposable {
   readonly #published = new Set<string>();
   /** Tasks whose scoped ports of mode `host` follow the node. BOUNDED likewise. */
   readonly #following = new Set<string>();
+  /** Containers with a DNS server → whether it keeps outside names from them. BOUNDED likewise. */
+  readonly #sealed = new Map<string, boolean>();
   /** Changes the ports of one container at a time. */
   readonly #portChanges = new KeyedQueue();
   readonly #unwatch: () => void;
@@ -108,6 +119,7 @@ export class ContainerNetwork implements Disposable {
       return [spec.containerId, memberOf({ ...spec, stack })] as const;
     });
     await overlay.adopt(new Set([...running, ingressSandboxId]), new Map(members));
+    this.#options.egress?.follow(() => this.#egressTasks());
     nodeNetworks.ensureAll();
     const entrance = overlay.sandbox(ingressSandboxId)?.gateway;
     await this.#options.balancer.retainMeshPorts(entrance && plainAddress(entrance.address));
@@ -133,6 +145,7 @@ export class ContainerNetwork implements Disposable {
     this.#records.save(record);
     const networkNamespace = this.#options.namespaces.path(spec.containerId);
     const sandbox = await this.#interfaces.ensure(record);
+    this.#options.egress?.admit(spec.service?.name);
     if (isIsolated(spec)) await this.#stopServing(spec.containerId);
     else await this.#serve(record, sandbox);
     this.#ports.apply();
@@ -151,6 +164,17 @@ export class ContainerNetwork implements Disposable {
     const addresses = own.length > 0 ? own.flatMap(plainAddresses) : gateway;
     const files = sandboxFiles(name, addresses, this.#filesOptions(spec.settings));
     return { networkNamespace, ...files };
+  }
+
+  /** Applies `skein.policy.egress` to the running tasks, and to their lookups. */
+  async setEgressRules(rules: RuleSet): Promise<void> {
+    const { egress, discovery } = this.#options;
+    egress?.setRules(rules);
+    const changed = [...this.#sealed].flatMap(([containerId, wasSealed]) => {
+      const record = this.#records.get(containerId);
+      return record === undefined || wasSealed === this.#isSealed(record.spec) ? [] : record;
+    });
+    await Promise.all(changed.map((record) => discovery.attach(this.#sealedResolver(record))));
   }
 
   /** Call it before a container with CAP_NET_ADMIN joins this namespace: it may filter and forward packets there. */
@@ -261,6 +285,7 @@ export class ContainerNetwork implements Disposable {
     for (const { id } of record ? this.#topology.endpoints(record) : []) discovery.withdraw(id);
     await this.#stopServing(containerId);
     await overlay.removeSandbox(containerId);
+    this.#options.egress?.update();
     if (record !== undefined) this.#interfaces.remove(record, Object.keys(record.bridgeEndpoints));
     namespaces.delete(containerId);
     if (record !== undefined) this.#records.delete(containerId);
@@ -433,10 +458,31 @@ export class ContainerNetwork implements Disposable {
     };
     if (client === undefined) balancer.detach(containerId);
     else balancer.attach({ ...client, onIpv6 });
-    await discovery.attach(this.#resolver(record, sandbox));
+    await discovery.attach(this.#sealedResolver(record));
+  }
+
+  /** The host forwards queries from its own namespace, where no egress rule sees them. */
+  #sealedResolver(record: SandboxRecord): Resolver {
+    const { containerId } = record.spec;
+    const resolver = this.#resolver(record, this.#options.overlay.sandbox(containerId));
+    const isSealed = this.#isSealed(record.spec);
+    this.#sealed.set(containerId, isSealed);
+    return isSealed ? { ...resolver, internalOnly: true } : resolver;
+  }
+
+  #isSealed({ service }: ContainerNetworkSpec): boolean {
+    return service !== undefined && this.#options.egress?.isSealed(service.name) === true;
+  }
+
+  #egressTasks(): EgressTask[] {
+    return this.#records.all().flatMap(({ spec: { containerId, service } }) => {
+      const sandbox = service && this.#options.overlay.sandbox(containerId);
+      return service && sandbox ? { service: service.name, sandbox, meshPorts: service.ingressPorts } : [];
+    });
   }
 
   async #stopServing(containerId: string): Promise<void> {
+    this.#sealed.delete(containerId);
     await this.#options.discovery.detach(containerId);
     this.#options.balancer.detach(containerId);
   }

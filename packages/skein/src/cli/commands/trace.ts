@@ -67,11 +67,10 @@ export function reportText(answer: JsonObject): string {
   for (const task of tasks) {
     const head = [task.name, task.node, task.problem].map(asText).join('   ');
     if (task.state !== 'ok') lines.push(...failureLines(head, asObject(task.cause)));
-    else if (asText(task.problem) !== '')
-      lines.push(
-        ...noteLines(`${asText(task.name)}: ${asText(task.problem)}, because ${asText(asObject(task.cause).because)}`),
-      );
-    else if (task.cause) lines.push(`${indent}${asText(task.name)}`, ...hopLines(asObject(task.cause)));
+    else if (asText(task.problem) !== '') {
+      const note = [task.problem, asObject(task.cause).because].map(asText).filter(Boolean).join(', because ');
+      lines.push(...noteLines(`${asText(task.name)}: ${note}`));
+    } else if (task.cause) lines.push(`${indent}${asText(task.name)}`, ...hopLines(asObject(task.cause)));
   }
   lines.push(summary(tasks, report));
   return `${lines.filter((line) => line !== '').join('\n')}\n`;
@@ -82,7 +81,8 @@ function summary(tasks: readonly JsonObject[], report: JsonObject): string {
   if (tasks.length === 0) return '';
   const what = asText(asObject(report.source).name) === 'outside' ? 'nodes' : 'tasks';
   if (failed > 0) return tasks.length > 1 ? `${failed} of ${tasks.length} ${what} cannot be reached.` : '';
-  if (report.cause) return '';
+  // A policy rule may allow a connection, but no probe.
+  if (report.cause || tasks.some(({ replyUs, problem }) => replyUs === null && problem)) return '';
   return `${tasks.length === 1 ? 'The task' : 'All tasks'} replied. No program saw the probes. Add --hops to see each hop.`;
 }
 
@@ -122,9 +122,10 @@ const noteLines = (text: string): string[] =>
 const remedyLines = (cause: JsonObject): string[] =>
   (['because', 'fix'] as const).flatMap((name) => {
     const text = asText(cause[name]);
-    return text === ''
-      ? []
-      : wrap(text, width - 9).map((line, index) => `${(index === 0 ? name : '').padEnd(9)}${line}`);
+    if (text === '') return [];
+    // A command that sets a label can be long, and must survive copying.
+    const lines = /^skein \w+ update /.test(text) ? [text] : wrap(text, width - 9);
+    return lines.map((line, index) => `${(index === 0 ? name : '').padEnd(9)}${line}`);
   });
 
 function hopLines(cause: JsonObject): string[] {

@@ -11,6 +11,7 @@ import { checkLookups } from './checks/lookups.ts';
 import { checkMembers } from './checks/members.ts';
 import { checkNames } from './checks/names.ts';
 import { checkNodes } from './checks/nodes.ts';
+import { checkDenials, checkEnforcement, checkPolicyNames } from './checks/policy.ts';
 import { checkPorts } from './checks/ports.ts';
 import { checkLoss, checkPublished } from './checks/probes.ts';
 import { checkPrograms, checkStandalone } from './checks/programs.ts';
@@ -33,18 +34,24 @@ const checks: Readonly<Partial<Record<CheckName, (view: View) => Finding[]>>> = 
   mtu: checkMtu,
   members: checkMembers,
   records: checkRecords,
-  rows: checkRows,
+  rows: (view) => [...checkRows(view), ...checkEnforcement(view)],
   balancing: checkBalancing,
   ports: checkPorts,
   listener: checkListener,
-  names: checkNames,
+  names: (view) => [...checkNames(view), ...checkPolicyNames(view)],
   addresses: checkAddresses,
   leftovers: checkLeftovers,
   versions: checkVersions,
   nodes: checkNodes,
   services: checkServices,
   programs: (view) => [...checkPrograms(view), ...checkStandalone(view)],
-  traffic: (view) => [...checkLoss(view), ...checkTraffic(view), ...checkLookups(view), ...checkPublished(view)],
+  traffic: (view) => [
+    ...checkLoss(view),
+    ...checkTraffic(view),
+    ...checkLookups(view),
+    ...checkPublished(view),
+    ...checkDenials(view),
+  ],
 };
 
 export const availableChecks = allChecks.filter((name) => checks[name] !== undefined);

@@ -7,9 +7,30 @@
 export const factsVersion = 1;
 
 /** One host. */
+/** Attempts that a policy rule has denied in the last minute. */
+export type DenialFacts = {
+  readonly client: string;
+  readonly server: string;
+  /** Such as `5432/tcp`. */
+  readonly port: string;
+  /** Empty for `skein.policy.egress`. */
+  readonly network: string;
+  readonly count: number;
+  readonly reason: string;
+  /** The command that allows them. */
+  readonly command?: string;
+};
+
 export type HostFacts = {
   readonly version: number;
   readonly product: string;
+  /** Absent on earlier releases. */
+  readonly policy?: {
+    /** Of the rules that the host has. */
+    readonly version: string;
+    readonly problems: readonly string[];
+    readonly denials: readonly DenialFacts[];
+  };
   readonly node: NodeFacts;
   /** Clock of the host; milliseconds since the epoch. */
   readonly time: number;
@@ -255,6 +276,8 @@ export type RepairFacts = {
 
 /** What the manager knows of the cluster. */
 export type ClusterFacts = {
+  /** The version of the managers' rules, and labels that have no effect. */
+  readonly policy?: { readonly version: string; readonly warnings: readonly string[] };
   /** Managers are locked after a restart. */
   readonly autolock?: boolean;
   readonly nodes: readonly {

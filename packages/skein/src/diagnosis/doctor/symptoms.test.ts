@@ -130,3 +130,30 @@ test('lookups in vain fail while the service has no task, but not once its first
   assert.deepEqual(withTasks(0), ['fail', 'cache keeps looking up "web" in vain']);
   assert.deepEqual(withTasks(1), ['pass']);
 });
+
+test('denials replace the failures that they explain, and only frequent ones are reported', () => {
+  const denied = (count: number, port = '80/tcp') => {
+    const denials = [{ client: 'cache', server: 'web', port, network: 'back', count, reason: '' }];
+    const counts = { attempts: 5, unanswered: 5 };
+    return said({
+      ...flow({ ...counts, ports: ['80/tcp'] }, counts),
+      ...onSecond({ policy: { version: '', problems: [], denials } }),
+    });
+  };
+  assert.deepEqual(denied(9), ['pass']);
+  assert.deepEqual(denied(10), ['warn', 'policy denies connections from cache to web (80/tcp)']);
+  assert.deepEqual(denied(9, '81/tcp'), failing);
+});
+
+test('rules that are old or not in force are problems, and unknown names are notes', () => {
+  const found = (version: string, problems: string[]) => {
+    const wanted = { ...cluster, policy: { version: 'new', warnings: ['a name of no service'] } };
+    const snapshot = { ...healthy, cluster: wanted, ...onSecond({ policy: { version, problems, denials: [] } }) };
+    return reportOn([snapshot], ['rows', 'names']).findings.map(({ severity, subject }) => `${severity} ${subject}`);
+  };
+  assert.deepEqual(found('new', []), ['note a name of no service']);
+  assert.deepEqual(found('old', ['a port has no program']).slice(0, 2), [
+    `fail policy rules are not in force on ${second.node.hostname}`,
+    `warn ${second.node.hostname} enforces an old version of the policy rules`,
+  ]);
+});

@@ -4,7 +4,8 @@ import { normalizeAddress } from '@skein/netlink';
 import { readSubnets } from '../../balancer/index.ts';
 import { decodeRecord, endpointTable } from '../../discovery/records.ts';
 import { PeerRecordSchema } from '../../network/gen/overlay_pb.js';
-import { plainAddress } from '../../network/index.ts';
+import { decodePeer, plainAddress } from '../../network/index.ts';
+import type { Member } from '../../policy/index.ts';
 import type { Family } from './types.ts';
 
 const peerTable = 'overlay_peer_table';
@@ -79,6 +80,12 @@ export function peersOn(records: ReadRecords, networkId: string): PeerFact[] {
       return [];
     }
   });
+}
+
+/** @returns who the endpoints of a network are in policy rules, by IPv4 address. */
+export function membersOn(records: ReadRecords, networkId: string): Map<string, Member | undefined> {
+  const peers = [...records(peerTable, networkId)].flatMap(({ value }) => decodePeer(value) ?? []);
+  return new Map(peers.map(({ address, member }) => [address, member]));
 }
 
 /** `web.1.k3jd…` → `web.1`. Names of containers stay. */

@@ -1,6 +1,7 @@
 import type { NetworkNamespace } from '@skein/netlink';
 import type { Logger } from '../../common/index.ts';
 import type { OverlayDriver } from '../../network/types.ts';
+import type { RuleSet } from '../../policy/index.ts';
 import type { NodeQueries } from '../queries/types.ts';
 import type { ReadRecords } from './directory.ts';
 
@@ -16,6 +17,8 @@ export interface TracedHost {
   localContainers(): readonly { readonly name: string; readonly networks: readonly string[] }[];
   /** The cluster's records in gossip. */
   readonly records: ReadRecords;
+  /** The policy rules in force on this host. */
+  readonly rules?: () => RuleSet | undefined;
   /** @returns a node by its name in gossip. */
   nodeOf(owner: string): TracedNode;
   /** All nodes that gossip considers alive, with this one first. */

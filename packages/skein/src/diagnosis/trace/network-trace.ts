@@ -3,9 +3,10 @@ import { errorText, SkeinError } from '../../common/index.ts';
 import { plainAddresses } from '../../network/index.ts';
 import type { SandboxState } from '../../network/types.ts';
 import { diagnose, type Failure } from './diagnose.ts';
-import { type Destination, shortName } from './directory.ts';
+import { type Destination, membersOn, shortName } from './directory.ts';
 import type { TracedHost } from './host.ts';
-import { anyPort, Prober, type Question, type Reply } from './prober.ts';
+import { ruleOnNetwork } from './policy.ts';
+import { Prober, type Question, type Reply } from './prober.ts';
 import { pathTo, readMtu } from './side.ts';
 import { largestSize } from './sizes.ts';
 import type { TracedTask, TraceRequest } from './types.ts';
@@ -39,12 +40,47 @@ interface Attempt {
   readonly fullReply: Reply;
 }
 
+/** A task, and the port for the probes that ask no program. */
+interface Probed {
+  readonly task: Destination;
+  readonly probedPort: number;
+}
+
 const noReply: Reply = { kind: 'none', microseconds: null };
 
 export async function traceNetwork(
   host: TracedHost,
   source: NetworkSource,
   tasks: readonly Destination[],
+  signal: AbortSignal,
+): Promise<TracedTask[]> {
+  const { sandbox, endpoint, request } = source;
+  const networkId = endpoint.network.id;
+  const members = membersOn(host.records, networkId);
+  const ruled = tasks.map((task) => {
+    const ends = { networkId, client: sandbox.member, server: members.get(task.addresses.ipv4) };
+    return { task, ...ruleOnNetwork(host.rules?.(), host.hostname, ends, request) };
+  });
+  const probed = ruled.flatMap(({ task, denied, probedPort }) => (denied || !probedPort ? [] : { task, probedPort }));
+  const results = await probeTasks(host, source, probed, signal);
+  return ruled.map(({ task, denied, note }): TracedTask => {
+    const result = results[probed.findIndex((each) => each.task === task)];
+    if (result !== undefined) return { ...result, problem: result.problem || (result.state === 'ok' ? note : '') };
+    return { ...describe(host, source, task), replyUs: null, fullSizeUs: null, state: 'ok', problem: note, ...denied };
+  });
+}
+
+function describe(host: TracedHost, { sandbox, endpoint, request }: NetworkSource, task: Destination) {
+  const node = host.nodeOf(task.owner);
+  const address = task.addresses[request.family];
+  const path: TracedTask['path'] = node.isThis ? 'same host' : pathTo(host, sandbox.containerId, endpoint, address);
+  return { name: shortName(task.name), node: node.hostname, address, path };
+}
+
+async function probeTasks(
+  host: TracedHost,
+  source: NetworkSource,
+  tasks: readonly Probed[],
   signal: AbortSignal,
 ): Promise<TracedTask[]> {
   using prober = openProber(source);
@@ -81,21 +117,21 @@ function openProber(source: NetworkSource): Prober {
 }
 
 /** Sends two probes to each task. */
-async function attempt(prober: Prober, source: NetworkSource, tasks: readonly Destination[]): Promise<Attempt[]> {
+async function attempt(prober: Prober, source: NetworkSource, tasks: readonly Probed[]): Promise<Attempt[]> {
   const { port, protocol, family } = source.request;
   const size = readMtu(source.sandbox, source.endpoint.interfaceName);
-  const questions = tasks.flatMap((task): Question[] => {
+  const questions = tasks.flatMap(({ task, probedPort }): Question[] => {
     const address = task.addresses[family];
     const asksProgram = protocol === 'tcp' && port !== 0;
-    const small: Question = asksProgram ? { kind: 'syn', address, port } : { kind: 'ack', address, port: anyPort };
-    return [small, { kind: 'ack', address, port: port || anyPort, size }];
+    const small: Question = asksProgram ? { kind: 'syn', address, port } : { kind: 'ack', address, port: probedPort };
+    return [small, { kind: 'ack', address, port: probedPort, size }];
   });
   const replies = await prober.ask(questions, replyTimeoutMs.first);
   const silent = questions.filter((_, place) => replies[place]?.kind === 'none');
   const second = silent.length === 0 ? [] : await prober.ask(silent, replyTimeoutMs.second);
   const replyTo = (question: Question): Reply =>
     second[silent.indexOf(question)] ?? replies[questions.indexOf(question)] ?? noReply;
-  return tasks.flatMap((task, place): Attempt[] => {
+  return tasks.flatMap(({ task }, place): Attempt[] => {
     const [small, full] = questions.slice(2 * place);
     if (small === undefined || full === undefined) return [];
     return [{ task, small, full, smallReply: replyTo(small), fullReply: replyTo(full) }];
@@ -118,17 +154,12 @@ async function judge(
   mayDiagnose: () => boolean,
   signal: AbortSignal,
 ): Promise<TracedTask> {
-  const { sandbox, endpoint, request } = source;
+  const { sandbox, request } = source;
   const { family, port, protocol, hops } = request;
   const { task, small, full } = tried;
   const problem = problemOf(tried, request);
-  const node = host.nodeOf(task.owner);
-  const address = task.addresses[family];
   const traced: Omit<TracedTask, 'state' | 'problem'> = {
-    name: shortName(task.name),
-    node: node.hostname,
-    address,
-    path: node.isThis ? 'same host' : pathTo(host, sandbox.containerId, endpoint, address),
+    ...describe(host, source, task),
     replyUs: tried.smallReply.microseconds,
     fullSizeUs: tried.fullReply.microseconds,
   };

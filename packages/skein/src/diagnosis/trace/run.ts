@@ -1,11 +1,14 @@
 /** Traces from a container of this host. */
 import { isIP } from 'node:net';
-import { plainAddresses } from '../../network/index.ts';
+import { normalizeAddress, Prefix } from '@skein/netlink';
+import { plainAddresses, subnetsOf } from '../../network/index.ts';
 import type { SandboxState } from '../../network/types.ts';
+import { addressesOf } from '../facts/host.ts';
 import { destinationsOn, shortName } from './directory.ts';
 import type { TracedHost, WrongBalance } from './host.ts';
 import { lookUp } from './lookup.ts';
 import { traceNetwork } from './network-trace.ts';
+import { ruleOnLookup, ruleOnOutside } from './policy.ts';
 import { Prober, type Question } from './prober.ts';
 import { directTarget, type Resolution, resolve } from './resolve.ts';
 import type { Cause, KnownName, TracedTask, TraceReport, TraceRequest } from './types.ts';
@@ -30,7 +33,7 @@ export async function traceFrom(host: TracedHost, trace: LocalTrace, signal: Abo
   const resolution = await resolveTarget(host, trace, endpoints, signal);
   const balance = wrongBalance(host, sandbox, resolution);
   const tasks = await traceTasks(host, trace, endpoints, resolution, signal);
-  const outside = resolution.others.length > 0 ? await traceOutside(trace, resolution.others) : [];
+  const outside = resolution.others.length > 0 ? await traceOutside(host, trace, resolution.others) : [];
   const cause = resolution.cause ?? balance;
   const all = [...tasks, ...outside];
   return {
@@ -66,7 +69,11 @@ async function resolveTarget(
   const direct = directTarget(target, context);
   if (direct !== undefined) return direct;
   if (isIP(target) !== 0) return { text: `${target} is no task on these networks.`, tasks: [], others: [target] };
-  return resolve(target, await lookUp(sandbox.networkNamespace, target, family, signal), context);
+  const answer = await lookUp(sandbox.networkNamespace, target, family, signal);
+  const isOutside =
+    answer.outcome !== 'answered' && known === undefined && target.replace(/^tasks\./, '').includes('.');
+  const cause = isOutside ? ruleOnLookup(host.rules?.(), host.hostname, sandbox.member, request) : undefined;
+  return cause === undefined ? resolve(target, answer, context) : { text: '', tasks: [], others: [], cause };
 }
 
 /** @returns a cause if the kernel distributes the source's connections to other tasks than it should. */
@@ -104,8 +111,31 @@ async function traceTasks(
   return (await Promise.all(groups)).flat().toSorted((left, right) => byName.compare(left.name, right.name));
 }
 
+async function traceOutside(host: TracedHost, trace: LocalTrace, addresses: readonly string[]): Promise<TracedTask[]> {
+  const { sandbox, request } = trace;
+  // An address on one of its overlay networks belongs to no task, but no egress rule applies to it either.
+  const subnets = sandbox.endpoints.flatMap(({ network }) => subnetsOf(network)).map((subnet) => Prefix.parse(subnet));
+  const rules = sandbox.gateway && host.rules?.();
+  const own = rules ? addressesOf(host.host) : [];
+  const ruled = addresses.map((address) => {
+    const ends = { client: sandbox.member, address, isHost: own.includes(normalizeAddress(address)) };
+    const isInside = subnets.some((subnet) => subnet.contains(address));
+    return { address, ...ruleOnOutside(isInside ? undefined : rules, host.hostname, ends, request) };
+  });
+  const probed = await probeOutside(
+    trace,
+    ruled.flatMap(({ address, denied }) => (denied ? [] : address)),
+  );
+  return ruled.flatMap(({ address, denied, note }): TracedTask[] => {
+    if (denied) return [{ name: address, address, node: '-', path: 'outside', ...denied }];
+    return probed
+      .filter((each) => each.address === address)
+      .map((each) => ({ ...each, problem: each.problem || note }));
+  });
+}
+
 /** Connects to addresses outside of the cluster, from wherever the container's route leaves. */
-async function traceOutside({ sandbox, request }: LocalTrace, addresses: readonly string[]): Promise<TracedTask[]> {
+async function probeOutside({ sandbox, request }: LocalTrace, addresses: readonly string[]): Promise<TracedTask[]> {
   const { gateway } = sandbox;
   const { port, protocol } = request;
   const common = { node: '-', path: 'outside', fullSizeUs: null } as const;

@@ -19,7 +19,7 @@ export type TraceRequest = {
 /** One step on the way of a packet. */
 export type Hop = {
   readonly node: string;
-  /** `name`, `balance`, `eth0`, `firewall`, `peer row`, `underlay`, `tunnel`, `program`. */
+  /** `name`, `balance`, `eth0`, `firewall`, `peer row`, `underlay`, `tunnel`, `program`, `policy`. */
   readonly place: string;
   readonly text: string;
   /** `here`: the packet is lost at this hop. */
@@ -45,7 +45,7 @@ export type TracedTask = {
   /** The same for a packet of the network's MTU. */
   readonly fullSizeUs: number | null;
   readonly state: 'ok' | 'failed';
-  /** `no reply`, `refused`, … '' if everything works. If the state is `ok`, it says what was not checked. */
+  /** `no reply`, `refused`, … '' if everything works. If the state is `ok`, it says what was not checked, or what an audit would deny. */
   readonly problem: string;
   readonly cause?: Cause | undefined;
 };

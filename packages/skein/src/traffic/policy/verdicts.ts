@@ -71,6 +71,10 @@ export class Verdicts implements Disposable {
     return summed(this.#explained(added(attempts)));
   }
 
+  lastMinute(): Denial[] {
+    return this.window(steadyTime() - 60_000, Number.POSITIVE_INFINITY);
+  }
+
   /** @returns the denials since the daemon started. Those beyond the limit have `other` as client and server. */
   totals(): Denial[] {
     this.read();

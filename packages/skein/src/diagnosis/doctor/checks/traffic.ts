@@ -3,6 +3,7 @@ import type { TrafficFacts } from '../facts.ts';
 import type { Finding } from '../types.ts';
 import { isProblem } from '../verdict.ts';
 import type { View } from '../view.ts';
+import { isDenied } from './policy.ts';
 
 /** Shares, and numbers below which a share says little. */
 const limits = { failed: 0.05, failures: 3, retransmitted: 0.02, retransmits: 30 } as const;
@@ -13,6 +14,7 @@ export function checkTraffic(view: View): Finding[] {
   const gaps = traffic === undefined ? [{ node: 'any node', reason: 'the facts were saved without it' }] : uncounted;
   const findings = (traffic ?? [])
     .filter(({ client, server }) => !view.skips(client, 'traffic') && !view.skips(server, 'traffic'))
+    .filter((flow) => !isDenied(view, flow))
     .flatMap((flow) => failing(view, flow) ?? lossy(flow) ?? []);
   // One finding for each pair is enough. The service comes before its tasks.
   const distinct = [...Map.groupBy(findings, ({ flow }) => `${flow?.client} ${flow?.server}`).values()].flatMap(
