@@ -17,6 +17,7 @@ const stepsThere = 8;
 const isLong = process.env.SKEIN_ALL_UNDOS === '1';
 const undoneSteps = isLong ? [1, 2, 3, 4, 5, 6, 7, 8] : [2, 4];
 const secret = 'correct horse battery staple';
+const portOf = (host: string): number => 8000 + Number(host.replace('node', ''));
 
 /**
  * Kills the command a moment after it has begun a step, or a later one.
@@ -71,7 +72,7 @@ async function deploy(swarm: MigratingSwarm): Promise<void> {
     const options = `--network net --secret password --mount source=data-${host},target=/data --stop-signal SIGKILL`;
     swarm.docker(
       'node1',
-      `service create --detach --no-resolve-image --name on-${host} ${options} ubuntu sleep infinity`,
+      `service create --detach --no-resolve-image --name on-${host} ${options} --publish ${portOf(`${host}`)}:80 ubuntu httpd -f -h /data`,
     );
     await swarm.untilRunning(`on-${host}`, 1);
     swarm.docker('node1', `node update --availability active ${other}`);
@@ -111,6 +112,14 @@ test('skein migrate continues or undoes after kill -9 in any step', async (conte
       90_000,
     );
     assert.equal(tasks(), original);
+    // dockerd's routing mesh needs IPVS, which not every kernel has.
+    if (engine === 'skeind') {
+      const fetch = `timeout 5 busybox wget -q -O - http://${host}:${portOf(host)}/file`;
+      assert.equal(
+        await eventually('the published port answers', () => cluster.must('outside', fetch), 90_000),
+        `${host}\n`,
+      );
+    }
     assert.equal(swarm.docker('node2', 'exec alone cat /files/file /file'), 'volume\nlayer');
     assert.equal(swarm.docker('node2', 'inspect --format {{.HostConfig.RestartPolicy.Name}} alone'), 'always');
     assert.equal(swarm.docker('node2', 'ps --all --filter name=alone --format {{.Names}}'), 'alone');
