@@ -1,10 +1,19 @@
-/** Traefik, PostgreSQL, Redis and an application on three managers, under steady load while daemons come and go. */
+/** Traefik, PostgreSQL, Redis and an application on three managers, under steady load while policy begins and daemons come and go. */
 import assert from 'node:assert/strict';
-import { existsSync, mkdtempDisposableSync } from 'node:fs';
+import { existsSync, mkdtempDisposableSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { test } from 'node:test';
 import { writeStackImages } from './real-stack/images.ts';
+import {
+  assertDenialExplained,
+  auditFile,
+  containerOf,
+  openIdleConnection,
+  untilInForce,
+  untilSuggested,
+} from './real-stack/policy.ts';
+import { updateApplication } from './real-stack/rolling-update.ts';
 import { Cluster, eventually } from './support/cluster.ts';
 import { answered, assertNoFailure, failed, summary, underLoad } from './support/under-load.ts';
 
@@ -20,14 +29,22 @@ const patienceMs = 120_000;
 
 const get = (cluster: Cluster, url: string): string => cluster.must('outside', `curl -fsS --max-time 10 ${url}`);
 
+/** @param override the text of a second stack file. */
+function deployFiles(cluster: Cluster, override = 'services: {}'): void {
+  using directory = mkdtempDisposableSync(join(tmpdir(), 'skein-real-stack-'));
+  const second = join(directory.path, 'override.yml');
+  writeFileSync(second, override);
+  const options = ['--detach=true', '--resolve-image=never', `--compose-file=${stackFile}`, `--compose-file=${second}`];
+  cluster.must('node1', ['env', `TRAEFIK=${traefik}`, 'docker', 'stack', 'deploy', ...options, 'shop']);
+}
+
 async function deploy(cluster: Cluster): Promise<void> {
   using directory = mkdtempDisposableSync(join(tmpdir(), 'skein-real-stack-'));
   const archives = await writeStackImages(directory.path);
   for (const host of names) cluster.must(host, ['docker', 'load', '--input', archives.base]);
   cluster.must('node1', ['docker', 'load', '--input', archives.postgres]);
   cluster.must('node1', 'docker secret create password -', { input: 'of-this-test' });
-  const options = ['--detach=true', '--resolve-image=never', `--compose-file=${stackFile}`];
-  cluster.must('node1', ['env', `TRAEFIK=${traefik}`, 'docker', 'stack', 'deploy', ...options, 'shop']);
+  deployFiles(cluster);
   await eventually(
     () => `all tasks run:\n${cluster.must('node1', 'docker stack ps --no-trunc shop')}`,
     () => runningTasks(cluster).length === 8,
@@ -61,19 +78,21 @@ function untilLed(cluster: Cluster, through: string, managers: readonly string[]
 function countOrders(cluster: Cluster): number[] {
   const script = `PGPASSWORD=$(cat /run/secrets/password) psql -h database -U shop -d postgres -Atc 'select count(*) from orders'
     redis-cli -h cache get orders`;
-  const container = cluster.must('node1', 'docker ps --quiet --filter name=shop_application').trim();
-  return cluster.must('node1', ['docker', 'exec', container, 'sh', '-ec', script]).trim().split('\n').map(Number);
+  // An update may leave a host without a task of the application.
+  const host = names.find((name) => containerOf(cluster, name, 'application') !== '') ?? 'node1';
+  const container = containerOf(cluster, host, 'application');
+  return cluster.must(host, ['docker', 'exec', container, 'sh', '-ec', script]).trim().split('\n').map(Number);
 }
 
 const applicationLog = (cluster: Cluster): string =>
   cluster.run('node3', 'docker service logs --raw shop_application').stderr;
 
-test('a real stack loses no request while daemons restart and the leader is killed', async (context) => {
+test('a real stack loses no request while policy begins, daemons restart and the leader is killed', async (context) => {
   assert.ok(existsSync(traefik), `${traefik} is missing: run "sh scripts/setup.sh --full"`);
   await using cluster = await Cluster.start('real-stack', 3, { image: false, managers: 3 });
   const { lab } = cluster;
   await deploy(cluster);
-  const tasks = runningTasks(cluster);
+  let tasks = runningTasks(cluster);
 
   const withoutLoss = (title: string, change: () => Promise<void>): Promise<void> =>
     context.test(title, async (step) => {
@@ -89,6 +108,14 @@ test('a real stack loses no request while daemons restart and the leader is kill
       );
       assert.deepEqual(runningTasks(cluster), tasks);
     });
+
+  await openIdleConnection(cluster);
+  await withoutLoss('an audit suggests the labels that are then enforced', async () => {
+    deployFiles(cluster, auditFile);
+    deployFiles(cluster, await untilSuggested(cluster));
+    await untilInForce(cluster);
+    await assertDenialExplained(cluster);
+  });
 
   await withoutLoss('each daemon restarts', async () => {
     for (const name of names) {
@@ -122,5 +149,20 @@ test('a real stack loses no request while daemons restart and the leader is kill
   await context.test('the application has logged every order', () => {
     const lines = applicationLog(cluster).match(/^order \d+$/gm);
     assert.equal(new Set(lines).size, countOrders(cluster)[0]);
+  });
+
+  await withoutLoss('a rolling update replaces the application, whose new tasks get its rules', async () => {
+    const old = cluster.must('node1', 'docker service ps --format={{.ID}} shop_application').trim().split('\n');
+    const others = tasks.filter((id) => !old.includes(id));
+    await updateApplication(cluster, names);
+    const isReplaced = () => {
+      tasks = runningTasks(cluster);
+      return tasks.length === 8 && !tasks.some((id) => old.includes(id));
+    };
+    await eventually('only new tasks run', isReplaced, patienceMs);
+    assert.deepEqual(
+      tasks.filter((id) => others.includes(id)),
+      others,
+    );
   });
 });

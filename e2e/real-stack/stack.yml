@@ -9,6 +9,7 @@ services:
       - --providers.swarm.network=shop_front
       - --global.checkNewVersion=false
       - --accesslog
+      - --api.insecure
     ports:
       - { target: 80, published: 80, mode: host }
       - { target: 80, published: 8080 }
@@ -21,7 +22,8 @@ services:
   application:
     image: base:1
     command: [httpd, -f, -p, "8000", -h, /www]
-    stop_signal: SIGKILL
+    # httpd ignores SIGTERM. rolling-update.ts ends it.
+    stop_grace_period: 3m
     # glibc's defaults. Hosts of a lab allow one attempt of one second.
     environment: { RES_OPTIONS: "timeout:5 attempts:2" }
     configs: [{ source: order, target: /www/cgi-bin/order, mode: 0555 }]
@@ -29,6 +31,7 @@ services:
     networks: [front, back]
     deploy:
       replicas: 3
+      update_config: { order: start-first, parallelism: 2, monitor: 1s }
       labels:
         traefik.enable: "true"
         traefik.http.routers.application.rule: PathPrefix(`/cgi-bin`)
