@@ -32,7 +32,10 @@ const groups: readonly Group[] = [
       'packages/gossip/src/simulation/{thousand,cluster}.test.ts',
       ...skein('swarm/node/{managers,locked-managers,audit,node,root-rotation}', 'swarm/store/store'),
       ...skein('swarm/replication/{chaos,replication,election}', 'swarm/manager/server/flood'),
-      ...skein('container/{runtime,shared-shims,hostile}', 'network/{driver,fast-path/fast-path}'),
+      ...skein(
+        'container/{runtime,shared-shims,hostile}',
+        'network/{driver,fast-path/fast-path,guard/guard,egress/egress}',
+      ),
       ...skein('lab/faults/faults', 'traffic/{history,kernel/counters}', 'migration/swarm/large-log'),
     ],
   },
