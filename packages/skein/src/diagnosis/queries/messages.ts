@@ -12,7 +12,7 @@ import {
   presentedChain,
   verifyServer,
 } from '../../swarm/identity/index.ts';
-import type { JsonValue } from './types.ts';
+import type { JsonValue } from './json-value.ts';
 
 /** Protocol name in the TLS handshake (ALPN, RFC 7301). */
 export const protocolName = 'skein-query/1';

@@ -1,13 +1,8 @@
 /** The contract of questions and channels between nodes. Questions never change anything that lasts. */
 import type { Channel } from './channel.ts';
+import type { JsonValue } from './json-value.ts';
 
-export type JsonValue =
-  | null
-  | boolean
-  | number
-  | string
-  | readonly JsonValue[]
-  | { readonly [key: string]: JsonValue | undefined };
+export type { JsonValue };
 
 /** Asks other nodes of the swarm, and answers their questions. */
 export interface NodeQueries {
