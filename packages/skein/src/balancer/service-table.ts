@@ -49,7 +49,7 @@ export interface SteeredTask extends Pick<BackendRecord, 'address' | 'balancing'
   readonly name: string;
 }
 
-/** What near and sticky balancing need to know about the tasks of a network, by their addresses. */
+/** The facts about a network's tasks that near and sticky balancing need, by their addresses. */
 export interface SteeredNetwork {
   /** Empty unless a service of the network has such labels. */
   readonly tasks: ReadonlyMap<string, SteeredTask>;

@@ -1,4 +1,4 @@
-/** What the command prints and asks. */
+/** The output and the questions of the command. */
 import type { Writable } from 'node:stream';
 import { confirm } from '../cli/commands/confirm.ts';
 import { readUnlockKey } from '../cli/commands/swarm/lock.ts';

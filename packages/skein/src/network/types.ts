@@ -50,7 +50,7 @@ export interface Ipv6Subnet {
 export interface SandboxSpec {
   readonly containerId: string;
   readonly containerName: string;
-  /** Who the container is in rules of network policy. */
+  /** The container's identity in rules of network policy. */
   readonly member?: Member | undefined;
   /** nsfs file of the container's network namespace. The caller makes it before, and removes it after the sandbox. */
   readonly networkNamespace: string;

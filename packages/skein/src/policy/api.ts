@@ -1,4 +1,4 @@
-/** What the routes below `/skein/policy` answer, as plain JSON. */
+/** The answers of the routes below `/skein/policy`, as plain JSON. */
 import type { Suggestion } from './suggest.ts';
 import type { Decision } from './types.ts';
 

@@ -1,4 +1,4 @@
-/** Who a container is in rules of network policy. */
+/** A container's identity in rules of network policy. */
 import { type Labels, type Member, stackLabel } from '../policy/index.ts';
 import type { ContainerNetworkSpec } from './types.ts';
 

@@ -53,7 +53,7 @@ export interface ImageMirror extends AsyncDisposable {
   readonly domains: readonly string[];
 }
 
-/** What a name or ID means on a host. */
+/** The image that a name or ID means on a host. */
 export interface ImageFacts {
   readonly id: string;
   /** The digest of its platform, layers and settings. Images that differ only in their history have the same. */

@@ -1,4 +1,4 @@
-/** What a manager tells users about the swarm's policy. */
+/** A manager's reports about the swarm's policy. */
 import { compileRules, fromLabel, matchesName, type RuleSet, readLabels } from '../../policy/index.ts';
 import type { ReadTransaction, Store } from '../store/index.ts';
 import { PolicyFeed } from './dispatcher/policy-feed.ts';
