@@ -1,5 +1,5 @@
 /**
- * egress: enforces `skein.policy.egress` for the tasks of this host (docs/adr/0027-egress.md).
+ * egress: enforces `skein.policy.egress` for the tasks of this host (docs/adr/0025-egress.md).
  *
  * It owns the nft tables `skein-egress` of the host and of the ingress network, and the source checks at the ports of tasks
  * with an enforced rule. Without such a task or an audited one, none of these exists.
