@@ -216,8 +216,13 @@ export class ClusterNetwork implements AsyncDisposable {
 
   /** From now on, the gossip finds its peers through the other managers' hosts. Does not wait for them: some may be dead. */
   setManagers(managers: readonly ManagerPeer[]): void {
+    const before = this.#managerHosts();
     this.#managers = managers;
-    void this.#bootstrap();
+    const hosts = this.#managerHosts();
+    const isConnected = this.#gossip
+      ?.peers()
+      .some(({ address, state }) => state === 'alive' && hosts.includes(parseAddress(address, gossipPort).host));
+    if (!isConnected || hosts.join() !== before.join()) void this.#bootstrap();
   }
 
   /**
@@ -336,8 +341,12 @@ export class ClusterNetwork implements AsyncDisposable {
     return this.#tunnel.size > 0 ? this.#tunnel.get(peer.nodeId)?.address : hostOf(peer.addr);
   }
 
+  #managerHosts(): string[] {
+    return this.#managers.flatMap(({ peer }) => this.#gossipAddressOf(peer) ?? []);
+  }
+
   async #bootstrap(): Promise<void> {
-    const managers = this.#managers.flatMap(({ peer }) => this.#gossipAddressOf(peer) ?? []);
+    const managers = this.#managerHosts();
     if (!this.#gossip || managers.length === 0) return;
     try {
       await this.#gossip.bootstrap(managers);

@@ -2,7 +2,7 @@ import { clone, equals, toJson } from '@bufbuild/protobuf';
 import type { Logger } from '../../common/index.ts';
 import { type SessionMessage, type TunnelNode, TunnelNodeSchema } from '../gen/dispatcher_pb.js';
 import { type Node, NodeSchema } from '../gen/objects_pb.js';
-import { type EncryptionKey, IssuanceStatus_State, NodeRole, type WeightedPeer } from '../gen/types_pb.js';
+import { type EncryptionKey, IssuanceStatus_State, NodeRole } from '../gen/types_pb.js';
 import { type CertificateRole, managerRole, type NodeIdentity, workerRole } from '../identity/index.ts';
 import type { KnownManagers } from './managers.ts';
 import type { Executor } from './types.ts';
@@ -63,7 +63,7 @@ export class SessionSettings {
    * between the nodes, the keys have to wait: they start the gossip, which uses it.
    */
   async #apply(message: SessionMessage): Promise<void> {
-    const hasManagers = await this.#applyManagers(message.managers);
+    const hasManagers = await this.#applyManagers(message);
     const hasNode = message.node === undefined || (await this.#applyNode(message.node));
     if (message.rootCa.length > 0) {
       await this.#options.identity.adoptRootCa(Buffer.from(message.rootCa).toString('latin1'));
@@ -73,10 +73,11 @@ export class SessionSettings {
     this.#unapplied = hasManagers && hasNode && hasKeys ? undefined : message;
   }
 
-  async #applyManagers(peers: readonly WeightedPeer[]): Promise<boolean> {
+  /** A new session repeats the list: a manager that has left the gossip and is back does not know where the others are. */
+  async #applyManagers({ managers: peers, sessionId }: SessionMessage): Promise<boolean> {
     const { managers, executor } = this.#options;
     await managers.replace(peers);
-    const wanted = JSON.stringify(peers.map(({ peer }) => [peer?.nodeId, peer?.addr]));
+    const wanted = JSON.stringify([sessionId, peers.map(({ peer }) => [peer?.nodeId, peer?.addr])]);
     if (wanted === this.#appliedManagers) return true;
     const isDone = await this.#attempt('managers', () => executor.setManagers(peers));
     if (isDone) this.#appliedManagers = wanted;
