@@ -84,7 +84,7 @@ const fixedResources: Fields = {
   'DeviceRequests[].Count': supported('--gpus'),
   'DeviceRequests[].DeviceIDs': supported('--gpus'),
   'DeviceRequests[].Capabilities': harmless('a CDI device comes with all its capabilities', '--gpus'),
-  'DeviceRequests[].Options': rejected({ a: 'b' }, 'CDI devices have no options', '--gpus'),
+  'DeviceRequests[].Options': rejected({ a: 'b' }, 'leave out its `options`, which CDI devices do not have', '--gpus'),
   KernelMemoryTCP: rejected(1_000_000, 'use --memory'),
   MemorySwappiness: supported('--memory-swappiness'),
   OomKillDisable: supported('--oom-kill-disable'),
