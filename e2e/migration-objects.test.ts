@@ -182,7 +182,7 @@ describe(`the objects of dockerd ${version}`, () => {
     const texts = report.findings.map(({ blocks, text }: { blocks: boolean; text: string }) => `${blocks} ${text}`);
     assert.match(
       texts.join('\n'),
-      /^false container paused: its links .*\nfalse container once: it has --rm.*\ntrue container gpu: .*--gpus.*$/,
+      /^false container paused: its links .*\nfalse container once: it has --rm.*\ntrue container gpu: CDI device nvidia.com\/gpu=all: .*nvidia-ctk.*$/,
     );
   });
 

@@ -61,6 +61,8 @@ const noArguments = z
 const runtime = z.strictObject({ path: text, args: noArguments, runtimeArgs: noArguments });
 const levels = ['trace', 'debug', 'info', 'warn', 'error', 'fatal'] as const;
 
+export const cdiDirectories = ['/etc/cdi', '/var/run/cdi'];
+
 export type DockerUlimit = z.output<typeof ulimit>;
 export type AddressPool = z.output<typeof addressPool>;
 
@@ -68,7 +70,7 @@ export const keys = {
   'cdi-spec-dirs': key(
     '--cdi-spec-dir list',
     z.array(path),
-    ['/etc/cdi', '/var/run/cdi'],
+    cdiDirectories,
     'Directory with descriptions of CDI devices, such as GPUs',
   ),
   'cgroup-parent': optional('--cgroup-parent string', path, 'Parent cgroup for all containers'),

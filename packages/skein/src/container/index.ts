@@ -25,6 +25,7 @@ export { decompressed } from './images/archive.ts';
 export { bestPlatform, runsOnHost } from './images/platform.ts';
 export { isMountPoint, mountsBelow, unmount } from './mounts.ts';
 export { defaultCapabilities, mayFilterPackets } from './oci/capabilities.ts';
+export { cdiEditsOf } from './oci/cdi.ts';
 export { type ContainerRuntimeOptions, openContainerRuntime } from './open.ts';
 export { checkLogConfig, logDrivers } from './process/log-config.ts';
 export { familiarName, familiarReference, parseReference, type Reference, withDefaultTag } from './references.ts';

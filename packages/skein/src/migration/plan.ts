@@ -17,7 +17,7 @@ import { unitProperty } from './host/systemd.ts';
 import type { JournalRecord } from './journal.ts';
 import { retiredName } from './migration.ts';
 import { bridgeSettings, checkInventory, Engine, type Inventory, readInventory, spaceNeeded } from './objects/index.ts';
-import { mergeSettings, runtimesIn } from './settings.ts';
+import { cdiDirectoriesIn, mergeSettings, runtimesIn } from './settings.ts';
 import { type FoundDockerd, type FoundEngine, findDockerd, findSkeind } from './survey.ts';
 import { readDockerSwarm, type SwarmState } from './swarm/index.ts';
 import { checkChange, checkSwarm } from './swarm-checks.ts';
@@ -69,7 +69,7 @@ export async function makePlan(directory: string, dropped: readonly string[], te
     ...(swarm ? checkNode(swarm, dockerd) : []),
     ...merged.findings,
     ...checkMerged(merged.text, skeind.configFile),
-    ...(await checkInventory(inventory, runtimesIn(merged.text))),
+    ...(await checkInventory(inventory, runtimesIn(merged.text), cdiDirectoriesIn(merged.text))),
     ...(await checkTasks(engine, tasksIn(containers))),
     ...checkBinds(containers, dockerd.record.dataRoot, skeind.record.dataRoot),
   ];

@@ -1,6 +1,6 @@
 /** Merges dockerd's settings into Skein's configuration file. */
 import * as z from 'zod';
-import { configurationText, convertDockerSettings } from '../configuration/index.ts';
+import { cdiDirectories, configurationText, convertDockerSettings } from '../configuration/index.ts';
 import { difference, type Finding, refusal } from './findings.ts';
 
 type Values = Readonly<Record<string, unknown>>;
@@ -60,6 +60,10 @@ export function mergeSettings(sources: SettingsSources): { text: string; moved: 
 /** @returns the names of the runtimes in the text of a configuration file. */
 export const runtimesIn = (text: string): string[] =>
   Object.keys(z.object({ runtimes: z.looseObject({}).default({}) }).parse(JSON.parse(text)).runtimes);
+
+/** @returns the directories of CDI files that the text of a configuration file names. */
+export const cdiDirectoriesIn = (text: string): string[] =>
+  z.object({ 'cdi-spec-dirs': z.array(z.string()).catch(cdiDirectories) }).parse(JSON.parse(text))['cdi-spec-dirs'];
 
 function findingOf(note: string): Finding[] {
   const [key = '', verdict = ''] = note.split(': ');

@@ -14,18 +14,25 @@ export function cdiNamesOf({ Devices = [], DeviceRequests = [] }: HostConfig): s
   ];
 }
 
+/** @throws SkeinError InvalidArgument if a device is not described. */
+export async function cdiEditsOf(host: HostConfig, directories: readonly string[]): Promise<CdiEdits[]> {
+  const names = cdiNamesOf(host);
+  if (names.length === 0) return [];
+  // Most daemons never need the YAML parser.
+  const { cdiEdits } = await import('./cdi-files.ts');
+  return await cdiEdits(names, directories);
+}
+
 /** @throws SkeinError InvalidArgument if a device is not described, or is missing. */
 export async function withCdiDevices(
   spec: OciSpec,
   host: HostConfig,
   directories: readonly string[],
 ): Promise<OciSpec> {
-  const names = cdiNamesOf(host);
-  if (names.length === 0) return spec;
-  // Most daemons never need the YAML parser.
-  const { cdiEdits } = await import('./cdi-files.ts');
+  const all = await cdiEditsOf(host, directories);
+  if (all.length === 0) return spec;
   const edited = structuredClone(spec);
-  for (const edits of await cdiEdits(names, directories)) await apply(edited, edits);
+  for (const edits of all) await apply(edited, edits);
   return edited;
 }
 

@@ -3,8 +3,8 @@ import { execFile } from 'node:child_process';
 import { existsSync, statSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { promisify } from 'node:util';
-import { SkeinError } from '../../common/index.ts';
-import { checkDriver, validateCreate } from '../../container/index.ts';
+import { errorText, SkeinError } from '../../common/index.ts';
+import { cdiEditsOf, checkDriver, validateCreate } from '../../container/index.ts';
 import { rejectUnsupportedFields } from '../../engine/compatibility/reject.ts';
 import { containerCreateBody } from '../../engine/convert/container-body.ts';
 import { plainContainer, startIntervalSince } from '../../engine/convert/container-create.ts';
@@ -30,18 +30,22 @@ export interface Finding {
 const obstacle = (text: string): Finding => ({ blocks: true, text });
 const difference = (text: string): Finding => ({ blocks: false, text });
 
-/** @param runtimes the names of the runtimes in Skein's configuration. */
-export async function checkInventory(inventory: Inventory, runtimes: readonly string[] = []): Promise<Finding[]> {
+/** @param runtimes the names of the runtimes in Skein's configuration. @param cdiDirectories are from there, too. */
+export async function checkInventory(
+  inventory: Inventory,
+  runtimes: readonly string[] = [],
+  cdiDirectories: readonly string[] = [],
+): Promise<Finding[]> {
   const { plugins, volumes, networks, containers } = inventory;
   const findings = plugins.map((name) =>
     obstacle(`plugin ${name}: Skein has no plugins. Run "docker plugin disable ${name}" once nothing needs it`),
   );
   for (const volume of volumes) findings.push(...(await checkVolume(inventory, volume)));
-  return [
-    ...findings,
-    ...userNetworks(networks).flatMap((network) => refused(`network ${network.Name}`, () => checkNetwork(network))),
-    ...inOrder(containers).flatMap((container) => checkContainer(inventory, container, runtimes)),
-  ];
+  for (const network of userNetworks(networks))
+    findings.push(...refused(`network ${network.Name}`, () => checkNetwork(network)));
+  for (const container of inOrder(containers))
+    findings.push(...(await checkContainer(inventory, container, runtimes, cdiDirectories)));
+  return findings;
 }
 
 function refused(what: string, check: () => void): Finding[] {
@@ -73,11 +77,12 @@ function checkNetwork(network: Network): void {
   nodeNetworkConfig(withIpv6(decodeBody(networkCreateBody, request, 'NetworkCreateRequest')));
 }
 
-function checkContainer(
+async function checkContainer(
   { containers, images }: Inventory,
   container: Container,
   runtimes: readonly string[],
-): Finding[] {
+  cdiDirectories: readonly string[],
+): Promise<Finding[]> {
   const { Name, Image, State, HostConfig: host } = container;
   const what = `container ${Name}`;
   if (!images.some(({ Id }) => Id === Image))
@@ -87,12 +92,18 @@ function checkContainer(
     return [obstacle(`${what}: it shares a namespace with ${owner}, which is a task or was removed. Remove it`)];
   const { body, endpoints } = containerRequest(container, containers);
   const request = { ...body, Image, NetworkingConfig: { EndpointsConfig: Object.fromEntries(endpoints) } };
+  const spec = () =>
+    plainContainer(Name, decodeBody(containerCreateBody, request, 'ContainerCreate'), startIntervalSince);
   const findings = refused(what, () => {
     rejectUnsupportedFields('container create', request);
-    const decoded = decodeBody(containerCreateBody, request, 'ContainerCreate');
     const known = Object.fromEntries(runtimes.map((name) => [name, name]));
-    validateCreate(plainContainer(Name, decoded, startIntervalSince), { runtimes: known });
+    validateCreate(spec(), { runtimes: known });
   });
+  // dockerd also finds GPUs without a CDI file.
+  if (findings.length === 0)
+    await cdiEditsOf(spec().hostConfig, cdiDirectories).catch((error: unknown) =>
+      findings.push(obstacle(`${what}: ${errorText(error)}`)),
+    );
   const ports = Object.values(host.PortBindings).flat();
   const differences = [
     [host.Links.length > 0, 'its links become names only, without variables such as DB_PORT'],
