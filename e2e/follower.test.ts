@@ -15,7 +15,7 @@ const routes = allRoutes({ runtime: {} } as Engine);
 const router = createRouter(routes);
 /** Routes that concern one host. All others have to succeed on the follower in this test. */
 const hostPath =
-  /^\/(auth|build|commit|containers|distribution|exec|grpc|images|plugins|session|system\/df|version|volumes)(\/|$)/;
+  /^\/(auth|build|commit|containers|distribution|exec|grpc|images|plugins|session|skein\/images|system\/df|version|volumes)(\/|$)/;
 
 test('every swarm route works on a follower', { timeout: 480_000 }, async (context) => {
   await using cluster = await Cluster.start('follower', 3, { managers: 3 });
@@ -88,6 +88,8 @@ test('every swarm route works on a follower', { timeout: 480_000 }, async (conte
     for (const path of ['/networks', '/networks/']) assert.match(await text(call('GET', path)), /"Name":"unused"/);
     await call('POST', '/skein/networks/unused/subnets', { Config: [{ Subnet: '10.77.0.0/24' }] });
     assert.equal(at(asList(at(await onLeader('/networks/unused'), 'IPAM', 'Config'))[1], 'Subnet'), '10.77.0.0/24');
+    await call('POST', '/skein/networks/unused/labels', { Add: { by: 'follower' } });
+    assert.deepEqual(at(await onLeader('/networks/unused'), 'Labels'), { by: 'follower' });
     await call('DELETE', '/networks/twin');
     assert.equal(at(await onLeader('/networks/twin'), 'Driver'), 'bridge');
     assert.deepEqual(await call('POST', '/networks/prune'), { NetworksDeleted: ['unused'] });
@@ -119,6 +121,26 @@ test('every swarm route works on a follower', { timeout: 480_000 }, async (conte
       assert.match(await text(call('GET', `${source}/logs?stdout=1`)), /hello/);
     await relabel('/services/web');
     assert.match(await text(call('GET', '/services?status=1')), /"RunningTasks":1/);
+  });
+
+  await step('commands in tasks, and policy', async () => {
+    const exec = await call('POST', '/skein/services/web/exec', {
+      Cmd: ['cat', '/tmp/index.html'],
+      AttachStdout: true,
+    });
+    assert.match(await text(call('POST', `/exec/${at(exec, 'Id')}/start`, {})), /hello/);
+    assert.ok(asList(await call('GET', '/skein/features')).includes('task-exec'));
+    await update('/services/web', { Labels: { 'skein.policy.mode': 'audit' } });
+    await eventually('all nodes have the rules', async () => {
+      const status = await call('GET', '/skein/policy');
+      return (
+        at(status, 'version') !== '' && asList(at(status, 'nodes')).every((node) => at(node, 'state') === 'current')
+      );
+    });
+    assert.match(await text(call('GET', '/skein/policy/suggest?name=web')), /"web"/);
+    const check = '/skein/policy/check?from=web&to=web:80';
+    assert.deepEqual(await call('GET', check), await onLeader(check));
+    await relabel('/services/web');
   });
 
   await step('a standalone container on an overlay network, and the diagnosis', async () => {
