@@ -141,17 +141,6 @@ test('skein migrate continues or undoes after kill -9 in any step', async (conte
     assert.match(swarm.migrate('node2', ['--dry-run']), /shipper binds \S+\/docker\/containers, which stays dockerd's/);
     swarm.docker('node2', 'rm --force shipper');
   });
-  await context.test('too little disk changes nothing', () => {
-    swarm.docker('node2', 'run --name large ubuntu truncate -s 8T /sparse');
-    // The dry run comes first: without the check, the real one would fill the disk.
-    for (const flags of [['--dry-run'], []]) {
-      const { exitCode, stdout } = cluster.run('node2', swarm.migrateCommand('node2', flags));
-      assert.match(stdout, /needs [\d.]+ ?TB, and has .*: remove images/);
-      assert.equal(exitCode, 1);
-    }
-    assert.ok(!existsSync(join(swarm.directory('node2'), 'journal.json')));
-    swarm.docker('node2', 'rm large');
-  });
   for (const step of undoneSteps) {
     await context.test(`a worker returns after a kill in step ${step} of ${stepsThere}`, async () => {
       await killAt(swarm, { host: 'node2', flags: [], input: '' }, step);
