@@ -114,5 +114,9 @@ test('one task with a scope limits a port, unless its node is unreachable', () =
   table.lose('net', '10.0.1.2', Number.POSITIVE_INFINITY, 0);
   put(table, 1, undefined, { ports: [port], isDisabled: true });
   assert.equal(table.scopes('net').size, 0);
-  assert.deepEqual([...table.publishedPorts('net')], [['tcp-80', []]], 'the limited task is no last resort');
+  assert.deepEqual(
+    [...table.publishedPorts('net')],
+    [['tcp-80', []]],
+    'a public port must never lead to the limited task',
+  );
 });

@@ -16,7 +16,7 @@ import { loadPortProgram } from './server-port.ts';
 import { StartingNames } from './starting.ts';
 import type { Discovery, DiscoveryReport, PublishedEndpoint, Resolver } from './types.ts';
 
-/** A host that is silent for longer is no longer waited for. */
+/** A stopping task waits this long for a silent host. */
 const longestStallMs = 5_000;
 
 export interface DiscoveryOptions {

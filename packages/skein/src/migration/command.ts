@@ -26,7 +26,7 @@ const table = flagTable(`
   --directory string=${defaultDirectory}  Directory of the journal
   --drop-setting strings  Go on without this key of dockerd's configuration
   --dry-run               Show what would happen, and change nothing
-  --finish                Delete dockerd's images, containers and swarm; there is no way back afterwards
+  --finish                Delete dockerd's images, containers and swarm; this makes the migration final
   --undo                  Return this host to dockerd, with the current state
   -y, --yes               Do not prompt for confirmation
 `);

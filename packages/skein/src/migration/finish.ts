@@ -1,4 +1,4 @@
-/** Deletes what dockerd has left. There is no way back afterwards. */
+/** Deletes dockerd's remaining files. This makes the migration final. */
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { SkeinError } from '../common/index.ts';

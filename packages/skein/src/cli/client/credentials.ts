@@ -54,7 +54,7 @@ export class CredentialStore {
     }
   }
 
-  /** @returns the path of the file if it now holds the secret, because there is no helper. */
+  /** @returns the file's path if the secret went into the file. That happens without a credential helper. */
   save(server: string, credentials: Login): string | undefined {
     const { config, others, own, general } = this.#read(server);
     const helper = own ?? general;

@@ -90,7 +90,8 @@ export interface ImageExchange {
   offer(id: string, signal: AbortSignal): Promise<ImageOffer>;
   /**
    * Reads the layers that this host lacks, verifies them, and stores the image without a name.
-   * @param downloaded is called when the offer is no longer needed. @returns the bytes of the layers that were read.
+   * @param downloaded is called after the last read from the offer.
+   * @returns the bytes of the layers that were read.
    */
   receive(id: string, offer: ImageOffer, signal: AbortSignal, downloaded: () => void): Promise<number>;
 }
