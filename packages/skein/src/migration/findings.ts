@@ -1,8 +1,12 @@
 /** Results of the checks. */
 import { errorText, SkeinError } from '../common/index.ts';
-import type { Finding } from './objects/index.ts';
 
-export type { Finding };
+export interface Finding {
+  /** Whether the move must not begin. */
+  readonly blocks: boolean;
+  /** Names the object, and for a refusal the remedy. */
+  readonly text: string;
+}
 
 /** Stops the command before any change. The text ends with the remedy. */
 export const refusal = (text: string): Finding => ({ blocks: true, text });

@@ -1,7 +1,7 @@
 /** Checks whether this host can move to Skein, and collects what the report shows. It changes nothing. */
-import { existsSync, mkdtempDisposableSync, readFileSync, statfsSync, statSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdtempDisposableSync, readFileSync, statfsSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { dirname, join, resolve } from 'node:path';
+import { join, resolve } from 'node:path';
 import * as z from 'zod';
 import { Flags, flagTable } from '../cli/command/flags.ts';
 import { humanSize } from '../cli/output/units.ts';
@@ -16,7 +16,16 @@ import { dropsInLegacyTables } from './host/leftovers.ts';
 import { unitProperty } from './host/systemd.ts';
 import type { JournalRecord } from './journal.ts';
 import { retiredName } from './migration.ts';
-import { bridgeSettings, checkInventory, Engine, type Inventory, readInventory, spaceNeeded } from './objects/index.ts';
+import {
+  bridgeSettings,
+  checkInventory,
+  deviceOf,
+  Engine,
+  existingPart,
+  type Inventory,
+  readInventory,
+  spaceNeeded,
+} from './objects/index.ts';
 import { cdiDirectoriesIn, mergeSettings, runtimesIn } from './settings.ts';
 import { type FoundDockerd, type FoundEngine, findDockerd, findSkeind } from './survey.ts';
 import { readDockerSwarm, type SwarmState } from './swarm/index.ts';
@@ -89,9 +98,6 @@ export async function makePlan(directory: string, dropped: readonly string[], te
   };
   return { record, dockerd, inventory, containers, swarm, settings: merged.moved, space, findings };
 }
-
-const existingPart = (path: string): string => (existsSync(path) ? path : existingPart(dirname(path)));
-const deviceOf = (path: string): number => statSync(existingPart(path)).dev;
 
 function checkHost(dockerd: FoundDockerd, skeind: FoundEngine, { needed, free }: Plan['space']): Finding[] {
   const [from, to] = [dockerd.record.dataRoot, skeind.record.dataRoot];

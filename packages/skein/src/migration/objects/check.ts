@@ -1,7 +1,7 @@
 /** Finds what Skein would refuse or do differently, with the engine's own checks, and the disk space that a move needs. */
 import { execFile } from 'node:child_process';
-import { existsSync, statSync } from 'node:fs';
-import { dirname, join } from 'node:path';
+import { existsSync } from 'node:fs';
+import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { errorText, SkeinError } from '../../common/index.ts';
 import { cdiEditsOf, checkDriver, validateCreate } from '../../container/index.ts';
@@ -10,8 +10,9 @@ import { containerCreateBody } from '../../engine/convert/container-body.ts';
 import { plainContainer, startIntervalSince } from '../../engine/convert/container-create.ts';
 import { isNodeDriver, networkCreateBody, nodeNetworkConfig, withIpv6 } from '../../engine/convert/node-network.ts';
 import { decodeBody } from '../../engine/schema.ts';
+import { difference, type Finding, refusal, refusalsOf } from '../findings.ts';
 import { containerRequest, inOrder, missingOwners } from './container-request.ts';
-import { linkTarget, mountIn } from './directories.ts';
+import { deviceOf, linkTarget, mountIn } from './directories.ts';
 import type { Container, Inventory, Network, Volume } from './inventory.ts';
 import { logFiles, logPlace } from './logs.ts';
 import { networkRequest, userNetworks } from './networks.ts';
@@ -19,16 +20,6 @@ import { hasOptions } from './volumes.ts';
 
 const run = promisify(execFile);
 const measureTimeoutMs = 3600_000;
-
-export interface Finding {
-  /** Whether the move must not begin. */
-  readonly blocks: boolean;
-  /** Names the object, and for an obstacle the remedy. */
-  readonly text: string;
-}
-
-const obstacle = (text: string): Finding => ({ blocks: true, text });
-const difference = (text: string): Finding => ({ blocks: false, text });
 
 /** @param runtimes the names of the runtimes in Skein's configuration. @param cdiDirectories are from there, too. */
 export async function checkInventory(
@@ -38,7 +29,7 @@ export async function checkInventory(
 ): Promise<Finding[]> {
   const { plugins, volumes, networks, containers } = inventory;
   const findings = plugins.map((name) =>
-    obstacle(`plugin ${name}: Skein has no plugins. Run "docker plugin disable ${name}" once nothing needs it`),
+    refusal(`plugin ${name}: Skein has no plugins. Run "docker plugin disable ${name}" once nothing needs it`),
   );
   for (const volume of volumes) findings.push(...(await checkVolume(inventory, volume)));
   for (const network of userNetworks(networks))
@@ -48,15 +39,10 @@ export async function checkInventory(
   return findings;
 }
 
-function refused(what: string, check: () => void): Finding[] {
-  try {
-    check();
-    return [];
-  } catch (error) {
-    if (!(error instanceof SkeinError)) throw error;
-    return [obstacle(`${what}: ${error.message.replace(/\.$/, '')}. Remove it, or create it again without that`)];
-  }
-}
+const refused = (what: string, check: () => void): Finding[] =>
+  refusalsOf(what, check).map(({ text }) =>
+    refusal(`${text.replace(/\.$/, '')}. Remove it, or create it again without that`),
+  );
 
 const dataOf = ({ dataRoot }: Inventory, { Name }: Volume): string => join(dataRoot, 'volumes', Name, '_data');
 
@@ -65,7 +51,7 @@ async function checkVolume(inventory: Inventory, volume: Volume): Promise<Findin
   const findings = refused(what, () => checkDriver(volume.Driver, volume.Options));
   const mounted = findings.length > 0 || hasOptions(volume) ? undefined : await mountIn(dataOf(inventory, volume));
   if (mounted === undefined) return findings;
-  return [obstacle(`${what}: ${mounted} is a mount point. Mount it elsewhere, and put a symbolic link in its place`)];
+  return [refusal(`${what}: ${mounted} is a mount point. Mount it elsewhere, and put a symbolic link in its place`)];
 }
 
 function checkNetwork(network: Network): void {
@@ -86,10 +72,10 @@ async function checkContainer(
   const { Name, Image, State, HostConfig: host } = container;
   const what = `container ${Name}`;
   if (!images.some(({ Id }) => Id === Image))
-    return [obstacle(`${what}: its image was removed. Remove the container, or create it again`)];
+    return [refusal(`${what}: its image was removed. Remove the container, or create it again`)];
   const [owner] = missingOwners(container, containers);
   if (owner !== undefined)
-    return [obstacle(`${what}: it shares a namespace with ${owner}, which is a task or was removed. Remove it`)];
+    return [refusal(`${what}: it shares a namespace with ${owner}, which is a task or was removed. Remove it`)];
   const { body, endpoints } = containerRequest(container, containers);
   const request = { ...body, Image, NetworkingConfig: { EndpointsConfig: Object.fromEntries(endpoints) } };
   const spec = () =>
@@ -102,7 +88,7 @@ async function checkContainer(
   // dockerd also finds GPUs without a CDI file.
   if (findings.length === 0)
     await cdiEditsOf(spec().hostConfig, cdiDirectories).catch((error: unknown) =>
-      findings.push(obstacle(`${what}: ${errorText(error)}`)),
+      findings.push(refusal(`${what}: ${errorText(error)}`)),
     );
   const ports = Object.values(host.PortBindings).flat();
   const differences = [
@@ -133,8 +119,6 @@ export async function spaceNeeded(inventory: Inventory, skeinRoot: string): Prom
     if (existsSync(path) && linkTarget(path) === undefined && deviceOf(path) !== device) bytes += await sizeOf(path);
   return bytes;
 }
-
-const deviceOf = (path: string): number => statSync(path, { throwIfNoEntry: false })?.dev ?? deviceOf(dirname(path));
 
 async function sizeOf(path: string): Promise<number> {
   const options = ['--summarize', '--one-file-system', '--block-size=1'];

@@ -1,6 +1,6 @@
 /** Moves a directory of user data, so that it is complete in one place or the other after any crash. */
 import { execFile } from 'node:child_process';
-import { lstatSync, readlinkSync, symlinkSync } from 'node:fs';
+import { existsSync, lstatSync, readlinkSync, statSync, symlinkSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { dirname, resolve } from 'node:path';
 import { promisify } from 'node:util';
@@ -18,6 +18,10 @@ export const copiedSuffix = '.copied';
 
 /** Also true for a link that leads nowhere. */
 export const isPresent = (path: string): boolean => lstatSync(path, { throwIfNoEntry: false }) !== undefined;
+
+export const existingPart = (path: string): string => (existsSync(path) ? path : existingPart(dirname(path)));
+/** @returns the file system that has the path, or would get it. */
+export const deviceOf = (path: string): number => statSync(existingPart(path)).dev;
 
 /** @returns where a symbolic link leads; undefined for anything else. */
 export const linkTarget = (path: string): string | undefined =>

@@ -19,8 +19,9 @@
  * | `restoreDigests`    | stopped                  | stopped                      |
  * | `restartContainers` | runs, and its node is up | stopped                      |
  */
-export { checkInventory, type Finding, spaceNeeded } from './check.ts';
+export { checkInventory, spaceNeeded } from './check.ts';
 export { restoreDigests } from './digests.ts';
+export { deviceOf, existingPart } from './directories.ts';
 export { Engine } from './engine.ts';
 export { bridgeSettings, type Inventory, inventoryShape, readInventory } from './inventory.ts';
 export type { Move } from './move.ts';
