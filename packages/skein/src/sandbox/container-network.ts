@@ -8,7 +8,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { NetworkNamespace } from '@skein/netlink';
 import { coveringSubnets, forgetFlows } from '../balancer/index.ts';
 import type { LoadBalancer, ThisNode } from '../balancer/types.ts';
-import { errorText, KeyedQueue, type Logger, SkeinError, unlessAborted } from '../common/index.ts';
+import { errorText, type Logger, SkeinError, unlessAborted } from '../common/index.ts';
 import type { ResolvConf } from '../discovery/index.ts';
 import type { Discovery, Resolver } from '../discovery/types.ts';
 import {
@@ -32,6 +32,7 @@ import { type ContainerNamespaces, sandboxIdOf } from './namespaces.ts';
 import { bySearchOrder } from './network-order.ts';
 import { PublishedPorts } from './published-ports.ts';
 import { type ConnectedContainer, networkIdOf, type SandboxRecord, SandboxRecords } from './records.ts';
+import { ScopeFollower } from './scope-follower.ts';
 import { Topology } from './topology.ts';
 import type {
   ConfigNetwork,
@@ -81,13 +82,9 @@ export class ContainerNetwork implements Disposable {
   readonly #ports: PublishedPorts;
   /** Containers that take traffic. BOUNDED by the containers of this host. */
   readonly #published = new Set<string>();
-  /** Tasks whose scoped ports of mode `host` follow the node. BOUNDED likewise. */
-  readonly #following = new Set<string>();
   /** Containers with a DNS server → whether it keeps outside names from them. BOUNDED likewise. */
   readonly #sealed = new Map<string, boolean>();
-  /** Changes the ports of one container at a time. */
-  readonly #portChanges = new KeyedQueue();
-  readonly #unwatch: () => void;
+  readonly #scopeFollower: ScopeFollower;
 
   constructor(options: ContainerNetworkOptions) {
     const { host, balancer, logger, stateDirectory } = options;
@@ -104,7 +101,12 @@ export class ContainerNetwork implements Disposable {
       portTarget: (record, family) => this.#topology.portTarget(record, family),
       openPorts: (ports) => options.nodeNetworks.openPorts(ports),
     });
-    this.#unwatch = balancer.scopes.onChange(() => this.#followScopes());
+    this.#scopeFollower = new ScopeFollower({
+      records: this.#records,
+      ports: this.#ports,
+      scopes: balancer.scopes,
+      logger,
+    });
   }
 
   /**
@@ -206,8 +208,7 @@ export class ContainerNetwork implements Disposable {
       this.#ports.apply();
     }
     if (!record.spec.service?.scopedHostPorts?.length) return;
-    this.#following.add(containerId);
-    const errors = await this.#updateScopedPorts(containerId);
+    const errors = await this.#scopeFollower.follow(containerId);
     if (isNew && errors.length > 0) throw errors[0];
   }
 
@@ -274,8 +275,7 @@ export class ContainerNetwork implements Disposable {
   async down(containerId: string): Promise<void> {
     const { host, namespaces, overlay, discovery, logger } = this.#options;
     this.#published.delete(containerId);
-    // A change that is under way may still reserve ports.
-    if (this.#following.delete(containerId)) await this.#portChanges.run(containerId, async () => undefined);
+    await this.#scopeFollower.forget(containerId);
     discovery.announce(containerId, []);
     const record = this.#records.get(containerId);
     const targets =
@@ -400,33 +400,8 @@ export class ContainerNetwork implements Disposable {
 
   /** Changes nothing in the kernel: containers stay connected while no daemon runs. */
   [Symbol.dispose](): void {
-    this.#unwatch();
-    this.#following.clear();
+    this.#scopeFollower[Symbol.dispose]();
     this.#ports[Symbol.dispose]();
-  }
-
-  #followScopes(): void {
-    for (const containerId of this.#following) {
-      this.#updateScopedPorts(containerId).catch((error: unknown) => {
-        this.#options.logger.error({ containerId, error: errorText(error) }, "cannot update a task's published ports");
-      });
-    }
-  }
-
-  /** @returns why ports could not be opened, which is also logged. */
-  #updateScopedPorts(containerId: string): Promise<unknown[]> {
-    return this.#portChanges.run(containerId, async () => {
-      const before = this.#records.get(containerId);
-      if (before === undefined || !this.#following.has(containerId)) return [];
-      const { ports, errors } = await this.#ports.followScopes(before);
-      if (!isDeepStrictEqual(ports, before.ports))
-        this.#records.save({ ...(this.#records.get(containerId) ?? before), ports });
-      this.#ports.apply();
-      const container = before.spec.containerName;
-      for (const error of errors)
-        this.#options.logger.error({ container, error: errorText(error) }, 'cannot publish port');
-      return errors;
-    });
   }
 
   #withdrawDropped(before: SandboxRecord, after: SandboxRecord): void {
