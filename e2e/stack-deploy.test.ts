@@ -170,6 +170,7 @@ services:
       'nowhere.yml',
       `services: { a: { ${common}, deploy: { placement: { constraints: [node.hostname==none] } } } }`,
     );
+    assert.match(run(deploy('nowhere', '--wait-timeout=1s')).stderr, /does not wait: add --detach=false/);
     const { exitCode, stderr } = run(deploy('nowhere', '--compose --wait-timeout=1s'));
     assert.deepEqual([exitCode, stderr], [1, 'timed out waiting for nowhere_a\n']);
   });

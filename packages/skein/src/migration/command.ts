@@ -49,6 +49,8 @@ export async function runMigrate(argv: readonly string[], streams: Streams, summ
   }
   if (args.length > 0) throw new CommandError(`skein: '${path}' accepts no arguments`);
   if (flags.on('undo') && flags.on('finish')) throw new CommandError('skein: choose either --undo or --finish');
+  if (flags.changed('drop-setting') && (flags.on('undo') || flags.on('finish')))
+    throw new CommandError('skein: --drop-setting applies only to the way to Skein: leave it out');
   if (process.getuid?.() !== 0) throw new SkeinError('PermissionDenied', `${path} replaces a daemon: run it as root`);
   await using _lock = await lockHost();
   outliveTerminal(streams);

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { create } from '@bufbuild/protobuf';
 import fc from 'fast-check';
-import { NetworkSpecSchema, ServiceSpecSchema } from '../gen/specs_pb.js';
+import { EndpointSpec_ResolutionMode, NetworkSpecSchema, ServiceSpecSchema } from '../gen/specs_pb.js';
 import { PortConfig_Protocol, PortConfigSchema } from '../gen/types_pb.js';
 import { balancingOf, networkLabelProblems, readScopes, serviceLabelProblems } from './index.ts';
 
@@ -36,6 +36,17 @@ test('labels limit the ports that they name, and the one with the protocol wins'
   assert.deepEqual(scopesOf({ 'skein.publish.53/tcp.address': '::1' }), ['public', '::1/128', 'public', 'public']);
 });
 
+test('labels that would have no effect are mistakes', () => {
+  for (const key of ['skein.devices', 'skein.privileged'])
+    assert.match(problemsOf({ [key]: 'true' }).join(), /no effect on a service: use --container-label/);
+  const withDnsrr = (labels: Record<string, string>): string[] =>
+    serviceLabelProblems(
+      create(ServiceSpecSchema, { annotations: { labels }, endpoint: { mode: EndpointSpec_ResolutionMode.DNSRR } }),
+    );
+  assert.match(withDnsrr({ 'skein.balance.sticky': 'client' }).join(), /dnsrr has no load balancer: use mode vip/);
+  assert.deepEqual(withDnsrr({ 'skein.balance.prefer': 'none' }), []);
+});
+
 test("mistakes in a service's labels are reported with the closest valid one", () => {
   const cases: [string, string, RegExp][] = [
     ['skein.publish.8080.adress', '127.0.0.1', /did you mean "skein.publish.8080.address"/],
@@ -66,7 +77,7 @@ test("mistakes in a service's labels are reported with the closest valid one", (
     'skein.policy.from',
     'skein.virtual-ip',
     'skein.doctor.skip',
-    'skein.devices',
+    'skein.doctor.skip',
     'publish',
   ];
   assert.deepEqual(problemsOf(Object.fromEntries(others.map((key) => [key, 'x']))), []);

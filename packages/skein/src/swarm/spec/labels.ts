@@ -1,6 +1,6 @@
 /** Finds the mistakes in the labels for publishing, balancing and broadcast. */
-import { closest, didYouMean } from '../../common/index.ts';
-import type { NetworkSpec, ServiceSpec } from '../gen/specs_pb.js';
+import { closest, devicesLabel, didYouMean, privilegedLabel } from '../../common/index.ts';
+import { EndpointSpec_ResolutionMode, type NetworkSpec, type ServiceSpec } from '../gen/specs_pb.js';
 import { balanceLabels, balancingProblems } from './balancing.ts';
 import { allPorts, isPublishLabel, publishLabelsLike, readScopes } from './port-scopes.ts';
 import { choiceProblems, invalidLabel, type Labels, quoted } from './problems.ts';
@@ -40,9 +40,17 @@ export function serviceLabelProblems({ annotations, endpoint, task }: ServiceSpe
   const misplaced = meantKeys(task?.runtime.case === 'container' ? task.runtime.value.labels : {}).map((key) =>
     invalidLabel(key, 'it has no effect on a container: use --label, or deploy.labels in a stack file'),
   );
+  const forContainers = [devicesLabel, privilegedLabel]
+    .filter((key) => key in labels)
+    .map((key) => invalidLabel(key, 'it has no effect on a service: use --container-label, or labels in a stack file'));
+  const withoutBalancer = (endpoint?.mode === EndpointSpec_ResolutionMode.DNSRR ? balanceLabels : [])
+    .filter((key) => (labels[key] ?? 'none') !== 'none')
+    .map((key) => invalidLabel(key, 'endpoint mode dnsrr has no load balancer: use mode vip, or remove the label'));
   return [
     ...unknown,
     ...misplaced,
+    ...forContainers,
+    ...withoutBalancer,
     ...choiceProblems(labels, ingressSourceLabel, ['client', 'masquerade']),
     ...balancingProblems(labels),
     ...readScopes(labels, ports).problems,

@@ -28,6 +28,8 @@ export async function deployStack(context: Context, flags: Flags, name: string |
   const resolveImage = flags.text('resolve-image');
   if (!['always', 'changed', 'never'].includes(resolveImage))
     throw new CommandError(`Invalid option ${resolveImage} for flag --resolve-image`);
+  if (flags.changed('wait-timeout') && flags.on('detach') && !isCompose)
+    throw new CommandError('--wait-timeout has no effect, because this deployment does not wait: add --detach=false');
   if (!flags.changed('detach') && !isCompose && !isDryRun)
     context.err.write(
       'Since --detach=false was not specified, tasks will be created in the background.\n' +
