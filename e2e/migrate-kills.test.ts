@@ -141,6 +141,17 @@ test('skein migrate continues or undoes after kill -9 in any step', async (conte
     assert.match(swarm.migrate('node2', ['--dry-run']), /shipper binds \S+\/docker\/containers, which stays dockerd's/);
     swarm.docker('node2', 'rm --force shipper');
   });
+  await context.test('too little disk changes nothing', () => {
+    swarm.docker('node2', 'run --name large ubuntu truncate -s 8000G /sparse');
+    // The dry run comes first: without the check, the real one would fill the disk.
+    for (const flags of [['--dry-run'], []]) {
+      const { exitCode, stdout } = cluster.run('node2', swarm.migrateCommand('node2', flags));
+      assert.match(stdout, /needs [\d.]+ ?TB, and has .*: remove images/);
+      assert.equal(exitCode, 1);
+    }
+    assert.ok(!existsSync(join(swarm.directory('node2'), 'journal.json')));
+    swarm.docker('node2', 'rm large');
+  });
   for (const step of undoneSteps) {
     await context.test(`a worker returns after a kill in step ${step} of ${stepsThere}`, async () => {
       await killAt(swarm, { host: 'node2', flags: [], input: '' }, step);
@@ -171,6 +182,8 @@ test('skein migrate continues or undoes after kill -9 in any step', async (conte
     assert.equal(swarm.docker('node1', 'secret inspect --format {{.ID}} later'), id);
   });
   await context.test("--finish deletes dockerd's files, and keeps the volumes", async () => {
+    const needless = swarm.migrateCommand('node2', ['--finish', '--drop-setting', 'icc']);
+    assert.match(cluster.run('node2', needless).stderr, /--drop-setting applies only/);
     swarm.migrate('node2', ['--finish']);
     assert.deepEqual(readdirSync(join(dataOf('node2'), 'docker')), ['volumes']);
     assert.equal(readFileSync(join(dataOf('node2'), 'docker/volumes/files/_data/file'), 'utf8'), 'volume\n');
