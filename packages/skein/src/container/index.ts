@@ -23,7 +23,7 @@ export { execInspect } from './exec-inspect.ts';
 export { defaultCgroupParent, unifiedCgroup } from './host.ts';
 export { decompressed } from './images/archive.ts';
 export { bestPlatform, runsOnHost } from './images/platform.ts';
-export { isMountPoint, mountsBelow, unmount } from './mounts.ts';
+export { isMountedOnItself, isMountPoint, mountsBelow, unmount } from './mounts.ts';
 export { defaultCapabilities, mayFilterPackets } from './oci/capabilities.ts';
 export { cdiEditsOf } from './oci/cdi.ts';
 export { type ContainerRuntimeOptions, openContainerRuntime } from './open.ts';

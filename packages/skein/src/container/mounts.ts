@@ -1,7 +1,7 @@
 /** Mounts that the daemon makes for itself. It also removes those of a killed daemon. */
 import { execFile } from 'node:child_process';
 import { mkdir, readFile, realpath, statfs } from 'node:fs/promises';
-import { basename, dirname, join } from 'node:path';
+import { basename, dirname, join, relative } from 'node:path';
 import { promisify } from 'node:util';
 
 const run = promisify(execFile);
@@ -54,6 +54,19 @@ export async function isMountPoint(path: string): Promise<boolean> {
     if ((error as NodeJS.ErrnoException).code === 'ENOENT') return false;
     throw error;
   }
+}
+
+/** @returns whether the mount at this directory shows the very directory that it covers, with the same options. */
+export async function isMountedOnItself(path: string): Promise<boolean> {
+  const place = octal(await realpath(path));
+  const mounts = (await readFile('/proc/self/mountinfo', 'utf8')).split('\n').map((line) => {
+    const [id, parentId, device, root = '', point = '', options] = line.split(' ');
+    return { id, parentId, device, root, point, options };
+  });
+  const own = mounts.findLast(({ point }) => point === place);
+  const parent = mounts.find(({ id }) => id === own?.parentId);
+  if (!own || !parent || own.device !== parent.device || own.options !== parent.options) return false;
+  return own.root === join(parent.root, relative(parent.point, place));
 }
 
 /** Writes a path as mountinfo and fstab do. */

@@ -1,8 +1,7 @@
 /** Removes what a stopped engine leaves in the kernel, and what would be in the other engine's way. */
-import { existsSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { hasCode, Nftables, RouteSocket, Xfrm } from '@skein/netlink';
-import { isMountPoint, mountsBelow, unmount } from '../../container/index.ts';
+import { isMountedOnItself, mountsBelow, unmount } from '../../container/index.ts';
 import { requestId } from '../../network/encryption/associations.ts';
 import { defaultBridgeName, isOurAlias } from '../../network/index.ts';
 import { removalOfDockerRules } from './docker-rules.ts';
@@ -49,13 +48,10 @@ function removeAssociations(): void {
 
 /**
  * Where mounts are not shared, dockerd mounts its data root on itself, and does not always undo that. No volume could be renamed
- * out of it. dockerd's marker says that the mount is its own (moby daemon: setupDaemonRootPropagation).
+ * out of it. dockerd's own marker does not tell, because its next start deletes it (moby daemon: setupDaemonRootPropagation).
  */
-export async function releaseDataRoot({ dataRoot, execRoot }: { dataRoot: string; execRoot: string }): Promise<void> {
-  const marker = join(execRoot, 'unmount-on-shutdown');
-  if (!existsSync(marker) || !(await isMountPoint(dataRoot)) || (await mountsBelow(dataRoot)).length > 0) return;
-  // First, because a second run would unmount what is below.
-  rmSync(marker);
+export async function releaseDataRoot({ dataRoot }: { dataRoot: string }): Promise<void> {
+  if (!(await isMountedOnItself(dataRoot)) || (await mountsBelow(dataRoot)).length > 0) return;
   runProgram('umount', ['--lazy', dataRoot]);
 }
 
