@@ -19,7 +19,7 @@ import {
   returnVolumes,
 } from './objects/index.ts';
 import { startStandIn, stopStandIn } from './stand-in.ts';
-import { writeDockerSwarm } from './swarm/index.ts';
+import { holdBackAgent, writeDockerSwarm } from './swarm/index.ts';
 import { stopDockerd } from './there.ts';
 
 const leaveTimeoutMs = 120_000;
@@ -133,6 +133,7 @@ const convertBack: Step = {
     await dockerd.stop('SIGTERM');
     restoreDigests(move);
     writeDockerTasks(source, journal.record.tasks);
+    holdBackAgent(source);
     renameDurably(source, swarm.dockerd);
   },
 };

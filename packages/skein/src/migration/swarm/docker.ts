@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { clone } from '@bufbuild/protobuf';
 import * as z from 'zod';
 import { SkeinError } from '../../common/index.ts';
-import { writeDurablySync } from '../../state/index.ts';
+import { removeDurably, writeDurablySync } from '../../state/index.ts';
 import { ClusterSchema, NodeSchema } from '../../swarm/gen/objects_pb.js';
 import { managerRole, writeIdentity } from '../../swarm/identity/index.ts';
 import { keyBytes } from '../../swarm/keys/index.ts';
@@ -139,6 +139,14 @@ export function writeDockerSwarm(state: SwarmState, directory: string): Promise<
     if (objects && dataKey)
       writeRaft(join(unfinished, 'raft'), { member: own, index: state.version + 1n, store: storeOf(objects) }, dataKey);
   });
+}
+
+/**
+ * Makes a manager's agent wait for its own manager (swarmkit node/node.go: runAgent). With a known address, it gets its tasks
+ * before dockerd counts as a member, and rejects them: "swarm is not active". dockerd writes the file again.
+ */
+export function holdBackAgent(directory: string): void {
+  if (existsSync(join(directory, 'raft'))) removeDurably(join(directory, managersFile));
 }
 
 function storeOf(objects: SwarmObjects): RaftContent['store'] {
