@@ -1,8 +1,8 @@
 /** Time as components see it, so that tests decide when minutes and months pass. */
 export interface Clock {
   /** Milliseconds since the epoch. */
-  now(): number;
-  /** Milliseconds for durations. They only grow, while somebody may set `now` back. */
+  date(): number;
+  /** Milliseconds for durations. They only grow, while somebody may set `date` back. */
   elapsed(): number;
   /** Calls `action` once after `milliseconds`. */
   setTimeout(action: () => void, milliseconds: number): Timer;
@@ -17,7 +17,7 @@ export const longestTimeoutMs = 2 ** 31 - 1;
 
 /** Real time. A delay beyond 24.8 days is cut to that. */
 export const systemClock: Clock = {
-  now: () => Date.now(),
+  date: () => Date.now(),
   elapsed: () => performance.now(),
   setTimeout: (action, milliseconds) => setTimeout(action, Math.min(milliseconds, longestTimeoutMs)),
   clearTimeout: (timer) => clearTimeout(timer as NodeJS.Timeout | undefined),

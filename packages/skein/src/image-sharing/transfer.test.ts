@@ -63,7 +63,7 @@ async function swarmOf(context: TestContext) {
 function hasty(): Clock {
   let elapsed = 0;
   return {
-    now: () => elapsed,
+    date: () => elapsed,
     elapsed: () => elapsed,
     clearTimeout: (timer) => systemClock.clearTimeout(timer),
     setTimeout: (action, milliseconds) => {

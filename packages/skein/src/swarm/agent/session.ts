@@ -238,7 +238,7 @@ export class Session {
 
   /** A firewall may have forgotten the session's connection. TCP notices that after a quarter of an hour. */
   #acceptStray(response: HeartbeatResponse): HeartbeatResponse {
-    const now = this.#options.clock.now();
+    const now = this.#options.clock.date();
     this.#stuckSince ??= now;
     if (now - this.#stuckSince > stuckMs) throw new SkeinError('Unavailable', 'the connection to the manager is stuck');
     return response;

@@ -69,7 +69,7 @@ export class TaskManager {
       this.#operation = new AbortController();
       const signal = AbortSignal.any([this.#operation.signal, this.#closing.signal]);
       this.#wakeup.reset();
-      const outcome = await step(this.#task, this.controller, signal, () => clock.now());
+      const outcome = await step(this.#task, this.controller, signal, () => clock.date());
       if (outcome.kind === 'moved') this.#moved(outcome.status);
       if (outcome.kind === 'paused') await this.#wakeup.next(this.#closing.signal);
       if (outcome.kind === 'retry' && !signal.aborted) {

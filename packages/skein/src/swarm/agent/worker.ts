@@ -207,7 +207,7 @@ export class Worker implements Dependencies {
         state: TaskState.REJECTED,
         message: 'resolving controller failed',
         err: errorText(error),
-        timestamp: timestampFromMs(this.#options.clock.now()),
+        timestamp: timestampFromMs(this.#options.clock.date()),
       });
       this.#changed(task.id, rejected.status);
     }

@@ -131,7 +131,7 @@ export class NodeIdentity implements Disposable {
 
   /** Whether the certificate has expired. Managers no longer accept it then, not even for its renewal. */
   get isExpired(): boolean {
-    return this.#context.clock.now() >= this.#credentials.notAfter;
+    return this.#context.clock.date() >= this.#credentials.notAfter;
   }
 
   /** Calls `listener` after each change of certificate or root. @returns a function that removes the listener. */
@@ -175,7 +175,7 @@ export class NodeIdentity implements Disposable {
     if (rootCa === current.rootCa) return true;
     try {
       verifyRootCa(rootCa);
-      verifyNodeCertificate(current.certificate, rootCa, current.key, this.#context.clock.now());
+      verifyNodeCertificate(current.certificate, rootCa, current.key, this.#context.clock.date());
     } catch (error) {
       this.#context.logger.warn(
         { error: errorText(error) },
@@ -229,7 +229,7 @@ export class NodeIdentity implements Disposable {
 
   #regularDelay(): number {
     const { notBefore, notAfter } = this.#credentials;
-    return renewalDelay(notBefore, notAfter, this.#context.clock.now(), Math.random());
+    return renewalDelay(notBefore, notAfter, this.#context.clock.date(), Math.random());
   }
 
   /** Waits in steps, because timers are limited to less than half of a certificate's validity. */
@@ -305,7 +305,7 @@ async function enrol(
 ): Promise<StoredIdentity> {
   const { csr, key } = await createCertificateRequest();
   const { nodeId, certificate } = await requestCertificate(remote, { rootCa, csr, proof });
-  const leaf = verifyNodeCertificate(certificate, rootCa, key, context.clock.now());
+  const leaf = verifyNodeCertificate(certificate, rootCa, key, context.clock.date());
   if (certificateSubject(leaf).nodeId !== nodeId) {
     throw new SkeinError('InvalidArgument', `the manager issued a certificate for the wrong node: expected ${nodeId}`);
   }
@@ -319,7 +319,7 @@ async function issue(
   expirySeconds: number,
 ): Promise<StoredIdentity> {
   const { csr, key } = await createCertificateRequest();
-  const certificate = await signNodeCertificate(authority, csr, subject, expirySeconds, clock.now());
+  const certificate = await signNodeCertificate(authority, csr, subject, expirySeconds, clock.date());
   return { rootCa: authority.certificate, certificate, key };
 }
 

@@ -14,7 +14,7 @@ export class TestClock implements Clock {
     this.#now = now;
   }
 
-  now(): number {
+  date(): number {
     return this.#now;
   }
 

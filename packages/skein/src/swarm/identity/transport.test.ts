@@ -17,7 +17,7 @@ import { connectTls } from './verified-session.ts';
 
 async function makeIdentity(t: { after(action: () => void): void }, clock = systemClock) {
   const directory = mkdtempSync(join(tmpdir(), 'skein-identity-'));
-  const authority = await createRootCa(clock.now());
+  const authority = await createRootCa(clock.date());
   const subject = { organization: 'c', role: managerRole, nodeId: 'n' } as const;
   const identity = await NodeIdentity.issue(
     { directory, clock, logger: silentLogger() },
@@ -114,12 +114,12 @@ test('renewal starts after half of the validity at the earliest, and is retried 
   const { notBefore, notAfter } = identity.credentials;
   const asked: number[] = [];
   identity.startRenewal(() => {
-    asked.push(clock.now());
+    asked.push(clock.date());
     return [];
   });
-  await clock.advance(notBefore + 0.5 * (notAfter - notBefore) - clock.now() - 1_000);
+  await clock.advance(notBefore + 0.5 * (notAfter - notBefore) - clock.date() - 1_000);
   assert.deepEqual(asked, []);
-  await clock.advance(notBefore + 0.8 * (notAfter - notBefore) - clock.now());
+  await clock.advance(notBefore + 0.8 * (notAfter - notBefore) - clock.date());
   // Keys are generated on threads, so each step of the clock needs some real time.
   for (let turn = 0; asked.length < 4 && turn < 1_000; turn++) {
     await new Promise((resolve) => setTimeout(resolve, 2));

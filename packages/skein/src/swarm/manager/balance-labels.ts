@@ -31,7 +31,7 @@ export class BalanceLabels implements LoopTask {
       for (const service of tx.list('service')) copyLabels(tx, service);
       return tx.isFull;
     });
-    return isFull ? clock.now() : undefined;
+    return isFull ? clock.date() : undefined;
   }
 }
 

@@ -84,7 +84,7 @@ export class KeyManager implements LoopTask {
     const mustWait = away.some((node) => isPatient || !runsSkein(node));
     const intervalMs = isUrgent && !mustWait ? urgentIntervalMs : rotationIntervalMs;
     if (clock.elapsed() >= this.#last + intervalMs) this.#rotate();
-    return clock.now() + (isUrgent ? urgentIntervalMs : this.#last + rotationIntervalMs - clock.elapsed());
+    return clock.date() + (isUrgent ? urgentIntervalMs : this.#last + rotationIntervalMs - clock.elapsed());
   }
 
   #rotate(): void {

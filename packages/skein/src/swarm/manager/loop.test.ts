@@ -13,7 +13,7 @@ test('a loop notices commits after the clock jumped past its next run', async ()
   const time = new VirtualClock();
   let setForwardMs = 0;
   const clock: Clock = {
-    now: () => time.now() + setForwardMs,
+    date: () => time.date() + setForwardMs,
     elapsed: () => time.elapsed(),
     setTimeout: (action, milliseconds) => time.setTimeout(action, milliseconds),
     clearTimeout: (timer) => time.clearTimeout(timer),
@@ -22,7 +22,7 @@ test('a loop notices commits after the clock jumped past its next run', async ()
   let runs = 0;
   const run = (): number => {
     runs++;
-    return clock.now() + hourMs;
+    return clock.date() + hourMs;
   };
   await using loop = new Loop({ store, clock, logger: silentLogger() }, { name: 'test', notice: () => true, run });
   loop.start();

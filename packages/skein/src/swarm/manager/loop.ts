@@ -44,9 +44,9 @@ export class Loop implements AsyncDisposable {
   start(): void {
     if (this.#stopWatching) return;
     this.#stopWatching = this.#context.store.watch((events) => {
-      if (this.#task.notice(events)) this.#wakeAt(this.#context.clock.now());
+      if (this.#task.notice(events)) this.#wakeAt(this.#context.clock.date());
     });
-    this.#wakeAt(this.#context.clock.now());
+    this.#wakeAt(this.#context.clock.date());
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
@@ -59,7 +59,7 @@ export class Loop implements AsyncDisposable {
   #wakeAt(at: number): void {
     if (!this.#stopWatching) return;
     const { clock } = this.#context;
-    const now = clock.now();
+    const now = clock.date();
     // Timers do not follow clock jumps. If `at` has passed and the timer has not fired, nobody knows when it will.
     if (this.#timer?.isNow || (this.#timer && this.#timer.at <= at && this.#timer.at > now)) return;
     if (this.#timer) clock.clearTimeout(this.#timer.handle);
@@ -75,7 +75,7 @@ export class Loop implements AsyncDisposable {
       if (again !== undefined) this.#wakeAt(again);
     } catch (error) {
       this.#context.logger.error({ err: error }, `${this.#task.name}: failed, next try in ${this.#retryMs} ms`);
-      this.#wakeAt(this.#context.clock.now() + this.#retryMs);
+      this.#wakeAt(this.#context.clock.date() + this.#retryMs);
       this.#retryMs = Math.min(this.#retryMs * 2, maxRetryMs);
     }
   }

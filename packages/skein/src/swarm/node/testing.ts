@@ -72,7 +72,7 @@ export async function expireCertificate(
   subject: { readonly nodeId: string; readonly role: CertificateRole },
 ): Promise<void> {
   const [certificate = '', key = ''] = [rootCa?.caCert, rootCa?.caKey].map((pem) => Buffer.from(pem ?? []).toString());
-  const clock = { ...systemClock, now: () => Date.now() - 100 * 24 * 3_600_000 };
+  const clock = { ...systemClock, date: () => Date.now() - 100 * 24 * 3_600_000 };
   const context = { directory, clock, logger: silentLogger() };
   await NodeIdentity.issue(context, { certificate, key }, { ...subject, organization }, minNodeCertificateSeconds);
 }

@@ -18,7 +18,7 @@ const logger = silentLogger();
 const sealer = new DataKeys([new Uint8Array(32)]);
 /** Pauses last one turn of the event loop. */
 const clock: Clock = {
-  now: () => Date.now(),
+  date: () => Date.now(),
   elapsed: () => performance.now(),
   setTimeout: (action) => setImmediate(action),
   clearTimeout: (timer) => clearImmediate(timer as NodeJS.Immediate | undefined),

@@ -58,7 +58,7 @@ export class Allocator implements LoopTask {
     for (const [id, reason] of failed)
       if (this.#failed.get(id) !== reason) logger.warn({ id }, `cannot allocate: ${reason}`);
     this.#failed = failed;
-    return isFull ? clock.now() : undefined;
+    return isFull ? clock.date() : undefined;
   }
 
   #networks(tx: WriteTransaction, failed: Map<string, string>): void {
@@ -78,7 +78,7 @@ export class Allocator implements LoopTask {
       if (stateOf(task) !== TaskState.NEW || !isWanted(task)) continue;
       const ofService = failed.get(task.serviceId);
       if (ofService) failed.set(task.id, ofService);
-      else attempt(failed, task.id, () => allocateTask(tx, task, this.#context.clock.now(), book));
+      else attempt(failed, task.id, () => allocateTask(tx, task, this.#context.clock.date(), book));
       const reason = failed.get(task.id);
       if (reason) this.#explain(tx, task, reason);
     }
@@ -89,7 +89,7 @@ export class Allocator implements LoopTask {
     if (stored.status?.err === reason) return;
     const task = clone(TaskSchema, stored);
     if (!task.status) return;
-    task.status.timestamp = timestampFromMs(this.#context.clock.now());
+    task.status.timestamp = timestampFromMs(this.#context.clock.date());
     task.status.err = reason;
     tx.update('task', task);
   }

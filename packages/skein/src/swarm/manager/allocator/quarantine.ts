@@ -107,7 +107,7 @@ export class Quarantine implements Disposable {
     const freed = events.flatMap(freedValues);
     if (freed.length === 0) return [];
     for (const [space, values] of this.#freed) this.#expire(space, values);
-    const value = String(this.#clock.now());
+    const value = String(this.#clock.date());
     const over = this.#expiredNotes.splice(0, forgottenTogether).map((key) => ({ key, value: undefined }));
     return [...over, ...freed.map((allocated) => ({ key: noteKey(allocated), value }))];
   }
@@ -122,7 +122,7 @@ export class Quarantine implements Disposable {
   }
 
   #restore(notes: ReadonlyMap<string, string>): void {
-    const now = this.#clock.now();
+    const now = this.#clock.date();
     const values = [...notes].flatMap(([key, value]) => {
       const [prefix, space = '', text = ''] = key.split('\t');
       // A clock that was set back must not prolong the quarantine.

@@ -73,7 +73,7 @@ export class RootRotation implements LoopTask {
         }
       });
     for (const { id } of due) this.#asked.set(id, now);
-    return clock.now() + batch.pauseMs;
+    return clock.date() + batch.pauseMs;
   }
 
   #finish(stored: Cluster): void {

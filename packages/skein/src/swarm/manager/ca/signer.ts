@@ -65,7 +65,7 @@ export class CertificateSigner {
     const issued = { state: IssuanceStatus_State.ISSUED, err: '' };
     try {
       const { authority, seconds } = issuer;
-      const certificate = await signNodeCertificate(authority, request.csr, subject, seconds, clock.now());
+      const certificate = await signNodeCertificate(authority, request.csr, subject, seconds, clock.date());
       this.#record(node, issued, Buffer.from(certificate, 'latin1'));
     } catch (error) {
       this.#record(node, { state: IssuanceStatus_State.FAILED, err: errorText(error) }, new Uint8Array());

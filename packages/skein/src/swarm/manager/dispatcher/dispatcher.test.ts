@@ -208,8 +208,8 @@ test('after being suspended, a manager gives its nodes a new grace period', asyn
   });
   t.after(() => sessions.endAll());
   sessions.register('n1', { address: '192.0.2.1', ping: async () => true });
-  const now = clock.now.bind(clock);
-  const stoodStill = t.mock.method(clock, 'now', () => now() + 20_000);
+  const now = clock.date.bind(clock);
+  const stoodStill = t.mock.method(clock, 'date', () => now() + 20_000);
   await clock.advance(15_000);
   assert.deepEqual(expired, []);
   stoodStill.mock.restore();

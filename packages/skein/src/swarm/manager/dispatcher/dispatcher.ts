@@ -263,7 +263,7 @@ export class Dispatcher {
     if (known.some(({ task }) => task.nodeId !== nodeId)) {
       throw new RpcError('PermissionDenied', 'cannot update a task not assigned this node');
     }
-    const now = this.#options.clock.now();
+    const now = this.#options.clock.date();
     const checked = known.map(({ task, status }) => ({ taskId: task.id, status: checkedStatus(status, now) }));
     for (const { taskId, status } of checked) this.#batch.add(taskId, status);
     return {};

@@ -14,7 +14,7 @@ function setUp(t: { after(action: () => void): void }, count: number) {
   const answering = new Set<string>();
   const ponging = new Set<string>();
   const gone: string[] = [];
-  const begin = clock.now();
+  const begin = clock.date();
   const nodes = Array.from({ length: count }, (_, index): RegisteredNode => {
     const nodeId = `n${index + 1}`;
     const address = `10.0.0.${index + 1}`;
@@ -25,7 +25,7 @@ function setUp(t: { after(action: () => void): void }, count: number) {
     witness: { lost: () => [...lost], answers: (address) => Promise.resolve(answering.has(address)) },
     nodes: () => nodes.filter(({ nodeId }) => !gone.some((each) => each.startsWith(`${nodeId} `))),
     silenceMs: () => silenceMs,
-    gone: (nodeId) => gone.push(`${nodeId} ${clock.now() - begin}`),
+    gone: (nodeId) => gone.push(`${nodeId} ${clock.date() - begin}`),
     clock,
     logger: silentLogger(),
   });

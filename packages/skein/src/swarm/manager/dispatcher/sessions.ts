@@ -121,7 +121,7 @@ export class SessionTable {
   /** @returns milliseconds until the node's heartbeats count as missed; 0 without a session. */
   graceMs(nodeId: string): number {
     const { clock, heartbeatPeriodMs } = this.#options;
-    const rest = (this.#entries.get(nodeId)?.expiresAt ?? 0) - clock.now();
+    const rest = (this.#entries.get(nodeId)?.expiresAt ?? 0) - clock.date();
     // Somebody may have set the clock back.
     return Math.min(Math.max(0, rest), heartbeatPeriodMs() * gracePeriods);
   }
@@ -157,9 +157,9 @@ export class SessionTable {
     const { clock, expired } = this.#options;
     clock.clearTimeout(entry.expiry);
     const graceMs = periodMs * entry.periods;
-    entry.expiresAt = clock.now() + graceMs;
+    entry.expiresAt = clock.date() + graceMs;
     entry.expiry = clock.setTimeout(() => {
-      if (clock.now() - entry.expiresAt > stallMs) {
+      if (clock.date() - entry.expiresAt > stallMs) {
         this.#arm(entry, periodMs);
         return;
       }

@@ -57,7 +57,7 @@ export class StatusBatch {
   /** Writes as many as fit into one transaction. */
   #write(): void {
     const written: string[] = [];
-    const appliedAt = timestampFromMs(this.#clock.now());
+    const appliedAt = timestampFromMs(this.#clock.date());
     this.#store.update((transaction) => {
       for (const [taskId, reported] of this.#pending) {
         if (transaction.isFull) return;

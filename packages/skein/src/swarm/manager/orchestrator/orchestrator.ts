@@ -50,7 +50,7 @@ export class Orchestrator implements LoopTask {
   }
 
   run(): number | undefined {
-    const now = this.#context.clock.now();
+    const now = this.#context.clock.date();
     // If somebody has set the clock back, nobody knows what is due.
     for (const [id, at] of this.#due) if (at <= now || now < this.#ranAt) this.#dirty.add(id);
     this.#ranAt = now;

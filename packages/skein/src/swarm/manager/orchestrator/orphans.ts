@@ -41,7 +41,7 @@ export class OrphanKeeper implements LoopTask {
 
   run(): number | undefined {
     const { store, clock } = this.#context;
-    const now = clock.now();
+    const now = clock.date();
     const next = new Earliest();
     const isFull = store.update((tx) => {
       const down = tx.list('node').filter((node) => node.status?.state === NodeStatus_State.DOWN);

@@ -42,7 +42,7 @@ export class TaskReaper implements LoopTask {
         for (const task of tx.list('task')) if (isLostAttachment(task) && !tx.isFull) tx.delete('task', task.id);
       return tx.isFull;
     });
-    if (isFull) return this.#context.clock.now();
+    if (isFull) return this.#context.clock.date();
     this.#dirty.clear();
     return undefined;
   }

@@ -38,11 +38,11 @@ export class Scheduler implements LoopTask {
       this.#assign(tx, waiting);
       return tx.isFull;
     });
-    return isFull ? clock.now() : undefined;
+    return isFull ? clock.date() : undefined;
   }
 
   #assign(tx: WriteTransaction, waiting: readonly Task[]): void {
-    const now = this.#context.clock.now();
+    const now = this.#context.clock.date();
     const loads = new Map(tx.list('node').map((node) => [node.id, new NodeLoad(tx, node, now)]));
     let book: AddressBook | undefined;
     const context = {

@@ -47,7 +47,7 @@ export function resourceAllocator(store: Store, clock: Clock): ServiceImpl<typeo
             runtime: { case: 'attachment', value: { containerId } },
             networks: [{ target: network.id, addresses, aliases: config.aliases }],
           },
-          status: { state: TaskState.NEW, timestamp: timestampFromMs(clock.now()), message: 'created' },
+          status: { state: TaskState.NEW, timestamp: timestampFromMs(clock.date()), message: 'created' },
           desiredState: TaskState.RUNNING,
         });
         transaction.create('task', task);

@@ -48,7 +48,7 @@ export async function startTestCluster(
   const directory = mkdtempSync(join(tmpdir(), 'skein-manager-'));
   const store = openStore({ path: ':memory:', logger });
   const [clusterId, nodeId] = [newObjectId(), newObjectId()];
-  const authority = await createRootCa(clock.now());
+  const authority = await createRootCa(clock.date());
   const rootCa = clusterRootCa(authority);
   const { worker: workerToken = '', manager: managerToken = '' } = rootCa.joinTokens ?? {};
   const identity = await NodeIdentity.issue(

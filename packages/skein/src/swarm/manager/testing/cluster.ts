@@ -33,7 +33,7 @@ export class TestCluster implements AsyncDisposable {
 
   constructor(options: { pools?: string[]; subnetSize?: number; routes?: readonly LocalRoute[] } = {}) {
     this.#routes = options.routes ?? [];
-    const now = () => this.clock.now();
+    const now = () => this.clock.date();
     const localRoutes = () => this.#routes;
     this.store = openStore({ path: ':memory:', logger, now });
     createClusterObjects(this.store, {
@@ -56,7 +56,7 @@ export class TestCluster implements AsyncDisposable {
     const loops = new AsyncDisposableStack();
     const quarantine = loops.use(new Quarantine(store, clock));
     loops.use(startManagerLoops({ store, clock, logger, localRoutes, quarantine }));
-    return { control: createControl({ store, logger, localRoutes, quarantine, now: () => clock.now() }), loops };
+    return { control: createControl({ store, logger, localRoutes, quarantine, now: () => clock.date() }), loops };
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
@@ -150,7 +150,7 @@ export class TestCluster implements AsyncDisposable {
   report(taskId: string, state: TaskState): void {
     this.store.update((tx) => {
       const task = clone(TaskSchema, tx.get('task', taskId) ?? assert.fail(`no task ${taskId}`));
-      setStatus(task, this.clock.now(), state, 'reported');
+      setStatus(task, this.clock.date(), state, 'reported');
       tx.update('task', task);
     });
   }

@@ -11,8 +11,8 @@ interface WaitingTimer {
 
 /** Sets a clock back by an hour until the end of the test. Timers do not notice. */
 export function setBack(t: Pick<TestContext, 'mock'>, clock: Clock): void {
-  const now = clock.now.bind(clock);
-  t.mock.method(clock, 'now', () => now() - 3_600_000);
+  const now = clock.date.bind(clock);
+  t.mock.method(clock, 'date', () => now() - 3_600_000);
 }
 
 /** For tests: a clock that only moves when told to. Timers run in order. */
@@ -24,7 +24,7 @@ export class VirtualClock implements Clock {
     this.#now = now;
   }
 
-  now(): number {
+  date(): number {
     return this.#now;
   }
 
