@@ -147,7 +147,7 @@ export async function connectTcpIn(namespace: NetworkNamespace, options: Connect
       connect(fd, inetAddress(address, port), operation);
     } catch (error) {
       if (!hasCode(error, 'EINPROGRESS')) throw error;
-      await connected(fd, operation, Date.now() + (options.timeoutMs ?? DEFAULT_CONNECT_TIMEOUT_MS), signal);
+      await connected(fd, operation, performance.now() + (options.timeoutMs ?? DEFAULT_CONNECT_TIMEOUT_MS), signal);
     }
     return new Socket({ fd, readable: true, writable: true });
   });
@@ -162,7 +162,7 @@ export function dialTcpIn(namespace: NetworkNamespace, { address, port }: { addr
 /** Waits for a connection attempt. @throws SystemError if it fails. */
 async function connected(fd: number, operation: string, deadline: number, signal?: AbortSignal): Promise<void> {
   for (let delay = 1; poll(fd, POLLOUT, 0) === 0; delay = Math.min(delay * 2, MAX_CONNECT_POLL_MS)) {
-    const left = deadline - Date.now();
+    const left = deadline - performance.now();
     if (left <= 0) throw new SystemError(operation, ETIMEDOUT);
     await sleep(Math.min(delay, left), undefined, { signal });
   }

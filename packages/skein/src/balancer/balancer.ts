@@ -169,7 +169,7 @@ class Balancer implements LoadBalancer {
   }
 
   #forgetOld(): void {
-    for (const networkId of this.#services.table.expire(Date.now())) this.#passes.schedule(networkId);
+    for (const networkId of this.#services.table.expire(performance.now())) this.#passes.schedule(networkId);
     if (this.#services.isAdopting) return;
     this.#connectTime.forgetInherited();
     this.#meshPorts.forgetAdopted().catch((error) => this.#report('cannot close ports of an earlier daemon', error));

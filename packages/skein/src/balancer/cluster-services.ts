@@ -36,7 +36,7 @@ export class ClusterServices implements Disposable {
 
   /** Whether rules of an earlier daemon are still valid without a record. */
   get isAdopting(): boolean {
-    return Date.now() < this.#adoptedUntil;
+    return performance.now() < this.#adoptedUntil;
   }
 
   joinCluster(gossip: NetworkDB): void {
@@ -66,7 +66,7 @@ export class ClusterServices implements Disposable {
       const networkId = networkOf(service);
       if (networkId === undefined) continue;
       for (const address of addresses) this.#noteTask(networkId, address);
-      const adoption = { until: this.#adoptedUntil, now: Date.now(), returning, isScoped: scoped.has(service) };
+      const adoption = { until: this.#adoptedUntil, now: performance.now(), returning, isScoped: scoped.has(service) };
       this.table.adopt(networkId, service, addresses, adoption);
     }
     return new Map([...services, ...inMaps]);
@@ -87,7 +87,7 @@ export class ClusterServices implements Disposable {
   }
 
   #limitAdoption(): void {
-    this.#adoptedUntil = Math.min(this.#adoptedUntil, Date.now() + this.#graceMs);
+    this.#adoptedUntil = Math.min(this.#adoptedUntil, performance.now() + this.#graceMs);
   }
 
   /** Called for each record at once: rules written before the next `takeGone` may already lead to the task. */

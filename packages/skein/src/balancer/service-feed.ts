@@ -39,7 +39,7 @@ export class ServiceFeed implements Disposable {
   lose(): void {
     this[Symbol.dispose]();
     const { services, lostGraceMs, changed } = this.#options;
-    for (const networkId of services.loseAll(Date.now() + lostGraceMs, Date.now())) changed(networkId);
+    for (const networkId of services.loseAll(performance.now() + lostGraceMs, performance.now())) changed(networkId);
   }
 
   /** Stops following gossip. */
@@ -64,17 +64,17 @@ export class ServiceFeed implements Disposable {
   #put(networkId: string, key: string, backend: BackendRecord | undefined): void {
     const { services, noteTask } = this.#options;
     if (backend === undefined) {
-      services.delete(networkId, key, undefined, Date.now());
+      services.delete(networkId, key, undefined, performance.now());
       return;
     }
     noteTask(networkId, backend.address);
-    services.set(networkId, key, backend, Date.now());
+    services.set(networkId, key, backend, performance.now());
   }
 
   /** @param last the record before its deletion. */
   #remove(networkId: string, key: string, last: BackendRecord | undefined, reason: TableChange['reason']): void {
     const { services } = this.#options;
-    const now = Date.now();
+    const now = performance.now();
     const until = this.#keptUntil(reason, now);
     if (until === undefined) services.delete(networkId, key, last?.address, now);
     else services.lose(networkId, key, until, now);
@@ -89,14 +89,14 @@ export class ServiceFeed implements Disposable {
 
   #putPeer(networkId: string, key: string, address: string | undefined, reason: TableChange['reason']): void {
     const { services } = this.#options;
-    const until = this.#keptUntil(reason, Date.now());
+    const until = this.#keptUntil(reason, performance.now());
     if (address !== undefined) services.setPeer(networkId, key, address);
     else if (until === undefined) services.deletePeer(networkId, key);
     else services.losePeer(networkId, key, until);
   }
 
   /**
-   * @returns when a deleted record expires, in milliseconds since the epoch, or undefined if it is gone now. The containers of an
+   * @returns when a deleted record expires, by `performance.now()`, or undefined if it is gone now. The containers of an
    * unreachable node may still run. Gossip says when it gives the node up.
    */
   #keptUntil(reason: TableChange['reason'], now: number): number | undefined {

@@ -61,7 +61,7 @@ export interface SteeredNetwork {
 
 interface Row {
   readonly record: BackendRecord;
-  /** When the record expires, if its owner is lost; milliseconds since the epoch. */
+  /** When the record expires, if its owner is lost; by `performance.now()`. */
   readonly lostUntil: number | undefined;
   /** Until when the task counts as doubtful. */
   readonly doubtUntil?: number | undefined;

@@ -19,7 +19,7 @@ export async function eventually<T>(
   timeoutMs = 30_000,
   longestPauseMs = usualPauseMs,
 ): Promise<Exclude<T, undefined | false>> {
-  const deadline = Date.now() + timeoutMs;
+  const deadline = performance.now() + timeoutMs;
   for (let pauseMs = firstPauseMs; ; pauseMs = Math.min(pauseMs * 1.5, longestPauseMs)) {
     let cause: unknown;
     try {
@@ -28,7 +28,7 @@ export async function eventually<T>(
     } catch (error) {
       cause = error;
     }
-    if (Date.now() > deadline) {
+    if (performance.now() > deadline) {
       const text = typeof what === 'string' ? what : what();
       throw new Error(`${text}: not within ${timeoutMs} ms${cause ? `; last: ${String(cause)}` : ''}`, { cause });
     }

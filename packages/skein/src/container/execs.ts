@@ -102,7 +102,7 @@ export class ContainerExecs implements Execs {
   }
 
   #forgetOld(): void {
-    const limit = Date.now() - keptMs;
+    const limit = performance.now() - keptMs;
     for (const [id, exec] of this.#execs) if (exec.endedAt !== 0 && exec.endedAt < limit) this.#execs.delete(id);
   }
 
@@ -150,10 +150,10 @@ export class ContainerExecs implements Execs {
   /** Waits for a start that was requested before. */
   async #isStarted(process: { containerId: string; execId: string }): Promise<boolean> {
     const { containerd, closed } = this.#context;
-    for (const deadline = Date.now() + startMs; ; await sleep(startPollMs, undefined, { signal: closed })) {
+    for (const deadline = performance.now() + startMs; ; await sleep(startPollMs, undefined, { signal: closed })) {
       const found = await unlessNotFound(containerd.tasks.get(process));
       if (found?.process?.status !== Status.CREATED) return found !== undefined;
-      if (Date.now() > deadline) return false;
+      if (performance.now() > deadline) return false;
     }
   }
 
@@ -234,7 +234,7 @@ export class ContainerExecs implements Execs {
 
   #failed(exec: Exec, error: SkeinError): SkeinError {
     exec.exitCode = startExitCode(error.message);
-    exec.endedAt = Date.now();
+    exec.endedAt = performance.now();
     exec.exited.resolve();
     exec.container.publish('exec_die', { execID: exec.id, exitCode: String(exec.exitCode) });
     return error.message.includes('OCI runtime')
@@ -257,7 +257,7 @@ export class ContainerExecs implements Execs {
     const { exitCode, isLost = false } = await waitForExit(containerd, process, closed);
     exec.exitCode = exitCode;
     exec.isLost = isLost;
-    exec.endedAt = Date.now();
+    exec.endedAt = performance.now();
     exec.exited.resolve();
     exec.container.publish('exec_die', { execID: exec.id, exitCode: String(exitCode) });
     // Two seconds after the deletion, the shim drops the output that it still has.

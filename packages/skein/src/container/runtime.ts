@@ -113,7 +113,7 @@ export class Runtime implements ContainerRuntime {
     for (const { id } of containers) await this.execs.adopt(id);
     for (const record of records) if (record.phase !== 'ready') await releaseContainer(this.#context, record);
     await this.volumes.adopt(volumesOf(records.filter(({ state, starting }) => state.Running || starting)));
-    const deadline = Date.now() + adoptionMs;
+    const deadline = performance.now() + adoptionMs;
     for (const container of containers) {
       await container.adopt(deadline).catch((error: unknown) => {
         logger.error({ err: error, id: container.id }, 'could not adopt a container');

@@ -254,8 +254,8 @@ export class ContainerStreams {
 }
 
 async function outputEnds(output: ProcessOutput): Promise<void> {
-  const deadline = Date.now() + outputTimeoutMs;
-  for (let bytes = -1; bytes < output.bytes && Date.now() < deadline; ) {
+  const deadline = performance.now() + outputTimeoutMs;
+  for (let bytes = -1; bytes < output.bytes && performance.now() < deadline; ) {
     bytes = output.bytes;
     const timer = new AbortController();
     const silence = sleep(silenceMs, undefined, { signal: timer.signal, ref: false }).catch(() => undefined);

@@ -85,20 +85,20 @@ export function mayBlockShim({ hostConfig, mountPoints }: ContainerRecord): bool
 
 /** Retries while containerd still cleans up a start that a dead daemon left unfinished. */
 async function afterLeftovers<T>(create: () => Promise<T>, signal: AbortSignal): Promise<T> {
-  const deadline = Date.now() + leftoversMs;
+  const deadline = performance.now() + leftoversMs;
   for (;;) {
     try {
       return await create();
     } catch (error) {
       const isLeft = error instanceof ConnectError && leftoverText.test(error.rawMessage);
-      if (!isLeft || Date.now() > deadline) throw error;
+      if (!isLeft || performance.now() > deadline) throw error;
       await sleep(findIntervalMs, undefined, { signal });
     }
   }
 }
 
 /**
- * @param deadline in milliseconds since the epoch. An unresponsive shim is asked again until then.
+ * @param deadline by `performance.now()`. An unresponsive shim is asked again until then.
  * @returns undefined if there is no task. The status is UNKNOWN if the shim does not answer and the container was running.
  */
 export async function findTask(
@@ -109,7 +109,7 @@ export async function findTask(
   for (;;) {
     const task = await unlessNotFound(containerd.tasks.get({ containerId: id }));
     if (task?.process?.status !== Status.UNKNOWN) return task?.process;
-    if (Date.now() >= deadline) return state.Running ? task.process : undefined;
+    if (performance.now() >= deadline) return state.Running ? task.process : undefined;
     await sleep(findIntervalMs, undefined, { signal: closed });
   }
 }

@@ -63,9 +63,9 @@ export class FormerKeeper implements Disposable {
     } catch (error) {
       if ((error as NodeJS.ErrnoException).code !== 'ESRCH') throw error;
     }
-    const deadline = Date.now() + answerTimeoutMs;
+    const deadline = performance.now() + answerTimeoutMs;
     while (isKeeper(this.#pid, this.#execRoot)) {
-      if (Date.now() < deadline) await sleep(pollMs);
+      if (performance.now() < deadline) await sleep(pollMs);
       else if (signal === 'SIGTERM') return this.end('SIGKILL');
       else throw new Error(`the keeper (pid ${this.#pid}) does not exit`);
     }

@@ -98,9 +98,9 @@ export class Host {
     });
     await started(holder);
     writeFileSync(this.paths.holderPid, String(holder.pid));
-    const deadline = Date.now() + holderTimeoutMs;
+    const deadline = performance.now() + holderTimeoutMs;
     while (!existsSync(join(this.paths.run, 'ready'))) {
-      if (holder.exitCode !== null || Date.now() > deadline)
+      if (holder.exitCode !== null || performance.now() > deadline)
         throw new Error(`lab host ${this.name} did not start: ${complaint.trim() || 'timed out'}`);
       await sleep(pollMs);
     }

@@ -159,9 +159,9 @@ export class Lab {
       throw new SkeinError('AlreadyExists', `skeind on ${name} is already running (pid ${host.daemon})`);
     const pid = await host.start([...this.#daemonCommand(host), ...flags], host.paths.log);
     writeFileSync(host.paths.daemonPid, String(pid));
-    const deadline = Date.now() + daemonTimeoutMs;
+    const deadline = performance.now() + daemonTimeoutMs;
     while (!(await answers(host.paths.socket))) {
-      if (!isRunning(pid) || Date.now() > deadline) {
+      if (!isRunning(pid) || performance.now() > deadline) {
         throw new SkeinError(
           'Unavailable',
           `skeind on ${name} did not start. End of its log ${host.paths.log}:\n${tail(host.paths.log)}`,
@@ -176,9 +176,9 @@ export class Lab {
     const { daemon: pid } = this.host(name);
     if (pid === undefined) return;
     process.kill(pid, signal);
-    const deadline = Date.now() + daemonStopTimeoutMs;
+    const deadline = performance.now() + daemonStopTimeoutMs;
     while (!hasEnded(pid)) {
-      if (Date.now() > deadline) throw new Error(`skeind on ${name} (pid ${pid}) did not exit after ${signal}`);
+      if (performance.now() > deadline) throw new Error(`skeind on ${name} (pid ${pid}) did not exit after ${signal}`);
       await sleep(pollMs);
     }
   }
@@ -267,9 +267,9 @@ export class Lab {
       ['env', threads, ...this.#options.skein, 'lab', 'vpn', ...words],
       underlay.paths.log,
     );
-    const deadline = Date.now() + daemonTimeoutMs;
+    const deadline = performance.now() + daemonTimeoutMs;
     while (!members.every(({ host }) => hasLink(host, tunnelLink))) {
-      if (!isRunning(pid) || Date.now() > deadline)
+      if (!isRunning(pid) || performance.now() > deadline)
         throw new SkeinError('Unavailable', `the lab's VPN did not start:\n${tail(underlay.paths.log)}`);
       await sleep(pollMs);
     }

@@ -117,9 +117,9 @@ async function openLog(path: string): Promise<FileHandle> {
 }
 
 async function untilListening(socket: string, signal: AbortSignal): Promise<void> {
-  const deadline = Date.now() + startTimeoutMs;
+  const deadline = performance.now() + startTimeoutMs;
   while (!(await isListening(socket))) {
-    if (Date.now() > deadline)
+    if (performance.now() > deadline)
       throw new SkeinError('Unavailable', `containerd does not listen on ${socket} after ${startTimeoutMs / 1000} s`);
     await sleep(pollMs, undefined, { signal });
   }
@@ -202,10 +202,10 @@ export class ContainerdSupervisor implements Disposable {
 export async function stopManagedContainerd(paths: ManagedContainerd): Promise<void> {
   const pid = await readPid(paths);
   if (pid !== undefined) {
-    const deadline = Date.now() + stopTimeoutMs;
+    const deadline = performance.now() + stopTimeoutMs;
     signalProcess(pid, 'SIGTERM');
     while (await isContainerd(pid, paths)) {
-      if (Date.now() > deadline) signalProcess(pid, 'SIGKILL');
+      if (performance.now() > deadline) signalProcess(pid, 'SIGKILL');
       await sleep(pollMs);
     }
   }

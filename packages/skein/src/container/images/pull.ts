@@ -212,12 +212,12 @@ async function* download(
   progress: (current: number) => void,
 ): AsyncGenerator<Uint8Array> {
   let received = 0;
-  let reported = 0;
+  let reported = Number.NEGATIVE_INFINITY;
   for await (const chunk of client.blob(layer)) {
     received += chunk.length;
     yield chunk;
-    if (Date.now() - reported < progressIntervalMs) continue;
-    reported = Date.now();
+    if (performance.now() - reported < progressIntervalMs) continue;
+    reported = performance.now();
     progress(received);
   }
 }

@@ -46,7 +46,7 @@ export class LogShipper {
   readonly #position: Position;
   #target: LogTarget | undefined;
   #openedMs = 0;
-  #storedMs = 0;
+  #storedMs = Number.NEGATIVE_INFINITY;
   /** Number of the latest run. */
   #run = 0;
   #work: Promise<void> = Promise.resolve();
@@ -110,10 +110,10 @@ export class LogShipper {
     const { driver, options, origin, openDatagrams, signal } = this.#options;
     const delivery = driver.delivery?.(options) ?? {};
     const { retryMs: firstMs = retryMs.first, reconnectMs = Number.POSITIVE_INFINITY } = delivery;
-    if (Date.now() - this.#openedMs > reconnectMs) this.#disconnect();
+    if (performance.now() - this.#openedMs > reconnectMs) this.#disconnect();
     for (let pauseMs = firstMs; ; pauseMs = Math.min(pauseMs * 2, Math.max(firstMs, retryMs.longest))) {
       try {
-        if (this.#target === undefined) this.#openedMs = Date.now();
+        if (this.#target === undefined) this.#openedMs = performance.now();
         this.#target ??= await openTarget(driver.address(options), openDatagrams, delivery);
         for (const piece of driver.encode(message, origin, options)) await this.#target.send(piece);
         return;
@@ -148,11 +148,11 @@ export class LogShipper {
     else this.#position.open.delete(stream);
     this.#position.count = time === this.#position.time ? this.#position.count + 1 : 1;
     this.#position.time = time;
-    if (Date.now() - this.#storedMs >= storeIntervalMs) this.#store();
+    if (performance.now() - this.#storedMs >= storeIntervalMs) this.#store();
   }
 
   #store(): void {
-    this.#storedMs = Date.now();
+    this.#storedMs = performance.now();
     const { positionFile } = this.#options;
     try {
       const { time, count, open } = this.#position;

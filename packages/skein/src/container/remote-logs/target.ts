@@ -118,9 +118,9 @@ function udpTarget({ host, port }: { readonly host: string; readonly port: numbe
 function unixTarget(datagrams: Datagrams): LogTarget {
   return {
     send: async (data) => {
-      const deadline = Date.now() + timeoutMs;
+      const deadline = performance.now() + timeoutMs;
       while (!datagrams.send(data)) {
-        if (Date.now() > deadline) throw busyError();
+        if (performance.now() > deadline) throw busyError();
         await sleep(queuePauseMs, undefined, { ref: false });
       }
     },

@@ -26,8 +26,8 @@ async function startListener({ lab, to }: Way, address: string, port: number): P
         (each) => each.port === port && (address !== anyAddress || each.waiting >= waitingConnections),
       ),
     );
-  for (const deadline = Date.now() + startTimeoutMs; !isReady(); await sleep(pollMs)) {
-    if (Date.now() > deadline || !isRunning(pid)) throw new Error(`cannot listen on port ${port} of ${to.name}`);
+  for (const deadline = performance.now() + startTimeoutMs; !isReady(); await sleep(pollMs)) {
+    if (performance.now() > deadline || !isRunning(pid)) throw new Error(`cannot listen on port ${port} of ${to.name}`);
   }
   return pid;
 }

@@ -55,7 +55,7 @@ class Watch {
       if (this.#updateEnded(service)) return;
       const monitor = asNumber(at(service, 'Spec', 'UpdateConfig', 'Monitor')) || defaultMonitorNanos;
       const left =
-        this.#convergedAt === undefined ? undefined : monitor / nanosPerMs - (Date.now() - this.#convergedAt);
+        this.#convergedAt === undefined ? undefined : monitor / nanosPerMs - (performance.now() - this.#convergedAt);
       if (left !== undefined && left <= 0) return this.#finish();
       const { converged, complete } = await this.#show(service);
       if (complete) return;
@@ -120,8 +120,8 @@ class Watch {
 
   #verify(converged: boolean, monitorMs: number): void {
     if (converged) {
-      this.#convergedAt ??= Date.now();
-      const left = monitorMs - (Date.now() - this.#convergedAt);
+      this.#convergedAt ??= performance.now();
+      const left = monitorMs - (performance.now() - this.#convergedAt);
       const seconds = Math.floor((left - 1) / 1000) + 1;
       if (left >= 0) this.#board.show('verify', `Waiting ${seconds} seconds to verify that tasks are stable...`);
     } else if (this.#convergedAt !== undefined) {

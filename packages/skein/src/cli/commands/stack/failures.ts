@@ -67,7 +67,7 @@ export class Failures {
     this.#context = context;
     this.#stack = stack;
     this.#patienceMs = patienceMs;
-    this.#deadline = timeoutMs > 0 ? Date.now() + timeoutMs : Number.POSITIVE_INFINITY;
+    this.#deadline = timeoutMs > 0 ? performance.now() + timeoutMs : Number.POSITIVE_INFINITY;
     this.#known = known;
     this.#names = new NameResolver(context, false);
   }
@@ -101,9 +101,9 @@ export class Failures {
       this.#latest.set(asText(service.ID), task);
       await this.#show(task, board);
       const slot = `${service.ID} ${slotOf(service, task)}`;
-      const since = this.#failingSince.get(slot) ?? Date.now();
+      const since = this.#failingSince.get(slot) ?? performance.now();
       this.#failingSince.set(slot, since);
-      if (Date.now() - since > this.#patienceMs) problem = `its tasks keep failing: ${errorOf(task)}`;
+      if (performance.now() - since > this.#patienceMs) problem = `its tasks keep failing: ${errorOf(task)}`;
     }
     const latest = failed.find(({ ID }) => ID === this.#latest.get(asText(service.ID))?.ID);
     const isRollingBack = asText(at(service, 'UpdateStatus', 'State')).startsWith('rollback');
@@ -113,7 +113,7 @@ export class Failures {
 
   /** @throws CommandError after `--wait-timeout`. */
   checkDeadline(waiting: readonly string[]): void {
-    if (Date.now() > this.#deadline) throw new CommandError(`timed out waiting for ${waiting.join(', ')}`);
+    if (performance.now() > this.#deadline) throw new CommandError(`timed out waiting for ${waiting.join(', ')}`);
   }
 
   async #show(task: JsonObject, board: ProgressBoard): Promise<void> {

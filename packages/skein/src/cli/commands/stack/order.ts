@@ -149,10 +149,10 @@ export class OrderedDeployment {
     const { wanted, tasks } = readProgress(service, current, nodes);
     /** @returns for how long the condition has held; -1 if it does not. */
     const lasted = (stage: Parameters<Progress['since']['get']>[0], holds: boolean): number => {
-      const since = progress.since.get(stage) ?? Date.now();
+      const since = progress.since.get(stage) ?? performance.now();
       if (holds) progress.since.set(stage, since);
       else progress.since.delete(stage);
-      return holds ? Date.now() - since : -1;
+      return holds ? performance.now() - since : -1;
     };
     const count = (states: readonly string[]): number => tasks.filter(({ state }) => states.includes(state)).length;
     const job = isJob(service.Spec);
