@@ -28,11 +28,11 @@ function places(cluster: Cluster, story: Story): Place[] {
   return (['node1', 'node2'] as const).flatMap((node) => {
     const holder = cluster.lab.host(node).holder;
     const pid = cluster.must(node, ['docker', 'inspect', '--format', '{{.State.Pid}}', story.containers[node]]).trim();
-    const sandbox = `/proc/${holder}/root/run/skein/netns/1-${network.slice(0, 10)}`;
+    const overlay = `/proc/${holder}/root/run/skein/netns/1-${network.slice(0, 10)}`;
     const way = [
       { title: `${node}: container's veth (eth0)`, namespace: `/proc/${pid}/ns/net`, link: 'eth0' },
-      { title: `${node}: bridge br0 in the network's sandbox`, namespace: sandbox, link: 'br0' },
-      { title: `${node}: VTEP vxlan0 in the network's sandbox`, namespace: sandbox, link: 'vxlan0' },
+      { title: `${node}: bridge br0 in the network's namespace`, namespace: overlay, link: 'br0' },
+      { title: `${node}: VTEP vxlan0 in the network's namespace`, namespace: overlay, link: 'vxlan0' },
       { title: `${node}: underlay (eth0 of the host)`, namespace: `/proc/${holder}/ns/net`, link: 'eth0' },
     ];
     return node === 'node1' ? way : way.reverse();

@@ -121,10 +121,10 @@ async function checkFrames(cluster: Cluster, client: Client, story: Story): Prom
   const network = cluster
     .must('node1', [client, 'network', 'ls', '-q', '--no-trunc', '--filter', 'name=uber-net'])
     .trim();
-  const sandbox = `/proc/${cluster.lab.host('node1').holder}/root/run/skein/netns/1-${network.slice(0, 10)}`;
+  const overlay = `/proc/${cluster.lab.host('node1').holder}/root/run/skein/netns/1-${network.slice(0, 10)}`;
   const [bridge, vtep, underlay] = [
-    Capture.start(sandbox, 'br0'),
-    Capture.start(sandbox, 'vxlan0'),
+    Capture.start(overlay, 'br0'),
+    Capture.start(overlay, 'vxlan0'),
     Capture.start(cluster.lab.host('node1').networkNamespace, 'eth0'),
   ];
   cluster.must('node1', [client, 'exec', story.containers.node1, 'ping', '-c', '1', story.addresses.node2]);

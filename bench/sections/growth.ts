@@ -11,7 +11,7 @@ import { EndpointRecordSchema } from '../../packages/skein/src/discovery/gen/age
 import { NameTable } from '../../packages/skein/src/discovery/names.ts';
 import { PeerRecordSchema } from '../../packages/skein/src/network/gen/overlay_pb.js';
 import { networkNamespaceName } from '../../packages/skein/src/network/names.ts';
-import { TestUnderlay, testNetwork, testSandbox } from '../../packages/skein/src/network/testing.ts';
+import { TestUnderlay, testContainer, testNetwork } from '../../packages/skein/src/network/testing.ts';
 import { serviceSpec, TestCluster } from '../../packages/skein/src/swarm/manager/testing/cluster.ts';
 import type { Bench, Measure, Section } from '../types.ts';
 
@@ -140,7 +140,7 @@ async function peers(bench: Bench, count: number): Promise<void> {
   const network = testNetwork(1, { subnets: [{ subnet: '10.80.0.0/16', gateway: '10.80.0.1', vni: 4096 }] });
   const other = underlay.gossip.node('other', '192.0.2.99');
   const endpoints = [{ network, address: '10.80.0.3/16', aliases: [] }];
-  await host.driver.createSandbox({ ...testSandbox('aa', 3, []), endpoints });
+  await host.driver.attach({ ...testContainer('aa', 3, []), endpoints });
   const value = (index: number): Uint8Array => {
     const [high, low] = [(index >> 8) + 1, index & 255];
     const hex = (byte: number): string => byte.toString(16).padStart(2, '0');
@@ -171,8 +171,8 @@ async function peers(bench: Bench, count: number): Promise<void> {
 }
 
 /** @returns the number of forwarding entries that lead to other hosts. */
-function tunnelRows(sandbox: string): number {
-  using namespace = NetworkNamespace.open(sandbox);
+function tunnelRows(path: string): number {
+  using namespace = NetworkNamespace.open(path);
   using route = RouteSocket.open(namespace);
   const index = route.links.get('vxlan0')?.index ?? 0;
   return route.fdb.list({ index }).filter(({ destination }) => destination !== undefined).length;

@@ -1,5 +1,5 @@
 /**
- * Builds an overlay network by hand. Two namespaces act as hosts on an underlay. Each has a sandbox with a bridge and a
+ * Builds an overlay network by hand. Two namespaces act as hosts on an underlay. Each has a namespace with a bridge and a
  * VXLAN device, whose forwarding table is written instead of learned. Then a datagram is sent, and the frames on the
  * underlay are decoded. Run as root.
  *
@@ -20,14 +20,14 @@ function namespace(name: string): NetworkNamespace {
 
 interface Host {
   readonly network: NetworkNamespace;
-  readonly sandbox: NetworkNamespace;
+  readonly overlay: NetworkNamespace;
   readonly vtep: string;
   readonly address: string;
   readonly mac: string;
 }
 const host = (n: number): Host => ({
   network: namespace(`host${n}`),
-  sandbox: namespace(`sandbox${n}`),
+  overlay: namespace(`overlay${n}`),
   vtep: `172.31.1.${n}`,
   address: `10.0.1.${n}`,
   mac: `02:42:0a:00:01:0${n}`,
@@ -49,10 +49,10 @@ for (const [self, peer] of [
   [two, one],
 ] as const) {
   using outside = RouteSocket.open(self.network);
-  using inside = RouteSocket.open(self.sandbox);
+  using inside = RouteSocket.open(self.overlay);
   const mtu = outside.routes.get(peer.vtep).mtu - 50;
   const bridge = inside.links.create({ kind: 'bridge', name: 'br0', mac: self.mac, mtu, up: true });
-  // The host's connection creates the device in the sandbox, so that its UDP socket stays in the host's namespace.
+  // The host's connection creates the device in the overlay's namespace, so that its UDP socket stays in the host's namespace.
   const vxlan = outside.links.create({
     kind: 'vxlan',
     name: 'vxlan0',
@@ -60,7 +60,7 @@ for (const [self, peer] of [
     port: VXLAN_PORT,
     local: self.vtep,
     mtu,
-    namespace: self.sandbox,
+    namespace: self.overlay,
     master: bridge.index,
     up: true,
   });
@@ -72,9 +72,9 @@ for (const [self, peer] of [
 }
 
 using underlay = PacketSocket.open(two.network, 'eth0');
-const server = await udpSocketIn(two.sandbox, { address: two.address, port: 7 });
+const server = await udpSocketIn(two.overlay, { address: two.address, port: 7 });
 server.on('message', (data, from) => server.send(data, from.port, from.address));
-const client = await udpClientIn(one.sandbox, { address: two.address, port: 7 });
+const client = await udpClientIn(one.overlay, { address: two.address, port: 7 });
 // A new bridge may drop the first frames.
 const sending = setInterval(() => client.send('hello through VXLAN'), 50);
 console.log(`echo: ${(await once(client, 'message'))[0]}`);

@@ -119,14 +119,14 @@ test('by default, both ends of a veth pair are created in the same namespace', (
 });
 
 test('a VXLAN device created in another namespace has its socket in the namespace of the connection', () => {
-  const sandbox = namespaces.create('vxlan-sandbox');
+  const overlay = namespaces.create('vxlan-overlay');
   using host = RouteSocket.open(namespaces.create('vxlan-host'));
-  using inside = RouteSocket.open(sandbox);
+  using inside = RouteSocket.open(overlay);
   const bridge = inside.links.create({ kind: 'bridge', name: 'br0', up: true });
   const sourcePorts = { first: 61_440, last: 65_535 };
   const settings = { vni: 4097, port: 4789, sourcePorts, local: '172.31.1.5', proxy: true, l2miss: true };
   const spec = { kind: 'vxlan', ...settings } as const;
-  const vxlan = host.links.create({ ...spec, name: 'vxlan0', namespace: sandbox, master: bridge.index, up: true });
+  const vxlan = host.links.create({ ...spec, name: 'vxlan0', namespace: overlay, master: bridge.index, up: true });
   assert.equal(host.links.get('vxlan0'), undefined);
   assert.equal(vxlan.master, bridge.index);
   assert.deepEqual(vxlan.vxlan, {

@@ -53,7 +53,7 @@ export class Links {
    * `ip link add mv0 link eth0 type macvlan mode bridge`.
    *
    * `spec.namespace` creates the link in another namespace. The UDP socket of a VXLAN device stays in the namespace of
-   * this connection. So an overlay's devices can be in a sandbox while its packets use the host's network.
+   * this connection. So an overlay's devices can be in their own namespace while its packets use the host's network.
    *
    * The kernel needs several steps for alias, bridge port settings and the peer's `up`. If one fails, the link is
    * deleted.

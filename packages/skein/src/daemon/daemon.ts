@@ -42,7 +42,7 @@ import {
   ingressSandboxId,
 } from '../sandbox/index.ts';
 
-import { type LocalContainers, openLocalContainers } from '../standalone/index.ts';
+import { openStandalone, type StandaloneContainers } from '../standalone/index.ts';
 import { layoutOf, lockDataRoot } from '../state/index.ts';
 import { managerPlugins } from '../swarm/manager/index.ts';
 import { type HostExecutorFactory, openSwarmNode } from '../swarm/node/index.ts';
@@ -283,7 +283,7 @@ async function runParts(
         logger,
         diagnosis,
         downloadImage: (image, signal) => downloads.download(image, signal),
-        local: () => local,
+        standalone: () => standalone,
         isRestarting: () => stop.isRestart,
       }),
       electionMs: settings['swarm-raft-election-tick'] * 1000,
@@ -326,8 +326,8 @@ async function runParts(
       logger: logger.child({ component: 'traffic' }),
     }),
   );
-  const local: LocalContainers = parts.use(
-    openLocalContainers({
+  const standalone: StandaloneContainers = parts.use(
+    openStandalone({
       stateDirectory: layout.standalone,
       predefinedId: (name) => predefinedId({ host: { id } }, name),
       runtime,
@@ -342,10 +342,10 @@ async function runParts(
       logger: logger.child({ component: 'standalone' }),
     }),
   );
-  await local.adopt();
+  await standalone.adopt();
   if (swarm.status().localNodeState === 'inactive') {
     // The daemon may have been killed while it left.
-    await local.leaveSwarm();
+    await standalone.leaveSwarm();
     // No gossip will tell which names and services of a former swarm are gone.
     discovery.leaveCluster();
     balancer.leaveCluster();
@@ -365,7 +365,7 @@ async function runParts(
       metrics: metricsAddress(settings),
       runtime,
       networking: overlay,
-      local,
+      standalone,
       builder: new ImageBuilder({
         directory: layout.build,
         cgroupParent: settings['cgroup-parent'] ?? defaultCgroupParent,
@@ -411,7 +411,7 @@ async function runParts(
   }
   logger.info({ hosts: settings.hosts, pid: process.pid }, 'skeind is ready');
   reportReady();
-  const signal = await work({ swarm, runtime, local, network, overlay, keeper, stop, logger });
+  const signal = await work({ swarm, runtime, standalone, network, overlay, keeper, stop, logger });
   logger.info({ signal, ...stop }, 'skeind is stopping; containers keep running');
 }
 
@@ -495,7 +495,7 @@ interface ExecutorParts {
   readonly diagnosis: DaemonDiagnosis;
   readonly downloadImage: ContainerExecutorOptions['downloadImage'];
   /** Called when the node leaves a swarm. */
-  readonly local: () => LocalContainers;
+  readonly standalone: () => StandaloneContainers;
   readonly isRestarting: () => boolean;
 }
 
@@ -528,7 +528,7 @@ function executorFactory(parts: ExecutorParts): HostExecutorFactory {
       witness: cluster,
       leave: async () => {
         diagnosis.leave();
-        await parts.local().leaveSwarm();
+        await parts.standalone().leaveSwarm();
         await executor.leave();
         parts.verdicts.forget();
       },

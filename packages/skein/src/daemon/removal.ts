@@ -5,25 +5,25 @@ import type { Logger } from '../common/index.ts';
 import { type ContainerRuntime, isMountPoint, mountsBelow, unmount } from '../container/index.ts';
 import type { OverlayDriver } from '../network/index.ts';
 import type { ContainerNetwork } from '../sandbox/index.ts';
-import type { LocalContainers } from '../standalone/index.ts';
+import type { StandaloneContainers } from '../standalone/index.ts';
 import { dataNames } from '../state/index.ts';
 import type { SwarmNode } from '../swarm/node/index.ts';
 
 interface Parts {
   readonly swarm: SwarmNode;
   readonly runtime: ContainerRuntime;
-  readonly local: LocalContainers;
+  readonly standalone: StandaloneContainers;
   readonly network: ContainerNetwork;
   readonly overlay: OverlayDriver;
   readonly logger: Logger;
 }
 
 /** Leaves the swarm, and removes all containers and networks. */
-export async function removeObjects({ swarm, runtime, local, network, overlay, logger }: Parts): Promise<void> {
+export async function removeObjects({ swarm, runtime, standalone, network, overlay, logger }: Parts): Promise<void> {
   logger.info('removing all containers and networks');
   if (swarm.status().localNodeState !== 'inactive') await swarm.leave(true);
   for (const { Id } of await runtime.list()) {
-    if (local.isPlain(Id)) await local.remove(Id, { force: true, volumes: true });
+    if (standalone.has(Id)) await standalone.remove(Id, { force: true, volumes: true });
     else {
       await runtime.remove(Id, { force: true, volumes: true });
       await network.down(Id);

@@ -72,7 +72,7 @@ export function createTracer({
     host,
     networkNamespace: (networkId: string) => join(namespaceDirectory, networkNamespaceName(networkId)),
     overlay,
-    localContainers: () =>
+    standaloneContainers: () =>
       network
         .inspect()
         .filter(({ endpoints }) => endpoints.every(({ isLocal }) => isLocal))

@@ -120,7 +120,7 @@ export interface Discovery extends AsyncDisposable {
   detach(containerId: string): Promise<void>;
   /**
    * Publishes an endpoint that accepts traffic, or updates it. The host must have joined the network in gossip, which
-   * the overlay driver does when it creates the sandbox.
+   * the overlay driver does when it attaches the container.
    */
   publish(endpoint: PublishedEndpoint): void;
   /** Sets the endpoints of a task that is not healthy yet; none when that is over. They get names, but no traffic of its service. */

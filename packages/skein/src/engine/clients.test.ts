@@ -130,8 +130,8 @@ describe('the docker CLI', { skip: !hasDockerCli && 'no docker CLI here' }, () =
   });
 
   it('finds standalone containers by network', async () => {
-    const { networking } = engine.local;
-    const plain = {
+    const { networking } = engine.standalone;
+    const standalone = {
       mode: 'web',
       endpoints: [
         {
@@ -143,14 +143,14 @@ describe('the docker CLI', { skip: !hasDockerCli && 'no docker CLI here' }, () =
       ],
       ports: [],
     };
-    engine.local.networking = () => plain;
+    engine.standalone.networking = () => standalone;
     for (const [network, shown] of [
       ['web', '17f596ab61ca\n'],
       ['ccccccc', '17f596ab61ca\n'],
       ['uber-net', ''],
     ] as const)
       assert.equal((await works('ps', '-q', '--filter', `network=${network}`)).stdout, shown, network);
-    engine.local.networking = networking;
+    engine.standalone.networking = networking;
   });
 
   it("shows a task's container in the host's network", async () => {

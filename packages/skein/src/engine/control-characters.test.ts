@@ -39,7 +39,7 @@ test("a name with a line break is rejected wherever it could reach a container's
   await engine.request('POST', '/swarm/init', {});
   engine.swarm.control = () => cluster.control;
   engine.addContainer('c'.repeat(64), 'container', fakeOverlay());
-  Object.assign(engine.local, { isPlain: () => true });
+  Object.assign(engine.standalone, { has: () => true });
   await engine.request('POST', '/networks/create', { Name: 'net', Driver: 'overlay' });
   const assertRejected = async (path: string, body: object) => {
     const { status, text } = await engine.request('POST', path, body);

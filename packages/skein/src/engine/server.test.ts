@@ -11,8 +11,8 @@ import {
   FakeEngine,
   fakeBuilder,
   fakeDiagnosis,
-  fakeLocal,
   fakeOverlay,
+  fakeStandalone,
   fakeTraffic,
   fakeVerdicts,
   noImagePins,
@@ -172,7 +172,7 @@ describe('the HTTP server', () => {
     };
     for (const [path, body] of Object.entries(bodies)) {
       const { status, text } = await engine.request('POST', path, body);
-      assert.ok(status < 500 || text.includes('the fake has no plain containers'), `${path}: ${status} ${text}`);
+      assert.ok(status < 500 || text.includes('the fake has no standalone containers'), `${path}: ${status} ${text}`);
       assert.equal(Reflect.get({}, 'polluted'), undefined, path);
     }
   });
@@ -197,7 +197,7 @@ describe('the HTTP server', () => {
     const options = {
       runtime: engine.runtime,
       networking: engine.networking.contract(),
-      local: fakeLocal(),
+      standalone: fakeStandalone(),
       builder: fakeBuilder,
       containerNetwork: engine.containerNetwork(),
       swarm: engine.swarm,

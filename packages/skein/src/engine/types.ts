@@ -9,7 +9,7 @@ import type { Doctor, Finding, HostFacts as HostDiagnosis, NetworkUsage, Tracer 
 import type { ImagePins } from '../image-sharing/index.ts';
 import type { OverlayDriver } from '../network/types.ts';
 import type { ContainerNetwork } from '../sandbox/index.ts';
-import type { LocalContainers } from '../standalone/types.ts';
+import type { StandaloneContainers } from '../standalone/types.ts';
 import type { SwarmNode } from '../swarm/node/types.ts';
 import type { TaskExecs } from '../task-exec/index.ts';
 import type { LocalTraffic, Traffic, Verdicts } from '../traffic/index.ts';
@@ -97,7 +97,7 @@ export interface EngineOptions {
   readonly headersTimeoutMs?: number;
   readonly runtime: ContainerRuntime;
   readonly networking: OverlayDriver;
-  readonly local: LocalContainers;
+  readonly standalone: StandaloneContainers;
   readonly builder: Builder;
   /** Namespaces and published ports of containers, and this host's own networks. */
   readonly containerNetwork: Pick<

@@ -14,10 +14,10 @@ import { eventually } from '../common/testing.ts';
 import type { HostGuard } from './bridge/host-guard.ts';
 import { createOverlayDriver } from './driver.ts';
 import { loadBalancerNamespaceName, networkNamespaceName } from './names.ts';
-import { reaches, show, steadyFlow, type TestHost, TestUnderlay, testNetwork, testSandbox } from './testing.ts';
+import { reaches, show, steadyFlow, type TestHost, TestUnderlay, testContainer, testNetwork } from './testing.ts';
 import type { OverlayNetwork } from './types.ts';
 
-const sandboxPath = (host: TestHost, network: OverlayNetwork) =>
+const namespacePath = (host: TestHost, network: OverlayNetwork) =>
   `${host.namespaceDirectory}/${networkNamespaceName(network.id)}`;
 
 test("containers on two hosts reach each other through VXLAN, with names and addresses like Docker's", async () => {
@@ -25,12 +25,13 @@ test("containers on two hosts reach each other through VXLAN, with names and add
   const left = await underlay.addHost();
   const right = await underlay.addHost();
   const network = testNetwork(1);
-  const a = await left.driver.createSandbox(testSandbox('aa', 3, [network]));
-  const b = await right.driver.createSandbox(testSandbox('bb', 4, [network]));
+  const a = await left.driver.attach(testContainer('aa', 3, [network]));
+  const b = await right.driver.attach(testContainer('bb', 4, [network]));
   const state = () =>
-    [show(sandboxPath(left, network), 'bridge', 'fdb', 'show'), show(sandboxPath(left, network), 'ip', 'neigh')].join(
-      '\n',
-    );
+    [
+      show(namespacePath(left, network), 'bridge', 'fdb', 'show'),
+      show(namespacePath(left, network), 'ip', 'neigh'),
+    ].join('\n');
   assert.ok(await reaches(a.networkNamespace, b.networkNamespace, '10.77.1.4'), state());
   assert.ok(await reaches(b.networkNamespace, a.networkNamespace, '10.77.1.3'), state());
 
@@ -43,8 +44,8 @@ test("containers on two hosts reach each other through VXLAN, with names and add
   const eth0 = insideRoute.links.get('eth0');
   assert.equal(eth0?.mtu, 1450);
   assert.equal(eth0?.mac, '02:42:0a:4d:01:03');
-  using sandbox = NetworkNamespace.open(sandboxPath(left, network));
-  using route = RouteSocket.open(sandbox);
+  using overlay = NetworkNamespace.open(namespacePath(left, network));
+  using route = RouteSocket.open(overlay);
   const vxlan = route.links.get('vxlan0');
   assert.deepEqual(
     { ...vxlan?.vxlan },
@@ -76,21 +77,21 @@ test('removing the last container removes the network without leftovers', async 
   await host.driver.setLoadBalancerAddresses(
     new Map(networks.map((network, position) => [network.id, { network, address: `10.77.${11 + position}.9/24` }])),
   );
-  const specs = [testSandbox('aa', 3, networks), testSandbox('bb', 4, networks.slice(0, 1))];
-  for (const spec of specs) await host.driver.createSandbox(spec);
+  const specs = [testContainer('aa', 3, networks), testContainer('bb', 4, networks.slice(0, 1))];
+  for (const spec of specs) await host.driver.attach(spec);
   assert.deepEqual(readdirSync(host.namespaceDirectory).length, 2 + 2 + 2);
-  await host.driver.removeSandbox(specs[0]?.containerId ?? '');
+  await host.driver.detach(specs[0]?.containerId ?? '');
   assert.deepEqual(
     host.driver.networks().map(({ network }) => network.name),
     ['net11'],
   );
   assert.deepEqual([...host.node.joined], [networks[0]?.id]);
-  await host.driver.removeSandbox(specs[1]?.containerId ?? '');
-  await host.driver.removeSandbox(specs[1]?.containerId ?? '');
+  await host.driver.detach(specs[1]?.containerId ?? '');
+  await host.driver.detach(specs[1]?.containerId ?? '');
 
   assert.deepEqual(readdirSync(host.namespaceDirectory), []);
   assert.deepEqual(host.driver.networks(), []);
-  assert.deepEqual(host.driver.sandboxes(), []);
+  assert.deepEqual(host.driver.containers(), []);
   assert.equal(underlay.gossip.entries.size, 0);
   assert.equal(host.node.joined.size, 0);
   assert.deepEqual(
@@ -104,17 +105,17 @@ test('a network that was removed only halfway is created again when it is needed
   await using underlay = new TestUnderlay('half-removed');
   const [left, right] = [await underlay.addHost(), await underlay.addHost()];
   const network = testNetwork(13);
-  const b = await right.driver.createSandbox(testSandbox('bb', 4, [network]));
-  const spec = testSandbox('aa', 3, [network]);
-  await left.driver.createSandbox(spec);
+  const b = await right.driver.attach(testContainer('bb', 4, [network]));
+  const spec = testContainer('aa', 3, [network]);
+  await left.driver.attach(spec);
   const file = `${left.stateDirectory}/networks/${network.id}.json`;
   rmSync(file);
   mkdirSync(file);
-  await assert.rejects(left.driver.removeSandbox(spec.containerId), /EISDIR/);
+  await assert.rejects(left.driver.detach(spec.containerId), /EISDIR/);
   rmdirSync(file);
-  const again = await left.driver.createSandbox(testSandbox('cc', 5, [network]));
+  const again = await left.driver.attach(testContainer('cc', 5, [network]));
   assert.ok(await reaches(again.networkNamespace, b.networkNamespace, '10.77.13.4'));
-  await left.driver.removeSandbox(spec.containerId);
+  await left.driver.detach(spec.containerId);
   assert.ok(await reaches(b.networkNamespace, again.networkNamespace, '10.77.13.5'));
 });
 
@@ -122,7 +123,7 @@ test('a host leaves the cluster on all networks, even if withdrawing from one fa
   await using underlay = new TestUnderlay('leaving');
   const host = await underlay.addHost();
   const networks = [testNetwork(14), testNetwork(15)];
-  await host.driver.createSandbox(testSandbox('aa', 3, networks));
+  await host.driver.attach(testContainer('aa', 3, networks));
   await host.driver.setLoadBalancerAddresses(
     new Map(networks.map((network, position) => [network.id, { network, address: `10.77.${14 + position}.9/24` }])),
   );
@@ -160,8 +161,8 @@ test('a host whose rules cannot be changed joins the cluster, and logs why they 
 test('a daemon starts although it cannot remove what an earlier one left', async () => {
   await using underlay = new TestUnderlay('not-adopted');
   const host = await underlay.addHost();
-  const ended = await host.driver.createSandbox(testSandbox('aa', 3, [testNetwork(16)]));
-  const running = await host.driver.createSandbox(testSandbox('bb', 4, [testNetwork(17)]));
+  const ended = await host.driver.attach(testContainer('aa', 3, [testNetwork(16)]));
+  const running = await host.driver.attach(testContainer('bb', 4, [testNetwork(17)]));
   await host.driver[Symbol.asyncDispose]();
   // Removing a directory in place of a namespace file fails.
   const blocked = join(host.namespaceDirectory, networkNamespaceName(testNetwork(18).id));
@@ -179,29 +180,29 @@ test('a daemon starts although it cannot remove what an earlier one left', async
     ['net17'],
   );
   hindrances.dispose();
-  await host.driver.removeSandbox(ended.containerId);
+  await host.driver.detach(ended.containerId);
   assert.deepEqual(
-    host.driver.sandboxes().map(({ containerId }) => containerId),
+    host.driver.containers().map(({ containerId }) => containerId),
     [running.containerId],
   );
 });
 
-test('creating a sandbox again changes nothing, or repairs what another program broke', async () => {
+test('attaching a container again changes nothing, or repairs what another program broke', async () => {
   await using underlay = new TestUnderlay('repair');
   const left = await underlay.addHost();
   const right = await underlay.addHost();
   const network = testNetwork(2);
-  const spec = testSandbox('aa', 3, [network]);
-  const a = await left.driver.createSandbox(spec);
-  const b = await right.driver.createSandbox(testSandbox('bb', 4, [network]));
-  assert.deepEqual(await left.driver.createSandbox(spec), a);
-  using sandbox = NetworkNamespace.open(sandboxPath(left, network));
-  using route = RouteSocket.open(sandbox);
+  const spec = testContainer('aa', 3, [network]);
+  const a = await left.driver.attach(spec);
+  const b = await right.driver.attach(testContainer('bb', 4, [network]));
+  assert.deepEqual(await left.driver.attach(spec), a);
+  using overlay = NetworkNamespace.open(namespacePath(left, network));
+  using route = RouteSocket.open(overlay);
   route.links.delete(route.links.get('vxlan0')?.index ?? 0);
   using inside = NetworkNamespace.open(a.networkNamespace);
   using insideRoute = RouteSocket.open(inside);
   insideRoute.links.delete(insideRoute.links.get('eth0')?.index ?? 0);
-  assert.deepEqual(await left.driver.createSandbox(spec), a);
+  assert.deepEqual(await left.driver.attach(spec), a);
   assert.ok(await reaches(a.networkNamespace, b.networkNamespace, '10.77.2.4'));
 });
 
@@ -209,10 +210,10 @@ test('rows follow the records: addresses move to new hosts, foreign rows are rem
   await using underlay = new TestUnderlay('rows');
   const [one, two, three] = [await underlay.addHost(), await underlay.addHost(), await underlay.addHost()];
   const network = testNetwork(3);
-  await one.driver.createSandbox(testSandbox('aa', 3, [network]));
-  await two.driver.createSandbox(testSandbox('bb', 4, [network]));
-  using sandbox = NetworkNamespace.open(sandboxPath(one, network));
-  using route = RouteSocket.open(sandbox);
+  await one.driver.attach(testContainer('aa', 3, [network]));
+  await two.driver.attach(testContainer('bb', 4, [network]));
+  using overlay = NetworkNamespace.open(namespacePath(one, network));
+  using route = RouteSocket.open(overlay);
   const index = route.links.get('vxlan0')?.index ?? 0;
   const rows = () =>
     route.fdb
@@ -234,11 +235,11 @@ test('rows follow the records: addresses move to new hosts, foreign rows are rem
   await eventually(rows, () => rows() === `02:42:0a:4d:03:04 ${two.vtep}` && neighbours() === '10.77.3.4');
 
   // The address moves before the old host's record is removed.
-  await three.driver.createSandbox(testSandbox('cc', 4, [network]));
+  await three.driver.attach(testContainer('cc', 4, [network]));
   await eventually(rows, () => rows() === `02:42:0a:4d:03:04 ${three.vtep}`);
-  await two.driver.removeSandbox(testSandbox('bb', 4, []).containerId);
+  await two.driver.detach(testContainer('bb', 4, []).containerId);
   await eventually(rows, () => rows() === `02:42:0a:4d:03:04 ${three.vtep}`);
-  await three.driver.removeSandbox(testSandbox('cc', 4, []).containerId);
+  await three.driver.detach(testContainer('cc', 4, []).containerId);
   await eventually(rows, () => rows() === '' && neighbours() === '');
 });
 
@@ -247,9 +248,9 @@ test('a killed and restarted daemon loses no packet, and keeps its peers until t
   const left = await underlay.addHost();
   const right = await underlay.addHost();
   const network = testNetwork(4);
-  const a = await left.driver.createSandbox(testSandbox('aa', 3, [network]));
-  const b = await right.driver.createSandbox(testSandbox('bb', 4, [network]));
-  const gone = await left.driver.createSandbox(testSandbox('a1', 5, [network]));
+  const a = await left.driver.attach(testContainer('aa', 3, [network]));
+  const b = await right.driver.attach(testContainer('bb', 4, [network]));
+  const gone = await left.driver.attach(testContainer('a1', 5, [network]));
   assert.ok(await reaches(a.networkNamespace, b.networkNamespace, '10.77.4.4'));
   await using flow = await steadyFlow(a.networkNamespace, b.networkNamespace, '10.77.4.4');
 
@@ -266,7 +267,7 @@ test('a killed and restarted daemon loses no packet, and keeps its peers until t
 
   assert.deepEqual(await flow.missing(), [], 'unanswered datagrams');
   assert.ok(!existsSync(gone.networkNamespace), 'the stopped container has no namespace');
-  const adopted = left.driver.sandbox(a.containerId);
+  const adopted = left.driver.container(a.containerId);
   assert.equal(adopted?.networkNamespace, a.networkNamespace);
   assert.notEqual(adopted?.endpoints[0]?.id, a.endpoints[0]?.id, 'the record has a new key');
   const keys = [...underlay.gossip.entries.keys()].map((path) => path.split('/')[2]).sort();
@@ -277,9 +278,9 @@ test('an adopted network loses rows without a record after the grace period', as
   await using underlay = new TestUnderlay('grace');
   const host = await underlay.addHost();
   const network = testNetwork(5);
-  const a = await host.driver.createSandbox(testSandbox('aa', 3, [network]));
-  using sandbox = NetworkNamespace.open(sandboxPath(host, network));
-  using route = RouteSocket.open(sandbox);
+  const a = await host.driver.attach(testContainer('aa', 3, [network]));
+  using overlay = NetworkNamespace.open(namespacePath(host, network));
+  using route = RouteSocket.open(overlay);
   const index = route.links.get('vxlan0')?.index ?? 0;
   await host.driver[Symbol.asyncDispose]();
   route.neighbours.add({ index, ip: '10.77.5.99', mac: '02:42:0a:4d:05:63' });
@@ -298,13 +299,13 @@ test('rows of a lost host stay until another host gets the address', async () =>
   await using underlay = new TestUnderlay('lost');
   const [one, two, three] = [await underlay.addHost(), await underlay.addHost(), await underlay.addHost()];
   const network = testNetwork(6);
-  const a = await one.driver.createSandbox(testSandbox('aa', 3, [network]));
-  const b = await two.driver.createSandbox(testSandbox('bb', 4, [network]));
+  const a = await one.driver.attach(testContainer('aa', 3, [network]));
+  const b = await two.driver.attach(testContainer('bb', 4, [network]));
   assert.ok(await reaches(a.networkNamespace, b.networkNamespace, '10.77.6.4'));
   underlay.gossip.lose(two.node, 'unreachable');
   await sleep(300);
   assert.ok(await reaches(a.networkNamespace, b.networkNamespace, '10.77.6.4'));
-  const c = await three.driver.createSandbox(testSandbox('cc', 4, [network]));
+  const c = await three.driver.attach(testContainer('cc', 4, [network]));
   assert.ok(await reaches(a.networkNamespace, c.networkNamespace, '10.77.6.4'));
 });
 
@@ -314,8 +315,8 @@ test("other hosts reach the load balancer's own address", async () => {
   const right = await underlay.addHost();
   const network = testNetwork(7);
   await left.driver.setLoadBalancerAddresses(new Map([[network.id, { network, address: '10.77.7.8/24' }]]));
-  await left.driver.createSandbox(testSandbox('aa', 3, [network]));
-  const b = await right.driver.createSandbox(testSandbox('bb', 4, [network]));
+  await left.driver.attach(testContainer('aa', 3, [network]));
+  const b = await right.driver.attach(testContainer('bb', 4, [network]));
   const balancer = `${left.namespaceDirectory}/lb_${network.id.slice(0, 9)}`;
   assert.ok(await reaches(b.networkNamespace, balancer, '10.77.7.8'));
   await left.driver.setLoadBalancerAddresses(new Map([[network.id, { network, address: '10.77.7.9/24' }]]));
@@ -327,11 +328,11 @@ test('a broken network affects neither other load balancers nor the gossip', asy
   await using underlay = new TestUnderlay('broken-one');
   const [left, right] = [await underlay.addHost(), await underlay.addHost()];
   const [broken, whole] = [testNetwork(21), testNetwork(22)];
-  const a = await left.driver.createSandbox(testSandbox('aa', 3, [broken, whole]));
-  const b = await right.driver.createSandbox(testSandbox('bb', 4, [whole]));
+  const a = await left.driver.attach(testContainer('aa', 3, [broken, whole]));
+  const b = await right.driver.attach(testContainer('bb', 4, [whole]));
   {
-    using sandbox = NetworkNamespace.open(sandboxPath(left, broken));
-    using route = RouteSocket.open(sandbox);
+    using overlay = NetworkNamespace.open(namespacePath(left, broken));
+    using route = RouteSocket.open(overlay);
     route.links.delete(route.links.get('br0')?.index ?? 0);
     route.links.create({ kind: 'veth', name: 'br0', peer: { name: 'no-bridge' } });
   }
@@ -358,25 +359,25 @@ test('a subnet that overlaps docker_gwbridge is refused without leftovers, and t
   const host = await underlay.addHost();
   const network = testNetwork(8, { subnets: [{ subnet: '172.18.8.0/24', gateway: '172.18.8.1', vni: 4104 }] });
   const endpoints = [{ network, address: '172.18.8.3/24', aliases: [] }];
-  await assert.rejects(host.driver.createSandbox({ ...testSandbox('aa', 3, []), endpoints, gateway: true }), {
+  await assert.rejects(host.driver.attach({ ...testContainer('aa', 3, []), endpoints, gateway: true }), {
     code: 'FailedPrecondition',
     message: /network net8: subnet 172\.18\.8\.0\/24 overlaps the subnet 172\.18\.0\.0\/16 of docker_gwbridge/,
   });
   assert.deepEqual(readdirSync(host.namespaceDirectory), []);
-  assert.deepEqual(host.driver.sandboxes(), []);
+  assert.deepEqual(host.driver.containers(), []);
 });
 
 test('invalid networks are refused, and encrypted ones without a key or a kernel that encrypts', async () => {
   await using underlay = new TestUnderlay('refused');
   const host = await underlay.addHost();
-  const encrypted = testSandbox('aa', 3, [testNetwork(9, { encrypted: true })]);
-  await assert.rejects(host.driver.createSandbox(encrypted), {
+  const encrypted = testContainer('aa', 3, [testNetwork(9, { encrypted: true })]);
+  await assert.rejects(host.driver.attach(encrypted), {
     message:
       /^(network net9: this node cannot encrypt, because its kernel lacks the module (esp4|gcm)|cannot join secure network net9: encryption keys not present)$/,
   });
-  const [endpoint] = testSandbox('aa', 3, [testNetwork(9)]).endpoints;
+  const [endpoint] = testContainer('aa', 3, [testNetwork(9)]).endpoints;
   const stray = { ...encrypted, endpoints: endpoint ? [{ ...endpoint, address: '10.9.9.9/24' }] : [] };
-  await assert.rejects(host.driver.createSandbox(stray), { code: 'InvalidArgument' });
+  await assert.rejects(host.driver.attach(stray), { code: 'InvalidArgument' });
   assert.deepEqual(readdirSync(host.namespaceDirectory), []);
 });
 
@@ -384,7 +385,7 @@ test("the MTU is 50 less than the underlay's or the network option's", async () 
   await using underlay = new TestUnderlay('mtu', 1400);
   const host = await underlay.addHost(1400);
   const networks = [testNetwork(13), testNetwork(14, { mtu: 1300 })];
-  const { networkNamespace } = await host.driver.createSandbox(testSandbox('aa', 3, networks));
+  const { networkNamespace } = await host.driver.attach(testContainer('aa', 3, networks));
   using inside = NetworkNamespace.open(networkNamespace);
   using route = RouteSocket.open(inside);
   assert.equal(route.links.get('eth0')?.mtu, 1350);
@@ -395,7 +396,7 @@ test("running containers get the underlay's new MTU when the daemon restarts", a
   await using underlay = new TestUnderlay('mtu-change');
   const host = await underlay.addHost();
   const network = testNetwork(23);
-  const { containerId, networkNamespace } = await host.driver.createSandbox(testSandbox('aa', 3, [network]));
+  const { containerId, networkNamespace } = await host.driver.attach(testContainer('aa', 3, [network]));
   using route = RouteSocket.open(host.namespace);
   route.links.set(route.links.get('eth0')?.index ?? 0, { mtu: 1400 });
   await host.driver[Symbol.asyncDispose]();
@@ -403,8 +404,8 @@ test("running containers get the underlay's new MTU when the daemon restarts", a
   await host.driver.adopt(new Set([containerId]));
   using container = NetworkNamespace.open(networkNamespace);
   using inside = RouteSocket.open(container);
-  using sandbox = NetworkNamespace.open(sandboxPath(host, network));
-  using outside = RouteSocket.open(sandbox);
+  using overlay = NetworkNamespace.open(namespacePath(host, network));
+  using outside = RouteSocket.open(overlay);
   const ports = outside.links.list().filter(({ name }) => name !== 'lo');
   assert.deepEqual(
     [inside.links.get('eth0'), ...ports].map((link) => link?.mtu),
@@ -422,32 +423,32 @@ test('a network of two subnets has a bridge and a tunnel for each', async () => 
       { subnet: '10.77.16.0/24', gateway: '10.77.16.1', vni: 5001 },
     ],
   });
-  const [endpoint] = testSandbox('aa', 3, [network]).endpoints;
+  const [endpoint] = testContainer('aa', 3, [network]).endpoints;
   assert.ok(endpoint);
   const specOf = (id: string, address: string) => ({
-    ...testSandbox(id, 3, []),
+    ...testContainer(id, 3, []),
     endpoints: [{ ...endpoint, address }],
   });
-  const a = await left.driver.createSandbox(specOf('aa', '10.77.16.3/24'));
-  const b = await right.driver.createSandbox(specOf('bb', '10.77.16.4/24'));
+  const a = await left.driver.attach(specOf('aa', '10.77.16.3/24'));
+  const b = await right.driver.attach(specOf('bb', '10.77.16.4/24'));
   assert.ok(await reaches(a.networkNamespace, b.networkNamespace, '10.77.16.4'));
 });
 
-test('many sandboxes on few networks are created and removed at once', async () => {
+test('many containers on few networks are attached and detached at once', async () => {
   await using underlay = new TestUnderlay('many');
   const host = await underlay.addHost();
   const networks = [testNetwork(21), testNetwork(22)];
   const specs = Array.from({ length: 20 }, (_, number) =>
-    testSandbox(number.toString(16).padStart(4, 'a'), number + 2, networks),
+    testContainer(number.toString(16).padStart(4, 'a'), number + 2, networks),
   );
-  await host.driver.createSandbox(testSandbox('first', 99, networks));
+  await host.driver.attach(testContainer('first', 99, networks));
   const descriptors = readdirSync('/proc/self/fd').length;
-  await Promise.all(specs.map((spec) => host.driver.createSandbox(spec)));
+  await Promise.all(specs.map((spec) => host.driver.attach(spec)));
   assert.equal(host.driver.networks()[0]?.endpoints.length, 21);
-  await Promise.all(specs.map(({ containerId }) => host.driver.removeSandbox(containerId)));
+  await Promise.all(specs.map(({ containerId }) => host.driver.detach(containerId)));
   // Some descriptors that were open before may be closed now.
   assert.ok(readdirSync('/proc/self/fd').length <= descriptors);
-  await host.driver.removeSandbox(testSandbox('first', 99, networks).containerId);
+  await host.driver.detach(testContainer('first', 99, networks).containerId);
   assert.deepEqual(readdirSync(host.namespaceDirectory), []);
 });
 
@@ -460,8 +461,8 @@ test('docker_gwbridge leads containers to the outside, but not to each other, an
   nft.run([{ add: { table: { family: 'ip', name: 'foreign' } } }]);
   const foreign = JSON.stringify(nft.list({ family: 'ip', name: 'foreign' }));
   const network = testNetwork(31);
-  const a = await host.driver.createSandbox(testSandbox('aa', 3, [network], true));
-  const b = await host.driver.createSandbox(testSandbox('bb', 4, [network], true));
+  const a = await host.driver.attach(testContainer('aa', 3, [network], true));
+  const b = await host.driver.attach(testContainer('bb', 4, [network], true));
   assert.deepEqual(
     [a.gateway?.address, a.gateway?.interfaceName, b.gateway?.address],
     ['172.18.0.2/16', 'eth1', '172.18.0.3/16'],
@@ -485,7 +486,7 @@ test('docker_gwbridge leads containers to the outside, but not to each other, an
 
   await host.driver.leaveCluster({ removeGateway: true });
   assert.ok(host.driver.gatewayNetwork(), 'it stays while containers are on it');
-  for (const { containerId } of [a, b]) await host.driver.removeSandbox(containerId);
+  for (const { containerId } of [a, b]) await host.driver.detach(containerId);
   await host.driver.leaveCluster({ removeGateway: true });
   assert.equal(host.driver.gatewayNetwork(), undefined);
   using route = RouteSocket.open(host.namespace);
@@ -511,23 +512,23 @@ test("docker_gwbridge takes the first unused pool, and replaces another program'
   const stranger = route.links.create({ kind: 'bridge', name: 'docker_gwbridge' });
   const user = route.links.create({ kind: 'veth', name: 'user', master: stranger.index, peer: { name: 'peer' } });
   await underlay.join(host);
-  const spec = testSandbox('aa', 3, [testNetwork(32)], true);
-  await assert.rejects(host.driver.createSandbox(spec), {
+  const spec = testContainer('aa', 3, [testNetwork(32)], true);
+  await assert.rejects(host.driver.attach(spec), {
     code: 'FailedPrecondition',
     message: /docker_gwbridge exists, and containers of another program are on it/,
   });
   route.links.delete(user.index);
   route.routes.add({ destination: '172.18.5.0/24', index });
   route.routes.add({ destination: '172.19.0.0/16', index });
-  assert.equal((await host.driver.createSandbox(spec)).gateway?.address, '172.20.0.2/16');
+  assert.equal((await host.driver.attach(spec)).gateway?.address, '172.20.0.2/16');
 });
 
 test('a flow to the outside survives a restart of the daemon, which does not touch the firewall', async () => {
   await using underlay = new TestUnderlay('gateway-adoption');
   const host = await underlay.addHost();
   const outside = await underlay.addHost();
-  const spec = testSandbox('aa', 3, [testNetwork(33)], true);
-  const a = await host.driver.createSandbox(spec);
+  const spec = testContainer('aa', 3, [testNetwork(33)], true);
+  const a = await host.driver.attach(spec);
   using nft = Nftables.open(host.namespace);
   const rules = JSON.stringify(nft.list({ family: 'ip', name: 'skein' }).filter((object) => 'rule' in object));
   assert.ok(await reaches(a.networkNamespace, outside.namespace.path, outside.vtep));
@@ -537,7 +538,7 @@ test('a flow to the outside survives a restart of the daemon, which does not tou
   host.driver = underlay.driverFor(host);
   await host.driver.adopt(new Set([a.containerId]));
   await underlay.join(host);
-  const again = await host.driver.createSandbox(spec);
+  const again = await host.driver.attach(spec);
   assert.equal(again.gateway?.address, a.gateway?.address);
   assert.deepEqual(await flow.missing(), []);
   assert.equal(JSON.stringify(nft.list({ family: 'ip', name: 'skein' }).filter((object) => 'rule' in object)), rules);
@@ -575,7 +576,7 @@ test('after a kill at any point, the next daemon removes or adopts everything', 
   }
   host.driver = underlay.driverFor(host);
   await underlay.join(host);
-  assert.ok(await host.driver.createSandbox(testSandbox('zz', 9, [testNetwork(41)], true)), 'the driver still works');
+  assert.ok(await host.driver.attach(testContainer('zz', 9, [testNetwork(41)], true)), 'the driver still works');
 });
 
 test("with real gossip, rows come and go with the other host's containers", async () => {
@@ -590,13 +591,13 @@ test("with real gossip, rows come and go with the other host's containers", asyn
   await left.driver.joinCluster({ gossip: one, vtep: left.vtep, dataPathPort: 4789 });
   await right.driver.joinCluster({ gossip: two, vtep: right.vtep, dataPathPort: 4789 });
   const network = testNetwork(51);
-  const a = await left.driver.createSandbox(testSandbox('aa', 3, [network]));
-  const b = await right.driver.createSandbox(testSandbox('bb', 4, [network]));
+  const a = await left.driver.attach(testContainer('aa', 3, [network]));
+  const b = await right.driver.attach(testContainer('bb', 4, [network]));
   assert.ok(await reaches(a.networkNamespace, b.networkNamespace, '10.77.51.4', 5000));
   assert.equal(left.driver.networks()[0]?.peers.length, 2);
-  await right.driver.removeSandbox(b.containerId);
-  using sandbox = NetworkNamespace.open(sandboxPath(left, network));
-  using route = RouteSocket.open(sandbox);
+  await right.driver.detach(b.containerId);
+  using overlay = NetworkNamespace.open(namespacePath(left, network));
+  using route = RouteSocket.open(overlay);
   const index = route.links.get('vxlan0')?.index ?? 0;
   await eventually(
     () => 'the row of the removed container is still there',

@@ -1,4 +1,4 @@
-/** The overlay driver of a host: it creates, repairs and removes the sandboxes of its containers. */
+/** The overlay driver of a host: it creates, repairs and removes the endpoints of its containers. */
 import { join } from 'node:path';
 import { NetworkNamespace, RouteSocket } from '@skein/netlink';
 import { type EventBus, errorText, type Logger, SkeinError } from '../common/index.ts';
@@ -7,6 +7,15 @@ import type { Member, RuleSet } from '../policy/index.ts';
 import { Gateway } from './bridge/gateway.ts';
 import { HostGuard } from './bridge/host-guard.ts';
 import { defaultGatewayOptions } from './bridge/prepared-gateway.ts';
+import {
+  gatewayPosition,
+  overlayContainer,
+  type PlacedEndpoint,
+  placedEndpoints,
+  planContainer,
+  renewContainer,
+  withNetworks,
+} from './container-plan.ts';
 import { Encryption } from './encryption/encryption.ts';
 import { type FastPathMode, openFastPath } from './fast-path/index.ts';
 import { Enforcement, enforceAll } from './guard/index.ts';
@@ -21,21 +30,12 @@ import {
   networkNamespaceName,
 } from './names.ts';
 import { NamespaceDirectory } from './namespaces.ts';
-import { removeTunnels } from './network-sandbox.ts';
 import { addressesOf } from './node/node-networks.ts';
 import type { AddressPool } from './node/pools.ts';
 import type { OverlayHost } from './overlay-host.ts';
-import {
-  gatewayPosition,
-  type PlacedEndpoint,
-  placedEndpoints,
-  planSandbox,
-  renewSandbox,
-  sandboxState,
-  withNetworks,
-} from './sandbox-plan.ts';
+import { removeTunnels } from './overlay-namespace.ts';
 import { SerialQueue } from './serial-queue.ts';
-import { OverlayState, type StoredSandbox } from './state.ts';
+import { OverlayState, type StoredContainer } from './state.ts';
 import { hasGrown, validateEndpoint } from './subnets.ts';
 import type {
   ClusterAttachment,
@@ -48,10 +48,10 @@ import type {
   HostNetwork,
   LocalNetwork,
   NodeNetworkCreate,
+  OverlayContainer,
+  OverlayContainerSpec,
   OverlayDriver,
   OverlayNetwork,
-  SandboxSpec,
-  SandboxState,
   TunnelSpec,
   VerdictCount,
 } from './types.ts';
@@ -101,7 +101,7 @@ class Driver implements OverlayDriver {
   readonly #networks: LocalNetworks;
   readonly #queue = new SerialQueue();
   /** By container ID. BOUNDED by the containers of this host. */
-  readonly #sandboxes = new Map<string, StoredSandbox>();
+  readonly #containers = new Map<string, StoredContainer>();
   /** Network ID → why this host cannot have its new subnets. BOUNDED by the networks of this host's containers. */
   #refused: ReadonlyMap<string, string> = new Map();
   readonly #tables: TableKeeper;
@@ -221,11 +221,11 @@ class Driver implements OverlayDriver {
     });
   }
 
-  async createSandbox(given: SandboxSpec): Promise<SandboxState> {
+  async attach(given: OverlayContainerSpec): Promise<OverlayContainer> {
     const wanted = withNetworks(given, (network) => this.#networks.current(network));
     for (const endpoint of wanted.endpoints) validateEndpoint(endpoint);
     const built = await this.#queue.run(async () => {
-      const existing = this.#sandboxes.get(given.containerId);
+      const existing = this.#containers.get(given.containerId);
       const isPresent = ({ network, address }: EndpointSpec): boolean =>
         existing?.spec.endpoints.some((other) => other.network.id === network.id && other.address === address) ?? false;
       // Only new endpoints need the new subnets now. `growAll` adds them for the others.
@@ -234,11 +234,11 @@ class Driver implements OverlayDriver {
         await this.#grow(network);
       }
       const spec = withNetworks(wanted, (network) => this.#networks.here(network.id) ?? network);
-      const stored = planSandbox(spec, existing, (known) =>
+      const stored = planContainer(spec, existing, (known) =>
         known === undefined ? this.#gateway.allocate(this.#gatewayAddresses()) : this.#gateway.complete(known),
       );
-      this.#sandboxes.set(spec.containerId, stored);
-      this.#host.state.sandboxes.put(spec.containerId, stored);
+      this.#containers.set(spec.containerId, stored);
+      this.#host.state.containers.put(spec.containerId, stored);
       try {
         if (existing !== undefined) {
           this.#gateway.distrust();
@@ -252,20 +252,20 @@ class Driver implements OverlayDriver {
       return stored;
     });
     await Promise.all(placedEndpoints(built).map((endpoint) => this.#networks.spread(endpoint)));
-    return sandboxState(built);
+    return overlayContainer(built);
   }
 
-  async removeSandbox(containerId: string): Promise<void> {
+  async detach(containerId: string): Promise<void> {
     await this.#queue.run(() => this.#remove(containerId));
   }
 
-  sandbox(containerId: string): SandboxState | undefined {
-    const stored = this.#sandboxes.get(containerId);
-    return stored && sandboxState(stored);
+  container(containerId: string): OverlayContainer | undefined {
+    const stored = this.#containers.get(containerId);
+    return stored && overlayContainer(stored);
   }
 
-  sandboxes(): readonly SandboxState[] {
-    return [...this.#sandboxes.values()].map(sandboxState);
+  containers(): readonly OverlayContainer[] {
+    return [...this.#containers.values()].map(overlayContainer);
   }
 
   networks(): readonly LocalNetwork[] {
@@ -276,7 +276,7 @@ class Driver implements OverlayDriver {
     const stored = this.#gateway.stored;
     if (stored === undefined) return undefined;
     const { prepared = { labels: {}, options: defaultGatewayOptions }, created, ...addresses } = stored;
-    const endpoints = this.sandboxes().flatMap(({ containerId, gateway: endpoint }) =>
+    const endpoints = this.containers().flatMap(({ containerId, gateway: endpoint }) =>
       endpoint === undefined ? [] : [{ containerId, endpoint }],
     );
     return { ...addresses, ...prepared, name: gatewayBridgeName, created: new Date(created), endpoints };
@@ -330,12 +330,12 @@ class Driver implements OverlayDriver {
   async #adopt(containerIds: ReadonlySet<string>, members: ReadonlyMap<string, Member>): Promise<void> {
     const { state } = this.#host;
     const networks = state.networks.all();
-    const adopted: StoredSandbox[] = [];
-    for (const [containerId, stored] of state.sandboxes.all()) {
-      // The network's own record has its subnets on this host. The sandbox's copy may have fewer or more.
+    const adopted: StoredContainer[] = [];
+    for (const [containerId, stored] of state.containers.all()) {
+      // The network's own record has its subnets on this host. The container's copy may have fewer or more.
       const spec = withNetworks(stored.spec, (network) => networks.get(network.id)?.network ?? network);
-      const renewed = renewSandbox({ ...stored, spec: { ...spec, member: spec.member ?? members.get(containerId) } });
-      this.#sandboxes.set(containerId, renewed);
+      const renewed = renewContainer({ ...stored, spec: { ...spec, member: spec.member ?? members.get(containerId) } });
+      this.#containers.set(containerId, renewed);
       const isWhole = stored.spec.endpoints.every(({ network }) => networks.has(network.id));
       const isRunning = containerIds.has(containerId) && NetworkNamespace.exists(stored.spec.networkNamespace);
       if (isRunning && isWhole) adopted.push(renewed);
@@ -347,14 +347,14 @@ class Driver implements OverlayDriver {
         if (known !== undefined) await this.#networks.adopt(known);
       }
       const { containerId } = stored.spec;
-      this.#orLog({ containerId }, 'cannot keep the state of a sandbox', () =>
-        state.sandboxes.put(containerId, stored),
+      this.#orLog({ containerId }, 'cannot save the endpoints of a container', () =>
+        state.containers.put(containerId, stored),
       );
       await this.#repairAdopted(stored);
     }
     const kept = new Set(adopted.map(({ spec }) => spec.containerId));
-    for (const containerId of [...this.#sandboxes.keys()].filter((id) => !kept.has(id))) {
-      this.#orLog({ containerId }, 'cannot remove a sandbox', () => this.#remove(containerId));
+    for (const containerId of [...this.#containers.keys()].filter((id) => !kept.has(id))) {
+      this.#orLog({ containerId }, 'cannot detach a container', () => this.#remove(containerId));
     }
     for (const network of [...networks.keys()].filter((id) => !this.#networks.has(id))) {
       this.#orLog({ network }, 'cannot forget a network', () => state.networks.delete(network));
@@ -400,13 +400,13 @@ class Driver implements OverlayDriver {
   }
 
   #gatewayAddresses(): Set<string> {
-    return addressesOf([...this.#sandboxes.values()].flatMap(({ gateway }) => gateway ?? []));
+    return addressesOf([...this.#containers.values()].flatMap(({ gateway }) => gateway ?? []));
   }
 
-  /** @returns the networks that have subnets which this host, or a sandbox on it, does not have yet. */
+  /** @returns the networks that have subnets which this host, or a container on it, does not have yet. */
   #outgrown(): OverlayNetwork[] {
     const networks = this.#networks.list().map(({ network }) => network);
-    const placed = [...this.#sandboxes.values()].flatMap(({ spec }) => spec.endpoints.map(({ network }) => network));
+    const placed = [...this.#containers.values()].flatMap(({ spec }) => spec.endpoints.map(({ network }) => network));
     const wanted = networks.map((network) => this.#networks.current(network));
     return wanted.filter((network) => [...networks, ...placed].some((here) => hasGrown(here, network)));
   }
@@ -428,23 +428,23 @@ class Driver implements OverlayDriver {
   }
 
   /**
-   * Adds new subnets to a network on this host and to the sandboxes on it, while their containers run.
+   * Adds new subnets to a network on this host and to the containers on it, while they run.
    * @throws SkeinError if this host cannot have the subnets. Nothing has changed then.
    */
   async #grow(network: OverlayNetwork): Promise<void> {
     await this.#networks.grow(network);
-    for (const [containerId, stored] of this.#sandboxes) {
+    for (const [containerId, stored] of this.#containers) {
       if (!stored.spec.endpoints.some((endpoint) => hasGrown(endpoint.network, network))) continue;
       const spec = withNetworks(stored.spec, (before) => (hasGrown(before, network) ? network : before));
       const grown = { ...stored, spec };
       if (!(await this.#repairAdopted(grown))) continue;
-      this.#sandboxes.set(containerId, grown);
-      this.#host.state.sandboxes.put(containerId, grown);
+      this.#containers.set(containerId, grown);
+      this.#host.state.containers.put(containerId, grown);
     }
   }
 
-  /** Creates the sandbox in the kernel and publishes its endpoints, or repairs it. */
-  async #build(stored: StoredSandbox, isKnown: boolean): Promise<void> {
+  /** Creates the container's endpoints and publishes them, or repairs them. */
+  async #build(stored: StoredContainer, isKnown: boolean): Promise<void> {
     using container = NetworkNamespace.open(stored.spec.networkNamespace);
     for (const endpoint of placedEndpoints(stored)) {
       await this.#networks.attach(container, stored.spec, endpoint, isKnown);
@@ -453,30 +453,33 @@ class Driver implements OverlayDriver {
     this.#gateway.attach(container, stored.gateway, gatewayPosition(stored), stored.spec.containerId);
   }
 
-  /** Logs a failure, because the container is running. @returns whether the sandbox is complete. */
-  async #repairAdopted(stored: StoredSandbox): Promise<boolean> {
+  /** Logs a failure, because the container is running. @returns whether its endpoints are complete. */
+  async #repairAdopted(stored: StoredContainer): Promise<boolean> {
     try {
       await this.#build(stored, true);
       return true;
     } catch (error) {
       const { containerId } = stored.spec;
-      this.#host.logger.error({ containerId, error: errorText(error) }, 'cannot repair a running sandbox');
+      this.#host.logger.error(
+        { containerId, error: errorText(error) },
+        'cannot repair the endpoints of a running container',
+      );
       return false;
     }
   }
 
   #remove(containerId: string): void {
-    const stored = this.#sandboxes.get(containerId);
+    const stored = this.#containers.get(containerId);
     if (stored === undefined) return;
     this.#removeLinks(stored);
     for (const endpoint of placedEndpoints(stored)) this.#networks.detach(containerId, endpoint);
     if (stored.gateway !== undefined) this.#gateway.detach(stored.gateway);
-    this.#host.state.sandboxes.delete(containerId);
-    this.#sandboxes.delete(containerId);
+    this.#host.state.containers.delete(containerId);
+    this.#containers.delete(containerId);
   }
 
   /** Removes all links of the container in one step, because the kernel waits once per step. */
-  #removeLinks(stored: StoredSandbox): void {
+  #removeLinks(stored: StoredContainer): void {
     const { networkNamespace } = stored.spec;
     if (!NetworkNamespace.exists(networkNamespace)) return;
     using container = NetworkNamespace.open(networkNamespace);
@@ -485,8 +488,8 @@ class Driver implements OverlayDriver {
     route.links.deleteAll(links.map(({ index }) => index));
   }
 
-  /** Removes endpoints that are no longer in the sandbox. */
-  #detachDropped(before: StoredSandbox, after: StoredSandbox): void {
+  /** Removes endpoints that the container no longer has. */
+  #detachDropped(before: StoredContainer, after: StoredContainer): void {
     const isKept = ({ stored }: PlacedEndpoint): boolean => after.endpoints.some(({ id }) => id === stored.id);
     for (const endpoint of placedEndpoints(before)) {
       if (!isKept(endpoint)) this.#networks.detach(before.spec.containerId, endpoint);

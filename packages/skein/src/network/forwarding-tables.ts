@@ -8,8 +8,8 @@ import { carriesBroadcast, reconcileFloodRows } from './broadcast/index.ts';
 import { planEndpoints, planPeers, takesFastPath } from './fast-path/index.ts';
 import type { NetworkGuard } from './guard/index.ts';
 import { networkNamespaceName, plainAddress, plainAddresses } from './names.ts';
-import type { TunnelEnd } from './network-sandbox.ts';
 import type { OverlayHost } from './overlay-host.ts';
+import type { TunnelEnd } from './overlay-namespace.ts';
 import type { PeerChange } from './peer-exchange.ts';
 import { inspectPeerRows, inspectTunnel, reconcilePeerRows } from './peer-rows.ts';
 import { type LocalView, type PeerRows, PeerTable } from './peers.ts';
@@ -112,12 +112,12 @@ export class ForwardingTables {
   inspect(): ForwardingReport {
     const local = this.#local();
     const { network } = local;
-    using sandbox = this.#host.namespaces.open(networkNamespaceName(network.id));
+    using overlay = this.#host.namespaces.open(networkNamespaceName(network.id));
     const rows = this.#peers.rows(viewOf(local));
     const differences = [...network.subnets.entries()].flatMap(([position, { vni }]) => {
-      const tunnel = inspectTunnel(sandbox, position, vni);
+      const tunnel = inspectTunnel(overlay, position, vni);
       if (tunnel !== undefined) return [tunnel];
-      return inspectPeerRows(sandbox, position, rowsOfSubnet(network, rows, position), !this.#keepsUnknownRows);
+      return inspectPeerRows(overlay, position, rowsOfSubnet(network, rows, position), !this.#keepsUnknownRows);
     });
     const wrong = this.#host.fastPath.wrongEntries(network.id).map((key) => ({ table: 'fast path', key }) as const);
     const fastPathHosts = this.#host.fastPath.hosts(network.id);
@@ -143,7 +143,7 @@ export class ForwardingTables {
   #program(): void {
     const local = this.#local();
     try {
-      using sandbox = this.#host.namespaces.open(networkNamespaceName(local.network.id));
+      using overlay = this.#host.namespaces.open(networkNamespaceName(local.network.id));
       this.#peers.expire(Date.now());
       if (this.#written === undefined) local.guard.distrust();
       // The guard comes first, so that it knows a new peer before a packet can be sent there.
@@ -154,30 +154,30 @@ export class ForwardingTables {
       // If a step fails, the kernel's rows are unknown.
       this.#written = undefined;
       this.#written =
-        written === undefined ? this.#writeAll(sandbox, local) : this.#writeChanges(sandbox, local, written);
-      if (carriesBroadcast(local.network)) this.#writeFloodRows(sandbox, local.network, this.#written);
+        written === undefined ? this.#writeAll(overlay, local) : this.#writeChanges(overlay, local, written);
+      if (carriesBroadcast(local.network)) this.#writeFloodRows(overlay, local.network, this.#written);
     } catch (error) {
       this.#host.logger.error({ network: local.network.name, error: errorText(error) }, 'cannot program peers');
     }
   }
 
-  #writeAll(sandbox: NetworkNamespace, local: LocalPart): MutableRows {
+  #writeAll(overlay: NetworkNamespace, local: LocalPart): MutableRows {
     const { neighbours, forwarding } = this.#peers.desiredRows(viewOf(local));
     const before = this.#before;
     this.#before = undefined;
-    const changed = this.#writeRows(sandbox, local.network, { neighbours, forwarding }, undefined, before);
+    const changed = this.#writeRows(overlay, local.network, { neighbours, forwarding }, undefined, before);
     if (changed > 0 && this.#repairs.push(Date.now()) > rememberedRepairs) this.#repairs.shift();
-    this.#writeFastPath(sandbox, local, { neighbours, forwarding });
+    this.#writeFastPath(overlay, local, { neighbours, forwarding });
     return { neighbours: new Map(neighbours), forwarding: new Map(forwarding) };
   }
 
-  #writeChanges(sandbox: NetworkNamespace, local: LocalPart, written: MutableRows): MutableRows {
+  #writeChanges(overlay: NetworkNamespace, local: LocalPart, written: MutableRows): MutableRows {
     const { network } = local;
     const { keys, rows } = this.#peers.takeChanges(viewOf(local));
     const ofKeys = (map: ReadonlyMap<string, string>): Map<string, string> =>
       new Map([...keys].flatMap((key) => (map.has(key) ? [[key, map.get(key) ?? '']] : [])));
     const known = { neighbours: ofKeys(written.neighbours), forwarding: ofKeys(written.forwarding) };
-    this.#writeRows(sandbox, network, rows, known);
+    this.#writeRows(overlay, network, rows, known);
     for (const kind of ['neighbours', 'forwarding'] as const) {
       for (const key of keys) written[kind].delete(key);
       for (const [key, value] of rows[kind]) written[kind].set(key, value);
@@ -186,20 +186,20 @@ export class ForwardingTables {
     const own = local.endpoints.filter(({ address }) => keys.has(plainAddress(address)));
     const endpoints = planEndpoints(network, own, local.ports);
     const peers = planPeers(network, rows, this.#peers);
-    const isDone = this.#host.fastPath.change(sandbox, network.id, keys, { endpoints, peers });
-    if (!isDone) this.#writeFastPath(sandbox, local, written);
+    const isDone = this.#host.fastPath.change(overlay, network.id, keys, { endpoints, peers });
+    if (!isDone) this.#writeFastPath(overlay, local, written);
     return written;
   }
 
-  #writeFloodRows(sandbox: NetworkNamespace, network: OverlayNetwork, rows: PeerRows): void {
+  #writeFloodRows(overlay: NetworkNamespace, network: OverlayNetwork, rows: PeerRows): void {
     for (const position of network.subnets.keys())
-      reconcileFloodRows(sandbox, position, rowsOfSubnet(network, rows, position), !this.#keepsUnknownRows);
+      reconcileFloodRows(overlay, position, rowsOfSubnet(network, rows, position), !this.#keepsUnknownRows);
   }
 
-  #writeFastPath(sandbox: NetworkNamespace, local: LocalPart, rows: PeerRows): void {
+  #writeFastPath(overlay: NetworkNamespace, local: LocalPart, rows: PeerRows): void {
     const { network, mtu, tunnel, endpoints, ports } = local;
     if (!takesFastPath(network)) return;
-    this.#host.fastPath.reconcile(sandbox, {
+    this.#host.fastPath.reconcile(overlay, {
       networkId: network.id,
       mtu,
       ...tunnel,
@@ -215,7 +215,7 @@ export class ForwardingTables {
    * @returns how many of these other programs had changed.
    */
   #writeRows(
-    sandbox: NetworkNamespace,
+    overlay: NetworkNamespace,
     network: OverlayNetwork,
     rows: PeerRows,
     known?: PeerRows,
@@ -224,7 +224,7 @@ export class ForwardingTables {
     let changed = 0;
     for (const position of network.subnets.keys()) {
       const counts = reconcilePeerRows(
-        sandbox,
+        overlay,
         position,
         rowsOfSubnet(network, rows, position),
         !this.#keepsUnknownRows,

@@ -2,14 +2,22 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { NetworkNamespace, RouteSocket } from '@skein/netlink';
 import { networkNamespaceName } from './names.ts';
-import { reaches, show, steadyFlow, type TestSandboxSpec, TestUnderlay, testNetwork, testSandbox } from './testing.ts';
+import {
+  reaches,
+  show,
+  steadyFlow,
+  type TestContainerSpec,
+  TestUnderlay,
+  testContainer,
+  testNetwork,
+} from './testing.ts';
 import type { OverlayNetwork } from './types.ts';
 
 const first = { subnet: '10.77.61.0/24', gateway: '10.77.61.1', vni: 4161 };
 const second = { subnet: '10.77.62.0/24', gateway: '10.77.62.1', vni: 4162 };
 
-function sandboxIn(subnet: { subnet: string }, network: OverlayNetwork, id: string, host: number): TestSandboxSpec {
-  const spec = testSandbox(id, host, [network]);
+function containerIn(subnet: { subnet: string }, network: OverlayNetwork, id: string, host: number): TestContainerSpec {
+  const spec = testContainer(id, host, [network]);
   const address = subnet.subnet.replace('0/24', `${host}/24`);
   return { ...spec, endpoints: [{ network, address, aliases: [] }] };
 }
@@ -18,9 +26,9 @@ test('containers in two subnets reach each other, on one host and across hosts',
   await using underlay = new TestUnderlay('subnets');
   const [left, right] = [await underlay.addHost(), await underlay.addHost()];
   const network = testNetwork(61, { subnets: [first, second] });
-  const a = await left.driver.createSandbox(sandboxIn(first, network, 'aa', 3));
-  const b = await left.driver.createSandbox(sandboxIn(second, network, 'bb', 3));
-  const c = await right.driver.createSandbox(sandboxIn(second, network, 'cc', 4));
+  const a = await left.driver.attach(containerIn(first, network, 'aa', 3));
+  const b = await left.driver.attach(containerIn(second, network, 'bb', 3));
+  const c = await right.driver.attach(containerIn(second, network, 'cc', 4));
   const routes = () => show(a.networkNamespace, 'ip', 'route');
   assert.ok(await reaches(a.networkNamespace, b.networkNamespace, '10.77.62.3'), routes());
   assert.ok(await reaches(a.networkNamespace, c.networkNamespace, '10.77.62.4'), routes());
@@ -32,18 +40,18 @@ test('adding a subnet under running containers loses no packet, and connects old
   const [left, right] = [await underlay.addHost(), await underlay.addHost()];
   const small = testNetwork(61, { subnets: [first] });
   const large = { ...small, subnets: [first, second] };
-  const a = await left.driver.createSandbox(sandboxIn(first, small, 'aa', 3));
-  const b = await right.driver.createSandbox(sandboxIn(first, small, 'bb', 4));
+  const a = await left.driver.attach(containerIn(first, small, 'aa', 3));
+  const b = await right.driver.attach(containerIn(first, small, 'bb', 4));
   assert.ok(await reaches(a.networkNamespace, b.networkNamespace, '10.77.61.4'));
   await using flow = await steadyFlow(a.networkNamespace, b.networkNamespace, '10.77.61.4');
   // The left host learns of the subnet from the manager, the right one from a new task with an address in it.
   const balancer = new Map([[large.id, { network: large, address: '10.77.61.9/24' }]]);
   await left.driver.setLoadBalancerAddresses(balancer);
-  const c = await right.driver.createSandbox(sandboxIn(second, large, 'cc', 5));
+  const c = await right.driver.attach(containerIn(second, large, 'cc', 5));
   assert.ok(await reaches(a.networkNamespace, c.networkNamespace, '10.77.62.5'));
   assert.ok(await reaches(b.networkNamespace, c.networkNamespace, '10.77.62.5'));
   // The outdated specification of an older task does not remove the subnet.
-  const d = await left.driver.createSandbox(sandboxIn(first, small, 'dd', 6));
+  const d = await left.driver.attach(containerIn(first, small, 'dd', 6));
   assert.ok(await reaches(d.networkNamespace, c.networkNamespace, '10.77.62.5'));
   assert.deepEqual(
     left.driver.networks().map(({ network }) => network.subnets.length),
@@ -58,16 +66,16 @@ test('after failing to add a subnet, a restarted host keeps its endpoints and ad
   const [left, right] = [await underlay.addHost(), await underlay.addHost()];
   const small = testNetwork(61, { subnets: [first] });
   const large = { ...small, subnets: [first, second] };
-  const a = await left.driver.createSandbox(sandboxIn(first, small, 'aa', 3));
-  const b = await right.driver.createSandbox(sandboxIn(second, large, 'bb', 4));
-  using sandbox = NetworkNamespace.open(`${left.namespaceDirectory}/${networkNamespaceName(small.id)}`);
-  using host = RouteSocket.open(sandbox);
+  const a = await left.driver.attach(containerIn(first, small, 'aa', 3));
+  const b = await right.driver.attach(containerIn(second, large, 'bb', 4));
+  using overlay = NetworkNamespace.open(`${left.namespaceDirectory}/${networkNamespaceName(small.id)}`);
+  using host = RouteSocket.open(overlay);
   // The second subnet's tunnel cannot be a port of this link.
   const squatter = host.links.create({ kind: 'veth', name: 'br1', peer: { name: 'other' } });
   const balancer = new Map([[large.id, { network: large, address: '10.77.61.9/24' }]]);
   await left.driver.setLoadBalancerAddresses(balancer);
-  await assert.rejects(left.driver.createSandbox(sandboxIn(second, large, 'cc', 5)), { code: 'EOPNOTSUPP' });
-  const again = await left.driver.createSandbox(sandboxIn(first, large, 'aa', 3));
+  await assert.rejects(left.driver.attach(containerIn(second, large, 'cc', 5)), { code: 'EOPNOTSUPP' });
+  const again = await left.driver.attach(containerIn(first, large, 'aa', 3));
   assert.deepEqual(
     again.endpoints,
     a.endpoints,
@@ -85,14 +93,14 @@ test('after failing to add a subnet, a restarted host keeps its endpoints and ad
     [[a.containerId, '10.77.61.3/24']],
   );
   assert.deepEqual(here?.network.subnets, [first]);
-  assert.deepEqual(left.driver.sandbox(a.containerId)?.endpoints[0]?.network.subnets, [first]);
+  assert.deepEqual(left.driver.container(a.containerId)?.endpoints[0]?.network.subnets, [first]);
 
   host.links.delete(squatter.index);
   assert.ok(
     await reaches(a.networkNamespace, b.networkNamespace, '10.77.62.4', 10_000),
     'the next resynchronization adds the subnet',
   );
-  assert.deepEqual(left.driver.sandbox(a.containerId)?.endpoints[0]?.network.subnets, [first, second]);
+  assert.deepEqual(left.driver.container(a.containerId)?.endpoints[0]?.network.subnets, [first, second]);
 });
 
 test('adding a subnet that failed halfway is completed once the obstacle is gone', async () => {
@@ -100,8 +108,8 @@ test('adding a subnet that failed halfway is completed once the obstacle is gone
   const [left, right] = [await underlay.addHost(), await underlay.addHost()];
   const small = testNetwork(61, { subnets: [first] });
   const large = { ...small, subnets: [first, second] };
-  const a = await left.driver.createSandbox(sandboxIn(first, small, 'aa', 3));
-  const b = await right.driver.createSandbox(sandboxIn(second, large, 'bb', 4));
+  const a = await left.driver.attach(containerIn(first, small, 'aa', 3));
+  const b = await right.driver.attach(containerIn(second, large, 'bb', 4));
   using host = RouteSocket.open(left.namespace);
   const { vni } = second;
   const squatter = host.links.create({ kind: 'vxlan', name: 'other', vni, port: 4789, local: left.vtep });

@@ -1,7 +1,7 @@
 /**
  * network: the networks of this host: overlays, bridges, macvlan and ipvlan.
  *
- * It owns their parts of the kernel: containers' network namespaces and interfaces, the sandboxes of overlay networks with
+ * It owns their parts of the kernel: containers' network namespaces and interfaces, the namespaces of overlay networks with
  * their VXLAN tunnels, the bridges in the host's namespace, the nft tables `skein`, `skein-local`, `skein-guard`,
  * `skein-egress` and `skein-encryption`, security associations with other hosts, and the WireGuard tunnels. Every function can be repeated after a crash at any line,
  * and repairs what differs. Links carry the alias `skein:…`, and other programs' links, rules and namespaces are never

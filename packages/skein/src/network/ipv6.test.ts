@@ -5,11 +5,11 @@ import { networkNamespaceName } from './names.ts';
 import {
   reaches,
   show,
+  type TestContainerSpec,
   type TestHost,
-  type TestSandboxSpec,
   TestUnderlay,
+  testContainer,
   testNetwork,
-  testSandbox,
 } from './testing.ts';
 import type { OverlayNetwork } from './types.ts';
 
@@ -27,10 +27,10 @@ const second = {
 };
 const network = testNetwork(71, { subnets: [first, second] });
 
-function sandbox(subnet: typeof first, id: string, host: number, on: OverlayNetwork = network): TestSandboxSpec {
+function containerIn(subnet: typeof first, id: string, host: number, on: OverlayNetwork = network): TestContainerSpec {
   const address = subnet.subnet.replace('0/24', `${host}/24`);
   const ipv6Address = subnet.ipv6.subnet.replace('/64', `${host}/64`);
-  return { ...testSandbox(id, host, [on]), endpoints: [{ network: on, address, ipv6Address, aliases: [] }] };
+  return { ...testContainer(id, host, [on]), endpoints: [{ network: on, address, ipv6Address, aliases: [] }] };
 }
 
 function tunnelNeighbours(host: TestHost, position: number): string[] {
@@ -44,10 +44,10 @@ function tunnelNeighbours(host: TestHost, position: number): string[] {
 test('containers reach each other over IPv6 on one host, across hosts, and between subnets', async () => {
   await using underlay = new TestUnderlay('ipv6');
   const [left, right] = [await underlay.addHost(), await underlay.addHost()];
-  const a = await left.driver.createSandbox(sandbox(first, 'aa', 3));
-  const b = await left.driver.createSandbox(sandbox(first, 'bb', 4));
-  const c = await right.driver.createSandbox(sandbox(first, 'cc', 5));
-  const d = await right.driver.createSandbox(sandbox(second, 'dd', 6));
+  const a = await left.driver.attach(containerIn(first, 'aa', 3));
+  const b = await left.driver.attach(containerIn(first, 'bb', 4));
+  const c = await right.driver.attach(containerIn(first, 'cc', 5));
+  const d = await right.driver.attach(containerIn(second, 'dd', 6));
   assert.equal(a.endpoints[0]?.ipv6Address, 'fd00:71::3/64');
   for (const [from, to, address] of [
     [a, b, 'fd00:71::4'],
@@ -61,7 +61,7 @@ test('containers reach each other over IPv6 on one host, across hosts, and betwe
   }
   assert.deepEqual(tunnelNeighbours(left, 0), ['fd00:71::5']);
   assert.deepEqual(tunnelNeighbours(left, 1), ['fd00:72::6']);
-  await right.driver.removeSandbox(sandbox(first, 'cc', 5).containerId);
+  await right.driver.detach(containerIn(first, 'cc', 5).containerId);
   for (let tries = 0; tries < 200 && tunnelNeighbours(left, 0).length > 0; tries++)
     await new Promise((resolve) => setTimeout(resolve, 50));
   assert.deepEqual(tunnelNeighbours(left, 0), []);
@@ -70,13 +70,13 @@ test('containers reach each other over IPv6 on one host, across hosts, and betwe
 test('IPv6 stays off on networks without it, and a wrong address is refused', async () => {
   await using underlay = new TestUnderlay('ipv6-off');
   const host = await underlay.addHost();
-  const plain = await host.driver.createSandbox(testSandbox('aa', 3, [testNetwork(73)]));
+  const plain = await host.driver.attach(testContainer('aa', 3, [testNetwork(73)]));
   using namespace = NetworkNamespace.open(plain.networkNamespace);
   assert.equal(readSysctl(namespace, 'net.ipv6.conf.eth0.disable_ipv6'), '1');
   for (const ipv6Address of ['fd00:99::3/64', 'fd00:72::3/64', '10.77.71.4/24', 'nonsense']) {
-    const [endpoint] = sandbox(first, 'bb', 3).endpoints;
-    const spec = { ...sandbox(first, 'bb', 3), endpoints: endpoint ? [{ ...endpoint, ipv6Address }] : [] };
-    await assert.rejects(host.driver.createSandbox(spec), { code: 'InvalidArgument' }, ipv6Address);
+    const [endpoint] = containerIn(first, 'bb', 3).endpoints;
+    const spec = { ...containerIn(first, 'bb', 3), endpoints: endpoint ? [{ ...endpoint, ipv6Address }] : [] };
+    await assert.rejects(host.driver.attach(spec), { code: 'InvalidArgument' }, ipv6Address);
   }
 });
 
@@ -84,7 +84,7 @@ test('a network with IPv6 has the MTU that RFC 8200 requires, also on a smaller 
   await using underlay = new TestUnderlay('ipv6-small');
   const host = await underlay.addHost();
   const small = testNetwork(74, { subnets: [first], mtu: 1300 });
-  const { networkNamespace } = await host.driver.createSandbox(sandbox(first, 'cc', 3, small));
+  const { networkNamespace } = await host.driver.attach(containerIn(first, 'cc', 3, small));
   using container = NetworkNamespace.open(networkNamespace);
   using route = RouteSocket.open(container);
   assert.equal(route.links.get('eth0')?.mtu, 1280);

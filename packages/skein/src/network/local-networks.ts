@@ -4,14 +4,20 @@
  */
 import { type Family, familyOf, type NetworkNamespace } from '@skein/netlink';
 import { type EventBus, errorText, SkeinError } from '../common/index.ts';
+import type { PlacedEndpoint } from './container-plan.ts';
 import type { NetworkGuard } from './guard/index.ts';
 import { LocalOverlay } from './local-overlay.ts';
 import type { OverlayHost } from './overlay-host.ts';
 import { PeerExchange } from './peer-exchange.ts';
-import type { PlacedEndpoint } from './sandbox-plan.ts';
 import type { StoredNetwork } from './state.ts';
 import { hasGrown } from './subnets.ts';
-import type { ClusterAttachment, ForwardingReport, LocalNetwork, OverlayNetwork, SandboxSpec } from './types.ts';
+import type {
+  ClusterAttachment,
+  ForwardingReport,
+  LocalNetwork,
+  OverlayContainerSpec,
+  OverlayNetwork,
+} from './types.ts';
 import { ethernetMtu } from './underlay.ts';
 
 /** This node's load-balancer address by network ID. */
@@ -159,7 +165,7 @@ export class LocalNetworks {
   /** Creates the endpoint, and its network if needed. `isKnown` means that it existed before this daemon started. */
   async attach(
     container: NetworkNamespace,
-    { containerId, containerName, member, networkNamespace }: SandboxSpec,
+    { containerId, containerName, member, networkNamespace }: OverlayContainerSpec,
     { network, stored, state }: PlacedEndpoint,
     isKnown: boolean,
   ): Promise<void> {

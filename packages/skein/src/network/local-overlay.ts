@@ -1,5 +1,5 @@
 /**
- * One overlay network while it exists on this host: its sandbox with bridges and tunnels, this host's endpoints, and the
+ * One overlay network while it exists on this host: its namespace with bridges and tunnels, this host's endpoints, and the
  * load balancer's address. Callers must not run two methods at once.
  */
 import { isDeepStrictEqual } from 'node:util';
@@ -7,6 +7,7 @@ import { familyOf, type NetworkNamespace } from '@skein/netlink';
 import { errorText } from '../common/index.ts';
 import type { Member } from '../policy/index.ts';
 import { carriesBroadcast } from './broadcast/index.ts';
+import { newEndpoint, renewEndpoint } from './container-plan.ts';
 import { ensureEndpoint, removeEndpoint } from './endpoint-links.ts';
 import { defaultLargestSegment, takesFastPath } from './fast-path/index.ts';
 import { ForwardingTables } from './forwarding-tables.ts';
@@ -18,10 +19,9 @@ import {
   loadBalancerNamespaceName,
   networkNamespaceName,
 } from './names.ts';
-import { ensureNetworkSandbox, removeTunnels, type TunnelEnd } from './network-sandbox.ts';
 import type { OverlayHost } from './overlay-host.ts';
+import { ensureOverlayNamespace, removeTunnels, type TunnelEnd } from './overlay-namespace.ts';
 import { RecentCheck } from './recent-check.ts';
-import { newEndpoint, renewEndpoint } from './sandbox-plan.ts';
 import type { StoredEndpoint, StoredNetwork } from './state.ts';
 import { hasGrown, subnetOf, subnetRoutes } from './subnets.ts';
 import type { EndpointState, OverlayNetwork } from './types.ts';
@@ -147,7 +147,7 @@ export class LocalOverlay {
     return this.#check.isValid && this.#tunnel.vtep === vtep && this.#tunnel.dataPathPort === dataPathPort;
   }
 
-  /** Makes sandbox, bridges and tunnels, or repairs them. */
+  /** Makes namespace, bridges and tunnels, or repairs them. */
   async ensure({ vtep, dataPathPort }: TunnelEnd): Promise<void> {
     const before = { mtu: this.#mtu, ...this.#tunnel };
     this.#tunnel = { vtep, dataPathPort };
@@ -161,9 +161,9 @@ export class LocalOverlay {
 
   /** Makes the endpoint's link into the container's namespace. */
   attach(container: NetworkNamespace, endpoint: StoredEndpoint, interfaceName: string, owner: string): void {
-    using sandbox = this.#host.namespaces.open(this.#namespaceName);
+    using overlay = this.#host.namespaces.open(this.#namespaceName);
     this.#ports.set(endpoint.id, endpoint.portName);
-    ensureEndpoint(container, sandbox, {
+    ensureEndpoint(container, overlay, {
       interfaceName,
       portName: endpoint.portName,
       bridge: bridgeName(subnetOf(this.network, endpoint.address)),
@@ -187,8 +187,8 @@ export class LocalOverlay {
     this.#ports.delete(endpoint.id);
     this.tables.touch(endpoint);
     if (!this.#host.namespaces.has(this.#namespaceName)) return;
-    using sandbox = this.#host.namespaces.open(this.#namespaceName);
-    removeEndpoint(sandbox, endpoint.portName);
+    using overlay = this.#host.namespaces.open(this.#namespaceName);
+    removeEndpoint(overlay, endpoint.portName);
   }
 
   /** Gives the load balancer this address (CIDR) in a namespace of its own. undefined removes it. */
@@ -213,8 +213,8 @@ export class LocalOverlay {
     this.#host.fastPath.forget(this.network.id);
     this.#removeLoadBalancer();
     if (this.#host.namespaces.has(this.#namespaceName)) {
-      using sandbox = this.#host.namespaces.open(this.#namespaceName);
-      removeTunnels(sandbox);
+      using overlay = this.#host.namespaces.open(this.#namespaceName);
+      removeTunnels(overlay);
     }
     this.#host.namespaces.delete(this.#namespaceName);
     this.#host.encryption.forget(this.network.id);
@@ -239,11 +239,11 @@ export class LocalOverlay {
   /** @returns whether a tunnel was created. */
   async #make(network: OverlayNetwork): Promise<boolean> {
     if (network.encrypted) this.#host.encryption.protect(network, this.#tunnel);
-    using sandbox = this.#host.namespaces.ensure(this.#namespaceName);
+    using overlay = this.#host.namespaces.ensure(this.#namespaceName);
     const { namespace: underlay } = this.#host.underlay;
     // The security associations are those of the VTEP's address.
     const isTranslated = !network.encrypted && !hasAddress(underlay, this.#tunnel.vtep);
-    const hasNewTunnel = await ensureNetworkSandbox(underlay, sandbox, {
+    const hasNewTunnel = await ensureOverlayNamespace(underlay, overlay, {
       network,
       mtu: this.#mtu,
       isTranslated,

@@ -20,14 +20,14 @@ export interface RowCounts {
  * @param written the rows that were written last, to count changes by other programs.
  */
 export function reconcilePeerRows(
-  sandbox: NetworkNamespace,
+  overlay: NetworkNamespace,
   position: number,
   desired: PeerRows,
   prune: boolean,
   known?: PeerRows,
   written?: PeerRows,
 ): RowCounts {
-  using route = RouteSocket.open(sandbox);
+  using route = RouteSocket.open(overlay);
   const tunnel = tunnelOf(route, position);
   const { index } = tunnel;
   const actual = known ?? readPeerRows(route, tunnel);
@@ -46,8 +46,8 @@ export function reconcilePeerRows(
 }
 
 /** @returns how the tunnel of a subnet differs, or undefined if it is as it should be. */
-export function inspectTunnel(sandbox: NetworkNamespace, position: number, vni: number): RowDifference | undefined {
-  using route = RouteSocket.open(sandbox);
+export function inspectTunnel(overlay: NetworkNamespace, position: number, vni: number): RowDifference | undefined {
+  using route = RouteSocket.open(overlay);
   const key = vxlanName(position);
   const actual = route.links.get(key)?.vxlan?.vni;
   if (actual === vni) return undefined;
@@ -56,12 +56,12 @@ export function inspectTunnel(sandbox: NetworkNamespace, position: number, vni: 
 
 /** Compares the device's rows with the desired ones, without changing anything. @param prune includes unknown rows. */
 export function inspectPeerRows(
-  sandbox: NetworkNamespace,
+  overlay: NetworkNamespace,
   position: number,
   desired: PeerRows,
   prune: boolean,
 ): RowDifference[] {
-  using route = RouteSocket.open(sandbox);
+  using route = RouteSocket.open(overlay);
   return differences(desired, readPeerRows(route, tunnelOf(route, position)), prune);
 }
 

@@ -1,5 +1,5 @@
 /**
- * State that the kernel does not hold: each container's sandbox with its IDs and addresses, and the networks as the manager
+ * State that the kernel does not hold: each container's endpoints with their IDs and addresses, and the networks as the manager
  * defines them. Each has a JSON file, which is written before the kernel objects and removed after them. So the next daemon
  * knows everything that a killed one leaves.
  */
@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import * as z from 'zod';
 import type { Logger } from '../common/index.ts';
 import { Collection } from '../state/index.ts';
-import type { Ipv6Subnet, NetworkConfig, NodeSubnet, OverlayNetwork, SandboxSpec } from './types.ts';
+import type { Ipv6Subnet, NetworkConfig, NodeSubnet, OverlayContainerSpec, OverlayNetwork } from './types.ts';
 
 /** An endpoint as it was created. */
 export interface StoredEndpoint {
@@ -22,8 +22,8 @@ export interface StoredEndpoint {
   readonly portName: string;
 }
 
-export interface StoredSandbox {
-  readonly spec: SandboxSpec;
+export interface StoredContainer {
+  readonly spec: OverlayContainerSpec;
   /** In the order of `spec.endpoints`. */
   readonly endpoints: readonly StoredEndpoint[];
   readonly gateway: StoredEndpoint | undefined;
@@ -63,7 +63,7 @@ const networkShape = z.looseObject({
   subnets: z.array(z.looseObject({ subnet: z.string(), gateway: z.string(), vni: z.number() })),
 });
 const shapes = {
-  sandbox: z.looseObject({
+  container: z.looseObject({
     spec: z.looseObject({
       containerId: z.string(),
       networkNamespace: z.string(),
@@ -85,20 +85,20 @@ const shapes = {
 
 /** The records that running containers depend on. */
 export const overlayRecords = (directory: string) => ({
-  sandboxes: { directory: join(directory, 'sandboxes'), shape: shapes.sandbox },
+  containers: { directory: join(directory, 'sandboxes'), shape: shapes.container },
   networks: { directory: join(directory, 'networks'), shape: shapes.network },
   gateway: { directory: join(directory, 'gateway'), shape: shapes.gateway },
 });
 
 export class OverlayState {
-  readonly sandboxes: Collection<StoredSandbox>;
+  readonly containers: Collection<StoredContainer>;
   readonly networks: Collection<StoredNetwork>;
   readonly gateway: Collection<StoredGateway>;
   readonly keyUse: Collection<StoredKeyUse>;
 
   constructor(directory: string, logger: Logger) {
-    const { sandboxes, networks, gateway } = overlayRecords(directory);
-    this.sandboxes = new Collection(sandboxes.directory, logger, sandboxes.shape);
+    const { containers, networks, gateway } = overlayRecords(directory);
+    this.containers = new Collection(containers.directory, logger, containers.shape);
     this.networks = new Collection(networks.directory, logger, networks.shape);
     this.gateway = new Collection(gateway.directory, logger, gateway.shape);
     this.keyUse = new Collection(join(directory, 'encryption'), logger, shapes.keyUse, { isReplaceable: true });

@@ -1,11 +1,11 @@
 /**
- * A daemon that creates and removes sandboxes until the test kills it.
+ * A daemon that attaches and detaches containers until the test kills it.
  * Arguments: state directory, namespace directory, host's namespace, VTEP address.
  */
 import { NetworkNamespace } from '@skein/netlink';
 import { EventBus, silentLogger } from '../common/index.ts';
 import { createOverlayDriver } from './driver.ts';
-import { TestGossip, testNetwork, testSandbox, withNamespaces } from './testing.ts';
+import { TestGossip, testContainer, testNetwork, withNamespaces } from './testing.ts';
 
 const [stateDirectory = '', namespaceDirectory = '', hostPath = '', vtep = ''] = process.argv.slice(2);
 const overlay = createOverlayDriver({
@@ -27,8 +27,8 @@ await driver.setLoadBalancerAddresses(
 );
 console.log('ready');
 for (let number = 0; ; number = (number + 1) % 4) {
-  const spec = testSandbox(`c${number}`, 3 + number, networks, true);
-  await driver.createSandbox(spec);
-  if (number % 2 === 1) await driver.removeSandbox(spec.containerId);
-  if (number === 3) for (const { containerId } of driver.sandboxes()) await driver.removeSandbox(containerId);
+  const spec = testContainer(`c${number}`, 3 + number, networks, true);
+  await driver.attach(spec);
+  if (number % 2 === 1) await driver.detach(spec.containerId);
+  if (number === 3) for (const { containerId } of driver.containers()) await driver.detach(containerId);
 }

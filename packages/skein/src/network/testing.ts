@@ -14,7 +14,7 @@ import { createOverlayDriver } from './driver.ts';
 import type { FastPathMode } from './fast-path/index.ts';
 import { macOfAddress } from './names.ts';
 import { NamespaceDirectory } from './namespaces.ts';
-import type { EndpointSpec, OverlayDriver, OverlayNetwork, SandboxSpec, SandboxState } from './types.ts';
+import type { EndpointSpec, OverlayContainer, OverlayContainerSpec, OverlayDriver, OverlayNetwork } from './types.ts';
 
 /** The gossip of one test. Changes reach all hosts on the network immediately. */
 export class TestGossip {
@@ -245,7 +245,7 @@ export class TestUnderlay implements AsyncDisposable {
 
   async [Symbol.asyncDispose](): Promise<void> {
     for (const host of this.hosts) {
-      for (const { containerId } of host.driver.sandboxes()) await host.driver.removeSandbox(containerId);
+      for (const { containerId } of host.driver.containers()) await host.driver.detach(containerId);
       await host.driver.leaveCluster({ removeGateway: true });
       await host.driver[Symbol.asyncDispose]();
       host.namespace[Symbol.dispose]();
@@ -275,35 +275,35 @@ export function testNetwork(number: number, changes: Partial<OverlayNetwork> = {
   };
 }
 
-export type TestSandboxSpec = Omit<SandboxSpec, 'networkNamespace'>;
+export type TestContainerSpec = Omit<OverlayContainerSpec, 'networkNamespace'>;
 /** A driver that creates a namespace for each sandbox, as `sandbox/` does in the daemon. */
 export interface TestDriver extends OverlayDriver {
-  createSandbox(spec: TestSandboxSpec & Partial<SandboxSpec>): Promise<SandboxState>;
+  attach(spec: TestContainerSpec & Partial<OverlayContainerSpec>): Promise<OverlayContainer>;
 }
 
-/** Creates a namespace for each sandbox, and removes it after the sandbox. */
+/** Creates a namespace for each container, and removes it after `detach`. */
 export function withNamespaces(driver: OverlayDriver, directory: string): TestDriver {
   const namespaces = new NamespaceDirectory(directory, (name) => /^[0-9a-f]{12}$/.test(name));
   const removeUnused = (): void => {
-    const used = new Set(driver.sandboxes().map(({ networkNamespace }) => networkNamespace));
+    const used = new Set(driver.containers().map(({ networkNamespace }) => networkNamespace));
     // A killed process may leave an empty file. Tests also put directories there, which cannot be removed.
     const isFile = (path: string): boolean => lstatSync(path).isFile();
     const unused = namespaces.list().filter((name) => !used.has(namespaces.path(name)));
     for (const name of unused) if (isFile(namespaces.path(name))) namespaces.delete(name);
   };
-  const changes: Pick<TestDriver, 'createSandbox' | 'removeSandbox' | 'adopt'> = {
-    async createSandbox(spec) {
-      const known = spec.networkNamespace ?? driver.sandbox(spec.containerId)?.networkNamespace;
+  const changes: Pick<TestDriver, 'attach' | 'detach' | 'adopt'> = {
+    async attach(spec) {
+      const known = spec.networkNamespace ?? driver.container(spec.containerId)?.networkNamespace;
       const name = newHexId().slice(0, 12);
       if (known === undefined) namespaces.ensure(name)[Symbol.dispose]();
       try {
-        return await driver.createSandbox({ ...spec, networkNamespace: known ?? namespaces.path(name) });
+        return await driver.attach({ ...spec, networkNamespace: known ?? namespaces.path(name) });
       } catch (error) {
         if (known === undefined) namespaces.delete(name);
         throw error;
       }
     },
-    removeSandbox: (containerId) => driver.removeSandbox(containerId).finally(removeUnused),
+    detach: (containerId) => driver.detach(containerId).finally(removeUnused),
     adopt: (containerIds, members) => driver.adopt(containerIds, members).finally(removeUnused),
   };
   return new Proxy(driver, {
@@ -315,12 +315,12 @@ export function withNamespaces(driver: OverlayDriver, directory: string): TestDr
 }
 
 /** @returns a container with an endpoint on each network, with the same last byte in each address. */
-export function testSandbox(
+export function testContainer(
   id: string,
   hostNumber: number,
   networks: readonly OverlayNetwork[],
   gateway = false,
-): TestSandboxSpec {
+): TestContainerSpec {
   const endpoints = networks.map(
     (network): EndpointSpec => ({
       network,

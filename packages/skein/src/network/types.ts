@@ -47,12 +47,12 @@ export interface Ipv6Subnet {
 }
 
 /** The network of one container. */
-export interface SandboxSpec {
+export interface OverlayContainerSpec {
   readonly containerId: string;
   readonly containerName: string;
   /** The container's identity in rules of network policy. */
   readonly member?: Member | undefined;
-  /** nsfs file of the container's network namespace. The caller makes it before, and removes it after the sandbox. */
+  /** nsfs file of the container's network namespace. The caller makes it before, and removes it after `detach`. */
   readonly networkNamespace: string;
   readonly endpoints: readonly EndpointSpec[];
   /** Whether the container is also on docker_gwbridge, with its default route there. */
@@ -89,7 +89,7 @@ export interface EndpointState {
   readonly aliases: readonly string[];
 }
 
-export interface SandboxState {
+export interface OverlayContainer {
   readonly containerId: string;
   readonly containerName: string;
   readonly member?: Member;
@@ -234,8 +234,8 @@ export interface OverlayDriver extends AsyncDisposable {
   /** How the fast path is attached to links, or why it is off. For `docker info`. */
   readonly fastPath: string;
   /**
-   * Takes over the sandboxes of `containerIds` from an earlier daemon without interrupting traffic, and removes all others.
-   * @param members by container ID, for sandboxes of releases that stored none.
+   * Takes over the endpoints of `containerIds` from an earlier daemon without interrupting traffic, and removes all others.
+   * @param members by container ID, for containers of releases that stored none.
    */
   adopt(containerIds: ReadonlySet<string>, members?: ReadonlyMap<string, Member>): Promise<void>;
   /**
@@ -268,11 +268,11 @@ export interface OverlayDriver extends AsyncDisposable {
   /** Withdraws this host's endpoints. `removeGateway` also removes docker_gwbridge, unless it is in use or the user's. */
   leaveCluster(options: { removeGateway: boolean }): Promise<void>;
   /** @throws SkeinError InvalidArgument; FailedPrecondition if a subnet overlaps that of docker_gwbridge, naming both. */
-  createSandbox(spec: SandboxSpec): Promise<SandboxState>;
-  /** Also removes networks that lose their last endpoint. Does nothing if the sandbox does not exist. */
-  removeSandbox(containerId: string): Promise<void>;
-  sandbox(containerId: string): SandboxState | undefined;
-  sandboxes(): readonly SandboxState[];
+  attach(spec: OverlayContainerSpec): Promise<OverlayContainer>;
+  /** Also removes networks that lose their last endpoint. Does nothing if the container is not attached. */
+  detach(containerId: string): Promise<void>;
+  container(containerId: string): OverlayContainer | undefined;
+  containers(): readonly OverlayContainer[];
   networks(): readonly LocalNetwork[];
   gatewayNetwork(): GatewayNetwork | undefined;
   /**

@@ -4,10 +4,10 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { NetworkNamespace, RouteSocket, writeSysctl } from '@skein/netlink';
 import { pino } from 'pino';
 import { networkNamespaceName } from './names.ts';
-import { reaches, show, steadyFlow, type TestHost, TestUnderlay, testNetwork, testSandbox } from './testing.ts';
+import { reaches, show, steadyFlow, type TestHost, TestUnderlay, testContainer, testNetwork } from './testing.ts';
 import type { OverlayNetwork } from './types.ts';
 
-const sandboxPath = (host: TestHost, network: OverlayNetwork) =>
+const namespacePath = (host: TestHost, network: OverlayNetwork) =>
   `${host.namespaceDirectory}/${networkNamespaceName(network.id)}`;
 
 for (const fastPath of ['off', 'auto'] as const)
@@ -16,16 +16,16 @@ for (const fastPath of ['off', 'auto'] as const)
     const left = await underlay.addHost(1500, 'ipv6');
     const right = await underlay.addHost(1500, 'ipv6');
     const network = testNetwork(41);
-    const a = await left.driver.createSandbox(testSandbox('aa', 3, [network]));
-    const neighbour = await left.driver.createSandbox(testSandbox('a1', 5, [network]));
-    const b = await right.driver.createSandbox(testSandbox('bb', 4, [network]));
-    const state = () => show(sandboxPath(left, network), 'bridge', 'fdb', 'show', 'dev', 'vxlan0');
+    const a = await left.driver.attach(testContainer('aa', 3, [network]));
+    const neighbour = await left.driver.attach(testContainer('a1', 5, [network]));
+    const b = await right.driver.attach(testContainer('bb', 4, [network]));
+    const state = () => show(namespacePath(left, network), 'bridge', 'fdb', 'show', 'dev', 'vxlan0');
     assert.ok(await reaches(a.networkNamespace, b.networkNamespace, '10.77.41.4'), state());
     assert.ok(await reaches(b.networkNamespace, a.networkNamespace, '10.77.41.3'), state());
     assert.ok(await reaches(a.networkNamespace, neighbour.networkNamespace, '10.77.41.5'), state());
 
-    using sandbox = NetworkNamespace.open(sandboxPath(left, network));
-    using route = RouteSocket.open(sandbox);
+    using overlay = NetworkNamespace.open(namespacePath(left, network));
+    using route = RouteSocket.open(overlay);
     const vxlan = route.links.get('vxlan0');
     assert.equal(vxlan?.vxlan?.local, '2001:db8::5');
     assert.deepEqual(
@@ -38,7 +38,7 @@ test("the MTU is 70 less than the IPv6 link's", async () => {
   await using underlay = new TestUnderlay('ipv6-mtu', 1400);
   const host = await underlay.addHost(1400, 'ipv6');
   const mtuOf = async (id: string, network: OverlayNetwork) => {
-    const { networkNamespace } = await host.driver.createSandbox(testSandbox(id, 3, [network]));
+    const { networkNamespace } = await host.driver.attach(testContainer(id, 3, [network]));
     using container = NetworkNamespace.open(networkNamespace);
     using route = RouteSocket.open(container);
     return route.links.get('eth0')?.mtu;
@@ -55,11 +55,11 @@ test('an IPv6 tunnel survives a restart of the daemon without losing a packet', 
   const left = await underlay.addHost(1500, 'ipv6');
   const right = await underlay.addHost(1500, 'ipv6');
   const network = testNetwork(45);
-  const a = await left.driver.createSandbox(testSandbox('aa', 3, [network]));
-  const b = await right.driver.createSandbox(testSandbox('bb', 4, [network]));
+  const a = await left.driver.attach(testContainer('aa', 3, [network]));
+  const b = await right.driver.attach(testContainer('bb', 4, [network]));
   assert.ok(await reaches(a.networkNamespace, b.networkNamespace, '10.77.45.4'));
   await using flow = await steadyFlow(a.networkNamespace, b.networkNamespace, '10.77.45.4');
-  const tunnel = () => show(sandboxPath(left, network), 'ip', '-o', 'link', 'show', 'vxlan0');
+  const tunnel = () => show(namespacePath(left, network), 'ip', '-o', 'link', 'show', 'vxlan0');
   const before = tunnel();
 
   await left.driver[Symbol.asyncDispose]();
@@ -81,11 +81,11 @@ test('a VTEP of the other address family gets no rows and one log line', async (
   await six.driver[Symbol.asyncDispose]();
   six.driver = underlay.driverFor(six, undefined, undefined, logger);
   await underlay.join(six);
-  await six.driver.createSandbox(testSandbox('aa', 3, [network]));
-  for (const id of ['bb', 'cc']) await four.driver.createSandbox(testSandbox(id, id === 'bb' ? 4 : 5, [network]));
+  await six.driver.attach(testContainer('aa', 3, [network]));
+  for (const id of ['bb', 'cc']) await four.driver.attach(testContainer(id, id === 'bb' ? 4 : 5, [network]));
   await sleep(100);
   for (const host of [six, four])
-    assert.equal(show(sandboxPath(host, network), 'ip', 'neigh', 'show', 'dev', 'vxlan0').trim(), '', host.name);
+    assert.equal(show(namespacePath(host, network), 'ip', 'neigh', 'show', 'dev', 'vxlan0').trim(), '', host.name);
   const logged = lines.filter((line) => line.includes(`cannot reach containers behind ${four.vtep}`));
   assert.equal(logged.length, 1, lines.join(''));
   assert.match(logged[0] ?? '', /it is an ipv4 address, and the data path address of this node is ipv6/);

@@ -2,7 +2,7 @@
 import { NetworkNamespace, writeSysctl } from '@skein/netlink';
 import { errorText, type Logger, SkeinError } from '../common/index.ts';
 import { addressesOf, endpointSettings, type NodeNetworks } from '../network/index.ts';
-import type { EndpointSpec, OverlayDriver, SandboxState } from '../network/types.ts';
+import type { EndpointSpec, OverlayContainer, OverlayDriver } from '../network/types.ts';
 import { twinAddress, withIpv6Twin } from './ingress-twin.ts';
 import { interfaceNames, placeInterfaces } from './interface-names.ts';
 import { memberOf } from './member.ts';
@@ -52,12 +52,12 @@ export class ContainerInterfaces {
   }
 
   /** Creates or repairs the namespace and its interfaces. @returns those of the overlay driver, if there are any. */
-  async ensure(record: SandboxRecord): Promise<SandboxState | undefined> {
+  async ensure(record: SandboxRecord): Promise<OverlayContainer | undefined> {
     const { namespaces, nodeNetworks } = this.#parts;
     const { spec, bridgeEndpoints } = record;
     using namespace = namespaces.ensure(spec.containerId);
     const names = interfaceNames(this.#topology.interfaces(spec), record.positions);
-    const sandbox = await this.#buildOverlays(record, names);
+    const attached = await this.#buildOverlays(record, names);
     const [ipv4, ipv6] = [this.#topology.wayOut(spec, 'ipv4')?.id, this.#topology.wayOut(spec, 'ipv6')?.id];
     for (const [id, endpoint] of Object.entries(bridgeEndpoints)) {
       const network = nodeNetworks.get(id);
@@ -67,7 +67,7 @@ export class ContainerInterfaces {
       nodeNetworks.attach(namespace, network, endpoint, place);
     }
     setInterfaces(namespace, spec, names);
-    return sandbox;
+    return attached;
   }
 
   /** Removes the container's interfaces on these networks of the host. */
@@ -96,16 +96,19 @@ export class ContainerInterfaces {
     }
   }
 
-  async #buildOverlays(record: SandboxRecord, names: ReadonlyMap<string, string>): Promise<SandboxState | undefined> {
+  async #buildOverlays(
+    record: SandboxRecord,
+    names: ReadonlyMap<string, string>,
+  ): Promise<OverlayContainer | undefined> {
     const { namespaces, overlay } = this.#parts;
     const { containerId, containerName } = record.spec;
     const endpoints = this.#overlayEndpoints(record, names);
     const gatewayPosition = record.positions[gatewayKey];
     if (endpoints.length === 0 && gatewayPosition === undefined) {
-      await overlay.removeSandbox(containerId);
+      await overlay.detach(containerId);
       return undefined;
     }
-    return overlay.createSandbox({
+    return overlay.attach({
       containerId,
       containerName,
       member: memberOf(record.spec),

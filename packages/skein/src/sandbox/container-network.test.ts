@@ -161,7 +161,7 @@ test('a container without a network only has lo, and does not need the overlay d
   const { networkNamespace, resolvConf } = await daemon.network.up(specOf('a', {}));
   assert.deepEqual(interfacesIn(networkNamespace), ['lo']);
   assert.doesNotMatch(resolvConf, /127\.0\.0\.11/);
-  assert.deepEqual(place.host.driver.sandboxes(), []);
+  assert.deepEqual(place.host.driver.containers(), []);
   await daemon.network.down('a'.repeat(64));
   assert.equal(NetworkNamespace.exists(networkNamespace), false);
 });

@@ -19,7 +19,7 @@ import {
   plainAddress,
   plainAddresses,
 } from '../network/index.ts';
-import type { OverlayDriver, SandboxState } from '../network/types.ts';
+import type { OverlayContainer, OverlayDriver } from '../network/types.ts';
 import type { TableRepair } from '../nftables/index.ts';
 import type { Labels, RuleSet } from '../policy/index.ts';
 import { ContainerInterfaces } from './container-interfaces.ts';
@@ -123,7 +123,7 @@ export class ContainerNetwork implements Disposable {
     await overlay.adopt(new Set([...running, ingressSandboxId]), new Map(members));
     this.#options.egress?.follow(() => this.#egressTasks());
     nodeNetworks.ensureAll();
-    const entrance = overlay.sandbox(ingressSandboxId)?.gateway;
+    const entrance = overlay.container(ingressSandboxId)?.gateway;
     await this.#options.balancer.retainMeshPorts(entrance && plainAddress(entrance.address));
     for (const record of this.#records.all()) {
       const { containerId, containerName: container } = record.spec;
@@ -146,10 +146,10 @@ export class ContainerNetwork implements Disposable {
     if (before !== undefined) this.#withdrawDropped(before, record);
     this.#records.save(record);
     const networkNamespace = this.#options.namespaces.path(spec.containerId);
-    const sandbox = await this.#interfaces.ensure(record);
+    const attached = await this.#interfaces.ensure(record);
     this.#options.egress?.admit(spec.service?.name);
     if (isIsolated(spec)) await this.#stopServing(spec.containerId);
-    else await this.#serve(record, sandbox);
+    else await this.#serve(record, attached);
     this.#ports.apply();
     const name = spec.domain ? `${spec.hostname}.${spec.domain}` : spec.hostname;
     if (isIsolated(spec)) {
@@ -162,7 +162,7 @@ export class ContainerNetwork implements Disposable {
       .filter(({ isIngress }) => !isIngress)
       .sort((a, b) => positionOf(a) - positionOf(b));
     // Nobody asked for the gateway's IPv6 address, and scripts expect one address from `hostname -i`.
-    const gateway = sandbox?.gateway ? plainAddresses(sandbox.gateway).slice(0, 1) : [];
+    const gateway = attached?.gateway ? plainAddresses(attached.gateway).slice(0, 1) : [];
     const addresses = own.length > 0 ? own.flatMap(plainAddresses) : gateway;
     const files = sandboxFiles(name, addresses, this.#filesOptions(spec.settings));
     return { networkNamespace, ...files };
@@ -186,7 +186,7 @@ export class ContainerNetwork implements Disposable {
     if (owner === undefined || owner.spec.filtersPackets) return;
     const record = { ...owner, spec: { ...owner.spec, filtersPackets: true } };
     this.#records.save(record);
-    if (!isIsolated(record.spec)) await this.#serve(record, overlay.sandbox(record.spec.containerId));
+    if (!isIsolated(record.spec)) await this.#serve(record, overlay.container(record.spec.containerId));
   }
 
   /** For a container in the host's network. */
@@ -284,7 +284,7 @@ export class ContainerNetwork implements Disposable {
         : [];
     for (const { id } of record ? this.#topology.endpoints(record) : []) discovery.withdraw(id);
     await this.#stopServing(containerId);
-    await overlay.removeSandbox(containerId);
+    await overlay.detach(containerId);
     this.#options.egress?.update();
     if (record !== undefined) this.#interfaces.remove(record, Object.keys(record.bridgeEndpoints));
     namespaces.delete(containerId);
@@ -418,16 +418,16 @@ export class ContainerNetwork implements Disposable {
     const { overlay, namespaces } = this.#options;
     const { containerId } = record.spec;
     if (!isIsolated(record.spec) && NetworkNamespace.exists(namespaces.path(containerId))) {
-      await this.#serve(record, overlay.sandbox(containerId));
+      await this.#serve(record, overlay.container(containerId));
     }
     await this.#ports.resume(record);
   }
 
   /** Starts the container's DNS server, and balances its connections to virtual IPs. */
-  async #serve(record: SandboxRecord, sandbox: SandboxState | undefined): Promise<void> {
+  async #serve(record: SandboxRecord, attached: OverlayContainer | undefined): Promise<void> {
     const { discovery, balancer } = this.#options;
     const { containerId } = record.spec;
-    const client = sandbox && balancedClient(record.spec, sandbox);
+    const client = attached && balancedClient(record.spec, attached);
     const onIpv6 = (): void => {
       if (this.#published.has(containerId)) this.publish(containerId);
     };
@@ -439,7 +439,7 @@ export class ContainerNetwork implements Disposable {
   /** The host forwards queries from its own namespace, where no egress rule sees them. */
   #sealedResolver(record: SandboxRecord): Resolver {
     const { containerId } = record.spec;
-    const resolver = this.#resolver(record, this.#options.overlay.sandbox(containerId));
+    const resolver = this.#resolver(record, this.#options.overlay.container(containerId));
     const isSealed = this.#isSealed(record.spec);
     this.#sealed.set(containerId, isSealed);
     return isSealed ? { ...resolver, internalOnly: true } : resolver;
@@ -451,8 +451,8 @@ export class ContainerNetwork implements Disposable {
 
   #egressTasks(): EgressTask[] {
     return this.#records.all().flatMap(({ spec: { containerId, service } }) => {
-      const sandbox = service && this.#options.overlay.sandbox(containerId);
-      return service && sandbox ? { service: service.name, sandbox, meshPorts: service.ingressPorts } : [];
+      const container = service && this.#options.overlay.container(containerId);
+      return service && container ? { service: service.name, container, meshPorts: service.ingressPorts } : [];
     });
   }
 
@@ -462,7 +462,7 @@ export class ContainerNetwork implements Disposable {
     this.#options.balancer.detach(containerId);
   }
 
-  #resolver(record: SandboxRecord, sandbox: SandboxState | undefined): Resolver {
+  #resolver(record: SandboxRecord, attached: OverlayContainer | undefined): Resolver {
     const { spec } = record;
     const own = spec.settings.Dns ?? [];
     const inOrder = { ...record, spec: { ...spec, networks: this.#topology.sorted(spec, bySearchOrder) } };
@@ -478,7 +478,7 @@ export class ContainerNetwork implements Disposable {
         own.length > 0
           ? own.map((address) => ({ address, fromContainer: true }))
           : this.#options.hostResolver().nameservers.map((address) => ({ address, fromContainer: false })),
-      internalOnly: sandbox?.gateway === undefined && !this.#topology.isOpen(spec),
+      internalOnly: attached?.gateway === undefined && !this.#topology.isOpen(spec),
       search: resolverOf(this.#filesOptions(spec.settings)).search,
       ndots: ndotsOf(spec.settings.DnsOptions),
     };

@@ -2,7 +2,7 @@
 import type { BalancedClient, ReturnPathSpec, ThisNode } from '../balancer/types.ts';
 import type { PublishedEndpoint } from '../discovery/types.ts';
 import { plainAddress, subnetsOf } from '../network/index.ts';
-import type { SandboxState } from '../network/types.ts';
+import type { OverlayContainer } from '../network/types.ts';
 import type { ContainerNetworkSpec, EndpointView } from './types.ts';
 
 /** libnetwork's value for a service without a virtual IP. */
@@ -43,30 +43,30 @@ export function publishedEndpoint(spec: ContainerNetworkSpec, endpoint: Endpoint
 }
 
 /** @returns undefined if the container is not on a network with services. */
-export function balancedClient(spec: ContainerNetworkSpec, sandbox: SandboxState): BalancedClient | undefined {
-  const ingress = sandbox.endpoints.find(({ network }) => network.ingress);
-  const networks = sandbox.endpoints
+export function balancedClient(spec: ContainerNetworkSpec, attached: OverlayContainer): BalancedClient | undefined {
+  const ingress = attached.endpoints.find(({ network }) => network.ingress);
+  const networks = attached.endpoints
     .filter((endpoint) => endpoint !== ingress)
     .map(({ network }) => ({ id: network.id, subnets: subnetsOf(network) }));
   if (networks.length === 0 && ingress === undefined) return undefined;
   return {
     containerId: spec.containerId,
-    networkNamespace: sandbox.networkNamespace,
+    networkNamespace: attached.networkNamespace,
     networks,
     filtersPackets: spec.filtersPackets,
     ingress: ingress && {
       address: plainAddress(ingress.address),
-      ipv6Address: ingress.ipv6Address && sandbox.gateway?.ipv6Address && plainAddress(ingress.ipv6Address),
+      ipv6Address: ingress.ipv6Address && attached.gateway?.ipv6Address && plainAddress(ingress.ipv6Address),
       ports: spec.service?.ingressPorts ?? [],
-      returnPath: spec.service?.hidesClients ? undefined : returnPath(sandbox, ingress),
+      returnPath: spec.service?.hidesClients ? undefined : returnPath(attached, ingress),
     },
   };
 }
 
 /** @returns undefined if the task cannot reach the outside. */
 function returnPath(
-  { gateway }: SandboxState,
-  { address, ipv6Address, interfaceName }: SandboxState['endpoints'][number],
+  { gateway }: OverlayContainer,
+  { address, ipv6Address, interfaceName }: OverlayContainer['endpoints'][number],
 ): ReturnPathSpec | undefined {
   if (gateway === undefined) return undefined;
   const path = { interfaceName, subnet: address, gatewayAddress: plainAddress(gateway.address) };

@@ -19,7 +19,7 @@ test('each error that prevents the entrance is logged once, while retries contin
   await using entrance = new IngressEntrance({
     overlay: partOf<OverlayDriver>({
       hasIpv6: () => false,
-      createSandbox: async () => {
+      attach: async () => {
         const reason = reasons[tries++];
         setImmediate(() => (tries < reasons.length ? t.mock.timers.tick(5_000) : all.resolve()));
         throw new Error(reason);

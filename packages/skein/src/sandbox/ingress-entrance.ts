@@ -1,7 +1,7 @@
 import type { EntranceAddresses, LoadBalancer } from '../balancer/types.ts';
 import { errorText, type Logger } from '../common/index.ts';
 import { plainAddress } from '../network/index.ts';
-import type { OverlayDriver, SandboxState } from '../network/types.ts';
+import type { OverlayContainer, OverlayDriver } from '../network/types.ts';
 import { twinAddress, withIpv6Twin } from './ingress-twin.ts';
 import type { ContainerNamespaces } from './namespaces.ts';
 import type { NodeAttachment } from './types.ts';
@@ -94,31 +94,31 @@ export class IngressEntrance implements AsyncDisposable {
     const network = this.#overlay.hasIpv6() ? withIpv6Twin(given) : given;
     const ipv6Address = twinAddress(network, address);
     this.#namespaces.ensure(ingressSandboxId)[Symbol.dispose]();
-    const sandbox = await this.#overlay.createSandbox({
+    const attached = await this.#overlay.attach({
       containerId: ingressSandboxId,
       containerName: ingressSandboxName,
       networkNamespace: this.#namespaces.path(ingressSandboxId),
       endpoints: [{ network, address, ipv6Address, aliases: [] }],
       gateway: true,
     });
-    const [endpoint] = sandbox.endpoints;
-    if (!endpoint || !sandbox.gateway) throw new Error(`${ingressSandboxId} has no endpoint or no gateway`);
+    const [endpoint] = attached.endpoints;
+    if (!endpoint || !attached.gateway) throw new Error(`${ingressSandboxId} has no endpoint or no gateway`);
     this.#balancer.setEntrance({
       networkId: network.id,
-      networkNamespace: sandbox.networkNamespace,
+      networkNamespace: attached.networkNamespace,
       ingressInterface: endpoint.interfaceName,
       loadBalancerAddress: plainAddress(address),
       ingressSubnet: address,
-      gatewayAddress: plainAddress(sandbox.gateway.address),
-      gatewaySubnet: sandbox.gateway.address,
-      ipv6: ipv6Of(sandbox, ipv6Address),
+      gatewayAddress: plainAddress(attached.gateway.address),
+      gatewaySubnet: attached.gateway.address,
+      ipv6: ipv6Of(attached, ipv6Address),
     });
   }
 
   async #close(): Promise<void> {
     try {
       this.#balancer.setEntrance(undefined);
-      await this.#overlay.removeSandbox(ingressSandboxId);
+      await this.#overlay.detach(ingressSandboxId);
       this.#namespaces.delete(ingressSandboxId);
     } catch (error) {
       this.#logger.error({ error: errorText(error) }, 'cannot remove the entrance to the routing mesh');
@@ -126,7 +126,7 @@ export class IngressEntrance implements AsyncDisposable {
   }
 }
 
-function ipv6Of({ gateway }: SandboxState, address: string | undefined): EntranceAddresses | undefined {
+function ipv6Of({ gateway }: OverlayContainer, address: string | undefined): EntranceAddresses | undefined {
   if (address === undefined || gateway?.ipv6Address === undefined) return undefined;
   return {
     loadBalancerAddress: plainAddress(address),

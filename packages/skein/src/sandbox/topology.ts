@@ -21,12 +21,12 @@ import type { ContainerNetworkSpec, NetworkPlace, NodeNetwork } from './types.ts
 const gatewayBridge = 'docker_gwbridge';
 
 interface TopologyParts {
-  readonly overlay: Pick<OverlayDriver, 'sandbox'>;
+  readonly overlay: Pick<OverlayDriver, 'container'>;
   readonly nodeNetworks: Pick<NodeNetworks, 'get'>;
 }
 
 export class Topology {
-  readonly #overlay: Pick<OverlayDriver, 'sandbox'>;
+  readonly #overlay: Pick<OverlayDriver, 'container'>;
   readonly #nodeNetworks: Pick<NodeNetworks, 'get'>;
 
   constructor({ overlay, nodeNetworks }: TopologyParts) {
@@ -41,7 +41,7 @@ export class Topology {
 
   /** @returns the subnets of all the container's networks except the ingress network, in CIDR notation. */
   subnets({ spec, bridgeEndpoints }: SandboxRecord): string[] {
-    const { endpoints = [], gateway } = this.#overlay.sandbox(spec.containerId) ?? {};
+    const { endpoints = [], gateway } = this.#overlay.container(spec.containerId) ?? {};
     const local = [...Object.values(bridgeEndpoints), gateway].flatMap((each) => [each?.address, each?.ipv6Address]);
     const overlays = endpoints.flatMap(({ network }) => (network.ingress ? [] : subnetsOf(network)));
     return [...overlays, ...local.flatMap((cidr) => cidr || [])];
@@ -49,7 +49,7 @@ export class Topology {
 
   /** @returns the container's endpoints, in the order of its networks. */
   endpoints({ spec, bridgeEndpoints }: SandboxRecord): Endpoint[] {
-    const overlays = this.#overlay.sandbox(spec.containerId)?.endpoints ?? [];
+    const overlays = this.#overlay.container(spec.containerId)?.endpoints ?? [];
     return spec.networks.flatMap((place): Endpoint[] => {
       if (place.kind === 'overlay') {
         const found = overlays.find(({ network }) => network.id === place.network.id);
@@ -113,8 +113,8 @@ export class Topology {
     const network = this.wayOut(spec, family);
     // Containers on a macvlan or ipvlan network are reached at their own addresses.
     if (network !== undefined && network.driver !== 'bridge') return undefined;
-    const sandbox = this.#overlay.sandbox(spec.containerId);
-    const endpoint = network ? bridgeEndpoints[network.id] : sandbox?.gateway;
+    const attached = this.#overlay.container(spec.containerId);
+    const endpoint = network ? bridgeEndpoints[network.id] : attached?.gateway;
     const cidr = family === 'ipv4' ? endpoint?.address : endpoint?.ipv6Address;
     if (cidr === undefined) return undefined;
     const address = plainAddress(cidr);
@@ -125,7 +125,7 @@ export class Topology {
     return {
       address,
       bridge: gatewayBridge,
-      checkListenersIn: family === 'ipv6' ? sandbox?.networkNamespace : undefined,
+      checkListenersIn: family === 'ipv6' ? attached?.networkNamespace : undefined,
     };
   }
 

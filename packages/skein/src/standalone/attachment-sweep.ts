@@ -1,12 +1,12 @@
 /** Releases attachments that a killed daemon had requested but not recorded. */
-import type { PlainRecord } from './record.ts';
+import type { StandaloneRecord } from './record.ts';
 
 const sweepMs = 15_000;
 
 interface SweepParts {
   /** @returns the IDs of this node's attachments. */
   readonly held: () => readonly string[];
-  readonly records: () => readonly PlainRecord[];
+  readonly records: () => readonly StandaloneRecord[];
   readonly release: (attachmentId: string) => void;
 }
 

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { silentLogger } from '../common/index.ts';
 import { Connections } from './connections.ts';
-import type { PlainRecord } from './record.ts';
+import type { StandaloneRecord } from './record.ts';
 import { Register } from './register.ts';
 
 const defaultId = 'd'.repeat(64);
@@ -17,7 +17,7 @@ function openRegister(t: TestContext): Register {
   return new Register(join(directory, 'containers'), silentLogger());
 }
 
-const recordOn = (networks: PlainRecord['networks']): PlainRecord => ({
+const recordOn = (networks: StandaloneRecord['networks']): StandaloneRecord => ({
   containerId: 'c'.repeat(64),
   name: 'web',
   hostname: 'web',

@@ -4,10 +4,10 @@ import { type ContainerNetwork, defaultNetworkName } from '../sandbox/index.ts';
 import type { EndpointRequest } from '../sandbox/types.ts';
 import type { Announce } from './network-events.ts';
 import type { Networking } from './networking.ts';
-import type { NetworkMode, NetworkRecord, PlainRecord } from './record.ts';
+import type { NetworkMode, NetworkRecord, StandaloneRecord } from './record.ts';
 import type { Register } from './register.ts';
 import type { Starter } from './starter.ts';
-import type { PlainContainerCreate } from './types.ts';
+import type { StandaloneCreate } from './types.ts';
 
 interface ConnectionParts {
   readonly register: Register;
@@ -26,7 +26,7 @@ export class Connections {
     this.#parts = parts;
   }
 
-  connect(record: PlainRecord, target: string, request: EndpointRequest): Promise<void> {
+  connect(record: StandaloneRecord, target: string, request: EndpointRequest): Promise<void> {
     const { register, network: containers } = this.#parts;
     const network = containers.canonicalNetwork(target);
     return register.inOrder(record.containerId, async () => {
@@ -52,7 +52,7 @@ export class Connections {
     });
   }
 
-  disconnect(record: PlainRecord, target: string): Promise<void> {
+  disconnect(record: StandaloneRecord, target: string): Promise<void> {
     const { register, network: containers } = this.#parts;
     const network = containers.canonicalNetwork(target);
     const id = record.containerId;
@@ -69,14 +69,14 @@ export class Connections {
   }
 
   /** Disconnects the container from the swarm's networks. One that is not running keeps them, as with dockerd. */
-  leaveSwarm(record: PlainRecord): Promise<void> {
+  leaveSwarm(record: StandaloneRecord): Promise<void> {
     return this.#parts.register.inOrder(record.containerId, async () => {
       const attached = record.networks.filter(({ attachment }) => attachment !== undefined);
       if (attached.length > 0) await this.#leave(record, attached);
     });
   }
 
-  async #leave(record: PlainRecord, networks: readonly NetworkRecord[]): Promise<void> {
+  async #leave(record: StandaloneRecord, networks: readonly NetworkRecord[]): Promise<void> {
     const { register, networking, starter, network: containers } = this.#parts;
     record.networks = record.networks.filter((each) => !networks.includes(each));
     register.save(record);
@@ -99,7 +99,7 @@ function isOn(network: NetworkRecord, target: string): boolean {
   return [network.target, network.networkId, network.networkName].includes(target);
 }
 
-function refuseSharedNamespace({ mode }: PlainRecord): void {
+function refuseSharedNamespace({ mode }: StandaloneRecord): void {
   if (mode.kind === 'none') {
     throw new SkeinError(
       'InvalidArgument',
@@ -114,7 +114,7 @@ function refuseSharedNamespace({ mode }: PlainRecord): void {
 }
 
 /** @returns the networks of a new container. The first one is that of `--network`. */
-export function networksOf(mode: NetworkMode, request: PlainContainerCreate): Map<string, EndpointRequest> {
+export function networksOf(mode: NetworkMode, request: StandaloneCreate): Map<string, EndpointRequest> {
   if (mode.kind !== 'own') return new Map();
   const named = request.hostConfig.NetworkMode ?? 'default';
   const first = named === 'default' || named === '' ? defaultNetworkName : named;

@@ -17,17 +17,17 @@ import { Connections, networksOf } from './connections.ts';
 import { type Announce, announcer, type NetworkEventParts } from './network-events.ts';
 import { Networking } from './networking.ts';
 import { Reconnector } from './reconnector.ts';
-import type { NetworkMode, PlainRecord } from './record.ts';
+import type { NetworkMode, StandaloneRecord } from './record.ts';
 import { Register, standaloneRecords } from './register.ts';
 import { restarts } from './restart.ts';
 import { Restarter } from './restarter.ts';
 import { Starter } from './starter.ts';
-import type { LocalContainers, NetworkAttacher, PlainContainerCreate, PlainNetworking } from './types.ts';
+import type { NetworkAttacher, StandaloneContainers, StandaloneCreate, StandaloneNetworking } from './types.ts';
 
 /** How long clients wait for a container that has exited to release its network, in milliseconds. */
 const releaseMs = 30_000;
 
-export interface LocalContainersOptions extends NetworkEventParts {
+export interface StandaloneOptions extends NetworkEventParts {
   /** Folder for the containers' records. */
   readonly stateDirectory: string;
   readonly runtime: ContainerRuntime;
@@ -39,12 +39,12 @@ export interface LocalContainersOptions extends NetworkEventParts {
 }
 
 /** Manages this host's standalone containers. `adopt` loads those of an earlier daemon. */
-export function openLocalContainers(options: LocalContainersOptions): LocalContainers {
-  return new PlainContainers(options);
+export function openStandalone(options: StandaloneOptions): StandaloneContainers {
+  return new Containers(options);
 }
 
-class PlainContainers implements LocalContainers {
-  readonly #options: LocalContainersOptions;
+class Containers implements StandaloneContainers {
+  readonly #options: StandaloneOptions;
   readonly #networking: Networking;
   readonly #register: Register;
   readonly #starter: Starter;
@@ -60,7 +60,7 @@ class PlainContainers implements LocalContainers {
   readonly #kept = new Set<string>();
   #closed = false;
 
-  constructor(options: LocalContainersOptions) {
+  constructor(options: StandaloneOptions) {
     this.#options = options;
     const { stateDirectory, events, logger } = options;
     const register = new Register(standaloneRecords(stateDirectory).directory, logger);
@@ -96,7 +96,7 @@ class PlainContainers implements LocalContainers {
     }
   }
 
-  async #adoptOne(record: PlainRecord, container: ContainerInspect | undefined): Promise<void> {
+  async #adoptOne(record: StandaloneRecord, container: ContainerInspect | undefined): Promise<void> {
     if (container === undefined) {
       await this.#networking.down(record);
       this.#forget(record);
@@ -121,11 +121,11 @@ class PlainContainers implements LocalContainers {
     }
   }
 
-  isPlain(id: string): boolean {
+  has(id: string): boolean {
     return this.#register.find(id) !== undefined;
   }
 
-  async create(request: PlainContainerCreate): Promise<string> {
+  async create(request: StandaloneCreate): Promise<string> {
     const { runtime } = this.#options;
     for (const link of request.hostConfig.Links ?? []) runtime.find(link.split(':')[0] ?? '');
     const id = newHexId();
@@ -133,7 +133,7 @@ class PlainContainers implements LocalContainers {
     const networks = networksOf(mode, request);
     const hostname = request.config.Hostname || this.#hostnameOf(mode, request.hostConfig.UTSMode, id);
     const name = request.name || generateName((candidate) => this.#isTaken(candidate));
-    const record: PlainRecord = {
+    const record: StandaloneRecord = {
       containerId: id,
       name: name.replace(/^\//, ''),
       hostname,
@@ -237,7 +237,7 @@ class PlainContainers implements LocalContainers {
     if (change.RestartPolicy?.Name === 'no') await this.#register.inOrder(id, () => this.#callOffRestart(record));
   }
 
-  networking(id: string): PlainNetworking | undefined {
+  networking(id: string): StandaloneNetworking | undefined {
     const record = this.#register.find(id);
     return record && this.#networking.view(record);
   }
@@ -304,7 +304,7 @@ class PlainContainers implements LocalContainers {
     }
   }
 
-  async #removeNow(record: PlainRecord, options: { force: boolean; volumes: boolean }): Promise<void> {
+  async #removeNow(record: StandaloneRecord, options: { force: boolean; volumes: boolean }): Promise<void> {
     const id = record.containerId;
     await this.#options.runtime.remove(id, options);
     await this.#register.inOrder(id, async () => {
@@ -338,7 +338,7 @@ class PlainContainers implements LocalContainers {
       });
   }
 
-  async #ended(record: PlainRecord): Promise<void> {
+  async #ended(record: StandaloneRecord): Promise<void> {
     const id = record.containerId;
     const { runtime } = this.#options;
     const container = await runtime.inspect(id).catch(() => undefined);
@@ -360,7 +360,7 @@ class PlainContainers implements LocalContainers {
   }
 
   /** Ends a container for its user: by `action`, or by calling off the restart that it waits for. */
-  async #end(record: PlainRecord, action: () => Promise<void>): Promise<void> {
+  async #end(record: StandaloneRecord, action: () => Promise<void>): Promise<void> {
     const id = record.containerId;
     const { runtime } = this.#options;
     const { Running, Restarting } = runtime.state(id);
@@ -374,7 +374,7 @@ class PlainContainers implements LocalContainers {
     await this.released(id);
   }
 
-  async #callOffRestart(record: PlainRecord): Promise<void> {
+  async #callOffRestart(record: StandaloneRecord): Promise<void> {
     const id = record.containerId;
     const { runtime } = this.#options;
     this.#restarter.cancel(id);
@@ -383,7 +383,7 @@ class PlainContainers implements LocalContainers {
     await runtime.setRestarting(id, false, runtime.restartsOf(id).count);
   }
 
-  #forget(record: PlainRecord): void {
+  #forget(record: StandaloneRecord): void {
     this.#register.delete(record);
     this.#restarter.cancel(record.containerId);
   }

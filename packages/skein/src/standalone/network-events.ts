@@ -1,7 +1,7 @@
 /** The events `connect` and `disconnect` of networks that are not overlays. `network/` publishes those of overlays. */
 import type { EventBus } from '../common/index.ts';
 import type { ContainerNetwork } from '../sandbox/index.ts';
-import type { NetworkRecord, PlainRecord } from './record.ts';
+import type { NetworkRecord, StandaloneRecord } from './record.ts';
 
 export interface NetworkEventParts {
   readonly events: EventBus;
@@ -13,7 +13,7 @@ export interface NetworkEventParts {
 /** @param networks by default all of the container's. */
 export type Announce = (
   action: 'connect' | 'disconnect',
-  record: PlainRecord,
+  record: StandaloneRecord,
   networks?: readonly NetworkRecord[],
 ) => void;
 

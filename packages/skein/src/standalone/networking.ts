@@ -5,8 +5,8 @@ import { mayFilterPackets } from '../container/index.ts';
 import type { ContainerInspect, ContainerRuntime } from '../container/types.ts';
 import { type ContainerNetwork, presumedStack } from '../sandbox/index.ts';
 import type { NetworkPlace, StartNetwork } from '../sandbox/types.ts';
-import type { NetworkRecord, PlainRecord } from './record.ts';
-import type { NetworkAttacher, PlainNetworking } from './types.ts';
+import type { NetworkRecord, StandaloneRecord } from './record.ts';
+import type { NetworkAttacher, StandaloneNetworking } from './types.ts';
 
 /** Attempts to release an attachment. If all fail, the manager's own cleanup releases it. */
 const detachAttempts = { count: 20, pauseMs: 3_000 } as const;
@@ -16,7 +16,7 @@ export interface NetworkingParts {
   readonly network: ContainerNetwork;
   readonly attacher: NetworkAttacher;
   readonly logger: Logger;
-  readonly save: (record: PlainRecord) => void;
+  readonly save: (record: StandaloneRecord) => void;
 }
 
 export class Networking {
@@ -27,7 +27,7 @@ export class Networking {
   }
 
   /** Creates the container's network before it starts, or updates it after a change. */
-  async up(record: PlainRecord, container: ContainerInspect): Promise<StartNetwork> {
+  async up(record: StandaloneRecord, container: ContainerInspect): Promise<StartNetwork> {
     const { network } = this.#parts;
     const { containerId, name: containerName, hostname, mode } = record;
     const settings = container.given.hostConfig;
@@ -51,7 +51,7 @@ export class Networking {
   }
 
   /** Removes the container's network and releases its places. */
-  async down(record: PlainRecord): Promise<void> {
+  async down(record: StandaloneRecord): Promise<void> {
     await this.#parts.network.down(record.containerId);
     for (const network of record.networks) this.release(network);
     this.#parts.save(record);
@@ -69,7 +69,7 @@ export class Networking {
     void this.#detach(attachmentId);
   }
 
-  view({ containerId, mode, networks }: PlainRecord): PlainNetworking {
+  view({ containerId, mode, networks }: StandaloneRecord): StandaloneNetworking {
     const endpoints = this.#parts.network.endpoints(containerId);
     return {
       mode: mode.kind === 'container' ? `container:${mode.of}` : mode.kind,
@@ -92,7 +92,7 @@ export class Networking {
     return { networkNamespace: other.given.networkNamespace, hosts: hosts ?? '', resolvConf: resolvConf ?? '' };
   }
 
-  async #place(record: PlainRecord, wanted: NetworkRecord): Promise<NetworkPlace> {
+  async #place(record: StandaloneRecord, wanted: NetworkRecord): Promise<NetworkPlace> {
     const { network, attacher, save } = this.#parts;
     const { target, request } = wanted;
     const bridge = network.findNodeNetwork(wanted.networkId) ?? network.findNodeNetwork(target);

@@ -1,7 +1,7 @@
 /** Repairs the networks of running containers that the daemon could not repair at its start, for example without a manager. */
 import { errorText, type Logger } from '../common/index.ts';
 import type { ContainerRuntime } from '../container/types.ts';
-import type { PlainRecord } from './record.ts';
+import type { StandaloneRecord } from './record.ts';
 import type { Register } from './register.ts';
 import type { Starter } from './starter.ts';
 
@@ -23,7 +23,7 @@ export class Reconnector implements Disposable {
   }
 
   /** Resolves after the first attempt. More follow, until one works or the container stops. */
-  async connect(record: PlainRecord, pause: number = pauseMs.first): Promise<void> {
+  async connect(record: StandaloneRecord, pause: number = pauseMs.first): Promise<void> {
     const { runtime, register, starter, logger } = this.#parts;
     const id = record.containerId;
     try {

@@ -19,7 +19,7 @@ export type NetworkMode =
   | { readonly kind: 'host' }
   | { readonly kind: 'container'; readonly of: string };
 
-export interface PlainRecord {
+export interface StandaloneRecord {
   readonly containerId: string;
   name: string;
   readonly hostname: string;

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import * as z from 'zod';
 import { KeyedQueue, type Logger, SkeinError } from '../common/index.ts';
 import { Collection } from '../state/index.ts';
-import type { PlainRecord } from './record.ts';
+import type { StandaloneRecord } from './record.ts';
 
 /** Members that every record has. */
 const recordShape = z.looseObject({
@@ -20,9 +20,9 @@ export const standaloneRecords = (stateDirectory: string) => ({
 });
 
 export class Register {
-  readonly #store: Collection<PlainRecord>;
+  readonly #store: Collection<StandaloneRecord>;
   /** By container ID. BOUNDED by the containers of this host. */
-  readonly #records = new Map<string, PlainRecord>();
+  readonly #records = new Map<string, StandaloneRecord>();
   readonly #queue = new KeyedQueue();
 
   /** Reads nothing before `load`. */
@@ -35,32 +35,32 @@ export class Register {
     for (const [id, record] of this.#store.all()) this.#records.set(id, record);
   }
 
-  all(): PlainRecord[] {
+  all(): StandaloneRecord[] {
     return [...this.#records.values()];
   }
 
-  find(id: string): PlainRecord | undefined {
+  find(id: string): StandaloneRecord | undefined {
     return this.#records.get(id);
   }
 
   /** @throws SkeinError NotFound. */
-  get(id: string): PlainRecord {
+  get(id: string): StandaloneRecord {
     const record = this.#records.get(id);
     if (!record) throw new SkeinError('NotFound', `No such container: ${id}`);
     return record;
   }
 
-  add(record: PlainRecord): void {
+  add(record: StandaloneRecord): void {
     this.#records.set(record.containerId, record);
     this.save(record);
   }
 
   /** Writes a changed record to disk. */
-  save(record: PlainRecord): void {
+  save(record: StandaloneRecord): void {
     this.#store.put(record.containerId, record);
   }
 
-  delete({ containerId }: PlainRecord): void {
+  delete({ containerId }: StandaloneRecord): void {
     this.#records.delete(containerId);
     this.#store.delete(containerId);
   }

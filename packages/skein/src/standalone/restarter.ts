@@ -1,14 +1,14 @@
 /** Restarts containers, with growing delays. */
 import { errorText, type Logger, SkeinError } from '../common/index.ts';
 import type { ContainerRuntime } from '../container/types.ts';
-import type { PlainRecord } from './record.ts';
+import type { StandaloneRecord } from './record.ts';
 import type { Register } from './register.ts';
 import { RestartBackoff, restarts } from './restart.ts';
 
 interface RestarterParts {
   readonly runtime: ContainerRuntime;
   readonly register: Register;
-  readonly start: (record: PlainRecord) => Promise<void>;
+  readonly start: (record: StandaloneRecord) => Promise<void>;
   readonly logger: Logger;
 }
 
@@ -23,7 +23,7 @@ export class Restarter implements Disposable {
   }
 
   /** Restarts the container after its delay. @param count of earlier restarts. @param ranMs how long it ran. */
-  async schedule(record: PlainRecord, count: number, ranMs = 0): Promise<void> {
+  async schedule(record: StandaloneRecord, count: number, ranMs = 0): Promise<void> {
     const { runtime, register, logger } = this.#parts;
     const id = record.containerId;
     await runtime.setRestarting(id, true, count);
@@ -53,7 +53,7 @@ export class Restarter implements Disposable {
     for (const backoff of this.#backoffs.values()) backoff.cancel();
   }
 
-  async #restart(record: PlainRecord, count: number): Promise<void> {
+  async #restart(record: StandaloneRecord, count: number): Promise<void> {
     const { runtime, register, start } = this.#parts;
     const id = record.containerId;
     if (this.#isClosed || register.find(id) === undefined || record.stopped) return;

@@ -4,14 +4,14 @@ import type { ContainerRuntime } from '../container/types.ts';
 import type { ContainerNetwork } from '../sandbox/index.ts';
 import type { Announce } from './network-events.ts';
 import type { Networking } from './networking.ts';
-import type { PlainRecord } from './record.ts';
+import type { StandaloneRecord } from './record.ts';
 
 interface StarterParts {
   readonly runtime: ContainerRuntime;
   readonly network: Pick<ContainerNetwork, 'publish'>;
   readonly networking: Networking;
   readonly announce: Announce;
-  readonly forget: (record: PlainRecord) => void;
+  readonly forget: (record: StandaloneRecord) => void;
 }
 
 export class Starter {
@@ -22,7 +22,7 @@ export class Starter {
   }
 
   /** Cleans up if the start fails. @throws SkeinError NotModified if the container is already running. */
-  async start(record: PlainRecord): Promise<void> {
+  async start(record: StandaloneRecord): Promise<void> {
     const { runtime, network, networking, announce } = this.#parts;
     const id = record.containerId;
     const container = await runtime.inspect(id);
@@ -51,7 +51,7 @@ export class Starter {
   }
 
   /** Updates the network of a running container after a change of its networks or its name. */
-  async updateNetwork(record: PlainRecord): Promise<void> {
+  async updateNetwork(record: StandaloneRecord): Promise<void> {
     const { runtime, network, networking } = this.#parts;
     const id = record.containerId;
     await runtime.setNetwork(id, await networking.up(record, await runtime.inspect(id)));

@@ -2,7 +2,7 @@
 import type { ContainerConfig, HostConfig } from '../container/types.ts';
 import type { DefinedNetwork, EndpointRequest, EndpointView, OverlayPlace, PublishedPort } from '../sandbox/types.ts';
 
-export interface PlainContainerCreate {
+export interface StandaloneCreate {
   /** '' generates a name. */
   readonly name: string;
   readonly config: ContainerConfig;
@@ -12,7 +12,7 @@ export interface PlainContainerCreate {
 }
 
 /** One network of a standalone container. */
-export interface PlainEndpoint {
+export interface StandaloneEndpoint {
   readonly networkName: string;
   readonly networkId: string;
   readonly requested: EndpointRequest;
@@ -21,9 +21,9 @@ export interface PlainEndpoint {
 }
 
 /** A standalone container's networks, for `docker inspect`. */
-export interface PlainNetworking {
+export interface StandaloneNetworking {
   readonly mode: string;
-  readonly endpoints: readonly PlainEndpoint[];
+  readonly endpoints: readonly StandaloneEndpoint[];
   readonly ports: readonly PublishedPort[];
 }
 
@@ -41,13 +41,13 @@ export interface NetworkAttacher {
 }
 
 /** Manages this host's standalone containers. */
-export interface LocalContainers extends AsyncDisposable {
+export interface StandaloneContainers extends AsyncDisposable {
   /** Adopts the containers of an earlier daemon, and restarts those whose policy requires it. */
   adopt(): Promise<void>;
   /** @returns whether the container is a standalone one. All methods except `create` accept only these. */
-  isPlain(id: string): boolean;
+  has(id: string): boolean;
   /** @returns the ID. @throws SkeinError in Docker's words. */
-  create(request: PlainContainerCreate): Promise<string>;
+  create(request: StandaloneCreate): Promise<string>;
   start(id: string): Promise<void>;
   stop(id: string, options: { timeout?: number; signal?: string }): Promise<void>;
   kill(id: string, signal: string): Promise<void>;
@@ -58,7 +58,7 @@ export interface LocalContainers extends AsyncDisposable {
   update(id: string, change: Partial<HostConfig>): Promise<void>;
   /** Resolves when a container that has exited, or each one, has released its addresses and ports. Accepts any ID. */
   released(id?: string): Promise<void>;
-  networking(id: string): PlainNetworking | undefined;
+  networking(id: string): StandaloneNetworking | undefined;
   /** @param network name or ID of a bridge or an attachable network. */
   connect(id: string, network: string, request: EndpointRequest): Promise<void>;
   /** @throws SkeinError Unknown, as dockerd does, if the container is not on the network. */

@@ -29,13 +29,13 @@ export class Dropped {
   /** Adds drops in the namespaces of overlay networks and of their containers. Others are left out. */
   add(
     drops: readonly Drop[],
-    overlay: Pick<OverlayDriver, 'sandboxes'>,
+    overlay: Pick<OverlayDriver, 'containers'>,
     networks: readonly CountedNetwork[],
     nameOf: (networkId: string) => string,
   ): void {
     if (drops.length === 0) return;
     const names = new Map<number, string>();
-    for (const { networkNamespace, endpoints } of overlay.sandboxes()) {
+    for (const { networkNamespace, endpoints } of overlay.containers()) {
       const own = endpoints.find(({ network }) => !network.ingress) ?? endpoints[0];
       if (own !== undefined) names.set(inodeOf(networkNamespace), own.network.name);
     }

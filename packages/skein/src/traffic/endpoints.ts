@@ -27,7 +27,7 @@ export const gatewayId = 'gateway';
 const entranceId = 'ingress-sbox';
 
 export interface EndpointSources {
-  readonly overlay: Pick<OverlayDriver, 'networks' | 'sandboxes' | 'gatewayNetwork'>;
+  readonly overlay: Pick<OverlayDriver, 'networks' | 'containers' | 'gatewayNetwork'>;
   readonly namespaceDirectory: string;
   readonly hostname: string;
   /** The cluster's records in gossip. */
@@ -63,7 +63,7 @@ export class Endpoints {
     this.#sources = sources;
     const networks = sources.overlay.networks();
     this.#networks = new Map(networks.map((each) => [each.network.id, each]));
-    for (const { containerId, containerName } of sources.overlay.sandboxes())
+    for (const { containerId, containerName } of sources.overlay.containers())
       if (containerId !== entranceId) this.#containers.set(containerId, partyOf(containerName, sources.hostname));
     for (const { network, endpoints } of networks)
       for (const { containerId } of endpoints) {

@@ -167,8 +167,8 @@ export class LocalTraffic implements Disposable {
   /** Assigns segments that were sent again to the conversations of their sockets. */
   #lossesOf(losses: readonly Loss[], counted: readonly CountedWay[], endpoints: Endpoints, now: number): CountedWay[] {
     if (losses.length === 0) return [];
-    const sandboxes = new Map(
-      this.#options.overlay.sandboxes().map((sandbox) => [inodeOf(sandbox.networkNamespace), sandbox]),
+    const containers = new Map(
+      this.#options.overlay.containers().map((container) => [inodeOf(container.networkNamespace), container]),
     );
     const attempts = new Attempts(counted);
     const ways = Map.groupBy(
@@ -176,12 +176,12 @@ export class LocalTraffic implements Disposable {
       pairOf,
     );
     return losses.flatMap((loss): CountedWay[] => {
-      const sandbox = sandboxes.get(loss.namespace);
-      const endpoint = sandbox?.endpoints.find(({ address }) => plainAddress(address) === loss.source);
-      const isOutside = sandbox?.gateway !== undefined && plainAddress(sandbox.gateway.address) === loss.source;
+      const container = containers.get(loss.namespace);
+      const endpoint = container?.endpoints.find(({ address }) => plainAddress(address) === loss.source);
+      const isOutside = container?.gateway !== undefined && plainAddress(container.gateway.address) === loss.source;
       const networkId = endpoint?.network.id ?? (isOutside ? gatewayId : undefined);
-      if (sandbox === undefined || networkId === undefined) return [];
-      const source = endpoints.container(sandbox.containerId);
+      if (container === undefined || networkId === undefined) return [];
+      const source = endpoints.container(container.containerId);
       const destination = this.#partyAt(networkId, loss.destination, endpoints, now);
       if (source === undefined) return [];
       const between = ways.get(pairOf({ source, destination, networkId })) ?? [];

@@ -7,8 +7,8 @@ import { EventBus, silentLogger } from '../common/index.ts';
 import type { NodeQueries, QueriedNode, QuestionHandler } from '../diagnosis/queries/types.ts';
 import { encodeRecord, endpointTable, recordOf } from '../discovery/records.ts';
 import { plainAddress } from '../network/index.ts';
-import { type TestHost, TestUnderlay, testNetwork, testSandbox } from '../network/testing.ts';
-import type { SandboxState } from '../network/types.ts';
+import { type TestHost, TestUnderlay, testContainer, testNetwork } from '../network/testing.ts';
+import type { OverlayContainer } from '../network/types.ts';
 import { LocalTraffic } from './local-traffic.ts';
 import { Traffic } from './traffic.ts';
 import type { FlowOptions } from './types.ts';
@@ -65,7 +65,7 @@ function count(context: TestContext, host: TestHost, queries: NodeQueries, manag
 
 /** Replaces the driver, as a restarted daemon does. Endpoints get new IDs. */
 async function restart(underlay: TestUnderlay, host: TestHost): Promise<void> {
-  const containers = new Set(host.driver.sandboxes().map(({ containerId }) => containerId));
+  const containers = new Set(host.driver.containers().map(({ containerId }) => containerId));
   await host.driver[Symbol.asyncDispose]();
   host.driver = underlay.driverFor(host);
   await host.driver.adopt(containers);
@@ -73,10 +73,10 @@ async function restart(underlay: TestUnderlay, host: TestHost): Promise<void> {
 }
 
 /** Creates a task with its record. */
-async function place(host: TestHost, service: string, number: number): Promise<SandboxState> {
-  const spec = { ...testSandbox(service, number, [network]), containerName: `${service}.1.${taskId}` };
-  const sandbox = await host.driver.createSandbox(spec);
-  const [endpoint] = sandbox.endpoints;
+async function place(host: TestHost, service: string, number: number): Promise<OverlayContainer> {
+  const spec = { ...testContainer(service, number, [network]), containerName: `${service}.1.${taskId}` };
+  const container = await host.driver.attach(spec);
+  const [endpoint] = container.endpoints;
   assert.ok(endpoint);
   const published = {
     id: endpoint.id,
@@ -91,7 +91,7 @@ async function place(host: TestHost, service: string, number: number): Promise<S
     taskAliases: [],
   };
   host.node.createEntry(endpointTable, network.id, endpoint.id, encodeRecord(recordOf(published, false)));
-  return sandbox;
+  return container;
 }
 
 test('a manager puts the counters of all nodes together, with the names of services', async (context) => {

@@ -56,7 +56,7 @@ export function auditNetworks(
   const overlay = overlayRecords(layout.overlay);
   const placed = new Set([...sandboxes.values()].flatMap(({ positions }) => Object.keys(positions)));
   const onOverlays = [gatewayKey, ...placed].filter((network) => !bridges.includes(network)).flatMap(usersOf);
-  const endpoints = [...audit.collection(overlay.sandboxes, onOverlays, ofContainer).values()].flatMap(
+  const endpoints = [...audit.collection(overlay.containers, onOverlays, ofContainer).values()].flatMap(
     ({ spec }) => spec.endpoints,
   );
   audit.collection(overlay.networks, endpoints.map(({ network }) => network.id).filter(isUsed), ofNetwork);

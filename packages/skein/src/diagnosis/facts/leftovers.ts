@@ -15,23 +15,23 @@ export interface OwnedThings {
   readonly host: NetworkNamespace;
   /** Folder of the namespace files. */
   readonly namespaceDirectory: string;
-  readonly overlay: Pick<OverlayDriver, 'networks' | 'sandboxes'>;
+  readonly overlay: Pick<OverlayDriver, 'networks' | 'containers'>;
   readonly containers: readonly ContainerReport[];
 }
 
 export function leftoversOf({ host, namespaceDirectory, overlay, containers }: OwnedThings): string[] {
   const networks = overlay.networks().map(({ network }) => network.id);
-  const sandboxes = overlay.sandboxes();
+  const attached = overlay.containers();
   const namespaces = new Set([
     ...containers.map(({ networkNamespace }) => basename(networkNamespace)),
-    ...sandboxes.map(({ networkNamespace }) => basename(networkNamespace)),
+    ...attached.map(({ networkNamespace }) => basename(networkNamespace)),
     tunnelNamespaceName,
     ...networks.flatMap((id) => [networkNamespaceName(id), loadBalancerNamespaceName(id)]),
   ]);
   const files = existsSync(namespaceDirectory) ? readdirSync(namespaceDirectory) : [];
   const owners = new Set([
     ...containers.map(({ containerId }) => containerId),
-    ...sandboxes.map(({ containerId }) => containerId),
+    ...attached.map(({ containerId }) => containerId),
   ]);
   using route = RouteSocket.open(host);
   const links = route.links.list().filter(({ alias }) => {

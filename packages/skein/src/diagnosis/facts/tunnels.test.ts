@@ -4,8 +4,8 @@ import { create, toBinary } from '@bufbuild/protobuf';
 import { NetworkNamespace, RouteSocket } from '@skein/netlink';
 import { PeerRecordSchema } from '../../network/gen/overlay_pb.js';
 import { peerTable } from '../../network/index.ts';
-import { reaches, TestUnderlay, testNetwork, testSandbox } from '../../network/testing.ts';
-import type { OverlayDriver, SandboxState } from '../../network/types.ts';
+import { reaches, TestUnderlay, testContainer, testNetwork } from '../../network/testing.ts';
+import type { OverlayContainer, OverlayDriver } from '../../network/types.ts';
 import type { ContainerReport } from '../../sandbox/index.ts';
 import type { TunnelFacts } from '../doctor/facts.ts';
 import { probeTunnels } from './tunnels.ts';
@@ -14,11 +14,11 @@ const underlay = new TestUnderlay('tunnel-facts');
 after(() => underlay[Symbol.asyncDispose]());
 const network = testNetwork(203);
 const loadBalancer = { address: '10.77.203.2/24' };
-let source: SandboxState;
+let source: OverlayContainer;
 before(async () => {
   const hosts = [await underlay.addHost(), await underlay.addHost()] as const;
-  source = await hosts[0].driver.createSandbox(testSandbox('c3', 3, [network]));
-  const target = await hosts[1].driver.createSandbox(testSandbox('c4', 4, [network]));
+  source = await hosts[0].driver.attach(testContainer('c3', 3, [network]));
+  const target = await hosts[1].driver.attach(testContainer('c4', 4, [network]));
   assert.ok(await reaches(source.networkNamespace, target.networkNamespace, '10.77.203.4'));
 });
 
@@ -38,7 +38,7 @@ function probeHosts(count: number, ingress = false): Promise<TunnelFacts[]> {
   } as unknown as ContainerReport;
   const overlay = {
     networks: () => [{ network: { ...network, ingress }, ...(!ingress && { loadBalancer }) }],
-    sandboxes: () => [{ ...source, containerId: 'ingress-sbox' }],
+    containers: () => [{ ...source, containerId: 'ingress-sbox' }],
   };
   return probeTunnels(
     {

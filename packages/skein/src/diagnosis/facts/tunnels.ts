@@ -86,7 +86,7 @@ function balancerOf({ network, loadBalancer }: LocalNetwork, namespaceDirectory:
 
 /** On the ingress network, the entrance to the routing mesh has the address of the load balancer. */
 function entranceOf(overlay: OverlayDriver): Source | undefined {
-  const entrance = overlay.sandboxes().find(({ containerId }) => containerId === ingressSandboxId);
+  const entrance = overlay.containers().find(({ containerId }) => containerId === ingressSandboxId);
   const [endpoint] = entrance?.endpoints ?? [];
   if (entrance === undefined || endpoint === undefined) return undefined;
   return { path: 'kernel', namespace: entrance.networkNamespace, address: plainAddress(endpoint.address) };

@@ -12,9 +12,9 @@ export interface TracedHost {
   readonly host: NetworkNamespace;
   /** @returns the nsfs file of an overlay network on this host. */
   networkNamespace(networkId: string): string;
-  readonly overlay: Pick<OverlayDriver, 'sandboxes' | 'networks' | 'underlay'>;
+  readonly overlay: Pick<OverlayDriver, 'containers' | 'networks' | 'underlay'>;
   /** Containers of this host that are on no overlay network, with the names of their networks. */
-  localContainers(): readonly { readonly name: string; readonly networks: readonly string[] }[];
+  standaloneContainers(): readonly { readonly name: string; readonly networks: readonly string[] }[];
   /** The cluster's records in gossip. */
   readonly records: ReadRecords;
   /** The policy rules in force on this host. */

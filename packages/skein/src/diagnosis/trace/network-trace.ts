@@ -1,7 +1,7 @@
 /** Probes the tasks on one network, from the source's own address there. */
 import { errorText, SkeinError } from '../../common/index.ts';
 import { plainAddresses } from '../../network/index.ts';
-import type { SandboxState } from '../../network/types.ts';
+import type { OverlayContainer } from '../../network/types.ts';
 import { diagnose, type Failure } from './diagnose.ts';
 import { type Destination, membersOn, shortName } from './directory.ts';
 import type { TracedHost } from './host.ts';
@@ -26,8 +26,8 @@ const wording = {
 
 /** The source, on one of its networks. */
 export interface NetworkSource {
-  readonly sandbox: SandboxState;
-  readonly endpoint: SandboxState['endpoints'][number];
+  readonly container: OverlayContainer;
+  readonly endpoint: OverlayContainer['endpoints'][number];
   readonly request: TraceRequest;
 }
 
@@ -54,11 +54,11 @@ export async function traceNetwork(
   tasks: readonly Destination[],
   signal: AbortSignal,
 ): Promise<TracedTask[]> {
-  const { sandbox, endpoint, request } = source;
+  const { container, endpoint, request } = source;
   const networkId = endpoint.network.id;
   const members = membersOn(host.records, networkId);
   const ruled = tasks.map((task) => {
-    const ends = { networkId, client: sandbox.member, server: members.get(task.addresses.ipv4) };
+    const ends = { networkId, client: container.member, server: members.get(task.addresses.ipv4) };
     return { task, ...ruleOnNetwork(host.rules?.(), host.hostname, ends, request) };
   });
   const probed = ruled.flatMap(({ task, denied, probedPort }) => (denied || !probedPort ? [] : { task, probedPort }));
@@ -70,10 +70,10 @@ export async function traceNetwork(
   });
 }
 
-function describe(host: TracedHost, { sandbox, endpoint, request }: NetworkSource, task: Destination) {
+function describe(host: TracedHost, { container, endpoint, request }: NetworkSource, task: Destination) {
   const node = host.nodeOf(task.owner);
   const address = task.addresses[request.family];
-  const path: TracedTask['path'] = node.isThis ? 'same host' : pathTo(host, sandbox.containerId, endpoint, address);
+  const path: TracedTask['path'] = node.isThis ? 'same host' : pathTo(host, container.containerId, endpoint, address);
   return { name: shortName(task.name), node: node.hostname, address, path };
 }
 
@@ -97,15 +97,15 @@ async function probeTasks(
   });
 }
 
-function addressOf({ sandbox, endpoint, request }: NetworkSource): string {
+function addressOf({ container, endpoint, request }: NetworkSource): string {
   const address = plainAddresses(endpoint)[request.family === 'ipv4' ? 0 : 1];
   if (address !== undefined) return address;
-  const text = `${shortName(sandbox.containerName)} has no IPv6 address on network ${endpoint.network.name}`;
+  const text = `${shortName(container.containerName)} has no IPv6 address on network ${endpoint.network.name}`;
   throw new SkeinError('InvalidArgument', text);
 }
 
 function openProber(source: NetworkSource): Prober {
-  const { containerName, networkNamespace } = source.sandbox;
+  const { containerName, networkNamespace } = source.container;
   const { interfaceName } = source.endpoint;
   const address = addressOf(source);
   try {
@@ -119,7 +119,7 @@ function openProber(source: NetworkSource): Prober {
 /** Sends two probes to each task. */
 async function attempt(prober: Prober, source: NetworkSource, tasks: readonly Probed[]): Promise<Attempt[]> {
   const { port, protocol, family } = source.request;
-  const size = readMtu(source.sandbox, source.endpoint.interfaceName);
+  const size = readMtu(source.container, source.endpoint.interfaceName);
   const questions = tasks.flatMap(({ task, probedPort }): Question[] => {
     const address = task.addresses[family];
     const asksProgram = protocol === 'tcp' && port !== 0;
@@ -154,7 +154,7 @@ async function judge(
   mayDiagnose: () => boolean,
   signal: AbortSignal,
 ): Promise<TracedTask> {
-  const { sandbox, request } = source;
+  const { container, request } = source;
   const { family, port, protocol, hops } = request;
   const { task, small, full } = tried;
   const problem = problemOf(tried, request);
@@ -169,7 +169,7 @@ async function judge(
     return { ...traced, state: isReached ? 'ok' : 'failed', problem: isReached ? '' : wording[problem] };
   const isTooLarge = problem === 'full size';
   const failure: Failure = {
-    source: { name: shortName(sandbox.containerName), address: addressOf(source) },
+    source: { name: shortName(container.containerName), address: addressOf(source) },
     task,
     family,
     port,

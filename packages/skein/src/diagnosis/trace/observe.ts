@@ -35,7 +35,7 @@ export async function observe(
         : { networkNamespace: host.overlay.underlay, interfaceName: way.link },
     vxlanPort: way.port,
     container: holder && {
-      networkNamespace: holder.sandbox.networkNamespace,
+      networkNamespace: holder.container.networkNamespace,
       interfaceName: holder.endpoint.interfaceName,
     },
     logger: host.logger,

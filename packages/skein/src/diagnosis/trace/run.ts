@@ -2,7 +2,7 @@
 import { isIP } from 'node:net';
 import { normalizeAddress, Prefix } from '@skein/netlink';
 import { plainAddresses, subnetsOf } from '../../network/index.ts';
-import type { SandboxState } from '../../network/types.ts';
+import type { OverlayContainer } from '../../network/types.ts';
 import { addressesOf } from '../facts/host.ts';
 import { destinationsOn, shortName } from './directory.ts';
 import type { TracedHost, WrongBalance } from './host.ts';
@@ -18,27 +18,27 @@ import { here } from './wording.ts';
 const maximumTasks = 32;
 
 export interface LocalTrace {
-  readonly sandbox: SandboxState;
+  readonly container: OverlayContainer;
   readonly request: TraceRequest;
   readonly known: KnownName | undefined;
   readonly names: readonly string[];
 }
 
-type Endpoint = SandboxState['endpoints'][number];
+type Endpoint = OverlayContainer['endpoints'][number];
 
 export async function traceFrom(host: TracedHost, trace: LocalTrace, signal: AbortSignal): Promise<TraceReport> {
   const begin = performance.now();
-  const { sandbox, request } = trace;
-  const endpoints = sandbox.endpoints.filter(({ network }) => !network.ingress);
+  const { container, request } = trace;
+  const endpoints = container.endpoints.filter(({ network }) => !network.ingress);
   const resolution = await resolveTarget(host, trace, endpoints, signal);
-  const balance = wrongBalance(host, sandbox, resolution);
+  const balance = wrongBalance(host, container, resolution);
   const tasks = await traceTasks(host, trace, endpoints, resolution, signal);
   const outside = resolution.others.length > 0 ? await traceOutside(host, trace, resolution.others) : [];
   const cause = resolution.cause ?? balance;
   const all = [...tasks, ...outside];
   return {
     version: 1,
-    source: { name: shortName(sandbox.containerName), node: host.hostname },
+    source: { name: shortName(container.containerName), node: host.hostname },
     target: request.target,
     port: request.port,
     protocol: request.protocol,
@@ -52,14 +52,14 @@ export async function traceFrom(host: TracedHost, trace: LocalTrace, signal: Abo
 
 async function resolveTarget(
   host: TracedHost,
-  { sandbox, request, known, names }: LocalTrace,
+  { container, request, known, names }: LocalTrace,
   endpoints: readonly Endpoint[],
   signal: AbortSignal,
 ): Promise<Resolution> {
   const { target, family } = request;
   const context = {
     node: host.hostname,
-    source: shortName(sandbox.containerName),
+    source: shortName(container.containerName),
     networks: endpoints.map(({ network }) => network),
     family,
     destinations: endpoints.flatMap(({ network }) => destinationsOn(host.records, network.id)),
@@ -69,18 +69,18 @@ async function resolveTarget(
   const direct = directTarget(target, context);
   if (direct !== undefined) return direct;
   if (isIP(target) !== 0) return { text: `${target} is no task on these networks.`, tasks: [], others: [target] };
-  const answer = await lookUp(sandbox.networkNamespace, target, family, signal);
+  const answer = await lookUp(container.networkNamespace, target, family, signal);
   const isOutside =
     answer.outcome !== 'answered' && known === undefined && target.replace(/^tasks\./, '').includes('.');
-  const cause = isOutside ? ruleOnLookup(host.rules?.(), host.hostname, sandbox.member, request) : undefined;
+  const cause = isOutside ? ruleOnLookup(host.rules?.(), host.hostname, container.member, request) : undefined;
   return cause === undefined ? resolve(target, answer, context) : { text: '', tasks: [], others: [], cause };
 }
 
 /** @returns a cause if the kernel distributes the source's connections to other tasks than it should. */
-function wrongBalance(host: TracedHost, sandbox: SandboxState, { tasks }: Resolution): Cause | undefined {
+function wrongBalance(host: TracedHost, container: OverlayContainer, { tasks }: Resolution): Cause | undefined {
   const virtualIps = new Set(tasks.flatMap((task) => Object.values(task.virtualIps)));
   const isMeant = ({ virtualIp }: WrongBalance): boolean => virtualIps.has(virtualIp);
-  const wrong = host.wrongBalances(sandbox.containerId).find(isMeant);
+  const wrong = host.wrongBalances(container.containerId).find(isMeant);
   if (wrong === undefined) return undefined;
   const { virtualIp, expected, actual } = wrong;
   const surplus = actual.filter((address) => !expected.includes(address));
@@ -112,13 +112,15 @@ async function traceTasks(
 }
 
 async function traceOutside(host: TracedHost, trace: LocalTrace, addresses: readonly string[]): Promise<TracedTask[]> {
-  const { sandbox, request } = trace;
+  const { container, request } = trace;
   // An address on one of its overlay networks belongs to no task, but no egress rule applies to it either.
-  const subnets = sandbox.endpoints.flatMap(({ network }) => subnetsOf(network)).map((subnet) => Prefix.parse(subnet));
-  const rules = sandbox.gateway && host.rules?.();
+  const subnets = container.endpoints
+    .flatMap(({ network }) => subnetsOf(network))
+    .map((subnet) => Prefix.parse(subnet));
+  const rules = container.gateway && host.rules?.();
   const own = rules ? addressesOf(host.host) : [];
   const ruled = addresses.map((address) => {
-    const ends = { client: sandbox.member, address, isHost: own.includes(normalizeAddress(address)) };
+    const ends = { client: container.member, address, isHost: own.includes(normalizeAddress(address)) };
     const isInside = subnets.some((subnet) => subnet.contains(address));
     return { address, ...ruleOnOutside(isInside ? undefined : rules, host.hostname, ends, request) };
   });
@@ -135,8 +137,8 @@ async function traceOutside(host: TracedHost, trace: LocalTrace, addresses: read
 }
 
 /** Connects to addresses outside of the cluster, from wherever the container's route leaves. */
-async function probeOutside({ sandbox, request }: LocalTrace, addresses: readonly string[]): Promise<TracedTask[]> {
-  const { gateway } = sandbox;
+async function probeOutside({ container, request }: LocalTrace, addresses: readonly string[]): Promise<TracedTask[]> {
+  const { gateway } = container;
   const { port, protocol } = request;
   const common = { node: '-', path: 'outside', fullSizeUs: null } as const;
   const address = gateway && plainAddresses(gateway)[request.family === 'ipv4' ? 0 : 1];
@@ -145,7 +147,7 @@ async function probeOutside({ sandbox, request }: LocalTrace, addresses: readonl
     const problem = address === undefined ? `the container has no ${wayOut}` : 'give a TCP port to probe it';
     return addresses.map((to) => ({ ...common, name: to, address: to, replyUs: null, state: 'failed', problem }));
   }
-  const { networkNamespace } = sandbox;
+  const { networkNamespace } = container;
   using prober = new Prober({ networkNamespace, interfaceName: gateway.interfaceName, address });
   const questions = addresses.map((to): Question => ({ kind: 'syn', address: to, port }));
   const answers = await prober.ask(questions, outsideTimeoutMs);

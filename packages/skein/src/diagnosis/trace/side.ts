@@ -4,7 +4,7 @@ import { fastPathPeer, openPortMaps } from '../../network/fast-path/index.ts';
 import { plainAddress, plainAddresses } from '../../network/index.ts';
 import { linkAlias, vxlanName } from '../../network/names.ts';
 import { subnetOf } from '../../network/subnets.ts';
-import type { LocalNetwork, OverlayNetwork, SandboxState } from '../../network/types.ts';
+import type { LocalNetwork, OverlayContainer, OverlayNetwork } from '../../network/types.ts';
 import { peersOn, shortName } from './directory.ts';
 import type { TracedHost } from './host.ts';
 import type { Protocol, Side } from './types.ts';
@@ -39,12 +39,12 @@ export function holderOf(
   host: Pick<TracedHost, 'overlay'>,
   networkId: string,
   address: string,
-): { sandbox: SandboxState; endpoint: SandboxState['endpoints'][number] } | undefined {
-  for (const sandbox of host.overlay.sandboxes()) {
-    const endpoint = sandbox.endpoints.find(
+): { container: OverlayContainer; endpoint: OverlayContainer['endpoints'][number] } | undefined {
+  for (const container of host.overlay.containers()) {
+    const endpoint = container.endpoints.find(
       (each) => each.network.id === networkId && plainAddresses(each).includes(address),
     );
-    if (endpoint !== undefined) return { sandbox, endpoint };
+    if (endpoint !== undefined) return { container, endpoint };
   }
   return undefined;
 }
@@ -56,8 +56,8 @@ export const networkHere = (host: Pick<TracedHost, 'overlay'>, networkId: string
 export function readSide(host: TracedHost, ends: Ends): SideFacts {
   const { network, own, other } = ends;
   const position = Math.max(0, subnetOf(network, own));
-  using sandbox = NetworkNamespace.open(host.networkNamespace(network.id));
-  using routes = RouteSocket.open(sandbox);
+  using namespace = NetworkNamespace.open(host.networkNamespace(network.id));
+  using routes = RouteSocket.open(namespace);
   const tunnel = tunnelOf(routes, position);
   const record = peersOn(host.records, network.id).find(({ addresses }) => addresses.includes(other));
   const rows = rowsFor(routes, tunnel, other);
@@ -70,16 +70,16 @@ export function readSide(host: TracedHost, ends: Ends): SideFacts {
     network: { id: network.id, name: network.name, vni, mtu: link?.mtu ?? 0, encrypted: network.encrypted },
     endpoint: holder
       ? {
-          name: shortName(holder.sandbox.containerName),
+          name: shortName(holder.container.containerName),
           address: own,
           mac: holder.endpoint.mac,
           interfaceName: holder.endpoint.interfaceName,
         }
       : null,
-    inside: holder ? insideOf(holder.sandbox, holder.endpoint, ends) : null,
+    inside: holder ? insideOf(holder.container, holder.endpoint, ends) : null,
     record: record ? { mac: record.mac, vtep: record.vtep } : null,
     rows,
-    fastPath: holder ? fastPathOf(sandbox, routes, holder.sandbox.containerId, network.id, vni, other) : null,
+    fastPath: holder ? fastPathOf(namespace, routes, holder.container.containerId, network.id, vni, other) : null,
     vni: tunnel?.vni ?? 0,
     underlay: underlayOf(host.overlay.underlay, rows.vtep || record?.vtep || ''),
     port: tunnel?.port ?? 0,
@@ -104,7 +104,7 @@ function rowsFor(routes: RouteSocket, tunnel: Tunnel | undefined, other: string)
 }
 
 function fastPathOf(
-  sandbox: NetworkNamespace,
+  namespace: NetworkNamespace,
   routes: RouteSocket,
   containerId: string,
   networkId: string,
@@ -116,7 +116,7 @@ function fastPathOf(
   const port = routes.links.list().find((link) => link.alias === alias);
   if (port === undefined || other.includes(':')) return null;
   try {
-    using maps = openPortMaps(sandbox, port.index);
+    using maps = openPortMaps(namespace, port.index);
     return (maps && fastPathPeer(maps, vni, other)) ?? null;
   } catch (error) {
     // This process may not open BPF programs. A daemon that may not, either, has attached none.
@@ -126,8 +126,8 @@ function fastPathOf(
 }
 
 function insideOf(
-  { networkNamespace }: SandboxState,
-  { interfaceName }: SandboxState['endpoints'][number],
+  { networkNamespace }: OverlayContainer,
+  { interfaceName }: OverlayContainer['endpoints'][number],
   { own, other, client, port, protocol }: Ends,
 ): Side['inside'] {
   using namespace = NetworkNamespace.open(networkNamespace);
@@ -180,8 +180,8 @@ function underlayOf(underlay: NetworkNamespace, vtep: string): Side['underlay'] 
 
 /** @returns the name of the link to a VTEP, and the UDP port of the network's tunnels. */
 export function wayOf(host: TracedHost, network: OverlayNetwork, vtep: string): { link: string; port: number } {
-  using sandbox = NetworkNamespace.open(host.networkNamespace(network.id));
-  using inside = RouteSocket.open(sandbox);
+  using namespace = NetworkNamespace.open(host.networkNamespace(network.id));
+  using inside = RouteSocket.open(namespace);
   const port = tunnelOf(inside, 0)?.port ?? 0;
   if (vtep === '') return { link: '', port };
   using outside = RouteSocket.open(host.overlay.underlay);
@@ -194,17 +194,17 @@ const codeOf = (error: unknown): string => (error as NodeJS.ErrnoException).code
 export function pathTo(
   host: TracedHost,
   containerId: string,
-  { network, address }: SandboxState['endpoints'][number],
+  { network, address }: OverlayContainer['endpoints'][number],
   other: string,
 ): 'fast path' | 'tunnel' {
-  using sandbox = NetworkNamespace.open(host.networkNamespace(network.id));
-  using routes = RouteSocket.open(sandbox);
+  using namespace = NetworkNamespace.open(host.networkNamespace(network.id));
+  using routes = RouteSocket.open(namespace);
   const vni = network.subnets[subnetOf(network, plainAddress(address))]?.vni ?? 0;
-  return fastPathOf(sandbox, routes, containerId, network.id, vni, other) === null ? 'tunnel' : 'fast path';
+  return fastPathOf(namespace, routes, containerId, network.id, vni, other) === null ? 'tunnel' : 'fast path';
 }
 
 /** @returns the MTU of a container's interface. */
-export function readMtu({ networkNamespace }: SandboxState, interfaceName: string): number {
+export function readMtu({ networkNamespace }: OverlayContainer, interfaceName: string): number {
   using namespace = NetworkNamespace.open(networkNamespace);
   using routes = RouteSocket.open(namespace);
   return routes.links.get(interfaceName)?.mtu ?? 0;

@@ -1,6 +1,6 @@
 /** Finds the node that has the source of a trace, and lets it run the trace. */
 import { errorText, SkeinError } from '../../common/index.ts';
-import type { SandboxState } from '../../network/types.ts';
+import type { OverlayContainer } from '../../network/types.ts';
 import type { Caller, JsonValue } from '../queries/types.ts';
 import type { Catalog, KnownTask } from './catalog.ts';
 import { shortName } from './directory.ts';
@@ -58,8 +58,8 @@ export class Tracer {
     const catalog = this.#catalog();
     const known = catalog?.find(request.target.replace(/^tasks\./, ''));
     const names = similarNames(request.target, catalog?.names ?? []);
-    const sandbox = this.#findSource(request.source);
-    if (sandbox !== undefined) return traceFrom(this.#host, { sandbox, request, known, names }, signal);
+    const container = this.#findSource(request.source);
+    if (container !== undefined) return traceFrom(this.#host, { container, request, known, names }, signal);
     const task = catalog?.tasks.find((each) => isNamed(each, request.source));
     if (task === undefined) throw this.#unknownSource(request.source, catalog);
     const hints: Hints = { known, names };
@@ -122,9 +122,9 @@ export class Tracer {
     return traceEntrance(this.#host, { node: entrance, port, explains }, signal);
   }
 
-  #findSource(source: string): SandboxState | undefined {
-    const containers = this.#host.overlay.sandboxes().filter(({ containerId }) => containerId !== entrance);
-    const isMeant = ({ containerId, containerName }: SandboxState): boolean =>
+  #findSource(source: string): OverlayContainer | undefined {
+    const containers = this.#host.overlay.containers().filter(({ containerId }) => containerId !== entrance);
+    const isMeant = ({ containerId, containerName }: OverlayContainer): boolean =>
       containerName === source ||
       shortName(containerName) === source ||
       (source.length >= shortIdLength && containerId.startsWith(source));
@@ -132,16 +132,16 @@ export class Tracer {
   }
 
   #unknownSource(source: string, catalog: Catalog | undefined): SkeinError {
-    const local = this.#host.localContainers().find(({ name }) => name === source);
-    if (local !== undefined) {
-      const networks = local.networks.length > 0 ? `only on ${local.networks.join(', ')}` : 'on no network';
+    const standalone = this.#host.standaloneContainers().find(({ name }) => name === source);
+    if (standalone !== undefined) {
+      const networks = standalone.networks.length > 0 ? `only on ${standalone.networks.join(', ')}` : 'on no network';
       return new SkeinError(
         'FailedPrecondition',
         `${source} is ${networks}, and a trace follows packets on overlay networks. ` +
           `Connect it to an attachable one: docker network connect NETWORK ${source}`,
       );
     }
-    const own = this.#host.overlay.sandboxes().filter(({ containerId }) => containerId !== entrance);
+    const own = this.#host.overlay.containers().filter(({ containerId }) => containerId !== entrance);
     const candidates = [...own.map(({ containerName }) => shortName(containerName)), ...(catalog?.names ?? [])];
     const similar = similarNames(source, candidates);
     const hint = similar.length > 0 ? `. Similar names: ${similar.join(', ')}` : '';
@@ -156,10 +156,10 @@ export class Tracer {
     if (!manager) throw new SkeinError('PermissionDenied', 'only managers start traces on other nodes');
     const { request: given, hints } = question as unknown as { request: unknown; hints: Hints };
     const request: TraceRequest = parseRequest(requestShape, given);
-    const sandbox = this.#findSource(request.source);
-    if (sandbox === undefined) throw this.#unknownSource(request.source, undefined);
+    const container = this.#findSource(request.source);
+    if (container === undefined) throw this.#unknownSource(request.source, undefined);
     const { known, names } = hints;
-    return traceFrom(this.#host, { sandbox, request, known, names }, signal);
+    return traceFrom(this.#host, { container, request, known, names }, signal);
   }
 
   async #watch(given: JsonValue, { mayAskAbout }: Caller, signal: AbortSignal): Promise<JsonValue> {

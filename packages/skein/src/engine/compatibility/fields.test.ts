@@ -47,7 +47,7 @@ test('a rejected field is rejected with an explanation', async () => {
   await engine.request('POST', '/swarm/init', {});
   engine.swarm.control = () => cluster.control;
   engine.addContainer('c'.repeat(64), 'container', fakeOverlay());
-  Object.assign(engine.local, { isPlain: () => true });
+  Object.assign(engine.standalone, { has: () => true });
   const wrong: string[] = [];
   for (const [name, fields] of Object.entries(requests))
     for (const [path, field] of Object.entries(fields)) {

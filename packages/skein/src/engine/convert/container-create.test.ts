@@ -2,10 +2,14 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { decodeBody } from '../schema.ts';
 import { containerCreateBody } from './container-body.ts';
-import { plainContainer } from './container-create.ts';
+import { standaloneCreate } from './container-create.ts';
 
 const convert = (body: Record<string, unknown>, apiVersion = 51) =>
-  plainContainer('name', decodeBody(containerCreateBody, { Image: 'ubuntu', ...body }, 'ContainerCreate'), apiVersion);
+  standaloneCreate(
+    'name',
+    decodeBody(containerCreateBody, { Image: 'ubuntu', ...body }, 'ContainerCreate'),
+    apiVersion,
+  );
 
 test('mounts stay with the option they came by, without unset fields, and published ports are exposed', () => {
   const { hostConfig, config } = convert({

@@ -5,7 +5,7 @@ import { requirePrintable } from '../../common/index.ts';
 import type { ContainerConfig, Healthcheck, HostConfig } from '../../container/types.ts';
 import { endpointSettings as checkEndpointOptions } from '../../network/index.ts';
 import type { EndpointRequest } from '../../sandbox/types.ts';
-import type { PlainContainerCreate } from '../../standalone/types.ts';
+import type { StandaloneCreate } from '../../standalone/types.ts';
 import { invalid } from '../errors.ts';
 import type { ContainerCreateBody, endpointSettings, healthcheck } from './container-body.ts';
 import { checkNames, checkValues, refuseConflicts, refuseUnsupported } from './container-checks.ts';
@@ -42,7 +42,7 @@ export function endpointRequest(settings: z.infer<typeof endpointSettings> | nul
 export const startIntervalSince = 44;
 
 /** @param name '' to generate one. @throws SkeinError InvalidArgument, or Unimplemented for unsupported options. */
-export function plainContainer(name: string, body: Body, apiVersion: number): PlainContainerCreate {
+export function standaloneCreate(name: string, body: Body, apiVersion: number): StandaloneCreate {
   if (body.Healthcheck !== undefined && apiVersion < startIntervalSince) body.Healthcheck.StartInterval = 0;
   if (body.NetworkDisabled) body.HostConfig.NetworkMode = 'none';
   refuseUnsupported(body.HostConfig);

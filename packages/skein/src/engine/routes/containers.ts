@@ -6,7 +6,7 @@ import type { LogEntry, WaitCondition } from '../../container/types.ts';
 import { rejectUnsupportedFields } from '../compatibility/reject.ts';
 import { containerCreateBody } from '../convert/container-body.ts';
 import { checkRestartPolicy } from '../convert/container-checks.ts';
-import { plainContainer } from '../convert/container-create.ts';
+import { standaloneCreate } from '../convert/container-create.ts';
 import { parseDetachKeys } from '../detach-keys.ts';
 import { invalid, unclassified, unsupportedError, withPrefix } from '../errors.ts';
 import { parseFilters } from '../filters.ts';
@@ -30,9 +30,9 @@ const emptyBodyBytes = 7;
 const waitConditions: readonly string[] = ['not-running', 'next-exit', 'removed'] satisfies WaitCondition[];
 
 export function containerRoutes(engine: Engine): Route[] {
-  const { runtime, local } = engine;
+  const { runtime, standalone } = engine;
   /** Standalone containers are managed by `standalone/`. */
-  const ownerOf = (id: string) => (local.isPlain(id) ? local : runtime);
+  const ownerOf = (id: string) => (standalone.has(id) ? standalone : runtime);
   const idOf = (call: Call): string => runtime.find(pathParameter(call, 'id'));
   /** A route for an action on one container that answers 204. */
   const act = (path: string, action: (id: string, call: Call) => Promise<void>): Route =>
@@ -57,7 +57,7 @@ export function containerRoutes(engine: Engine): Route[] {
     post('/containers/create', (call) => createContainer(engine, call)),
     get('/containers/:id/json', async (call) => {
       const id = idOf(call);
-      await local.released(id);
+      await standalone.released(id);
       const container = await runtime.inspect(id, { size: flagParameter(call, 'size') });
       return json(containerDetails(engine, container, call.apiVersion));
     }),
@@ -74,8 +74,8 @@ export function containerRoutes(engine: Engine): Route[] {
     }),
     act('stop', async (id, call) => ownerOf(id).stop(id, await stopOptions(call, 'cannot stop container:'))),
     act('restart', async (id, call) => {
-      if (!local.isPlain(id)) throw taskContainerError(id, '--force');
-      return local.restart(id, await stopOptions(call, 'Cannot restart container'));
+      if (!standalone.has(id)) throw taskContainerError(id, '--force');
+      return standalone.restart(id, await stopOptions(call, 'Cannot restart container'));
     }),
     post('/containers/:id/kill', async (call) => {
       await withPrefix(`cannot kill container: ${pathParameter(call, 'id')}`, () => {
@@ -105,21 +105,21 @@ export function containerRoutes(engine: Engine): Route[] {
       if (flagParameter(call, 'link'))
         throw unclassified('Conflict, cannot remove the default link name of the container');
       const options = { force: flagParameter(call, 'force'), volumes: flagParameter(call, 'v') };
-      await (local.isPlain(id) ? local.remove(id, options) : runtime.remove(id, { force: options.force }));
+      await (standalone.has(id) ? standalone.remove(id, options) : runtime.remove(id, { force: options.force }));
       return empty(204);
     }),
   ];
 }
 
 async function createContainer(engine: Engine, call: Call): Promise<Reply> {
-  const { local, runtime } = engine;
+  const { standalone, runtime } = engine;
   const body = await call.json();
   const outside = ['hostconfig', 'networkingconfig'];
   if (!isObject(body) || Object.keys(body).every((name) => outside.includes(name.toLowerCase()))) {
     throw invalid('config cannot be empty in order to create a container');
   }
   rejectUnsupportedFields('container create', body);
-  const request = plainContainer(
+  const request = standaloneCreate(
     call.query.get('name') ?? '',
     decodeBody(containerCreateBody, body, 'ContainerCreate'),
     call.apiVersion,
@@ -130,7 +130,7 @@ async function createContainer(engine: Engine, call: Call): Promise<Reply> {
   const networks = new Map([...request.networks].map(([term, wanted]) => [completeNetworkId(engine, term), wanted]));
   for (const [term, wanted] of networks)
     await withPrefix(`invalid config for network ${term}`, () => checkEndpoint(engine, term, wanted));
-  const Id = await local
+  const Id = await standalone
     .create({ ...request, hostConfig: { ...request.hostConfig, NetworkMode }, networks })
     .catch((error: unknown) => {
       // For status 404, a client would pull the image.
@@ -141,24 +141,24 @@ async function createContainer(engine: Engine, call: Call): Promise<Reply> {
 }
 
 /** Removes stopped containers, also those of tasks that have ended. */
-async function prune({ runtime, local, logger, events }: Engine, call: Call): Promise<Reply> {
+async function prune({ runtime, standalone, logger, events }: Engine, call: Call): Promise<Reply> {
   const filters = parseFilters(call.query.get('filters'), pruneFilters);
   const until = untilOf(filters);
   const deleted: string[] = [];
   let space = 0;
   for (const { Id, State, Config, Created } of await runtime.list()) {
-    const isPlain = local.isPlain(Id);
+    const isStandalone = standalone.has(Id);
     const isIdle = !State.Running && !State.Restarting && State.Status !== 'removing';
     // A task's container that was created is about to start.
     if (
       !isIdle ||
-      (!isPlain && State.Status === 'created') ||
+      (!isStandalone && State.Status === 'created') ||
       !isPrunable(filters, Config.Labels, Date.parse(Created), until)
     )
       continue;
     await pruneOne(logger, Id, async () => {
       const { SizeRw = 0 } = await runtime.inspect(Id, { size: true });
-      await (isPlain ? local : runtime).remove(Id, { force: false, volumes: false });
+      await (isStandalone ? standalone : runtime).remove(Id, { force: false, volumes: false });
       space += SizeRw;
       deleted.push(Id);
     });
@@ -193,8 +193,8 @@ const updateBody = goStruct({
 const pidsLimitSince = 40;
 
 /** Values that are zero or empty stay unchanged, except for `PidsLimit` (moby container/container_unix.go: UpdateContainer). */
-async function update({ runtime, local }: Engine, id: string, call: Call): Promise<Reply> {
-  if (!local.isPlain(id)) throw taskContainerError(id, '--limit-cpu and --limit-memory');
+async function update({ runtime, standalone }: Engine, id: string, call: Call): Promise<Reply> {
+  if (!standalone.has(id)) throw taskContainerError(id, '--limit-cpu and --limit-memory');
   const body = await call.json();
   rejectUnsupportedFields('container update', body);
   const { RestartPolicy, ...limits } = decodeBody(updateBody, body, 'UpdateConfig');
@@ -208,16 +208,16 @@ async function update({ runtime, local }: Engine, id: string, call: Call): Promi
       'Conflict',
       `Cannot update container ${id}: Restart policy cannot be updated because AutoRemove is enabled for the container`,
     );
-  await local.update(id, { ...changes, ...(RestartPolicy.Name !== '' && { RestartPolicy }) });
+  await standalone.update(id, { ...changes, ...(RestartPolicy.Name !== '' && { RestartPolicy }) });
   return json({ Warnings: runtime.limitWarnings(changes) });
 }
 
 /** A stopped container of a task can start only while its network still exists. */
-async function startContainer({ runtime, local, networking }: Engine, id: string): Promise<void> {
-  if (local.isPlain(id)) return local.start(id);
+async function startContainer({ runtime, standalone, networking }: Engine, id: string): Promise<void> {
+  if (standalone.has(id)) return standalone.start(id);
   const { given, State } = await runtime.inspect(id);
   if (State.Running) throw new SkeinError('NotModified', `container ${id} is running`);
-  if (given.networkNamespace !== '' && networking.sandbox(id) === undefined) {
+  if (given.networkNamespace !== '' && networking.container(id) === undefined) {
     throw new SkeinError(
       'Conflict',
       `cannot start container ${id}: its task has ended and its network is gone. The service starts a new container.`,
@@ -244,12 +244,12 @@ export function terminalSize(call: Call): { rows: number; columns: number } {
 }
 
 /** The headers are sent at once to tell the client that the wait has begun. */
-function wait({ runtime, local }: Engine, id: string, call: Call): Reply {
+function wait({ runtime, standalone }: Engine, id: string, call: Call): Reply {
   const condition = call.query.get('condition') || 'not-running';
   if (!isWaitCondition(condition)) throw invalid(`invalid condition: "${condition}"`);
   return stream('application/json', async (response, signal) => {
     const { exitCode, error } = await runtime.wait(id, condition, signal);
-    await local.released(id);
+    await standalone.released(id);
     if (signal.aborted) return;
     response.write(`${stringify({ StatusCode: exitCode, ...(error === '' ? {} : { Error: { Message: error } }) })}\n`);
   });

@@ -109,9 +109,9 @@ export function completeNetworkId(engine: Engine, term: string): string {
 }
 
 /** @throws SkeinError PermissionDenied for a container that belongs to a task. */
-function plainContainerOf({ runtime, local }: Engine, reference: string): string {
+function standaloneId({ runtime, standalone }: Engine, reference: string): string {
   const id = runtime.find(reference);
-  if (local.isPlain(id)) return id;
+  if (standalone.has(id)) return id;
   throw new SkeinError(
     'PermissionDenied',
     `container ${id} belongs to a task: use docker service update --network-add and --network-rm`,
@@ -122,7 +122,7 @@ async function connect(engine: Engine, call: Call): Promise<Reply> {
   const given = await call.json();
   rejectUnsupportedFields('network connect', given);
   const { Container, EndpointConfig } = decodeBody(connectBody, given, 'NetworkConnect');
-  const id = plainContainerOf(engine, Container);
+  const id = standaloneId(engine, Container);
   const term = pathParameter(call, 'id');
   const network = networkTarget(engine, term);
   if (network === predefinedId(engine, 'host'))
@@ -131,19 +131,19 @@ async function connect(engine: Engine, call: Call): Promise<Reply> {
     throw invalid('container cannot be connected to multiple networks with one of the networks in private (none) mode');
   const request = endpointRequest(EndpointConfig ?? null);
   checkEndpoint(engine, network, request);
-  await engine.local.connect(id, network, request);
+  await engine.standalone.connect(id, network, request);
   return empty(200);
 }
 
 async function disconnect(engine: Engine, call: Call): Promise<Reply> {
   const { Container } = decodeBody(connectBody, await call.json(), 'NetworkDisconnect');
-  const id = plainContainerOf(engine, Container);
+  const id = standaloneId(engine, Container);
   const term = pathParameter(call, 'id');
   // A stopped container may be on a network that this host does not know.
-  const isOn = engine.local
+  const isOn = engine.standalone
     .networking(id)
     ?.endpoints.some(({ networkName, networkId }) => [networkName, networkId].includes(term));
-  await engine.local.disconnect(id, isOn ? networkTarget(engine, term) : findNetwork(engine, term).id);
+  await engine.standalone.disconnect(id, isOn ? networkTarget(engine, term) : findNetwork(engine, term).id);
   return empty(200);
 }
 
@@ -152,7 +152,7 @@ async function prune(engine: Engine, call: Call): Promise<Reply> {
   const filters = parseFilters(call.query.get('filters'), pruneFilters);
   const until = untilOf(filters);
   const deleted: string[] = [];
-  await engine.local.released();
+  await engine.standalone.released();
   for (const view of networkViews(engine)) {
     const isOurs = !view.predefined && !view.configOnly && view.id !== engine.networking.gatewayNetwork()?.id;
     if (!isOurs || view.inUse || view.ingress || !isPrunable(filters, view.labels, Date.parse(view.created), until))
@@ -304,7 +304,7 @@ function managerOf({ swarm }: Engine): ReturnType<Engine['swarm']['control']> {
 }
 
 async function removeNetwork(engine: Engine, term: string, scope = ''): Promise<Reply> {
-  await engine.local.released();
+  await engine.standalone.released();
   const view = findNetwork(engine, term, scope);
   if (view.predefined) {
     throw new SkeinError('PermissionDenied', `${view.name} is a pre-defined network and cannot be removed`);

@@ -10,12 +10,12 @@ import type {
   EncryptionReport,
   GatewayNetwork,
   LocalNetwork,
+  OverlayContainer,
   OverlayDriver,
   OverlayNetwork,
-  SandboxState,
 } from '../../network/types.ts';
 import type { PublishedPort } from '../../sandbox/types.ts';
-import type { LocalContainers } from '../../standalone/types.ts';
+import type { StandaloneContainers } from '../../standalone/types.ts';
 import { TaskExecs } from '../../task-exec/index.ts';
 import type { FlowsReport } from '../../traffic/types.ts';
 import { startEngine } from '../server.ts';
@@ -95,13 +95,13 @@ export const fakeBuilder: Builder = {
 };
 
 /** Standalone containers, none of which exist. */
-export function fakeLocal(): LocalContainers {
+export function fakeStandalone(): StandaloneContainers {
   const unused = async (): Promise<never> => {
-    throw new SkeinError('Unimplemented', 'the fake has no plain containers');
+    throw new SkeinError('Unimplemented', 'the fake has no standalone containers');
   };
   return {
     adopt: unused,
-    isPlain: () => false,
+    has: () => false,
     create: unused,
     start: unused,
     stop: unused,
@@ -120,7 +120,7 @@ export function fakeLocal(): LocalContainers {
 }
 
 class FakeNetworking {
-  sandboxStates: SandboxState[] = [];
+  containers: OverlayContainer[] = [];
   localNetworks: LocalNetwork[] = [];
   gateway: GatewayNetwork | undefined;
 
@@ -148,13 +148,13 @@ class FakeNetworking {
       setTunnel: unused,
       joinCluster: unused,
       leaveCluster: unused,
-      createSandbox: unused,
-      removeSandbox: unused,
+      attach: unused,
+      detach: unused,
       createGateway: unused,
       removeGateway: unused,
       setLoadBalancerAddresses: unused,
-      sandbox: (containerId) => this.sandboxStates.find((sandbox) => sandbox.containerId === containerId),
-      sandboxes: () => this.sandboxStates,
+      container: (containerId) => this.containers.find((container) => container.containerId === containerId),
+      containers: () => this.containers,
       networks: () => this.localNetworks,
       gatewayNetwork: () => this.gateway,
       inspect: () => [],
@@ -186,7 +186,7 @@ export class FakeEngine implements AsyncDisposable {
     queries: { open: () => Promise.reject(new SkeinError('Unavailable', 'the fake has no nodes')) },
   });
   readonly networking = new FakeNetworking();
-  readonly local = fakeLocal();
+  readonly standalone = fakeStandalone();
   readonly taskPorts = new Map<string, readonly PublishedPort[]>();
   readonly events = new EventBus();
   readonly directory = mkdtempSync(join(tmpdir(), 'skein-engine-'));
@@ -200,7 +200,7 @@ export class FakeEngine implements AsyncDisposable {
       socketPath: engine.socketPath,
       runtime: engine.runtime,
       networking: engine.networking.contract(),
-      local: engine.local,
+      standalone: engine.standalone,
       builder: fakeBuilder,
       containerNetwork: engine.containerNetwork(),
       swarm: engine.swarm,
@@ -233,7 +233,7 @@ export class FakeEngine implements AsyncDisposable {
     return {
       ports: (id) => this.taskPorts.get(id) ?? [],
       sandbox: (id) => {
-        const key = this.networking.contract().sandbox(id)?.networkNamespace;
+        const key = this.networking.contract().container(id)?.networkNamespace;
         return key === undefined ? undefined : { id: 'b'.repeat(64), key };
       },
       nodeNetworks: () => [],
@@ -268,7 +268,7 @@ export class FakeEngine implements AsyncDisposable {
       aliases: [id.slice(0, 12)],
     };
     const gateway = { id: 'd'.repeat(64), address: '172.18.0.3/16', mac: '02:42:ac:12:00:03', interfaceName: 'eth1' };
-    this.networking.sandboxStates.push({
+    this.networking.containers.push({
       containerId: id,
       containerName: name,
       networkNamespace: `/run/skein/netns/${id.slice(0, 12)}`,

@@ -1,7 +1,7 @@
 /** Containers as lists and inspections show them: the runtime's facts combined with those of the networks. */
 import type { ContainerInspect, ContainerState } from '../../container/types.ts';
-import type { EndpointState, SandboxState } from '../../network/types.ts';
-import type { PlainNetworking } from '../../standalone/types.ts';
+import type { EndpointState, OverlayContainer } from '../../network/types.ts';
+import type { StandaloneNetworking } from '../../standalone/types.ts';
 import { zeroTime } from '../convert/values.ts';
 import type { JsonObject } from '../json.ts';
 import type { Engine } from '../types.ts';
@@ -80,8 +80,8 @@ export function containerDetails(engine: Engine, container: ContainerInspect, ap
 function networkSettings(engine: Engine, container: ContainerInspect, apiVersion: number): JsonObject {
   const id = container.Id;
   const sandbox = engine.containerNetwork.sandbox(id);
-  const plain = engine.local.networking(id);
-  const bridge = plain?.endpoints.find(({ networkName }) => networkName === 'bridge')?.endpoint;
+  const standalone = engine.standalone.networking(id);
+  const bridge = standalone?.endpoints.find(({ networkName }) => networkName === 'bridge')?.endpoint;
   const [address = '', prefix = '0'] = bridge?.address.split('/') ?? [];
   return {
     Bridge: '',
@@ -110,15 +110,16 @@ type PortMap = Record<string, { HostIp: string; HostPort: string }[] | null>;
 
 /** Ports keyed by container port: `{"80/tcp": [{"HostIp": "0.0.0.0", "HostPort": "8080"}], "443/tcp": null}`. */
 function portMap(engine: Engine, { Id, Config }: ContainerInspect): PortMap {
-  const plain = engine.local.networking(Id);
+  const standalone = engine.standalone.networking(Id);
   const isOnBridge =
-    plain === undefined
-      ? engine.networking.sandbox(Id)?.gateway !== undefined
-      : plain.endpoints.some(({ endpoint }) => endpoint !== undefined);
+    standalone === undefined
+      ? engine.networking.container(Id)?.gateway !== undefined
+      : standalone.endpoints.some(({ endpoint }) => endpoint !== undefined);
   // Docker lists exposed ports only for containers on a bridge, where they could be published.
   const exposed = isOnBridge ? Object.keys(Config.ExposedPorts ?? {}) : [];
   const map: PortMap = Object.fromEntries(exposed.map((key) => [key, null]));
-  for (const { protocol, containerPort, hostAddress, hostPort } of plain?.ports ?? engine.containerNetwork.ports(Id)) {
+  for (const { protocol, containerPort, hostAddress, hostPort } of standalone?.ports ??
+    engine.containerNetwork.ports(Id)) {
     const key = `${containerPort}/${protocol}`;
     map[key] = [...(map[key] ?? []), { HostIp: hostAddress, HostPort: hostPort === 0 ? '' : String(hostPort) }];
   }
@@ -165,14 +166,14 @@ function unsortedNetworksOf(
   { Id: id, HostConfig }: ContainerInspect,
   apiVersion: number,
 ): Record<string, EndpointSettings> {
-  const sandbox = engine.networking.sandbox(id);
-  const plain = engine.local.networking(id);
-  if (plain !== undefined) return plainNetworks(engine, plain, id, apiVersion);
+  const attached = engine.networking.container(id);
+  const standalone = engine.standalone.networking(id);
+  if (standalone !== undefined) return standaloneNetworks(engine, standalone, id, apiVersion);
   if (HostConfig.NetworkMode === 'host') return { host: unplaced(predefinedId(engine, 'host')) };
   return Object.fromEntries([
-    ...(sandbox?.endpoints ?? []).map((endpoint) => [
+    ...(attached?.endpoints ?? []).map((endpoint) => [
       endpoint.network.name,
-      endpointSettings(endpoint, sandbox, apiVersion),
+      endpointSettings(endpoint, attached, apiVersion),
     ]),
     ...nodeEndpointsOf(engine, id),
   ]);
@@ -201,16 +202,16 @@ function nodeEndpointsOf({ containerNetwork }: Engine, containerId: string): [st
 }
 
 /** A standalone container shows its networks even while it is stopped. */
-function plainNetworks(
+function standaloneNetworks(
   engine: Engine,
-  plain: PlainNetworking,
+  standalone: StandaloneNetworking,
   id: string,
   apiVersion: number,
 ): Record<string, EndpointSettings> {
-  if (plain.mode === 'none' || plain.mode === 'host')
-    return { [plain.mode]: unplaced(predefinedId(engine, plain.mode)) };
+  if (standalone.mode === 'none' || standalone.mode === 'host')
+    return { [standalone.mode]: unplaced(predefinedId(engine, standalone.mode)) };
   return Object.fromEntries(
-    plain.endpoints.map(({ networkName, networkId, requested, endpoint }) => {
+    standalone.endpoints.map(({ networkName, networkId, requested, endpoint }) => {
       const [address = '', prefix = '0'] = endpoint?.address.split('/') ?? [];
       const shortId = id.slice(0, shortIdLength);
       const aliases =
@@ -269,11 +270,11 @@ function unplaced(networkId: string): EndpointSettings {
 /** Docker's EndpointSettings. An overlay endpoint has no gateway: outbound traffic leaves through docker_gwbridge. */
 function endpointSettings(
   endpoint: EndpointState,
-  sandbox: SandboxState | undefined,
+  attached: OverlayContainer | undefined,
   apiVersion: number,
 ): EndpointSettings {
   const [address = '', prefix = '0'] = endpoint.address.split('/');
-  const shortId = sandbox?.containerId.slice(0, shortIdLength) ?? '';
+  const shortId = attached?.containerId.slice(0, shortIdLength) ?? '';
   return {
     IPAMConfig: ipamConfig(address, endpoint.ipv6Address?.split('/')[0]),
     Links: null,
@@ -288,6 +289,6 @@ function endpointSettings(
     IPPrefixLen: Number(prefix),
     IPv6Gateway: '',
     ...globalIpv6(endpoint.ipv6Address),
-    DNSNames: [...new Set([sandbox?.containerName ?? '', ...endpoint.aliases, shortId])].filter((name) => name !== ''),
+    DNSNames: [...new Set([attached?.containerName ?? '', ...endpoint.aliases, shortId])].filter((name) => name !== ''),
   };
 }

@@ -11,11 +11,11 @@ export function networkServices({ swarm, networking }: Engine, networkId: string
   if (!swarm.status().controlAvailable) return {};
   const ours = new Map(
     networking
-      .sandboxes()
-      .flatMap((sandbox) =>
-        sandbox.endpoints
+      .containers()
+      .flatMap((container) =>
+        container.endpoints
           .filter((endpoint) => endpoint.network.id === networkId)
-          .map((endpoint) => [sandbox.containerName, endpoint.id] as const),
+          .map((endpoint) => [container.containerName, endpoint.id] as const),
       ),
   );
   const services = swarm.control().store.view((transaction) =>

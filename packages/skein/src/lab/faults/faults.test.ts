@@ -10,8 +10,8 @@ import type { JsonValue, NodeQueries, QuestionHandler, TracedNode, TraceReport }
 import { Tracer } from '../../diagnosis/index.ts';
 import { encodeRecord, endpointTable, recordOf } from '../../discovery/records.ts';
 import { networkNamespaceName, vethName } from '../../network/names.ts';
-import { type TestHost, TestUnderlay, testNetwork, testSandbox } from '../../network/testing.ts';
-import type { OverlayNetwork, SandboxState } from '../../network/types.ts';
+import { type TestHost, TestUnderlay, testContainer, testNetwork } from '../../network/testing.ts';
+import type { OverlayContainer, OverlayNetwork } from '../../network/types.ts';
 import type { Place, Way } from './places.ts';
 import { ruleFaults } from './rules.ts';
 import { tableFaults } from './tables.ts';
@@ -62,7 +62,7 @@ function tracerOf(host: TestHost, underlay: TestUnderlay, queries: TestQueries):
     host: host.namespace,
     networkNamespace: (networkId: string) => `${host.namespaceDirectory}/${networkNamespaceName(networkId)}`,
     overlay: host.driver,
-    localContainers: () => [{ name: 'lonely', networks: ['bridge'] }],
+    standaloneContainers: () => [{ name: 'lonely', networks: ['bridge'] }],
     records: (table: string, networkId: string) => host.node.entries(table, networkId),
     nodeOf: (owner: string) => nodes.find(({ hostname }) => hostname === owner) ?? assert.fail(owner),
     nodes: () => nodes,
@@ -73,7 +73,7 @@ function tracerOf(host: TestHost, underlay: TestUnderlay, queries: TestQueries):
   return new Tracer(traced, () => undefined);
 }
 
-function placeOf(host: TestHost, { containerId, containerName, networkNamespace, endpoints }: SandboxState): Place {
+function placeOf(host: TestHost, { containerId, containerName, networkNamespace, endpoints }: OverlayContainer): Place {
   const [endpoint = assert.fail()] = endpoints;
   const { network, id, mac, interfaceName, address } = endpoint;
   return {
@@ -82,7 +82,7 @@ function placeOf(host: TestHost, { containerId, containerName, networkNamespace,
     containerId,
     image: '',
     namespace: networkNamespace,
-    sandbox: `${host.namespaceDirectory}/${networkNamespaceName(network.id)}`,
+    overlayNamespace: `${host.namespaceDirectory}/${networkNamespaceName(network.id)}`,
     networkId: network.id,
     networkName: network.name,
     endpointId: id,
@@ -106,11 +106,11 @@ async function addTask(
   hostNumber: number,
   serviceName: string,
   network: OverlayNetwork,
-): Promise<SandboxState> {
+): Promise<OverlayContainer> {
   const name = `${serviceName}.1.${String(hostNumber).padStart(25, '0')}`;
-  const spec = testSandbox(`c${hostNumber}`, hostNumber, [network]);
-  const sandbox = await driver.createSandbox({ ...spec, containerName: name });
-  const [endpoint = assert.fail()] = sandbox.endpoints;
+  const spec = testContainer(`c${hostNumber}`, hostNumber, [network]);
+  const container = await driver.attach({ ...spec, containerName: name });
+  const [endpoint = assert.fail()] = container.endpoints;
   const endpointIp = endpoint.address.replace(/\/.*/, '');
   const described = { id: newHexId(), networkId: network.id, name, serviceName, serviceId: serviceName };
   const record = recordOf(
@@ -118,7 +118,7 @@ async function addTask(
     false,
   );
   node.createEntry(endpointTable, network.id, endpoint.id, encodeRecord(record));
-  return sandbox;
+  return container;
 }
 
 async function findFaults(index: number, mode: 'auto' | 'off'): Promise<void> {
@@ -128,8 +128,8 @@ async function findFaults(index: number, mode: 'auto' | 'off'): Promise<void> {
   using middle = NetworkNamespace.open(join(dirname(hosts[0].namespace.path), 'underlay'));
   using links = RouteSocket.open(middle);
   for (const { name } of hosts) links.links.set(links.links.get(name)?.index ?? 0, { name: `to-${name}` });
-  const sandboxes = await Promise.all([addTask(hosts[0], 3, 'client', network), addTask(hosts[1], 4, 'web', network)]);
-  const [client = assert.fail(), web = assert.fail()] = sandboxes;
+  const containers = await Promise.all([addTask(hosts[0], 3, 'client', network), addTask(hosts[1], 4, 'web', network)]);
+  const [client = assert.fail(), web = assert.fail()] = containers;
   using target = NetworkNamespace.open(web.networkNamespace);
   const server = await tcpServerIn(target, { address: '0.0.0.0', port }, () => assert.fail('a program noticed'));
   using closing = new DisposableStack();
@@ -174,7 +174,7 @@ describe('a trace to several tasks', () => {
   const network = testNetwork(202);
   const underlay = new TestUnderlay('faults-tasks');
   after(() => underlay[Symbol.asyncDispose]());
-  let client: SandboxState;
+  let client: OverlayContainer;
   /** nsfs file of the client's host. */
   let path: string;
   let trace: (signal?: AbortSignal, source?: string) => Promise<TraceReport>;

@@ -16,7 +16,7 @@ export interface Place {
   readonly image: string;
   /** Paths of the container's namespace and of the network's on this host, as seen from the machine. */
   readonly namespace: string;
-  readonly sandbox: string;
+  readonly overlayNamespace: string;
   readonly networkId: string;
   readonly networkName: string;
   readonly endpointId: string;
@@ -85,10 +85,10 @@ function placesOf(host: Host, { Id, Name, Config, NetworkSettings }: Inspected):
   // The namespace files are mounted only in the host's own mount namespace.
   const root = `/proc/${host.holder}/root`;
   return Object.entries(NetworkSettings.Networks).flatMap(([networkName, endpoint]): Place[] => {
-    const sandbox = join(root, '/run/skein/netns', networkNamespaceName(endpoint.NetworkID));
-    if (networkName === 'ingress' || !NetworkNamespace.exists(sandbox)) return [];
+    const overlayNamespace = join(root, '/run/skein/netns', networkNamespaceName(endpoint.NetworkID));
+    if (networkName === 'ingress' || !NetworkNamespace.exists(overlayNamespace)) return [];
     const namespace = join(root, NetworkSettings.SandboxKey);
-    const tunnel = inside(sandbox, (routes) => routes.links.get(vxlanName(0))?.vxlan);
+    const tunnel = inside(overlayNamespace, (routes) => routes.links.get(vxlanName(0))?.vxlan);
     const alias = linkAlias(endpoint.NetworkID, Id);
     const link = inside(namespace, (routes) => routes.links.list().find((each) => each.alias === alias));
     if (tunnel === undefined || link === undefined) return [];
@@ -99,14 +99,17 @@ function placesOf(host: Host, { Id, Name, Config, NetworkSettings }: Inspected):
         containerId: Id,
         image: Config.Image,
         namespace,
-        sandbox,
+        overlayNamespace,
         networkId: endpoint.NetworkID,
         networkName,
         endpointId: endpoint.EndpointID,
         address: endpoint.IPAddress,
         mac: endpoint.MacAddress,
         interfaceName: link.name,
-        portName: inside(sandbox, (routes) => routes.links.list().find((each) => each.alias === alias)?.name ?? ''),
+        portName: inside(
+          overlayNamespace,
+          (routes) => routes.links.list().find((each) => each.alias === alias)?.name ?? '',
+        ),
         vtep: tunnel.local ?? '',
         vni: tunnel.vni,
       },

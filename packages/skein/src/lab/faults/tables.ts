@@ -11,7 +11,7 @@ const underlayLink = 'eth0';
 
 /** Removes the rows of `host`'s tables that lead to `other`, or lets them lead to another VTEP. */
 export function changeRows(host: Place, other: Place, vtep: string | undefined): void {
-  inside(host.sandbox, (routes, namespace) => {
+  inside(host.overlayNamespace, (routes, namespace) => {
     const { index } = tunnelOf(routes);
     if (vtep === undefined) {
       routes.neighbours.delete({ index, ip: other.address });
@@ -45,8 +45,8 @@ function tunnelOf(routes: RouteSocket): Link {
 const otherVni = (vni: number): number => vni ^ 0x10_0000;
 
 /** Creates the tunnel device again with another VNI. Skein then writes its rows. */
-function replaceTunnel({ host, sandbox }: Place, vniOf: (before: number) => number): void {
-  inside(sandbox, (routes, namespace) => {
+function replaceTunnel({ host, overlayNamespace }: Place, vniOf: (before: number) => number): void {
+  inside(overlayNamespace, (routes, namespace) => {
     const { index, vxlan, mac, mtu, alias } = tunnelOf(routes);
     if (vxlan === undefined) return;
     const master = routes.links.get(bridgeName(0))?.index;

@@ -7,7 +7,7 @@ import { errorText, SkeinError } from '../../common/index.ts';
 import { cdiEditsOf, checkDriver, validateCreate } from '../../container/index.ts';
 import { rejectUnsupportedFields } from '../../engine/compatibility/reject.ts';
 import { containerCreateBody } from '../../engine/convert/container-body.ts';
-import { plainContainer, startIntervalSince } from '../../engine/convert/container-create.ts';
+import { standaloneCreate, startIntervalSince } from '../../engine/convert/container-create.ts';
 import { isNodeDriver, networkCreateBody, nodeNetworkConfig, withIpv6 } from '../../engine/convert/node-network.ts';
 import { decodeBody } from '../../engine/schema.ts';
 import { difference, type Finding, refusal, refusalsOf } from '../findings.ts';
@@ -79,7 +79,7 @@ async function checkContainer(
   const { body, endpoints } = containerRequest(container, containers);
   const request = { ...body, Image, NetworkingConfig: { EndpointsConfig: Object.fromEntries(endpoints) } };
   const spec = () =>
-    plainContainer(Name, decodeBody(containerCreateBody, request, 'ContainerCreate'), startIntervalSince);
+    standaloneCreate(Name, decodeBody(containerCreateBody, request, 'ContainerCreate'), startIntervalSince);
   const findings = refused(what, () => {
     rejectUnsupportedFields('container create', request);
     const known = Object.fromEntries(runtimes.map((name) => [name, name]));

@@ -5,13 +5,13 @@
  */
 import { type NetworkNamespace, Prefix, RouteSocket } from '@skein/netlink';
 import { newHexId, SkeinError } from '../../common/index.ts';
+import { newEndpoint } from '../container-plan.ts';
 import { ensureEndpoint, removeEndpoint } from '../endpoint-links.ts';
 import { hasIpv6, isReachableByIpv6 } from '../ipv6.ts';
 import { containerInterfaceName, gatewayBridgeName, linkAlias, plainAddress } from '../names.ts';
 import { allocateAddress } from '../node/addresses.ts';
 import { type AddressPool, chooseIpv6Subnet, chooseSubnet } from '../node/pools.ts';
 import { RecentCheck } from '../recent-check.ts';
-import { newEndpoint } from '../sandbox-plan.ts';
 import type { OverlayState, StoredEndpoint, StoredGateway } from '../state.ts';
 import type { NodeNetworkCreate, OverlayNetwork } from '../types.ts';
 import { ethernetMtu, outwardMtu, smallestIpv6Mtu } from '../underlay.ts';

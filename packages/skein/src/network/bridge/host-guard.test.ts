@@ -18,7 +18,7 @@ import {
 import { TestNamespaces } from '../../../../netlink/src/testing.ts';
 import { silentLogger } from '../../common/index.ts';
 import { eventually } from '../../common/testing.ts';
-import { reaches, show, type TestHost, TestUnderlay, testNetwork, testSandbox, vxlanPayload } from '../testing.ts';
+import { reaches, show, type TestHost, TestUnderlay, testContainer, testNetwork, vxlanPayload } from '../testing.ts';
 import { bridgeGroup } from './guard-rules.ts';
 import { HostGuard } from './host-guard.ts';
 
@@ -47,9 +47,9 @@ for (const family of ['ipv4', 'ipv6'] as const) {
     await using underlay = new TestUnderlay(`inject-${family}`, 1500, 'auto');
     const [left, right] = [await underlay.addHost(1500, family), await underlay.addHost(1500, family)];
     const internal = testNetwork(61, { internal: true });
-    const near = await left.driver.createSandbox(testSandbox('aa', 3, [internal]));
-    const far = await right.driver.createSandbox(testSandbox('bb', 4, [internal]));
-    const attacker = await left.driver.createSandbox(testSandbox('cc', 5, [testNetwork(62)], true));
+    const near = await left.driver.attach(testContainer('aa', 3, [internal]));
+    const far = await right.driver.attach(testContainer('bb', 4, [internal]));
+    const attacker = await left.driver.attach(testContainer('cc', 5, [testNetwork(62)], true));
     const bridge = left.driver.gatewayNetwork();
     const gateway = (family === 'ipv4' ? bridge?.gateway : bridge?.ipv6?.gateway) ?? '';
     const own = (family === 'ipv4' ? attacker.gateway?.address : attacker.gateway?.ipv6Address) ?? '';
@@ -93,8 +93,8 @@ for (const family of ['ipv4', 'ipv6'] as const) {
 test('containers on a bridge reach everything except the gossip and manager ports of any host', async () => {
   await using underlay = new TestUnderlay('swarm-ports');
   const [left, right] = [await underlay.addHost(), await underlay.addHost()];
-  const sandbox = await left.driver.createSandbox(testSandbox('aa', 3, [testNetwork(63)], true));
-  using container = NetworkNamespace.open(sandbox.networkNamespace);
+  const attached = await left.driver.attach(testContainer('aa', 3, [testNetwork(63)], true));
+  using container = NetworkNamespace.open(attached.networkNamespace);
   for (const host of [left, right]) {
     for (const port of [2377, 7946, 8080]) {
       const server = await tcpServerIn(host.namespace, { address: '0.0.0.0', port });
@@ -114,7 +114,7 @@ test('containers on a bridge reach everything except the gossip and manager port
 test("containers send neither from the swarm's ports nor from others' addresses, where answers would arrive", async () => {
   await using underlay = new TestUnderlay('shadow');
   const [left, right] = [await underlay.addHost(), await underlay.addHost()];
-  const { networkNamespace } = await left.driver.createSandbox(testSandbox('aa', 3, [testNetwork(64)], true));
+  const { networkNamespace } = await left.driver.attach(testContainer('aa', 3, [testNetwork(64)], true));
   assert.ok(await reaches(networkNamespace, right.namespace.path, right.vtep), 'it has a way out');
   const server = await udpSocketIn(right.namespace, { address: right.vtep, port: 50_000 });
   const ports: number[] = [];

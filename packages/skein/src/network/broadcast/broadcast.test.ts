@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import { NetworkNamespace, RouteSocket, udpSocketIn } from '@skein/netlink';
 import { eventually } from '../../common/testing.ts';
 import { networkNamespaceName } from '../names.ts';
-import { reaches, show, type TestHost, TestUnderlay, testNetwork, testSandbox } from '../testing.ts';
+import { reaches, show, type TestHost, TestUnderlay, testContainer, testNetwork } from '../testing.ts';
 import type { OverlayNetwork } from '../types.ts';
 
 const labels = { 'skein.broadcast': 'true' };
@@ -16,14 +16,17 @@ const subnetOf = (number: number) => ({
   ipv6: { subnet: `fd00:77:${number}::/64`, gateway: `fd00:77:${number}::1` },
 });
 const dualStack = testNetwork(1, { labels, subnets: [subnetOf(1), subnetOf(2)] });
-const sandboxOf = (host: TestHost, network: OverlayNetwork) =>
+const namespaceOf = (host: TestHost, network: OverlayNetwork) =>
   `${host.namespaceDirectory}/${networkNamespaceName(network.id)}`;
 
 /** Starts a container with a default route to docker_gwbridge. @returns its namespace. */
 async function member(host: TestHost, number: number, network = dualStack, subnet = 1): Promise<string> {
   const addresses = { address: `10.77.${subnet}.${number}/24`, ipv6Address: `fd00:77:${subnet}::${number}/64` };
-  const spec = { ...testSandbox(`c${number}`, number, [], true), endpoints: [{ network, aliases: [], ...addresses }] };
-  return (await host.driver.createSandbox(spec)).networkNamespace;
+  const spec = {
+    ...testContainer(`c${number}`, number, [], true),
+    endpoints: [{ network, aliases: [], ...addresses }],
+  };
+  return (await host.driver.attach(spec)).networkNamespace;
 }
 
 /** A UDP socket that remembers what it has received. */
@@ -38,7 +41,7 @@ async function listen(path: string, address: string) {
 
 const floodRows = (host: TestHost, network: OverlayNetwork): string[] =>
   [
-    ...show(sandboxOf(host, network), 'bridge', 'fdb', 'show', 'dev', 'vxlan0').matchAll(
+    ...show(namespaceOf(host, network), 'bridge', 'fdb', 'show', 'dev', 'vxlan0').matchAll(
       /^00:00:00:00:00:00 dst (\S+)/gm,
     ),
   ]
@@ -81,8 +84,8 @@ test('an added address is reachable from other hosts, and subnets still reach ea
     assert.ok(await reaches(client, server, address), address);
   for (const address of ['10.77.2.5', 'fd00:77:2::5']) assert.ok(await reaches(client, other, address), address);
 
-  using sandbox = NetworkNamespace.open(sandboxOf(left, dualStack));
-  using route = RouteSocket.open(sandbox);
+  using overlay = NetworkNamespace.open(namespaceOf(left, dualStack));
+  using route = RouteSocket.open(overlay);
   const answers = show(client, 'busybox', 'arping', '-b', '-c', '2', '-w', '20', '-I', 'eth0', '10.77.1.1');
   const macs = new Set(
     [...answers.matchAll(/\[(\S+)\]/g)].map(([, mac = '']) => mac.toLowerCase().replace(/\b0/g, '')),
@@ -108,9 +111,9 @@ test('frames are copied to the hosts that have members now, and lost rows come b
     );
   for (const [index, host] of [one, two, three].entries()) await member(host, 3 + index);
   await until(two, three);
-  await three.driver.removeSandbox(testSandbox('c5', 5, []).containerId);
+  await three.driver.detach(testContainer('c5', 5, []).containerId);
   await until(two);
-  show(sandboxOf(one, dualStack), 'bridge', 'fdb', 'delete', '00:00:00:00:00:00', 'dev', 'vxlan0', 'dst', two.vtep);
+  show(namespaceOf(one, dualStack), 'bridge', 'fdb', 'delete', '00:00:00:00:00:00', 'dev', 'vxlan0', 'dst', two.vtep);
   await until(two);
 });
 
@@ -120,7 +123,7 @@ test('a network without the label floods nothing and has no rules', async () => 
   const plain = { ...dualStack, labels: { 'skein.broadcast': 'false' } };
   assert.ok(await reaches(await member(left, 3, plain), await member(right, 4, plain), '10.77.1.4'));
   assert.deepEqual(floodRows(left, plain), []);
-  assert.equal(show(sandboxOf(left, plain), 'nft', 'list', 'tables'), '');
+  assert.equal(show(namespaceOf(left, plain), 'nft', 'list', 'tables'), '');
 });
 
 test("a flood is cut at its sender's port, and unicast frames to nobody stay on the host", async () => {
@@ -129,7 +132,7 @@ test("a flood is cut at its sender's port, and unicast frames to nobody stay on 
   const [loud, quiet, far] = [await member(left, 3), await member(left, 4), await member(right, 5)];
   assert.ok(await reaches(loud, far, '10.77.1.5'));
   const sent = (): number =>
-    JSON.parse(show(sandboxOf(left, dualStack), 'ip', '-j', '-s', 'link', 'show', 'vxlan0'))[0].stats64.tx.packets;
+    JSON.parse(show(namespaceOf(left, dualStack), 'ip', '-j', '-s', 'link', 'show', 'vxlan0'))[0].stats64.tx.packets;
   using flooder = await listen(loud, '0.0.0.0');
   const flood = async (address: string, count: number, bytes: number) => {
     const [before, begin] = [sent(), performance.now()];

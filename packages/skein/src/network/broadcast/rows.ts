@@ -7,8 +7,8 @@ import { diffRows, type PeerRows } from '../peers.ts';
 export const floodMac = '00:00:00:00:00:00';
 
 /** Compares the rows with the kernel's. @param prune removes those without a record. */
-export function reconcileFloodRows(sandbox: NetworkNamespace, position: number, peers: PeerRows, prune: boolean): void {
-  using route = RouteSocket.open(sandbox);
+export function reconcileFloodRows(overlay: NetworkNamespace, position: number, peers: PeerRows, prune: boolean): void {
+  using route = RouteSocket.open(overlay);
   const [index, bridge] = [vxlanName(position), bridgeName(position)].map((name) => route.links.get(name)?.index);
   if (index === undefined || bridge === undefined) throw new Error(`link ${vxlanName(position)} has disappeared`);
   const present = route.fdb.list({ index });

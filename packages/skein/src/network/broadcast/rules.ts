@@ -69,8 +69,8 @@ function objects(): NftObject[] {
 }
 
 /** Creates or repairs the table. @throws SkeinError FailedPrecondition if the kernel has no nftables for bridges. */
-export function ensureFloodRules(sandbox: NetworkNamespace, networkName: string): void {
-  using rules = ManagedTable.open(sandbox, { table, objects: (content: NftObject[]) => content });
+export function ensureFloodRules(overlay: NetworkNamespace, networkName: string): void {
+  using rules = ManagedTable.open(overlay, { table, objects: (content: NftObject[]) => content });
   try {
     rules.apply(objects());
   } catch (cause) {

@@ -15,11 +15,13 @@ export function reviewFlows(host: NetworkNamespace, rules: RuleSet, tasks: reado
   const own = new Set(route.addresses.list().map(({ address }) => address));
   const bySource = Map.groupBy(conntrack.list(), ({ original }) => original.source);
   const counts: EgressCount[] = [];
-  for (const { service, sandbox } of tasks) {
-    const flows = (sandbox.gateway ? plainAddresses(sandbox.gateway) : []).flatMap((each) => bySource.get(each) ?? []);
-    if (flows.length === 0 || !NetworkNamespace.exists(sandbox.networkNamespace)) continue;
-    using container = NetworkNamespace.open(sandbox.networkNamespace);
-    using connections = TcpConnections.open(container);
+  for (const { service, container } of tasks) {
+    const flows = (container.gateway ? plainAddresses(container.gateway) : []).flatMap(
+      (each) => bySource.get(each) ?? [],
+    );
+    if (flows.length === 0 || !NetworkNamespace.exists(container.networkNamespace)) continue;
+    using namespace = NetworkNamespace.open(container.networkNamespace);
+    using connections = TcpConnections.open(namespace);
     const sockets = new Map(connections.list().map((socket) => [keyOf(socket), socket]));
     for (const flow of flows) {
       const { destination: address, destinationPort } = flow.original;

@@ -21,7 +21,7 @@ import { fingerprint } from '../../nftables/index.ts';
 import { compileRules, decideEgress, egressLabel, type Labels, modeLabel, noRules } from '../../policy/index.ts';
 import { detachSourceCheck } from '../guard/index.ts';
 import { linkAlias, networkNamespaceName, plainAddresses } from '../names.ts';
-import { reaches, TestUnderlay, testNetwork, testSandbox } from '../testing.ts';
+import { reaches, TestUnderlay, testContainer, testNetwork } from '../testing.ts';
 import { hostShape } from './host-table.ts';
 import { Egress, type EgressTask, egressObstacle } from './index.ts';
 import { ingressShape } from './ingress-table.ts';
@@ -59,10 +59,10 @@ async function stage(name: string) {
   writeSysctl(host.namespace, 'net/ipv4/icmp_ratemask', 0);
   writeSysctl(host.namespace, 'net/ipv6/icmp/ratemask', '0');
   const start = async (service: string, number: number) => {
-    const sandbox = await host.driver.createSandbox(testSandbox(service, number, [ingress], true));
-    const namespace = stack.use(NetworkNamespace.open(sandbox.networkNamespace));
-    const task: EgressTask = { service, sandbox, meshPorts: [{ protocol: 'udp', publishedPort: 5353 }] };
-    return { task, namespace, addresses: sandbox.gateway ? plainAddresses(sandbox.gateway) : [] };
+    const container = await host.driver.attach(testContainer(service, number, [ingress], true));
+    const namespace = stack.use(NetworkNamespace.open(container.networkNamespace));
+    const task: EgressTask = { service, container, meshPorts: [{ protocol: 'udp', publishedPort: 5353 }] };
+    return { task, namespace, addresses: container.gateway ? plainAddresses(container.gateway) : [] };
   };
   const [web, free] = [await start('web', 3), await start('free', 4)];
   const accepted: Socket[] = [];
@@ -170,15 +170,15 @@ test('replies and other services pass, ping follows the ports, and nothing stays
   for (const address of outside) assert.ok(await connects(free.namespace, address, 443));
   assert.deepEqual(egress.takeVerdicts(), []);
   const pings = (address: string) =>
-    spawnSync('nsenter', [`--net=${web.task.sandbox.networkNamespace}`, 'busybox', 'ping', '-c1', '-W2', address])
+    spawnSync('nsenter', [`--net=${web.task.container.networkNamespace}`, 'busybox', 'ping', '-c1', '-W2', address])
       .status;
   assert.deepEqual([pings('203.0.113.9'), pings('10.20.0.9')], [0, 1]);
   assert.deepEqual(egress.takeVerdicts(), [
     { service: 'web', address: '10.20.0.9', isHost: false, protocol: 'icmp', port: 0, verdict: 'deny', count: 1 },
   ]);
   egress.setRules(noRules);
-  using sandbox = NetworkNamespace.open(here.ingressPath);
-  assert.deepEqual([...tablesIn(host.namespace), ...tablesIn(sandbox)], []);
+  using overlay = NetworkNamespace.open(here.ingressPath);
+  assert.deepEqual([...tablesIn(host.namespace), ...tablesIn(overlay)], []);
   assert.ok(await connects(web.namespace, '10.20.0.9', 80));
 });
 
@@ -206,7 +206,7 @@ test('an audit records open connections, and enforcement closes both ends of the
 test('another source address and the ingress network are no way out', limit, async () => {
   await using here = await stage('egress-doors');
   const { egress, web, free, world } = here;
-  const [own, other] = [web.task.sandbox.networkNamespace, free.task.sandbox.networkNamespace];
+  const [own, other] = [web.task.container.networkNamespace, free.task.container.networkNamespace];
   const overIngress = (timeoutMs?: number) => reaches(own, other, '10.77.9.4', timeoutMs);
   assert.ok(await overIngress());
   egress.setRules(only('none'));
@@ -216,14 +216,16 @@ test('another source address and the ingress network are no way out', limit, asy
   assert.ok(await reaches(other, own, '10.77.9.3', undefined, 5353), 'a published UDP port answers');
   assert.ok(await connects(free.namespace, '10.77.9.3', 80), 'TCP answers');
   {
-    using sandbox = NetworkNamespace.open(here.ingressPath);
-    using route = RouteSocket.open(sandbox);
-    using nft = Nftables.open(sandbox);
-    const port = route.links.list().find(({ alias }) => alias === linkAlias(ingress.id, web.task.sandbox.containerId));
+    using overlay = NetworkNamespace.open(here.ingressPath);
+    using route = RouteSocket.open(overlay);
+    using nft = Nftables.open(overlay);
+    const port = route.links
+      .list()
+      .find(({ alias }) => alias === linkAlias(ingress.id, web.task.container.containerId));
     const written = ingressShape.objects(new Map([[port?.name ?? '', web.task.meshPorts]]));
     assertListedAs(nft.list(ingressShape.table), written);
   }
-  const { interfaceName = '' } = web.task.sandbox.gateway ?? {};
+  const { interfaceName = '' } = web.task.container.gateway ?? {};
   const [address = ''] = web.addresses;
   const [forged, gateway] = ['200', '1'].map((last) => address.replace(/\d+$/, last));
   ip(own, `address add ${forged}/32 dev ${interfaceName}`, `route add 10.20.0.9 via ${gateway} src ${forged}`);
@@ -248,7 +250,7 @@ test('rules outlive the daemon, and the next one adopts and repairs them', limit
   using nft = Nftables.open(host.namespace);
   using route = RouteSocket.open(host.namespace);
   nft.deleteTable(hostShape.table);
-  const port = route.links.list().find(({ alias }) => alias === linkAlias('gateway', web.task.sandbox.containerId));
+  const port = route.links.list().find(({ alias }) => alias === linkAlias('gateway', web.task.container.containerId));
   detachSourceCheck({ namespace: host.namespace, index: port?.index ?? 0 });
   assert.deepEqual(next.problems(), ['the nft table skein-egress is missing', 'a port of web.1.task has no program']);
   await eventually('the repair', () => next.problems().length === 0);

@@ -24,7 +24,7 @@ const defaultResyncIntervalMs = 10_000;
 /** Older counts are dropped if nobody takes them. */
 const mostCounts = 32_768;
 const isEnforced = ({ rule }: RuledTask): boolean => rule.mode === 'enforce';
-const idOf = ({ sandbox }: EgressTask): string => sandbox.containerId;
+const idOf = ({ container }: EgressTask): string => container.containerId;
 
 export class Egress implements Disposable {
   readonly #options: EgressOptions;
@@ -142,7 +142,7 @@ export class Egress implements Disposable {
 
   #applyTable({ nodeAddresses }: RuleSet, ruled: readonly RuledTask[]): void {
     const tasks = new Map(
-      ruled.flatMap(({ service, sandbox: { gateway } }) =>
+      ruled.flatMap(({ service, container: { gateway } }) =>
         (gateway ? plainAddresses(gateway) : []).map((address) => [address, service] as const),
       ),
     );

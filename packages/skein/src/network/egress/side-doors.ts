@@ -16,7 +16,7 @@ interface Door {
   readonly name: string;
 }
 
-const ingressOf = ({ sandbox }: EgressTask) => sandbox.endpoints.find(({ network }) => network.ingress);
+const ingressOf = ({ container }: EgressTask) => container.endpoints.find(({ network }) => network.ingress);
 
 export class SideDoors implements Disposable {
   readonly #host: NetworkNamespace;
@@ -60,7 +60,7 @@ export class SideDoors implements Disposable {
     return [
       ...this.#doorsOf(closed)
         .filter((door) => !hasSourceCheck(door))
-        .map(({ task }) => `a port of ${task.sandbox.containerName} has no program`),
+        .map(({ task }) => `a port of ${task.container.containerName} has no program`),
       ...(lacksTable ? ['the nft table skein-egress of the ingress network is missing'] : []),
     ];
   }
@@ -100,8 +100,8 @@ export class SideDoors implements Disposable {
       return tasks.flatMap((task): Door | [] => {
         const ingress = ingressOf(task);
         const [network, endpoint] =
-          namespace === this.#host ? ['gateway', task.sandbox.gateway] : [ingress?.network.id ?? '', ingress];
-        const link = links.get(linkAlias(network, task.sandbox.containerId));
+          namespace === this.#host ? ['gateway', task.container.gateway] : [ingress?.network.id ?? '', ingress];
+        const link = links.get(linkAlias(network, task.container.containerId));
         return endpoint && link ? { task, endpoint, namespace, index: link.index, name: link.name } : [];
       });
     });

@@ -1,10 +1,10 @@
 import type { CountedAttempt, EgressConnection, PortProtocol, Rule } from '../../policy/index.ts';
-import type { SandboxState } from '../types.ts';
+import type { OverlayContainer } from '../types.ts';
 
 /** A task of a service on this host. */
 export interface EgressTask {
   readonly service: string;
-  readonly sandbox: SandboxState;
+  readonly container: OverlayContainer;
   /** Its ports in the routing mesh. */
   readonly meshPorts: readonly { readonly protocol: PortProtocol; readonly publishedPort: number }[];
 }

@@ -10,7 +10,7 @@ import {
   type XfrmState,
   type XfrmStateSpec,
 } from '@skein/netlink';
-import { encryptedPorts, type TunnelEnd } from '../network-sandbox.ts';
+import { encryptedPorts, type TunnelEnd } from '../overlay-namespace.ts';
 import type { EncryptionKey } from '../types.ts';
 
 /** Tells Skein's associations and policies from those of other programs, except dockerd: it uses the same number. */

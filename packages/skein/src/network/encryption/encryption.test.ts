@@ -10,11 +10,11 @@ import {
   steadyFlow,
   type TestHost,
   TestUnderlay,
+  testContainer,
   testNetwork,
-  testSandbox,
   vxlanPayload,
 } from '../testing.ts';
-import type { EncryptionKey, SandboxState } from '../types.ts';
+import type { EncryptionKey, OverlayContainer } from '../types.ts';
 import { stateOf } from './associations.ts';
 import { missingModule } from './support.ts';
 
@@ -34,13 +34,13 @@ function keysAfter(rotations: number): EncryptionKey[] {
 async function connect(underlay: TestUnderlay, family: Family = 'ipv4') {
   const [left, right] = [await underlay.addHost(1500, family), await underlay.addHost(1500, family)];
   for (const { driver } of [left, right]) await driver.setEncryptionKeys(keysAfter(0));
-  const a = await left.driver.createSandbox(testSandbox('aa', 3, [network]));
-  const b = await right.driver.createSandbox(testSandbox('bb', 4, [network]));
+  const a = await left.driver.attach(testContainer('aa', 3, [network]));
+  const b = await right.driver.attach(testContainer('bb', 4, [network]));
   assert.ok(await reaches(a.networkNamespace, b.networkNamespace, to), 'the containers do not reach each other');
   return { left, right, a, b };
 }
 
-function mtuOf({ networkNamespace }: SandboxState): number | undefined {
+function mtuOf({ networkNamespace }: OverlayContainer): number | undefined {
   using container = NetworkNamespace.open(networkNamespace);
   using route = RouteSocket.open(container);
   return route.links.get('eth0')?.mtu;
@@ -73,7 +73,7 @@ test('rules of network policy hold on an encrypted network', { skip }, async () 
   const start = async ({ driver }: TestHost, name: string, number: number): Promise<string> => {
     await driver.setEncryptionKeys(keysAfter(0));
     const member = { name, stack: '', standalone: true };
-    return (await driver.createSandbox({ ...testSandbox(name, number, [network]), member })).networkNamespace;
+    return (await driver.attach({ ...testContainer(name, number, [network]), member })).networkNamespace;
   };
   const [client, server] = [await start(left, 'client', 3), await start(right, 'server', 4)];
   assert.ok(await reaches(client, server, to, 60_000, 53));
@@ -89,8 +89,8 @@ test('broadcasts cross an encrypted network, and only inside ESP', { skip }, asy
   const networks = [{ ...network, labels: { 'skein.broadcast': 'true' } }];
   for (const { driver } of [left, right]) await driver.setEncryptionKeys(keysAfter(0));
   using capture = PacketSocket.open(right.namespace, 'eth0');
-  const a = await left.driver.createSandbox(testSandbox('aa', 3, networks));
-  const b = await right.driver.createSandbox(testSandbox('bb', 4, networks));
+  const a = await left.driver.attach(testContainer('aa', 3, networks));
+  const b = await right.driver.attach(testContainer('bb', 4, networks));
   using container = NetworkNamespace.open(b.networkNamespace);
   using route = RouteSocket.open(container);
   // Only a broadcast of ARP finds an address that has no record.
@@ -178,6 +178,6 @@ test('a restarted daemon keeps the associations, and the last container takes th
     xfrm.listStates().map(({ spi, added }) => [spi, added]),
     before.map(({ spi, added }) => [spi, added]),
   );
-  await left.driver.removeSandbox(a.containerId);
+  await left.driver.detach(a.containerId);
   assert.deepEqual([xfrm.listStates(), xfrm.listPolicies()], [[], []]);
 });

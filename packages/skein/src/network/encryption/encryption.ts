@@ -14,7 +14,7 @@ import {
 } from '@skein/netlink';
 import { errorText, type Logger, SkeinError } from '../../common/index.ts';
 import { ManagedTable, type TableKeeper } from '../../nftables/index.ts';
-import type { TunnelEnd } from '../network-sandbox.ts';
+import type { TunnelEnd } from '../overlay-namespace.ts';
 import type { OverlayState } from '../state.ts';
 import type { EncryptionKey, EncryptionReport, OverlayNetwork } from '../types.ts';
 import { type Associations, associationsWith, changesTo } from './associations.ts';

@@ -8,9 +8,9 @@ import { type Family, NetworkNamespace, Nftables, PacketSocket, readXfrmStatisti
 import { silentLogger } from '../../common/index.ts';
 import { ManagedTable, TableKeeper } from '../../nftables/index.ts';
 import { networkNamespaceName } from '../names.ts';
-import { ensureNetworkSandbox } from '../network-sandbox.ts';
+import { ensureOverlayNamespace } from '../overlay-namespace.ts';
 import { OverlayState } from '../state.ts';
-import { reaches, TestUnderlay, testNetwork, testSandbox } from '../testing.ts';
+import { reaches, TestUnderlay, testContainer, testNetwork } from '../testing.ts';
 import { associationsWith } from './associations.ts';
 import { Encryption } from './encryption.ts';
 import { encryptionTable, mostSenders, plaintextSenders, sendersSet } from './firewall.ts';
@@ -35,8 +35,8 @@ for (const family of ['ipv4', 'ipv6'] as const)
     await using underlay = new TestUnderlay(`plaintext-${family}`);
     const [left, right] = [await underlay.addHost(1500, family), await underlay.addHost(1500, family)];
     for (const { driver } of [left, right]) await driver.adopt(new Set());
-    const a = await left.driver.createSandbox(testSandbox('aa', 3, [network]));
-    const b = await right.driver.createSandbox(testSandbox('bb', 4, [network]));
+    const a = await left.driver.attach(testContainer('aa', 3, [network]));
+    const b = await right.driver.attach(testContainer('bb', 4, [network]));
     const arrives = (timeoutMs: number) => reaches(a.networkNamespace, b.networkNamespace, '10.77.51.4', timeoutMs);
     assert.ok(await arrives(2000));
 
@@ -71,9 +71,9 @@ for (const family of ['ipv4', 'ipv6'] as const)
     using xfrm = Xfrm.open(left.namespace);
     for (const policy of associationsWith(tunnel, [right.vtep], keys).policies) xfrm.replacePolicy(policy);
     assert.equal(await arrives(2000), true, 'a network without encryption meets the policy');
-    using sandbox = NetworkNamespace.open(join(left.namespaceDirectory, networkNamespaceName(network.id)));
+    using overlay = NetworkNamespace.open(join(left.namespaceDirectory, networkNamespaceName(network.id)));
     const plan = { network: { ...network, encrypted: true }, mtu: 1400, ...tunnel };
-    await ensureNetworkSandbox(left.namespace, sandbox, plan);
+    await ensureOverlayNamespace(left.namespace, overlay, plan);
     left.driver.pauseRepairs(false);
     assert.equal(await arrives(200), false);
     assert.ok((readXfrmStatistics(left.namespace).XfrmOutNoStates ?? 0) > 0, 'the policy did not apply');

@@ -2,10 +2,10 @@
  * The fast path: it carries TCP and UDP between containers past the bridge and the VXLAN device.
  *
  *     c1 ── port ╌╌ gate0 ╌╌ gate ╌╌ underlay ══ VXLAN ══ underlay ╌╌ gate ╌╌ gate0 ╌╌ port ── c2
- *     └ container ┘└ sandbox ┘└── host ──┘                └── host ──┘└ sandbox ┘└ container ┘
+ *     └ container ┘└ overlay ┘└── host ──┘                └── host ──┘└ overlay ┘└ container ┘
  *
  * Each ╌╌ is a redirection within the same softirq. A program can redirect only to links in the packet's namespace, or to
- * their peers. So a veth pair, the gate, connects sandbox and host, but nothing is ever sent on it. The programs pass
+ * their peers. So a veth pair, the gate, connects the two, but nothing is ever sent on it. The programs pass
  * unusual packets, and those without an entry in the maps, to the kernel. Addresses are in network order.
  */
 #include "../../common/bpf.h"
@@ -106,7 +106,7 @@ struct endpoint {
 struct resident {
 	u32 vni;
 	u32 ip;
-	/* Link index of its port in the sandbox. */
+	/* Link index of its port in the overlay's namespace. */
 	u32 port;
 	u8 mac[6];
 	u16 padding;
@@ -125,7 +125,7 @@ struct host {
 };
 
 struct sandbox {
-	/* Link index of the gate in the sandbox. */
+	/* Link index of the gate in the overlay's namespace. */
 	u32 gate;
 	u32 mtu;
 };
@@ -268,7 +268,7 @@ SECTION("from_container") int skein_send(struct __sk_buff *packet)
 	return redirect_peer(gate, 0);
 }
 
-/* An encapsulated frame from a sandbox, at the gate's end in the host's namespace. */
+/* An encapsulated frame from an overlay's namespace, at the gate's end in the host's namespace. */
 SECTION("from_sandbox") int skein_leave(struct __sk_buff *packet)
 {
 	u32 zero = 0;
@@ -337,7 +337,7 @@ SECTION("from_underlay") int skein_receive(struct __sk_buff *packet)
 	return redirect_peer(gate, 0);
 }
 
-/* A decapsulated frame for a container, at the gate's end in the sandbox. */
+/* A decapsulated frame for a container, at the gate's end in the overlay's namespace. */
 SECTION("from_host") int skein_enter(struct __sk_buff *packet)
 {
 	struct frame *frame = head(packet, sizeof(*frame));

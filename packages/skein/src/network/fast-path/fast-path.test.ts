@@ -26,16 +26,16 @@ import {
   steadyFlow,
   type TestHost,
   TestUnderlay,
+  testContainer,
   testNetwork,
-  testSandbox,
   vxlanPayload,
 } from '../testing.ts';
-import type { OverlayNetwork, SandboxState } from '../types.ts';
+import type { OverlayContainer, OverlayNetwork } from '../types.ts';
 import { openFastPath } from './fast-path.ts';
 import { NoFastPath } from './no-fast-path.ts';
 import { HostPrograms } from './programs.ts';
 
-const sandboxPath = (host: TestHost, network: OverlayNetwork): string =>
+const namespacePath = (host: TestHost, network: OverlayNetwork): string =>
   `${host.namespaceDirectory}/${networkNamespaceName(network.id)}`;
 
 /** Captures frames on a link, each as one line. */
@@ -67,7 +67,7 @@ class Watch implements Disposable {
 
 /** @returns the links that TCP and UDP frames between two containers pass. */
 async function way(host: TestHost, network: OverlayNetwork, action: () => Promise<unknown>): Promise<string[]> {
-  using vxlan = new Watch(sandboxPath(host, network), 'vxlan0');
+  using vxlan = new Watch(namespacePath(host, network), 'vxlan0');
   using underlay = new Watch(host.namespace.path, 'eth0');
   await action();
   const isTransport = (line: string): boolean => / (udp|tcp)$/.test(line);
@@ -131,7 +131,7 @@ function steadyTransfer(from: string, to: string, address: string): Disposable &
   };
 }
 
-const path = (sandbox: SandboxState): string => sandbox.networkNamespace;
+const path = (container: OverlayContainer): string => container.networkNamespace;
 
 function knowsLargeSegments(): boolean {
   using namespace = NetworkNamespace.temporary();
@@ -144,13 +144,13 @@ for (const mode of ['auto', 'clsact'] as const)
     await using underlay = new TestUnderlay(`fast-${mode}`, 1500, mode);
     const [left, right] = [await underlay.addHost(), await underlay.addHost()];
     const network = testNetwork(51);
-    const a = await left.driver.createSandbox(testSandbox('aa', 3, [network]));
-    const b = await right.driver.createSandbox(testSandbox('bb', 4, [network]));
+    const a = await left.driver.attach(testContainer('aa', 3, [network]));
+    const b = await right.driver.attach(testContainer('bb', 4, [network]));
     await untilFast(left, network, path(a), path(b), '10.77.51.4');
     await untilFast(right, network, path(b), path(a), '10.77.51.3');
 
     using wire = new Watch(left.namespace.path, 'eth0');
-    using vxlan = new Watch(sandboxPath(left, network), 'vxlan0');
+    using vxlan = new Watch(namespacePath(left, network), 'vxlan0');
     assert.ok(await echoes(path(a), path(b), '10.77.51.4', 4_000_000), 'four million bytes in both directions');
     const lines = (await wire.lines()).filter((line) => line.includes(' vni '));
     const [macs, addresses] = ['02:42:0a:4d:33:03>02:42:0a:4d:33:04', '10.77.51.3>10.77.51.4'];
@@ -188,8 +188,8 @@ test("large segments are split correctly on a link without offloads, and by a ne
   const [left, right] = [await underlay.addHost(), await underlay.addHost()];
   for (const host of [left, right]) show(host.namespace.path, 'ip', 'link', 'set', 'eth0', 'gso_max_size', '1000');
   const network = testNetwork(52, { mtu: 1000 });
-  const a = await left.driver.createSandbox(testSandbox('aa', 3, [network]));
-  const b = await right.driver.createSandbox(testSandbox('bb', 4, [network]));
+  const a = await left.driver.attach(testContainer('aa', 3, [network]));
+  const b = await right.driver.attach(testContainer('bb', 4, [network]));
   await untilFast(left, network, path(a), path(b), '10.77.52.4');
   using wire = new Watch(right.namespace.path, 'eth0');
   assert.ok(await echoes(path(a), path(b), '10.77.52.4', 2_000_000));
@@ -212,14 +212,18 @@ test('segments of more than 64 KB travel whole if host and underlay accept them,
   await underlay.join(plain);
   underlay.carryLargeSegments(185_000);
   const network = testNetwork(60);
-  const a = await left.driver.createSandbox(testSandbox('aa', 3, [network]));
-  const near = await left.driver.createSandbox(testSandbox('a2', 5, [network]));
-  const b = await right.driver.createSandbox(testSandbox('bb', 4, [network]));
-  const c = await plain.driver.createSandbox(testSandbox('cc', 6, [network]));
+  const a = await left.driver.attach(testContainer('aa', 3, [network]));
+  const near = await left.driver.attach(testContainer('a2', 5, [network]));
+  const b = await right.driver.attach(testContainer('bb', 4, [network]));
+  const c = await plain.driver.attach(testContainer('cc', 6, [network]));
   await untilFast(left, network, path(a), path(b), '10.77.60.4');
   await untilFast(right, network, path(b), path(a), '10.77.60.3');
   /** @returns the size of the largest frame received on a link during a transfer in both directions. */
-  const largest = async (link: [path: string, name: string], to: SandboxState, address: string): Promise<number> => {
+  const largest = async (
+    link: [path: string, name: string],
+    to: OverlayContainer,
+    address: string,
+  ): Promise<number> => {
     using namespace = NetworkNamespace.open(link[0]);
     using frames = PacketSocket.open(namespace, link[1], { snapLength: 64 });
     assert.ok(await echoes(path(a), path(to), address, 20_000_000), `every byte to ${address} came back`);
@@ -256,11 +260,11 @@ test('containers on one host bypass the bridge, and hosts without a fast path st
   plain.driver = underlay.driverFor(plain, 60_000, 'off');
   await underlay.join(plain);
   const network = testNetwork(53);
-  const a = await fast.driver.createSandbox(testSandbox('aa', 3, [network]));
-  const near = await fast.driver.createSandbox(testSandbox('a2', 5, [network]));
-  const b = await plain.driver.createSandbox(testSandbox('bb', 4, [network]));
+  const a = await fast.driver.attach(testContainer('aa', 3, [network]));
+  const near = await fast.driver.attach(testContainer('a2', 5, [network]));
+  const b = await plain.driver.attach(testContainer('bb', 4, [network]));
   // Packets from the other host have a UDP checksum, so the kernel handles them.
-  using tunnel = new Watch(sandboxPath(fast, network), 'vxlan0');
+  using tunnel = new Watch(namespacePath(fast, network), 'vxlan0');
   let sent: string[] = [];
   await eventually(
     () => sent.join('\n'),
@@ -277,13 +281,13 @@ test('containers on one host bypass the bridge, and hosts without a fast path st
   assert.ok(await echoes(path(b), path(a), '10.77.53.3', 2_000_000));
 
   const port = (address: string): string => {
-    using sandbox = NetworkNamespace.open(sandboxPath(fast, network));
-    using route = RouteSocket.open(sandbox);
+    using overlay = NetworkNamespace.open(namespacePath(fast, network));
+    using route = RouteSocket.open(overlay);
     const mac = macOfAddress(address);
     const index = route.fdb.list().find((entry) => entry.mac === mac && entry.state === 'noarp')?.index;
     return route.links.list().find((link) => link.index === index)?.name ?? '';
   };
-  using neighbour = new Watch(sandboxPath(fast, network), port('10.77.53.5'));
+  using neighbour = new Watch(namespacePath(fast, network), port('10.77.53.5'));
   assert.ok(await echoes(path(a), path(near), '10.77.53.5', 2_000_000));
   const lines = await neighbour.lines();
   assert.deepEqual(
@@ -299,14 +303,14 @@ test("networks with the same subnet are separate, and containers cannot use othe
   const [left, right, stranger] = [await underlay.addHost(), await underlay.addHost(), await underlay.addHost()];
   const red = testNetwork(54);
   const blue = testNetwork(55, { subnets: [{ subnet: '10.77.54.0/24', gateway: '10.77.54.1', vni: 5000 }] });
-  const containers = new Map<string, SandboxState>();
+  const containers = new Map<string, OverlayContainer>();
   for (const [name, network] of Object.entries({ red, blue })) {
     for (const [host, number] of [
       [left, 3],
       [right, 4],
     ] as const) {
-      const sandbox = await host.driver.createSandbox(testSandbox(`${name}${number}`, number, [network]));
-      containers.set(`${name}${number}`, sandbox);
+      const container = await host.driver.attach(testContainer(`${name}${number}`, number, [network]));
+      containers.set(`${name}${number}`, container);
     }
   }
   const at = (name: string): string => path(containers.get(name) ?? assert.fail(name));
@@ -359,7 +363,7 @@ test("networks with the same subnet are separate, and containers cannot use othe
   using route = RouteSocket.open(cheat);
   const index = route.links.get('eth0')?.index ?? 0;
   route.addresses.add({ index, address: '10.77.54.66', prefixLength: 32 });
-  using bridge = new Watch(sandboxPath(left, red), 'vxlan0');
+  using bridge = new Watch(namespacePath(left, red), 'vxlan0');
   const masked = await udpSocketIn(cheat, { address: '10.77.54.66', port: 0 });
   masked.send('not me', 9, '10.77.54.4');
   await sleep(100);
@@ -390,16 +394,16 @@ test('300 ms after an endpoint moved, its old host gets no more packets for it',
   await using underlay = new TestUnderlay('fast-move', 1500, 'auto');
   const [one, two, three] = [await underlay.addHost(), await underlay.addHost(), await underlay.addHost()];
   const network = testNetwork(56);
-  const a = await one.driver.createSandbox(testSandbox('aa', 3, [network]));
-  const before = await two.driver.createSandbox(testSandbox('bb', 4, [network]));
-  await two.driver.createSandbox(testSandbox('b2', 9, [network]));
+  const a = await one.driver.attach(testContainer('aa', 3, [network]));
+  const before = await two.driver.attach(testContainer('bb', 4, [network]));
+  await two.driver.attach(testContainer('b2', 9, [network]));
   await untilFast(one, network, path(a), path(before), '10.77.56.4');
   using source = NetworkNamespace.open(path(a));
   const client = await udpSocketIn(source, { address: '0.0.0.0', port: 0 });
   const timer = setInterval(() => client.send('to whom?', 9, '10.77.56.4'), 5);
   try {
-    const after = await three.driver.createSandbox(testSandbox('cc', 4, [network]));
-    await two.driver.removeSandbox(before.containerId);
+    const after = await three.driver.attach(testContainer('cc', 4, [network]));
+    await two.driver.detach(before.containerId);
     await sleep(300);
     using old = new Watch(two.namespace.path, 'eth0');
     using now = new Watch(path(after), 'eth0');
@@ -429,11 +433,11 @@ test('emptying the maps during transfers breaks no flow, and they are filled aga
   // The kernel drops segments of more than 64 KB, and TCP sends them again in smaller ones.
   underlay.carryLargeSegments(185_000);
   const network = testNetwork(58);
-  const a = await left.driver.createSandbox(testSandbox('aa', 3, [network]));
-  const b = await right.driver.createSandbox(testSandbox('bb', 4, [network]));
+  const a = await left.driver.attach(testContainer('aa', 3, [network]));
+  const b = await right.driver.attach(testContainer('bb', 4, [network]));
   await untilFast(left, network, path(a), path(b), '10.77.58.4');
   await untilFast(right, network, path(b), path(a), '10.77.58.3');
-  using slow = new Watch(sandboxPath(left, network), 'vxlan0');
+  using slow = new Watch(namespacePath(left, network), 'vxlan0');
   await using flow = await steadyFlow(path(a), path(b), '10.77.58.4');
   using transfers = steadyTransfer(path(a), path(b), '10.77.58.4');
   for (let times = 0; times < 50; times++) {
@@ -455,9 +459,9 @@ test('killing or restarting the daemon, with or without the fast path, loses no 
   await using underlay = new TestUnderlay('fast-restart', 1500, 'auto');
   const [left, right] = [await underlay.addHost(), await underlay.addHost()];
   const network = testNetwork(57);
-  const a = await left.driver.createSandbox(testSandbox('aa', 3, [network]));
-  const near = await left.driver.createSandbox(testSandbox('a2', 5, [network]));
-  const b = await right.driver.createSandbox(testSandbox('bb', 4, [network]));
+  const a = await left.driver.attach(testContainer('aa', 3, [network]));
+  const near = await left.driver.attach(testContainer('a2', 5, [network]));
+  const b = await right.driver.attach(testContainer('bb', 4, [network]));
   await untilFast(left, network, path(a), path(b), '10.77.57.4');
   await using far = await steadyFlow(path(a), path(b), '10.77.57.4');
   await using close = await steadyFlow(path(a), path(near), '10.77.57.5');
@@ -491,7 +495,7 @@ test('killing or restarting the daemon, with or without the fast path, loses no 
   assert.ok(await transfers.whole(), 'every byte returned');
   assert.deepEqual([await far.missing(), await close.missing()], [[], []], 'unanswered datagrams');
 
-  for (const { containerId } of left.driver.sandboxes()) await left.driver.removeSandbox(containerId);
+  for (const { containerId } of left.driver.containers()) await left.driver.detach(containerId);
   using route = RouteSocket.open(left.namespace);
   const index = route.links.get('eth0')?.index ?? 0;
   assert.deepEqual(linkPrograms({ namespace: left.namespace, index, direction: 'ingress' }), [], 'nothing is left');
@@ -548,7 +552,7 @@ test('without permission to query programs, a daemon with the fast path off logs
 
 test('programs of an earlier daemon are removed, even if the first attempt fails', () => {
   using namespaces = new TestNamespaces('retried');
-  const namespace = namespaces.create('sandbox');
+  const namespace = namespaces.create('overlay');
   using route = RouteSocket.open(namespace);
   route.links.create({ kind: 'veth', name: 'port', peer: { name: 'peer' } });
   let tries = 0;

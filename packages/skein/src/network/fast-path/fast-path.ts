@@ -1,7 +1,7 @@
 /** The fast path of a host whose kernel supports it. */
 import { detachFromLink, type NetworkNamespace, Prefix, supportedAttachment } from '@skein/netlink';
 import { errorText, type Logger } from '../../common/index.ts';
-import type { TunnelEnd } from '../network-sandbox.ts';
+import type { TunnelEnd } from '../overlay-namespace.ts';
 import { HostPolicies } from './host-policies.ts';
 import { NetworkPath } from './network-path.ts';
 import { NoFastPath } from './no-fast-path.ts';
@@ -65,7 +65,7 @@ class KernelFastPath implements FastPath {
     return [this.#programs.attachment, ...exceptions].join(', ');
   }
 
-  reconcile(sandbox: NetworkNamespace, plan: NetworkPlan): void {
+  reconcile(overlay: NetworkNamespace, plan: NetworkPlan): void {
     try {
       this.#tunnel = { vtep: plan.vtep, dataPathPort: plan.dataPathPort };
       this.#policies.follow();
@@ -74,7 +74,7 @@ class KernelFastPath implements FastPath {
         this.#networks.get(plan.networkId) ??
         new NetworkPath(this.#host, this.#programs, (vtep) => this.#obstacle(vtep) === undefined);
       this.#networks.set(plan.networkId, path);
-      path.reconcile(sandbox, plan, link);
+      path.reconcile(overlay, plan, link);
       if (link !== undefined) this.#programs.attach(this.#host, link, this.#programs.receive);
     } catch (error) {
       this.#giveUp(plan.networkId, error);
@@ -86,7 +86,7 @@ class KernelFastPath implements FastPath {
   }
 
   change(
-    sandbox: NetworkNamespace,
+    overlay: NetworkNamespace,
     networkId: string,
     addresses: ReadonlySet<string>,
     { endpoints, peers }: Pick<NetworkPlan, 'endpoints' | 'peers'>,
@@ -95,7 +95,7 @@ class KernelFastPath implements FastPath {
     if (!path?.isWhole) return false;
     try {
       path.changePeers(addresses, peers);
-      path.changeEndpoints(sandbox, addresses, endpoints);
+      path.changeEndpoints(overlay, addresses, endpoints);
     } catch (error) {
       this.#giveUp(networkId, error);
     }

@@ -1,5 +1,5 @@
 /**
- * The gate of a network: a veth pair between its sandbox and the host's namespace. BPF programs can only redirect packets
+ * The gate of a network: a veth pair between its namespace and the host's. BPF programs can only redirect packets
  * to links in the packet's own namespace, or to their peers in another one. No frame is ever sent on the pair.
  */
 import { hasCode, type NetworkNamespace, RouteSocket, writeSysctl } from '@skein/netlink';
@@ -12,8 +12,8 @@ export interface Gate {
 }
 
 /** Creates or repairs the pair. */
-export function ensureGate(host: NetworkNamespace, sandbox: NetworkNamespace, networkId: string): Gate {
-  using inside = RouteSocket.open(sandbox);
+export function ensureGate(host: NetworkNamespace, overlay: NetworkNamespace, networkId: string): Gate {
+  using inside = RouteSocket.open(overlay);
   using outside = RouteSocket.open(host);
   const name = hostGateName(networkId);
   const alias = linkAlias(networkId, 'gate');

@@ -6,7 +6,7 @@ import { NetworkNamespace, PacketSocket, readXfrmStatistics, Xfrm } from '@skein
 import { eventually } from '../../common/testing.ts';
 import { associationsWith } from '../encryption/associations.ts';
 import { missingModule } from '../encryption/support.ts';
-import { reaches, steadyFlow, type TestHost, TestUnderlay, testNetwork, testSandbox } from '../testing.ts';
+import { reaches, steadyFlow, type TestHost, TestUnderlay, testContainer, testNetwork } from '../testing.ts';
 import { HostPolicies } from './host-policies.ts';
 
 const network = testNetwork(70);
@@ -27,9 +27,7 @@ function xfrm(namespace: NetworkNamespace, command: string): void {
 async function addHost(underlay: TestUnderlay) {
   const host = await underlay.addHost();
   const number = underlay.hosts.length + 2;
-  const { networkNamespace, containerId } = await host.driver.createSandbox(
-    testSandbox(`a${number}`, number, [network]),
-  );
+  const { networkNamespace, containerId } = await host.driver.attach(testContainer(`a${number}`, number, [network]));
   return Object.assign(host, { container: networkNamespace, containerId, address: `10.77.70.${number}` });
 }
 

@@ -9,8 +9,8 @@ export interface PortMaps extends Disposable {
 }
 
 /** @returns the maps at a container's port, or undefined if it has no program. The fast path is off then. */
-export const openPortMaps = (sandbox: NetworkNamespace, port: number): PortMaps | undefined =>
-  openMaps(sandbox, port, programNames.send);
+export const openPortMaps = (overlay: NetworkNamespace, port: number): PortMaps | undefined =>
+  openMaps(overlay, port, programNames.send);
 
 /** The same at the underlay's link. */
 export const openUnderlayMaps = (host: NetworkNamespace, link: number): PortMaps | undefined =>

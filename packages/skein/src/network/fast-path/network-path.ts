@@ -61,15 +61,15 @@ export class NetworkPath implements Disposable {
   }
 
   /** Applies the whole plan, whatever the present state. @param link index of the underlay's link, if it exists. */
-  reconcile(sandbox: NetworkNamespace, plan: NetworkPlan, link: number | undefined): void {
+  reconcile(overlay: NetworkNamespace, plan: NetworkPlan, link: number | undefined): void {
     this.#isWhole = false;
     this.#link = link;
     this.#mtu = plan.mtu;
     this.#reached.clear();
     this.#planned.clear();
     for (const peer of plan.peers) this.#planned.set(peer.address, peer);
-    const residents = residentsOf(sandbox, plan.endpoints);
-    const gate = ensureGate(this.#host, sandbox, plan.networkId);
+    const residents = residentsOf(overlay, plan.endpoints);
+    const gate = ensureGate(this.#host, overlay, plan.networkId);
     plan.beforeOpen?.();
     this.#gate = gate.outside;
     this.#own.sandbox.set(indexKey(0), sandboxValue(gate.inside, plan.mtu));
@@ -77,19 +77,19 @@ export class NetworkPath implements Disposable {
     this.#ports.reconcile(residents);
     this.#peers.reconcile(this.#carriedOf(plan.peers));
     this.#shared.attach(this.#host, gate.outside, this.#shared.leave);
-    this.#shared.attach(sandbox, gate.inside, this.#own.enter);
-    this.#attach(sandbox, residents);
+    this.#shared.attach(overlay, gate.inside, this.#own.enter);
+    this.#attach(overlay, residents);
     // This comes last because it lets frames in.
     this.#endpoints.reconcile(this.#behindGate(residents));
     this.#isWhole = true;
   }
 
   /** Replaces this host's endpoints with these addresses. */
-  changeEndpoints(sandbox: NetworkNamespace, addresses: Iterable<string>, endpoints: readonly PlannedEndpoint[]): void {
-    const residents = residentsOf(sandbox, endpoints);
+  changeEndpoints(overlay: NetworkNamespace, addresses: Iterable<string>, endpoints: readonly PlannedEndpoint[]): void {
+    const residents = residentsOf(overlay, endpoints);
     this.#residents.change(addresses, residents);
     this.#ports.change(addresses, residents);
-    this.#attach(sandbox, residents);
+    this.#attach(overlay, residents);
     this.#endpoints.change(addresses, this.#behindGate(residents));
   }
 
@@ -142,8 +142,8 @@ export class NetworkPath implements Disposable {
     return peers.filter(({ vtep }) => allowed.has(vtep) && this.#reached.get(vtep));
   }
 
-  #attach(sandbox: NetworkNamespace, residents: readonly Resident[]): void {
-    for (const { port } of residents) this.#shared.attach(sandbox, port, this.#own.send);
+  #attach(overlay: NetworkNamespace, residents: readonly Resident[]): void {
+    for (const { port } of residents) this.#shared.attach(overlay, port, this.#own.send);
   }
 
   #behindGate(residents: readonly Resident[]): (Resident & { readonly gate: number })[] {
@@ -152,9 +152,9 @@ export class NetworkPath implements Disposable {
 }
 
 /** @returns the endpoints whose ports exist. */
-function residentsOf(sandbox: NetworkNamespace, endpoints: readonly PlannedEndpoint[]): Resident[] {
+function residentsOf(overlay: NetworkNamespace, endpoints: readonly PlannedEndpoint[]): Resident[] {
   if (endpoints.length === 0) return [];
-  using route = RouteSocket.open(sandbox);
+  using route = RouteSocket.open(overlay);
   return endpoints.flatMap(({ address, mac, vni, portName }) => {
     const port = route.links.get(portName)?.index;
     return port === undefined ? [] : [{ address, mac, vni, port }];

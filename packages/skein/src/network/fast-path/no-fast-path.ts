@@ -26,10 +26,10 @@ export class NoFastPath implements FastPath {
     this.#detach = detach;
   }
 
-  reconcile(sandbox: NetworkNamespace, plan: NetworkPlan): void {
+  reconcile(overlay: NetworkNamespace, plan: NetworkPlan): void {
     if (this.#cleared.has(plan.networkId)) return;
     this.#try(() => {
-      this.#clear(sandbox, plan);
+      this.#clear(overlay, plan);
       this.#cleared.add(plan.networkId);
     });
   }
@@ -50,11 +50,11 @@ export class NoFastPath implements FastPath {
     return [];
   }
 
-  #clear(sandbox: NetworkNamespace, { vtep }: NetworkPlan): void {
-    using route = RouteSocket.open(sandbox);
+  #clear(overlay: NetworkNamespace, { vtep }: NetworkPlan): void {
+    using route = RouteSocket.open(overlay);
     const links = route.links.list().filter(({ kind }) => kind === 'veth');
     // Detach first. Otherwise the programs would send packets to a gate that is gone.
-    for (const { index } of links) this.#detach({ namespace: sandbox, index, direction }, programNames.send);
+    for (const { index } of links) this.#detach({ namespace: overlay, index, direction }, programNames.send);
     this.#leave(vtep);
     for (const { name, index } of links) if (name === gateName) route.links.delete(index);
   }

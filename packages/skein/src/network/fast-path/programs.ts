@@ -21,10 +21,10 @@ export const programNames = {
   leave: 'skein_leave',
   /** At the underlay's link. */
   receive: 'skein_receive',
-  /** At the gate's end in the sandbox. */
+  /** At the gate's end in the overlay's namespace. */
   enter: 'skein_enter',
 } as const;
-/** These take packets past all programs that come after them on a link of the sandbox. */
+/** These take packets past all programs that come after them on a link of the overlay's namespace. */
 export const redirectingPrograms: readonly string[] = [programNames.send, programNames.enter];
 /** It is next to this file, both in the source tree and in the bundle. */
 const objectPath = fileURLToPath(new URL('./fast-path.bpf.o', import.meta.url));

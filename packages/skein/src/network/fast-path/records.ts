@@ -7,7 +7,7 @@ export interface Resident {
   readonly address: string;
   readonly mac: string;
   readonly vni: number;
-  /** Index of its port in the sandbox. */
+  /** Index of its port in the overlay's namespace. */
   readonly port: number;
 }
 

@@ -35,13 +35,13 @@ export interface FastPath extends Disposable {
    * Applies the whole plan, whatever the present state of programs and maps. A failure is logged, and the kernel then
    * handles the network's packets.
    */
-  reconcile(sandbox: NetworkNamespace, plan: NetworkPlan): void;
+  reconcile(overlay: NetworkNamespace, plan: NetworkPlan): void;
   /**
    * Replaces the endpoints and peers that have these addresses. MACs among the addresses are ignored.
    * @returns false if the caller must call `reconcile` instead.
    */
   change(
-    sandbox: NetworkNamespace,
+    overlay: NetworkNamespace,
     networkId: string,
     addresses: ReadonlySet<string>,
     now: Pick<NetworkPlan, 'endpoints' | 'peers'>,

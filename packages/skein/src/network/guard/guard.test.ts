@@ -18,7 +18,7 @@ import { eventually } from '../../common/testing.ts';
 import { compileRules, fromLabel, type Labels, modeLabel, noRules, type RuleSet } from '../../policy/index.ts';
 import type { FastPathMode } from '../fast-path/index.ts';
 import { networkNamespaceName } from '../names.ts';
-import { reaches, steadyFlow, type TestHost, TestUnderlay, testNetwork, testSandbox } from '../testing.ts';
+import { reaches, steadyFlow, type TestHost, TestUnderlay, testContainer, testNetwork } from '../testing.ts';
 import { listLinks } from './links.ts';
 
 const subnets = [1, 2].map((number) => ({
@@ -49,8 +49,8 @@ const onlyProxy = rulesOf({ [fromLabel]: 'proxy' });
 
 async function start(host: TestHost, name: string, number: number, subnet = 1): Promise<Container> {
   const [ipv4, ipv6] = [`10.77.${subnet}.${number}`, `fd77:${subnet}::${number}`];
-  const { networkNamespace: path, containerId: id } = await host.driver.createSandbox({
-    ...testSandbox(`c${number}`, number, []),
+  const { networkNamespace: path, containerId: id } = await host.driver.attach({
+    ...testContainer(`c${number}`, number, []),
     member: { name, stack: '', standalone: false },
     endpoints: [{ network, address: `${ipv4}/24`, ipv6Address: `${ipv6}/64`, aliases: [] }],
   });
@@ -214,7 +214,7 @@ test('the rules hold without a daemon, and the next one keeps its peers until th
   await assertConnects(shop, blog.ipv4);
   assert.deepEqual(two.driver.guards()[0]?.problems, []);
 
-  await one.driver.removeSandbox(shop.id);
+  await one.driver.detach(shop.id);
   underlay.gossip.lose(two.node, 'left');
   two.node = underlay.gossip.node('host2-again', two.vtep);
   await underlay.join(two);
@@ -291,7 +291,7 @@ test('a host that cannot load the programs says why, and gives no container a po
   const reason = /cannot enforce skein.policy.from of network net1 on this node: BPF_PROG_LOAD: EPERM/;
   await host.driver.setRules(onlyProxy);
   await assert.rejects(start(host, 'shop', 4), reason);
-  assert.deepEqual([host.driver.sandboxes(), host.driver.networks()], [[], []]);
+  assert.deepEqual([host.driver.containers(), host.driver.networks()], [[], []]);
 
   await host.driver.setRules(noRules);
   await start(host, 'shop', 4);

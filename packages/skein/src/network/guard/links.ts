@@ -21,8 +21,8 @@ export interface GuardedLink {
   readonly entrance: Entrance;
 }
 
-export function listLinks(sandbox: NetworkNamespace): Link[] {
-  using route = RouteSocket.open(sandbox);
+export function listLinks(overlay: NetworkNamespace): Link[] {
+  using route = RouteSocket.open(overlay);
   return route.links.list();
 }
 

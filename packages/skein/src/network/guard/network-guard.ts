@@ -85,9 +85,9 @@ export class NetworkGuard {
     if (isUntouched || isAdopting || this.#isClosed) return;
     const { id, name } = this.#source.network();
     try {
-      using sandbox = this.#host.namespaces.open(networkNamespaceName(id));
-      if (rules !== undefined && this.isGuarded) this.#apply(sandbox, rules);
-      else this.#lift(sandbox, rules !== undefined);
+      using overlay = this.#host.namespaces.open(networkNamespaceName(id));
+      if (rules !== undefined && this.isGuarded) this.#apply(overlay, rules);
+      else this.#lift(overlay, rules !== undefined);
       this.#failure = undefined;
     } catch (cause) {
       this.#failure = errorText(cause);
@@ -161,8 +161,8 @@ export class NetworkGuard {
     const programs = this.#programs;
     const problems = this.#failure === undefined ? [] : [this.#failure];
     if (programs !== undefined) {
-      using sandbox = this.#host.namespaces.open(networkNamespaceName(networkId));
-      for (const link of guardedLinks(sandbox, listLinks(sandbox))) {
+      using overlay = this.#host.namespaces.open(networkNamespaceName(networkId));
+      for (const link of guardedLinks(overlay, listLinks(overlay))) {
         const flaw = flawOf(link, programs.at[link.entrance]);
         if (flaw === 'missing') problems.push(`link ${link.name} lacks the program that enforces the rules`);
         if (flaw === 'late') problems.push(`the fast path runs before the rules on link ${link.name}`);
@@ -180,11 +180,11 @@ export class NetworkGuard {
     this.#programs = undefined;
   }
 
-  #apply(sandbox: NetworkNamespace, rules: RuleSet): void {
+  #apply(overlay: NetworkNamespace, rules: RuleSet): void {
     const { attachment } = this.#host.enforcement;
     const { id } = this.#source.network();
-    const links = listLinks(sandbox);
-    const entrances = guardedLinks(sandbox, links);
+    const links = listLinks(overlay);
+    const entrances = guardedLinks(overlay, links);
     const ports = this.#portsOf(links);
     const isNew = this.#programs === undefined;
     if (this.#programs === undefined) {
@@ -210,8 +210,8 @@ export class NetworkGuard {
   }
 
   /** Removes the programs. Before the rules have arrived, it only checks that there are none. */
-  #lift(sandbox: NetworkNamespace, hasRules: boolean): void {
-    const entrances = guardedLinks(sandbox, listLinks(sandbox));
+  #lift(overlay: NetworkNamespace, hasRules: boolean): void {
+    const entrances = guardedLinks(overlay, listLinks(overlay));
     if (this.#programs === undefined && !entrances.some(hasProgram)) {
       this.#isAdopted = false;
       return;

@@ -3,8 +3,8 @@ import { once } from 'node:events';
 import { type TestContext, test } from 'node:test';
 import { connectTcpIn, NetworkNamespace, RouteSocket, tcpServerIn } from '@skein/netlink';
 import { linkAlias, networkNamespaceName } from '../../network/index.ts';
-import { type TestHost, TestUnderlay, testNetwork, testSandbox } from '../../network/testing.ts';
-import type { SandboxState } from '../../network/types.ts';
+import { type TestHost, TestUnderlay, testContainer, testNetwork } from '../../network/testing.ts';
+import type { OverlayContainer } from '../../network/types.ts';
 import { Counters } from './counters.ts';
 import { LinkCounters } from './link-counters.ts';
 import { Losses } from './losses.ts';
@@ -17,15 +17,15 @@ const subnets = network.subnets.map(({ subnet }) => subnet);
 function count(
   context: TestContext,
   { namespace, namespaceDirectory }: TestHost,
-  sandbox: SandboxState,
+  container: OverlayContainer,
   counters: PortCounters = new Counters(namespace),
 ): PortCounters {
   context.after(() => counters[Symbol.dispose]());
-  const ports = [linkAlias(network.id, sandbox.containerId)];
+  const ports = [linkAlias(network.id, container.containerId)];
   const path = `${namespaceDirectory}/${networkNamespaceName(network.id)}`;
   counters.follow({ id: network.id, namespace: path, subnets, bothWays: false, ports });
-  if (sandbox.gateway) {
-    const gateway = [linkAlias('gateway', sandbox.containerId)];
+  if (container.gateway) {
+    const gateway = [linkAlias('gateway', container.containerId)];
     counters.follow({ id: 'gateway', namespace: undefined, subnets: [], bothWays: true, ports: gateway });
   }
   return counters;
@@ -37,7 +37,7 @@ const sum = (pairs: readonly PairCount[]): Counts =>
   ) as Counts;
 
 /** @returns what the container's interface has sent: bytes without ARP and IPv6, as far as nothing else was sent. */
-function sentBy({ networkNamespace }: SandboxState): number {
+function sentBy({ networkNamespace }: OverlayContainer): number {
   using namespace = NetworkNamespace.open(networkNamespace);
   using route = RouteSocket.open(namespace);
   return Number(route.links.get('eth0')?.stats?.txBytes ?? 0);
@@ -47,8 +47,8 @@ for (const fastPath of ['auto', 'clsact', 'off'] as const) {
   test(`bytes and connections are counted once, where they are sent (fast path: ${fastPath})`, async (context) => {
     await using underlay = new TestUnderlay('traffic', 1500, fastPath);
     const [one, two] = [await underlay.addHost(), await underlay.addHost()];
-    const client = await one.driver.createSandbox(testSandbox('a', 2, [network]));
-    const server = await two.driver.createSandbox(testSandbox('b', 3, [network]));
+    const client = await one.driver.attach(testContainer('a', 2, [network]));
+    const server = await two.driver.attach(testContainer('b', 3, [network]));
     using inClient = NetworkNamespace.open(client.networkNamespace);
     using inServer = NetworkNamespace.open(server.networkNamespace);
     const counters = ({ namespace }: TestHost) => new Counters(namespace, fastPath === 'clsact' ? fastPath : undefined);
@@ -86,8 +86,8 @@ for (const fastPath of ['auto', 'clsact', 'off'] as const) {
 test('connections without an answer are seen after one second', async (context) => {
   await using underlay = new TestUnderlay('traffic', 1500, 'auto');
   const host = await underlay.addHost();
-  const client = await host.driver.createSandbox(testSandbox('a', 2, [network], true));
-  const server = await host.driver.createSandbox(testSandbox('b', 3, [network]));
+  const client = await host.driver.attach(testContainer('a', 2, [network], true));
+  const server = await host.driver.attach(testContainer('b', 3, [network]));
   using inClient = NetworkNamespace.open(client.networkNamespace);
   using inServer = NetworkNamespace.open(server.networkNamespace);
   using route = RouteSocket.open(inServer);
@@ -125,11 +125,11 @@ test('connections without an answer are seen after one second', async (context) 
 test('a restarted container is counted again', async (context) => {
   await using underlay = new TestUnderlay('traffic', 1500, 'auto');
   const host = await underlay.addHost();
-  const start = () => host.driver.createSandbox(testSandbox('a', 2, [network]));
-  await host.driver.createSandbox(testSandbox('b', 3, [network]));
+  const start = () => host.driver.attach(testContainer('a', 2, [network]));
+  await host.driver.attach(testContainer('b', 3, [network]));
   const before = await start();
   const counters = count(context, host, before);
-  await host.driver.removeSandbox(before.containerId);
+  await host.driver.detach(before.containerId);
   const client = await start();
   counters.renew(linkAlias(network.id, client.containerId));
   count(context, host, client, counters);
@@ -141,8 +141,8 @@ test('a restarted container is counted again', async (context) => {
 test('a kernel that cannot run the programs counts what each endpoint sends and gets', async (context) => {
   await using underlay = new TestUnderlay('traffic', 1500, 'off');
   const host = await underlay.addHost();
-  const client = await host.driver.createSandbox(testSandbox('a', 2, [network]));
-  const server = await host.driver.createSandbox(testSandbox('b', 3, [network]));
+  const client = await host.driver.attach(testContainer('a', 2, [network]));
+  const server = await host.driver.attach(testContainer('b', 3, [network]));
   using inClient = NetworkNamespace.open(client.networkNamespace);
   using inServer = NetworkNamespace.open(server.networkNamespace);
   const counters = count(context, host, client, new LinkCounters(host.namespace));

@@ -1,18 +1,18 @@
-/** Computes a container's sandbox from its specification. Pure functions. */
+/** Computes a container's endpoints from its specification. Pure functions. */
 import { newHexId } from '../common/index.ts';
 import { containerInterfaceName, macOfAddress, vethName } from './names.ts';
-import type { StoredEndpoint, StoredSandbox } from './state.ts';
-import type { EndpointSpec, EndpointState, OverlayNetwork, SandboxSpec, SandboxState } from './types.ts';
+import type { StoredContainer, StoredEndpoint } from './state.ts';
+import type { EndpointSpec, EndpointState, OverlayContainer, OverlayContainerSpec, OverlayNetwork } from './types.ts';
 
 /**
- * @returns the sandbox for a specification. Existing endpoints that still fit keep their IDs.
+ * @returns the endpoints for a specification. Existing endpoints that still fit keep their IDs.
  * @param gateway returns the endpoint on docker_gwbridge, given the existing one.
  */
-export function planSandbox(
-  spec: SandboxSpec,
-  existing: StoredSandbox | undefined,
+export function planContainer(
+  spec: OverlayContainerSpec,
+  existing: StoredContainer | undefined,
   gateway: (existing: StoredEndpoint | undefined) => StoredEndpoint,
-): StoredSandbox {
+): StoredContainer {
   const endpoints = spec.endpoints.map((wanted) => {
     const known = existing && endpointOn(existing, wanted.network.id);
     return known !== undefined && isAsWanted(known, wanted) ? known : newEndpoint(wanted);
@@ -43,7 +43,7 @@ function macOf({ address, mac }: EndpointAddresses): string {
   return (mac ?? macOfAddress(address)).toLowerCase();
 }
 
-function endpointOn(stored: StoredSandbox, networkId: string): StoredEndpoint | undefined {
+function endpointOn(stored: StoredContainer, networkId: string): StoredEndpoint | undefined {
   return stored.endpoints[stored.spec.endpoints.findIndex(({ network }) => network.id === networkId)];
 }
 
@@ -52,14 +52,17 @@ function endpointOn(stored: StoredSandbox, networkId: string): StoredEndpoint | 
  * the earlier daemon.
  */
 export const renewEndpoint = (endpoint: StoredEndpoint): StoredEndpoint => ({ ...endpoint, id: newHexId() });
-export const renewSandbox = (stored: StoredSandbox): StoredSandbox => ({
+export const renewContainer = (stored: StoredContainer): StoredContainer => ({
   ...stored,
   endpoints: stored.endpoints.map(renewEndpoint),
   gateway: stored.gateway && renewEndpoint(stored.gateway),
 });
 
 /** @returns the specification with each network replaced by `current(network)`. */
-export function withNetworks(spec: SandboxSpec, current: (network: OverlayNetwork) => OverlayNetwork): SandboxSpec {
+export function withNetworks(
+  spec: OverlayContainerSpec,
+  current: (network: OverlayNetwork) => OverlayNetwork,
+): OverlayContainerSpec {
   const endpoints = spec.endpoints.map((endpoint) => ({ ...endpoint, network: current(endpoint.network) }));
   return { ...spec, endpoints };
 }
@@ -71,7 +74,7 @@ export interface PlacedEndpoint {
   readonly state: EndpointState;
 }
 
-export function placedEndpoints({ spec, endpoints }: StoredSandbox): PlacedEndpoint[] {
+export function placedEndpoints({ spec, endpoints }: StoredContainer): PlacedEndpoint[] {
   return spec.endpoints.flatMap(({ network, aliases, position, ...wanted }, place) => {
     const stored = endpoints[place];
     if (stored === undefined) return [];
@@ -82,11 +85,11 @@ export function placedEndpoints({ spec, endpoints }: StoredSandbox): PlacedEndpo
 }
 
 /** @returns the interface number on docker_gwbridge. */
-export function gatewayPosition({ spec, endpoints }: StoredSandbox): number {
+export function gatewayPosition({ spec, endpoints }: StoredContainer): number {
   return spec.gatewayPosition ?? endpoints.length;
 }
 
-export function sandboxState(stored: StoredSandbox): SandboxState {
+export function overlayContainer(stored: StoredContainer): OverlayContainer {
   const { spec, gateway } = stored;
   return {
     containerId: spec.containerId,

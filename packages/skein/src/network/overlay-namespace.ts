@@ -27,7 +27,7 @@ export interface TunnelEnd {
   readonly dataPathPort: number;
 }
 
-export interface SandboxPlan extends TunnelEnd {
+export interface NamespacePlan extends TunnelEnd {
   readonly network: OverlayNetwork;
   readonly mtu: number;
   /** No link has the VTEP's address, as behind 1:1 NAT. The route to each peer then chooses the source of packets. */
@@ -59,28 +59,28 @@ const tunnelPortOf = (network: OverlayNetwork) => ({ learning: false, unicastFlo
  * Creates or repairs the devices of every subnet in the network's namespace. The tunnels' UDP sockets are in `host`.
  * @returns whether a tunnel was created. It has no forwarding rows yet.
  */
-export async function ensureNetworkSandbox(
+export async function ensureOverlayNamespace(
   host: NetworkNamespace,
-  sandbox: NetworkNamespace,
-  plan: SandboxPlan,
+  overlay: NetworkNamespace,
+  plan: NamespacePlan,
 ): Promise<boolean> {
   let hasNewTunnel = false;
-  if (carriesBroadcast(plan.network)) ensureFloodRules(sandbox, plan.network.name);
+  if (carriesBroadcast(plan.network)) ensureFloodRules(overlay, plan.network.name);
   for (const [position, subnet] of plan.network.subnets.entries()) {
-    const bridge = ensureBridge(sandbox, plan, subnet, position);
-    if (await ensureVxlan(host, sandbox, plan, subnet, position, bridge)) hasNewTunnel = true;
-    if (subnet.ipv6 !== undefined) ensureIpv6Neighbours(sandbox, vxlanName(position));
+    const bridge = ensureBridge(overlay, plan, subnet, position);
+    if (await ensureVxlan(host, overlay, plan, subnet, position, bridge)) hasNewTunnel = true;
+    if (subnet.ipv6 !== undefined) ensureIpv6Neighbours(overlay, vxlanName(position));
   }
   // This namespace routes packets from one subnet to another.
   if (plan.network.subnets.length < 2) return hasNewTunnel;
   const isDualStack = plan.network.subnets.some(({ ipv6 }) => ipv6);
   for (const setting of isDualStack ? [forwarding, ipv6Forwarding] : [forwarding])
-    if (readSysctl(sandbox, setting) !== '1') writeSysctl(sandbox, setting, 1);
+    if (readSysctl(overlay, setting) !== '1') writeSysctl(overlay, setting, 1);
   return hasNewTunnel;
 }
 
-function ensureBridge(sandbox: NetworkNamespace, plan: SandboxPlan, subnet: OverlaySubnet, position: number): number {
-  using route = RouteSocket.open(sandbox);
+function ensureBridge(overlay: NetworkNamespace, plan: NamespacePlan, subnet: OverlaySubnet, position: number): number {
+  using route = RouteSocket.open(overlay);
   const name = bridgeName(position);
   const existing = route.links.get(name);
   const link =
@@ -103,7 +103,7 @@ function ensureBridge(sandbox: NetworkNamespace, plan: SandboxPlan, subnet: Over
   }
   if (subnet.ipv6 !== undefined) {
     const { length } = Prefix.parse(subnet.ipv6.subnet);
-    ensureIpv6Address(sandbox, route, link, `${subnet.ipv6.gateway}/${length}`);
+    ensureIpv6Address(overlay, route, link, `${subnet.ipv6.gateway}/${length}`);
   }
   return link.index;
 }
@@ -111,13 +111,13 @@ function ensureBridge(sandbox: NetworkNamespace, plan: SandboxPlan, subnet: Over
 /** @returns whether the device was created. */
 async function ensureVxlan(
   host: NetworkNamespace,
-  sandbox: NetworkNamespace,
-  plan: SandboxPlan,
+  overlay: NetworkNamespace,
+  plan: NamespacePlan,
   subnet: OverlaySubnet,
   position: number,
   master: number,
 ): Promise<boolean> {
-  using route = RouteSocket.open(sandbox);
+  using route = RouteSocket.open(overlay);
   const name = vxlanName(position);
   const tunnelPort = tunnelPortOf(plan.network);
   const existing = route.links.get(name);
@@ -132,7 +132,7 @@ async function ensureVxlan(
   await createVxlan(host, {
     kind: 'vxlan',
     name,
-    namespace: sandbox,
+    namespace: overlay,
     vni: subnet.vni,
     port: plan.dataPathPort,
     local: sourceOf(plan),
@@ -149,9 +149,9 @@ async function ensureVxlan(
   return true;
 }
 
-const sourceOf = ({ vtep, isTranslated }: SandboxPlan): string => (isTranslated ? anyAddress[familyOf(vtep)] : vtep);
+const sourceOf = ({ vtep, isTranslated }: NamespacePlan): string => (isTranslated ? anyAddress[familyOf(vtep)] : vtep);
 
-function isTunnel({ vxlan }: Link, plan: SandboxPlan, subnet: OverlaySubnet): boolean {
+function isTunnel({ vxlan }: Link, plan: NamespacePlan, subnet: OverlaySubnet): boolean {
   return (
     vxlan?.vni === subnet.vni &&
     vxlan.port === plan.dataPathPort &&
@@ -175,9 +175,9 @@ async function createVxlan(host: NetworkNamespace, spec: VxlanSpec): Promise<voi
   }
 }
 
-/** Removes the sandbox's tunnels and gate, so that their VNIs and names are free when the function returns. */
-export function removeTunnels(sandbox: NetworkNamespace): void {
-  using route = RouteSocket.open(sandbox);
+/** Removes the namespace's tunnels and gate, so that their VNIs and names are free when the function returns. */
+export function removeTunnels(overlay: NetworkNamespace): void {
+  using route = RouteSocket.open(overlay);
   for (const link of route.links.list()) {
     if (link.kind === 'vxlan' || link.name === gateName) route.links.delete(link.index);
   }
