@@ -40,17 +40,7 @@ export class BpfMap implements Disposable {
 
   /** Creates a map. It exists until this object and all programs that use it are gone. @throws SystemError */
   static create(spec: BpfMapSpec): BpfMap {
-    const { name, type, keySize, valueSize, maximumEntries, flags = 0 } = spec;
-    const { nameLow, nameHigh } = encodeName(name);
-    const [name0 = 0, name1 = 0, name2 = 0, name3 = 0] = new Uint32Array(
-      new BigUint64Array([nameLow, nameHigh]).buffer,
-    );
-    const { result } = call(
-      commands.mapCreate,
-      { type: mapTypes[type], keySize, valueSize, maximumEntries, flags, name0, name1, name2, name3 },
-      name,
-    );
-    return new BpfMap(spec, result);
+    return new BpfMap(spec, createMapDescriptor(mapTypes[spec.type], spec));
   }
 
   /** Opens a map by its ID. Returns undefined if it is gone, or its type is not supported. */
@@ -176,6 +166,21 @@ export class BpfMap implements Disposable {
     }
     return stable(value);
   }
+}
+
+export type MapShape = Omit<BpfMapSpec, 'type'>;
+
+/** Creates a map of any type. The caller closes the descriptor. @throws SystemError */
+export function createMapDescriptor(type: number, shape: MapShape): number {
+  const { name, keySize, valueSize, maximumEntries, flags = 0 } = shape;
+  const { nameLow, nameHigh } = encodeName(name);
+  const [name0 = 0, name1 = 0, name2 = 0, name3 = 0] = new Uint32Array(new BigUint64Array([nameLow, nameHigh]).buffer);
+  const { result } = call(
+    commands.mapCreate,
+    { type, keySize, valueSize, maximumEntries, flags, name0, name1, name2, name3 },
+    name,
+  );
+  return result;
 }
 
 function specOf(fd: number): BpfMapSpec | undefined {

@@ -4,9 +4,11 @@
  *
  *     struct { __u32 type, key_size, value_size, max_entries, map_flags; } peers __attribute__((section("maps")));
  *
+ * A per-CPU array is a program's own memory: each loaded program gets a new one, which no process can read.
  * Nothing else is supported: no functions that are not inlined, no global variables.
  */
-import { BpfMap, type BpfMapType, mapTypes } from './map.ts';
+import { closeSync } from 'node:fs';
+import { BpfMap, type BpfMapType, createMapDescriptor, type MapShape, mapTypes } from './map.ts';
 import { BpfProgram, type BpfProgramKind, INSTRUCTION_SIZE } from './program.ts';
 
 /** The file is not a BPF object, or uses an unsupported feature. */
@@ -34,6 +36,7 @@ const R_BPF_64_64 = 1n;
 // linux/bpf.h
 const BPF_LD_IMM64 = 0x18;
 const BPF_PSEUDO_MAP_FD = 1;
+const BPF_MAP_TYPE_PERCPU_ARRAY = 6;
 /** The fields of the map struct above. */
 const MAP_DEFINITION_SIZE = 20;
 
@@ -86,9 +89,9 @@ export class BpfObject {
     this.#license = license.replace(/\0.*$/s, '');
   }
 
-  /** Names of the maps in the file. */
+  /** Names of the maps in the file, except per-CPU arrays. */
   get mapNames(): string[] {
-    return [...this.#maps.keys()];
+    return [...this.#maps.values()].filter((map) => !isPerCpu(map)).map(({ name }) => name);
   }
 
   /** Names of the programs (C functions) in the file. */
@@ -100,39 +103,50 @@ export class BpfObject {
   createMap(name: string): BpfMap {
     const definition = this.#maps.get(name);
     if (definition === undefined) throw new BpfObjectError(`no map ${name} in the object`);
-    const { bytes } = definition;
-    const number = bytes.readUInt32LE(0);
+    const number = definition.bytes.readUInt32LE(0);
     const type = Object.entries(mapTypes).find(([, value]) => value === number)?.[0] as BpfMapType | undefined;
     if (type === undefined) throw new BpfObjectError(`map ${name}: type ${number} is not supported`);
-    return BpfMap.create({
-      name,
-      type,
-      keySize: bytes.readUInt32LE(4),
-      valueSize: bytes.readUInt32LE(8),
-      maximumEntries: bytes.readUInt32LE(12),
-      flags: bytes.readUInt32LE(16),
-    });
+    return BpfMap.create({ ...shapeOf(definition), type });
   }
 
   /**
    * Loads one of the file's programs. Equivalent to `bpftool prog load`.
-   * @param maps by name; all that the program uses.
+   * @param maps by name; all that the program uses, except per-CPU arrays.
    * @throws BpfObjectError if a map is missing; BpfVerifierError if the kernel refuses the program.
    */
   loadProgram(name: string, maps: ReadonlyMap<string, BpfMap>, kind: BpfProgramKind = 'traffic-control'): BpfProgram {
     const definition = this.#programs.get(name);
     if (definition === undefined) throw new BpfObjectError(`no program ${name} in the object`);
     const instructions = Buffer.from(definition.bytes);
+    using opened = new DisposableStack();
+    const own = new Map(
+      [...this.#maps.values()]
+        .filter((map) => isPerCpu(map) && definition.references.some((reference) => reference.map === map.name))
+        .map((map) => [
+          map.name,
+          opened.adopt(createMapDescriptor(BPF_MAP_TYPE_PERCPU_ARRAY, shapeOf(map)), closeSync),
+        ]),
+    );
     for (const { offset, map: mapName } of definition.references) {
-      const map = maps.get(mapName);
-      if (map === undefined) throw new BpfObjectError(`program ${name} needs map ${mapName}`);
+      const fd = own.get(mapName) ?? maps.get(mapName)?.fd;
+      if (fd === undefined) throw new BpfObjectError(`program ${name} needs map ${mapName}`);
       const registers = instructions.readUInt8(offset + 1) & 0x0f;
       instructions.writeUInt8(registers | (BPF_PSEUDO_MAP_FD << 4), offset + 1);
-      instructions.writeInt32LE(map.fd, offset + 4);
+      instructions.writeInt32LE(fd, offset + 4);
     }
     return BpfProgram.load({ name, instructions, license: this.#license, kind });
   }
 }
+
+const isPerCpu = ({ bytes }: Definition): boolean => bytes.readUInt32LE(0) === BPF_MAP_TYPE_PERCPU_ARRAY;
+
+const shapeOf = ({ name, bytes }: Definition): MapShape => ({
+  name,
+  keySize: bytes.readUInt32LE(4),
+  valueSize: bytes.readUInt32LE(8),
+  maximumEntries: bytes.readUInt32LE(12),
+  flags: bytes.readUInt32LE(16),
+});
 
 function readSections(file: Buffer): Section[] {
   // Elf64_Ehdr: e_ident, e_machine at 18, e_shoff at 40, e_shentsize at 58, e_shnum, e_shstrndx.

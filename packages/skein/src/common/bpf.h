@@ -37,6 +37,7 @@ struct map {
 	u32 type, key_size, value_size, max_entries, map_flags;
 };
 
+#define ARRAY(value, size) SECTION("maps") = {BPF_MAP_TYPE_ARRAY, sizeof(u32), sizeof(value), size, 0}
 #define HASH(key, value, size) SECTION("maps") = {BPF_MAP_TYPE_HASH, sizeof(key), sizeof(value), size, BPF_F_NO_PREALLOC}
 /* A full map drops the entries that were not used for the longest time. */
 #define RECENT(key, value, size) SECTION("maps") = {BPF_MAP_TYPE_LRU_HASH, sizeof(key), sizeof(value), size, 0}

@@ -35,6 +35,8 @@ export const settingsKey = indexKey(0);
 /** struct settings. @param unseenUntil in ns of `process.hrtime`. */
 export const settingsValue = (isEnforced: boolean, unseenUntil: bigint): string =>
   number(unseenUntil, 8) + number(isEnforced ? 0 : 1, 8);
+/** @param time in ns of `process.hrtime`, so that no daemon repeats the number of an earlier one. */
+export const generationValue = (time: bigint): string => number(time, 8);
 
 /** struct address */
 export function addressKey(address: string): string {

@@ -4,6 +4,7 @@
  * the reasons.
  */
 #include "packet.h"
+#include "passes.h"
 
 #define FLOW_LIFETIME_NS (120 * 1000000000ull)
 /* The identity of load balancers, and of endpoints on hosts that publish no names. */
@@ -100,7 +101,7 @@ struct map settings HASH(u32, struct settings, 1);
 /* The value is the time at which the flow ends. */
 struct map flows RECENT(struct flow, u64, 1 << 14);
 struct map attempts HASH(struct attempt, u64, 1 << 13);
-struct map refusals SECTION("maps") = { BPF_MAP_TYPE_ARRAY, sizeof(u32), sizeof(u64), REFUSALS, 0 };
+struct map refusals ARRAY(u64, REFUSALS);
 
 static u64 (*now)(void) = (void *)BPF_FUNC_ktime_get_ns;
 
@@ -169,7 +170,7 @@ INLINE int accompany(const struct member *from, const struct member *to, u32 kin
 INLINE int judge_tcp(const struct member *from, const struct member *to, const struct transport *header)
 {
 	u16 source = ntohs(header->source), destination = ntohs(header->destination);
-	if ((header->flags & (SYN | ACK)) == SYN)
+	if (is_opening(header))
 		return admit(to, from, TCP, destination);
 	if (accompany(from, to, TCP, source, destination) == NEXT)
 		return NEXT;
@@ -266,6 +267,29 @@ INLINE int judge(struct __sk_buff *packet, const struct member *from, const stru
 	return NEXT;
 }
 
+/* Gives a pass if `judge_tcp` would let the segment pass uncounted because of one port alone. @returns whether it did. */
+INLINE int earn_pass(const struct segment *segment, const struct member *from, const struct member *to)
+{
+	u16 source = ntohs(segment->tcp->source), destination = ntohs(segment->tcp->destination);
+	u8 ground;
+	if (is_opening(segment->tcp)) {
+		if (verdict_of(to, from, TCP, destination) != ALLOW)
+			return 0;
+		ground = OPENING_TO;
+	} else if (from->is_open || to->is_open) {
+		/* Either port will do. The lower one is usually the server's, which the next connection has, too. */
+		ground = source < destination ? FOLLOWING_FROM : FOLLOWING_TO;
+	} else if (verdict_of(to, from, TCP, destination) != DENY) {
+		ground = FOLLOWING_TO;
+	} else if (verdict_of(from, to, TCP, source) != DENY) {
+		ground = FOLLOWING_FROM;
+	} else {
+		return 0;
+	}
+	give_pass(segment, ground);
+	return 1;
+}
+
 INLINE int is_own(const struct port *port, const struct address *address)
 {
 	return same_address(address, &port->ipv4) || same_address(address, &port->ipv6);
@@ -309,6 +333,11 @@ INLINE int check_source(struct __sk_buff *packet, const struct port *port, struc
 /* A frame from a container, at the host's end of its veth pair. */
 SECTION("from_container") int skein_policy(struct __sk_buff *packet)
 {
+	struct segment segment = {};
+	int is_segment = read_segment(packet, &segment);
+	if (is_segment && has_pass(&segment))
+		return NEXT;
+
 	struct macs macs;
 	struct datagram datagram = {};
 	u32 index = packet->ifindex;
@@ -329,7 +358,9 @@ SECTION("from_container") int skein_policy(struct __sk_buff *packet)
 	if (!(to && same_mac(macs.destination, to->mac)) && !same_mac(macs.destination, port->bridge_mac))
 		return refuse(UNKNOWN_DESTINATION);
 	/* The bridge routes between subnets. Its own addresses, the gateway and the virtual IPs, only answer ping. */
-	return to ? judge(packet, &port->member, to, &datagram) : NEXT;
+	if (!to || (is_segment && earn_pass(&segment, &port->member, to)))
+		return NEXT;
+	return judge(packet, &port->member, to, &datagram);
 }
 
 /* The source check alone, for a container's port on a bridge whose rules go by source addresses. */
@@ -349,6 +380,11 @@ SECTION("from_source") int skein_source(struct __sk_buff *packet)
 /* A frame from another host, at a VXLAN device or at the gate. Its source MAC may be that of a bridge that routed it. */
 SECTION("from_tunnel") int skein_policy_in(struct __sk_buff *packet)
 {
+	struct segment segment = {};
+	int is_segment = read_segment(packet, &segment);
+	if (is_segment && has_pass(&segment))
+		return NEXT;
+
 	struct macs macs;
 	struct datagram datagram = {};
 	struct discovery message = {};
@@ -381,7 +417,7 @@ SECTION("from_tunnel") int skein_policy_in(struct __sk_buff *packet)
 	struct member *to = lookup(&members, &datagram.destination);
 	if (!to || !to->is_local || !same_mac(macs.destination, to->mac))
 		return refuse(UNKNOWN_DESTINATION);
-	return judge(packet, from, to, &datagram);
+	return is_segment && earn_pass(&segment, from, to) ? NEXT : judge(packet, from, to, &datagram);
 }
 
 char terms[] SECTION("license") = "GPL";

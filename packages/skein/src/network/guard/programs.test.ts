@@ -360,3 +360,45 @@ test('the source check alone passes any destination, and can be removed', () => 
   detachSourceCheck(port);
   assert.deepEqual(linkPrograms(port), []);
 });
+
+test('segments that have passed do not change the verdict on any other frame, nor outlast their rule', () => {
+  const ruleSets = [
+    toDb,
+    rulesOf({}, { db: { [fromLabel]: 'api:5432, web:5432' } }),
+    rulesOf(closed, { db: { [fromLabel]: 'api:5432, web:5432' }, api: { [fromLabel]: 'none', [modeLabel]: 'audit' } }),
+  ];
+  using host = new Host();
+  const seen = new Set<boolean>();
+  for (const rules of ruleSets) {
+    for (const [from, to, source, destination] of [
+      [api, db, 50_000, 5432],
+      [db, api, 5432, 50_000],
+      [web, db, 50_000, 5432],
+      [db, web, 5432, 50_000],
+    ] as const) {
+      const frames = [SYN, ACK].map((flags) => packet('ipv4', from, to, 6, tcp(source, destination, flags)));
+      const program = host.programs.at[from.isLocal ? 'port' : 'tunnel'];
+      const run = (frame: Buffer): boolean => program.test(frame).verdict === TC_NEXT;
+      const changed = frames.flatMap((frame) => [
+        frame,
+        packet('ipv4', from, to, 6, tcp(destination, source, frame.readUInt8(47))),
+        ...[...frame.entries()].flatMap(([at, byte]) =>
+          [0x01, 0x02, 0x20].map((bit) => Buffer.from(frame).fill(byte ^ bit, at, at + 1)),
+        ),
+      ]);
+      host.set(rules, everybody);
+      for (const frame of changed) {
+        // `passes` writes the maps, which voids all passes. `run` does not.
+        const fresh = [host.passes(from, frame), host.programs.takeAttempts()] as const;
+        seen.add(fresh[0]);
+        for (const each of [...frames, frame]) run(each);
+        host.programs.takeAttempts();
+        assert.deepEqual([run(frame), host.programs.takeAttempts()], fresh, frame.toString('hex'));
+      }
+      host.set(rulesOf(closed), everybody);
+      for (const frame of frames) assert.equal(host.passes(from, frame), false, 'its rule is gone');
+      host.programs.takeAttempts();
+    }
+  }
+  assert.equal(seen.size, 2);
+});

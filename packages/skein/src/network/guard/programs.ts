@@ -12,6 +12,7 @@ import {
   decodeName,
   decodePeer,
   type Entries,
+  generationValue,
   hex,
   indexKey,
   settingsKey,
@@ -89,25 +90,13 @@ export class GuardPrograms implements Disposable {
    * Adds before it removes, so each packet meets either the old verdict or the new one.
    * @throws Error if a map is full. Everything else is written all the same, so missing entries deny.
    */
-  write({ entries, names }: Plan): void {
-    const before = this.#written;
-    this.#written = undefined;
-    this.#names = names;
-    const maps = plannedMaps.map((name) => ({ name, known: before?.[name] ?? this.#read(name) }));
-    let failure: Error | undefined;
-    for (const { name, known } of maps) {
-      const changed = [...entries[name]].filter(([key, value]) => known.get(key) !== value);
-      try {
-        this.#map(name).setAll(changed.map(([key, value]) => [bytesOf(key), bytesOf(value)]));
-      } catch (cause) {
-        const size = `${entries[name].size} of at most ${this.#map(name).spec.maximumEntries} entries`;
-        failure ??= new Error(`cannot write the map ${name} (${size}): ${errorText(cause)}`, { cause });
-      }
+  write(plan: Plan): void {
+    try {
+      this.#replace(plan);
+    } finally {
+      // Until now, the programs repeat what they have let pass before (passes.h).
+      this.#map('generation').set(bytesOf(indexKey(0)), bytesOf(generationValue(process.hrtime.bigint())));
     }
-    for (const { name, known } of maps.toReversed())
-      for (const key of known.keys()) if (!entries[name].has(key)) this.#map(name).delete(bytesOf(key));
-    if (failure !== undefined) throw failure;
-    this.#written = entries;
   }
 
   /** @returns the names of the maps that another program has changed. */
@@ -136,6 +125,27 @@ export class GuardPrograms implements Disposable {
   /** Closes maps and programs. Attached programs keep running for the next daemon. */
   [Symbol.dispose](): void {
     this.#opened.dispose();
+  }
+
+  #replace({ entries, names }: Plan): void {
+    const before = this.#written;
+    this.#written = undefined;
+    this.#names = names;
+    const maps = plannedMaps.map((name) => ({ name, known: before?.[name] ?? this.#read(name) }));
+    let failure: Error | undefined;
+    for (const { name, known } of maps) {
+      const changed = [...entries[name]].filter(([key, value]) => known.get(key) !== value);
+      try {
+        this.#map(name).setAll(changed.map(([key, value]) => [bytesOf(key), bytesOf(value)]));
+      } catch (cause) {
+        const size = `${entries[name].size} of at most ${this.#map(name).spec.maximumEntries} entries`;
+        failure ??= new Error(`cannot write the map ${name} (${size}): ${errorText(cause)}`, { cause });
+      }
+    }
+    for (const { name, known } of maps.toReversed())
+      for (const key of known.keys()) if (!entries[name].has(key)) this.#map(name).delete(bytesOf(key));
+    if (failure !== undefined) throw failure;
+    this.#written = entries;
   }
 
   #map(name: string): BpfMap {
