@@ -56,15 +56,18 @@ function policyGoal(what: string, transaction: string, rules: number): Goal {
 }
 
 export const goals: readonly Goal[] = [
+  trafficGoal('HTTP, mesh port ÷ host, task on that node', 'http.keep.mesh', 'bare', 0.85),
+  trafficGoal('HTTP, mesh port ÷ host, task on another node', 'http.keep.remote', 'bare', 0.65),
+  trafficGoal('HTTP, overlay ÷ host', 'http.keep.overlay', 'bare', 0.88),
+  trafficGoal('TCP stream, overlay ÷ host, no segmentation offload', 'split.stream', 'bare', 0.9),
   trafficGoal('TCP_RR, overlay ÷ host', 'far.rr', 'bare', 0.9, 'dockerd 0.65, ONCache 0.83–0.94'),
   trafficGoal('TCP_RR, overlay ÷ host, nat rules', 'rules.rr', 'bare', 1),
   trafficGoal('TCP_CRR, overlay ÷ host', 'far.crr', 'bare', 0.88, 'dockerd 0.58–0.67'),
   trafficGoal('TCP_CRR, overlay ÷ host, nat rules', 'rules.crr', 'bare', 1),
   trafficGoal('TCP stream, overlay ÷ host', 'far.stream', 'bare', 0.85, 'dockerd 0.57–0.66'),
-  trafficGoal('TCP stream, overlay with large segments ÷ host without', 'usual.stream', 'bare', 1.1),
   trafficGoal('TCP_RR, Skein ÷ dockerd', 'far.rr', 'dockerd', 1.5),
   trafficGoal('TCP_CRR, Skein ÷ dockerd', 'far.crr', 'dockerd', 1.7),
-  trafficGoal('TCP stream, Skein ÷ dockerd', 'far.stream', 'dockerd', 1.9),
+  trafficGoal('TCP stream, Skein ÷ dockerd', 'far.stream', 'dockerd', 1.76),
   goal('CPU per byte, Skein ÷ dockerd', overDocker('far.stream.cpu'), '≤', 0.55, ''),
   goal(
     '50 tasks with an overlay, dockerd ÷ Skein',

@@ -97,7 +97,7 @@ export class Probe implements Disposable {
 }
 
 /** @param limitMs 0 means no limit. @returns standard output. @throws Error with standard error. */
-function finished(child: ChildProcess, what: string, limitMs = timeoutMs): Promise<string> {
+export function finished(child: ChildProcess, what: string, limitMs = timeoutMs): Promise<string> {
   let stdout = '';
   let stderr = '';
   child.stdout?.setEncoding('utf8').on('data', (text: string) => {
@@ -117,7 +117,8 @@ function finished(child: ChildProcess, what: string, limitMs = timeoutMs): Promi
   });
 }
 
-function end(child: ChildProcess): Promise<void> {
+/** Kills a process and waits for its end. */
+export function end(child: ChildProcess): Promise<void> {
   if (child.exitCode !== null || child.signalCode !== null) return Promise.resolve();
   return new Promise((resolve) => {
     child.once('close', () => resolve());

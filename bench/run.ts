@@ -2,15 +2,15 @@
  * `npm run bench`: runs the sections, prints the table, and writes results, tables and chart. See docs/benchmarks.md.
  */
 
-import { execFileSync } from 'node:child_process';
-import { skeinBinary } from '../e2e/support/cluster.ts';
+import { realpathSync } from 'node:fs';
+import { basename, join } from 'node:path';
 import { parseOptions, usage } from './options.ts';
 import { Probe } from './probe.ts';
 import { writeDocuments } from './render/documents.ts';
 import { goalTable, resultTable } from './render/tables.ts';
 import { commit, describeMachine, type Results, readResults, writeResults } from './results.ts';
 import { runSection } from './section.ts';
-import { sections } from './sections/index.ts';
+import { sections } from './sections/all.ts';
 import { Stage } from './stage/stage.ts';
 import type { Section } from './types.ts';
 
@@ -32,12 +32,6 @@ function chosen(): Section[] {
   );
 }
 
-/** By default, the kernel's own path is compared with the fast path. */
-function defaultVariant(): string {
-  const help = execFileSync(skeinBinary, ['daemon', '--help'], { encoding: 'utf8' });
-  return help.includes('--fast-path') ? '--fast-path=off' : '';
-}
-
 /** Runs the sections in order. @returns the results of this run. */
 async function measure(): Promise<Results> {
   const results: Results = {};
@@ -46,8 +40,11 @@ async function measure(): Promise<Results> {
   if (machine.loadBefore > quietLoad)
     say('the machine is not quiet: of its rates and times, trust the CPU costs alone');
   using probe = Probe.build();
-  const variant = options.variant ?? defaultVariant();
-  await using stage = new Stage(variant, say);
+  const against = process.env.BENCH_AGAINST;
+  const flags = options.variant ?? (against === undefined ? '--fast-path=off' : '');
+  const command = against === undefined ? undefined : realpathSync(join(against, 'packages/skein/bin/skein'));
+  const variant = against === undefined ? flags : `of ${basename(against)} ${flags}`.trim();
+  await using stage = new Stage({ flags, command, isChosen: (against ?? options.variant) !== undefined }, say);
   const interrupt = (): void => {
     say('interrupted: taking the hosts down');
     void stage.clear().finally(() => process.exit(130));

@@ -31,6 +31,9 @@ if [ "$purpose" = "--bench" ]; then
   need_command ip iproute2
   need_command gcc gcc
   need_file /usr/include/stdio.h libc6-dev
+  need_command nginx nginx
+  need_command wrk wrk
+  need_command ethtool ethtool
 fi
 if [ "$purpose" = "--packages" ]; then need_command lintian lintian; fi
 if [ "$purpose" = "--vm" ]; then

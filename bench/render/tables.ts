@@ -3,7 +3,7 @@
 import { type Contestant, contestants } from '../contestants.ts';
 import { goals, isReached } from '../goals.ts';
 import { medianOf, type Results, ratioOf, variantOf } from '../results.ts';
-import { sections } from '../sections/index.ts';
+import { sections } from '../sections/all.ts';
 import type { Measure, Section } from '../types.ts';
 
 export type Format = 'text' | 'markdown';

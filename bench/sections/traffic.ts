@@ -1,8 +1,8 @@
 /** Streams and transactions between two containers, compared with two bare hosts or namespaces. */
-import { NetworkNamespace, RouteSocket } from '@skein/netlink';
 import type { Contestant } from '../contestants.ts';
 import type { Place, Started } from '../probe.ts';
 import { trafficCpu, turns } from '../probe.ts';
+import { withoutOffload } from '../stage/links.ts';
 import type { Swarm } from '../stage/swarm.ts';
 import type { Bench, Measure, Section } from '../types.ts';
 import { firewalled } from './docker-rules.ts';
@@ -15,10 +15,6 @@ const settings = {
   rules: 'across hosts with nat rules',
 } as const;
 type Setting = keyof typeof settings;
-/** Streams between the same hosts, while the bare hosts use Linux's default segment size. */
-const usual = 'usual.stream';
-/** Linux's default limit for a link's segments (GSO_LEGACY_MAX_SIZE in linux/netdevice.h). */
-const usualSegment = 65_536;
 const transactions = { rr: 'TCP_RR', crr: 'TCP_CRR', udp: 'UDP_RR' } as const;
 /** The tool's names for them. */
 const words = { rr: 'rr', crr: 'crr', udp: 'udp-rr' } as const;
@@ -45,14 +41,14 @@ export const traffic: Section = {
           row(`${setting}.${key}.cpu`, `${name}, ${where}, CPU`, 'µs each', 'lower'),
         ]),
       ])
-      .concat(streamRows(usual, 'across hosts, the bare ones with the usual 64 KB segments')),
+      .concat(streamRows('split.stream', 'across hosts without segmentation offload')),
   ),
   async run(bench) {
     await using scene = await Scene.prepare(bench);
     for (const round of bench.rounds()) {
       bench.say(`round ${round}`);
       await scene.measure('far');
-      await scene.measureUsualSegments();
+      await scene.measureWithoutOffload();
       await scene.measure('near');
       await scene.measureWithRules();
     }
@@ -102,19 +98,12 @@ class Scene implements AsyncDisposable {
     }
   }
 
-  /**
-   * Streams of Skein with the segments that the lab's links accept, compared with bare hosts that use the default
-   * size.
-   */
-  async measureUsualSegments(): Promise<void> {
-    const { hosts } = await this.#bench.stage.bare();
-    const pairs = this.#pairs.far.filter(({ contestant }) => contestant === 'bare' || contestant === 'skein');
-    const limits = hosts.map(({ namespace }) => limitSegments(namespace, usualSegment));
-    try {
-      await this.#inTurns(pairs, 'far', (pair) => this.#stream(usual, pair));
-    } finally {
-      for (const [index, { namespace }] of hosts.entries()) limitSegments(namespace, limits[index] ?? usualSegment);
-    }
+  /** Streams across hosts whose links cannot split segments. */
+  async measureWithoutOffload(): Promise<void> {
+    const bare = await this.#bench.stage.bare();
+    using changed = new DisposableStack();
+    for (const { cluster } of [bare, ...this.#swarms]) changed.use(withoutOffload(cluster));
+    await this.#inTurns(this.#pairs.far, 'far', (pair) => this.#stream('split.stream', pair));
   }
 
   /** Like `far`, with dockerd's rules on the other hosts as well. */
@@ -186,14 +175,4 @@ class Scene implements AsyncDisposable {
     const { probe, options } = this.#bench;
     return probe.run(from, word, to.address, options.seconds, trafficCpu, server.pid);
   }
-}
-
-/** @returns the previous limit. */
-function limitSegments(namespace: string, gsoIpv4MaxSize: number): number | undefined {
-  using host = NetworkNamespace.open(namespace);
-  using route = RouteSocket.open(host);
-  const link = route.links.get('eth0');
-  if (link === undefined) throw new Error(`no eth0 in ${namespace}`);
-  route.links.set(link.index, { gsoIpv4MaxSize });
-  return link.gsoIpv4MaxSize;
 }

@@ -3,38 +3,45 @@ import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { NetworkNamespace, RouteSocket } from '@skein/netlink';
 import { Cluster } from '../../e2e/support/cluster.ts';
+import { outsideAddresses } from '../../packages/skein/src/lab/underlay.ts';
 import type { Place } from '../probe.ts';
+import { labName } from './lab-name.ts';
+import { defaultSegment, limitSegments } from './links.ts';
 
 const subnet = '10.87.0';
 const bridgeName = 'bench0';
 
 export class BareHosts implements AsyncDisposable {
-  readonly #cluster: Cluster;
+  readonly cluster: Cluster;
   readonly #folder = `/run/skein-bench-${process.pid}`;
   /** Two hosts. */
   readonly hosts: readonly [Place, Place];
+  /** A third host, for clients. */
+  readonly outside: Place;
   /** Two namespaces on a bridge of the first host. */
   readonly neighbours: readonly [Place, Place];
 
   private constructor(cluster: Cluster) {
-    this.#cluster = cluster;
+    this.cluster = cluster;
+    limitSegments(cluster, defaultSegment);
     const place = (name: string): Place => ({
       namespace: cluster.lab.host(name).networkNamespace,
       address: cluster.lab.hosts().find((host) => host.name === name)?.address ?? '',
     });
     this.hosts = [place('node1'), place('node2')];
+    this.outside = { ...place('outside'), address: outsideAddresses('ipv4').gateways[0] ?? '' };
     this.#createBridge();
     this.neighbours = [this.#addNeighbour(1), this.#addNeighbour(2)];
   }
 
   static async start(): Promise<BareHosts> {
-    return new BareHosts(await Cluster.start('bench-bare', 2, { daemons: false }));
+    return new BareHosts(await Cluster.start(labName('bare'), 2, { daemons: false }));
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
     for (const { namespace } of this.neighbours) NetworkNamespace.delete(namespace);
     rmSync(this.#folder, { recursive: true, force: true });
-    await this.#cluster[Symbol.asyncDispose]();
+    await this.cluster[Symbol.asyncDispose]();
   }
 
   #createBridge(): void {

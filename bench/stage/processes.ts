@@ -36,6 +36,12 @@ export function cpuSeconds(pid: number): number {
   return nanoseconds.reduce((sum, value) => sum + value, 0) / 1e9;
 }
 
+/** @returns the ID of a CPU's softirq thread. The list is empty in a PID namespace, which hides the kernel's threads. */
+export function softirqThread(cpu: number): number[] {
+  const pids = readdirSync('/proc').map(Number);
+  return pids.filter((pid) => pid > 0 && read(`/proc/${pid}/comm`) === `ksoftirqd/${cpu}\n`);
+}
+
 function linkOf(pid: number): string {
   try {
     return readlinkSync(`/proc/${pid}/ns/net`);

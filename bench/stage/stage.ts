@@ -11,17 +11,26 @@ const settleMs = 3000;
 
 export type SmallSwarm = 'skein' | 'dockerd' | 'skein-variant';
 
+/** How the further contestant differs from Skein. If it differs in nothing, it does not run. */
+export interface Variant {
+  /** Flags of `skein daemon`. */
+  readonly flags: string;
+  /** The `skein` of another checkout. */
+  readonly command: string | undefined;
+  /** The user has asked for it, so it also runs in the HTTP section. */
+  readonly isChosen: boolean;
+}
+
 export class Stage implements AsyncDisposable {
   readonly #say: (text: string) => void;
-  readonly #variant: string;
+  readonly #variant: Variant;
   readonly #swarms = new Map<SmallSwarm, Swarm>();
   readonly #idle = new Map<SmallSwarm, EngineMemory>();
   /** Hosts that a section created for itself. */
   readonly #kept = new Set<AsyncDisposable>();
   #bare: BareHosts | undefined;
 
-  /** @param variant flags of the further contestant, or ''. */
-  constructor(variant: string, say: (text: string) => void) {
+  constructor(variant: Variant, say: (text: string) => void) {
     this.#variant = variant;
     this.#say = say;
   }
@@ -33,7 +42,12 @@ export class Stage implements AsyncDisposable {
 
   /** The contestants of the traffic section, including the variant of Skein if there is one. */
   get trafficEngines(): readonly SmallSwarm[] {
-    return this.#variant === '' ? this.engines : ['skein', 'skein-variant', 'dockerd'];
+    const { flags, command } = this.#variant;
+    return flags === '' && command === undefined ? this.engines : ['skein', 'skein-variant', 'dockerd'];
+  }
+
+  get httpEngines(): readonly SmallSwarm[] {
+    return this.#variant.isChosen ? this.trafficEngines : this.engines;
   }
 
   /** A contestant's swarm of two hosts. */
@@ -83,8 +97,7 @@ export class Stage implements AsyncDisposable {
   }
 
   #options(contestant: SmallSwarm): SwarmOptions {
-    const flags = contestant === 'skein-variant' ? this.#variant : '';
     const engine = contestant === 'dockerd' ? 'dockerd' : 'skeind';
-    return { contestant, engine, nodes: smallSwarm, flags };
+    return { contestant, engine, nodes: smallSwarm, ...(contestant === 'skein-variant' ? this.#variant : {}) };
   }
 }

@@ -4,6 +4,8 @@ import { Cluster, eventually, skeinBinary } from '../../e2e/support/cluster.ts';
 import { type Engine, Engines } from '../../e2e/support/engines.ts';
 import type { Contestant } from '../contestants.ts';
 import type { Place } from '../probe.ts';
+import { labName } from './lab-name.ts';
+import { defaultSegment, limitSegments } from './links.ts';
 
 const managerAddress = '172.31.1.5';
 const api = '/v1.41';
@@ -18,6 +20,7 @@ export interface ServiceWish {
   readonly replicas?: number;
   readonly network?: string;
   readonly constraints?: readonly string[];
+  readonly ports?: readonly { PublishMode: 'ingress' | 'host'; PublishedPort: number; TargetPort: number }[];
 }
 
 export interface SwarmOptions {
@@ -28,6 +31,8 @@ export interface SwarmOptions {
   readonly managers?: number;
   /** Further flags of `skein daemon`. */
   readonly flags?: string;
+  /** The `skein` of another checkout. */
+  readonly command?: string | undefined;
 }
 
 /** The part of `docker inspect` that is read here. */
@@ -63,8 +68,8 @@ export class Swarm implements AsyncDisposable {
 
   /** Creates the hosts, starts the engines, loads the image, and joins all hosts to node1's swarm. */
   static async start(options: SwarmOptions): Promise<Swarm> {
-    const name = `bench-${options.contestant}`;
-    const skein = skeinCommand(options.flags ?? '');
+    const name = labName(options.contestant);
+    const skein = skeinCommand(options.command ?? skeinBinary, options.flags ?? '');
     const cluster = await Cluster.start(name, options.nodes, { daemons: false, skein });
     cluster.skipFinalChecks();
     const swarm = new Swarm(options, cluster);
@@ -91,6 +96,11 @@ export class Swarm implements AsyncDisposable {
     return this.cluster.lab.host(host).networkNamespace;
   }
 
+  /** A host's address on the underlay. */
+  address(host: string): string {
+    return this.cluster.lab.hosts().find(({ name }) => name === host)?.address ?? '';
+  }
+
   async createNetwork(name: string, labels: Readonly<Record<string, string>> = {}): Promise<void> {
     await this.call('node1', 'POST', '/networks/create', { Name: name, Driver: 'overlay', Labels: labels });
   }
@@ -102,10 +112,11 @@ export class Swarm implements AsyncDisposable {
     });
   }
 
-  async createService({ name, replicas, network, constraints = [] }: ServiceWish): Promise<void> {
+  async createService({ name, replicas, network, constraints = [], ports = [] }: ServiceWish): Promise<void> {
     await this.call('node1', 'POST', '/services/create', {
       Name: name,
       Mode: replicas === undefined ? { Global: {} } : { Replicated: { Replicas: replicas } },
+      EndpointSpec: { Ports: ports.map((port) => ({ Protocol: 'tcp', ...port })) },
       TaskTemplate: {
         // A shell that ends on the stop signal. As process 1, `sleep` alone would ignore it.
         ContainerSpec: { Image: 'ubuntu:latest', Args: ['sh', '-c', 'trap "exit 0" TERM; sleep 100000 & wait'] },
@@ -113,6 +124,25 @@ export class Swarm implements AsyncDisposable {
         ...(network === undefined ? {} : { Networks: [{ Target: network }] }),
       },
     });
+  }
+
+  /** Starts a service with one task for each wish. `made` gets their removal. @returns the containers, in that order. */
+  async startTasks(
+    made: AsyncDisposableStack,
+    network: string,
+    wishes: readonly (Pick<ServiceWish, 'name' | 'ports'> & { readonly host: string })[],
+  ): Promise<Member[]> {
+    const created: string[] = [];
+    made.defer(async () => {
+      for (const name of created) await this.removeService(name);
+      for (const name of created) await this.gone(name);
+    });
+    for (const { host, ...wish } of wishes) {
+      await this.createService({ ...wish, network, replicas: 1, constraints: [`node.hostname==${host}`] });
+      created.push(wish.name);
+    }
+    for (const name of created) await this.running(name, 1);
+    return (await Promise.all(wishes.map(({ host, name }) => this.members(host, name, network)))).flat();
   }
 
   async removeService(name: string): Promise<void> {
@@ -172,6 +202,7 @@ export class Swarm implements AsyncDisposable {
   }
 
   async #assemble(managers: number): Promise<void> {
+    limitSegments(this.cluster, defaultSegment);
     await inBatches(this.hosts, (host) => this.engines.start(host));
     await this.cluster.importUbuntu(this.hosts, (host) => this.engines.docker(host, []));
     const listen = { ListenAddr: '0.0.0.0:2377' };
@@ -206,9 +237,7 @@ async function inBatches(hosts: readonly string[], action: (host: string) => Pro
   }
 }
 
-/** The built command. The lab adds further flags after `daemon`. */
-function skeinCommand(flags: string): string[] {
-  return flags === ''
-    ? [skeinBinary]
-    : ['sh', '-c', `command="$1"; shift; exec "$0" "$command" ${flags} "$@"`, skeinBinary];
+/** The lab adds further flags after `daemon`. */
+function skeinCommand(command: string, flags: string): string[] {
+  return flags === '' ? [command] : ['sh', '-c', `command="$1"; shift; exec "$0" "$command" ${flags} "$@"`, command];
 }
