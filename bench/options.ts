@@ -13,6 +13,9 @@ export interface Options {
   readonly seconds: number;
   /** Number of hosts of the large cluster. */
   readonly nodes: number;
+  /** Number of simulated workers of the scale section, and of their tasks. */
+  readonly workers: number;
+  readonly tasks: number;
   /**
    * Flags of `skein daemon` for a further contestant in the traffic section. '' means none, undefined means the
    * kernel's own path.
@@ -30,6 +33,8 @@ export const usage = `Usage: npm run bench -- [options]
   --rounds NUMBER       Rounds of each interleaved measurement (3)
   --seconds NUMBER      Length of one turn of a traffic measurement (0.25)
   --nodes NUMBER        Hosts of the large cluster (20)
+  --workers NUMBER      Simulated workers of the scale section (500)
+  --tasks NUMBER        Their tasks (10000)
   --variant=FLAGS       Flags of "skein daemon": a further contestant of the traffic section
                         (--fast-path=off, where the daemon has that flag; "" for none)
   --output DIRECTORY    Write everything there, not to bench/results and docs
@@ -46,6 +51,8 @@ export function parseOptions(argv: readonly string[]): Options & { readonly list
       rounds: { type: 'string', default: '3' },
       seconds: { type: 'string', default: '0.25' },
       nodes: { type: 'string', default: '20' },
+      workers: { type: 'string', default: '500' },
+      tasks: { type: 'string', default: '10000' },
       variant: { type: 'string' },
       output: { type: 'string' },
       render: { type: 'boolean', default: false },
@@ -58,6 +65,8 @@ export function parseOptions(argv: readonly string[]): Options & { readonly list
     rounds: positive('--rounds', values.rounds),
     seconds: positive('--seconds', values.seconds),
     nodes: positive('--nodes', values.nodes),
+    workers: positive('--workers', values.workers),
+    tasks: positive('--tasks', values.tasks),
     variant: values.variant,
     results: values.output ?? join(root, 'bench/results'),
     docs: values.output ?? join(root, 'docs'),

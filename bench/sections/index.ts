@@ -8,6 +8,7 @@ import { growth } from './growth.ts';
 import { managers } from './managers.ts';
 import { many } from './many.ts';
 import { policy, policyChange } from './policy.ts';
+import { scale } from './scale.ts';
 import { start } from './start.ts';
 import { traffic } from './traffic.ts';
 import { vip } from './vip.ts';
@@ -21,6 +22,7 @@ export const sections: readonly Section[] = [
   vip,
   cluster,
   managers,
+  scale,
   growth,
   doctor,
   policy,
