@@ -118,6 +118,8 @@ export class LocalTraffic implements Disposable {
   }
 
   #read(): void {
+    // Other nodes still ask while the daemon stops. The maps' descriptors are closed then, or belong to other files.
+    if (this.#opened.disposed) return;
     const now = steadyTime();
     if (this.#counters === undefined || now - this.#lastReading < intervals.shortestMs) return;
     this.#lastReading = now;

@@ -46,8 +46,8 @@ class TestQueries {
   }
 }
 
-function count(context: TestContext, host: TestHost, queries: NodeQueries, manager: boolean): Traffic {
-  const local = new LocalTraffic({
+function countLocally(host: TestHost, logger = silentLogger()): LocalTraffic {
+  return new LocalTraffic({
     host: host.namespace,
     overlay: host.driver,
     namespaceDirectory: host.namespaceDirectory,
@@ -56,8 +56,12 @@ function count(context: TestContext, host: TestHost, queries: NodeQueries, manag
     nodeName: (owner) => owner,
     mode: 'auto',
     events: new EventBus(),
-    logger: silentLogger(),
+    logger,
   });
+}
+
+function count(context: TestContext, host: TestHost, queries: NodeQueries, manager: boolean): Traffic {
+  const local = countLocally(host);
   context.after(() => local[Symbol.dispose]());
   const node = { id: host.name, hostname: host.name, manager };
   return new Traffic({ local, queries, node: () => node, names: () => new Map() });
@@ -160,5 +164,20 @@ test('connections to a task on a dead host are counted as unanswered ones to its
   assert.deepEqual(
     flows.map(({ client, server, connections }) => [client, server, connections.attempts, connections.unanswered]),
     [['web', 'db', 2, 1]],
+  );
+});
+
+test('a question during the shutdown is answered without the closed maps', async (context) => {
+  await using underlay = new TestUnderlay('flows-closed', 1500, 'auto');
+  const host = await underlay.addHost();
+  await place(host, 'web', 2);
+  const logger = silentLogger();
+  const warn = context.mock.method(logger, 'warn');
+  const local = countLocally(host, logger);
+  local[Symbol.dispose]();
+  assert.deepEqual(local.totals(), []);
+  assert.deepEqual(
+    warn.mock.calls.map((call) => call.arguments),
+    [],
   );
 });
