@@ -8,19 +8,9 @@ import { copyFileSync, cpSync, existsSync, globSync, readFileSync, rmSync, write
 import { basename, join, resolve } from 'node:path';
 import { bundledLicences, licencesFile } from '../packaging/licences.ts';
 import { buildVersion, versionFile } from '../packaging/version.ts';
+import { compile, programs } from './bpf/compile.ts';
 
 const root = resolve(import.meta.dirname, '..');
-const programs = [
-  'network/fast-path/fast-path.bpf',
-  'network/guard/guard.bpf',
-  'balancer/connect-time/connect-time.bpf',
-  'discovery/server-port.bpf',
-  'diagnosis/trace/drops.bpf',
-  'traffic/kernel/traffic.bpf',
-].map((path) => join(root, 'packages/skein/src', path));
-
-/** The kernel's headers are for one machine type, under Debian's name of it. */
-const headers = { x64: 'x86_64-linux-gnu', arm64: 'aarch64-linux-gnu' }[process.arch as string] ?? process.arch;
 
 /** Characters of a line of the bundle: a stack without source maps still leads to a place that can be read. */
 const LINE_LENGTH = 120;
@@ -38,14 +28,6 @@ function requirePackages(): void {
   if (missing.size === 0) return;
   console.error(`npm packages are missing: ${[...missing].join(', ')}. Run: sh scripts/setup.sh`);
   process.exit(1);
-}
-
-function compilePrograms(): void {
-  // Version 3 of the instructions (Linux 5.12): atomic additions that say what was there.
-  const options = ['-target', 'bpf', '-mcpu=v3', '-O2', '-Wall', '-Wextra', '-Werror', `-I/usr/include/${headers}`];
-  for (const program of programs) {
-    execFileSync('clang', [...options, '-c', `${program}.c`, '-o', `${program}.o`], { stdio: 'inherit' });
-  }
 }
 
 /** @returns the files that went into the bundle. */
@@ -129,13 +111,15 @@ function emitPackage(name: string): void {
 requirePackages();
 // A static import would fail before the check.
 const { build } = await import('esbuild');
-compilePrograms();
+for (const program of programs) writeFileSync(`${program}.o`, compile(`${program}.c`));
 const inputs = [...(await bundleSkein()), ...(await bundleDashboard())];
 writeFileSync(join(root, licencesFile), bundledLicences(root, inputs));
 // npm packs only the licence in a package's own directory.
 for (const name of ['skein', 'netlink', 'gossip'])
   copyFileSync(join(root, 'LICENSE'), join(root, 'packages', name, 'LICENSE'));
 if (!process.argv.includes('--bundle-only')) {
+  // The encoders import the other packages, which only this condition finds before they are built.
+  execFileSync(process.execPath, ['--conditions=source', join(root, 'scripts/bpf/check.ts')], { stdio: 'inherit' });
   emitPackage('netlink');
   emitPackage('gossip');
 }

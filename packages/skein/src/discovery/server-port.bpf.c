@@ -7,21 +7,17 @@
  */
 #include "../common/bpf.h"
 
-#define BIG_ENDIAN_16(value) __builtin_bswap16(value)
-#define BIG_ENDIAN_32(value) __builtin_bswap32(value)
-
 /* TC_ACT_OK, linux/pkt_cls.h */
 #define PASS 0
 /* RFC 792 */
 #define DESTINATION_UNREACHABLE 3
 
 /* 127.0.0.11. server.ts has the same address and ports. */
-#define RESOLVER BIG_ENDIAN_32(0x7f00000b)
-#define DOMAIN_PORT BIG_ENDIAN_16(53)
-#define SERVER_PORT BIG_ENDIAN_16(61053)
+#define RESOLVER htonl(0x7f00000b)
+#define DOMAIN_PORT htons(53)
+#define SERVER_PORT htons(61053)
 
-#define FRAGMENT_OFFSET BIG_ENDIAN_16(0x1fff)
-#define RESET 0x04
+#define FRAGMENT_OFFSET htons(0x1fff)
 
 /* RFC 791 */
 struct ipv4 {
@@ -45,7 +41,6 @@ struct tcp {
 #define TCP_CHECKSUM 16
 #define UDP_CHECKSUM 6
 
-static long (*load)(const void *packet, u32 offset, void *to, u32 size) = (void *)BPF_FUNC_skb_load_bytes;
 static long (*store)(void *packet, u32 offset, const void *from, u32 size, u64 flags) =
 	(void *)BPF_FUNC_skb_store_bytes;
 static long (*update_checksum)(void *packet, u32 offset, u64 from, u64 to, u64 flags) = (void *)BPF_FUNC_l4_csum_replace;
@@ -59,12 +54,12 @@ SECTION("server_port") int skein_dns_port(struct __sk_buff *packet)
 	u16 from, to;
 	u64 flags = sizeof(u16);
 
-	if (load(packet, ETHERNET_SIZE, &ip, sizeof(ip)) != 0)
+	if (load_bytes(packet, ETHERNET_SIZE, &ip, sizeof(ip)) != 0)
 		return PASS;
 	if ((ip.destination != RESOLVER && ip.source != RESOLVER) || (ip.fragment & FRAGMENT_OFFSET))
 		return PASS;
 	offset = ETHERNET_SIZE + (ip.version_and_length & 0x0f) * 4;
-	if (load(packet, offset, &ports, sizeof(ports)) != 0)
+	if (load_bytes(packet, offset, &ports, sizeof(ports)) != 0)
 		return PASS;
 	if (ip.protocol == PROTOCOL_ICMP)
 		return ip.source == RESOLVER && (ports.source & 0xff) == DESTINATION_UNREACHABLE ? DROP : PASS;
@@ -77,7 +72,7 @@ SECTION("server_port") int skein_dns_port(struct __sk_buff *packet)
 		to = SERVER_PORT;
 	} else if (ip.source == RESOLVER && ports.source == SERVER_PORT) {
 		/* The answer to a SYN for a closed port has the sequence number 0 (RFC 9293, 3.10.7.1). Other resets pass. */
-		if (ip.protocol == PROTOCOL_TCP && load(packet, offset, &tcp, sizeof(tcp)) == 0 && (tcp.flags & RESET) &&
+		if (ip.protocol == PROTOCOL_TCP && load_bytes(packet, offset, &tcp, sizeof(tcp)) == 0 && (tcp.flags & RST) &&
 		    tcp.sequence == 0)
 			return DROP;
 		at = offset;

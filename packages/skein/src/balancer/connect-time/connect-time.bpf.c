@@ -5,20 +5,11 @@
  *
  * Addresses are IPv6 or IPv4-mapped (RFC 4291 section 2.5.5.2), in network byte order.
  */
-#include <linux/bpf.h>
-
-typedef __u32 u32;
-typedef __u64 u64;
-
-#define SECTION(name) __attribute__((section(name), used))
-#define INLINE static inline __attribute__((always_inline))
+#include "../../common/bpf.h"
 
 /* Verdict of programs on cgroups. */
 #define ALLOW 1
-/* linux/in.h */
-#define PROTOCOL_TCP 6
-#define PROTOCOL_UDP 17
-#define IPV4_MAPPED __builtin_bswap32(0xffff)
+#define IPV4_MAPPED htonl(0xffff)
 
 struct address {
 	u32 words[4];
@@ -62,14 +53,6 @@ struct peer {
 	u64 port;
 };
 
-struct map {
-	u32 type, key_size, value_size, max_entries, map_flags;
-};
-
-#define HASH(key, value, size) SECTION("maps") = {BPF_MAP_TYPE_HASH, sizeof(key), sizeof(value), size, BPF_F_NO_PREALLOC}
-/* A full map drops the entries that were not used for the longest time. */
-#define RECENT(key, value, size) SECTION("maps") = {BPF_MAP_TYPE_LRU_HASH, sizeof(key), sizeof(value), size, 0}
-
 struct map services HASH(struct service_key, struct service, 1 << 17);
 struct map tasks HASH(struct task_key, struct address, 1 << 18);
 struct map connections HASH(u64, struct connection, 1 << 17);
@@ -78,8 +61,6 @@ struct map flows RECENT(struct peer, struct connection, 1 << 14);
 /* Task → the virtual IP to which the socket has sent. */
 struct map senders RECENT(struct peer, struct address, 1 << 14);
 
-static void *(*map_lookup)(void *map, const void *key) = (void *)BPF_FUNC_map_lookup_elem;
-static long (*map_update)(void *map, const void *key, const void *value, u64 flags) = (void *)BPF_FUNC_map_update_elem;
 static long (*map_delete)(void *map, const void *key) = (void *)BPF_FUNC_map_delete_elem;
 static u64 (*socket_cookie)(void *context) = (void *)BPF_FUNC_get_socket_cookie;
 static u64 (*namespace_cookie)(void *context) = (void *)BPF_FUNC_get_netns_cookie;
@@ -119,17 +100,17 @@ INLINE struct address *next_task(struct service *service, const struct service_k
 		return 0;
 	turn = is_datagram ? &service->datagram_turn : &service->connection_turn;
 	key.index = __sync_fetch_and_add(turn, 1) % service->tasks;
-	return map_lookup(&tasks, &key);
+	return lookup(&tasks, &key);
 }
 
 /* Replies from the task shall have the virtual IP as their source. */
 INLINE void remember_sender(u64 socket, u64 port, const struct address *task, const struct address *virtual_ip)
 {
 	struct peer from = {.socket = socket, .address = *task, .port = port};
-	struct address *known = map_lookup(&senders, &from);
+	struct address *known = lookup(&senders, &from);
 
 	if (!known || !is_same(known, virtual_ip))
-		map_update(&senders, &from, virtual_ip, BPF_ANY);
+		update(&senders, &from, virtual_ip, BPF_ANY);
 }
 
 /* A socket that connects to a virtual IP. Returns NULL if the address must not change. */
@@ -143,17 +124,17 @@ INLINE struct address *connect_to(struct bpf_sock_addr *context, const struct ad
 	if (!is_datagram && context->protocol != PROTOCOL_TCP)
 		return 0;
 	connection.to.namespace = namespace_cookie(context);
-	task = next_task(map_lookup(&services, &connection.to), &connection.to, is_datagram);
+	task = next_task(lookup(&services, &connection.to), &connection.to, is_datagram);
 	cookie = socket_cookie(context);
 	if (!task) {
 		/* Unlike a connection, a datagram socket can get another peer. */
-		if (is_datagram && map_lookup(&connections, &cookie))
+		if (is_datagram && lookup(&connections, &cookie))
 			map_delete(&connections, &cookie);
 		return 0;
 	}
 	connection.task = *task;
 	/* If the map is full, getpeername() shows the task, and the connection does not end with its record. */
-	map_update(&connections, &cookie, &connection, BPF_ANY);
+	update(&connections, &cookie, &connection, BPF_ANY);
 	if (is_datagram)
 		remember_sender(cookie, context->user_port, task, address);
 	return task;
@@ -192,21 +173,21 @@ INLINE int send_to(struct bpf_sock_addr *context, const struct address *address,
 	struct address *next;
 
 	flow.to.namespace = namespace_cookie(context);
-	service = map_lookup(&services, &flow.to);
+	service = lookup(&services, &flow.to);
 	peer.socket = socket_cookie(context);
 	if (!service) {
-		if (!map_lookup(&senders, &peer))
+		if (!lookup(&senders, &peer))
 			return 0;
 		/*
 		 * The caller knows the task by its own address, too, and used that last. Or this is an IPv6 socket that is connected
 		 * over IPv4: the kernel then names its peer as if the caller had (udpv6_sendmsg).
 		 */
-		own = map_lookup(&connections, &peer.socket);
+		own = lookup(&connections, &peer.socket);
 		if (!own || !is_same(&own->task, address))
 			map_delete(&senders, &peer);
 		return 0;
 	}
-	known = map_lookup(&flows, &peer);
+	known = lookup(&flows, &peer);
 	if (known) {
 		*task = known->task;
 	} else {
@@ -214,7 +195,7 @@ INLINE int send_to(struct bpf_sock_addr *context, const struct address *address,
 		if (!next)
 			return 0;
 		*task = flow.task = *next;
-		map_update(&flows, &peer, &flow, BPF_ANY);
+		update(&flows, &peer, &flow, BPF_ANY);
 	}
 	remember_sender(peer.socket, peer.port, task, address);
 	return 1;
@@ -243,7 +224,7 @@ INLINE struct address *received_from(struct bpf_sock_addr *context, const struct
 {
 	struct peer peer = {.socket = socket_cookie(context), .address = *address, .port = context->user_port};
 
-	return map_lookup(&senders, &peer);
+	return lookup(&senders, &peer);
 }
 
 SECTION("recvmsg4") int skein_receive4(struct bpf_sock_addr *context)
@@ -270,7 +251,7 @@ SECTION("recvmsg6") int skein_receive6(struct bpf_sock_addr *context)
 INLINE struct address *connected_to(struct bpf_sock_addr *context, const struct address *address)
 {
 	u64 cookie = socket_cookie(context);
-	struct connection *connection = map_lookup(&connections, &cookie);
+	struct connection *connection = lookup(&connections, &cookie);
 
 	return connection && is_same(&connection->task, address) ? &connection->to.virtual_ip : 0;
 }

@@ -1,5 +1,5 @@
 /**
- * The version of the maps' layout. These are the only BPF maps that a daemon adopts: all other programs start with new ones.
+ * The version of the maps' layout. A daemon adopts these maps from an earlier one.
  *
  * The kernel knows only names and sizes of maps, so the version is part of the names. A daemon never opens the maps of another
  * layout, not even one that was released before layouts had versions.

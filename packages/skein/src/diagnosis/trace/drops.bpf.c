@@ -23,7 +23,7 @@ struct drop {
 	u32 field;
 };
 
-struct map settings SECTION("maps") = { BPF_MAP_TYPE_ARRAY, sizeof(u32), sizeof(struct settings), 1, 0 };
+struct map settings ARRAY(struct settings, 1);
 struct map drops SECTION("maps") = { BPF_MAP_TYPE_HASH, sizeof(struct drop), sizeof(u32), 256, 0 };
 
 SECTION("raw_tracepoint") int skein_drops(struct bpf_raw_tracepoint_args *event)

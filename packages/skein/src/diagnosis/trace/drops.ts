@@ -18,20 +18,34 @@ interface Kernel {
 
 let kernel: Kernel | undefined;
 
+/** The beginning of struct settings. */
+export const offsetsOf = (types: Pick<Btf, 'offset'>): number[] => [
+  types.offset('sk_buff', 'head'),
+  types.offset('sk_buff', 'network_header'),
+  types.offset('sk_buff', 'dev'),
+  types.offset('net_device', 'nd_net'),
+  types.offset('net_device', 'ifindex'),
+  types.offset('net', 'ns') + types.offset('ns_common', 'inum'),
+];
+
+/** struct settings */
+export function settingsValue(offsets: readonly number[], mark: number): Uint8Array {
+  const numbers = Buffer.from(new Uint32Array([...offsets, 0, 0]).buffer);
+  numbers.writeUInt32BE(mark, numbers.length - 8);
+  numbers.writeUInt32BE(markMask, numbers.length - 4);
+  return numbers;
+}
+
+/** struct drop */
+export function decodeDrop(key: Uint8Array): { reason: number; namespace: number; link: number } {
+  const [reason = 0, namespace = 0, link = 0] = new Uint32Array(key.slice().buffer);
+  return { reason, namespace, link };
+}
+
 /** @throws BtfError if the kernel has no types. */
 function readKernel(): Kernel {
   const types = Btf.ofKernel();
-  return {
-    offsets: [
-      types.offset('sk_buff', 'head'),
-      types.offset('sk_buff', 'network_header'),
-      types.offset('sk_buff', 'dev'),
-      types.offset('net_device', 'nd_net'),
-      types.offset('net_device', 'ifindex'),
-      types.offset('net', 'ns') + types.offset('ns_common', 'inum'),
-    ],
-    reasons: types.enumNames('skb_drop_reason'),
-  };
+  return { offsets: offsetsOf(types), reasons: types.enumNames('skb_drop_reason') };
 }
 
 /** A dropped packet. */
@@ -56,10 +70,7 @@ export class DropWatch implements Disposable {
     const object = new BpfObject(readFileSync(objectPath));
     const settings = opened.use(object.createMap('settings'));
     this.#drops = opened.use(object.createMap('drops'));
-    const numbers = Buffer.from(new Uint32Array([...kernel.offsets, 0, 0]).buffer);
-    numbers.writeUInt32BE(marks.base, numbers.length - 8);
-    numbers.writeUInt32BE(markMask, numbers.length - 4);
-    settings.set(new Uint8Array(4), numbers);
+    settings.set(new Uint8Array(4), settingsValue(kernel.offsets, marks.base));
     const maps = new Map(Object.entries({ settings, drops: this.#drops }));
     const program = opened.use(object.loadProgram('skein_drops', maps, 'raw-tracepoint'));
     opened.use(attachRawTracepoint('kfree_skb', program));
@@ -69,7 +80,7 @@ export class DropWatch implements Disposable {
   /** @returns the drops since the start, each kind once. */
   read(): KernelDrop[] {
     return this.#drops.entries().flatMap(([key]) => {
-      const [reason = 0, namespace = 0, link = 0] = new Uint32Array(key.slice().buffer);
+      const { reason, namespace, link } = decodeDrop(key);
       const name = this.#reasons.get(reason) ?? String(reason);
       return notDropped.has(name) ? [] : [{ reason: name.replace('SKB_DROP_REASON_', ''), namespace, link }];
     });

@@ -114,6 +114,9 @@ function pagesOf(spans: readonly Span[], outside: Verdict): Map<number, Uint8Arr
   return pages;
 }
 
+/** struct pair, of two identities. */
+export const pairKey = (server: string, client: string): string => server + client;
+
 /** struct member */
 export const memberValue = (identity: string, mac: string, isLocal: boolean, others: EncodedAccess): string =>
   identity + hex(parseMac(mac)) + hex(Uint8Array.of(Number(others.isOpen), Number(isLocal))) + others.value;

@@ -10,6 +10,7 @@ import {
   memberText,
   memberValue,
   nameValue,
+  pairKey,
   portValue,
 } from './entries.ts';
 import type { GuardedPeer, GuardedPort } from './types.ts';
@@ -93,7 +94,7 @@ export class Planner {
         const access = this.#exception(server, client);
         if (access === undefined) continue;
         used.add(access);
-        pairs.set(server.identity + client.identity, access.value);
+        pairs.set(pairKey(server.identity, client.identity), access.value);
       }
     }
     for (const access of used) for (const [key, value] of access.pages) pages.set(key, value);

@@ -4,7 +4,7 @@
  */
 import { readFileSync } from 'node:fs';
 import { attachRawTracepoint, type BpfMap, BpfObject, Btf } from '@skein/netlink';
-import { decodeLoss, type Loss, trafficObject } from './records.ts';
+import { decodeDrop, decodeLoss, type Loss, offsetsValue, placesValue, trafficObject } from './records.ts';
 
 /** What the programs need of the running kernel. */
 interface Kernel {
@@ -19,20 +19,10 @@ const notDropped = new Set(['NOT_DROPPED_YET', 'CONSUMED']);
 
 let kernel: Kernel | undefined;
 
-const numbers = (values: readonly number[]): Uint8Array => new Uint8Array(new Uint32Array(values).buffer);
-
 /** @throws BtfError if the kernel has no types. */
 function readKernel(): Kernel {
   const types = Btf.ofKernel();
-  const common = types.offset('sock', '__sk_common');
-  const inSock = (member: string): number => common + types.offset('sock_common', member);
-  const inode = types.offset('net', 'ns') + types.offset('ns_common', 'inum');
-  const members = ['skc_rcv_saddr', 'skc_daddr', 'skc_num', 'skc_dport', 'skc_state', 'skc_net'];
-  return {
-    offsets: numbers([...members.map(inSock), inode, types.offset('tcp_sock', 'total_retrans')]),
-    places: numbers([types.offset('sk_buff', 'dev'), types.offset('net_device', 'nd_net'), inode]),
-    reasons: types.enumNames('skb_drop_reason'),
-  };
+  return { offsets: offsetsValue(types), places: placesValue(types), reasons: types.enumNames('skb_drop_reason') };
 }
 
 /** Packets that the kernel has dropped. */
@@ -84,7 +74,7 @@ export class Losses implements Disposable {
   takeDrops(): Drop[] {
     return this.#drops.entries().flatMap(([key, value]) => {
       this.#drops.delete(key);
-      const [number = 0, namespace = 0] = new Uint32Array(key.slice().buffer);
+      const { reason: number, namespace } = decodeDrop(key);
       const [packets = 0n] = new BigUint64Array(value.slice().buffer);
       const reason = (this.#reasons.get(number) ?? String(number)).replace(/^SKB_(DROP_REASON_)?/, '');
       return notDropped.has(reason) ? [] : [{ reason, namespace, packets: Number(packets) }];

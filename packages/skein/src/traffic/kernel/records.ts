@@ -1,6 +1,6 @@
 /** The keys and values of the maps in traffic.bpf.c. */
 import { fileURLToPath } from 'node:url';
-import { formatAddress, Prefix, parseAddress } from '@skein/netlink';
+import { type Btf, formatAddress, Prefix, parseAddress } from '@skein/netlink';
 
 /** The compiled programs. They are next to this file, both in the source tree and in the bundle. */
 export const trafficObject = fileURLToPath(new URL('./traffic.bpf.o', import.meta.url));
@@ -120,4 +120,26 @@ export function decodeLoss(key: Uint8Array, value: Uint8Array): Loss {
     segments: values?.getUint32(0, true) ?? 0,
     unanswered: values?.getUint32(4, true) ?? 0,
   };
+}
+
+type Members = Pick<Btf, 'offset'>;
+const numbers = (values: readonly number[]): Uint8Array => new Uint8Array(new Uint32Array(values).buffer);
+const inodeOf = (types: Members): number => types.offset('net', 'ns') + types.offset('ns_common', 'inum');
+
+/** struct offsets */
+export function offsetsValue(types: Members): Uint8Array {
+  const common = types.offset('sock', '__sk_common');
+  const inSock = (member: string): number => common + types.offset('sock_common', member);
+  const members = ['skc_rcv_saddr', 'skc_daddr', 'skc_num', 'skc_dport', 'skc_state', 'skc_net'];
+  return numbers([...members.map(inSock), inodeOf(types), types.offset('tcp_sock', 'total_retrans')]);
+}
+
+/** struct places */
+export const placesValue = (types: Members): Uint8Array =>
+  numbers([types.offset('sk_buff', 'dev'), types.offset('net_device', 'nd_net'), inodeOf(types)]);
+
+/** struct drop */
+export function decodeDrop(key: Uint8Array): { reason: number; namespace: number } {
+  const [reason = 0, namespace = 0] = new Uint32Array(key.slice().buffer);
+  return { reason, namespace };
 }

@@ -63,13 +63,11 @@ struct network {
 };
 
 /* Shared by all networks of the host. */
-struct map pairs SECTION("maps") = {
-	BPF_MAP_TYPE_HASH, sizeof(struct pair), sizeof(struct count), 1 << 14, BPF_F_NO_PREALLOC
-};
+struct map pairs HASH(struct pair, struct count, 1 << 14);
 /* What has no room in `pairs`. */
-struct map rest SECTION("maps") = { BPF_MAP_TYPE_ARRAY, sizeof(u32), sizeof(struct count), 1, 0 };
+struct map rest ARRAY(struct count, 1);
 /* Per network. */
-struct map network SECTION("maps") = { BPF_MAP_TYPE_ARRAY, sizeof(u32), sizeof(struct network), 1, 0 };
+struct map network ARRAY(struct network, 1);
 
 /* Reads from the linear part of the packet, where senders put the headers. The helper costs as much as everything else. */
 INLINE int read_headers(struct __sk_buff *packet, struct headers *headers)
@@ -214,10 +212,8 @@ struct loss {
 	u32 unanswered;
 };
 
-struct map offsets SECTION("maps") = { BPF_MAP_TYPE_ARRAY, sizeof(u32), sizeof(struct offsets), 1, 0 };
-struct map losses SECTION("maps") = {
-	BPF_MAP_TYPE_HASH, sizeof(struct socket), sizeof(struct loss), 1 << 12, BPF_F_NO_PREALLOC
-};
+struct map offsets ARRAY(struct offsets, 1);
+struct map losses HASH(struct socket, struct loss, 1 << 12);
 
 SECTION("raw_tracepoint") int skein_loss(struct bpf_raw_tracepoint_args *event)
 {
@@ -273,10 +269,8 @@ struct drop {
 	u32 namespace;
 };
 
-struct map places SECTION("maps") = { BPF_MAP_TYPE_ARRAY, sizeof(u32), sizeof(struct places), 1, 0 };
-struct map drops SECTION("maps") = {
-	BPF_MAP_TYPE_HASH, sizeof(struct drop), sizeof(u64), 1 << 12, BPF_F_NO_PREALLOC
-};
+struct map places ARRAY(struct places, 1);
+struct map drops HASH(struct drop, u64, 1 << 12);
 
 SECTION("drop") int skein_drop(struct bpf_raw_tracepoint_args *event)
 {
