@@ -7,7 +7,7 @@ export { type Clock, delay, longestTimeoutMs, systemClock, type Timer, unlessAbo
 export { closest, didYouMean } from './closest.ts';
 export { descriptorLimit } from './descriptor-limit.ts';
 export { type Device, type DeviceRequest, isCdiName, parseDevice, requestedCdiNames } from './devices.ts';
-export { parseDuration } from './duration.ts';
+export { humanDuration, parseDuration } from './duration.ts';
 export { type ErrorCode, errorText, RpcError, SkeinError } from './errors.ts';
 export { type EngineEvent, EventBus } from './events.ts';
 export { loadExisting } from './existing.ts';
@@ -35,6 +35,7 @@ export { compileGlob, compilePattern, type TextMatcher } from './patterns.ts';
 export { printable, requirePrintable } from './printable.ts';
 export { makePrivateDirectory } from './private-directory.ts';
 export { RepeatedMessages } from './repeats.ts';
+export { sizeOf } from './size.ts';
 export { decodeText } from './text-file.ts';
 export { uniqueLocalSubnets } from './unique-local.ts';
 export { parseUserId } from './user-id.ts';

@@ -1,13 +1,11 @@
 /** Values with a form of their own: sizes, address pools, and flags that stand for an object. */
 import { isIP } from 'node:net';
 import { z } from 'zod';
-
-const units: Readonly<Record<string, number>> = { '': 1, b: 1, k: 1024, m: 1024 ** 2, g: 1024 ** 3 };
+import { sizeOf } from '../common/index.ts';
 
 /** A number of bytes, or a text such as `64m` or `1GiB`. */
 export const bytes = z.union([z.string(), z.int().positive()]).transform((value, context): number => {
-  const [, number = '', unit = ''] = /^(\d+)\s*([kmgb]?)(?:i?b)?$/i.exec(String(value)) ?? [];
-  const size = Number(number) * (units[unit.toLowerCase()] ?? 1);
+  const size = sizeOf(String(value)) ?? 0;
   if (size > 0) return size;
   context.addIssue({ code: 'custom', message: 'is not a size such as 64m' });
   return z.NEVER;

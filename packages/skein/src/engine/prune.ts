@@ -1,5 +1,5 @@
 /** The filters of all prune endpoints: `label`, `label!` and `until`. */
-import { type EventBus, errorText, type Logger } from '../common/index.ts';
+import { type EventBus, errorText, type Logger, parseDuration } from '../common/index.ts';
 import type { Filters } from '../container/types.ts';
 import { invalid } from './errors.ts';
 import { matchesLabels } from './filters.ts';
@@ -21,8 +21,6 @@ export function publishPrune(events: EventBus, type: string, space: number): voi
   });
 }
 
-const unitMs: Readonly<Record<string, number>> = { ms: 1, s: 1000, m: 60_000, h: 3_600_000 };
-
 /**
  * Parses the `until` filter: an age such as `24h`, a date, or seconds since the epoch.
  * @returns milliseconds since the epoch; only objects created before that are pruned.
@@ -32,10 +30,7 @@ export function untilOf(filters: Filters): number | undefined {
   if (text === undefined) return undefined;
   if (more.length > 0) throw invalid('more than one until filter specified');
   if (/^\d+(\.\d+)?$/.test(text)) return Number(text) * 1000;
-  if (/^(?:\d+(?:\.\d+)?(?:ms|s|m|h))+$/.test(text)) {
-    const parts = [...text.matchAll(/(\d+(?:\.\d+)?)(ms|s|m|h)/g)];
-    return Date.now() - parts.reduce((sum, [, number, unit]) => sum + Number(number) * (unitMs[unit ?? ''] ?? 0), 0);
-  }
+  if (/^(?:\d+(?:\.\d+)?(?:ms|s|m|h))+$/.test(text)) return Date.now() - parseDuration(text) / 1e6;
   const date = Date.parse(text);
   if (Number.isNaN(date)) throw invalid(`failed to parse value as time or duration: "${text}"`);
   return date;

@@ -1,4 +1,4 @@
-import { errorText, parseDuration as parseGoDuration } from '../../common/index.ts';
+import { errorText, parseDuration as parseGoDuration, sizeOf } from '../../common/index.ts';
 import { CommandError } from './errors.ts';
 
 /** Parses a Go duration such as `1m30s`. @returns nanoseconds. @throws CommandError. */
@@ -10,13 +10,11 @@ export function parseDuration(text: string): number {
   }
 }
 
-const binaryUnits = 'bkmgtp';
-
 /** Parses a size such as `50m` or `1.5GiB`, in powers of 1024 (docker/go-units RAMInBytes). @returns bytes. */
 export function parseBytes(text: string): number {
-  const match = /^(\d+(?:\.\d+)?|\.\d+) ?([kmgtp]?)(?:i?b)?$/i.exec(text);
-  if (!match) throw new CommandError(`invalid size: '${text}'`);
-  return Math.floor(Number(match[1]) * 1024 ** Math.max(0, binaryUnits.indexOf((match[2] ?? '').toLowerCase() || 'b')));
+  const bytes = sizeOf(text);
+  if (bytes === undefined) throw new CommandError(`invalid size: '${text}'`);
+  return bytes;
 }
 
 const nanosPerUnit = 1e9;

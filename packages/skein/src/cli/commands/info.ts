@@ -1,5 +1,6 @@
+import { humanDuration } from '../../common/index.ts';
 import { asList, asNumber, asObject, asText, at, type Json, type JsonObject } from '../client/json.ts';
-import { bytesSize, humanDuration } from '../output/index.ts';
+import { bytesSize } from '../output/index.ts';
 
 const nanosPerMs = 1e6;
 

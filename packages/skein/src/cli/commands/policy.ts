@@ -1,5 +1,5 @@
 /** `skein policy`: explains the `skein.policy.*` labels. Its commands change nothing. */
-import { jsonText } from '../../common/index.ts';
+import { humanDuration, jsonText } from '../../common/index.ts';
 import {
   commandToSet,
   type PolicyCheck,
@@ -10,7 +10,6 @@ import {
 import { type Context, command } from '../command/command.ts';
 import { CommandError, SilentExit } from '../command/errors.ts';
 import type { Flags } from '../command/flags.ts';
-import { humanDuration } from '../output/index.ts';
 import { printableData } from '../output/terminal.ts';
 import { alignColumns, verdictWords } from './flows.ts';
 

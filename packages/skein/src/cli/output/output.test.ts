@@ -1,18 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { jsonText } from '../../common/index.ts';
+import { humanDuration, jsonText } from '../../common/index.ts';
 import { indentJson, parseJson } from '../client/json.ts';
-import {
-  alignTabs,
-  bytesSize,
-  goDuration,
-  goTime,
-  humanDuration,
-  humanSize,
-  type Listing,
-  renderList,
-  timestampOf,
-} from './index.ts';
+import { alignTabs, bytesSize, goDuration, goTime, humanSize, type Listing, renderList, timestampOf } from './index.ts';
 
 test('aligns columns with three spaces and a minimum of ten characters', () => {
   assert.equal(

@@ -1,27 +1,9 @@
+import { humanDuration } from '../../common/index.ts';
 import { parseDuration } from '../command/units.ts';
 
 const secondMs = 1000;
 const minuteSeconds = 60;
 const hourSeconds = 3600;
-const dayHours = 24;
-
-/** @returns a duration in words, as `docker ps` prints it (docker/go-units HumanDuration). */
-export function humanDuration(milliseconds: number): string {
-  const seconds = Math.trunc(milliseconds / secondMs);
-  if (seconds < 1) return 'Less than a second';
-  if (seconds === 1) return '1 second';
-  if (seconds < minuteSeconds) return `${seconds} seconds`;
-  const minutes = Math.trunc(seconds / minuteSeconds);
-  if (minutes === 1) return 'About a minute';
-  if (minutes < 60) return `${minutes} minutes`;
-  const hours = Math.trunc(milliseconds / secondMs / hourSeconds + 0.5);
-  if (hours === 1) return 'About an hour';
-  if (hours < dayHours * 2) return `${hours} hours`;
-  if (hours < dayHours * 7 * 2) return `${Math.trunc(hours / dayHours)} days`;
-  if (hours < dayHours * 30 * 2) return `${Math.trunc(hours / dayHours / 7)} weeks`;
-  if (hours < dayHours * 365 * 2) return `${Math.trunc(hours / dayHours / 30)} months`;
-  return `${Math.trunc(hours / dayHours / 365)} years`;
-}
 
 /** @returns `5 minutes ago` for an ISO time. */
 export function ago(time: string, now = Date.now()): string {

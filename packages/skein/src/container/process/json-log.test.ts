@@ -8,7 +8,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import fc from 'fast-check';
 import type { LogEntry, LogOptions } from '../types.ts';
 import { decodeEntry, encodeEntry, LineSplitter, maximumLineBytes } from './json-log.ts';
-import { checkLogConfig, logSettings, parseSize } from './log-config.ts';
+import { checkLogConfig, logSettings } from './log-config.ts';
 import { LogFile } from './log-file.ts';
 
 const entryOf = (text: string): LogEntry => ({
@@ -79,11 +79,10 @@ test('a longer line is split into parts of 16 KiB', () => {
 });
 
 test('log limits are parsed by Docker’s rules', () => {
-  assert.equal(parseSize('10m'), 10 * 1024 * 1024);
-  assert.equal(parseSize('1.5k'), 1536);
-  assert.throws(() => parseSize('ten'), /invalid size: 'ten'/);
+  const buffered = logSettings({ Type: '', Config: { mode: 'non-blocking', 'max-buffer-size': '1.5k' } });
+  assert.equal(buffered.maximumBufferBytes, 1536);
   assert.deepEqual(logSettings({ Type: '', Config: { 'max-size': '1k', 'max-file': '3' } }), {
-    maximumBytes: 1024,
+    maximumBytes: 1000,
     maximumFiles: 3,
     isCompressed: false,
   });
@@ -101,6 +100,7 @@ test('log options work or are rejected', () => {
     ['', { 'max-buffer-size': '1m' }, /only supported with 'mode=non-blocking'/],
     ['', { compress: 'true' }, /compress cannot be true when max-file is less than 2/],
     ['', { 'max-file': '0' }, /max-file cannot be less than 1/],
+    ['', { 'max-size': 'ten' }, /invalid size: 'ten'/],
     ['', { 'max-size': '0' }, /max-size must be a positive number/],
     ['', { tag: '{{if .Name}}x' }, /invalid log opt tag/],
   ];
@@ -109,7 +109,7 @@ test('log options work or are rejected', () => {
   const Config = { 'cache-max-size': '1k', 'cache-max-file': '1' };
   for (const Type of ['json-file', 'syslog']) checkLogConfig({ Type, Config });
   assert.deepEqual(logSettings({ Type: 'syslog', Config }), {
-    maximumBytes: 1024,
+    maximumBytes: 1000,
     maximumFiles: 1,
     isCompressed: false,
   });

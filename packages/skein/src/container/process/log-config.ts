@@ -1,5 +1,5 @@
 /** Log drivers and their options (moby daemon/logger). */
-import { compilePattern, SkeinError } from '../../common/index.ts';
+import { compilePattern, SkeinError, sizeOf } from '../../common/index.ts';
 import { isOn, remoteDrivers } from '../remote-logs/index.ts';
 import type { ContainerRecord } from '../state.ts';
 import { checkTag, expandTag } from './log-tag.ts';
@@ -20,7 +20,6 @@ export interface LogSettings {
   readonly maximumBufferBytes?: number;
 }
 
-const units: Readonly<Record<string, number>> = { '': 1, b: 1, k: 1024, m: 1024 ** 2, g: 1024 ** 3 };
 /** The `cache` options describe the copy that a remote driver keeps for `docker logs`. */
 const commonOptions = [
   'mode',
@@ -35,7 +34,7 @@ const defaultBuffer = '1m';
 const sizeOptions = ['max-size', 'max-file', 'compress'];
 const attributeOptions = ['labels', 'labels-regex', 'env', 'env-regex', 'tag'];
 /** Remote drivers read the log on the disk, which is as large as dockerd's cache for `docker logs`. */
-const cache = { 'max-size': '20m', 'max-file': '5', compress: 'true' };
+const cache = { 'max-size': String(20 * 1024 ** 2), 'max-file': '5', compress: 'true' };
 const drivers: Readonly<Record<string, { options: readonly string[]; defaults: Readonly<Record<string, string>> }>> = {
   'json-file': { options: [...commonOptions, ...sizeOptions, ...attributeOptions], defaults: {} },
   // moby daemon/logger/local: defaultMaxFileSize, defaultMaxFileCount, defaultCompressLogs.
@@ -55,11 +54,10 @@ export const logDrivers: readonly string[] = Object.keys(drivers).sort();
 
 const invalid = (message: string): SkeinError => new SkeinError('InvalidArgument', message);
 
-/** @returns Docker's `max-size` (`10m`) in bytes. @throws SkeinError InvalidArgument. */
-export function parseSize(text: string): number {
-  const [, count = '', unit = ''] = /^(\d+(?:\.\d+)?)\s*([kmgb]?)b?$/i.exec(text) ?? [];
-  if (count === '') throw invalid(`invalid size: '${text}'`);
-  return Math.floor(Number(count) * (units[unit.toLowerCase()] ?? 1));
+function parseSize(text: string, base: 1000 | 1024): number {
+  const bytes = sizeOf(text, base);
+  if (bytes === undefined) throw invalid(`invalid size: '${text}'`);
+  return bytes;
 }
 
 /** @throws SkeinError InvalidArgument for an unsupported driver or option. */
@@ -98,12 +96,12 @@ export function logSettings({ Type, Config }: LogConfig): LogSettings {
   const options = { ...drivers[Type || 'json-file']?.defaults, ...ofCache, ...Config };
   const { 'max-size': size = '-1', 'max-file': files = '1' } = options;
   return {
-    maximumBytes: size === '-1' ? Number.POSITIVE_INFINITY : parseSize(size),
+    maximumBytes: size === '-1' ? Number.POSITIVE_INFINITY : parseSize(size, 1000),
     maximumFiles: Number(files),
     // The default does not apply to a single file, which is never rotated.
     isCompressed: isOn(options, 'compress') && (files !== '1' || 'compress' in Config),
     ...(options.mode === 'non-blocking' && {
-      maximumBufferBytes: parseSize(options['max-buffer-size'] ?? defaultBuffer),
+      maximumBufferBytes: parseSize(options['max-buffer-size'] ?? defaultBuffer, 1024),
     }),
   };
 }

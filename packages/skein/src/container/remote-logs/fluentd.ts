@@ -1,7 +1,7 @@
 /** Fluentd's forward protocol in message mode: `[tag, time, record, options]` as MessagePack. */
 import { randomBytes } from 'node:crypto';
 import { ExtData, encode } from '@msgpack/msgpack';
-import { longestTimeoutMs, parseDuration, SkeinError } from '../../common/index.ts';
+import { longestTimeoutMs, parseDuration, SkeinError, sizeOf } from '../../common/index.ts';
 import { parseAddress } from './address.ts';
 import { isOn } from './boolean.ts';
 import type { LogDriver, LogOptions } from './types.ts';
@@ -14,7 +14,10 @@ const eventTime = 0;
 const flags = ['fluentd-async', 'fluentd-sub-second-precision', 'fluentd-request-ack'] as const;
 const durations = ['retry-wait', 'async-reconnect-interval', 'write-timeout', 'read-timeout'];
 /** dockerd drops lines at these limits. Here, lines wait on the disk until the server is back. */
-const limits = { 'fluentd-buffer-limit': /^(\d+(\.\d+)? ?[kmgtp]?i?b?)?$/i, 'fluentd-max-retries': /^\d*$/ };
+const limits = {
+  'fluentd-buffer-limit': (text: string) => sizeOf(text) !== undefined,
+  'fluentd-max-retries': (text: string) => /^\d+$/.test(text),
+};
 /** Base64 of 16 bytes. */
 const chunkIdLength = 24;
 const nanosecondsPerSecond = 1_000_000_000n;
@@ -23,8 +26,8 @@ export const fluentd: LogDriver = {
   options: ['fluentd-address', ...flags, ...durations.map((name) => `fluentd-${name}`), ...Object.keys(limits)],
   address: (options) => {
     for (const name of flags) isOn(options, name);
-    for (const [name, form] of Object.entries(limits))
-      if (!form.test(options[name] ?? '')) throw invalid(options, name);
+    for (const [name, isValid] of Object.entries(limits))
+      if (options[name] && !isValid(options[name])) throw invalid(options, name);
     const text = options['fluentd-address'] ?? '';
     const full = (text.includes('://') ? text : `tcp://${text}`).replace(/^(tcp|tls):\/\/(?=:|$)/, `$&${defaultHost}`);
     const { scheme, host, port, path } = parseAddress('fluentd-address', full, {
