@@ -7,6 +7,7 @@ import {
   formatSubnet,
   lastAddress,
   overlaps,
+  overlapsText,
   parseAddress,
   parseSubnet,
   subnetAt,
@@ -52,4 +53,9 @@ test('two subnets overlap exactly when one contains the other', () => {
       assert.equal(overlaps(a, b), nested);
     }),
   );
+});
+
+test('texts overlap only if both are well formed and of one family', () => {
+  assert.ok(overlapsText('10.0.0.0/8', '10.1.2.3') && overlapsText('fd00::1/64', 'fd00::/8'));
+  for (const other of ['11.0.0.0/8', '::/0', '10.0.0.0/33', '']) assert.ok(!overlapsText('10.0.0.0/8', other), other);
 });

@@ -1,4 +1,5 @@
-import { isIPv4, isIPv6, SocketAddress } from 'node:net';
+import { isIP } from 'node:net';
+import { addressFromBigInt, addressToBigInt } from '@skein/netlink/ip';
 
 /** As node:net names them. */
 export type Family = 'IPv4' | 'IPv6';
@@ -12,8 +13,6 @@ export type Address = bigint;
 const mappedPrefix = 0xffffn;
 const ipv4Bits = 32;
 const ipv6Bits = 128;
-const groupBits = 16n;
-const groupCount = 8;
 
 /** A subnet of either family. */
 export interface Subnet {
@@ -25,31 +24,24 @@ export interface Subnet {
 
 /** @returns the address, undefined if the text is malformed. */
 export function parseAddress(text: string): Address | undefined {
-  if (isIPv4(text)) return text.split('.').reduce((value, part) => (value << 8n) | BigInt(part), mappedPrefix);
-  return isIPv6(text) && !text.includes('%') ? parseIpv6(text) : undefined;
+  const version = isIP(text);
+  if (version === 0 || text.includes('%')) return undefined;
+  const value = addressToBigInt(text);
+  if (version === 4) return (mappedPrefix << BigInt(ipv4Bits)) | value;
+  // The form `::10.0.0.1` is obsolete (RFC 4291 section 2.5.5.1).
+  return value > 0xffffn && value <= 0xffffffffn ? undefined : value;
 }
 
-function parseIpv6(text: string): Address | undefined {
-  const canonical = new SocketAddress({ address: text, family: 'ipv6' }).address;
-  // `::ffff:10.0.0.1` is an IPv4 address. Other forms with an IPv4 part are obsolete.
-  const dotted = canonical.startsWith('::ffff:') ? canonical.slice('::ffff:'.length) : '';
-  if (canonical.includes('.')) return isIPv4(dotted) ? parseAddress(dotted) : undefined;
-  const [head = [], tail = []] = canonical.split('::').map((half) => (half === '' ? [] : half.split(':')));
-  const zeros = Array.from({ length: groupCount - head.length - tail.length }, () => '0');
-  return [...head, ...zeros, ...tail].reduce((value, group) => (value << groupBits) | BigInt(`0x${group}`), 0n);
-}
+/** @returns the IPv4 address in `::ffff:10.0.0.1`, as sockets for both families report it. Other texts stay. */
+export const unmapped = (address: string): string => address.replace(/^::ffff:(?=\d+\.)/, '');
 
 export function familyOf(address: Address): Family {
   return address >> BigInt(ipv4Bits) === mappedPrefix ? 'IPv4' : 'IPv6';
 }
 
 export function formatAddress(address: Address): string {
-  if (familyOf(address) === 'IPv4')
-    return [24n, 16n, 8n, 0n].map((shift) => String((address >> shift) & 0xffn)).join('.');
-  const groups = Array.from({ length: groupCount }, (_, index) =>
-    ((address >> (groupBits * BigInt(groupCount - 1 - index))) & 0xffffn).toString(16),
-  );
-  return new SocketAddress({ address: groups.join(':'), family: 'ipv6' }).address;
+  if (familyOf(address) === 'IPv6') return addressFromBigInt(address, 'ipv6');
+  return addressFromBigInt(BigInt.asUintN(ipv4Bits, address), 'ipv4');
 }
 
 /**
@@ -62,6 +54,18 @@ export function parseSubnet(text: string): Subnet | undefined {
   const prefix = Number(match?.[2]);
   if (address === undefined || prefix > bitsOf(address)) return undefined;
   return subnetAt(address, prefix);
+}
+
+/** Like `parseSubnet`, but a single address counts as a subnet, too. */
+export function parseAddressOrSubnet(text: string): Subnet | undefined {
+  const address = parseAddress(text);
+  return address === undefined ? parseSubnet(text) : subnetAt(address, bitsOf(address));
+}
+
+/** @returns whether two addresses or subnets have an address in common. Malformed ones and different families do not. */
+export function overlapsText(one: string, other: string): boolean {
+  const [a, b] = [parseAddressOrSubnet(one), parseAddressOrSubnet(other)];
+  return a !== undefined && b !== undefined && familyOf(a.base) === familyOf(b.base) && overlaps(a, b);
 }
 
 function bitsOf(address: Address): number {

@@ -1,7 +1,7 @@
 /** The lists in `skein.policy.from` and `skein.policy.egress`: reading them, and writing their items. */
 import { isIPv6 } from 'node:net';
 import { didYouMean, printable, SkeinError } from '../common/index.ts';
-import { familyOf, formatSubnet, parseAddress, parseSubnet, subnetAt } from '../common/subnet.ts';
+import { formatSubnet, parseAddress, parseAddressOrSubnet } from '../common/subnet.ts';
 import { type Entry, type PortRange, type Protocol, portProtocols } from './types.ts';
 
 export const maxEntries = 1000;
@@ -74,9 +74,7 @@ function splitDestination(text: string): [target: string, ports: string | undefi
 }
 
 function subnetOf(target: string, item: string): string {
-  const address = parseAddress(target);
-  const subnet =
-    address === undefined ? parseSubnet(target) : subnetAt(address, familyOf(address) === 'IPv4' ? 32 : 128);
+  const subnet = parseAddressOrSubnet(target);
   if (subnet === undefined)
     throw invalid(
       `${quoted(item)} is not a subnet, "internet" or "host"${didYouMean(target, [...places, none])}: ` +

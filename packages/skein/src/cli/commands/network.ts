@@ -1,4 +1,4 @@
-import { BlockList, isIP } from 'node:net';
+import { overlapsText, parseSubnet } from '../../common/subnet.ts';
 import { EngineError } from '../client/client.ts';
 import { asList, asText, asTexts, at, type Json, type JsonObject } from '../client/json.ts';
 import { type Context, command } from '../command/command.ts';
@@ -127,12 +127,11 @@ function addressPools(flags: Flags, subnets: readonly string[]): Json[] {
   if (subnets.length < ranges.length || subnets.length < gateways.length) {
     throw new CommandError('every ip-range or gateway must have a corresponding subnet');
   }
-  const parsed = subnets.map((subnet) => ({ subnet, block: blockOf(subnet) }));
   const home = (address: string, what: string) => {
-    const found = parsed.find(({ block }) => block?.(address));
-    if (!found && parsed.every(({ block }) => block))
-      throw new CommandError(`no matching subnet for ${what} ${address}`);
-    return found?.subnet ?? subnets[0];
+    const found = subnets.find((subnet) => parseSubnet(subnet) && overlapsText(subnet, address));
+    // The daemon reports an invalid subnet.
+    if (!found && subnets.every(parseSubnet)) throw new CommandError(`no matching subnet for ${what} ${address}`);
+    return found ?? subnets[0];
   };
   return subnets.map((Subnet) => {
     const range = ranges.find((text) => home(text.split('/')[0] ?? '', 'range') === Subnet);
@@ -145,20 +144,6 @@ function addressPools(flags: Flags, subnets: readonly string[]): Json[] {
       ...(others.length > 0 && { AuxiliaryAddresses: Object.fromEntries(others) }),
     };
   });
-}
-
-/**
- * @returns a function that tells whether the subnet contains an address, or undefined for an invalid subnet, which the
- * daemon reports.
- */
-function blockOf(subnet: string): ((address: string) => boolean) | undefined {
-  const [address = '', length = ''] = subnet.split('/');
-  const family = isIP(address);
-  if (family === 0 || !/^\d+$/.test(length) || Number(length) > (family === 4 ? 32 : 128)) return undefined;
-  const type = family === 4 ? 'ipv4' : 'ipv6';
-  const block = new BlockList();
-  block.addSubnet(address, Number(length), type);
-  return (candidate) => isIP(candidate) === family && block.check(candidate, type);
 }
 
 const update = command(

@@ -1,7 +1,7 @@
 /** Names for the things in a snapshot. */
 
+import { overlapsText } from '../../common/subnet.ts';
 import type { ClusterFacts, ContainerFacts, HostFacts, Snapshot } from './facts.ts';
-import { overlap } from './subnets.ts';
 import type { CheckName } from './types.ts';
 
 /** `web.1.x3k…` → `web.1`. */
@@ -65,7 +65,9 @@ export class View {
       ...this.snapshot.hosts.flatMap((host) => host.networks),
       ...(this.snapshot.cluster?.networks ?? []),
     ];
-    return networks.some(({ id, subnets }) => id === networkId && subnets.some((subnet) => overlap(subnet, address)));
+    return networks.some(
+      ({ id, subnets }) => id === networkId && subnets.some((subnet) => overlapsText(subnet, address)),
+    );
   }
 
   /** @returns the host's name, or its address. */

@@ -1,5 +1,6 @@
 /** Reviews the open TCP connections of a container after a change of rules. The programs judge only opening packets. */
 import { listListeners, type NetworkNamespace, TcpConnections } from '@skein/netlink';
+import { unmapped } from '../../common/subnet.ts';
 import { decide, type Member, type RuleSet, type Verdict } from '../../policy/index.ts';
 import type { VerdictCount } from './types.ts';
 
@@ -11,8 +12,6 @@ export interface ReviewedEndpoint {
   /** The network's members by plain address. */
   readonly members: ReadonlyMap<string, Member>;
 }
-
-const unmapped = (address: string): string => address.replace(/^::ffff:(?=\d+\.)/, '');
 
 /**
  * Closes the connections that the rules forbid. A socket does not tell who opened it, so a listener on its port marks the

@@ -7,6 +7,7 @@ import { once } from 'node:events';
 import { BlockList, isIP, isIPv6, SocketAddress } from 'node:net';
 import { type NetworkInterfaceInfo, networkInterfaces } from 'node:os';
 import { errorText, SkeinError } from '../../common/index.ts';
+import { unmapped } from '../../common/subnet.ts';
 
 /** Default port of the swarm's gRPC server. */
 export const defaultSwarmPort = 2377;
@@ -46,7 +47,7 @@ export function parseHostPort(text: string, defaultPort: number): HostPort {
  */
 function canonical(host: string): string {
   if (isAddress(host) !== 6) return host;
-  return new SocketAddress({ address: host, family: 'ipv6' }).address.replace(/^::ffff:(?=\d+\.)/, '');
+  return unmapped(new SocketAddress({ address: host, family: 'ipv6' }).address);
 }
 
 /** @returns 4, 6, or 0 for anything else. An address with a zone (`fe80::1%eth0`) means nothing on another host. */

@@ -1,5 +1,5 @@
-import { BlockList, isIP } from 'node:net';
 import { RpcError } from '../../common/index.ts';
+import { overlapsText, parseAddressOrSubnet } from '../../common/subnet.ts';
 import type { Node } from '../gen/objects_pb.js';
 import { NodeRole } from '../gen/types_pb.js';
 
@@ -67,15 +67,7 @@ function nodeProperty(node: Node, key: string): string | undefined {
 
 /** Compares `node.ip` with an address or a subnet. A malformed value matches no node. */
 function matchesAddress(address: string, value: string, equal: boolean): boolean {
-  const [base = '', prefix] = value.split('/');
-  const version = isIP(base);
-  if (version === 0 || (prefix !== undefined && !/^\d+$/.test(prefix))) return false;
-  const family = version === 6 ? 'ipv6' : 'ipv4';
-  const bits = prefix === undefined ? (version === 6 ? 128 : 32) : Number(prefix);
-  if (bits > (version === 6 ? 128 : 32)) return false;
-  const list = new BlockList();
-  list.addSubnet(base, bits, family);
-  return (isIP(address) === version && list.check(address, family)) === equal;
+  return parseAddressOrSubnet(value) !== undefined && overlapsText(value, address) === equal;
 }
 
 /** @returns a node's value for a spread descriptor (`node.labels.x`, `engine.labels.x`), '' if it has none. */

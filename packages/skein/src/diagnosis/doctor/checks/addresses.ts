@@ -1,6 +1,7 @@
 /** Addresses that are used twice, networks that are full, and subnets that hosts route elsewhere. */
+
+import { overlapsText } from '../../../common/subnet.ts';
 import type { ClusterFacts } from '../facts.ts';
-import { overlap } from '../subnets.ts';
 import type { Finding } from '../types.ts';
 import type { View } from '../view.ts';
 
@@ -43,7 +44,7 @@ function fullNetwork({ name, addresses, used }: ClusterFacts['networks'][number]
 function foreignRoutes(view: View, networks: readonly { name: string; subnets: readonly string[] }[]): Finding[] {
   return view.hosts.flatMap(({ node: { hostname }, routes }) =>
     routes.flatMap(({ destination, device }): Finding[] => {
-      const hit = networks.filter(({ subnets }) => subnets.some((subnet) => overlap(subnet, destination)));
+      const hit = networks.filter(({ subnets }) => subnets.some((subnet) => overlapsText(subnet, destination)));
       if (hit.length === 0) return [];
       const isGateway = device === 'docker_gwbridge';
       const names = hit.map(({ name }) => name).sort();

@@ -1,4 +1,5 @@
 import { randomInt } from 'node:crypto';
+import { formatSubnet, parseAddress, subnetAt } from '../../../common/subnet.ts';
 import type { ConnectionLimits } from './limits.ts';
 
 /** Closes one connection. */
@@ -82,12 +83,6 @@ export class ConnectionSet {
  * whole /64.
  */
 export function partyOf(address: string): string {
-  if (!address.includes(':')) return address;
-  const [left = '', right = ''] = address.split('::');
-  const [first, last] = [left, right].map((part) => part.split(':').filter((group) => group !== '')) as [
-    string[],
-    string[],
-  ];
-  const zeros = Array.from({ length: Math.max(0, 8 - first.length - last.length) }, () => '0');
-  return `${[...first, ...zeros, ...last].slice(0, 4).join(':')}::/64`;
+  const ipv6 = address.includes(':') ? parseAddress(address.replace(/%.*/, '')) : undefined;
+  return ipv6 === undefined ? address : formatSubnet(subnetAt(ipv6, 64));
 }

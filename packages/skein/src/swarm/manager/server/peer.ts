@@ -1,6 +1,7 @@
 import type { Http2Session } from 'node:http2';
 import { type ContextValues, createContextKey } from '@connectrpc/connect';
 import { RpcError } from '../../../common/index.ts';
+import { unmapped } from '../../../common/subnet.ts';
 import type { CertificateSubject } from '../../identity/index.ts';
 
 /** Time for a peer to answer a ping. The gossip uses the same. */
@@ -16,12 +17,9 @@ export interface Peer {
   readonly ping: () => Promise<boolean>;
 }
 
-/**
- * @returns the remote address. IPv4 addresses look like `::ffff:…` on a socket for both families; this removes the
- * prefix.
- */
+/** @returns the remote address, without the prefix that IPv4 has on a socket for both families. */
 export function remoteAddressOf({ remoteAddress }: { readonly remoteAddress?: string | undefined }): string {
-  return (remoteAddress ?? '').replace(/^::ffff:(?=\d+\.)/, '');
+  return unmapped(remoteAddress ?? '');
 }
 
 /** @returns the host of `10.0.0.1:4711` or `[fe80::1]:4711`. */
