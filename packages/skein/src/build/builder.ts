@@ -2,7 +2,7 @@ import { createReadStream } from 'node:fs';
 import { access, mkdir, mkdtemp, readdir, readFile, realpath, rm, stat, writeFile } from 'node:fs/promises';
 import { basename, join, normalize } from 'node:path';
 import { Readable } from 'node:stream';
-import { errorText, type Logger, SkeinError } from '../common/index.ts';
+import { errorText, type Logger, SerialQueue, SkeinError } from '../common/index.ts';
 import { decompressed, hostAppArmor, type RegistrySettings } from '../container/index.ts';
 import type { ContainerRuntime } from '../container/types.ts';
 import type { ContainerNetwork } from '../sandbox/index.ts';
@@ -37,8 +37,8 @@ export class ImageBuilder implements Builder {
   #cleaned: Promise<void> | undefined;
   /** Number of running builds. */
   #builds = 0;
-  /** The latest removal of the cache. Builds wait for its end. */
-  #pruned: Promise<unknown> = Promise.resolve();
+  /** Builds wait until the cache has been removed. */
+  readonly #prunes = new SerialQueue('the build cache');
 
   constructor(options: BuilderOptions) {
     this.#options = options;
@@ -52,7 +52,7 @@ export class ImageBuilder implements Builder {
   async *build(context: Readable, request: BuildRequest, signal: AbortSignal): AsyncGenerator<BuildOutput> {
     this.#builds += 1;
     try {
-      await this.#pruned;
+      await this.#prunes.settled();
       yield* this.#build(context, request, signal);
     } finally {
       this.#builds -= 1;
@@ -150,9 +150,7 @@ export class ImageBuilder implements Builder {
       this.#options.logger.info({ builds: this.#builds }, 'kept the build cache: builds are running');
       return 0;
     }
-    const pruning = this.#pruned.then(() => this.#prune());
-    this.#pruned = pruning.catch(() => undefined);
-    return await pruning;
+    return await this.#prunes.run(() => this.#prune());
   }
 
   async #prune(): Promise<number> {

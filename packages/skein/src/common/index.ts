@@ -29,12 +29,12 @@ export {
 } from './host-access.ts';
 export { newHexId, newObjectId, objectIdLength } from './identifiers.ts';
 export { jsonText } from './json-text.ts';
-export { KeyedQueue } from './keyed-queue.ts';
 export { createAdjustableLogger, createLogger, type Logger, silentLogger } from './logger.ts';
 export { compileGlob, compilePattern, type TextMatcher } from './patterns.ts';
 export { printable, requirePrintable } from './printable.ts';
 export { makePrivateDirectory } from './private-directory.ts';
 export { RepeatedMessages } from './repeats.ts';
+export { KeyedQueue, SerialQueue } from './serial-queue.ts';
 export { sizeOf } from './size.ts';
 export { decodeText } from './text-file.ts';
 export { uniqueLocalSubnets } from './unique-local.ts';

@@ -3,7 +3,7 @@
  * `adopt` repairs what such a crash left behind.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { errorText, isDiskFull, longestTimeoutMs, SkeinError } from '../common/index.ts';
+import { errorText, isDiskFull, longestTimeoutMs, SerialQueue, SkeinError } from '../common/index.ts';
 import { fromContainerd, isNotFound, unlessNotFound } from './containerd/client.ts';
 import { withinEntryTime } from './containerd/stuck-entry.ts';
 import { type Context, cgroupOf } from './context.ts';
@@ -16,7 +16,6 @@ import { resourcesOf } from './oci/resources.ts';
 import { writeEtcFiles } from './prepare.ts';
 import { deleteTask, type Exit, waitForExit } from './process/exit.ts';
 import { livenessOf } from './process/liveness.ts';
-import { Lock } from './process/lock.ts';
 import { signalNumber } from './signals.ts';
 import { otherFailure, startFailure } from './start-error.ts';
 import type { ContainerRecord } from './state.ts';
@@ -52,7 +51,7 @@ export class Container {
   readonly #context: Context;
   readonly #probe: Probe;
   readonly #beforeExit: BeforeExit;
-  readonly #lock = new Lock();
+  readonly #lock = new SerialQueue('this container');
   readonly #waiters = new Waiters();
   readonly #streams: ContainerStreams;
   readonly #entering: Entering;

@@ -1,7 +1,7 @@
 /** The swarm's policy rules on this host. */
 import { isDeepStrictEqual } from 'node:util';
 import * as z from 'zod';
-import { errorText, type Logger, SkeinError } from '../common/index.ts';
+import { errorText, type Logger, SerialQueue, SkeinError } from '../common/index.ts';
 import { compileRules, noRules, type RuleSet, type RuleSource, readLabels } from '../policy/index.ts';
 import { DamagedState, json, readStored, removeDurably, writeDurably } from '../state/index.ts';
 import { TemporaryError } from '../swarm/agent/types.ts';
@@ -27,7 +27,7 @@ export class NodePolicy {
   #rules: RuleSet | undefined;
   #manager: 'unheard' | 'sends rules' | 'lacks policy' = 'unheard';
   /** Rules are applied one after the other. */
-  #last: Promise<void> = Promise.resolve();
+  readonly #queue = new SerialQueue('the policy');
 
   constructor(options: NodePolicyOptions) {
     this.#options = options;
@@ -42,7 +42,7 @@ export class NodePolicy {
   async restore(): Promise<void> {
     try {
       const source = readStored(this.#options.file, json(storedRules), 'wait until a manager sends the rules again');
-      if (source !== undefined) await this.#inTurn(() => this.#enforce(compileRules(source)));
+      if (source !== undefined) await this.#queue.run(() => this.#enforce(compileRules(source)));
     } catch (error) {
       if (!(error instanceof DamagedState)) throw error;
       this.#options.logger.error({ error: errorText(error) }, 'cannot read the saved policy rules');
@@ -51,7 +51,7 @@ export class NodePolicy {
 
   /** @param source undefined if the manager is a dockerd or an earlier release. The last rules then stay in force. */
   receive(source: RuleSource | undefined): Promise<void> {
-    return this.#inTurn(async () => {
+    return this.#queue.run(async () => {
       const rules = source === undefined ? (this.#rules ?? noRules) : compileRules(source);
       const isNew = rules.version !== this.#rules?.version;
       if (isNew) await this.#enforce(rules);
@@ -62,7 +62,7 @@ export class NodePolicy {
 
   /** Drops all rules, because the host has left the swarm. */
   leave(): Promise<void> {
-    return this.#inTurn(async () => {
+    return this.#queue.run(async () => {
       this.#manager = 'unheard';
       await this.#enforce(noRules);
       removeDurably(this.#options.file);
@@ -82,12 +82,6 @@ export class NodePolicy {
       `cannot enforce the policy labels of ${missing}, because the leading manager is a dockerd or an earlier Skein: ` +
         'run this version of Skein on the managers, or remove the labels',
     );
-  }
-
-  #inTurn(action: () => Promise<void>): Promise<void> {
-    const done = this.#last.then(action);
-    this.#last = done.catch(() => {});
-    return done;
   }
 
   async #enforce(rules: RuleSet): Promise<void> {

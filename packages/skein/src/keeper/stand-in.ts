@@ -1,7 +1,7 @@
 /** `skein keeper`: the keeper while its daemon is away. It imports single files, because whole folders would double its size. */
 import { createServer, Socket } from 'node:net';
 import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
-import { createLogger, errorText, type Logger } from '../common/index.ts';
+import { createLogger, errorText, type Logger, SerialQueue } from '../common/index.ts';
 import { OutputStandIn } from '../container/output-stand-in.ts';
 import { DnsStandIn } from '../discovery/stand-in.ts';
 import { layoutOf } from '../state/layout.ts';
@@ -37,7 +37,7 @@ class StandIn {
   #leftMs: number | undefined;
   #patienceMs = patienceMs;
   #signal: string | undefined;
-  #steps: Promise<void> = Promise.resolve();
+  readonly #steps = new SerialQueue('the keeper');
 
   constructor(dataRoot: string, execRoot: string, logger: Logger) {
     const { names, containers } = layoutOf(dataRoot);
@@ -130,9 +130,8 @@ class StandIn {
 
   /** Runs the action after all earlier ones. */
   #step(action: () => Promise<void>): Promise<void> {
-    this.#steps = this.#steps.then(action).catch((error: unknown) => {
+    return this.#steps.run(action).catch((error: unknown) => {
       this.#logger.error({ error: errorText(error) }, 'the keeper cannot stand in for the daemon');
     });
-    return this.#steps;
   }
 }

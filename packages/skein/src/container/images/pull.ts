@@ -1,4 +1,5 @@
 /** `docker pull`: gets the manifest for this platform, then config and layers, verified, at most three at a time. */
+import { EventEmitter, on } from 'node:events';
 import { SkeinError } from '../../common/index.ts';
 import type { Containerd } from '../containerd/client.ts';
 import { familiarName, familiarReference, fullReference, type Reference, repositoryName } from '../references.ts';
@@ -6,7 +7,6 @@ import { RepositoryClient } from '../registry/client.ts';
 import type { RegistrySettings } from '../registry/settings.ts';
 import { nowText } from '../time.ts';
 import type { PullProgress, RegistryAuth } from '../types.ts';
-import { AsyncQueue } from './async-queue.ts';
 import { hasBlob, keepSnapshot, type Lease, openLease, writeBlob } from './content.ts';
 import { findCurrent, type ImageDocuments } from './current.ts';
 import { findLayer, keepLayer } from './layers.ts';
@@ -46,18 +46,19 @@ export async function* pullImage(
   reference: Reference,
   options: PullOptions,
 ): AsyncGenerator<PullProgress> {
-  const lines = new AsyncQueue<PullProgress>();
+  const progress = new EventEmitter();
+  // BOUNDED by the pull, which reports at a limited rate.
+  const lines = on(progress, 'line', { close: ['end'] });
   const left = new AbortController();
   const signal = AbortSignal.any([left.signal, ...(options.signal ? [options.signal] : [])]);
-  const work = pull(containerd, reference, { ...options, signal }, (line) => lines.push(line)).then(
-    () => lines.end(),
-    (error: unknown) => lines.fail(error),
-  );
+  const work = pull(containerd, reference, { ...options, signal }, (line) => progress.emit('line', line));
+  const ended = Promise.allSettled([work]).then(() => progress.emit('end'));
   try {
-    yield* lines;
+    for await (const [line] of lines) yield line as PullProgress;
+    await work;
   } finally {
     left.abort(); // The pull ends when its client disconnects.
-    await work;
+    await ended;
   }
 }
 

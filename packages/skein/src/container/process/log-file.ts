@@ -3,9 +3,9 @@ import { EventEmitter, once } from 'node:events';
 import { appendFileSync } from 'node:fs';
 import { type FileHandle, open, rename, rm } from 'node:fs/promises';
 import { dirname } from 'node:path';
+import { SerialQueue } from '../../common/index.ts';
 import type { LogEntry, LogOptions } from '../types.ts';
 import { encodeEntry } from './json-log.ts';
-import { Lock } from './lock.ts';
 import { archiveSuffix, compressFile, unpackFile } from './log-archive.ts';
 import type { LogSettings } from './log-config.ts';
 import { readBlocks, selectEntries, startOfLastLines } from './log-reader.ts';
@@ -22,7 +22,7 @@ const newline = 0x0a;
 export class LogResources {
   readonly turns = new Turns();
   /** Allows one bulk write at a time, so that other file operations find free threads. */
-  readonly bulkWrites = new Lock();
+  readonly bulkWrites = new SerialQueue("containers' logs");
 }
 
 /** An open file of the log. The generation counts rotations, so that a reader can find the next file. */
@@ -41,7 +41,7 @@ export class LogFile implements AsyncDisposable {
   /** Emitted after each append, and when the process has exited. */
   readonly #changes = new EventEmitter<{ changed: [] }>().setMaxListeners(0);
   /** Serialises writing, rotating and opening. */
-  readonly #lock = new Lock();
+  readonly #lock = new SerialQueue("this container's log");
   #file: FileHandle | undefined;
   #size = 0;
   #generation = 0;

@@ -1,5 +1,5 @@
 import { clone, equals, toJson } from '@bufbuild/protobuf';
-import type { Logger } from '../../common/index.ts';
+import { type Logger, SerialQueue } from '../../common/index.ts';
 import { type SessionMessage, type TunnelNode, TunnelNodeSchema } from '../gen/dispatcher_pb.js';
 import { type Node, NodeSchema } from '../gen/objects_pb.js';
 import { type EncryptionKey, IssuanceStatus_State, NodeRole } from '../gen/types_pb.js';
@@ -29,7 +29,7 @@ export class SessionSettings {
   /** The last message, if the executor could not apply all of it. */
   #unapplied: SessionMessage | undefined;
   /** Messages are applied one after the other. */
-  #last: Promise<void> = Promise.resolve();
+  readonly #queue = new SerialQueue("the session's settings");
 
   constructor(options: SessionSettingsOptions) {
     this.#options = options;
@@ -42,20 +42,14 @@ export class SessionSettings {
   }
 
   apply(message: SessionMessage): Promise<void> {
-    return this.#inTurn(() => this.#apply(message));
+    return this.#queue.run(() => this.#apply(message));
   }
 
   /** Applies the last message again if part of it failed. */
   retry(): Promise<void> {
-    return this.#inTurn(async () => {
+    return this.#queue.run(async () => {
       if (this.#unapplied !== undefined) await this.#apply(this.#unapplied);
     });
-  }
-
-  #inTurn(action: () => Promise<void>): Promise<void> {
-    const done = this.#last.then(action);
-    this.#last = done.catch(() => {});
-    return done;
   }
 
   /**

@@ -1,5 +1,13 @@
 import { create } from '@bufbuild/protobuf';
-import { type Clock, errorText, type Logger, RpcError, SkeinError, type Timer } from '../../common/index.ts';
+import {
+  type Clock,
+  errorText,
+  type Logger,
+  RpcError,
+  SerialQueue,
+  SkeinError,
+  type Timer,
+} from '../../common/index.ts';
 import type { NodeSpec_Availability } from '../gen/specs_pb.js';
 import { type NodeTLSInfo, NodeTLSInfoSchema } from '../gen/types_pb.js';
 import type { Sealer } from '../keys/index.ts';
@@ -76,7 +84,7 @@ export class NodeIdentity implements Disposable {
   #addresses: (() => readonly string[]) | undefined;
   #sealer: Sealer | undefined;
   /** The files are written by one writer at a time. */
-  #writing: Promise<void> = Promise.resolve();
+  readonly #writes = new SerialQueue("this node's identity");
   #timer: Timer | undefined;
   #renewing: Promise<void> | undefined;
   #failures = 0;
@@ -278,13 +286,11 @@ export class NodeIdentity implements Disposable {
   }
 
   #write(credentials: () => Credentials): Promise<void> {
-    const written = this.#writing.then(async () => {
+    return this.#writes.run(async () => {
       const next = credentials();
       await writeIdentity(this.#context.directory, next, this.#sealer);
       this.#credentials = next;
     });
-    this.#writing = written.catch(() => {});
-    return written;
   }
 }
 

@@ -1,7 +1,7 @@
 import { rm } from 'node:fs/promises';
 import type { Duplex } from 'node:stream';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { errorText, SkeinError, systemClock } from '../../common/index.ts';
+import { errorText, SerialQueue, SkeinError, systemClock } from '../../common/index.ts';
 import type { AttachmentRequest } from '../agent/types.ts';
 import { managerRole, NodeIdentity } from '../identity/index.ts';
 import { isNotPromoted, type TunnelOffer } from '../manager/index.ts';
@@ -83,7 +83,7 @@ class Node implements SwarmNode {
   #lacksAddress = false;
   #watching: Promise<void> | undefined;
   /** Changes of the membership run one after the other. */
-  #changing: Promise<unknown> = Promise.resolve();
+  readonly #changes = new SerialQueue("this node's membership");
   #restarting: Promise<void> | undefined;
   #adjusting: Promise<void> | undefined;
   readonly #engineListeners = new Set<(connection: Duplex) => void>();
@@ -127,7 +127,7 @@ class Node implements SwarmNode {
   }
 
   init(request: InitRequest): Promise<string> {
-    return this.#exclusively(async () => {
+    return this.#changes.run(async () => {
       if (this.#state && request.forceNewCluster) return this.#forceNewCluster(this.#state, request);
       if (this.#state) throw alreadyInSwarm();
       const addresses = resolveAddresses(request);
@@ -179,7 +179,7 @@ class Node implements SwarmNode {
   }
 
   async changeAddress(change: AddressChange): Promise<void> {
-    const membership = await this.#exclusively(() => {
+    const membership = await this.#changes.run(() => {
       if (!this.#state) throw notInSwarm();
       if (this.#isLocked) throw swarmLocked();
       const usesWireguard = readTunnelKey(this.#context.stateDirectory) !== undefined;
@@ -206,7 +206,7 @@ class Node implements SwarmNode {
     if (problem && !this.#lacksAddress) logger.warn(problem);
     this.#lacksAddress = problem !== '';
     if (!next) return;
-    await this.#exclusively(async () => {
+    await this.#changes.run(async () => {
       if (this.#state !== state || !this.#membership || closing.aborted) return;
       logger.warn({ address: next.addresses.advertise.host }, 'this host has a new address');
       await this.#restart(next);
@@ -214,7 +214,7 @@ class Node implements SwarmNode {
   }
 
   join(request: JoinRequest): Promise<void> {
-    return this.#exclusively(async () => {
+    return this.#changes.run(async () => {
       if (this.#state) throw alreadyInSwarm();
       if (request.remoteAddresses.length === 0)
         throw new SkeinError('InvalidArgument', 'at least 1 RemoteAddr is required to join');
@@ -238,7 +238,7 @@ class Node implements SwarmNode {
 
   leave(force: boolean): Promise<void> {
     if (force) this.#membership?.cancel();
-    return this.#exclusively(async () => {
+    return this.#changes.run(async () => {
       if (force && hasOrphanedFiles(this.#context.stateDirectory)) return this.#forget();
       if (!this.#state) throw notInSwarm();
       if (this.#isLocked && !force) throw lockedManagerLeaves();
@@ -248,7 +248,7 @@ class Node implements SwarmNode {
   }
 
   async unlock(key: string): Promise<void> {
-    const membership = await this.#exclusively(async () => {
+    const membership = await this.#changes.run(async () => {
       if (!this.#isLocked || !this.#state) {
         this.#manager();
         throw notLocked();
@@ -353,7 +353,7 @@ class Node implements SwarmNode {
     await this.#watching;
     await this.#restarting;
     await this.#adjusting;
-    await this.#changing.catch(() => undefined);
+    await this.#changes.settled();
     await this.#membership?.[Symbol.asyncDispose]();
   }
 
@@ -456,7 +456,7 @@ class Node implements SwarmNode {
     let pause: number = restartBackoffMs.base;
     while (this.#membership === membership && membership.needsAnotherRole && !this.#closing.signal.aborted) {
       try {
-        await this.#exclusively(async () => {
+        await this.#changes.run(async () => {
           if (this.#membership === membership) this.#state = await membership.adjustRole();
         });
       } catch (error) {
@@ -483,7 +483,7 @@ class Node implements SwarmNode {
         return; // The daemon ends.
       }
       try {
-        await this.#exclusively(async () => {
+        await this.#changes.run(async () => {
           if (this.#state === state && !this.#membership) await this.#start(state);
         });
         return;
@@ -496,12 +496,6 @@ class Node implements SwarmNode {
   #failed(error: unknown): void {
     this.#error = errorText(error);
     this.#context.logger.error({ err: error }, 'failed to start the swarm node');
-  }
-
-  #exclusively<T>(change: () => Promise<T>): Promise<T> {
-    const result = this.#changing.then(change, change);
-    this.#changing = result.catch(() => undefined);
-    return result;
   }
 
   #identityContext() {

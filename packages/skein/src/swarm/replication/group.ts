@@ -1,4 +1,4 @@
-import { delay, errorText, SkeinError, systemClock, unlessAborted } from '../../common/index.ts';
+import { delay, errorText, SerialQueue, SkeinError, systemClock, unlessAborted } from '../../common/index.ts';
 import type { Sealer } from '../keys/index.ts';
 import { NotLeader } from '../store/index.ts';
 import { Election } from './election.ts';
@@ -50,7 +50,7 @@ export class Group implements AsyncDisposable {
   readonly #election: Election;
   readonly #ended = new AbortController();
   /** Everything that changes who leads waits for its turn. */
-  #turn: Promise<unknown> = Promise.resolve();
+  readonly #queue = new SerialQueue("the managers' leadership");
   #loop: Promise<void> | undefined;
   #raftLeader = 0n;
   /** Whether everything that only the leader runs has started. */
@@ -135,7 +135,7 @@ export class Group implements AsyncDisposable {
 
   /** Lets the last changes settle, ends what only the leader runs, and makes another manager the leader. */
   transfer(): Promise<void> {
-    return this.#inTurn(async () => {
+    return this.#queue.run(async () => {
       const { journal } = this.leadership;
       const target = this.#successor();
       if (!journal || target === undefined)
@@ -153,7 +153,7 @@ export class Group implements AsyncDisposable {
   /** Ends this group, which has no other manager. The store goes on with its own file, and so does what the leader runs. */
   async retire(): Promise<void> {
     const { store, nodeId } = this.#options;
-    await this.#inTurn(async () => {
+    await this.#queue.run(async () => {
       const { journal } = this.leadership;
       if (!journal) throw new NotLeader();
       await journal.pause();
@@ -195,7 +195,7 @@ export class Group implements AsyncDisposable {
     this.#end();
     await this.#loop;
     // The former leader may have asked this manager to lead just before.
-    await this.#turn;
+    await this.#queue.settled();
     await this.#election[Symbol.asyncDispose]();
     await this.leadership[Symbol.asyncDispose]();
     this.client[Symbol.dispose]();
@@ -213,12 +213,6 @@ export class Group implements AsyncDisposable {
     return !this.#election.isLeaderLost;
   }
 
-  #inTurn<T>(act: () => Promise<T>): Promise<T> {
-    const done = this.#turn.then(act);
-    this.#turn = done.catch(() => undefined);
-    return done;
-  }
-
   async #run(): Promise<void> {
     const { signal } = this.#ended;
     for (let asked = -Infinity; !signal.aborted; ) {
@@ -232,10 +226,12 @@ export class Group implements AsyncDisposable {
   }
 
   async #check(): Promise<void> {
-    await this.#inTurn(() => this.#step()).catch((error: unknown) => {
-      if (this.#ended.signal.aborted) return;
-      this.#options.logger.warn({ error: errorText(error) }, 'could not find out who leads the swarm');
-    });
+    await this.#queue
+      .run(() => this.#step())
+      .catch((error: unknown) => {
+        if (this.#ended.signal.aborted) return;
+        this.#options.logger.warn({ error: errorText(error) }, 'could not find out who leads the swarm');
+      });
     if (this.leaderId !== undefined) this.#led = performance.now();
     this.#tellChanges();
   }

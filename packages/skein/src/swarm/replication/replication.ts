@@ -1,5 +1,5 @@
 import { join } from 'node:path';
-import { errorText, SkeinError } from '../../common/index.ts';
+import { errorText, SerialQueue, SkeinError } from '../../common/index.ts';
 import { databaseFiles, makeDirectoryDurably, removeDurably } from '../../state/index.ts';
 import { openStore, type ReplicaStore } from '../store/index.ts';
 import { killStray, removeEtcdData } from './etcd-process.ts';
@@ -71,7 +71,7 @@ class StoreReplication implements Replication {
   #saved: SavedState;
   #group: Group | undefined;
   /** Changes of membership wait for their turn. */
-  #turn: Promise<unknown> = Promise.resolve();
+  readonly #queue = new SerialQueue('the group of managers');
   /** Aborts when this manager no longer belongs to the others. */
   readonly #expelled = new AbortController();
   #closed = false;
@@ -108,9 +108,9 @@ class StoreReplication implements Replication {
       if (this.state === 'alone' && !this.#closed) writeStoreVersion(directory, this.store.version);
     };
     this.#versionTimer ??= setTimeout(() => {
-      this.#inTurn(note).catch((error: unknown) =>
-        logger.warn({ error: errorText(error) }, "could not note the store's version"),
-      );
+      this.#queue
+        .run(note)
+        .catch((error: unknown) => logger.warn({ error: errorText(error) }, "could not note the store's version"));
     }, versionDelayMs).unref();
   }
 
@@ -178,7 +178,7 @@ class StoreReplication implements Replication {
   }
 
   add(nodeId: string, signal: AbortSignal): Promise<Invitation> {
-    return this.#inTurn(async () => {
+    return this.#queue.run(async () => {
       if (!this.#group) {
         requireEtcd();
         // etcd's data without this file would look like damage.
@@ -195,7 +195,7 @@ class StoreReplication implements Replication {
   }
 
   remove(nodeId: string, signal: AbortSignal): Promise<void> {
-    return this.#inTurn(async () => {
+    return this.#queue.run(async () => {
       if (!this.#group) throw new SkeinError('NotFound', `${nodeId} is not another manager of this swarm`);
       await this.#group.membership.remove(nodeId, signal);
       await this.#retireGroup();
@@ -209,7 +209,7 @@ class StoreReplication implements Replication {
 
   async [Symbol.asyncDispose](): Promise<void> {
     this.#closed = true;
-    await this.#turn;
+    await this.#queue.settled();
     await this.#group?.[Symbol.asyncDispose]();
     await this.#services.close();
     this.#peers[Symbol.dispose]();
@@ -235,12 +235,6 @@ class StoreReplication implements Replication {
     };
   }
 
-  #inTurn<T>(act: () => Promise<T>): Promise<T> {
-    const done = this.#turn.then(act);
-    this.#turn = done.catch(() => undefined);
-    return done;
-  }
-
   #save({ mode, incarnation, managers }: Pick<SavedState, 'mode' | 'incarnation' | 'managers'>): void {
     const state: SavedState = { format: 1, mode, incarnation, managers };
     writeSavedState(this.#options.directory, state);
@@ -251,9 +245,11 @@ class StoreReplication implements Replication {
     for (const listener of [...this.#listeners]) listener();
     // A new manager may have been removed because it was late.
     if (!this.#closed && this.#group?.isAlone)
-      this.#inTurn(() => this.#retireGroup()).catch((error: unknown) =>
-        this.#options.logger.error({ error: errorText(error) }, 'a single manager still uses etcd'),
-      );
+      this.#queue
+        .run(() => this.#retireGroup())
+        .catch((error: unknown) =>
+          this.#options.logger.error({ error: errorText(error) }, 'a single manager still uses etcd'),
+        );
   }
 
   /** Without other managers, the store's own file is enough. */
