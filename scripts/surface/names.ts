@@ -2,7 +2,6 @@
 import { execFileSync } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
-import { Command } from 'commander';
 import type { FlagSpec } from '../../packages/skein/src/cli/command/flags.ts';
 import type { Route } from '../../packages/skein/src/engine/types.ts';
 
@@ -47,23 +46,12 @@ async function globalFlags(source: string): Promise<string[]> {
 }
 
 async function labCommands(source: string): Promise<string[]> {
-  const { registerLab }: { registerLab(root: Command): void } = await import(join(source, 'lab/index.ts'));
-  const root = new Command().enablePositionalOptions();
-  registerLab(root);
-  const list = (path: string, command: Command): string[] => [
-    path,
-    ...command.options.flatMap((option) =>
-      flagNames(path, {
-        name: option.name(),
-        short: option.short?.slice(1),
-        kind: option.required ? 'string' : 'bool',
-      }),
-    ),
-    ...command.commands.flatMap((child) =>
-      [child.name(), ...child.aliases()].flatMap((name) => list(`${path} ${name}`, child)),
-    ),
-  ];
-  return list('skein', root);
+  const lab: typeof import('../../packages/skein/src/cli/commands/lab.ts') = await import(
+    join(source, 'cli/commands/lab.ts')
+  );
+  const list = (path: string, flags: readonly FlagSpec[]) => [path, ...flags.flatMap((flag) => flagNames(path, flag))];
+  const commands = lab.labCommands('').flatMap(({ name, flags }) => list(`skein lab ${name}`, flags));
+  return ['skein', ...list('skein lab', lab.labFlags), ...commands];
 }
 
 async function keys(source: string): Promise<string[]> {

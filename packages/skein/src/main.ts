@@ -7,7 +7,6 @@ import {
   type ExtraCommand,
   type InterruptingSignal,
   Interruption,
-  program,
   run,
   type Streams,
 } from './cli/index.ts';
@@ -32,13 +31,7 @@ const daemon: ExtraCommand = daemonCommand(streams, {
 const lab: ExtraCommand = {
   name: 'lab',
   summary: 'Run a test cluster on this machine, with network namespaces as hosts',
-  run: async (argv) => {
-    const [{ Command }, { registerLab }] = await Promise.all([import('commander'), import('./lab/index.ts')]);
-    const root = new Command(program).enablePositionalOptions();
-    registerLab(root);
-    await root.parseAsync(['lab', ...argv], { from: 'user' });
-    return Number(process.exitCode ?? 0);
-  },
+  run: async (argv) => (await import('./cli/commands/lab.ts')).runLab(argv, streams, lab.summary),
 };
 
 const migrate: ExtraCommand = {

@@ -2,10 +2,10 @@ import type { Readable, Writable } from 'node:stream';
 import { SkeinError } from '../common/errors.ts';
 import { Client } from './client/client.ts';
 import { resolveHost, targetFlags, targetVariables } from './client/target.ts';
-import { type Command, type CommandGroup, checkArity } from './command/command.ts';
+import { type Command, checkArity } from './command/command.ts';
 import { CommandError, FlagError, SilentExit, usageExitCode } from './command/errors.ts';
-import { type Flags, flagTable, type ParsedLine, parseLine } from './command/flags.ts';
-import { commandHelp, entryLines, flagLines, groupHelp, usageLine } from './command/help.ts';
+import { Flags, flagTable, type ParsedLine, parseLine } from './command/flags.ts';
+import { commandHelp, entryLines, flagLines, groupHelp, type HelpEntry, usageLine } from './command/help.ts';
 import { interruptedExitCode } from './command/interruption.ts';
 import { escaping } from './output/terminal.ts';
 import { program } from './program.ts';
@@ -141,7 +141,7 @@ async function findTarget(name: string, rest: readonly string[]): Promise<Target
   return findInGroup(group, commands, rest);
 }
 
-function findInGroup(group: CommandGroup, commands: readonly Command[], rest: readonly string[]): Target | string {
+function findInGroup(group: HelpEntry, commands: readonly Command[], rest: readonly string[]): Target | string {
   const callable = commands.filter((command) => !shortcutOnly.has(`${group.name} ${command.name}`));
   const path = `${program} ${group.name}`;
   const verb = rest[0];
@@ -155,6 +155,18 @@ function findInGroup(group: CommandGroup, commands: readonly Command[], rest: re
   throw new CommandError(
     `${program}: unknown command: ${path} ${verb}\n\nUsage:  ${path}\n\nRun '${path} --help' for more information`,
   );
+}
+
+/** Runs the command of an extra group that `argv` names. */
+export async function runInGroup(
+  group: HelpEntry,
+  commands: readonly Command[],
+  argv: readonly string[],
+  streams: Streams,
+): Promise<void> {
+  const found = findInGroup(group, commands, argv);
+  if (typeof found === 'string') streams.out.write(found);
+  else await runCommand(found, new Flags(globalFlags), streams);
 }
 
 async function runCommand({ path, command, group, argv }: Target, globals: Flags, streams: Streams): Promise<void> {

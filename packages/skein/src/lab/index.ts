@@ -5,7 +5,6 @@
  * All processes of a lab carry its name in their environment and cgroup, so that `down` finds them even if the lab's
  * files are lost. The lab runs the daemon only as a command.
  */
-export { registerLab } from './commands.ts';
 export { faults, injectFault, removeFault } from './faults/index.ts';
 export { Lab, type LabHost, type LabOptions } from './lab.ts';
 export { type ProfileName, profileNames } from './profiles.ts';

@@ -1,4 +1,4 @@
-import type { Command, CommandGroup } from './command.ts';
+import type { Command } from './command.ts';
 import type { FlagSpec } from './flags.ts';
 
 /** Width that flag descriptions are wrapped to (pflag's FlagUsagesWrapped on an 80-column terminal). */
@@ -19,7 +19,7 @@ export function usageLine(path: string, command: Command): string {
 }
 
 /** @returns the help of a group: its commands. */
-export function groupHelp(path: string, group: CommandGroup, commands: readonly Command[]): string {
+export function groupHelp(path: string, group: HelpEntry, commands: readonly Command[]): string {
   return [
     `Usage:  ${path} COMMAND`,
     group.summary,
