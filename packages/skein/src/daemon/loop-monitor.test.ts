@@ -8,7 +8,7 @@ test('delays of the event loop are reported together, with their count and the l
   const reports: string[] = [];
   const logger = pino({}, { write: (line: string) => reports.push(line) });
   {
-    using _monitor = new LoopMonitor(logger, { lookMs: 100, reportMs: 60_000 });
+    using _monitor = new LoopMonitor(logger, { lookMs: 10, reportMs: 60_000 });
     await sleep(150);
     for (const busyMs of [300, 400]) {
       const end = performance.now() + busyMs;

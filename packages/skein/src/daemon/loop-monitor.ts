@@ -1,12 +1,13 @@
 /** Warns if the event loop was blocked. Everything in the daemon shares it. */
-import { monitorEventLoopDelay } from 'node:perf_hooks';
 import type { Logger } from '../common/index.ts';
 
 /** Clients and other nodes notice longer delays, in milliseconds: gossip expects the answer to a probe within 500 ms. */
 const limitMs = 250;
-/** The delay is checked every second and reported every minute. */
-const defaultPeriods = { lookMs: 1_000, reportMs: 60_000 };
-const nanosecondsPerMillisecond = 1e6;
+/**
+ * A block shows as a timer that is late. Each look wakes an idle daemon, so they are only frequent enough to notice every block
+ * of 500 ms. The delays are reported every minute.
+ */
+const defaultPeriods = { lookMs: 250, reportMs: 60_000 };
 /** Longer delays are remembered: gossip considers a daemon dead that is silent for five seconds. */
 const longMs = 2_000;
 const maximumBlocks = 20;
@@ -20,7 +21,7 @@ interface Block {
 
 export class LoopMonitor implements Disposable {
   readonly #logger: Logger;
-  readonly #delay = monitorEventLoopDelay();
+  #lookedAt = performance.now();
   readonly #timers: readonly NodeJS.Timeout[];
   /** Checks since the last report that found too long a delay, and the longest delay. */
   #count = 0;
@@ -29,12 +30,7 @@ export class LoopMonitor implements Disposable {
 
   constructor(logger: Logger, { lookMs, reportMs } = defaultPeriods) {
     this.#logger = logger;
-    this.#delay.enable();
-    this.#timers = [
-      // Runs after the histogram's own timer: resetting it earlier would lose a delay that is just ending.
-      setInterval(() => setImmediate(() => this.#look()), lookMs),
-      setInterval(() => this.#report(), reportMs),
-    ];
+    this.#timers = [setInterval(() => this.#look(lookMs), lookMs), setInterval(() => this.#report(), reportMs)];
     for (const timer of this.#timers) timer.unref();
   }
 
@@ -43,10 +39,11 @@ export class LoopMonitor implements Disposable {
     return this.#blocks;
   }
 
-  #look(): void {
-    const longestMs = this.#delay.max / nanosecondsPerMillisecond;
-    this.#delay.reset();
-    if (longestMs < limitMs) return;
+  #look(lookMs: number): void {
+    // The block may have begun at any time since the last look.
+    const longestMs = performance.now() - this.#lookedAt;
+    this.#lookedAt += longestMs;
+    if (longestMs - lookMs < limitMs) return;
     this.#count += 1;
     this.#longestMs = Math.max(this.#longestMs, longestMs);
     if (longestMs < longMs) return;
@@ -65,6 +62,5 @@ export class LoopMonitor implements Disposable {
   [Symbol.dispose](): void {
     for (const timer of this.#timers) clearInterval(timer);
     this.#report();
-    this.#delay.disable();
   }
 }
