@@ -45,6 +45,7 @@ export { NetworkNamespace } from './namespace.ts';
 export { Conntrack, type ConntrackEntry, type ConntrackFlow } from './netfilter/conntrack.ts';
 export { RulesetGeneration } from './netfilter/generation.ts';
 export { PacketTrace, type PacketTraceStep } from './netfilter/packet-trace.ts';
+export { watchRuleset } from './netfilter/ruleset-watch.ts';
 export { copiedMark } from './nftables/copied-mark.ts';
 export { Nftables, NftablesError } from './nftables/nftables.ts';
 export type {
@@ -112,6 +113,7 @@ export {
 export { readSysctl, writeSysctl } from './sysctl.ts';
 export { openTun } from './tun.ts';
 export { UnixDatagramClient } from './unix-datagram.ts';
+export type { ChangeHandlers } from './watch.ts';
 export type {
   WireguardDevice,
   WireguardDeviceSpec,

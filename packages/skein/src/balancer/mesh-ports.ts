@@ -33,6 +33,9 @@ interface Mesh {
   readonly ipv6: Ipv6Mesh | undefined;
 }
 
+/** Time until a port that another program has is tried again. The kernel does not report that it is free. */
+const retryMs = 500;
+
 export class MeshPorts implements Disposable {
   readonly #logger: Logger;
   readonly #table: PortTable;
@@ -48,6 +51,7 @@ export class MeshPorts implements Disposable {
   #adopted: readonly Publication[];
   #mesh: Mesh | undefined;
   #queue: Promise<unknown> = Promise.resolve();
+  #retry: NodeJS.Timeout | undefined;
 
   constructor(host: NetworkNamespace, reservations: Reservations, scopes: HostScopes, logger: Logger) {
     this.#logger = logger;
@@ -79,9 +83,8 @@ export class MeshPorts implements Disposable {
     return this.#inOrder(() => this.#synchronize());
   }
 
-  /** Restores what other programs changed, and tries blocked ports again. */
+  /** Restores what other programs changed. */
   repair(): boolean {
-    if (this.#blocked.size > 0) this.#synchronizeSoon();
     const isRepaired = this.#table.repair();
     return this.#ipv6Table.repair() || isRepaired;
   }
@@ -103,6 +106,7 @@ export class MeshPorts implements Disposable {
   /** The rules stay. */
   [Symbol.dispose](): void {
     this.#watches.dispose();
+    clearTimeout(this.#retry);
     this.#table[Symbol.dispose]();
     this.#ipv6Table[Symbol.dispose]();
   }
@@ -111,6 +115,14 @@ export class MeshPorts implements Disposable {
     this.#inOrder(() => this.#synchronize()).catch((error: unknown) => {
       this.#logger.error({ error: errorText(error) }, 'cannot publish ports of the routing mesh');
     });
+  }
+
+  #retrySoon(): void {
+    if (this.#watches.disposed) return;
+    this.#retry ??= setTimeout(() => {
+      this.#retry = undefined;
+      this.#synchronizeSoon();
+    }, retryMs).unref();
   }
 
   async #synchronize(): Promise<void> {
@@ -182,6 +194,7 @@ export class MeshPorts implements Disposable {
         this.#logger.error({ port, protocol, error: reason }, 'cannot publish port');
       this.#blocked.set(id, { key, reason });
       this.#held.delete(id);
+      this.#retrySoon();
     }
   }
 

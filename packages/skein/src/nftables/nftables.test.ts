@@ -1,9 +1,11 @@
 import assert from 'node:assert/strict';
-import { test } from 'node:test';
+import { readFileSync } from 'node:fs';
+import { mock, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { Nftables, type NftObject } from '@skein/netlink';
+import { type NetworkNamespace, Nftables, type NftObject } from '@skein/netlink';
 import { TestNamespaces } from '../../../netlink/src/testing.ts';
 import { silentLogger } from '../common/index.ts';
+import { eventually } from '../common/testing.ts';
 import { ManagedTable, TableKeeper, type TableShape } from './index.ts';
 
 const table = { family: 'ip', name: 'ours' } as const;
@@ -91,4 +93,73 @@ test('the keeper checks all tables, even if one cannot be repaired, and ignores 
   for (let tries = 0; tries < 500 && (looks.get('whole') ?? 0) < 3; tries++) await sleep(10);
   assert.ok((looks.get('whole') ?? 0) >= 3 && (looks.get('broken') ?? 0) >= 3, JSON.stringify([...looks]));
   assert.equal(looks.get('released'), undefined);
+});
+
+/** A kept table that counts its checks. */
+function kept(stack: DisposableStack, namespace: NetworkNamespace, ports: readonly number[]) {
+  const ours = stack.use(ManagedTable.open(namespace, shape));
+  const keeper = stack.use(new TableKeeper(silentLogger()));
+  const repair = mock.fn(() => ours.repair());
+  keeper.keep({ repair }, 'of the test');
+  ours.apply(ports);
+  return { ours, keeper, checks: () => repair.mock.callCount() };
+}
+
+/** Less than the time between two checks without a reason. */
+const repairTimeoutMs = 20_000;
+
+test('the keeper checks a table after a change by another program, but not after one by Skein', async () => {
+  using stack = new DisposableStack();
+  const namespace = stack.use(new TestNamespaces('events')).create('host');
+  const { ours, keeper, checks } = kept(stack, namespace, [80]);
+  ours.apply([80, 81]);
+  await sleep(600);
+  assert.equal(checks(), 0);
+  stack.use(Nftables.open(namespace)).deleteTable(table);
+  await eventually('the table is restored', () => ours.exists(), repairTimeoutMs);
+  assert.equal(keeper.repairs().length, 1);
+});
+
+test('a table is restored even if the kernel drops the notification of its change', async () => {
+  using stack = new DisposableStack();
+  const namespace = stack.use(new TestNamespaces('overrun')).create('host');
+  const nft = stack.use(Nftables.open(namespace));
+  const { ours } = kept(stack, namespace, [80]);
+  for (const round of [1, 2]) {
+    // Nothing reads the notifications meanwhile, and the socket has room for a few.
+    for (let port = 1; port <= 30; port++) ours.apply([port]);
+    nft.deleteTable(table);
+    await eventually(`the table is restored in round ${round}`, () => ours.exists(), repairTimeoutMs);
+  }
+});
+
+test('a table that the kernel has refused is tried again without a notification', async () => {
+  using stack = new DisposableStack();
+  const namespace = stack.use(new TestNamespaces('refused')).create('host');
+  const { ours, checks } = kept(stack, namespace, [80]);
+  assert.throws(() => ours.apply([100_000]));
+  await eventually('the keeper has tried twice', () => checks() >= 2, repairTimeoutMs);
+});
+
+test('the tables of a namespace share their descriptors, and the last one closes them', async () => {
+  using namespaces = new TestNamespaces('shared');
+  const namespace = namespaces.create('host');
+  const netfilterSockets = () =>
+    namespace
+      .run(() => readFileSync('/proc/thread-self/net/netlink', 'utf8'))
+      .split('\n')
+      .filter((line) => line.split(/\s+/)[1] === '12').length;
+  const before = netfilterSockets();
+  {
+    using stack = new DisposableStack();
+    const tables = [1, 2, 3].map(() => stack.use(ManagedTable.open(namespace, shape)));
+    // The kernel lists a socket after its first request.
+    for (const each of tables) assert.ok(!each.exists());
+    assert.equal(netfilterSockets(), before + 1, 'nothing listens until a table is applied');
+    for (const each of tables) each.apply([80]);
+    tables[0]?.[Symbol.dispose]();
+    // libnftables closes its own sockets a moment later.
+    await eventually('one more socket listens', () => netfilterSockets() === before + 2);
+  }
+  assert.equal(netfilterSockets(), before);
 });

@@ -1,8 +1,16 @@
 import { setImmediate as turn } from 'node:timers/promises';
 import { errorText, type Logger } from '../common/index.ts';
+import { onSuspicion } from './ruleset.ts';
 
-/** Time between two checks. Checking a table in an unchanged namespace takes about 70 µs. */
-const defaultIntervalMs = 500;
+/**
+ * Time from a change to the check. The other program can finish meanwhile, and one that never stops causes four checks a
+ * second. Checking a table in an unchanged namespace takes about 70 µs.
+ */
+const settleMs = 250;
+/** Time from a repair that failed to the next attempt. */
+const retryMs = 500;
+/** Time between two checks without a reason. */
+const auditMs = 30_000;
 /** Longest time without a pause for other work. */
 const sliceMs = 5;
 /** Repairs that are remembered for diagnosis. */
@@ -21,22 +29,27 @@ export interface Repairable {
   repair(): boolean;
 }
 
-/** Checks tables regularly, restores them, and logs when another program has changed one. */
+/** Checks tables when the kernel reports a change by another program, restores them, and logs that. */
 export class TableKeeper implements Disposable {
   readonly #logger: Logger;
   /** Table → its description in the log. BOUNDED by the containers of this host. */
   readonly #tables = new Map<Repairable, string>();
   /** The last error of each table, so that it is logged once. */
   readonly #errors = new WeakMap<Repairable, string>();
-  readonly #timer: NodeJS.Timeout;
+  readonly #stops = new DisposableStack();
+  readonly #isPolling: boolean;
+  /** Set while a check is due. */
+  #due: NodeJS.Timeout | undefined;
   /** Oldest first. BOUNDED by `rememberedRepairs`. */
   readonly #repairs: TableRepair[] = [];
   #isRunning = false;
 
-  constructor(logger: Logger, intervalMs = defaultIntervalMs) {
+  /** @param intervalMs checks at this interval instead, for things whose changes nftables does not report. */
+  constructor(logger: Logger, intervalMs?: number) {
     this.#logger = logger;
-    this.#timer = setInterval(() => void this.#audit(), intervalMs);
-    this.#timer.unref();
+    this.#isPolling = intervalMs !== undefined;
+    this.#stops.adopt(setInterval(() => void this.#audit(), intervalMs ?? auditMs).unref(), clearInterval);
+    this.#stops.defer(onSuspicion(() => this.#auditSoon()));
   }
 
   /** @param what completes "the nft table …": `of container 0123`. */
@@ -56,12 +69,22 @@ export class TableKeeper implements Disposable {
 
   /** Stops all repairs. */
   [Symbol.dispose](): void {
-    clearInterval(this.#timer);
+    this.#stops.dispose();
+    clearTimeout(this.#due);
     this.#tables.clear();
   }
 
+  #auditSoon(delayMs = settleMs): void {
+    if (this.#isPolling || this.#stops.disposed) return;
+    this.#due ??= setTimeout(() => {
+      this.#due = undefined;
+      void this.#audit();
+    }, delayMs).unref();
+  }
+
   async #audit(): Promise<void> {
-    if (this.#isRunning) return;
+    // The running check may have passed the table already.
+    if (this.#isRunning) return this.#auditSoon();
     this.#isRunning = true;
     let sliceEnd = performance.now() + sliceMs;
     for (const [table, what] of [...this.#tables]) {
@@ -86,6 +109,7 @@ export class TableKeeper implements Disposable {
         this.#logger.error({ error: text }, `cannot restore the nft table ${what}`);
       }
       this.#errors.set(table, text);
+      this.#auditSoon(retryMs);
     }
   }
 }

@@ -6,15 +6,9 @@
  */
 import { spawnSync } from 'node:child_process';
 import { isDeepStrictEqual } from 'node:util';
-import {
-  type NetworkNamespace,
-  Nftables,
-  type NftObject,
-  type NftRule,
-  RouteSocket,
-  RulesetGeneration,
-} from '@skein/netlink';
+import { type NetworkNamespace, Nftables, type NftObject, type NftRule, RouteSocket } from '@skein/netlink';
 import { errorText, type Logger } from '../../common/index.ts';
+import { Ruleset } from '../../nftables/index.ts';
 import { bridgeGroup } from './guard-rules.ts';
 import type { TableFamily } from './statements.ts';
 
@@ -30,7 +24,7 @@ export class IptablesPassage implements Disposable {
   readonly #host: NetworkNamespace;
   readonly #family: TableFamily;
   readonly #logger: Logger;
-  readonly #generation: RulesetGeneration;
+  readonly #ruleset: Ruleset;
   #isOpen = false;
   #keepsUserChain = false;
   /** Generation of the ruleset that was checked last. */
@@ -42,7 +36,7 @@ export class IptablesPassage implements Disposable {
     this.#host = host;
     this.#family = family;
     this.#logger = logger;
-    this.#generation = RulesetGeneration.open(host);
+    this.#ruleset = new Ruleset(host);
   }
 
   open(): void {
@@ -73,8 +67,10 @@ export class IptablesPassage implements Disposable {
    * @returns false: dockerd and ufw write this chain anew whenever they start, so a repair is nothing to report.
    */
   repair(): boolean {
-    const generation = this.#generation.read();
-    if (!(this.#isOpen || this.#keepsUserChain) || generation === this.#checked) return false;
+    if (!(this.#isOpen || this.#keepsUserChain)) return false;
+    this.#ruleset.watch();
+    const generation = this.#ruleset.generation();
+    if (generation === this.#checked) return false;
     this.#checked = generation;
     let objects = this.#read();
     if (this.#keepsUserChain && !callsUserChain(objects)) {
@@ -107,12 +103,12 @@ export class IptablesPassage implements Disposable {
 
   /** The rules stay. */
   [Symbol.dispose](): void {
-    this.#generation[Symbol.dispose]();
+    this.#ruleset[Symbol.dispose]();
   }
 
   #read(): NftObject[] {
     const table = { family: this.#family, name: 'filter' };
-    if (!this.#generation.hasTable(table)) return [];
+    if (!this.#ruleset.hasTable(table)) return [];
     using nft = Nftables.open(this.#host);
     return nft.list(table);
   }
