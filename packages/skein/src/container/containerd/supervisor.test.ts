@@ -4,6 +4,7 @@ import { copyFile, mkdtemp, readFile, rename, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { silentLogger } from '../../common/index.ts';
 import { eventually } from '../../common/testing.ts';
 import { connectContainerd } from './client.ts';
@@ -22,6 +23,23 @@ test('a second supervisor finds the running containerd; stopping it is safe to r
     await stopManagedContainerd(paths);
     await stopManagedContainerd(paths);
     assert.equal(await isListening(paths.socket), false);
+    await rm(directory, { recursive: true });
+  }
+});
+
+test('a containerd that dies after a quiet while is started again', async () => {
+  const directory = await mkdtemp(join(tmpdir(), 'skein-supervisor-'));
+  const paths = { root: join(directory, 'root'), state: join(directory, 'state'), socket: join(directory, 'c.sock') };
+  const pid = async (): Promise<number> => Number(await readFile(join(paths.state, 'containerd.pid'), 'utf8'));
+  try {
+    using _supervisor = await ContainerdSupervisor.start(paths, silentLogger());
+    const first = await pid();
+    // After its first check, the supervisor only looks at the process.
+    await sleep(1_500);
+    process.kill(first, 'SIGKILL');
+    await eventually('another containerd listens', async () => (await pid()) !== first && isListening(paths.socket));
+  } finally {
+    await stopManagedContainerd(paths);
     await rm(directory, { recursive: true });
   }
 });

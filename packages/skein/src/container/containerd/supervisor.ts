@@ -3,8 +3,8 @@
  * restarted daemon finds it by its socket. If it dies, it is started again.
  */
 import { spawn } from 'node:child_process';
-import { existsSync } from 'node:fs';
-import { type FileHandle, mkdir, open, readFile, readlink, rename, rm } from 'node:fs/promises';
+import { existsSync, readlinkSync } from 'node:fs';
+import { type FileHandle, mkdir, open, readFile, rename, rm } from 'node:fs/promises';
 import { connect } from 'node:net';
 import { dirname, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -31,6 +31,8 @@ const maximumSocketBytes = 107 - '.ttrpc'.length;
 const watchIntervalMs = 1_000;
 const minimumBackoffMs = 500;
 const maximumBackoffMs = 30_000;
+/** While the same process runs the same program, its socket is tried only this often: each connection wakes containerd. */
+const socketIntervalMs = 15_000;
 
 /** Plugins that we do not need, or that the kernel or the machine may not support. */
 const disabledPlugins = [
@@ -163,11 +165,14 @@ export class ContainerdSupervisor implements Disposable {
   async #watch(): Promise<void> {
     const { signal } = this.#ended;
     let backoffMs = minimumBackoffMs;
+    let isUnchanged = (): boolean => false;
     while (!signal.aborted) {
       await sleep(watchIntervalMs, undefined, { signal, ref: false });
+      if (isUnchanged()) continue;
       await this.#stopReplaced();
       if (await isListening(this.#paths.socket)) {
         backoffMs = minimumBackoffMs;
+        isUnchanged = cheapCheck(await readPid(this.#paths));
         continue;
       }
       this.#logger.warn('containerd has exited; restarting it');
@@ -188,7 +193,7 @@ export class ContainerdSupervisor implements Disposable {
    */
   async #stopReplaced(): Promise<void> {
     const pid = await readPid(this.#paths);
-    if (pid === undefined || !(await isReplaced(pid))) return;
+    if (pid === undefined || !isReplaced(pid)) return;
     this.#logger.info({ pid }, 'containerd was upgraded; stopping the old version');
     await stopManagedContainerd(this.#paths);
   }
@@ -230,11 +235,30 @@ async function isContainerd(pid: number, paths: ManagedContainerd): Promise<bool
   }
 }
 
+/** @returns the path of a process's program, or '' if the process has ended. */
+function programOf(pid: number): string {
+  try {
+    return readlinkSync(`/proc/${pid}/exe`);
+  } catch {
+    return '';
+  }
+}
+
+/** @returns the path of a program whose file has been removed. The kernel marks it so (proc(5)). */
+const removedPath = (program: string): string | undefined => /^(.*) \(deleted\)$/.exec(program)?.[1];
+
 /** @returns whether another file has taken the place of a process's program. */
-async function isReplaced(pid: number): Promise<boolean> {
-  // proc(5): the kernel appends this to the path of a removed file.
-  const [, path] = /^(.*) \(deleted\)$/.exec(await readlink(`/proc/${pid}/exe`).catch(() => '')) ?? [];
+function isReplaced(pid: number): boolean {
+  const path = removedPath(programOf(pid));
   return path !== undefined && existsSync(path);
+}
+
+/** @returns a function that tells whether the process still runs its program, until the socket is due again. */
+function cheapCheck(pid: number | undefined): () => boolean {
+  const program = pid === undefined ? '' : programOf(pid);
+  if (pid === undefined || program === '' || removedPath(program) !== undefined) return () => false;
+  const until = performance.now() + socketIntervalMs;
+  return () => performance.now() < until && programOf(pid) === program;
 }
 
 function signalProcess(pid: number, signal: NodeJS.Signals): void {
