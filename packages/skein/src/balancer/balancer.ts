@@ -7,6 +7,7 @@ import type { NetworkDB } from '@skein/gossip';
 import { NetworkNamespace } from '@skein/netlink';
 import type { Logger } from '../common/index.ts';
 import { TableKeeper } from '../nftables/index.ts';
+import { AddressWatch } from './address-watch.ts';
 import { Clients, isSctpLoaded } from './clients.ts';
 import { ClusterServices } from './cluster-services.ts';
 import { type ConnectTime, type ConnectTimeOptions, openConnectTime } from './connect-time/index.ts';
@@ -24,7 +25,7 @@ export interface LoadBalancerOptions {
   readonly hostNamespace?: NetworkNamespace;
   /** Balances connections of some processes at connect(); by default nftables balances all. */
   readonly connectTime?: ConnectTimeOptions;
-  /** How often tables and records are checked; milliseconds. */
+  /** How often records are checked, and tables instead of waiting for the kernel's notifications; milliseconds. */
   readonly auditIntervalMs?: number;
   /** How often tasks are checked for servers that listen on IPv6; milliseconds. */
   readonly listenersIntervalMs?: number;
@@ -32,7 +33,8 @@ export interface LoadBalancerOptions {
   readonly lostGraceMs?: number;
 }
 
-const defaultAuditIntervalMs = 500;
+/** Records expire after ten seconds or more. The interval is that of the listeners, so that both share a wake-up. */
+const defaultAuditIntervalMs = 1_000;
 /** Until a server is found to listen on IPv6, a relay serves its IPv6 clients. */
 const defaultListenersIntervalMs = 1_000;
 /** Gossip's bulk syncs run every 30 s: a record that is missing after two of them no longer exists. */
@@ -56,6 +58,7 @@ class Balancer implements LoadBalancer {
   readonly #clients: Clients;
   readonly #entrance: MeshEntrance;
   readonly #passes: Passes;
+  readonly #addresses: AddressWatch;
   readonly #audit: NodeJS.Timeout;
   readonly #listeners: NodeJS.Timeout;
 
@@ -82,12 +85,16 @@ class Balancer implements LoadBalancer {
     };
     this.#clients = new Clients({ services: this.#services, context });
     this.#entrance = new MeshEntrance({ services: this.#services, meshPorts: this.#meshPorts, ...shared });
+    this.#addresses = new AddressWatch(
+      this.#host,
+      () => this.#checkAddresses(),
+      (error) => this.#report("cannot follow the host's addresses, so they are polled", error),
+    );
     this.#audit = setInterval(() => this.#forgetOld(), auditIntervalMs ?? defaultAuditIntervalMs);
     this.#audit.unref();
     this.#listeners = setInterval(() => {
       this.#clients.findListeners();
       this.#clients.noticeSctp();
-      this.#checkAddresses();
     }, options.listenersIntervalMs ?? defaultListenersIntervalMs);
     this.#listeners.unref();
   }
@@ -139,6 +146,7 @@ class Balancer implements LoadBalancer {
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
+    this.#addresses[Symbol.dispose]();
     clearInterval(this.#audit);
     clearInterval(this.#listeners);
     this.#tables[Symbol.dispose]();
