@@ -344,6 +344,20 @@ export class NetworkDB implements AsyncDisposable {
     return this.#context.peers.failedHosts();
   }
 
+  /** Calls `listener` when a node fails or leaves, so `failedHosts` may have grown. Returns a function that ends the calls. */
+  onPeerLost(listener: () => void): () => void {
+    const { peers, logger } = this.#context;
+    const call = (): void => {
+      try {
+        listener();
+      } catch (error) {
+        logger.warn('a listener for lost peers failed', { error: String(error) });
+      }
+    };
+    peers.lossListeners.add(call);
+    return () => void peers.lossListeners.delete(call);
+  }
+
   /** Whether a host accepts or refuses a connection to the gossip port. Never rejects; takes up to 300 ms. */
   async hostAnswers(host: string): Promise<boolean> {
     if (!this.#link.isOpen) return false;

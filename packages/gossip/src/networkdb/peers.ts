@@ -74,6 +74,8 @@ export class PeerTable {
   /** Peers that are or were on a network. */
   readonly #attached = new Set<Peer>();
   readonly #failed = new Set<Peer>();
+  /** Called when a peer stops being alive. BOUNDED by the callers of `NetworkDB.onPeerLost`. */
+  readonly lossListeners = new Set<() => void>();
   #attachments = 0;
   #alive = 0;
 
@@ -226,6 +228,7 @@ export class PeerTable {
       this.#forgetAttachments(peer);
       this.#events.gone(peer);
     } else if (before !== 'left') this.#events.reachability(peer);
+    if (before === 'alive') for (const listener of this.lossListeners) listener();
   }
 
   #forgetAttachments(peer: Peer): void {

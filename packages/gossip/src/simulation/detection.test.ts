@@ -132,8 +132,11 @@ test('a node that was cut off for three seconds and declared dead is back within
   await using cluster = await stableCluster(7);
   const [victim, ...others] = cluster.nodes;
   assert.ok(victim);
+  const announced: string[] = [];
+  others[0]?.db.onPeerLost(() => announced.push(...(others[0]?.db.failedHosts() ?? [])));
   cluster.network.partition([victim.address]);
   await cluster.clock.advance(3 * SECOND);
+  assert.deepEqual(announced, [victim.address.host]);
   assert.deepEqual(others[0]?.db.failedHosts(), [victim.address.host]);
   const isComplete = (): boolean => cluster.nodes.every(({ db }) => db.stats().members === NODES);
   cluster.network.heal();

@@ -87,6 +87,8 @@ export class ClusterNetwork implements AsyncDisposable {
   readonly #entrance: IngressEntrance;
   readonly #logger: Logger;
   readonly #announcement: GossipAnnouncement;
+  /** BOUNDED by the one manager of this host. */
+  readonly #lossListeners = new Set<() => void>();
   #gossip: NetworkDB | undefined;
   #keyTimes = '';
   #managers: readonly ManagerPeer[] = [];
@@ -176,6 +178,12 @@ export class ClusterNetwork implements AsyncDisposable {
   /** @returns the hosts that gossip considers dead. */
   lost(): readonly string[] {
     return this.#gossip?.failedHosts() ?? [];
+  }
+
+  /** Calls `listener` when `lost` may have grown. @returns a function that ends the calls. */
+  onLost(listener: () => void): () => void {
+    this.#lossListeners.add(listener);
+    return () => void this.#lossListeners.delete(listener);
   }
 
   /** Connects to the gossip port of another node, also if WireGuard leads there. @param address as in gossip. */
@@ -293,6 +301,9 @@ export class ClusterNetwork implements AsyncDisposable {
       primary,
       logger: gossipLogger(this.#logger),
       ...this.#announcement,
+    });
+    gossip.onPeerLost(() => {
+      for (const listener of this.#lossListeners) listener();
     });
     try {
       await gossip.start();

@@ -16,6 +16,8 @@ export const stallMs = 1_000;
 export const silentHostPeriods = 0.3;
 /** Interval between checks of the hosts that the gossip has lost. */
 export const hostPollMs = 100;
+/** The same while it has lost none. A loss ends the pause. */
+export const hostAuditMs = 10_000;
 /** The tasks of a node that is down for this long are orphaned. */
 export const orphanAfterMs = 24 * 3_600_000;
 /** Maximum number of registrations of one node within the period. */

@@ -1,14 +1,16 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { setImmediate } from 'node:timers/promises';
 import { silentLogger } from '../../../common/index.ts';
 import { TestClock } from '../../identity/testing.ts';
+import type { HostWitness } from '../types.ts';
 import { HostWatch } from './host-watch.ts';
 import type { RegisteredNode } from './sessions.ts';
 
 const silenceMs = 1_500;
 
 /** Nodes from 10.0.0.1 on, whose state the test controls. */
-function setUp(t: { after(action: () => void): void }, count: number) {
+function setUp(t: { after(action: () => void): void }, count: number, more: Partial<HostWitness> = {}) {
   const clock = new TestClock();
   const lost = new Set<string>();
   const answering = new Set<string>();
@@ -22,7 +24,7 @@ function setUp(t: { after(action: () => void): void }, count: number) {
     return { nodeId, address, ping, sessionId: nodeId, ended: new AbortController().signal };
   });
   const watch = new HostWatch({
-    witness: { lost: () => [...lost], answers: (address) => Promise.resolve(answering.has(address)) },
+    witness: { lost: () => [...lost], answers: (address) => Promise.resolve(answering.has(address)), ...more },
     nodes: () => nodes.filter(({ nodeId }) => !gone.some((each) => each.startsWith(`${nodeId} `))),
     silenceMs: () => silenceMs,
     gone: (nodeId) => gone.push(`${nodeId} ${clock.date() - begin}`),
@@ -39,6 +41,24 @@ test('a host is gone if the gossip has lost it and it does not answer for 1.5 s'
   lost.add('10.0.0.2');
   await clock.advance(10_000);
   assert.deepEqual(gone, ['n2 11600']);
+});
+
+test('a witness that announces losses is not polled, and a host is gone just as soon', async (t) => {
+  const listeners = new Set<() => void>();
+  const onLost = (listener: () => void) => {
+    listeners.add(listener);
+    return () => void listeners.delete(listener);
+  };
+  const lost = t.mock.fn((): string[] => []);
+  const { clock, gone } = setUp(t, 4, { lost, onLost });
+  await clock.advance(5_000);
+  assert.equal(lost.mock.callCount(), 1);
+  lost.mock.mockImplementation(() => ['10.0.0.2']);
+  for (const listener of listeners) listener();
+  await setImmediate();
+  await clock.advance(10_000);
+  assert.deepEqual(gone, ['n2 6500']);
+  assert.equal(listeners.size, 0);
 });
 
 test('a host is not gone while its kernel or its daemon answers, even if the gossip has lost it', async (t) => {

@@ -1,6 +1,6 @@
 import { type Clock, delay, type Logger } from '../../../common/index.ts';
 import type { HostWitness } from '../types.ts';
-import { hostPollMs } from './constants.ts';
+import { hostAuditMs, hostPollMs } from './constants.ts';
 import type { RegisteredNode } from './sessions.ts';
 
 /** A node whose host is watched. The object stays the same until the node has a new session. */
@@ -39,10 +39,10 @@ export class HostWatch {
   }
 
   async #run(): Promise<void> {
-    const { clock, logger } = this.#options;
+    const { logger } = this.#options;
     const { signal } = this.#stop;
     while (!signal.aborted) {
-      await delay(clock, hostPollMs, signal).catch(() => {});
+      await this.#pause();
       if (signal.aborted) return;
       try {
         await this.#look();
@@ -50,6 +50,19 @@ export class HostWatch {
         logger.error({ err: error }, 'failed to check lost hosts');
       }
     }
+  }
+
+  async #pause(): Promise<void> {
+    const { clock, witness } = this.#options;
+    const { signal } = this.#stop;
+    if (witness.onLost === undefined || witness.lost().length > 0)
+      return await delay(clock, hostPollMs, signal).catch(() => {});
+    // The silence of a host that is lost again starts anew.
+    this.#silentSince.clear();
+    const news = new AbortController();
+    const stopListening = witness.onLost(() => news.abort());
+    await delay(clock, hostAuditMs, AbortSignal.any([signal, news.signal])).catch(() => {});
+    stopListening();
   }
 
   async #look(): Promise<void> {
