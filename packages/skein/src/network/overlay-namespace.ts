@@ -41,6 +41,7 @@ export interface NamespacePlan extends TunnelEnd {
 const vniRetries = 40;
 const vniRetryDelayMs = 50;
 const anyAddress = { ipv4: '0.0.0.0', ipv6: '::' } as const;
+const bridgeFilters = ['net.bridge.bridge-nf-call-iptables', 'net.bridge.bridge-nf-call-ip6tables'];
 const forwarding = 'net.ipv4.ip_forward';
 const ipv6Forwarding = 'net.ipv6.conf.all.forwarding';
 /**
@@ -65,6 +66,7 @@ export async function ensureOverlayNamespace(
   plan: NamespacePlan,
 ): Promise<boolean> {
   let hasNewTunnel = false;
+  disableBridgeFilter(overlay);
   if (carriesBroadcast(plan.network)) ensureFloodRules(overlay, plan.network.name);
   for (const [position, subnet] of plan.network.subnets.entries()) {
     const bridge = ensureBridge(overlay, plan, subnet, position);
@@ -77,6 +79,16 @@ export async function ensureOverlayNamespace(
   for (const setting of isDualStack ? [forwarding, ipv6Forwarding] : [forwarding])
     if (readSysctl(overlay, setting) !== '1') writeSysctl(overlay, setting, 1);
   return hasNewTunnel;
+}
+
+/** br_netfilter would show each frame to the hooks of IP, although this namespace has no rules there. */
+function disableBridgeFilter(overlay: NetworkNamespace): void {
+  try {
+    for (const setting of bridgeFilters) writeSysctl(overlay, setting, 0);
+  } catch (error) {
+    // The module is not loaded.
+    if (!hasCode(error, 'ENOENT')) throw error;
+  }
 }
 
 function ensureBridge(overlay: NetworkNamespace, plan: NamespacePlan, subnet: OverlaySubnet, position: number): number {
