@@ -44,7 +44,7 @@ const fastPath: Sample[] = [
     `.vtep = ${A}, .device = 1, .udp_port = htons(4789), .network = htonl(0x0a000000), .mask = htonl(0xff000000)`,
     fast.hostValue(a, 1, 4789, Prefix.parse('10.0.0.0/8')),
   ),
-  written('sandbox', '.gate = 1, .mtu = 2', fast.sandboxValue(1, 2)),
+  written('sandbox', '.gate = 1, .mtu = 2, .mesh_until = 3', fast.sandboxValue(1, 2, 3n)),
 ];
 
 const SERVICE = `{ .namespace = 1, .virtual_ip = ${mapped(A)} }`;

@@ -66,12 +66,12 @@ export class ForwardingTables {
     const { endpointId } = change;
     if (change.type === 'present' && this.#peers.set(endpointId, change.peer)) this.#schedule();
     if (change.type === 'gone' && this.#peers.delete(endpointId)) this.#schedule();
-    if (change.type === 'lost') this.#peers.orphan(endpointId, Date.now() + change.keepMs);
+    if (change.type === 'lost') this.#peers.orphan(endpointId, performance.now() + change.keepMs);
   }
 
   /** Forgets all peers after `keepMs`, except those that a new gossip announces again. */
   forgetPeersIn(keepMs: number): void {
-    this.#peers.orphanAll(Date.now() + keepMs);
+    this.#peers.orphanAll(performance.now() + keepMs);
   }
 
   /** From now on, rows without a record are removed. */
@@ -144,7 +144,7 @@ export class ForwardingTables {
     const local = this.#local();
     try {
       using overlay = this.#host.namespaces.open(networkNamespaceName(local.network.id));
-      this.#peers.expire(Date.now());
+      this.#peers.expire(performance.now());
       if (this.#written === undefined) local.guard.distrust();
       // The guard comes first, so that it knows a new peer before a packet can be sent there.
       local.guard.enforceOrLog();
@@ -202,6 +202,7 @@ export class ForwardingTables {
     this.#host.fastPath.reconcile(overlay, {
       networkId: network.id,
       mtu,
+      isMesh: network.ingress,
       ...tunnel,
       endpoints: planEndpoints(network, endpoints, ports),
       peers: planPeers(network, rows, this.#peers),

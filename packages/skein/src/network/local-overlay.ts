@@ -9,7 +9,7 @@ import type { Member } from '../policy/index.ts';
 import { carriesBroadcast } from './broadcast/index.ts';
 import { newEndpoint, renewEndpoint } from './container-plan.ts';
 import { ensureEndpoint, removeEndpoint } from './endpoint-links.ts';
-import { defaultLargestSegment, takesFastPath } from './fast-path/index.ts';
+import { defaultLargestSegment, usesLargeSegments } from './fast-path/index.ts';
 import { ForwardingTables } from './forwarding-tables.ts';
 import { type GuardedEndpoint, NetworkGuard } from './guard/index.ts';
 import {
@@ -152,7 +152,7 @@ export class LocalOverlay {
     const before = { mtu: this.#mtu, ...this.#tunnel };
     this.#tunnel = { vtep, dataPathPort };
     ({ link: this.#mtu, route: this.#routeMtu } = overlayMtu(this.#host.underlay.namespace, this.network, vtep));
-    if (takesFastPath(this.network)) this.#largestSegment = this.#host.fastPath.largestSegment(vtep);
+    if (usesLargeSegments(this.network)) this.#largestSegment = this.#host.fastPath.largestSegment(vtep);
     this.#store();
     const hasNewTunnel = await this.#make(this.network);
     if (hasNewTunnel || !isDeepStrictEqual(before, { mtu: this.#mtu, ...this.#tunnel })) this.tables.rebuild();

@@ -128,6 +128,8 @@ struct sandbox {
 	/* Link index of the gate in the overlay's namespace. */
 	u32 gate;
 	u32 mtu;
+	/* 0, except on the ingress network. There, the maps count until this time of the monotonic clock (mesh-lease.ts). */
+	u64 mesh_until;
 };
 
 /* Shared by all networks of the host. */
@@ -147,6 +149,7 @@ struct map residents SECTION("maps") = {
 };
 struct map sandbox SECTION("maps") = { BPF_MAP_TYPE_ARRAY, sizeof(u32), sizeof(struct sandbox), 1, 0 };
 
+static u64 (*nanoseconds)(void) = (void *)BPF_FUNC_ktime_get_ns;
 static u32 (*random)(void) = (void *)BPF_FUNC_get_prandom_u32;
 static long (*store_bytes)(struct __sk_buff *packet, u32 offset, const void *from, u32 length, u64 flags) =
 	(void *)BPF_FUNC_skb_store_bytes;
@@ -191,6 +194,15 @@ INLINE int fits(struct __sk_buff *packet, u8 protocol, u32 mtu)
 	return sizeof(struct ipv4) + header + size <= mtu;
 }
 
+/* @returns whether the packet is a TCP segment that neither opens nor refuses a connection. */
+INLINE int continues_connection(struct __sk_buff *packet, u8 protocol)
+{
+	u8 flags;
+	/* RFC 9293: byte 13 has the flags. */
+	return protocol == PROTOCOL_TCP && !load_bytes(packet, sizeof(struct frame) + 13, &flags, sizeof(flags)) &&
+	       (flags & (SYN | RST | ACK)) == ACK;
+}
+
 /* RFC 1071, for a header without options whose checksum field is 0. */
 INLINE u16 checksum(const struct ipv4 *ip)
 {
@@ -219,12 +231,21 @@ SECTION("from_container") int skein_send(struct __sk_buff *packet)
 	struct host *us = lookup(&host, &zero);
 	if (!frame || !own || !here || !us || !is_usual(&frame->ip))
 		return NEXT;
-	/* A container may use only its own addresses. */
-	if (frame->ip.source != own->ip || !same_mac(frame->ethernet.source, own->mac))
+	if (!same_mac(frame->ethernet.source, own->mac))
 		return NEXT;
 
 	u32 destination = frame->ip.destination;
 	u8 protocol = frame->ip.protocol, congestion = frame->ip.service & ECN_MASK;
+	if (here->mesh_until) {
+		/* Handshakes stay on the bridge, whose rules decide who may connect (egress/ingress-table.ts). */
+		if (!continues_connection(packet, protocol) || nanoseconds() > here->mesh_until)
+			return NEXT;
+		/* Packets have the addresses of clients. But a MAC address ends with the endpoint's address. */
+		__builtin_memcpy(&destination, frame->ethernet.destination + 2, sizeof(destination));
+	} else if (frame->ip.source != own->ip) {
+		/* A container may use only its own addresses. */
+		return NEXT;
+	}
 	struct tunnel tunnel = {};
 	tunnel.inner = frame->ethernet;
 	if (!fits(packet, protocol, here->mtu))

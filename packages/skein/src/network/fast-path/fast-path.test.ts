@@ -4,14 +4,12 @@ import { once } from 'node:events';
 import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import {
-  connectTcpIn,
   decodeFrame,
   linkPrograms,
   NetworkNamespace,
   PacketSocket,
   RouteSocket,
   SystemError,
-  tcpServerIn,
   udpSocketIn,
 } from '@skein/netlink';
 import pino from 'pino';
@@ -34,6 +32,7 @@ import type { OverlayContainer, OverlayNetwork } from '../types.ts';
 import { openFastPath } from './fast-path.ts';
 import { NoFastPath } from './no-fast-path.ts';
 import { HostPrograms } from './programs.ts';
+import { echoes } from './testing.ts';
 
 const namespacePath = (host: TestHost, network: OverlayNetwork): string =>
   `${host.namespaceDirectory}/${networkNamespaceName(network.id)}`;
@@ -88,29 +87,6 @@ async function untilFast(host: TestHost, network: OverlayNetwork, from: string, 
       return seen.join() === 'underlay';
     },
   );
-}
-
-/** Sends random bytes to an echo server. @returns whether the same bytes return. */
-async function echoes(from: string, to: string, address: string, size: number): Promise<boolean> {
-  using source = NetworkNamespace.open(from);
-  using target = NetworkNamespace.open(to);
-  const server = await tcpServerIn(target, { address: '0.0.0.0', port: 0 }, (connection) => {
-    connection.on('error', () => undefined);
-    connection.pipe(connection);
-  });
-  try {
-    const listening = server.address();
-    assert.ok(listening !== null && typeof listening === 'object');
-    const client = await connectTcpIn(source, { address, port: listening.port });
-    const sent = randomBytes(size);
-    const received: Buffer[] = [];
-    client.on('data', (part) => received.push(part));
-    client.end(sent);
-    await once(client, 'close');
-    return Buffer.concat(received).equals(sent);
-  } finally {
-    server.close();
-  }
 }
 
 /** Repeats transfers until disposed. `whole` ends them and returns whether every byte returned. */

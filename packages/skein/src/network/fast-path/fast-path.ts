@@ -72,10 +72,10 @@ class KernelFastPath implements FastPath {
       const link = this.#followUnderlay(plan);
       const path =
         this.#networks.get(plan.networkId) ??
-        new NetworkPath(this.#host, this.#programs, (vtep) => this.#obstacle(vtep) === undefined);
+        new NetworkPath(this.#host, this.#programs, (vtep) => this.#obstacle(vtep) === undefined, this.#logger);
       this.#networks.set(plan.networkId, path);
       path.reconcile(overlay, plan, link);
-      if (link !== undefined) this.#programs.attach(this.#host, link, this.#programs.receive);
+      if (link !== undefined && !path.isMesh) this.#programs.attach(this.#host, link, this.#programs.receive);
     } catch (error) {
       this.#giveUp(plan.networkId, error);
     }
@@ -108,7 +108,7 @@ class KernelFastPath implements FastPath {
 
   hosts(networkId: string): readonly string[] {
     const path = this.#networks.get(networkId);
-    return path?.hosts().filter((vtep) => path.carries(vtep)) ?? [];
+    return path === undefined || path.isMesh ? [] : path.hosts().filter((vtep) => path.carries(vtep));
   }
 
   forget(networkId: string): void {
@@ -116,9 +116,8 @@ class KernelFastPath implements FastPath {
     if (path === undefined) return;
     this.#networks.delete(networkId);
     path.clear();
-    if (this.#networks.size > 0) return;
-    this.#policies[Symbol.dispose]();
-    this.#leaveUnderlay();
+    if (this.#networks.size === 0) this.#policies[Symbol.dispose]();
+    if (this.#networks.values().every(({ isMesh }) => isMesh)) this.#leaveUnderlay();
   }
 
   release(vtep: string): void {

@@ -7,7 +7,7 @@
  */
 export { type FastPathMode, openFastPath } from './fast-path.ts';
 export { fastPathPeer, openPortMaps, openUnderlayMaps, type PortMaps } from './inspect.ts';
-export { planEndpoints, planPeers, takesFastPath } from './plan.ts';
+export { planEndpoints, planPeers, takesFastPath, usesLargeSegments } from './plan.ts';
 export { redirectingPrograms } from './programs.ts';
 export { addressKey, peerValue } from './records.ts';
 export type * from './types.ts';

@@ -1,6 +1,8 @@
 /** The fast path of one network: its gate, its map entries, and the programs on its links. */
 import { type NetworkNamespace, RouteSocket } from '@skein/netlink';
+import type { Logger } from '../../common/index.ts';
 import { ensureGate } from './gate.ts';
+import { MeshLease } from './mesh-lease.ts';
 import type { HostPrograms, NetworkPrograms } from './programs.ts';
 import {
   addressKey,
@@ -35,10 +37,13 @@ export class NetworkPath implements Disposable {
   /** Address → peer, also of hosts that the kernel serves. BOUNDED by the network's endpoints. */
   readonly #planned = new Map<string, RemoteEndpoint>();
   readonly #isAllowed: (vtep: string) => boolean;
+  readonly #lease: MeshLease;
+  #isMesh = false;
   #isWhole = false;
 
   /** @param isAllowed whether the programs may exchange packets with a host. */
-  constructor(host: NetworkNamespace, shared: HostPrograms, isAllowed: (vtep: string) => boolean) {
+  constructor(host: NetworkNamespace, shared: HostPrograms, isAllowed: (vtep: string) => boolean, logger: Logger) {
+    this.#lease = new MeshLease(logger);
     this.#isAllowed = isAllowed;
     this.#host = host;
     this.#shared = shared;
@@ -60,11 +65,16 @@ export class NetworkPath implements Disposable {
     return this.#isWhole;
   }
 
+  get isMesh(): boolean {
+    return this.#isMesh;
+  }
+
   /** Applies the whole plan, whatever the present state. @param link index of the underlay's link, if it exists. */
   reconcile(overlay: NetworkNamespace, plan: NetworkPlan, link: number | undefined): void {
     this.#isWhole = false;
     this.#link = link;
     this.#mtu = plan.mtu;
+    this.#isMesh = plan.isMesh === true;
     this.#reached.clear();
     this.#planned.clear();
     for (const peer of plan.peers) this.#planned.set(peer.address, peer);
@@ -72,7 +82,10 @@ export class NetworkPath implements Disposable {
     const gate = ensureGate(this.#host, overlay, plan.networkId);
     plan.beforeOpen?.();
     this.#gate = gate.outside;
-    this.#own.sandbox.set(indexKey(0), sandboxValue(gate.inside, plan.mtu));
+    const write = (until?: bigint): void =>
+      this.#own.sandbox.set(indexKey(0), sandboxValue(gate.inside, plan.mtu, until));
+    if (this.#isMesh) this.#lease.keep(write);
+    else write();
     this.#residents.reconcile(residents);
     this.#ports.reconcile(residents);
     this.#peers.reconcile(this.#carriedOf(plan.peers));
@@ -130,6 +143,7 @@ export class NetworkPath implements Disposable {
 
   /** Closes maps and programs. Attached programs keep running for the next daemon. */
   [Symbol.dispose](): void {
+    this.#lease[Symbol.dispose]();
     this.#own[Symbol.dispose]();
   }
 
@@ -147,6 +161,7 @@ export class NetworkPath implements Disposable {
   }
 
   #behindGate(residents: readonly Resident[]): (Resident & { readonly gate: number })[] {
+    if (this.#isMesh) return [];
     return residents.map((resident) => ({ ...resident, gate: this.#gate }));
   }
 }

@@ -7,10 +7,10 @@ import type { EndpointState, OverlayNetwork } from '../types.ts';
 import type { RemoteEndpoint } from './records.ts';
 import type { PlannedEndpoint } from './types.ts';
 
-/** Routing-mesh traffic is forwarded, and packets that skip the kernel's tunnel device cannot be. */
-export function takesFastPath({ ingress, encrypted }: OverlayNetwork): boolean {
-  return !ingress && !encrypted;
-}
+export const takesFastPath = ({ encrypted }: OverlayNetwork): boolean => !encrypted;
+
+/** Only the programs can receive segments of more than 64 KB, and they receive none on the ingress network. */
+export const usesLargeSegments = (network: OverlayNetwork): boolean => takesFastPath(network) && !network.ingress;
 
 type PeerHosts = Pick<PeerTable, 'takesLargeSegments'>;
 
@@ -38,7 +38,7 @@ export function planPeers(
 ): RemoteEndpoint[] {
   return [...neighbours].flatMap(([address, mac]) => {
     const [vtep = '', vni] = [forwarding.get(mac), vniOf(network, address)];
-    const takesLargeSegments = hosts.takesLargeSegments(vtep);
+    const takesLargeSegments = usesLargeSegments(network) && hosts.takesLargeSegments(vtep);
     return isIPv4(address) && isIPv4(vtep) && vni !== undefined
       ? [{ address, mac, vni, vtep, takesLargeSegments }]
       : [];

@@ -31,6 +31,11 @@ class Bytes {
     return this;
   }
 
+  u64(value: bigint): this {
+    this.#parts.push(new Uint8Array(new BigUint64Array([value]).buffer));
+    return this;
+  }
+
   address(address: string): this {
     this.#parts.push(parseAddress(address));
     return this;
@@ -78,7 +83,8 @@ export const hostValue = (vtep: string, device: number, udpPort: number, neighbo
     .done();
 const maskOf = ({ length }: Prefix): string => Prefix.of('255.255.255.255', length).network;
 /** struct sandbox */
-export const sandboxValue = (gate: number, mtu: number): Buffer => new Bytes().u32(gate).u32(mtu).done();
+export const sandboxValue = (gate: number, mtu: number, meshUntil = 0n): Buffer =>
+  new Bytes().u32(gate).u32(mtu).u64(meshUntil).done();
 
 /** One owner's entries in a map that several owners may share: one entry per address, under keys that only it writes. */
 export class OwnedEntries<Item extends { readonly address: string }> {

@@ -13,6 +13,11 @@ export interface PlannedEndpoint {
 export interface NetworkPlan {
   readonly networkId: string;
   readonly mtu: number;
+  /**
+   * The ingress network. Its packets are forwarded, which those that a program has decapsulated cannot be. So the kernel
+   * receives all that come from other hosts.
+   */
+  readonly isMesh?: boolean;
   /** Plain address of this host's VTEP. With an IPv6 address, the kernel carries all packets to other hosts. */
   readonly vtep: string;
   /** UDP port of VXLAN. */
@@ -48,7 +53,7 @@ export interface FastPath extends Disposable {
   ): boolean;
   /** @returns the addresses of a network whose map entries another program has changed or removed. */
   wrongEntries(networkId: string): readonly string[];
-  /** @returns the VTEPs of the hosts with which the programs exchange a network's packets. */
+  /** @returns the VTEPs of the hosts with which a network's connections pass no firewall rule. */
   hosts(networkId: string): readonly string[];
   /** Forgets a network that leaves this host. The caller removes its links. Safe to repeat. */
   forget(networkId: string): void;
