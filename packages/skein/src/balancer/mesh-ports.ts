@@ -1,7 +1,7 @@
 /** The ports of the routing mesh on this host. They lead to this node's entrance. */
 import { isIPv6 } from 'node:net';
 import type { NetworkNamespace } from '@skein/netlink';
-import { errorText, type Logger } from '../common/index.ts';
+import { errorText, type Logger, SerialQueue } from '../common/index.ts';
 import { anyAddress, ipv6Loopback, type PortPlace, placeKey } from './port-place.ts';
 import { PortTable } from './port-table.ts';
 import type { Reservations } from './reservations.ts';
@@ -50,7 +50,7 @@ export class MeshPorts implements Disposable {
   /** Ports of an earlier daemon that no record has mentioned yet. */
   #adopted: readonly Publication[];
   #mesh: Mesh | undefined;
-  #queue: Promise<unknown> = Promise.resolve();
+  readonly #queue = new SerialQueue("the mesh's ports");
   #retry: NodeJS.Timeout | undefined;
 
   constructor(host: NetworkNamespace, reservations: Reservations, scopes: HostScopes, logger: Logger) {
@@ -69,7 +69,7 @@ export class MeshPorts implements Disposable {
   /** Publishes the mesh's ports; undefined closes them. Resolves when that is done. */
   set(mesh: Mesh | undefined): Promise<void> {
     this.#mesh = mesh;
-    return this.#inOrder(() => this.#synchronize());
+    return this.#queue.run(() => this.#synchronize());
   }
 
   /** Closes the ports of an earlier daemon that no record has mentioned. @param entrance the mesh's ports to it stay. */
@@ -80,7 +80,7 @@ export class MeshPorts implements Disposable {
     );
     if (kept.length === this.#adopted.length) return Promise.resolve();
     this.#adopted = kept;
-    return this.#inOrder(() => this.#synchronize());
+    return this.#queue.run(() => this.#synchronize());
   }
 
   /** Restores what other programs changed. */
@@ -100,7 +100,7 @@ export class MeshPorts implements Disposable {
 
   /** Resolves when the current work has ended. */
   async settled(): Promise<void> {
-    await this.#queue;
+    await this.#queue.settled();
   }
 
   /** The rules stay. */
@@ -112,9 +112,11 @@ export class MeshPorts implements Disposable {
   }
 
   #synchronizeSoon(): void {
-    this.#inOrder(() => this.#synchronize()).catch((error: unknown) => {
-      this.#logger.error({ error: errorText(error) }, 'cannot publish ports of the routing mesh');
-    });
+    this.#queue
+      .run(() => this.#synchronize())
+      .catch((error: unknown) => {
+        this.#logger.error({ error: errorText(error) }, 'cannot publish ports of the routing mesh');
+      });
   }
 
   #retrySoon(): void {
@@ -196,12 +198,6 @@ export class MeshPorts implements Disposable {
       this.#held.delete(id);
       this.#retrySoon();
     }
-  }
-
-  #inOrder<T>(action: () => Promise<T>): Promise<T> {
-    const result = this.#queue.then(action, action);
-    this.#queue = result.catch(() => undefined);
-    return result;
   }
 }
 

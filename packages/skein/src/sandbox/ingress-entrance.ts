@@ -1,5 +1,5 @@
 import type { EntranceAddresses, LoadBalancer } from '../balancer/types.ts';
-import { errorText, type Logger } from '../common/index.ts';
+import { errorText, type Logger, SerialQueue } from '../common/index.ts';
 import { plainAddress } from '../network/index.ts';
 import type { OverlayContainer, OverlayDriver } from '../network/types.ts';
 import { twinAddress, withIpv6Twin } from './ingress-twin.ts';
@@ -24,7 +24,7 @@ export class IngressEntrance implements AsyncDisposable {
   readonly #logger: Logger;
   #wanted: NodeAttachment | undefined;
   #round = new AbortController();
-  #work: Promise<void> = Promise.resolve();
+  readonly #work = new SerialQueue("the mesh's entrance");
 
   constructor(options: {
     overlay: OverlayDriver;
@@ -47,21 +47,24 @@ export class IngressEntrance implements AsyncDisposable {
     this.#wanted = wanted;
     this.#stopRound();
     const { signal } = this.#round;
-    this.#work = this.#work.then(() => (wanted ? this.#open(wanted, signal) : this.#close()));
+    this.#work
+      .run(() => (wanted ? this.#open(wanted, signal) : this.#close()))
+      .catch((error: unknown) => {
+        this.#logger.error({ error: errorText(error) }, 'cannot change the entrance to the routing mesh');
+      });
   }
 
   /** Closes the entrance and removes its sandbox, also one of an earlier daemon that was not configured yet. */
   async remove(): Promise<void> {
     this.#wanted = undefined;
     this.#stopRound();
-    this.#work = this.#work.then(() => this.#close());
-    await this.#work;
+    await this.#work.run(() => this.#close());
   }
 
   /** Stops retrying. An open entrance stays. */
   async [Symbol.asyncDispose](): Promise<void> {
     this.#stopRound();
-    await this.#work;
+    await this.#work.settled();
   }
 
   #stopRound(): void {
