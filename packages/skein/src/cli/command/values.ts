@@ -1,4 +1,4 @@
-import { isIPv4, isIPv6 } from 'node:net';
+import { parseSubnet } from '../../common/subnet.ts';
 import { CommandError } from './errors.ts';
 import { parseBytes, parseDecimal, parseDuration } from './units.ts';
 
@@ -24,11 +24,7 @@ const checks: Record<string, (text: string) => void> = {
     if (!text.includes('=')) throw new CommandError(`${text} must be formatted as key=value`);
   },
   ipNetSlice: (text) => {
-    const [address = '', length = ''] = text.split('/');
-    const bits = isIPv4(address) ? 32 : isIPv6(address) ? 128 : -1;
-    if (!/^\d+$/.test(length) || Number(length) > bits) {
-      throw new CommandError(`invalid string being converted to CIDR: ${text}`);
-    }
+    if (!parseSubnet(text)) throw new CommandError(`invalid string being converted to CIDR: ${text}`);
   },
 };
 

@@ -1,5 +1,6 @@
 /** Reviews the flows that were open before a rule changed. The table sees only those that send, and counts only new ones. */
 import { Conntrack, type ConntrackEntry, NetworkNamespace, RouteSocket, TcpConnections } from '@skein/netlink';
+import { unmapped } from '../../common/subnet.ts';
 import { decideEgress, type RuleSet } from '../../policy/index.ts';
 import { plainAddresses } from '../names.ts';
 import { kindOf } from './attempts.ts';
@@ -40,4 +41,4 @@ export function reviewFlows(host: NetworkNamespace, rules: RuleSet, tasks: reado
 }
 
 const keyOf = ({ sourcePort, destination, destinationPort }: ConntrackEntry['original']): string =>
-  `${sourcePort} ${destination.replace(/^::ffff:(?=\d+\.)/, '')} ${destinationPort}`;
+  `${sourcePort} ${unmapped(destination)} ${destinationPort}`;
