@@ -35,6 +35,10 @@ export type Stored = MessageShape<DescMessage> & {
   spec?: { annotations?: { name: string } | undefined } | undefined;
 };
 
+function onlyForLoops(): never {
+  throw new Error('the fake store has no index for the loops of a manager');
+}
+
 export class FakeStore {
   readonly tables = new Map<Table, Map<string, Stored>>();
   readonly #listeners = new Set<Listener>();
@@ -49,6 +53,9 @@ export class FakeStore {
         list: (table) => this.list(table) as never,
         tasksByNode: (nodeId) => this.tasks().filter((task) => task.nodeId === nodeId),
         tasksByService: (serviceId) => this.tasks().filter((task) => task.serviceId === serviceId),
+        unassignedTasks: onlyForLoops,
+        onNetwork: onlyForLoops,
+        networksInUse: onlyForLoops,
       }),
     watch: (listener) => this.#watch(listener),
     watchSettled: (listener) => this.#watch(listener),

@@ -1,13 +1,26 @@
-import { fromBinary, toBinary } from '@bufbuild/protobuf';
+import { create, fromBinary, toBinary } from '@bufbuild/protobuf';
 import { errorText, SkeinError } from '../../common/index.ts';
-import type { StoredChange } from './file.ts';
+import { type NetworkAttachment, type Node, NodeSchema } from '../gen/objects_pb.js';
 import { schemaOf } from './tables.ts';
-import type { StoreEvent, TableName, Tables } from './types.ts';
+import type { TableName, Tables } from './types.ts';
 
-/** @returns an event's change as the file and etcd store it. */
-export function encode(event: StoreEvent): StoredChange {
-  const { action, table, object } = event;
-  return { table, id: object.id, body: action === 'delete' ? undefined : toBinary(schemaOf(table), object) };
+/** Each attachment as a node with nothing else. A node's next version shares most of its attachments with this one. */
+const encodedAttachments = new WeakMap<NetworkAttachment, Uint8Array>();
+
+/** @returns an object as the file and etcd store it. @param object one of the store's own, which never change. */
+export function encode<T extends TableName>(table: T, object: Tables[T]): Uint8Array {
+  if (table !== 'node') return toBinary(schemaOf(table), object);
+  const node = object as Node;
+  // Protobuf reads concatenated messages as one, and appends their lists.
+  return Buffer.concat([toBinary(NodeSchema, { ...node, attachments: [] }), ...node.attachments.map(encodeAttachment)]);
+}
+
+function encodeAttachment(attachment: NetworkAttachment): Uint8Array {
+  const known = encodedAttachments.get(attachment);
+  if (known) return known;
+  const body = toBinary(NodeSchema, create(NodeSchema, { attachments: [attachment] }));
+  encodedAttachments.set(attachment, body);
+  return body;
 }
 
 /** @throws SkeinError Internal if the object cannot be read. */

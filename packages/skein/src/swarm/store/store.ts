@@ -99,7 +99,7 @@ class FileStore implements ReplicaStore {
     try {
       result = change(transaction);
       events = transaction.events();
-      if (events.length > 0) this.#commit(events);
+      if (events.length > 0) this.#commit(events, transaction.changes());
     } catch (error) {
       transaction.undo();
       throw error;
@@ -197,7 +197,7 @@ class FileStore implements ReplicaStore {
       this.#journal.admit();
       const changes = left.splice(0, rewrittenTogether).flatMap(({ table, id }) => {
         const object = this.#tables.get(table, id);
-        return object ? [encode({ action: 'update', table, object, previous: object })] : [];
+        return object ? [{ table, id, body: encode(table, object) }] : [];
       });
       this.#version += 1n;
       this.#journal.append({ version: this.#version, events: [], changes, notes: [] });
@@ -217,9 +217,8 @@ class FileStore implements ReplicaStore {
   }
 
   /** Hands a transaction's events to the journal. */
-  #commit(events: readonly StoreEvent[]): void {
+  #commit(events: readonly StoreEvent[], changes: readonly StoredChange[]): void {
     const notes = [...this.#annotators].flatMap((note) => note(events));
-    const changes = events.map(encode);
     checkSize(changes, notes);
     const version = this.#version + 1n;
     if (this.#journal)

@@ -3,14 +3,18 @@ import type { GenMessage } from '@bufbuild/protobuf/codegenv2';
 import {
   ClusterSchema,
   ConfigSchema,
+  type NetworkAttachment,
   NetworkSchema,
+  type Node,
   NodeSchema,
   SecretSchema,
+  type Service,
   ServiceSchema,
   type Task,
   TaskSchema,
 } from '../gen/objects_pb.js';
-import type { ReadTransaction, TableName, Tables } from './types.ts';
+import { TaskState } from '../gen/types_pb.js';
+import type { AttachedTable, ReadTransaction, TableName, Tables } from './types.ts';
 
 /** The message type of each table. The keys are the tables' names on disk. */
 const schemas: { readonly [T in TableName]: GenMessage<Tables[T]> } = {
@@ -46,31 +50,42 @@ export function objectName<T extends TableName>(table: T, object: Tables[T]): st
   return (object as Tables[Exclude<TableName, 'task'>]).spec?.annotations?.name ?? '';
 }
 
-/** Finds the IDs of objects by one field. BOUNDED by the objects of its table. */
+/** Finds the IDs of objects by their keys. '' is no key. BOUNDED by the objects of its table. */
 class Index<O extends { id: string }> {
-  readonly #keyOf: (object: O) => string;
+  readonly #keysOf: (object: O) => readonly string[];
   readonly #ids = new Map<string, Set<string>>();
 
-  constructor(keyOf: (object: O) => string) {
-    this.#keyOf = keyOf;
+  constructor(keysOf: (object: O) => readonly string[]) {
+    this.#keysOf = keysOf;
+  }
+
+  keys(): string[] {
+    return [...this.#ids.keys()];
   }
 
   ids(key: string): Iterable<string> {
     return this.#ids.get(key) ?? [];
   }
 
-  /** Updates the index after an object changed. */
-  move(previous: O | undefined, object: O | undefined): void {
-    const [from, to] = [previous ? this.#keyOf(previous) : '', object ? this.#keyOf(object) : ''];
-    if (from === to) return;
-    const left = this.#ids.get(from);
-    if (previous && left?.delete(previous.id) && left.size === 0) this.#ids.delete(from);
-    if (!object || to === '') return;
-    const ids = this.#ids.get(to);
-    if (ids) ids.add(object.id);
-    else this.#ids.set(to, new Set([object.id]));
+  /** Updates the index after an object changed. The object keeps its place under the keys that stay. */
+  move(id: string, previous: O | undefined, object: O | undefined): void {
+    const [from, to] = [previous ? this.#keysOf(previous) : [], object ? this.#keysOf(object) : []];
+    const onlyGrew = from.every((key, place) => key === to[place]);
+    if (!onlyGrew) for (const key of new Set(from).difference(new Set(to))) this.#remove(key, id);
+    for (const key of onlyGrew ? to.slice(from.length) : to)
+      if (key !== '') this.#ids.set(key, (this.#ids.get(key) ?? new Set<string>()).add(id));
+  }
+
+  #remove(key: string, id: string): void {
+    const ids = this.#ids.get(key);
+    if (ids?.delete(id) && ids.size === 0) this.#ids.delete(key);
   }
 }
+
+const networkIdsOf = (attachments: readonly NetworkAttachment[]): string[] =>
+  attachments.map(({ network }) => network?.id ?? '');
+
+const unassigned = 'unassigned';
 
 /** One table in memory with its indexes. */
 class Table<O extends { id: string }> {
@@ -79,14 +94,14 @@ class Table<O extends { id: string }> {
   readonly #indexes: readonly Index<O>[];
 
   constructor(nameOf: (object: O) => string, ...more: readonly Index<O>[]) {
-    this.names = new Index((object) => nameOf(object).toLowerCase());
+    this.names = new Index((object) => [nameOf(object).toLowerCase()]);
     this.#indexes = [this.names, ...more];
   }
 
   /** Stores `object` under its ID, or removes the object with that ID. */
   replace(id: string, object: O | undefined): void {
     const previous = this.objects.get(id);
-    for (const index of this.#indexes) index.move(previous, object);
+    for (const index of this.#indexes) index.move(id, previous, object);
     if (object) this.objects.set(id, object);
     else this.objects.delete(id);
   }
@@ -103,13 +118,21 @@ class Table<O extends { id: string }> {
 
 /** All tables in memory: the read side of the store. */
 export class MemoryTables implements ReadTransaction {
-  readonly #byNode = new Index<Task>((task) => task.nodeId);
-  readonly #byService = new Index<Task>((task) => task.serviceId);
+  readonly #byNode = new Index<Task>((task) => [task.nodeId]);
+  readonly #byService = new Index<Task>((task) => [task.serviceId]);
+  readonly #byProgress = new Index<Task>(({ status }) =>
+    (status?.state ?? TaskState.NEW) < TaskState.ASSIGNED ? [unassigned] : [],
+  );
+  readonly #byNetwork = {
+    node: new Index<Node>(({ attachments }) => networkIdsOf(attachments)),
+    service: new Index<Service>(({ endpoint }) => endpoint?.virtualIps.map(({ networkId }) => networkId) ?? []),
+    task: new Index<Task>(({ networks }) => networkIdsOf(networks)),
+  };
   readonly #tables: { readonly [T in TableName]: Table<Tables[T]> } = {
     cluster: new Table((object) => objectName('cluster', object)),
-    node: new Table((object) => objectName('node', object)),
-    service: new Table((object) => objectName('service', object)),
-    task: new Table(taskName, this.#byNode, this.#byService),
+    node: new Table((object) => objectName('node', object), this.#byNetwork.node),
+    service: new Table((object) => objectName('service', object), this.#byNetwork.service),
+    task: new Table(taskName, this.#byNode, this.#byService, this.#byProgress, this.#byNetwork.task),
     network: new Table((object) => objectName('network', object)),
     secret: new Table((object) => objectName('secret', object)),
     config: new Table((object) => objectName('config', object)),
@@ -133,6 +156,18 @@ export class MemoryTables implements ReadTransaction {
 
   tasksByService(serviceId: string): Task[] {
     return this.#tables.task.find(this.#byService.ids(serviceId));
+  }
+
+  unassignedTasks(): Task[] {
+    return this.#tables.task.find(this.#byProgress.ids(unassigned));
+  }
+
+  onNetwork<T extends AttachedTable>(table: T, networkId: string): Tables[T][] {
+    return this.#table(table).find(this.#byNetwork[table].ids(networkId));
+  }
+
+  networksInUse(table: AttachedTable): string[] {
+    return this.#byNetwork[table].keys();
   }
 
   /** Stores the object, or removes it if `object` is undefined. */

@@ -1,18 +1,22 @@
-import { clone, create, toBinary } from '@bufbuild/protobuf';
+import { create } from '@bufbuild/protobuf';
 import { timestampFromMs } from '@bufbuild/protobuf/wkt';
 import { RpcError } from '../../common/index.ts';
 import { type Meta, MetaSchema } from '../gen/objects_pb.js';
-import { type MemoryTables, objectName, schemaOf } from './tables.ts';
-import type { StoreEvent, TableName, Tables, WriteTransaction } from './types.ts';
+import { copyOf } from './copy.ts';
+import { encode } from './encoding.ts';
+import type { StoredChange } from './file.ts';
+import { type MemoryTables, objectName } from './tables.ts';
+import type { AttachedTable, StoreEvent, TableName, Tables, WriteTransaction } from './types.ts';
 
 /** Each task has a copy of its service's spec and ports, so a few of them may be too large for one transaction. */
 const fullAt = { objects: 500, bytes: 2 * 1024 * 1024 } as const;
 
-/** The stored object before a transaction changed it. */
+/** The stored object before a transaction changed it, and the encoding of the present one, unless it was deleted. */
 interface Touched {
   readonly table: TableName;
   readonly id: string;
   readonly previous: Tables[TableName] | undefined;
+  readonly body: Uint8Array | undefined;
 }
 
 /** Changes the tables in memory, and can undo that. */
@@ -48,6 +52,15 @@ export class Transaction implements WriteTransaction {
   tasksByService(serviceId: string) {
     return this.#tables.tasksByService(serviceId);
   }
+  unassignedTasks() {
+    return this.#tables.unassignedTasks();
+  }
+  onNetwork<T extends AttachedTable>(table: T, networkId: string) {
+    return this.#tables.onNetwork(table, networkId);
+  }
+  networksInUse(table: AttachedTable) {
+    return this.#tables.networksInUse(table);
+  }
 
   create<T extends TableName>(table: T, object: Tables[T]): void {
     if (object.id === '') throw new RpcError('InvalidArgument', `${table} without an ID`);
@@ -70,7 +83,7 @@ export class Transaction implements WriteTransaction {
 
   delete<T extends TableName>(table: T, id: string): void {
     if (!this.#tables.get(table, id)) throw new RpcError('NotFound', `${table} ${id} not found`);
-    this.#touch(table, id);
+    this.#touch(table, id, undefined);
     this.#tables.replace(table, id, undefined);
   }
 
@@ -83,6 +96,13 @@ export class Transaction implements WriteTransaction {
       else if (previous) events.push({ action: 'delete', table, object: previous, previous });
     }
     return events;
+  }
+
+  /** @returns the encoded `events`, in the same order. */
+  changes(): readonly StoredChange[] {
+    return [...this.#touched.values()].flatMap(({ table, id, previous, body }) =>
+      previous || body ? [{ table, id, body }] : [],
+    );
   }
 
   undo(): void {
@@ -98,13 +118,16 @@ export class Transaction implements WriteTransaction {
     }
     meta.version = { $typeName: 'docker.swarmkit.v1.Version', index: this.#version };
     object.meta = meta;
-    this.#bytes += toBinary(schemaOf(table), object).length;
-    this.#touch(table, object.id);
-    this.#tables.replace(table, object.id, clone(schemaOf(table), object) as Tables[T]);
+    const copy = copyOf(table, object, this.#tables.get(table, object.id));
+    const body = encode(table, copy);
+    this.#bytes += body.length;
+    this.#touch(table, object.id, body);
+    this.#tables.replace(table, object.id, copy);
   }
 
-  #touch(table: TableName, id: string): void {
+  #touch(table: TableName, id: string, body: Uint8Array | undefined): void {
     const key = `${table}/${id}`;
-    if (!this.#touched.has(key)) this.#touched.set(key, { table, id, previous: this.#tables.get(table, id) });
+    const { previous } = this.#touched.get(key) ?? { previous: this.#tables.get(table, id) };
+    this.#touched.set(key, { table, id, previous, body });
   }
 }

@@ -12,6 +12,8 @@ export interface Tables {
   config: Config;
 }
 export type TableName = keyof Tables;
+/** The tables whose objects can have addresses on networks. */
+export type AttachedTable = 'node' | 'service' | 'task';
 
 /** A consistent view. Clone objects before changing them. */
 export interface ReadTransaction {
@@ -21,6 +23,12 @@ export interface ReadTransaction {
   list<T extends TableName>(table: T): Tables[T][];
   tasksByNode(nodeId: string): Task[];
   tasksByService(serviceId: string): Task[];
+  /** The tasks that have not reached the state ASSIGNED, oldest first. */
+  unassignedTasks(): Task[];
+  /** The nodes or tasks that are attached to a network, or the services with a virtual IP on it. Includes ended tasks. */
+  onNetwork<T extends AttachedTable>(table: T, networkId: string): Tables[T][];
+  /** The networks for which `onNetwork` finds something. Some may have been removed. */
+  networksInUse(table: AttachedTable): string[];
 }
 
 export interface WriteTransaction extends ReadTransaction {
