@@ -121,7 +121,10 @@ function dependenciesOf(task: Task): Dependency[] {
   return [...found.values()];
 }
 
+/** A new status usually comes with the very same other fields. */
 function equalButStatus(a: Task, b: Task): boolean {
+  const keys = Object.keys({ ...a, ...b }) as (keyof Task)[];
+  if (keys.every((key) => key === 'status' || key === 'meta' || a[key] === b[key])) return true;
   return equals(TaskSchema, withoutStatus(a), withoutStatus(b));
 }
 

@@ -446,3 +446,12 @@ test('removing a node from the cluster ends its session', async (t) => {
   assert.equal(await failure(messages.next()), rpc('Aborted', 'node must disconnect'));
   assert.equal(await failure(openSession()), rpc('Unknown', 'node not found'));
 });
+
+test('sessions do not watch the store themselves, so a commit costs the same with many of them', async (t) => {
+  const { store, client, openSession } = await setUp(t);
+  const { mock } = t.mock.method(store, 'watch');
+  const { sessionId } = await openSession();
+  const assignments = client.assignments({ sessionId }, { signal: t.signal })[Symbol.asyncIterator]();
+  assert.equal((await assignments.next()).value?.type, AssignmentsMessage_Type.COMPLETE);
+  assert.equal(mock.callCount(), 0);
+});

@@ -33,6 +33,7 @@ import {
   silentHostPeriods,
 } from './constants.ts';
 import { HostWatch } from './host-watch.ts';
+import { NodeListeners } from './node-listeners.ts';
 import { NodeStatuses } from './node-status.ts';
 import { PolicyFeed } from './policy-feed.ts';
 import { type RegisteredNode, SessionTable } from './sessions.ts';
@@ -61,6 +62,8 @@ export class Dispatcher {
   readonly #policy: PolicyFeed;
   readonly #sessionCalls = new LatestCalls();
   readonly #assignmentCalls = new LatestCalls();
+  readonly #sessionStreams = new NodeListeners<Wakeup>();
+  readonly #assignmentStreams = new NodeListeners<{ assigned: AssignmentSet; wakeup: Wakeup; wantsPolicy: boolean }>();
   readonly #stopping = new AbortController();
   readonly #unwatch: () => void;
   readonly #hosts: HostWatch | undefined;
@@ -83,13 +86,29 @@ export class Dispatcher {
       this.#statuses.close();
       throw error;
     }
-    this.#unwatch = store.watch((events) => {
-      this.#policy.notice(events);
-      for (const { table, action, object } of events) {
-        if (table === 'node' && action === 'delete') this.#removed(object.id);
-      }
-    });
+    this.#unwatch = store.watch((events) => this.#notice(events));
     this.#hosts = options.witness && this.#watchHosts(options.witness);
+  }
+
+  /** Wakes the streams that a commit concerns. */
+  #notice(events: readonly StoreEvent[]): void {
+    if (this.#policy.notice(events))
+      for (const { wakeup, wantsPolicy } of this.#assignmentStreams.all()) if (wantsPolicy) wakeup.notify();
+    if (events.some(concernsAllSessions)) for (const wakeup of this.#sessionStreams.all()) wakeup.notify();
+    for (const event of events) {
+      if (event.table === 'task') this.#noticeTask(event as StoreEvent<'task'>);
+      if (event.table !== 'node') continue;
+      for (const wakeup of this.#sessionStreams.of(event.object.id)) wakeup.notify();
+      if (event.action === 'delete') this.#removed(event.object.id);
+    }
+  }
+
+  #noticeTask({ action, object }: StoreEvent<'task'>): void {
+    for (const { assigned, wakeup } of this.#assignmentStreams.of(object.nodeId)) {
+      if (action === 'delete') assigned.remove(object.id);
+      else this.#options.store.view((transaction) => assigned.update(object, transaction));
+      if (assigned.changeCount > 0) wakeup.notify();
+    }
   }
 
   #watchHosts(witness: HostWitness): HostWatch {
@@ -169,9 +188,7 @@ export class Dispatcher {
     using call = this.#sessionCalls.begin(nodeId);
 
     const wakeup = new Wakeup();
-    const unwatch = this.#options.store.watch((events) => {
-      if (events.some((event) => concernsSession(event, nodeId) || concernsTunnels(event))) wakeup.notify();
-    });
+    const unwatch = this.#sessionStreams.add(nodeId, wakeup);
     try {
       const ended = AbortSignal.any([context.signal, session.ended, call.replaced]);
       let last = this.#sessionMessage(session);
@@ -202,16 +219,7 @@ export class Dispatcher {
     const { store, clock } = this.#options;
     const assigned = new AssignmentSet();
     const wakeup = new Wakeup();
-    const unwatch = store.watch((events) => {
-      store.view((transaction) => {
-        for (const { table, action, object } of events as StoreEvent<'task'>[]) {
-          if (table !== 'task' || object.nodeId !== nodeId) continue;
-          if (action === 'delete') assigned.remove(object.id);
-          else assigned.update(object, transaction);
-        }
-      });
-      if (assigned.changeCount > 0 || (wantsPolicy && this.#policy.notice(events))) wakeup.notify();
-    });
+    const unwatch = this.#assignmentStreams.add(nodeId, { assigned, wakeup, wantsPolicy });
     try {
       store.view((transaction) => {
         for (const task of transaction.tasksByNode(nodeId)) assigned.update(task, transaction);
@@ -319,11 +327,10 @@ function managersOf(transaction: ReadTransaction): WeightedPeer[] {
     );
 }
 
-/**
- * @returns whether an event may change the Session message: the node itself, keys and root of the cluster, managers.
- */
-function concernsSession({ table, object, previous }: StoreEvent, nodeId: string): boolean {
-  if (table === 'cluster') return true;
-  if (table !== 'node') return false;
-  return object.id === nodeId || 'managerStatus' in object || (previous !== undefined && 'managerStatus' in previous);
+/** @returns whether an event may change every Session message: keys and root of the cluster, managers, tunnels. */
+function concernsAllSessions(event: StoreEvent): boolean {
+  if (event.table !== 'node') return event.table === 'cluster';
+  const { action, object, previous } = event as StoreEvent<'node'>;
+  const [after, before] = [action === 'delete' ? undefined : object.managerStatus, previous?.managerStatus];
+  return after?.addr !== before?.addr || after?.leader !== before?.leader || concernsTunnels(event);
 }

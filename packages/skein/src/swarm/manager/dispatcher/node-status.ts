@@ -1,6 +1,6 @@
 import { clone, create, equals } from '@bufbuild/protobuf';
 import { type Clock, errorText, type Logger, RepeatedMessages, type Timer } from '../../../common/index.ts';
-import { type Node, NodeSchema, type Task, TaskSchema } from '../../gen/objects_pb.js';
+import { type Node, type Task, TaskSchema } from '../../gen/objects_pb.js';
 import {
   type NodeDescription,
   NodeDescriptionSchema,
@@ -129,8 +129,7 @@ export class NodeStatuses {
     this.#store.update((transaction) => {
       const node = transaction.get('node', nodeId);
       if (node === undefined) return;
-      const next = clone(NodeSchema, node);
-      next.status = Object.assign(next.status ?? create(NodeStatusSchema), status);
+      const next = { ...node, status: { ...(node.status ?? create(NodeStatusSchema)), ...status } };
       if (description !== undefined) next.description = description;
       if (!sameStatus(node, next)) transaction.update('node', next);
     });

@@ -1,7 +1,6 @@
 import { clone, equals } from '@bufbuild/protobuf';
 import { timestampFromMs } from '@bufbuild/protobuf/wkt';
 import type { Clock, Logger, Timer } from '../../../common/index.ts';
-import { TaskSchema } from '../../gen/objects_pb.js';
 import { TaskState, type TaskStatus, TaskStatusSchema } from '../../gen/types_pb.js';
 import type { Store } from '../../store/types.ts';
 import { fewerNodes } from '../tasks.ts';
@@ -66,9 +65,10 @@ export class StatusBatch {
         const status = clone(TaskStatusSchema, reported);
         status.err ||= remarkOf(task?.status, reported);
         if (task === undefined || !isNews(task.status, status)) continue;
-        const next = clone(TaskSchema, task);
-        next.status = Object.assign(status, { appliedBy: this.#managerId, appliedAt });
-        transaction.update('task', next);
+        transaction.update('task', {
+          ...task,
+          status: Object.assign(status, { appliedBy: this.#managerId, appliedAt }),
+        });
         this.#logger.debug({ task: taskId, state: reported.state, err: reported.err }, 'task status');
       }
     });
@@ -84,7 +84,7 @@ function remarkOf(stored: TaskStatus | undefined, reported: TaskStatus): string 
 
 function isNews(stored: TaskStatus | undefined, reported: TaskStatus): boolean {
   if (stored === undefined) return true;
-  if (reported.state < stored.state) return false;
+  if (reported.state !== stored.state) return reported.state > stored.state;
   const { appliedBy, appliedAt } = stored;
   return !equals(TaskStatusSchema, stored, Object.assign(clone(TaskStatusSchema, reported), { appliedBy, appliedAt }));
 }
