@@ -39,21 +39,26 @@ export interface TakeOptions {
  * address is free when no object holds it.
  */
 export class AddressBook {
-  /** By network: the addresses that objects hold, as text. */
-  readonly #heldTexts = new Map<string, { readonly text: string; readonly holder: Holder }[]>();
-  /** By network: the same, parsed on first use, because parsing is slow. */
+  /** By network: the addresses that objects hold, read on first use. */
   readonly #held = new Map<string, Map<Address, Holder>>();
+  /** By network: the last answer of `free`. The scheduler asks for each task. */
+  readonly #free = new Map<string, { readonly network: Network; readonly ranges: AddressRange[]; count: bigint }>();
   /** Addresses allocated by this book, in order. */
   readonly #given: { readonly networkId: string; readonly address: Address }[] = [];
+  readonly #tx: ReadTransaction;
   readonly #quarantine: Quarantine;
 
   constructor(tx: ReadTransaction, quarantine: Quarantine) {
+    this.#tx = tx;
     this.#quarantine = quarantine;
-    for (const network of tx.list('network')) this.#holdGateways(network);
-    for (const service of tx.list('service'))
-      for (const { networkId, addr } of service.endpoint?.virtualIps ?? []) this.#hold(networkId, addr, 'virtual IP');
-    for (const task of tx.list('task')) if (isAlive(task)) this.#holdAll(task.networks, 'task');
-    for (const node of tx.list('node')) this.#holdAll(node.attachments, "node's load balancer");
+  }
+
+  /**
+   * Call it before an object gives up an address. The quarantine only learns of that with the commit, so the address has
+   * to count as held until then.
+   */
+  freeze(networkId: string): void {
+    this.#heldOn(networkId);
   }
 
   /**
@@ -103,18 +108,24 @@ export class AddressBook {
       return work();
     } catch (error) {
       for (const { networkId, address } of this.#given.splice(before)) this.#heldOn(networkId).delete(address);
+      this.#free.clear();
       throw error;
     }
   }
 
   /** @returns the number of free IPv4 addresses of a network. */
   free(network: Network): bigint {
+    const known = this.#free.get(network.id);
+    if (known?.network === network) return known.count;
     const held = [...this.#heldOn(network.id).keys()];
-    return addressRanges(network, 'IPv4').reduce(
+    const ranges = addressRanges(network, 'IPv4');
+    const count = ranges.reduce(
       (sum, { first, last }) =>
         sum + (last - first + 1n) - BigInt(held.filter((address) => address >= first && address <= last).length),
       0n,
     );
+    this.#free.set(network.id, { network, ranges, count });
+    return count;
   }
 
   /** @returns a sentence for the user that says what uses up a full network. */
@@ -183,7 +194,9 @@ export class AddressBook {
   }
 
   #hand(network: Network, range: AddressRange | undefined, address: Address, holder: Holder): string {
-    this.#heldOn(network.id).set(address, holder);
+    const [held, free] = [this.#heldOn(network.id), this.#free.get(network.id)];
+    if (!held.has(address) && free?.ranges.some(({ first, last }) => address >= first && address <= last)) free.count--;
+    held.set(address, holder);
     this.#given.push({ networkId: network.id, address });
     return `${formatAddress(address)}/${range?.subnet.prefix}`;
   }
@@ -192,31 +205,29 @@ export class AddressBook {
     const known = this.#held.get(networkId);
     if (known) return known;
     const held = new Map<Address, Holder>();
-    for (const { text, holder } of this.#heldTexts.get(networkId) ?? []) {
+    for (const [text, holder] of heldAddresses(this.#tx, networkId)) {
       const address = parseAddress(text.split('/')[0] ?? '');
       if (address !== undefined) held.set(address, holder);
     }
     this.#held.set(networkId, held);
     return held;
   }
+}
 
-  #hold(networkId: string, text: string, holder: Holder): void {
-    const texts = this.#heldTexts.get(networkId);
-    if (texts) texts.push({ text, holder });
-    else this.#heldTexts.set(networkId, [{ text, holder }]);
+/** @returns the addresses that objects hold on a network, as text. */
+function* heldAddresses(tx: ReadTransaction, id: string): Iterable<readonly [string, Holder]> {
+  const on = (attachments: readonly NetworkAttachment[]): string[] =>
+    attachments.filter(({ network }) => network?.id === id).flatMap(({ addresses }) => addresses);
+  for (const { gateway, reserved } of tx.get('network', id)?.ipam?.configs ?? []) {
+    yield [gateway, 'gateway'];
+    for (const text of Object.values(reserved)) yield [text, 'reserved address'];
   }
-
-  #holdAll(attachments: readonly NetworkAttachment[], holder: Holder): void {
-    for (const { network, addresses } of attachments)
-      if (network) for (const address of addresses) this.#hold(network.id, address, holder);
-  }
-
-  #holdGateways(network: Network): void {
-    for (const config of network.ipam?.configs ?? []) {
-      this.#hold(network.id, config.gateway, 'gateway');
-      for (const reserved of Object.values(config.reserved)) this.#hold(network.id, reserved, 'reserved address');
-    }
-  }
+  for (const { endpoint } of tx.onNetwork('service', id))
+    for (const { networkId, addr } of endpoint?.virtualIps ?? []) if (networkId === id) yield [addr, 'virtual IP'];
+  for (const task of tx.onNetwork('task', id))
+    if (isAlive(task)) for (const text of on(task.networks)) yield [text, 'task'];
+  for (const node of tx.onNetwork('node', id))
+    for (const text of on(node.attachments)) yield [text, "node's load balancer"];
 }
 
 function plural(holder: Holder): string {

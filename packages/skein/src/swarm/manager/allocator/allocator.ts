@@ -1,15 +1,22 @@
 import { clone } from '@bufbuild/protobuf';
 import { timestampFromMs } from '@bufbuild/protobuf/wkt';
 import { RpcError } from '../../../common/index.ts';
-import { NetworkSchema, type Task, TaskSchema } from '../../gen/objects_pb.js';
+import { type Network, NetworkSchema, type Node, type Task, TaskSchema } from '../../gen/objects_pb.js';
 import { TaskState } from '../../gen/types_pb.js';
-import type { StoreEvent, WriteTransaction } from '../../store/index.ts';
+import type { Store, StoreEvent, Tables, WriteTransaction } from '../../store/index.ts';
 import type { LoopContext, LoopTask } from '../loop.ts';
 import { isAlive, isWanted, stateOf } from '../tasks.ts';
 import { AddressBook } from './addresses.ts';
-import { allocateNode, allocateTask, awaitedNetworks } from './attachments.ts';
+import {
+  allocateNode,
+  allocateTask,
+  attachedNetworks,
+  awaitedNetworks,
+  isOnNode,
+  overlayNetworks,
+} from './attachments.ts';
 import { allocateNetwork, type NetworkAllocationOptions } from './networks.ts';
-import type { Quarantine } from './quarantine.ts';
+import { keepsAttachments, type Quarantine } from './quarantine.ts';
 import { allocateService } from './services.ts';
 
 /**
@@ -23,6 +30,12 @@ export class Allocator implements LoopTask {
   readonly #options: NetworkAllocationOptions;
   /** Failed allocations of the last run with their reasons, so that each is logged once. BOUNDED by the objects. */
   #failed: ReadonlyMap<string, string> = new Map();
+  /**
+   * The services and nodes that the next run looks at: those that changed, failed, or keep an address for an awaited task.
+   * BOUNDED by the objects.
+   */
+  #dirty = { service: new Set<string>(), node: new Set<string>() };
+  #isAllDirty = true;
 
   constructor(context: LoopContext, quarantine: Quarantine, options: NetworkAllocationOptions) {
     this.#context = context;
@@ -31,34 +44,84 @@ export class Allocator implements LoopTask {
   }
 
   notice(events: readonly StoreEvent[]): boolean {
+    for (const event of events) this.#mark(event);
     return events.some(concernsAllocation);
   }
 
   run(): number | undefined {
     const { store, clock, logger } = this.#context;
     const failed = new Map<string, string>();
-    const isFull = store.update((tx) => {
-      let current: AddressBook | undefined;
-      const book = () => {
-        current ??= new AddressBook(tx, this.#quarantine);
-        return current;
-      };
+    const isFull = this.#update(store, (tx) => {
+      const book = new AddressBook(tx, this.#quarantine);
       this.#networks(tx, failed);
-      for (const service of tx.list('service'))
-        if (!tx.isFull) attempt(failed, service.id, () => allocateService(tx, service, book));
-      this.#tasks(tx, failed, book);
-      const awaited = awaitedNetworks(tx);
-      for (const node of tx.list('node')) {
-        if (tx.isFull) break;
-        const full = allocateNode(tx, node, (id) => awaited.has(id), book);
-        if (full) failed.set(node.id, book().describeFull(full));
-      }
+      const service = this.#services(tx, failed, () => book);
+      this.#tasks(tx, failed, () => book);
+      const node = this.#nodes(tx, failed, () => book);
+      // The events of this commit mark further objects.
+      this.#dirty = { service, node };
+      this.#isAllDirty = false;
       return tx.isFull;
     });
     for (const [id, reason] of failed)
       if (this.#failed.get(id) !== reason) logger.warn({ id }, `cannot allocate: ${reason}`);
     this.#failed = failed;
     return isFull ? clock.date() : undefined;
+  }
+
+  /** A transaction that fails has allocated nothing, so the next run looks at everything. */
+  #update(store: Store, change: (tx: WriteTransaction) => boolean): boolean {
+    try {
+      return store.update(change);
+    } catch (error) {
+      this.#isAllDirty = true;
+      throw error;
+    }
+  }
+
+  #mark({ table, action, object, previous }: StoreEvent): void {
+    if (table === 'service') this.#dirty.service.add(object.id);
+    if (table === 'network') this.#isAllDirty ||= action !== 'create' || (object as Network).spec?.ingress === true;
+    if (table === 'task')
+      this.#markNodeOf(previous as Task | undefined, action === 'delete' ? undefined : (object as Task));
+    // The scheduler only adds the attachments that a task needs.
+    if (table === 'node' && !(previous && keepsAttachments(previous as Node, object as Node)))
+      this.#dirty.node.add(object.id);
+  }
+
+  /** A node may have an attachment too many if a task has left it, and one too few if a task has arrived. */
+  #markNodeOf(before: Task | undefined, after: Task | undefined): void {
+    const [from, to] = [before, after].map((task) => (task && isOnNode(task) ? task.nodeId : undefined));
+    if (from === to) return;
+    if (from !== undefined) this.#dirty.node.add(from);
+    const node = this.#context.store.view((tx) => tx.get('node', to ?? ''));
+    if (node && after && overlayNetworks(after).some(({ id }) => !attachedNetworks(node).has(id)))
+      this.#dirty.node.add(node.id);
+  }
+
+  #dirtyObjects<T extends 'service' | 'node'>(tx: WriteTransaction, table: T): Tables[T][] {
+    return this.#isAllDirty ? tx.list(table) : [...this.#dirty[table]].flatMap((id) => tx.get(table, id) ?? []);
+  }
+
+  /** @returns the services that stay dirty. */
+  #services(tx: WriteTransaction, failed: Map<string, string>, book: () => AddressBook): Set<string> {
+    const left = new Set<string>();
+    for (const service of this.#dirtyObjects(tx, 'service')) {
+      if (!tx.isFull) attempt(failed, service.id, () => allocateService(tx, service, book));
+      if (tx.isFull || failed.has(service.id)) left.add(service.id);
+    }
+    return left;
+  }
+
+  /** @returns the nodes that stay dirty. */
+  #nodes(tx: WriteTransaction, failed: Map<string, string>, book: () => AddressBook): Set<string> {
+    const left = new Set<string>();
+    const awaited = awaitedNetworks(tx);
+    for (const node of this.#dirtyObjects(tx, 'node')) {
+      const result = tx.isFull ? undefined : allocateNode(tx, node, (id) => awaited.has(id), book);
+      if (result?.full) failed.set(node.id, book().describeFull(result.full));
+      if (!result || result.full || result.lingers) left.add(node.id);
+    }
+    return left;
   }
 
   #networks(tx: WriteTransaction, failed: Map<string, string>): void {
@@ -73,7 +136,7 @@ export class Allocator implements LoopTask {
   }
 
   #tasks(tx: WriteTransaction, failed: Map<string, string>, book: () => AddressBook): void {
-    for (const task of tx.list('task')) {
+    for (const task of tx.unassignedTasks()) {
       if (tx.isFull) return;
       if (stateOf(task) !== TaskState.NEW || !isWanted(task)) continue;
       const ofService = failed.get(task.serviceId);

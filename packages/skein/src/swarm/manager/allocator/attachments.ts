@@ -7,7 +7,6 @@ import {
   NetworkAttachmentSchema,
   type Node,
   type Task,
-  TaskSchema,
 } from '../../gen/objects_pb.js';
 import { type NetworkAttachmentConfig, TaskState } from '../../gen/types_pb.js';
 import { allPorts } from '../../spec/index.ts';
@@ -26,7 +25,7 @@ const allocatedMessage = 'pending task scheduling';
  * possible now. The task is unchanged then.
  */
 export function allocateTask(tx: WriteTransaction, stored: Task, now: number, book: () => AddressBook): void {
-  const task = clone(TaskSchema, stored);
+  const task = { ...stored };
   const service = task.serviceId === '' ? undefined : tx.get('service', task.serviceId);
   if (service) {
     if (!isServiceAllocated(service)) throw new RpcError('Unavailable', 'the service has no endpoint yet');
@@ -83,7 +82,7 @@ function chooseAddresses(
       `${what} of network ${networkName(network)} is in use or outside its subnet`,
     );
   }
-  const hasNode = tx.list('node').some((node) => attachedNetworks(node).has(network.id));
+  const hasNode = tx.networksInUse('node').includes(network.id);
   const addresses = book.take(network, 'task', { spare: hasNode ? 0 : 1 });
   if (!addresses) throw new RpcError('ResourceExhausted', book.describeFull(network));
   return addresses;
@@ -91,9 +90,7 @@ function chooseAddresses(
 
 /** @returns the networks of tasks that will soon have a node. Tasks that wait because of an error do not count. */
 export function awaitedNetworks(tx: ReadTransaction): Set<string> {
-  const onTheWay = tx
-    .list('task')
-    .filter((task) => isWanted(task) && stateOf(task) < TaskState.ASSIGNED && task.status?.err === '');
+  const onTheWay = tx.unassignedTasks().filter((task) => isWanted(task) && task.status?.err === '');
   return new Set(
     onTheWay.flatMap(({ serviceId, spec }) =>
       (spec?.networks.length ? spec.networks : attachmentConfigs(tx.get('service', serviceId)?.spec)).map(
@@ -110,12 +107,14 @@ const networksOf = new WeakMap<Node, ReadonlyMap<string, Network>>();
 export function attachedNetworks(node: Node): ReadonlyMap<string, Network> {
   const known = networksOf.get(node);
   if (known) return known;
-  const networks = new Map(
-    node.attachments.flatMap(({ network }) => (network ? [[network.id, network] as const] : [])),
-  );
+  const networks = new Map<string, Network>();
+  for (const { network } of node.attachments) if (network) networks.set(network.id, network);
   networksOf.set(node, networks);
   return networks;
 }
+
+/** @returns whether a task needs its node to be on its networks. */
+export const isOnNode = (task: Task): boolean => isAlive(task) && stateOf(task) >= TaskState.ASSIGNED;
 
 /** @returns a task's overlay networks. */
 export function overlayNetworks(task: Task): Network[] {
@@ -126,23 +125,31 @@ export function overlayNetworks(task: Task): Network[] {
  * Gives a node one IPv4 load-balancer address on the ingress network and on each overlay network of its tasks.
  * Addresses on other networks are released, unless a task may come soon (`isAwaited`). So a service whose only task
  * restarts does not make its node leave and rejoin the network.
- * @returns the first network that has no address left.
+ * @returns `full`: the first network that has no address left. `lingers`: whether an address is only kept for such a task.
  */
 export function allocateNode(
   tx: WriteTransaction,
   node: Node,
   isAwaited: (networkId: string) => boolean,
   book: () => AddressBook,
-): Network | undefined {
+): { full: Network | undefined; lingers: boolean } {
   const wanted = new Set<string>();
   const ingress = findIngress(tx);
   if (ingress) wanted.add(ingress.id);
   for (const task of tx.tasksByNode(node.id)) {
-    if (!isAlive(task) || stateOf(task) < TaskState.ASSIGNED) continue;
+    if (!isOnNode(task)) continue;
     for (const { network } of task.networks) if (network && isOverlay(network)) wanted.add(network.id);
   }
-  const kept = node.attachments.filter(({ network }) => network && (wanted.has(network.id) || isAwaited(network.id)));
-  return attach(tx, node, kept, wanted, book);
+  const kept: NetworkAttachment[] = [];
+  let lingers = false;
+  for (const attachment of node.attachments) {
+    const id = attachment.network?.id ?? '';
+    if (wanted.has(id) || isAwaited(id)) {
+      kept.push(attachment);
+      lingers ||= !wanted.has(id);
+    } else book().freeze(id);
+  }
+  return { full: attach(tx, node, kept, wanted, book), lingers };
 }
 
 /**

@@ -170,13 +170,14 @@ function ipv6Configs(network: Network, count: number): (IPAMConfig | undefined)[
 
 /** All subnets and VXLAN IDs in use: by networks, and by tasks and nodes that are still on a removed network. */
 function allHoldings(tx: ReadTransaction): Holding[] {
-  const networks = new Map<string, Network>();
+  const networks = new Map(tx.list('network').map((network) => [network.id, network]));
   const attached = (attachments: readonly NetworkAttachment[]) => {
     for (const { network } of attachments) if (network && !networks.has(network.id)) networks.set(network.id, network);
   };
-  for (const network of tx.list('network')) networks.set(network.id, network);
-  for (const task of tx.list('task')) if (isAlive(task)) attached(task.networks);
-  for (const node of tx.list('node')) attached(node.attachments);
+  const onRemoved = <T extends 'task' | 'node'>(table: T) =>
+    tx.networksInUse(table).flatMap((id) => (networks.has(id) ? [] : tx.onNetwork(table, id)));
+  for (const task of onRemoved('task')) if (isAlive(task)) attached(task.networks);
+  for (const node of onRemoved('node')) attached(node.attachments);
   return [...networks.values()].map((owner) => ({
     owner,
     subnets: allocatedSubnets(owner),

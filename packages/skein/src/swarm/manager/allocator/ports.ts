@@ -29,6 +29,7 @@ export function publishesThroughIngress(service: Service): boolean {
  */
 export function allocatePorts(tx: ReadTransaction, service: Service): PortConfig[] {
   const wanted = allPorts(service.spec?.endpoint).map((port) => clone(PortConfigSchema, port));
+  if (!wanted.some((port) => isIngressPort(port) && port.publishedPort === 0)) return wanted;
   const taken = new Set<string>();
   for (const other of tx.list('service'))
     if (other.id !== service.id)

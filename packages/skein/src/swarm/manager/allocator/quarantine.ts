@@ -150,9 +150,14 @@ export class Quarantine implements Disposable {
 /** @returns the values that an object lost in a commit. */
 function freedValues({ action, table, object, previous }: StoreEvent): AllocatedValue[] {
   if (!previous) return [];
+  if (action === 'update' && table === 'node' && keepsAttachments(previous as Node, object as Node)) return [];
   const kept = new Set(action === 'delete' ? [] : valuesOf(table, object).map(noteKey));
   return valuesOf(table, previous).filter((allocated) => !kept.has(noteKey(allocated)));
 }
+
+/** @returns true if a node's update has at most added attachments. The store shares those that stay. */
+export const keepsAttachments = (before: Node, after: Node): boolean =>
+  before.attachments.every((attachment, place) => attachment === after.attachments[place]);
 
 /** @returns the values that an object holds. */
 function valuesOf<T extends TableName>(table: T, object: Tables[T]): AllocatedValue[] {

@@ -66,6 +66,7 @@ export function allocateService(tx: WriteTransaction, service: Service, book: ()
     virtualIps: virtualIps(tx, service, book),
   });
   if (service.endpoint && equals(EndpointSchema, endpoint, service.endpoint)) return;
+  for (const { networkId } of service.endpoint?.virtualIps ?? []) book().freeze(networkId);
   const changed = clone(ServiceSchema, service);
   changed.endpoint = endpoint;
   tx.update('service', changed);

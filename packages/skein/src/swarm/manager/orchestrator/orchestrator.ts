@@ -2,7 +2,7 @@ import { equals } from '@bufbuild/protobuf';
 import { errorText } from '../../../common/index.ts';
 import type { Node, Service, Task } from '../../gen/objects_pb.js';
 import { NodeSpecSchema } from '../../gen/specs_pb.js';
-import { NodeDescriptionSchema } from '../../gen/types_pb.js';
+import { NodeDescriptionSchema, NodeStatus_State } from '../../gen/types_pb.js';
 import type { StoreEvent, WriteTransaction } from '../../store/index.ts';
 import { isUnreachable } from '../failover.ts';
 import { Earliest, type LoopContext, type LoopTask } from '../loop.ts';
@@ -43,7 +43,7 @@ export class Orchestrator implements LoopTask {
     for (const event of events) {
       if (event.table === 'service') this.#dirty.add(event.object.id);
       if (event.table === 'task' && this.#changesService(event)) this.#dirty.add((event.object as Task).serviceId);
-      if (event.table === 'node' && changesPlaces(event)) this.#noticeNode(event.object.id);
+      if (event.table === 'node') this.#noticeNode(event);
     }
     this.#dirty.delete('');
     return this.#dirty.size > 0;
@@ -110,22 +110,31 @@ export class Orchestrator implements LoopTask {
   /**
    * A node affects global services, services with tasks on it, and services that may need a place for a replacement.
    */
-  #noticeNode(nodeId: string): void {
-    for (const id of this.#unreachable) this.#dirty.add(id);
+  #noticeNode(event: StoreEvent): void {
+    const isMoved = changesPlaces(event);
+    if (isMoved || changesStatus(event)) for (const id of this.#unreachable) this.#dirty.add(id);
+    if (!isMoved) return;
     this.#context.store.view((tx) => {
       for (const service of tx.list('service')) if (isGlobal(service)) this.#dirty.add(service.id);
-      for (const task of tx.tasksByNode(nodeId)) this.#dirty.add(task.serviceId);
+      for (const task of tx.tasksByNode(event.object.id)) this.#dirty.add(task.serviceId);
     });
   }
 }
 
-/** @returns whether a node's change can affect where tasks may run. */
-function changesPlaces({ action, object, previous }: StoreEvent): boolean {
-  if (action !== 'update') return true;
-  const [after, before] = [object as Node, previous as Node];
+function changesStatus({ object, previous }: StoreEvent): boolean {
+  const [after, before] = [(object as Node).status, (previous as Node | undefined)?.status];
+  return after?.state !== before?.state || after?.message !== before?.message;
+}
+
+/**
+ * @returns whether a node's change can affect where tasks may run. After an election, each node is UNKNOWN and then READY,
+ * which changes nothing for its tasks.
+ */
+function changesPlaces(event: StoreEvent): boolean {
+  if (event.action !== 'update') return true;
+  const [after, before] = [event.object as Node, event.previous as Node];
   return (
-    after.status?.state !== before.status?.state ||
-    after.status?.message !== before.status?.message ||
+    (changesStatus(event) && [after, before].some(({ status }) => status?.state === NodeStatus_State.DOWN)) ||
     after.status?.addr !== before.status?.addr ||
     after.role !== before.role ||
     !(after.spec && before.spec && equals(NodeSpecSchema, after.spec, before.spec)) ||

@@ -1,5 +1,5 @@
 import { clone } from '@bufbuild/protobuf';
-import { TaskSchema } from '../../gen/objects_pb.js';
+import { type Node, TaskSchema } from '../../gen/objects_pb.js';
 import { NodeStatus_State, TaskState } from '../../gen/types_pb.js';
 import type { StoreEvent, WriteTransaction } from '../../store/index.ts';
 import { Earliest, type LoopContext, type LoopTask } from '../loop.ts';
@@ -30,13 +30,19 @@ export class OrphanKeeper implements LoopTask {
   readonly #context: LoopContext;
   /** When each node was first seen down, in the clock's elapsed time. A restart of the manager resets it. BOUNDED by the nodes. */
   readonly #downSince = new Map<string, number>();
+  /** Whether tasks of removed nodes may be left. */
+  #hasRemovals = true;
 
   constructor(context: LoopContext) {
     this.#context = context;
   }
 
   notice(events: readonly StoreEvent[]): boolean {
-    return events.some(({ table }) => table === 'node');
+    const ofNodes = events.filter(({ table }) => table === 'node') as StoreEvent<'node'>[];
+    this.#hasRemovals ||= ofNodes.some(({ action }) => action === 'delete');
+    return ofNodes.some(
+      ({ action, object }) => action === 'delete' || isDown(object) || this.#downSince.has(object.id),
+    );
   }
 
   run(): number | undefined {
@@ -44,7 +50,7 @@ export class OrphanKeeper implements LoopTask {
     const now = clock.date();
     const next = new Earliest();
     const isFull = store.update((tx) => {
-      const down = tx.list('node').filter((node) => node.status?.state === NodeStatus_State.DOWN);
+      const down = tx.list('node').filter(isDown);
       for (const id of this.#downSince.keys()) if (!down.some((node) => node.id === id)) this.#downSince.delete(id);
       for (const { id } of down) {
         const since = this.#downSince.get(id) ?? clock.elapsed();
@@ -53,6 +59,7 @@ export class OrphanKeeper implements LoopTask {
         if (restMs <= 0) orphanTasks(tx, id, downMessage, now);
         else next.add(now + restMs);
       }
+      if (!this.#hasRemovals) return tx.isFull;
       const gone = new Set(
         tx
           .list('task')
@@ -62,6 +69,9 @@ export class OrphanKeeper implements LoopTask {
       for (const id of gone) orphanTasks(tx, id, deletedMessage, now);
       return tx.isFull;
     });
+    this.#hasRemovals &&= isFull;
     return isFull ? now : next.time;
   }
 }
+
+const isDown = ({ status }: Node): boolean => status?.state === NodeStatus_State.DOWN;

@@ -18,20 +18,17 @@ export type Choice = { readonly load: NodeLoad; readonly remark: string } | { re
  * the one with the fewest tasks of the service, then the fewest tasks, then the most free resources.
  */
 export function chooseNode(task: Task, candidates: readonly NodeLoad[], context: FilterContext): Choice {
-  const refusals = new Map<NodeLoad, Filter>();
-  for (const load of candidates) {
-    const filter = filters.find((each) => !each.passes(task, load, context));
-    if (filter) refusals.set(load, filter);
-  }
-  const suitable = candidates.filter((load) => !refusals.has(load));
-  const best = spread(task, suitable).reduce<NodeLoad | undefined>(
-    (chosen, load) => (chosen && compare(task, chosen, load) <= 0 ? chosen : load),
-    undefined,
-  );
-  if (!best) return { reason: explain([...refusals.values()]) };
-  const isBetter = ([load, filter]: [NodeLoad, Filter]): boolean =>
-    filter === addressFilter && load.tasksOf(task.serviceId) < best.tasksOf(task.serviceId);
-  const [better] = [...refusals].find(isBetter) ?? [];
+  const refusal = (load: NodeLoad): Filter | undefined => filters.find((each) => !each.passes(task, load, context));
+  const isSuitable = (load: NodeLoad): boolean => refusal(load) === undefined;
+  // Filters cost much more than comparisons, so they only run for a node that would be the best so far.
+  let best: NodeLoad | undefined;
+  for (const load of task.spec?.placement?.preferences.length
+    ? spread(task, candidates.filter(isSuitable))
+    : candidates)
+    if ((!best || compare(task, best, load) > 0) && isSuitable(load)) best = load;
+  if (!best) return { reason: explain(candidates.flatMap((load) => refusal(load) ?? [])) };
+  const fewest = best.tasksOf(task.serviceId);
+  const better = candidates.find((load) => load.tasksOf(task.serviceId) < fewest && refusal(load) === addressFilter);
   const full = better && fullNetwork(task, better, context);
   return { load: best, remark: full ? `${fewerNodes}${context.book().describeFull(full)}` : '' };
 }
@@ -63,15 +60,18 @@ function spread(task: Task, suitable: readonly NodeLoad[]): readonly NodeLoad[] 
 
 /** @returns a negative number if node `a` is the better choice. */
 function compare(task: Task, a: NodeLoad, b: NodeLoad): number {
-  const failures = (load: NodeLoad) => {
-    const count = load.recentFailures(task.serviceId);
-    return count >= maxRecentFailures ? count : 0;
-  };
   return (
-    failures(a) - failures(b) ||
+    failuresOn(a, task) - failuresOn(b, task) ||
     a.tasksOf(task.serviceId) - b.tasksOf(task.serviceId) ||
     a.total - b.total ||
-    Number(b.nanoCpus - a.nanoCpus) ||
-    Number(b.memoryBytes - a.memoryBytes)
+    moreFirst(a.nanoCpus, b.nanoCpus) ||
+    moreFirst(a.memoryBytes, b.memoryBytes)
   );
 }
+
+function failuresOn(load: NodeLoad, { serviceId }: Task): number {
+  const count = load.recentFailures(serviceId);
+  return count >= maxRecentFailures ? count : 0;
+}
+
+const moreFirst = (a: bigint, b: bigint): number => Number(a < b) - Number(a > b);

@@ -1,6 +1,7 @@
 import { create } from '@bufbuild/protobuf';
 import type { Node, Task } from '../../gen/objects_pb.js';
 import { type GenericResource, GenericResourceSchema } from '../../gen/types_pb.js';
+import type { ReadTransaction } from '../../store/index.ts';
 import { isAlive } from '../tasks.ts';
 import { genericAmounts } from './node-load.ts';
 
@@ -10,12 +11,14 @@ const named = (kind: string, value: string): GenericResource =>
 /**
  * Chooses the node's resources that a task gets: the free ones by name, or a number of them (swarmkit api/genericresource:
  * Claim).
- * @param others the tasks on the node.
  */
-export function claimResources(task: Task, node: Node, others: readonly Task[]): GenericResource[] {
+export function claimResources(tx: ReadTransaction, task: Task, node: Node): GenericResource[] {
+  const wanted = genericAmounts(task.spec?.resources?.reservations);
+  if (wanted.size === 0) return [];
+  const others = tx.tasksByNode(node.id);
   const taken = new Set(others.filter(isAlive).flatMap((other) => other.assignedGenericResources.map(nameOf)));
   const known = node.description?.resources?.generic ?? [];
-  return [...genericAmounts(task.spec?.resources?.reservations)].flatMap(([kind, amount]) => {
+  return [...wanted].flatMap(([kind, amount]) => {
     const ofKind = known.filter(
       ({ resource }) => resource.case === 'namedResourceSpec' && resource.value.kind === kind,
     );

@@ -8,26 +8,41 @@ import { isAlive, isWanted, stateOf } from '../tasks.ts';
 /** How long a failure of a service on a node counts against the node (swarmkit manager/scheduler: monitorFailures). */
 const failureMemoryMs = 5 * 60_000;
 
-/** A node's free resources, including decisions of the current run. */
+/** The tasks on a node, and the resources that they leave. It follows each change, so no run has to count all tasks. */
 export class NodeLoad {
-  node: Node;
-  nanoCpus: bigint;
-  memoryBytes: bigint;
+  nanoCpus = 0n;
+  memoryBytes = 0n;
   /** Free amounts by kind; a named resource counts as one. */
   readonly generic = new Map<string, bigint>();
-  readonly hostPorts = new Set<string>();
+  /** The number of tasks that use each port. */
+  readonly hostPorts = new Map<string, number>();
+  /** The version of each task that is counted. BOUNDED by the node's tasks. */
+  readonly #tasks = new Map<string, Task>();
   readonly #byService = new Map<string, number>();
   readonly #bySlot = new Map<string, number>();
-  readonly #failures = new Map<string, number>();
+  /** By service: when its tasks failed, by task. */
+  readonly #failures = new Map<string, Map<string, number>>();
+  readonly #now: () => number;
+  #node: Node;
   total = 0;
 
-  constructor(tx: ReadTransaction, node: Node, now: number) {
-    this.node = node;
-    const resources = node.description?.resources;
-    this.nanoCpus = resources?.nanoCpus ?? 0n;
-    this.memoryBytes = resources?.memoryBytes ?? 0n;
-    for (const [kind, amount] of genericAmounts(resources)) this.generic.set(kind, amount);
-    for (const task of tx.tasksByNode(node.id)) this.#count(task, now);
+  constructor(tx: ReadTransaction, node: Node, now: () => number) {
+    this.#node = node;
+    this.#now = now;
+    this.#addResources(node.description?.resources, 1n);
+    for (const task of tx.tasksByNode(node.id)) this.put(task);
+  }
+
+  get node(): Node {
+    return this.#node;
+  }
+
+  set node(node: Node) {
+    if (node.description !== this.#node.description) {
+      this.#addResources(this.#node.description?.resources, -1n);
+      this.#addResources(node.description?.resources, 1n);
+    }
+    this.#node = node;
   }
 
   tasksOf(serviceId: string): number {
@@ -40,30 +55,58 @@ export class NodeLoad {
   }
 
   recentFailures(serviceId: string): number {
-    return this.#failures.get(serviceId) ?? 0;
+    const failures = this.#failures.get(serviceId);
+    if (!failures) return 0;
+    const since = this.#now() - failureMemoryMs;
+    return [...failures.values()].filter((at) => at > since).length;
   }
 
-  /** Counts a task that is on the node or was assigned to it in this run. */
-  add(task: Task): void {
-    const reserved = task.spec?.resources?.reservations;
-    this.nanoCpus -= reserved?.nanoCpus ?? 0n;
-    this.memoryBytes -= reserved?.memoryBytes ?? 0n;
-    for (const [kind, amount] of genericAmounts(reserved))
-      this.generic.set(kind, (this.generic.get(kind) ?? 0n) - amount);
-    for (const port of hostPortsOf(task)) this.hostPorts.add(port);
-    if (!isWanted(task)) return;
-    this.total++;
-    this.#bySlot.set(`${task.serviceId}.${task.slot}`, this.tasksInSlotOf(task) + 1);
-    this.#byService.set(task.serviceId, this.tasksOf(task.serviceId) + 1);
-  }
-
-  #count(task: Task, now: number): void {
+  /** Counts a task of the node, in place of its earlier version. */
+  put(task: Task): void {
+    this.remove(task.id);
+    this.#tasks.set(task.id, task);
+    this.#count(task, 1);
     const state = stateOf(task);
-    if (isAlive(task) && state >= TaskState.ASSIGNED) this.add(task);
-    const failed = state === TaskState.FAILED || state === TaskState.REJECTED;
-    if (failed && task.status?.timestamp && timestampMs(task.status.timestamp) > now - failureMemoryMs)
-      this.#failures.set(task.serviceId, this.recentFailures(task.serviceId) + 1);
+    if ((state !== TaskState.FAILED && state !== TaskState.REJECTED) || !task.status?.timestamp) return;
+    const failures = this.#failures.get(task.serviceId) ?? new Map<string, number>();
+    this.#failures.set(task.serviceId, failures.set(task.id, timestampMs(task.status.timestamp)));
   }
+
+  remove(taskId: string): void {
+    const task = this.#tasks.get(taskId);
+    if (!task) return;
+    this.#tasks.delete(taskId);
+    this.#count(task, -1);
+    const failures = this.#failures.get(task.serviceId);
+    if (failures?.delete(taskId) && failures.size === 0) this.#failures.delete(task.serviceId);
+  }
+
+  #count(task: Task, step: 1 | -1): void {
+    if (!isAlive(task) || stateOf(task) < TaskState.ASSIGNED) return;
+    this.#addResources(task.spec?.resources?.reservations, BigInt(-step));
+    for (const port of hostPortsOf(task)) addTo(this.hostPorts, port, step);
+    if (!isWanted(task)) return;
+    this.total += step;
+    addTo(this.#bySlot, `${task.serviceId}.${task.slot}`, step);
+    addTo(this.#byService, task.serviceId, step);
+  }
+
+  #addResources(resources: Resources | undefined, sign: bigint): void {
+    if (!resources) return;
+    this.nanoCpus += sign * resources.nanoCpus;
+    this.memoryBytes += sign * resources.memoryBytes;
+    for (const [kind, amount] of genericAmounts(resources)) {
+      const free = (this.generic.get(kind) ?? 0n) + sign * amount;
+      if (free === 0n) this.generic.delete(kind);
+      else this.generic.set(kind, free);
+    }
+  }
+}
+
+function addTo(counts: Map<string, number>, key: string, step: number): void {
+  const count = (counts.get(key) ?? 0) + step;
+  if (count === 0) counts.delete(key);
+  else counts.set(key, count);
 }
 
 /** @returns the amount of each generic resource. */

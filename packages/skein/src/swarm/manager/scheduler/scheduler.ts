@@ -1,6 +1,6 @@
 import { clone } from '@bufbuild/protobuf';
 import { timestampFromMs } from '@bufbuild/protobuf/wkt';
-import { type Task, TaskSchema } from '../../gen/objects_pb.js';
+import { type Node, type Task, TaskSchema } from '../../gen/objects_pb.js';
 import { TaskState } from '../../gen/types_pb.js';
 import type { StoreEvent, WriteTransaction } from '../../store/index.ts';
 import { AddressBook, allocateNodeFor, type Quarantine } from '../allocator/index.ts';
@@ -20,6 +20,8 @@ export class Scheduler implements LoopTask {
   readonly name = 'scheduler';
   readonly #context: LoopContext;
   readonly #quarantine: Quarantine;
+  /** By node, including the decisions of the current run. BOUNDED by the nodes. */
+  readonly #loads = new Map<string, NodeLoad>();
 
   constructor(context: LoopContext, quarantine: Quarantine) {
     this.#context = context;
@@ -27,36 +29,42 @@ export class Scheduler implements LoopTask {
   }
 
   notice(events: readonly StoreEvent[]): boolean {
+    for (const { table, action, object, previous } of events) {
+      if (table === 'node' && action === 'delete') this.#loads.delete(object.id);
+      if (table !== 'task') continue;
+      if (previous) this.#loads.get((previous as Task).nodeId)?.remove(object.id);
+      if (action !== 'delete') this.#loads.get((object as Task).nodeId)?.put(object as Task);
+    }
     return events.some(concernsScheduling);
   }
 
   run(): number | undefined {
     const { store, clock } = this.#context;
-    const waiting = store.view((tx) => tx.list('task').filter(waitsForNode));
+    const waiting = store.view((tx) => tx.unassignedTasks().filter(waitsForNode));
     if (waiting.length === 0) return undefined;
-    const isFull = store.update((tx) => {
-      this.#assign(tx, waiting);
-      return tx.isFull;
-    });
-    return isFull ? clock.date() : undefined;
+    try {
+      const isFull = store.update((tx) => {
+        this.#assign(tx, waiting);
+        return tx.isFull;
+      });
+      return isFull ? clock.date() : undefined;
+    } catch (error) {
+      // The loads include decisions that were not stored.
+      this.#loads.clear();
+      throw error;
+    }
   }
 
   #assign(tx: WriteTransaction, waiting: readonly Task[]): void {
     const now = this.#context.clock.date();
-    const loads = new Map(tx.list('node').map((node) => [node.id, new NodeLoad(tx, node, now)]));
-    let book: AddressBook | undefined;
-    const context = {
-      tx,
-      book: () => {
-        book ??= new AddressBook(tx, this.#quarantine);
-        return book;
-      },
-    };
+    const loads = tx.list('node').map((node) => this.#loadOf(tx, node));
+    const book = new AddressBook(tx, this.#quarantine);
+    const context = { tx, book: () => book };
     for (const task of waiting) {
       if (tx.isFull) return;
-      const preassigned = loads.get(task.nodeId);
+      const preassigned = this.#loads.get(task.nodeId);
       if (task.nodeId !== '' && !preassigned) continue;
-      const candidates = preassigned ? [preassigned] : [...loads.values()];
+      const candidates = preassigned ? [preassigned] : loads;
       const choice = chooseNode(task, candidates, context);
       if ('reason' in choice) {
         const old = blockingPredecessor(task, candidates, context);
@@ -64,17 +72,23 @@ export class Scheduler implements LoopTask {
         explain(tx, task, now, choice.reason);
         continue;
       }
-      const changed = clone(TaskSchema, task);
-      changed.nodeId = choice.load.node.id;
-      changed.assignedGenericResources = claimResources(changed, choice.load.node, tx.tasksByNode(changed.nodeId));
+      const changed = { ...task, nodeId: choice.load.node.id };
+      changed.assignedGenericResources = claimResources(tx, changed, choice.load.node);
       setStatus(changed, now, TaskState.ASSIGNED, preassigned ? confirmedMessage : assignedMessage, choice.remark);
       tx.update('task', changed);
-      choice.load.add(changed);
+      choice.load.put(changed);
       const node = tx.get('node', changed.nodeId);
       // Only allocates. The allocator releases.
       if (node) allocateNodeFor(tx, node, changed, context.book);
       choice.load.node = tx.get('node', changed.nodeId) ?? choice.load.node;
     }
+  }
+
+  #loadOf(tx: WriteTransaction, node: Node): NodeLoad {
+    const load = this.#loads.get(node.id) ?? new NodeLoad(tx, node, () => this.#context.clock.date());
+    load.node = node;
+    this.#loads.set(node.id, load);
+    return load;
   }
 }
 
