@@ -12,6 +12,7 @@ import { NameTable } from '../../packages/skein/src/discovery/names.ts';
 import { PeerRecordSchema } from '../../packages/skein/src/network/gen/overlay_pb.js';
 import { networkNamespaceName } from '../../packages/skein/src/network/names.ts';
 import { TestUnderlay, testContainer, testNetwork } from '../../packages/skein/src/network/testing.ts';
+import { TaskState } from '../../packages/skein/src/swarm/gen/types_pb.js';
 import { serviceSpec, TestCluster } from '../../packages/skein/src/swarm/manager/testing/cluster.ts';
 import type { Bench, Measure, Section } from '../types.ts';
 
@@ -22,6 +23,7 @@ const clusterSizes = [20, 200] as const;
 const endpointsPerNode = 50;
 const networksPerNode = 5;
 const endpointCounts = [100, 1000, 10_000] as const;
+const warmUpTasks = 2000;
 const table = 'endpoint_table';
 const second = 1000;
 const formLimitMs = 120 * second;
@@ -63,6 +65,8 @@ export const growth: Section = {
   ]),
   async run(bench) {
     for (const nodes of clusterSizes) await bench.attempt(`gossip of ${nodes} nodes`, () => gossip(bench, nodes));
+    // Otherwise the small sizes would pay for the compiler, and the large one would look cheap beside them.
+    await deploy(warmUpTasks);
     for (const count of endpointCounts) {
       await bench.attempt(`a manager of ${count} tasks`, () => manager(bench, count));
       await bench.attempt(`${count} peers`, () => peers(bench, count));
@@ -117,20 +121,32 @@ async function gossip(bench: Bench, count: number): Promise<void> {
   bench.record(`growth.gossip.spread.${count}`, 'skein', (clock.now() - created) / second);
 }
 
-/** Services of a hundred tasks each, each on its own overlay, on a hundred nodes. */
-async function manager(bench: Bench, count: number): Promise<void> {
+/**
+ * Services of a hundred tasks each, each on its own overlay, on a hundred nodes. Each task reports once, that it runs.
+ * @returns the CPU time for each task, in microseconds.
+ */
+async function deploy(count: number): Promise<number> {
   const tasksPerService = 100;
   await using cluster = new TestCluster();
   for (let index = 2; index <= tasksPerService; index++) cluster.addNode(`n${index}`);
   const begin = process.cpuUsage();
   for (let service = 0; service < count / tasksPerService; service++) {
     const networks = [cluster.createNetwork(`net${service}`)];
-    cluster.control.createService(serviceSpec(`service${service}`, { networks, replicas: tasksPerService }));
-    cluster.run(second, second / 2);
+    const spec = serviceSpec(`service${service}`, { networks, replicas: tasksPerService });
+    const { id } = cluster.control.createService(spec);
+    cluster.clock.advance(second / 2);
+    // Not `cluster.run`: its agents search all tasks for work, which would count as the manager's.
+    for (const task of cluster.tasks(id)) if (task.nodeId !== '') cluster.report(task.id, TaskState.RUNNING);
+    cluster.clock.advance(second / 2);
   }
+  const cost = cpuSince(begin) / count;
   const running = cluster.running().length;
   if (running !== count) throw new Error(`${running} of ${count} tasks run`);
-  bench.record(`growth.manager.${count}`, 'skein', cpuSince(begin) / count);
+  return cost;
+}
+
+async function manager(bench: Bench, count: number): Promise<void> {
+  bench.record(`growth.manager.${count}`, 'skein', await deploy(count));
 }
 
 /** One host with a container on a network. The other hosts exist only as records. */
