@@ -1,4 +1,5 @@
 /** Connects the swarm's policy rules with the parts that enforce and explain them. */
+import { hostname } from 'node:os';
 import { join } from 'node:path';
 import type { NetworkNamespace } from '@skein/netlink';
 import { featurePlugin, type Logger } from '../common/index.ts';
@@ -6,16 +7,10 @@ import type { HostFacts, NodeQueries } from '../diagnosis/index.ts';
 import { NodePolicy } from '../executor/index.ts';
 import { Egress, egressObstacle, networkNamespaceName, type OverlayDriver } from '../network/index.ts';
 import type { ContainerNetwork } from '../sandbox/index.ts';
-import type { Layout } from '../state/index.ts';
 import { Verdicts } from '../traffic/index.ts';
+import type { DaemonProcess } from './process.ts';
 
-interface Parts {
-  readonly layout: Layout;
-  readonly overlay: OverlayDriver;
-  readonly egress: Egress;
-  readonly network: Pick<ContainerNetwork, 'setEgressRules'>;
-  readonly logger: Logger;
-}
+type Parts = Readonly<{ overlay: OverlayDriver; egress: Egress; policy: NodePolicy }>;
 
 export function openEgress(host: NetworkNamespace, namespaceDirectory: string, logger: Logger): Egress {
   return new Egress({ host, networkNamespace: (id) => join(namespaceDirectory, networkNamespaceName(id)), logger });
@@ -34,7 +29,7 @@ export function egressPlugins(host: NetworkNamespace, logger: Logger): () => Ret
 }
 
 /** @returns why the rules are not in force completely on this host. */
-function policyProblems({ overlay, egress }: Pick<Parts, 'overlay' | 'egress'>, { rules }: NodePolicy): string[] {
+function policyProblems({ overlay, egress, policy: { rules } }: Parts): string[] {
   const guards = overlay
     .guards()
     .flatMap(({ networkId, problems }) =>
@@ -44,33 +39,31 @@ function policyProblems({ overlay, egress }: Pick<Parts, 'overlay' | 'egress'>, 
 }
 
 /** Puts the saved rules in force. Call it before containers are adopted. */
-export async function openPolicy({ layout, overlay, network, logger }: Parts): Promise<NodePolicy> {
+export async function openPolicy({ layout, log }: DaemonProcess, overlay: OverlayDriver, network: ContainerNetwork) {
   const policy = new NodePolicy({
     file: join(layout.swarm, 'agent/policy.json'),
     enforce: (rules) => overlay.setRules(rules).finally(() => network.setEgressRules(rules)),
-    logger,
+    logger: log('policy'),
   });
   await policy.restore();
   return policy;
 }
 
-/** @returns what the doctor judges. */
-export function policyFacts(parts: Parts, policy: NodePolicy, verdicts: Verdicts): NonNullable<HostFacts['policy']> {
+/** @returns the facts that the doctor judges. */
+export function policyFacts(parts: Parts, verdicts: Verdicts): NonNullable<HostFacts['policy']> {
   const denials = verdicts.lastMinute().filter(({ verdict }) => verdict === 'deny');
-  return { version: policy.rules?.version ?? '', problems: policyProblems(parts, policy), denials };
+  return { version: parts.policy.rules?.version ?? '', problems: policyProblems(parts), denials };
 }
 
-export function openVerdicts(
-  { layout, overlay, egress, logger }: Parts,
-  { policy, queries, hostname }: { policy: NodePolicy; queries: NodeQueries; hostname: string },
-): Verdicts {
+export function openVerdicts({ layout, log }: DaemonProcess, parts: Parts, queries: NodeQueries): Verdicts {
+  const { overlay, egress, policy } = parts;
   return new Verdicts({
     rules: () => policy.rules,
-    problems: () => policyProblems({ overlay, egress }, policy),
+    problems: () => policyProblems(parts),
     take: () => [...egress.takeVerdicts(), ...overlay.takeVerdicts()],
     queries,
     auditFile: join(layout.swarm, 'agent/audit.json'),
-    hostname,
-    logger,
+    hostname: hostname(),
+    logger: log('policy'),
   });
 }

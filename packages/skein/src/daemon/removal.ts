@@ -1,4 +1,4 @@
-/** Removes everything that Skein has made on this host, for whoever uninstalls it. */
+/** Removes everything that Skein has made on this host, before it is uninstalled. */
 import { readdirSync, rmdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Logger } from '../common/index.ts';

@@ -2,41 +2,17 @@
 import { hostname } from 'node:os';
 import { join } from 'node:path';
 import { GOSSIP_PORT, parseAddress } from '@skein/gossip';
-import type { NetworkNamespace } from '@skein/netlink';
-import type { LoadBalancer } from '../balancer/types.ts';
-import type { Logger } from '../common/index.ts';
 import { type QueriedNode, readCatalog, type TracedNode, Tracer } from '../diagnosis/index.ts';
 import { networkNamespaceName } from '../network/names.ts';
-import type { OverlayDriver } from '../network/types.ts';
-import type { RuleSet } from '../policy/index.ts';
-import type { ContainerNetwork } from '../sandbox/index.ts';
-import type { SwarmNode } from '../swarm/node/index.ts';
-import type { DaemonDiagnosis } from './diagnosis.ts';
+import type { Networking } from './networking.ts';
+import type { DaemonProcess } from './process.ts';
+import type { SwarmParts } from './swarm.ts';
 
-export interface TracerParts {
-  readonly host: NetworkNamespace;
-  /** Folder of the namespace files. */
-  readonly namespaceDirectory: string;
-  readonly overlay: OverlayDriver;
-  readonly network: Pick<ContainerNetwork, 'inspect'>;
-  readonly balancer: Pick<LoadBalancer, 'inspect'>;
-  readonly diagnosis: DaemonDiagnosis;
-  readonly swarm: Pick<SwarmNode, 'status' | 'control'>;
-  readonly rules: () => RuleSet | undefined;
-  readonly logger: Logger;
-}
-
-export function createTracer({
-  host,
-  namespaceDirectory,
-  overlay,
-  network,
-  balancer,
-  diagnosis,
-  swarm,
-  rules,
-  logger,
-}: TracerParts): Tracer {
+export function createTracer(
+  { namespaceDirectory, log }: DaemonProcess,
+  { host, overlay, network, balancer, policy }: Networking,
+  { diagnosis, swarm }: SwarmParts,
+): Tracer {
   const { queries, records } = diagnosis;
   /** A dockerd does not tell its name in gossip, but the manager knows it. */
   const nameOf = (address: string): string | undefined => {
@@ -78,12 +54,12 @@ export function createTracer({
         .filter(({ endpoints }) => endpoints.every(({ isLocal }) => isLocal))
         .map(({ name, endpoints }) => ({ name, networks: endpoints.map(({ networkName }) => networkName) })),
     records,
-    rules,
+    rules: () => policy.rules,
     nodeOf,
     nodes,
     wrongBalances: (containerId: string) => balancer.inspect().wrong.filter((each) => each.containerId === containerId),
     queries,
-    logger,
+    logger: log('diagnosis'),
   };
   return new Tracer(traced, () => (swarm.status().controlAvailable ? readCatalog(swarm.control()) : undefined));
 }

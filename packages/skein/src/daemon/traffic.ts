@@ -1,23 +1,27 @@
 /** Connects the counters of traffic with the daemon's components. */
+import { hostname } from 'node:os';
 import { parseAddress } from '@skein/gossip';
 import { hostnameIn } from '../diagnosis/index.ts';
-import type { Discovery } from '../discovery/index.ts';
 import type { EngineOptions } from '../engine/index.ts';
-import { LocalTraffic, type LocalTrafficOptions, type Party, Traffic, type Verdicts } from '../traffic/index.ts';
+import { LocalTraffic, type Party, Traffic } from '../traffic/index.ts';
 import type { DaemonDiagnosis } from './diagnosis.ts';
+import type { Networking } from './networking.ts';
+import type { DaemonProcess } from './process.ts';
+import type { SwarmParts } from './swarm.ts';
 
-type Parts = Omit<LocalTrafficOptions, 'records' | 'nodeName'> & {
-  readonly diagnosis: DaemonDiagnosis;
-  readonly discovery: Pick<Discovery, 'inspect'>;
-  readonly verdicts: Verdicts;
-};
-
-/** Answers the engine's questions about traffic. */
-export type DaemonTraffic = EngineOptions['traffic'] & Disposable;
-
-export function openTraffic({ diagnosis, discovery, verdicts, ...parts }: Parts): DaemonTraffic {
+export function openTraffic(
+  { settings, namespaceDirectory, events, log }: DaemonProcess,
+  { host, overlay, discovery }: Networking,
+  { diagnosis, verdicts }: SwarmParts,
+): EngineOptions['traffic'] & Disposable {
   const local = new LocalTraffic({
-    ...parts,
+    host,
+    namespaceDirectory,
+    overlay,
+    mode: settings.flows,
+    hostname: hostname(),
+    events,
+    logger: log('traffic'),
     records: diagnosis.records,
     nodeName: (owner) => {
       const peer = diagnosis.gossip()?.peers.find(({ name }) => name === owner);

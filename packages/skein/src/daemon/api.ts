@@ -1,0 +1,76 @@
+/** Opens the Engine API, and starts the keeper that holds its socket while the daemon is away. */
+import { hostname } from 'node:os';
+import { ImageBuilder } from '../build/index.ts';
+import { defaultCgroupParent } from '../container/index.ts';
+import { claimSocket, type EngineOptions, type LabControls, startEngine } from '../engine/index.ts';
+import { ImagePins } from '../image-sharing/index.ts';
+import { renewSocketMounts } from '../keeper/index.ts';
+import { dockerSocketPath, linkDockerSocket } from './docker-socket.ts';
+import { defaultSocketPath, listenAddresses, metricsAddress } from './listen.ts';
+import type { Networking } from './networking.ts';
+import type { DaemonProcess } from './process.ts';
+import type { SwarmParts } from './swarm.ts';
+import { engineSettings, logLevelOf, registrySettings } from './translate.ts';
+import { productVersion } from './version.ts';
+
+export async function openApi(
+  { parts, isPurge, settings, live, paths, layout, stored, keeper, events, logger, log }: DaemonProcess,
+  { overlay, network }: Networking,
+  { swarm, taskExecs, diagnosis, verdicts }: SwarmParts,
+  { runtime, ...others }: Pick<EngineOptions, 'runtime' | 'standalone' | 'tracer' | 'traffic'>,
+): Promise<void> {
+  const { socketPath, tcp } = listenAddresses(settings);
+  const lab: LabControls = {
+    pauseRepairs: (isPaused) => overlay.pauseRepairs(isPaused),
+    editRecord: (...record) => diagnosis.network?.editRecord(...record),
+  };
+  const engine = await startEngine({
+    ...others,
+    socketPath,
+    socketDescriptor: isPurge ? undefined : await keeper.openSocket(claimSocket),
+    socketGroup: settings.group,
+    tcp,
+    metrics: metricsAddress(settings),
+    runtime,
+    networking: overlay,
+    builder: new ImageBuilder({
+      directory: layout.build,
+      cgroupParent: settings['cgroup-parent'] ?? defaultCgroupParent,
+      registries: () => registrySettings(live.current),
+      runtime,
+      network,
+      logger: log('build'),
+    }),
+    containerNetwork: network,
+    swarm,
+    taskExecs,
+    imagePins: new ImagePins({ queries: diagnosis.queries, swarm }),
+    events,
+    logger: log('engine'),
+    version: productVersion,
+    host: {
+      id: stored.engineId,
+      hostname: hostname(),
+      dataRoot: paths.dataRoot,
+      get labels() {
+        return live.current.labels;
+      },
+      get debug() {
+        return ['debug', 'trace'].includes(logLevelOf(live.current));
+      },
+      get settings() {
+        return engineSettings(live.current);
+      },
+      started: new Date(),
+    },
+    diagnosis,
+    verdicts,
+    lab: process.env.SKEIN_LAB === undefined ? undefined : lab,
+  });
+  parts.use(engine);
+  if (isPurge) return;
+  await keeper.start();
+  // A daemon with an address of its own, perhaps the second one of this host, listens only there.
+  if (socketPath === defaultSocketPath) await linkDockerSocket(socketPath, dockerSocketPath, logger);
+  void renewSocketMounts(await runtime.list(), socketPath, log('keeper'));
+}

@@ -1,0 +1,79 @@
+/** Opens the parts that make up containers' networks, and adopts the networks of an earlier daemon. */
+import { relative } from 'node:path';
+import { NetworkNamespace } from '@skein/netlink';
+import { createLoadBalancer } from '../balancer/index.ts';
+import { type ContainerInspect, type ContainerRuntime, unifiedCgroup } from '../container/index.ts';
+import { createDiscovery } from '../discovery/index.ts';
+import { predefinedId } from '../engine/index.ts';
+import { keeperFiles } from '../keeper/index.ts';
+import { createOverlayDriver, HostGuard, NodeNetworks } from '../network/index.ts';
+import { ContainerNamespaces, ContainerNetwork, ingressSandboxId } from '../sandbox/index.ts';
+import { hostNameservers, resolverOf } from './nameservers.ts';
+import { openEgress, openPolicy } from './policy.ts';
+import type { DaemonProcess } from './process.ts';
+
+export type Networking = Readonly<Awaited<ReturnType<typeof openNetworking>>>;
+
+export async function openNetworking(daemon: DaemonProcess) {
+  const { parts, settings, paths, layout, namespaceDirectory, events, log } = daemon;
+  const host = parts.use(NetworkNamespace.current());
+  const logger = log('network');
+  const separatesLinks = !settings['ip-forward-no-drop'];
+  const guard = parts.use(new HostGuard({ host, stateDirectory: layout.guard, separatesLinks, logger }));
+  guard.keepUserChain();
+  const addressPools = settings['default-address-pools'];
+  const shared = { guard, addressPools, nameservers: hostNameservers, events, logger };
+  const fastPath = settings['fast-path'];
+  const overlay = parts.use(
+    createOverlayDriver({ ...shared, stateDirectory: layout.overlay, namespaceDirectory, fastPath }),
+  );
+  const discovery = parts.use(
+    createDiscovery({
+      logger: log('discovery'),
+      namesFile: layout.names,
+      serversFile: keeperFiles(paths.execRoot).dnsServers,
+      usesPrograms: settings['connect-time'] === 'auto',
+    }),
+  );
+  const balancer = parts.use(createLoadBalancer({ logger: log('balancer'), connectTime: await connectTime(daemon) }));
+  const namespaces = new ContainerNamespaces(namespaceDirectory);
+  const defaultId = predefinedId({ host: { id: daemon.stored.engineId } }, 'bridge');
+  const defaultNetwork = { address: settings.bip, mtu: settings.mtu };
+  const nodeNetworks = parts.use(
+    new NodeNetworks({ ...shared, host, stateDirectory: layout.nodeNetworks, defaultId, defaultNetwork }),
+  );
+  const egress = parts.use(openEgress(host, namespaceDirectory, log('policy')));
+  const below = { host, namespaces, overlay, nodeNetworks, discovery, balancer, egress };
+  const hostResolver = () => resolverOf(settings);
+  const network = parts.use(
+    new ContainerNetwork({ ...below, stateDirectory: layout.sandboxes, hostResolver, logger: log('sandbox') }),
+  );
+  return { ...below, network, defaultId, policy: await openPolicy(daemon, overlay, network) };
+}
+
+async function connectTime({ settings }: DaemonProcess) {
+  const cgroup = await unifiedCgroup(settings['host-cgroup']);
+  const containersCgroup = await unifiedCgroup(settings['cgroup-parent']);
+  // If the containers are outside, they need tables.
+  const hasWholeHost = !relative(cgroup ?? '', containersCgroup ?? '').startsWith('..');
+  return { mode: settings['connect-time'], cgroup, hasWholeHost, formerCgroup: containersCgroup };
+}
+
+/** Stops the containers that have lost a record, and keeps the networks of the others. */
+export async function adoptNetworks(
+  { stored, isPurge }: DaemonProcess,
+  runtime: ContainerRuntime,
+  { network, nodeNetworks, defaultId }: Networking,
+): Promise<void> {
+  const lost = (await runtime.list()).filter(({ Id, State }) => stored.toStop.has(Id) && State.Running);
+  await Promise.all(lost.map(({ Id }) => runtime.stop(Id)));
+  const labels = new Map((await runtime.list()).filter(hasNetwork).map(({ Id, Config }) => [Id, Config.Labels]));
+  await network.adopt(new Set(labels.keys()), labels);
+  // It may depend on a lost record. A member of a swarm creates it again.
+  if (stored.hasLosses) await network.down(ingressSandboxId);
+  nodeNetworks.renewDefault(network.nodeEndpoints(defaultId).length > 0);
+  if (!isPurge) nodeNetworks.provideDefault();
+}
+
+const hasNetwork = ({ State }: ContainerInspect): boolean =>
+  State.Running || State.Paused || State.Status === 'created';

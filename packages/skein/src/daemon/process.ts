@@ -1,0 +1,53 @@
+/** Everything that the daemon's parts share: settings, directories, stored state, log and events. */
+import { rmSync, writeFileSync } from 'node:fs';
+import { hostname } from 'node:os';
+import { join } from 'node:path';
+import { createAdjustableLogger, EventBus, explainFullDisks } from '../common/index.ts';
+import { type ConfigurationSource, readSettings } from '../configuration/index.ts';
+import { Keeper } from '../keeper/index.ts';
+import { layoutOf, lockDataRoot } from '../state/index.ts';
+import { preferDaemon } from './cpu-share.ts';
+import { dockerSocketPath } from './docker-socket.ts';
+import { IdleCollector } from './idle-collector.ts';
+import { listenAddresses } from './listen.ts';
+import { LiveSettings } from './live-settings.ts';
+import { LoopMonitor } from './loop-monitor.ts';
+import { systemdNotifier } from './notify.ts';
+import { pathsOf, protectDirectories } from './paths.ts';
+import { openStoredState } from './stored-state/index.ts';
+import { checkSettings, logLevelOf } from './translate.ts';
+
+export type DaemonProcess = Readonly<Awaited<ReturnType<typeof openProcess>>>;
+
+/** Locks and checks the data root, and then takes over from the keeper. */
+export async function openProcess(source: ConfigurationSource, parts: AsyncDisposableStack, isPurge: boolean) {
+  const settings = readSettings(source);
+  checkSettings(settings);
+  const paths = pathsOf(settings);
+  const { logger, setLevel } = createAdjustableLogger(logLevelOf(settings));
+  const log = (component: string) => logger.child({ component });
+  const reportReady = systemdNotifier(logger);
+  const { socketPath } = listenAddresses(settings);
+  protectDirectories(paths, socketPath);
+  explainFullDisks([paths.dataRoot, paths.execRoot]);
+  const links = [dockerSocketPath];
+  const keeper = parts.use(await Keeper.contact({ ...paths, socketPath, links, logger: log('keeper') }));
+  parts.use(lockDataRoot(paths.dataRoot, paths.execRoot));
+  const stored = await openStoredState(paths, log('state'), isPurge);
+  await preferDaemon(settings['cgroup-parent'], log('daemon'));
+  parts.use(new IdleCollector());
+  const loop = parts.use(new LoopMonitor(log('daemon')));
+  const { pidfile } = settings;
+  if (pidfile !== undefined) {
+    writeFileSync(pidfile, `${process.pid}\n`);
+    parts.defer(() => rmSync(pidfile, { force: true }));
+  }
+  const events = new EventBus();
+  const engine = { id: stored.engineId, name: hostname() };
+  const changed = (fresh: typeof settings) => setLevel(logLevelOf(fresh));
+  const live = parts.use(new LiveSettings({ source, settings, events, logger: log('daemon'), engine, changed }));
+  await (isPurge ? keeper.dismiss() : keeper.takeOver());
+  const places = { paths, layout: layoutOf(paths.dataRoot), namespaceDirectory: join(paths.execRoot, 'netns') };
+  const stop = { isRestart: false };
+  return { ...places, parts, isPurge, settings, live, stored, keeper, events, loop, logger, log, reportReady, stop };
+}

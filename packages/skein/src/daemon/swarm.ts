@@ -1,0 +1,124 @@
+/** Opens the swarm node with its executor, and the parts that talk to other nodes. */
+import { hostname } from 'node:os';
+import { allowancePlugins } from '../common/index.ts';
+import type { ContainerRuntime } from '../container/index.ts';
+import { Attachments, ContainerExecutor, parseGenericResource } from '../executor/index.ts';
+import { ImageDownloads, serveImages } from '../image-sharing/index.ts';
+import { hostRoutes } from '../network/index.ts';
+import { ClusterNetwork, defaultDataPathPort } from '../sandbox/index.ts';
+import { managerPlugins } from '../swarm/manager/index.ts';
+import { type HostExecutorFactory, openSwarmNode } from '../swarm/node/index.ts';
+import { serveExecs, TaskExecs } from '../task-exec/index.ts';
+import { DaemonDiagnosis } from './diagnosis.ts';
+import { hostNameservers } from './nameservers.ts';
+import type { Networking } from './networking.ts';
+import { egressPlugins, openVerdicts, policyFacts } from './policy.ts';
+import type { DaemonProcess } from './process.ts';
+import { labelsOf } from './translate.ts';
+import { productVersion } from './version.ts';
+
+export type SwarmParts = Readonly<Awaited<ReturnType<typeof openSwarm>>>;
+
+/** @param beforeLeaving disconnects the standalone containers from the swarm's networks. */
+export async function openSwarm(
+  daemon: DaemonProcess,
+  runtime: ContainerRuntime,
+  networking: Networking,
+  beforeLeaving: () => Promise<void>,
+) {
+  const { parts, settings, log } = daemon;
+  const { host, overlay, network, policy } = networking;
+  const logger = log('executor');
+  const attachments = new Attachments(logger);
+  const diagnosis = parts.use(
+    new DaemonDiagnosis({
+      ...networking,
+      namespaceDirectory: daemon.namespaceDirectory,
+      product: productVersion.version,
+      runtime,
+      hostname: hostname(),
+      blocks: () => daemon.loop.blocks(),
+      logger: log('diagnosis'),
+    }),
+  );
+  const { queries } = diagnosis;
+  const verdicts = parts.use(openVerdicts(daemon, networking, queries));
+  diagnosis.followPolicy(() => policyFacts(networking, verdicts));
+  const sharing = { queries, images: runtime.images.exchange };
+  const downloads = new ImageDownloads({ ...sharing, managers: () => diagnosis.otherManagers(), logger });
+  const genericResources = settings['node-generic-resources'].map(parseGenericResource);
+  const egressFeature = egressPlugins(host, log('policy'));
+
+  const createExecutor: HostExecutorFactory = ({ nodeId, addresses, tlsInfo, tunnelKey, identity }) => {
+    const cluster = new ClusterNetwork({
+      ...networking,
+      nodeId,
+      addresses: { bind: addresses.listen.host, advertise: addresses.advertise.host, dataPath: addresses.dataPath },
+      tunnelKey,
+      logger: log('gossip'),
+      announcement: diagnosis.announcement(identity),
+    });
+    diagnosis.join({ identity, network: cluster });
+    const executor = new ContainerExecutor({
+      nodeId,
+      hostname: hostname(),
+      engineVersion: productVersion.version,
+      engineLabels: () => labelsOf(daemon.live.current),
+      morePlugins: () => [
+        ...managerPlugins(),
+        ...egressFeature(),
+        ...allowancePlugins(settings['service-devices'], settings['service-privileged']),
+      ],
+      hostNetwork: () => overlay.hostNetwork(addresses.dataPath),
+      genericResources,
+      runtime,
+      downloadImage: (image, signal) => downloads.download(image, signal),
+      network,
+      cluster,
+      attachments,
+      policy,
+      tlsInfo,
+      isRestarting: () => daemon.stop.isRestart,
+      logger,
+    });
+    const leave = async (): Promise<void> => {
+      diagnosis.leave();
+      await beforeLeaving();
+      await executor.leave();
+      verdicts.forget();
+    };
+    return { executor, witness: cluster, leave, [Symbol.asyncDispose]: () => executor[Symbol.asyncDispose]() };
+  };
+
+  const swarm = parts.use(
+    await openSwarmNode({
+      stateDirectory: daemon.layout.swarm,
+      logger: log('swarm'),
+      createExecutor,
+      electionMs: settings['swarm-raft-election-tick'] * 1000,
+      localRoutes: () => [...hostRoutes(), ...hostNameservers().map((destination) => ({ destination, device: '' }))],
+      hostNetwork: (address) => overlay.hostNetwork(address),
+      requireWireguard: (port) => overlay.requireWireguard(port || defaultDataPathPort),
+    }),
+  );
+  diagnosis.follow(swarm);
+  serveImages({ ...sharing, swarm });
+  const isManager = (node: string) => swarm.status().remoteManagers.some(({ nodeId }) => nodeId === node);
+  serveExecs({ queries, execs: runtime.execs, isManager, logger });
+  return { swarm, attachments, diagnosis, verdicts, taskExecs: parts.use(new TaskExecs({ queries, swarm })) };
+}
+
+/** For a host outside of a swarm: no gossip will tell which names and services of a former one are gone. */
+export async function forgetFormerSwarm(
+  { stored }: DaemonProcess,
+  { discovery, balancer, policy, overlay }: Networking,
+  { verdicts }: SwarmParts,
+): Promise<void> {
+  discovery.leaveCluster();
+  balancer.leaveCluster();
+  await policy.leave();
+  verdicts.forget();
+  if (!stored.hasLosses) return;
+  await overlay.leaveCluster({ removeGateway: true });
+  await overlay.setTunnel(undefined);
+}
