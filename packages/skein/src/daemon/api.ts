@@ -15,7 +15,7 @@ import { productVersion } from './version.ts';
 
 export async function openApi(
   { parts, isPurge, settings, live, paths, layout, stored, keeper, events, logger, log }: DaemonProcess,
-  { overlay, network }: Networking,
+  { overlay, network, nodeNetworks }: Networking,
   { swarm, taskExecs, diagnosis, verdicts }: SwarmParts,
   { runtime, ...others }: Pick<EngineOptions, 'runtime' | 'standalone' | 'tracer' | 'traffic'>,
 ): Promise<void> {
@@ -42,6 +42,7 @@ export async function openApi(
       logger: log('build'),
     }),
     containerNetwork: network,
+    nodeNetworks,
     swarm,
     taskExecs,
     imagePins: new ImagePins({ queries: diagnosis.queries, swarm }),

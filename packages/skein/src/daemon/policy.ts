@@ -39,7 +39,11 @@ function policyProblems({ overlay, egress, policy: { rules } }: Parts): string[]
 }
 
 /** Puts the saved rules in force. Call it before containers are adopted. */
-export async function openPolicy({ layout, log }: DaemonProcess, overlay: OverlayDriver, network: ContainerNetwork) {
+export async function openPolicy(
+  { layout, log }: DaemonProcess,
+  overlay: OverlayDriver,
+  network: Pick<ContainerNetwork, 'setEgressRules'>,
+) {
   const policy = new NodePolicy({
     file: join(layout.swarm, 'agent/policy.json'),
     enforce: (rules) => overlay.setRules(rules).finally(() => network.setEgressRules(rules)),

@@ -3,23 +3,21 @@ import { readdirSync, rmdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Logger } from '../common/index.ts';
 import { type ContainerRuntime, isMountPoint, mountsBelow, unmount } from '../container/index.ts';
-import type { OverlayDriver } from '../network/index.ts';
-import type { ContainerNetwork } from '../sandbox/index.ts';
 import type { StandaloneContainers } from '../standalone/index.ts';
 import { dataNames } from '../state/index.ts';
 import type { SwarmNode } from '../swarm/node/index.ts';
+import type { Networking } from './networking.ts';
 
-interface Parts {
+interface Parts extends Networking {
   readonly swarm: SwarmNode;
   readonly runtime: ContainerRuntime;
   readonly standalone: StandaloneContainers;
-  readonly network: ContainerNetwork;
-  readonly overlay: OverlayDriver;
   readonly logger: Logger;
 }
 
 /** Leaves the swarm, and removes all containers and networks. */
-export async function removeObjects({ swarm, runtime, standalone, network, overlay, logger }: Parts): Promise<void> {
+export async function removeObjects(parts: Parts): Promise<void> {
+  const { swarm, runtime, standalone, network, nodeNetworks, overlay, logger } = parts;
   logger.info('removing all containers and networks');
   if (swarm.status().localNodeState !== 'inactive') await swarm.leave(true);
   for (const { Id } of await runtime.list()) {
@@ -32,7 +30,7 @@ export async function removeObjects({ swarm, runtime, standalone, network, overl
   // Tasks have used the gateway until now.
   await overlay.leaveCluster({ removeGateway: true });
   await overlay.removeGateway();
-  for (const { id } of network.nodeNetworks()) network.removeNodeNetwork(id);
+  for (const each of nodeNetworks.list()) nodeNetworks.remove(each);
 }
 
 /** Removes the daemon's files after it has stopped. */

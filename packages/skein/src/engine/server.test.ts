@@ -16,6 +16,7 @@ import {
   fakeTraffic,
   fakeVerdicts,
   noImagePins,
+  noNodeNetworks,
   plainSettings,
 } from './testing/fake-engine.ts';
 
@@ -200,6 +201,7 @@ describe('the HTTP server', () => {
       standalone: fakeStandalone(),
       builder: fakeBuilder,
       containerNetwork: engine.containerNetwork(),
+      nodeNetworks: noNodeNetworks,
       swarm: engine.swarm,
       events: new EventBus(),
       logger: silentLogger(),

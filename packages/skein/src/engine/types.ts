@@ -7,6 +7,7 @@ import type { EventBus, Logger } from '../common/index.ts';
 import type { ContainerRuntime } from '../container/types.ts';
 import type { Doctor, Finding, HostFacts as HostDiagnosis, NetworkUsage, Tracer } from '../diagnosis/index.ts';
 import type { ImagePins } from '../image-sharing/index.ts';
+import type { NodeNetworks } from '../network/index.ts';
 import type { OverlayDriver } from '../network/types.ts';
 import type { ContainerNetwork } from '../sandbox/index.ts';
 import type { StandaloneContainers } from '../standalone/types.ts';
@@ -99,19 +100,10 @@ export interface EngineOptions {
   readonly networking: OverlayDriver;
   readonly standalone: StandaloneContainers;
   readonly builder: Builder;
-  /** Namespaces and published ports of containers, and this host's own networks. */
-  readonly containerNetwork: Pick<
-    ContainerNetwork,
-    | 'sandbox'
-    | 'ports'
-    | 'nodeNetworks'
-    | 'nodeEndpoints'
-    | 'createNodeNetwork'
-    | 'removeNodeNetwork'
-    | 'configNetworks'
-    | 'createConfigNetwork'
-    | 'removeConfigNetwork'
-  >;
+  readonly containerNetwork: Pick<ContainerNetwork, 'sandbox' | 'ports' | 'nodeEndpoints'>;
+  readonly nodeNetworks: Pick<NodeNetworks, 'list' | 'create' | 'remove'> & {
+    readonly configs: Pick<NodeNetworks['configs'], 'list' | 'create' | 'remove'>;
+  };
   readonly swarm: SwarmNode;
   readonly imagePins: Pick<ImagePins, 'resolve' | 'pin' | 'pinned'>;
   readonly taskExecs: TaskExecs;

@@ -35,14 +35,11 @@ import { type ConnectedContainer, networkIdOf, type SandboxRecord, SandboxRecord
 import { ScopeFollower } from './scope-follower.ts';
 import { Topology } from './topology.ts';
 import type {
-  ConfigNetwork,
   ContainerNetworkSpec,
   ContainerReport,
   EndpointView,
-  NetworkConfig,
   NetworkSettings,
   NodeNetwork,
-  NodeNetworkCreate,
   PublishedPort,
   ServiceMembership,
   StartNetwork,
@@ -363,39 +360,6 @@ export class ContainerNetwork implements Disposable {
   /** @returns `bridge` for the ID of the default network, which may not exist yet; otherwise the same name or ID. */
   canonicalNetwork(target: string): string {
     return this.#options.nodeNetworks.canonical(target);
-  }
-
-  createNodeNetwork(request: NodeNetworkCreate): string {
-    return this.#options.nodeNetworks.create(request).id;
-  }
-
-  /** @throws SkeinError PermissionDenied while containers are on it. */
-  removeNodeNetwork(id: string): void {
-    const { nodeNetworks } = this.#options;
-    const network = nodeNetworks.get(id);
-    if (!network) throw new SkeinError('NotFound', `network ${id} not found`);
-    if (this.nodeEndpoints(id).length > 0) {
-      const text = `error while removing network: network ${network.name} id ${id} has active endpoints`;
-      throw new SkeinError('PermissionDenied', text);
-    }
-    nodeNetworks.remove(network);
-  }
-
-  configNetworks(): readonly ConfigNetwork[] {
-    return this.#options.nodeNetworks.configs.list();
-  }
-
-  createConfigNetwork(name: string, config: NetworkConfig): string {
-    return this.#options.nodeNetworks.configs.create(name, config).id;
-  }
-
-  /** @throws SkeinError PermissionDenied while networks refer to it. */
-  removeConfigNetwork({ id, name }: ConfigNetwork): void {
-    const { nodeNetworks } = this.#options;
-    if (nodeNetworks.list().some(({ configFrom }) => configFrom === name)) {
-      throw new SkeinError('PermissionDenied', `configuration network "${name}" is in use`);
-    }
-    nodeNetworks.configs.remove(id);
   }
 
   /** Changes nothing in the kernel: containers stay connected while no daemon runs. */

@@ -245,7 +245,7 @@ async function createNetwork(engine: Engine, call: Call): Promise<Reply> {
   checkSubnets(body);
   checkConfigReferences(body);
   if (body.ConfigOnly) {
-    const id = engine.containerNetwork.createConfigNetwork(body.Name, nodeNetworkConfig(body));
+    const { id } = engine.nodeNetworks.configs.create(body.Name, nodeNetworkConfig(body));
     return json({ Id: id, Warning: '' }, 201);
   }
   if (driver !== 'overlay' && !isNodeDriver(driver)) throw new SkeinError('NotFound', `plugin "${driver}" not found`);
@@ -264,8 +264,8 @@ async function createNetwork(engine: Engine, call: Call): Promise<Reply> {
   return createSwarmNetwork(engine, { ...body, Driver: driver, IPAM: body.IPAM });
 }
 
-const hasConfig = ({ containerNetwork }: Engine, wanted: string): boolean =>
-  containerNetwork.configNetworks().some(({ name }) => name === wanted);
+const hasConfig = ({ nodeNetworks }: Engine, wanted: string): boolean =>
+  nodeNetworks.configs.list().some(({ name }) => name === wanted);
 
 async function createNodeNetwork(engine: Engine, body: NetworkCreateBody, driver: NodeDriverName): Promise<Reply> {
   if (body.Ingress) throw new SkeinError('PermissionDenied', 'Ingress network can only be global scope network');
@@ -278,9 +278,7 @@ async function createNodeNetwork(engine: Engine, body: NetworkCreateBody, driver
     configFrom: body.ConfigFrom?.Network || undefined,
   };
   const id =
-    body.Name === gatewayName
-      ? await engine.networking.createGateway(request)
-      : engine.containerNetwork.createNodeNetwork(request);
+    body.Name === gatewayName ? await engine.networking.createGateway(request) : engine.nodeNetworks.create(request).id;
   return json({ Id: id, Warning: idleSettings(body, driver) }, 201);
 }
 
@@ -309,13 +307,18 @@ async function removeNetwork(engine: Engine, term: string, scope = ''): Promise<
   if (view.predefined) {
     throw new SkeinError('PermissionDenied', `${view.name} is a pre-defined network and cannot be removed`);
   }
-  const config = engine.containerNetwork.configNetworks().find(({ id }) => id === view.id);
-  if (config !== undefined) {
-    engine.containerNetwork.removeConfigNetwork(config);
+  const { nodeNetworks, containerNetwork } = engine;
+  if (nodeNetworks.configs.list().some(({ id }) => id === view.id)) {
+    if (nodeNetworks.list().some(({ configFrom }) => configFrom === view.name))
+      throw new SkeinError('PermissionDenied', `configuration network "${view.name}" is in use`);
+    nodeNetworks.configs.remove(view.id);
     return empty(204);
   }
-  if (engine.containerNetwork.nodeNetworks().some(({ id, isOfSwarm }) => id === view.id && !isOfSwarm)) {
-    engine.containerNetwork.removeNodeNetwork(view.id);
+  const own = nodeNetworks.list().find(({ id, isOfSwarm }) => id === view.id && !isOfSwarm);
+  if (own !== undefined) {
+    const text = `error while removing network: network ${own.name} id ${own.id} has active endpoints`;
+    if (containerNetwork.nodeEndpoints(own.id).length > 0) throw new SkeinError('PermissionDenied', text);
+    nodeNetworks.remove(own);
     return empty(204);
   }
   if (view.id === engine.networking.gatewayNetwork()?.id) {

@@ -94,6 +94,12 @@ export const fakeBuilder: Builder = {
   prune: async () => 0,
 };
 
+function refuseNodeNetwork(): never {
+  throw new Error('this test has no networks of the host');
+}
+const none = { list: () => [], create: refuseNodeNetwork, remove: refuseNodeNetwork };
+export const noNodeNetworks = { ...none, configs: none };
+
 /** Standalone containers, none of which exist. */
 export function fakeStandalone(): StandaloneContainers {
   const unused = async (): Promise<never> => {
@@ -203,6 +209,7 @@ export class FakeEngine implements AsyncDisposable {
       standalone: engine.standalone,
       builder: fakeBuilder,
       containerNetwork: engine.containerNetwork(),
+      nodeNetworks: noNodeNetworks,
       swarm: engine.swarm,
       imagePins: noImagePins,
       taskExecs: engine.taskExecs,
@@ -227,22 +234,13 @@ export class FakeEngine implements AsyncDisposable {
   }
 
   containerNetwork(): EngineOptions['containerNetwork'] {
-    const unused = (): never => {
-      throw new Error('this test has no networks of the host');
-    };
     return {
       ports: (id) => this.taskPorts.get(id) ?? [],
       sandbox: (id) => {
         const key = this.networking.contract().container(id)?.networkNamespace;
         return key === undefined ? undefined : { id: 'b'.repeat(64), key };
       },
-      nodeNetworks: () => [],
       nodeEndpoints: () => [],
-      createNodeNetwork: unused,
-      removeNodeNetwork: unused,
-      configNetworks: () => [],
-      createConfigNetwork: unused,
-      removeConfigNetwork: unused,
     };
   }
 

@@ -180,8 +180,11 @@ function unsortedNetworksOf(
 }
 
 /** @returns a task's endpoints on networks that each node has by itself, by name. */
-function nodeEndpointsOf({ containerNetwork }: Engine, containerId: string): [string, EndpointSettings][] {
-  return containerNetwork.nodeNetworks().flatMap((network) =>
+function nodeEndpointsOf(
+  { containerNetwork, nodeNetworks }: Engine,
+  containerId: string,
+): [string, EndpointSettings][] {
+  return nodeNetworks.list().flatMap((network) =>
     containerNetwork
       .nodeEndpoints(network.id)
       .filter((each) => each.containerId === containerId)

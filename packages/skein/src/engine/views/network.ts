@@ -96,8 +96,8 @@ export function networkSummary(network: NetworkView): JsonObject {
 export function networkViews(engine: Engine): NetworkView[] {
   const overlays = new Map(engine.networking.networks().map((each) => [each.network.id, each]));
   const isManager = engine.swarm.status().controlAvailable;
-  const own = engine.containerNetwork
-    .nodeNetworks()
+  const own = engine.nodeNetworks
+    .list()
     // A manager lists the networks of the swarm from its store.
     .filter(({ isOfSwarm }) => !(isOfSwarm && isManager))
     .map((network) => nodeNetworkView(engine, network));
@@ -108,7 +108,7 @@ export function networkViews(engine: Engine): NetworkView[] {
     // The default bridge is created with its first container, but always listed.
     ...(own.some(({ name }) => name === 'bridge') ? [] : [predefinedView(engine, 'bridge', 'bridge')]),
     ...own,
-    ...engine.containerNetwork.configNetworks().map(configView),
+    ...engine.nodeNetworks.configs.list().map(configView),
     predefinedView(engine, 'none', 'null'),
     predefinedView(engine, 'host', 'host'),
     ...(gateway === undefined ? [] : [gatewayView(gateway)]),
