@@ -1,4 +1,4 @@
-/** What the parts of this folder share: the connection, directories, events and the logger. */
+/** Shared by the parts of this folder: the connection, directories, events and the logger. */
 
 import { join } from 'node:path';
 import type { EventBus, Logger, RepeatedMessages } from '../common/index.ts';

@@ -1,4 +1,4 @@
-/** What containers get if their creator does not say otherwise: the daemon's settings, which can change while it runs. */
+/** Defaults of new containers: the daemon's settings, which can change while it runs. */
 import type { LogConfig } from './process/log-config.ts';
 import type { HostConfig } from './types.ts';
 

@@ -78,7 +78,7 @@ export function registrySettings(settings: Settings): RegistrySettings {
   };
 }
 
-/** What /info shows. */
+/** The settings that /info shows. */
 export function engineSettings(settings: Settings): EngineSettings {
   const { mirrors, insecure, httpProxy = '', httpsProxy = '', noProxy = '' } = registrySettings(settings);
   const withoutPassword = (proxy: string): string => proxy.replace(/\/\/[^/@]*@/, '//xxxxx:xxxxx@');

@@ -1,4 +1,4 @@
-/** What the drivers of remote logs have in common. */
+/** Types that the drivers of remote logs share. */
 
 /** One line of a container's output. */
 export interface LogMessage {

@@ -2,7 +2,7 @@
 import { newHexId } from '../../common/index.ts';
 import type { ContainerConfig, ContainerCreate, ContainerFile, HostConfig } from '../types.ts';
 
-/** What Docker's client sends for a plain `docker run`. */
+/** The settings that Docker's client sends for `docker run` without flags. */
 export const defaultHostConfig: HostConfig = {
   Mounts: [],
   Memory: 0,

@@ -1,4 +1,4 @@
-/** What a container is created from. Field names are the Docker Engine API's, so the engine passes them through. */
+/** The settings of a new container. Field names are the Docker Engine API's, so the engine passes them through. */
 import type { DeviceRequest } from '../../common/index.ts';
 import type { MountSpec } from './mounts.ts';
 

@@ -1,4 +1,4 @@
-/** What is known about a container: its state, its inspection, its resource usage. */
+/** A container's state, inspection and resource usage. */
 import type { HostConfig } from './config.ts';
 
 export type ContainerStatus = 'created' | 'running' | 'paused' | 'restarting' | 'removing' | 'exited' | 'dead';
@@ -72,7 +72,7 @@ export interface MountPoint {
   Propagation: string;
 }
 
-/** What a container uses at one moment. Times in nanoseconds, sizes in bytes. */
+/** A container's resource usage at one moment. Times in nanoseconds, sizes in bytes. */
 export interface ContainerStats {
   read: string;
   cpu: {

@@ -47,7 +47,7 @@ export async function downloadRootCa(
   return { rootCa: text, wireguardPort };
 }
 
-/** What entitles the node to a certificate: a token when it joins, its current certificate when it renews. */
+/** The node's proof for a certificate: a token when it joins, its current certificate when it renews. */
 export type Proof =
   | {
       readonly token: string;
