@@ -1,5 +1,5 @@
 import type { NetworkNamespace } from '@skein/netlink';
-import type { Logger } from '../common/index.ts';
+import { errorText, type Logger } from '../common/index.ts';
 import type { Encryption } from './encryption/encryption.ts';
 import type { FastPath } from './fast-path/index.ts';
 import type { Enforcement } from './guard/index.ts';
@@ -19,4 +19,13 @@ export interface OverlayHost {
   readonly underlay: Underlay;
   /** Repairs of rows that other programs changed. Labs pause them, so that a fault stays. */
   readonly repairs: { isPaused: boolean };
+}
+
+/** Logs a failure that must not stop the daemon. A later run or the next start tries again. */
+export function orLog({ logger }: OverlayHost, subject: object, message: string, action: () => void): void {
+  try {
+    action();
+  } catch (error) {
+    logger.error({ ...subject, error: errorText(error) }, message);
+  }
 }
