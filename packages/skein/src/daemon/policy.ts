@@ -46,7 +46,13 @@ export async function openPolicy(
 ) {
   const policy = new NodePolicy({
     file: join(layout.swarm, 'agent/policy.json'),
-    enforce: (rules) => overlay.setRules(rules).finally(() => network.setEgressRules(rules)),
+    enforce: async (rules) => {
+      try {
+        await overlay.setRules(rules);
+      } finally {
+        await network.setEgressRules(rules);
+      }
+    },
     logger: log('policy'),
   });
   await policy.restore();
