@@ -1,4 +1,7 @@
-/** Every route about the swarm works on a manager that does not lead. Its effect is observed on the leader or on the disks. */
+/**
+ * Every route about the swarm works on a manager that does not lead. Its effect is observed on the leader or on the disks.
+ * The `/skein` routes answer as docs/openapi.yaml says.
+ */
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { test } from 'node:test';
@@ -7,23 +10,30 @@ import { createRouter, parseTarget } from '../packages/skein/src/engine/router.t
 import { allRoutes } from '../packages/skein/src/engine/routes/index.ts';
 import type { Engine, Route } from '../packages/skein/src/engine/types.ts';
 import { isLocked } from '../packages/skein/src/swarm/keys/index.ts';
-import { callApi } from './support/api.ts';
+import { type Answer, callApi } from './support/api.ts';
 import { Cluster, eventually } from './support/cluster.ts';
+import { assertDescribed, assertEventsDescribed } from './support/openapi.ts';
 
 /** The router's table, without the routes for a lab's faults. No handler is called in this process. */
 const routes = allRoutes({ runtime: {} } as Engine);
 const router = createRouter(routes);
 /** Routes that concern one host. All others have to succeed on the follower in this test. */
 const hostPath =
-  /^\/(auth|build|commit|containers|distribution|exec|grpc|images|plugins|session|skein\/images|system\/df|version|volumes)(\/|$)/;
+  /^\/(auth|build|commit|containers|distribution|exec|grpc|images|plugins|session|system\/df|version|volumes)(\/|$)/;
 
 test('every swarm route works on a follower', { timeout: 480_000 }, async (context) => {
   await using cluster = await Cluster.start('follower', 3, { managers: 3 });
   const hosts = cluster.lab.hosts().map(({ name }) => name);
   const tested = new Set<Route>();
   const pathsOf = (host: string) => cluster.lab.host(host).paths;
-  const ask = async (host: string, method: string, path: string, body?: object): Promise<Json> => {
+  const routeOf = (method: string, path: string) => router.find(method, parseTarget(path).path).route;
+  const send = async (host: string, method: string, path: string, body?: object): Promise<Answer> => {
     const answer = await callApi(pathsOf(host).socket, method, path, body);
+    if (path.startsWith('/skein/')) assertDescribed(routeOf(method, path), path, body, answer);
+    return answer;
+  };
+  const ask = async (host: string, method: string, path: string, body?: object): Promise<Json> => {
+    const answer = await send(host, method, path, body);
     assert.ok(answer.status < 300, `${host}: ${method} ${path}: ${answer.status} ${JSON.stringify(answer.body)}`);
     return answer.body as Json;
   };
@@ -41,7 +51,7 @@ test('every swarm route works on a follower', { timeout: 480_000 }, async (conte
       follower = hosts.find((host) => host !== leader) ?? assert.fail();
       await body();
     });
-  const count = (method: string, path: string) => tested.add(router.find(method, parseTarget(path).path).route);
+  const count = (method: string, path: string) => tested.add(routeOf(method, path));
   const call = async (method: string, path: string, body?: object): Promise<Json> => {
     const answer = await ask(follower, method, path, body);
     count(method, path);
@@ -160,12 +170,18 @@ test('every swarm route works on a follower', { timeout: 480_000 }, async (conte
     );
     const trace = await call('POST', '/skein/trace', { source: 'client', target: 'web', port: 80 });
     assert.equal(at(trace, 'state'), 'ok', asText(trace));
-    const report = await call('POST', '/skein/doctor', { Only: ['versions'] });
+    const report = await call('POST', '/skein/doctor', { Only: ['versions'], Facts: true });
     assert.deepEqual([at(report, 'counted', 'nodes'), at(report, 'counted', 'services')], [3, 1]);
     assert.equal(at(await call('GET', '/skein/facts'), 'node', 'hostname'), follower);
     const address = asText(at(await onLeader('/info'), 'Swarm', 'NodeAddr'));
     assert.ok((await text(call('GET', '/skein/gossip'))).includes(address));
-    assert.match(curl('GET', '/skein/live', '| head -2'), /"manager":true.*"name":"web"/);
+    const events = curl('GET', '/skein/live', '| head -8');
+    assert.match(events, /"manager":true.*"name":"web"/);
+    assertEventsDescribed(events);
+    assert.equal((await send(follower, 'GET', '/skein/flows?seconds=1')).status, 400);
+    const pinned = `ubuntu@sha256:${'0'.repeat(64)}`;
+    await call('POST', '/skein/images/ubuntu/digests', { Digests: [pinned] });
+    assert.ok(asList(at(await call('GET', '/images/ubuntu/json'), 'RepoDigests')).includes(pinned));
     await call('POST', '/networks/net/disconnect', { Container: 'client' });
     assert.doesNotMatch(await text(call('GET', '/networks/net')), /"Name":"client"/);
     await call('DELETE', '/containers/client?force=1');

@@ -1,6 +1,7 @@
 /**
- * Generates the protobuf modules in each `gen/` folder from the `.proto` files, with buf and protoc-gen-es, and the tables of
- * three pages from the lists of commands, fields and keys. `--check` changes nothing and fails if committed files differ.
+ * Generates the protobuf modules in each `gen/` folder from the `.proto` files, with buf and protoc-gen-es, the OpenAPI
+ * description, and the tables of four pages from the lists of routes, commands, fields and keys. `--check` changes nothing
+ * and fails if committed files differ.
  */
 import { execFileSync } from 'node:child_process';
 import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -9,6 +10,7 @@ import { join, resolve } from 'node:path';
 import { configurationTables } from '../packages/skein/src/configuration/page.ts';
 import { compatibilityTables } from '../packages/skein/src/engine/compatibility/page.ts';
 import { commandTables } from './command-page.ts';
+import { openApiDocument, routeTable } from './openapi/document.ts';
 
 /** Directory of `.proto` files → directory of the generated modules. */
 const modules: ReadonlyArray<readonly [string, string]> = [
@@ -56,22 +58,26 @@ for (const [input, output] of modules) {
   }
 }
 
+function write(path: string, generated: string): void {
+  if (!check) writeFileSync(join(root, path), generated);
+  else if (generated !== readFileSync(join(root, path), 'utf8')) {
+    stale = true;
+    console.error(`${path} is out of date: run "npm run generate"`);
+  }
+}
+
+write('docs/openapi.yaml', openApiDocument());
+
 /** Pages with generated tables between two marks. */
 const pages: ReadonlyArray<readonly [path: string, tables: () => string | Promise<string>]> = [
+  ['docs/api.md', routeTable],
   ['docs/commands.md', commandTables],
   ['docs/compatibility.md', compatibilityTables],
   ['docs/configuration.md', configurationTables],
 ];
 const marks = ['<!-- tables: written by npm run generate -->', '<!-- end of tables -->'] as const;
 for (const [path, tables] of pages) {
-  const page = join(root, path);
-  const text = readFileSync(page, 'utf8');
-  const [before = '', rest = ''] = text.split(marks[0]);
-  const generated = `${before}${marks[0]}\n\n${await tables()}\n\n${marks[1]}${rest.split(marks[1])[1] ?? ''}`;
-  if (!check) writeFileSync(page, generated);
-  else if (generated !== text) {
-    stale = true;
-    console.error(`${path} is out of date: run "npm run generate"`);
-  }
+  const [before = '', rest = ''] = readFileSync(join(root, path), 'utf8').split(marks[0]);
+  write(path, `${before}${marks[0]}\n\n${await tables()}\n\n${marks[1]}${rest.split(marks[1])[1] ?? ''}`);
 }
 process.exitCode = stale ? 1 : 0;

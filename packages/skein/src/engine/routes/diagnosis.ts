@@ -5,7 +5,7 @@ import { selectChecks } from '../../diagnosis/doctor/index.ts';
 import { get, json, post } from '../reply.ts';
 import type { Engine, Route } from '../types.ts';
 
-const doctorRequest = z.object({
+export const doctorRequest = z.object({
   /** Names of checks; empty = all. */
   Only: z.array(z.string()).default([]),
   Skip: z.array(z.string()).default([]),

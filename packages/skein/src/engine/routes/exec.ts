@@ -15,7 +15,7 @@ import { joinSession } from './session.ts';
 /** Rows and columns. */
 const consoleSize = z.array(goInt).optional();
 
-const createBody = goStruct({
+export const createBody = goStruct({
   User: goString,
   Privileged: goBool,
   Tty: goBool,

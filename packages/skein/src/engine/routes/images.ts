@@ -16,6 +16,8 @@ import type { Call, Engine, Reply, Route } from '../types.ts';
 
 const imageFilters = ['before', 'dangling', 'label', 'reference', 'since', 'until'];
 
+export const digestsBody = goStruct({ Digests: goStrings });
+
 export function imageRoutes(engine: Engine): Route[] {
   const { images } = engine.runtime;
   return [
@@ -49,7 +51,7 @@ export function imageRoutes(engine: Engine): Route[] {
       ),
     ),
     post('/skein/images/:id/digests', async (call) => {
-      const { Digests } = decodeBody(goStruct({ Digests: goStrings }), await call.json(), 'ImageDigests');
+      const { Digests } = decodeBody(digestsBody, await call.json(), 'ImageDigests');
       await images.addDigests(pathParameter(call, 'id'), Digests);
       return empty(204);
     }),

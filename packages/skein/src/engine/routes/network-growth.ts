@@ -7,13 +7,13 @@ import { json, post } from '../reply.ts';
 import { decodeBody, goMap, goString, goStrings, goStruct } from '../schema.ts';
 import type { Engine, Route } from '../types.ts';
 
-const growBody = goStruct({
+export const growBody = goStruct({
   Config: z
     .array(goStruct({ Subnet: goString, IPRange: goString, Gateway: goString, AuxiliaryAddresses: goMap }))
     .default(() => []),
 });
 
-const labelsBody = goStruct({ Add: goMap, Remove: goStrings });
+export const labelsBody = goStruct({ Add: goMap, Remove: goStrings });
 
 export function networkGrowthRoutes(engine: Engine): Route[] {
   return [

@@ -38,7 +38,7 @@ const joinBody = goStruct({
   Availability: goString,
 });
 
-const addressBody = goStruct({ AdvertiseAddr: goString, DataPathAddr: goString, ManagerAddr: goString });
+export const addressBody = goStruct({ AdvertiseAddr: goString, DataPathAddr: goString, ManagerAddr: goString });
 
 const unlockBody = goStruct({ UnlockKey: goString });
 

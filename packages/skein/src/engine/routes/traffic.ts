@@ -12,7 +12,7 @@ import type { Call, Engine, Route } from '../types.ts';
 import { clusterState } from '../views/cluster-state.ts';
 
 /** Seconds of the history: default, and limits. */
-const window = { usual: 60, least: 10, most: 300 } as const;
+export const window = { usual: 60, least: 10, most: 300 } as const;
 const updateMs = 2_000;
 /** A comment keeps proxies from closing a quiet connection, and shows that it is broken. */
 const updatesPerComment = 7;

@@ -1,0 +1,2638 @@
+# Written by npm run generate.
+openapi: 3.1.0
+info:
+  title: Skein's own routes
+  version: 0.2.0
+  description: The daemon serves these routes beside Docker's Engine API, on /run/skein.sock. Later releases may add fields to answers.
+  license:
+    name: Apache-2.0
+    identifier: Apache-2.0
+paths:
+  /skein/doctor:
+    post:
+      operationId: runDoctor
+      summary: Runs the checks on all hosts, or on this host if it is a worker
+      description: "`Only` and `Skip` name checks. With `Facts`, the answer has `snapshots`."
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              properties:
+                Only:
+                  default: []
+                  type: array
+                  items:
+                    type: string
+                Skip:
+                  default: []
+                  type: array
+                  items:
+                    type: string
+                Facts:
+                  default: false
+                  type: boolean
+      responses:
+        "200":
+          description: Success.
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/DoctorAnswer"
+        default:
+          $ref: "#/components/responses/Failure"
+  /skein/facts:
+    get:
+      operationId: getFacts
+      summary: Returns the facts about this host that the checks use
+      description: The fields may change with each release.
+      responses:
+        "200":
+          description: Success.
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/HostFacts"
+        default:
+          $ref: "#/components/responses/Failure"
+  /skein/trace:
+    post:
+      operationId: trace
+      summary: Follows a packet
+      description: "`source` is a task, service or container, or `outside` with an empty `target`. `target` is a name, task or address. Port 0 only asks whether the target answers. `hops` follows working connections, too."
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              properties:
+                source:
+                  type: string
+                  minLength: 1
+                  maxLength: 255
+                target:
+                  type: string
+                  maxLength: 253
+                port:
+                  default: 0
+                  type: integer
+                  minimum: 0
+                  maximum: 65535
+                protocol:
+                  default: tcp
+                  type: string
+                  enum:
+                    - tcp
+                    - udp
+                family:
+                  default: ipv4
+                  type: string
+                  enum:
+                    - ipv4
+                    - ipv6
+                hops:
+                  default: false
+                  type: boolean
+              required:
+                - source
+                - target
+      responses:
+        "200":
+          description: Success.
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/TraceReport"
+        default:
+          $ref: "#/components/responses/Failure"
+  /skein/flows:
+    get:
+      operationId: getFlows
+      summary: Reports who talks to whom
+      parameters:
+        - name: seconds
+          in: query
+          description: The period.
+          schema:
+            type: integer
+            minimum: 10
+            maximum: 300
+            default: 60
+        - name: by
+          in: query
+          description: The ends of a flow.
+          schema:
+            type: string
+            enum:
+              - service
+              - task
+            default: service
+        - name: failed
+          in: query
+          description: Only flows that are not healthy.
+          schema:
+            type: boolean
+            default: false
+        - name: filters
+          in: query
+          description: JSON with lists of names for `service`, `node` and `network`, as for Docker.
+          schema:
+            type: string
+        - name: follow
+          in: query
+          description: Streams one report in each line, as `application/x-ndjson`.
+          schema:
+            type: boolean
+            default: false
+      responses:
+        "200":
+          description: Success.
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/FlowsReport"
+            application/x-ndjson:
+              schema:
+                $ref: "#/components/schemas/FlowsReport"
+        default:
+          $ref: "#/components/responses/Failure"
+  /skein/live:
+    get:
+      operationId: followCluster
+      summary: Streams the cluster's objects, findings and traffic as server-sent events
+      description: "`x-events` has the schema of each event's data. The stream begins with one event of each kind."
+      responses:
+        "200":
+          description: Success.
+          content:
+            text/event-stream:
+              schema:
+                type: string
+              x-events:
+                cluster:
+                  $ref: "#/components/schemas/ClusterState"
+                findings:
+                  $ref: "#/components/schemas/FindingsUpdate"
+                flows:
+                  $ref: "#/components/schemas/FlowsUpdate"
+        default:
+          $ref: "#/components/responses/Failure"
+  /skein/features:
+    get:
+      operationId: listFeatures
+      summary: Lists the features that every node of this daemon's version has
+      responses:
+        "200":
+          description: Success.
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/Features"
+        default:
+          $ref: "#/components/responses/Failure"
+  /skein/gossip:
+    get:
+      operationId: getGossip
+      summary: Shows the peers, networks and counters of the gossip
+      responses:
+        "200":
+          description: Success.
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/GossipReport"
+        default:
+          $ref: "#/components/responses/Failure"
+  /skein/images/{id}/digests:
+    post:
+      operationId: addImageDigests
+      summary: Records `repository@sha256:…` names for an image, without asking a registry
+      parameters:
+        - name: id
+          in: path
+          required: true
+          description: The image's ID, or a name without a slash.
+          schema:
+            type: string
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              properties:
+                Digests:
+                  type: array
+                  items:
+                    type: string
+      responses:
+        "204":
+          description: Success.
+        default:
+          $ref: "#/components/responses/Failure"
+  /skein/networks/{id}/subnets:
+    post:
+      operationId: addSubnets
+      summary: Adds subnets to an overlay network
+      parameters:
+        - name: id
+          in: path
+          required: true
+          description: The name or ID of an overlay network.
+          schema:
+            type: string
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              properties:
+                Config:
+                  type: array
+                  items:
+                    type: object
+                    properties:
+                      Subnet:
+                        default: ""
+                        type: string
+                      IPRange:
+                        default: ""
+                        type: string
+                      Gateway:
+                        default: ""
+                        type: string
+                      AuxiliaryAddresses:
+                        type: object
+                        propertyNames:
+                          type: string
+                        additionalProperties:
+                          type: string
+      responses:
+        "200":
+          description: Success.
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/NetworkSubnets"
+        default:
+          $ref: "#/components/responses/Failure"
+  /skein/networks/{id}/labels:
+    post:
+      operationId: changeNetworkLabels
+      summary: Removes keys from an overlay network's labels, and adds labels
+      parameters:
+        - name: id
+          in: path
+          required: true
+          description: The name or ID of an overlay network.
+          schema:
+            type: string
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              properties:
+                Add:
+                  type: object
+                  propertyNames:
+                    type: string
+                  additionalProperties:
+                    type: string
+                Remove:
+                  type: array
+                  items:
+                    type: string
+      responses:
+        "200":
+          description: Success.
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/NetworkLabels"
+        default:
+          $ref: "#/components/responses/Failure"
+  /skein/policy:
+    get:
+      operationId: getPolicyStatus
+      summary: Reports the version of the policy rules on each node
+      responses:
+        "200":
+          description: Success.
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/PolicyStatus"
+        default:
+          $ref: "#/components/responses/Failure"
+  /skein/policy/check:
+    get:
+      operationId: checkPolicy
+      summary: Decides a connection without sending a packet
+      parameters:
+        - name: from
+          in: query
+          description: The client.
+          schema:
+            type: string
+          required: true
+        - name: to
+          in: query
+          description: The server and its port, such as `db:5432`.
+          schema:
+            type: string
+          required: true
+      responses:
+        "200":
+          description: Success.
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/PolicyCheck"
+        default:
+          $ref: "#/components/responses/Failure"
+  /skein/policy/suggest:
+    get:
+      operationId: suggestPolicy
+      summary: Returns the labels that allow the audited connections
+      parameters:
+        - name: name
+          in: query
+          description: An audited stack, service or network.
+          schema:
+            type: string
+          required: true
+      responses:
+        "200":
+          description: Success.
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/PolicySuggestions"
+        default:
+          $ref: "#/components/responses/Failure"
+  /skein/services/{id}/exec:
+    post:
+      operationId: createTaskExec
+      summary: Creates an exec in a task on any node
+      description: The body is that of `/containers/{id}/exec`. It needs `Cmd`, and `Privileged` is rejected.
+      parameters:
+        - name: id
+          in: path
+          required: true
+          description: "`SERVICE`, `SERVICE.SLOT`, or `SERVICE.NODE` for a global service."
+          schema:
+            type: string
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              properties:
+                User:
+                  default: ""
+                  type: string
+                Privileged:
+                  default: false
+                  type: boolean
+                Tty:
+                  default: false
+                  type: boolean
+                ConsoleSize:
+                  type: array
+                  items:
+                    type: integer
+                    minimum: -9007199254740991
+                    maximum: 9007199254740991
+                AttachStdin:
+                  default: false
+                  type: boolean
+                AttachStdout:
+                  default: false
+                  type: boolean
+                AttachStderr:
+                  default: false
+                  type: boolean
+                DetachKeys:
+                  default: ""
+                  type: string
+                Env:
+                  type: array
+                  items:
+                    type: string
+                WorkingDir:
+                  default: ""
+                  type: string
+                Cmd:
+                  type: array
+                  items:
+                    type: string
+      responses:
+        "201":
+          description: Success.
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/TaskExec"
+        default:
+          $ref: "#/components/responses/Failure"
+  /skein/swarm/address:
+    post:
+      operationId: changeAddress
+      summary: Changes this node's addresses, or the address at which it looks for a manager
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              properties:
+                AdvertiseAddr:
+                  default: ""
+                  type: string
+                DataPathAddr:
+                  default: ""
+                  type: string
+                ManagerAddr:
+                  default: ""
+                  type: string
+      responses:
+        "200":
+          description: Success.
+        default:
+          $ref: "#/components/responses/Failure"
+  /skein/swarm/backup:
+    get:
+      operationId: backUpSwarm
+      summary: Returns the swarm's state as a tar file
+      responses:
+        "200":
+          description: Success.
+          content:
+            application/x-tar: {}
+        default:
+          $ref: "#/components/responses/Failure"
+components:
+  responses:
+    Failure:
+      description: "400: the request is invalid. 404: no such object. 501: not supported. 503: this node is not a manager or not in a swarm, or the swarm has no leader."
+      content:
+        application/json:
+          schema:
+            $ref: "#/components/schemas/Failure"
+  schemas:
+    AllowingLabel:
+      description: The label that allows a connection, or that would allow it.
+      type: object
+      required:
+        - kind
+        - name
+        - key
+        - entry
+        - value
+      properties:
+        kind:
+          type: string
+          enum:
+            - network
+            - service
+        name:
+          description: The name of the service or network.
+          type: string
+        key:
+          type: string
+        entry:
+          description: The item that matches the connection.
+          type: string
+        value:
+          description: The label's whole value, with that item.
+          type: string
+    Cause:
+      description: Why something does not arrive, and what to do about it.
+      type: object
+      required:
+        - hops
+      properties:
+        hops:
+          type: array
+          items:
+            $ref: "#/components/schemas/Hop"
+        because:
+          type: string
+        fix:
+          type: string
+    ClusterFacts:
+      description: What the manager knows of the cluster.
+      type: object
+      required:
+        - nodes
+        - services
+        - networks
+        - tasks
+      properties:
+        policy:
+          description: The version of the managers' rules, and labels that have no effect.
+          type: object
+          required:
+            - version
+            - warnings
+          properties:
+            version:
+              type: string
+            warnings:
+              type: array
+              items:
+                type: string
+        autolock:
+          description: Managers are locked after a restart.
+          type: boolean
+        nodes:
+          type: array
+          items:
+            type: object
+            required:
+              - id
+              - hostname
+              - address
+              - manager
+              - ready
+            properties:
+              id:
+                type: string
+              hostname:
+                type: string
+              address:
+                type: string
+              manager:
+                type: boolean
+              ready:
+                type: boolean
+              drained:
+                type: boolean
+              reachable:
+                description: Whether the leader reaches it. Only for managers.
+                type: boolean
+        services:
+          type: array
+          items:
+            type: object
+            required:
+              - id
+              - name
+              - aliases
+              - networks
+            properties:
+              id:
+                type: string
+              name:
+                type: string
+              aliases:
+                description: Its further names on these networks.
+                type: array
+                items:
+                  type: string
+              stack:
+                description: The stack that it belongs to, if any.
+                type: string
+              networks:
+                description: IDs of its networks.
+                type: array
+                items:
+                  type: string
+              replicas:
+                description: Undefined for a job.
+                $ref: "#/components/schemas/ReplicaFacts"
+              skipped:
+                description: The checks that its label `skein.doctor.skip` names.
+                type: array
+                items:
+                  type: string
+        networks:
+          type: array
+          items:
+            type: object
+            required:
+              - id
+              - name
+              - subnets
+              - addresses
+              - used
+              - shared
+            properties:
+              id:
+                type: string
+              name:
+                type: string
+              subnets:
+                type: array
+                items:
+                  type: string
+              addresses:
+                description: IPv4 addresses that it has, and those in use.
+                type: number
+              used:
+                type: number
+              shared:
+                description: Plain address → its holders, if there is more than one.
+                type: array
+                items:
+                  type: object
+                  required:
+                    - address
+                    - holders
+                  properties:
+                    address:
+                      type: string
+                    holders:
+                      type: array
+                      items:
+                        type: string
+        tasks:
+          description: Tasks that should run.
+          type: array
+          items:
+            type: object
+            required:
+              - id
+              - name
+              - nodeId
+              - running
+              - endpoints
+            properties:
+              id:
+                type: string
+              name:
+                type: string
+              nodeId:
+                type: string
+              running:
+                type: boolean
+              endpoints:
+                type: array
+                items:
+                  type: object
+                  required:
+                    - networkId
+                    - address
+                  properties:
+                    networkId:
+                      type: string
+                    address:
+                      type: string
+    ClusterState:
+      description: "Event `cluster` of `GET /skein/live`: what exists. On a worker, `services`, `tasks` and `nodes` are those of its host."
+      type: object
+      required:
+        - manager
+        - nodes
+        - services
+        - tasks
+        - networks
+      properties:
+        manager:
+          description: Whether the whole cluster is described.
+          type: boolean
+        nodes:
+          type: array
+          items:
+            type: object
+            required:
+              - id
+              - hostname
+              - manager
+              - state
+              - availability
+            properties:
+              id:
+                type: string
+              hostname:
+                type: string
+              manager:
+                type: boolean
+              state:
+                description: "`ready`, `down`, `disconnected` or `unknown`."
+                type: string
+              availability:
+                description: "`active`, `pause` or `drain`."
+                type: string
+              address:
+                description: Plain address at which the managers see it.
+                type: string
+              managerStatus:
+                description: "`leader`, `reachable` or `unreachable`; only for managers."
+                type: string
+              cpus:
+                description: What the host has.
+                type: number
+              memoryBytes:
+                type: number
+        services:
+          type: array
+          items:
+            type: object
+            required:
+              - id
+              - name
+              - stack
+              - running
+              - wanted
+              - networks
+              - ports
+            properties:
+              id:
+                type: string
+              name:
+                type: string
+              stack:
+                description: Name of its stack, '' if it has none.
+                type: string
+              running:
+                type: number
+              wanted:
+                type: number
+              job:
+                description: "A job: its tasks end."
+                type: boolean
+              problem:
+                description: Why its latest task ended or waits, if it has fewer tasks than it wants.
+                type: string
+              networks:
+                description: Names of networks, without `ingress`.
+                type: array
+                items:
+                  type: string
+              ports:
+                description: Published ports, such as `8080/tcp`.
+                type: array
+                items:
+                  type: string
+              meshPorts:
+                description: Those of `ports` that every node forwards to the service. The others are open only where a task runs.
+                type: array
+                items:
+                  type: string
+        tasks:
+          type: array
+          items:
+            type: object
+            required:
+              - id
+              - name
+              - service
+              - node
+              - state
+              - message
+            properties:
+              id:
+                type: string
+              name:
+                description: "`web.1`"
+                type: string
+              service:
+                type: string
+              node:
+                description: Host name; '' while it has no node.
+                type: string
+              state:
+                type: string
+                enum:
+                  - failed
+                  - running
+                  - starting
+                  - stopping
+              message:
+                description: Why it failed, or why it waits.
+                type: string
+        networks:
+          type: array
+          items:
+            type: object
+            required:
+              - id
+              - name
+              - subnets
+            properties:
+              id:
+                type: string
+              name:
+                type: string
+              subnets:
+                type: array
+                items:
+                  type: string
+    Connections:
+      description: "TCP connections by result. `accepts` may be less than the rest suggests: hosts with dockerd count nothing."
+      type: object
+      required:
+        - attempts
+        - accepts
+        - refusals
+        - unanswered
+        - resets
+      properties:
+        attempts:
+          type: number
+        accepts:
+          type: number
+        refusals:
+          description: The server's host answered that no program listens.
+          type: number
+        unanswered:
+          description: No answer after one second.
+          type: number
+        resets:
+          description: Ended by one side before both had closed them.
+          type: number
+    ContainerFacts:
+      type: object
+      required:
+        - id
+        - name
+        - service
+        - serviceId
+        - started
+        - takesTraffic
+        - endpoints
+        - publishes
+        - balances
+        - unknownNames
+      properties:
+        id:
+          type: string
+        name:
+          type: string
+        service:
+          description: Name and ID of its service; '' for a standalone container.
+          type: string
+        serviceId:
+          type: string
+        started:
+          description: When it started; milliseconds since the epoch. Null if it does not run.
+          anyOf:
+            - type: "null"
+            - type: number
+        takesTraffic:
+          description: It is healthy, and other containers find it.
+          type: boolean
+        endpoints:
+          type: array
+          items:
+            type: object
+            required:
+              - networkId
+              - network
+              - address
+              - mac
+              - faults
+            properties:
+              networkId:
+                type: string
+              network:
+                type: string
+              address:
+                description: Plain address.
+                type: string
+              mac:
+                type: string
+              faults:
+                description: What differs from the settings in the container's namespace.
+                type: array
+                items:
+                  type: string
+        publishes:
+          type: array
+          items:
+            $ref: "#/components/schemas/PublicationFacts"
+        filtersPackets:
+          description: It may have packet filter rules of its own (CAP_NET_ADMIN), which can forward published ports.
+          type: boolean
+        balances:
+          description: Virtual IPs whose connections lead to the wrong tasks.
+          type: array
+          items:
+            type: object
+            required:
+              - virtualIp
+              - expected
+              - actual
+            properties:
+              virtualIp:
+                type: string
+              expected:
+                type: array
+                items:
+                  type: string
+              actual:
+                type: array
+                items:
+                  type: string
+        fullQueues:
+          description: Listening sockets with more waiting connections than they accept.
+          type: array
+          items:
+            type: object
+            required:
+              - port
+              - waiting
+            properties:
+              port:
+                type: number
+              waiting:
+                type: number
+        stalledPorts:
+          description: TCP ports on which connections have waited for a second, and the program has accepted none.
+          type: array
+          items:
+            type: number
+        condition:
+          description: "`paused`: by `docker pause`. `stopped`: a signal has stopped one of its processes."
+          type: string
+          enum:
+            - paused
+            - stopped
+        firewall:
+          description: Rules in its namespace that drop packets. Others made them, because the container itself may not.
+          type: array
+          items:
+            type: string
+        unknownNames:
+          description: Names without a dot that it looked up in vain in the last minutes.
+          type: array
+          items:
+            type: object
+            required:
+              - name
+              - count
+            properties:
+              name:
+                type: string
+              count:
+                type: number
+              isOngoing:
+                description: It has asked again and again, also in the last seconds.
+                type: boolean
+    Denial:
+      description: Attempts from one client to one port that a policy rule does not allow.
+      type: object
+      required:
+        - client
+        - server
+        - port
+        - network
+        - verdict
+        - count
+        - nodes
+        - reason
+      properties:
+        client:
+          description: The name of a service or container.
+          type: string
+        server:
+          description: The same; for `skein.policy.egress`, an address or `host`.
+          type: string
+        port:
+          description: Such as `5432/tcp`, `icmp` or `other`.
+          type: string
+        network:
+          description: Empty for `skein.policy.egress`.
+          type: string
+        verdict:
+          description: "`audit`: the attempts passed, because the rule is only audited."
+          type: string
+          enum:
+            - audit
+            - deny
+        count:
+          description: Includes the repetitions of a packet that got no answer.
+          type: number
+        nodes:
+          description: Host names of the nodes that counted them.
+          type: array
+          items:
+            type: string
+        reason:
+          type: string
+        label:
+          description: The item that the label `key` of a service or network lacks. Absent if no label can allow the connection.
+          type: object
+          required:
+            - kind
+            - name
+            - key
+            - entry
+          properties:
+            kind:
+              type: string
+            name:
+              type: string
+            key:
+              type: string
+            entry:
+              type: string
+        command:
+          description: The command that adds it.
+          type: string
+    DenialFacts:
+      description: Attempts that a policy rule has denied in the last minute.
+      type: object
+      required:
+        - client
+        - server
+        - port
+        - network
+        - count
+        - reason
+      properties:
+        client:
+          type: string
+        server:
+          type: string
+        port:
+          description: Such as `5432/tcp`.
+          type: string
+        network:
+          description: Empty for `skein.policy.egress`.
+          type: string
+        count:
+          type: number
+        reason:
+          type: string
+        command:
+          description: The command that allows them.
+          type: string
+    DoctorAnswer:
+      type: object
+      required:
+        - findings
+        - verdict
+        - checks
+        - counted
+        - worker
+        - durationMs
+      properties:
+        findings:
+          type: array
+          items:
+            $ref: "#/components/schemas/Finding"
+        verdict:
+          $ref: "#/components/schemas/Verdict"
+        checks:
+          type: array
+          items:
+            type: string
+            enum:
+              - addresses
+              - balancing
+              - control
+              - host
+              - leftovers
+              - listener
+              - members
+              - mtu
+              - names
+              - nodes
+              - ports
+              - programs
+              - records
+              - rows
+              - services
+              - traffic
+              - tunnel
+              - versions
+        counted:
+          description: Numbers for the summary. Services and tasks are only known on a manager.
+          type: object
+          required:
+            - nodes
+          properties:
+            nodes:
+              type: number
+            services:
+              type: number
+            tasks:
+              type: number
+        worker:
+          description: The doctor looked at this host only, because it is a worker.
+          type: boolean
+        durationMs:
+          type: number
+        snapshots:
+          description: The facts that the checks saw. Only with `Facts`. Their fields may change with each release.
+          type: array
+          items:
+            $ref: "#/components/schemas/Snapshot"
+    Failure:
+      type: object
+      required:
+        - message
+      properties:
+        message:
+          type: string
+    Features:
+      type: array
+      items:
+        type: string
+    Finding:
+      type: object
+      required:
+        - check
+        - severity
+        - subject
+        - remedy
+      properties:
+        check:
+          type: string
+          enum:
+            - addresses
+            - balancing
+            - control
+            - host
+            - leftovers
+            - listener
+            - members
+            - mtu
+            - names
+            - nodes
+            - ports
+            - programs
+            - records
+            - rows
+            - services
+            - traffic
+            - tunnel
+            - versions
+        severity:
+          $ref: "#/components/schemas/Severity"
+        subject:
+          description: "What is wrong, without numbers that change: findings with the same subject are the same."
+          type: string
+        affects:
+          description: Who notices it.
+          type: string
+        cause:
+          type: string
+        remedy:
+          description: "What to do: a command if there is one."
+          type: string
+        evidence:
+          description: The facts behind it.
+          type: array
+          items:
+            type: string
+        unchecked:
+          description: The checks that could not run everywhere because of it, and so have not passed.
+          type: array
+          items:
+            type: string
+            enum:
+              - addresses
+              - balancing
+              - control
+              - host
+              - leftovers
+              - listener
+              - members
+              - mtu
+              - names
+              - nodes
+              - ports
+              - programs
+              - records
+              - rows
+              - services
+              - traffic
+              - tunnel
+              - versions
+        flow:
+          description: The pair of services, if it is about their traffic.
+          type: object
+          required:
+            - client
+            - server
+          properties:
+            client:
+              type: string
+            server:
+              type: string
+    FindingsUpdate:
+      description: Event `findings` of `GET /skein/live`.
+      type: object
+      required:
+        - findings
+        - verdict
+        - checkedAt
+      properties:
+        findings:
+          description: Without notes, except those about checks that could not run.
+          type: array
+          items:
+            $ref: "#/components/schemas/Finding"
+        verdict:
+          $ref: "#/components/schemas/Verdict"
+        checkedAt:
+          description: When the doctor ran last, as ISO 8601. '' if it has not yet.
+          type: string
+    Flow:
+      description: Everything between one client and one server. Both are services, unless the report is by task.
+      type: object
+      required:
+        - client
+        - server
+        - ports
+        - networks
+        - clientNodes
+        - serverNodes
+        - toServer
+        - toClient
+        - connections
+        - retransmits
+        - failedShare
+        - retransmitShare
+        - state
+      properties:
+        client:
+          description: Name of the service, task or container that opens the connections. `outside` is every address beyond the cluster's overlay networks. An endpoint that no node knows has its address as name.
+          type: string
+        server:
+          type: string
+        ports:
+          description: Ports of the server, such as `5432/tcp`. Only the first ones that were seen.
+          type: array
+          items:
+            type: string
+        networks:
+          description: Names of networks.
+          type: array
+          items:
+            type: string
+        clientNodes:
+          description: Host names of the nodes with the client's and the server's tasks. Empty for `outside`.
+          type: array
+          items:
+            type: string
+        serverNodes:
+          type: array
+          items:
+            type: string
+        toServer:
+          $ref: "#/components/schemas/Volume"
+        toClient:
+          $ref: "#/components/schemas/Volume"
+        connections:
+          $ref: "#/components/schemas/Connections"
+        retransmits:
+          description: TCP segments that were sent again, in both directions.
+          type: number
+        failedShare:
+          description: "Connections that were refused or not answered, as a share of all attempts: 0 to 1. Null without attempts."
+          anyOf:
+            - type: "null"
+            - type: number
+        retransmitShare:
+          description: "Retransmitted segments as a share of all packets: 0 to 1."
+          type: number
+        state:
+          $ref: "#/components/schemas/FlowState"
+    FlowState:
+      description: "`failing`: over 5 % of the connections were refused or not answered. `degraded`: over 2 % of the packets were sent again. `idle`: no packets in the window."
+      type: string
+      enum:
+        - degraded
+        - failing
+        - healthy
+        - idle
+    FlowsReport:
+      description: The traffic between clients and servers of the cluster in the last seconds.
+      type: object
+      required:
+        - seconds
+        - flows
+        - other
+        - missing
+      properties:
+        seconds:
+          description: Length of the window. It is shorter than requested if the daemon has started since.
+          type: number
+        flows:
+          description: "Worst first: by failed connections, then by retransmissions, then by bytes."
+          type: array
+          items:
+            $ref: "#/components/schemas/Flow"
+        other:
+          description: Traffic of pairs beyond the limits. It has no row of its own.
+          $ref: "#/components/schemas/Volume"
+        missing:
+          description: Nodes whose counters are missing, and why.
+          type: array
+          items:
+            type: object
+            required:
+              - node
+              - reason
+            properties:
+              node:
+                type: string
+              reason:
+                type: string
+        denials:
+          description: The most frequent connections that policy rules denied or would deny. Absent if there are none.
+          type: array
+          items:
+            $ref: "#/components/schemas/Denial"
+    FlowsUpdate:
+      description: "Event `flows` of `GET /skein/live`: all flows of the last minute at first, then those that have changed."
+      type: object
+      required:
+        - seconds
+        - other
+        - missing
+        - complete
+        - flows
+        - gone
+      properties:
+        seconds:
+          description: Length of the window. It is shorter than requested if the daemon has started since.
+          type: number
+        other:
+          description: Traffic of pairs beyond the limits. It has no row of its own.
+          $ref: "#/components/schemas/Volume"
+        missing:
+          description: Nodes whose counters are missing, and why.
+          type: array
+          items:
+            type: object
+            required:
+              - node
+              - reason
+            properties:
+              node:
+                type: string
+              reason:
+                type: string
+        denials:
+          description: The most frequent connections that policy rules denied or would deny. Absent if there are none.
+          type: array
+          items:
+            $ref: "#/components/schemas/Denial"
+        complete:
+          description: Whether `flows` has all of them. Otherwise, it replaces the flows with the same client and server.
+          type: boolean
+        flows:
+          type: array
+          items:
+            $ref: "#/components/schemas/Flow"
+        gone:
+          description: Flows that no longer exist.
+          type: array
+          items:
+            type: object
+            required:
+              - client
+              - server
+            properties:
+              client:
+                description: Name of the service, task or container that opens the connections. `outside` is every address beyond the cluster's overlay networks. An endpoint that no node knows has its address as name.
+                type: string
+              server:
+                type: string
+    GossipReport:
+      description: State and counters of this host's gossip, for diagnosis.
+      type: object
+      required:
+        - nodeName
+        - peers
+        - networks
+        - tableEvents
+        - drops
+        - localHealth
+        - entries
+      properties:
+        nodeName:
+          type: string
+        peers:
+          type: array
+          items:
+            $ref: "#/components/schemas/PeerInfo"
+        networks:
+          description: IDs of the networks that this host is on.
+          type: array
+          items:
+            type: string
+        tableEvents:
+          description: Table events received since the start, by network.
+          type: object
+          additionalProperties:
+            type: number
+        drops:
+          description: Refused input, by cause.
+          type: object
+          additionalProperties:
+            type: number
+        localHealth:
+          description: "Lifeguard's health score of this node: 0 is healthy."
+          type: number
+        entries:
+          type: object
+          additionalProperties:
+            type: number
+    Hop:
+      description: One step on the way of a packet.
+      type: object
+      required:
+        - node
+        - place
+        - text
+        - state
+      properties:
+        node:
+          type: string
+        place:
+          description: "`name`, `balance`, `eth0`, `firewall`, `peer row`, `underlay`, `tunnel`, `program`, `policy`."
+          type: string
+        text:
+          type: string
+        state:
+          description: "`here`: the packet is lost at this hop."
+          type: string
+          enum:
+            - here
+            - not asked
+            - ok
+        details:
+          description: "More lines: the expected state, or a rule."
+          type: array
+          items:
+            type: string
+    HostFacts:
+      type: object
+      required:
+        - version
+        - product
+        - node
+        - time
+        - kernel
+        - limits
+        - certificate
+        - addresses
+        - routes
+        - peers
+        - networks
+        - containers
+        - blocked
+        - drops
+        - repairs
+        - outsideNames
+        - leftovers
+      properties:
+        version:
+          type: number
+        product:
+          type: string
+        policy:
+          description: Absent on earlier releases.
+          type: object
+          required:
+            - version
+            - problems
+            - denials
+          properties:
+            version:
+              description: Of the rules that the host has.
+              type: string
+            problems:
+              type: array
+              items:
+                type: string
+            denials:
+              type: array
+              items:
+                $ref: "#/components/schemas/DenialFacts"
+        node:
+          $ref: "#/components/schemas/NodeFacts"
+        time:
+          description: Clock of the host; milliseconds since the epoch.
+          type: number
+        kernel:
+          type: string
+        limits:
+          description: Tables with a limited size. `setting` raises the limit.
+          type: array
+          items:
+            type: object
+            required:
+              - name
+              - used
+              - limit
+              - setting
+            properties:
+              name:
+                type: string
+              used:
+                type: number
+              limit:
+                type: number
+              setting:
+                type: string
+        certificate:
+          description: Validity of the node certificate; milliseconds since the epoch. Null outside of a swarm.
+          anyOf:
+            - type: "null"
+            - type: object
+              required:
+                - from
+                - until
+              properties:
+                from:
+                  type: number
+                until:
+                  type: number
+        addresses:
+          description: Plain addresses of the host's links.
+          type: array
+          items:
+            type: string
+        routes:
+          type: array
+          items:
+            type: object
+            required:
+              - destination
+              - device
+            properties:
+              destination:
+                type: string
+              device:
+                type: string
+        peers:
+          description: The other nodes in gossip.
+          type: array
+          items:
+            $ref: "#/components/schemas/PeerFacts"
+        networks:
+          type: array
+          items:
+            $ref: "#/components/schemas/NetworkFacts"
+        containers:
+          type: array
+          items:
+            $ref: "#/components/schemas/ContainerFacts"
+        confinement:
+          description: Earlier versions do not report it.
+          type: object
+          required:
+            - exposed
+          properties:
+            exposed:
+              description: Running containers without protections that a new start would give them. `service` is '' for standalone ones.
+              type: array
+              items:
+                type: object
+                required:
+                  - name
+                  - service
+                  - lacks
+                properties:
+                  name:
+                    type: string
+                  service:
+                    type: string
+                  lacks:
+                    type: array
+                    items:
+                      type: string
+            lacksAppArmorParser:
+              description: The kernel has AppArmor, but the program that loads profiles is not installed.
+              type: boolean
+        blocked:
+          description: Published ports that another program has.
+          type: array
+          items:
+            $ref: "#/components/schemas/PortFacts"
+        drops:
+          description: Rules of other programs that drop packets to published ports.
+          type: array
+          items:
+            type: object
+            required:
+              - protocol
+              - port
+              - publisher
+              - reason
+              - rule
+            properties:
+              protocol:
+                type: string
+              port:
+                type: number
+              publisher:
+                description: The service or container that publishes it.
+                type: string
+              reason:
+                type: string
+              rule:
+                type: string
+        outwardDrops:
+          description: Rules of other programs that drop packets of containers to the outside, by bridge.
+          type: array
+          items:
+            type: object
+            required:
+              - bridge
+              - rule
+            properties:
+              bridge:
+                type: string
+              rule:
+                type: string
+        swarmDrops:
+          description: Rules of other programs that drop packets to the ports of the swarm, as `UDP 4789`.
+          type: array
+          items:
+            type: object
+            required:
+              - port
+              - rule
+            properties:
+              port:
+                type: string
+              rule:
+                type: string
+        skippedRules:
+          $ref: "#/components/schemas/SkippedRules"
+        repairs:
+          description: nft tables of Skein that other programs had changed, and when.
+          type: array
+          items:
+            $ref: "#/components/schemas/RepairFacts"
+        outsideNames:
+          description: Queries for names outside of the cluster, in the last minutes.
+          type: object
+          required:
+            - answered
+            - failed
+          properties:
+            answered:
+              type: number
+            failed:
+              type: number
+        leftovers:
+          description: Namespaces and links without an owner.
+          type: array
+          items:
+            type: string
+        clockOffsetMs:
+          description: How far its clock is ahead of the clock of the node that asked, in milliseconds.
+          type: number
+        blocks:
+          description: When its daemon could not work for a while, and for how long; both in milliseconds.
+          type: array
+          items:
+            type: object
+            required:
+              - time
+              - milliseconds
+            properties:
+              time:
+                type: number
+              milliseconds:
+                type: number
+        relay:
+          description: The host that relayed the question, because the node that asked could not reach this one.
+          type: string
+        reached:
+          description: Connections that it has tried to other nodes.
+          type: array
+          items:
+            $ref: "#/components/schemas/ReachFacts"
+        plaintextFrom:
+          description: Hosts that sent unencrypted packets of encrypted networks to this one, and that dropped them.
+          type: array
+          items:
+            type: string
+        wireguard:
+          description: WireGuard's tunnels to the other nodes, if it carries all traffic between nodes.
+          type: array
+          items:
+            $ref: "#/components/schemas/WireguardFacts"
+        tunnels:
+          description: Probes over the tunnels to other hosts.
+          type: array
+          items:
+            $ref: "#/components/schemas/TunnelFacts"
+        swarm:
+          description: "Its membership: `LocalNodeState` of `docker info`, and its attempts to connect to each manager."
+          type: object
+          required:
+            - state
+            - error
+            - managers
+          properties:
+            state:
+              type: string
+            error:
+              type: string
+            managers:
+              description: "`error` is '' if the manager has accepted the connection."
+              type: array
+              items:
+                type: object
+                required:
+                  - nodeId
+                  - address
+                  - port
+                  - error
+                properties:
+                  nodeId:
+                    type: string
+                  address:
+                    type: string
+                  port:
+                    type: number
+                  error:
+                    type: string
+        rivals:
+          description: Other machines that answer ARP for an address of this node.
+          type: array
+          items:
+            type: object
+            required:
+              - address
+              - mac
+            properties:
+              address:
+                type: string
+              mac:
+                type: string
+        silentPorts:
+          description: Published TCP ports of another node that did not answer its probes.
+          type: array
+          items:
+            type: object
+            required:
+              - address
+              - port
+              - service
+            properties:
+              address:
+                type: string
+              port:
+                type: number
+              service:
+                type: string
+        failing:
+          description: Standalone containers that are unhealthy, or that keep restarting.
+          type: array
+          items:
+            type: object
+            required:
+              - name
+              - restarts
+              - unhealthy
+            properties:
+              name:
+                type: string
+              restarts:
+                type: number
+              unhealthy:
+                type: boolean
+    HostRecords:
+      description: The records of a network on one host.
+      type: object
+      required:
+        - networkId
+        - hostname
+        - records
+      properties:
+        networkId:
+          type: string
+        hostname:
+          type: string
+        records:
+          type: array
+          items:
+            $ref: "#/components/schemas/NetworkRecord"
+    NetworkFacts:
+      description: An overlay network on a host.
+      type: object
+      required:
+        - id
+        - name
+        - subnets
+        - loadBalancer
+        - rows
+        - repairs
+        - digest
+      properties:
+        id:
+          type: string
+        name:
+          type: string
+        subnets:
+          description: CIDR.
+          type: array
+          items:
+            type: string
+        loadBalancer:
+          description: Plain address of this node's load balancer.
+          type: string
+        rows:
+          description: Rows that differ from the records.
+          type: array
+          items:
+            type: object
+            required:
+              - table
+              - key
+            properties:
+              table:
+                type: string
+              key:
+                type: string
+              expected:
+                type: string
+              actual:
+                type: string
+        repairs:
+          description: When other programs had changed rows; milliseconds since the epoch.
+          type: array
+          items:
+            type: number
+        digest:
+          description: Equal on all hosts that have the same records.
+          type: string
+        announced:
+          description: Addresses that the host announces in gossip but does not have, and the reverse.
+          type: object
+          required:
+            - unknown
+            - missing
+          properties:
+            unknown:
+              type: array
+              items:
+                type: string
+            missing:
+              type: array
+              items:
+                type: string
+    NetworkLabels:
+      type: object
+      required:
+        - Labels
+      properties:
+        Labels:
+          description: All labels of the network.
+          type: object
+          additionalProperties:
+            type: string
+    NetworkRecord:
+      type: object
+      required:
+        - table
+        - key
+        - name
+        - address
+        - hash
+      properties:
+        table:
+          type: string
+        key:
+          description: Endpoint ID.
+          type: string
+        name:
+          description: The task or container, or its address.
+          type: string
+        address:
+          description: Plain address.
+          type: string
+        hash:
+          description: Hash of the value and the node that wrote it.
+          type: string
+    NetworkSubnets:
+      type: object
+      required:
+        - Subnets
+      properties:
+        Subnets:
+          description: All subnets of the network.
+          type: array
+          items:
+            type: string
+    NodeFacts:
+      type: object
+      required:
+        - id
+        - hostname
+        - address
+        - dataPath
+        - manager
+      properties:
+        id:
+          description: "'' outside of a swarm."
+          type: string
+        hostname:
+          type: string
+        address:
+          description: Address at which other nodes reach it; '' outside of a swarm.
+          type: string
+        dataPath:
+          description: Address of its VTEP.
+          type: string
+        dataPathPort:
+          description: UDP port of the tunnels; 4789 by default.
+          type: number
+        manager:
+          type: boolean
+    PeerFacts:
+      type: object
+      required:
+        - nodeId
+        - hostname
+        - address
+        - alive
+        - answers
+      properties:
+        nodeId:
+          type: string
+        hostname:
+          type: string
+        address:
+          type: string
+        alive:
+          type: boolean
+        answers:
+          type: boolean
+        returned:
+          description: The last times when gossip had lost it and it came back; milliseconds since the epoch.
+          type: array
+          items:
+            type: number
+    PeerInfo:
+      description: Another node, for diagnosis.
+      type: object
+      required:
+        - name
+        - address
+        - state
+        - networks
+        - meta
+        - returned
+      properties:
+        name:
+          type: string
+        address:
+          type: string
+        state:
+          type: string
+          enum:
+            - alive
+            - failed
+            - left
+            - suspect
+        networks:
+          type: array
+          items:
+            type: string
+        meta:
+          description: The text that it publishes about itself.
+          type: string
+        returned:
+          description: The last times when it came back after a failure, in ms since 1970.
+          type: array
+          items:
+            type: number
+    PolicyCheck:
+      type: object
+      required:
+        - decisions
+        - warnings
+      properties:
+        decisions:
+          description: One for each network that both share; one without a network for an address.
+          type: array
+          items:
+            type: object
+            required:
+              - verdict
+              - reason
+              - network
+            properties:
+              verdict:
+                $ref: "#/components/schemas/PolicyVerdict"
+              reason:
+                description: A clause for people, such as "skein.policy.from of service db does not list web:5432".
+                type: string
+              label:
+                description: Absent if the connection needs no label.
+                $ref: "#/components/schemas/AllowingLabel"
+              network:
+                type: string
+              command:
+                type: string
+        warnings:
+          type: array
+          items:
+            type: string
+    PolicyStatus:
+      type: object
+      required:
+        - version
+        - nodes
+        - warnings
+      properties:
+        version:
+          description: The version of the managers' rules. Empty if there are none.
+          type: string
+        nodes:
+          type: array
+          items:
+            type: object
+            required:
+              - hostname
+              - state
+              - version
+              - problem
+            properties:
+              hostname:
+                type: string
+              state:
+                description: "`unsupported`: a dockerd or an earlier release. `unknown`: the node did not answer."
+                type: string
+                enum:
+                  - current
+                  - failed
+                  - outdated
+                  - unknown
+                  - unsupported
+              version:
+                description: The version that the node enforces.
+                type: string
+              problem:
+                type: string
+        warnings:
+          description: Stored labels that are invalid, and names in rules that match no service.
+          type: array
+          items:
+            type: string
+    PolicySuggestions:
+      type: object
+      required:
+        - suggestions
+        - since
+        - nodes
+        - missing
+      properties:
+        suggestions:
+          type: array
+          items:
+            $ref: "#/components/schemas/Suggestion"
+        since:
+          description: "RFC 3339: since when all answering nodes have audited all of these."
+          type: string
+        nodes:
+          description: The host names of the nodes that answered.
+          type: array
+          items:
+            type: string
+        missing:
+          description: Nodes whose record is missing or incomplete.
+          type: array
+          items:
+            type: object
+            required:
+              - node
+              - reason
+            properties:
+              node:
+                type: string
+              reason:
+                type: string
+    PolicyVerdict:
+      description: "`audit`: the connection passes, but a rule that is only audited would deny it."
+      type: string
+      enum:
+        - allow
+        - audit
+        - deny
+    PortFacts:
+      type: object
+      required:
+        - protocol
+        - port
+        - publisher
+        - reason
+      properties:
+        protocol:
+          type: string
+        port:
+          type: number
+        publisher:
+          description: The service or container that publishes it.
+          type: string
+        reason:
+          type: string
+    Protocol:
+      description: "The JSON of traces: between the nodes, in the API and in `--format json`. New fields are optional."
+      type: string
+      enum:
+        - tcp
+        - udp
+    PublicationFacts:
+      description: A published port, and the programs that listen on the port of the container to which it leads.
+      type: object
+      required:
+        - protocol
+        - publishedPort
+        - targetPort
+        - listeners
+      properties:
+        protocol:
+          type: string
+        publishedPort:
+          type: number
+        targetPort:
+          type: number
+        listeners:
+          type: array
+          items:
+            type: object
+            required:
+              - address
+              - waiting
+              - limit
+            properties:
+              address:
+                type: string
+              waiting:
+                description: Connections that the program has not accepted, and how many may wait.
+                type: number
+              limit:
+                type: number
+    ReachFacts:
+      description: An attempt to reach another node.
+      type: object
+      required:
+        - address
+        - tcp
+        - udp
+      properties:
+        address:
+          type: string
+        tcp:
+          description: "'' if it accepts connections to the gossip port, or else the error."
+          type: string
+        udp:
+          description: Whether it answers gossip over UDP.
+          type: boolean
+    RepairFacts:
+      type: object
+      required:
+        - area
+        - what
+        - times
+      properties:
+        area:
+          type: string
+          enum:
+            - balancing
+            - names
+            - ports
+        what:
+          description: Completes "the nft table …".
+          type: string
+        times:
+          description: Milliseconds since the epoch.
+          type: array
+          items:
+            type: number
+    ReplicaFacts:
+      description: The tasks of a service. Those that have completed as they should are not wanted any more.
+      type: object
+      required:
+        - wanted
+        - running
+        - starting
+        - crashes
+        - error
+      properties:
+        wanted:
+          type: number
+        running:
+          type: number
+        starting:
+          description: Tasks that are on their way, without an error and in time.
+          type: number
+        crashes:
+          description: Failures in a row of one replica, as long as they go on; otherwise 0.
+          type: number
+        error:
+          description: Why a replica fails or waits.
+          type: string
+        hasNoNode:
+          description: It is a global service without a task.
+          type: boolean
+        pausedUpdate:
+          description: Why its update has stopped halfway.
+          type: string
+        hasNewTasks:
+          description: A task is starting, or has just started.
+          type: boolean
+    Severity:
+      description: "`fail`: connections fail. `warn`: they may fail. `note`: the doctor could not check everything, or has to wait."
+      type: string
+      enum:
+        - fail
+        - note
+        - warn
+    SilentNode:
+      type: object
+      required:
+        - nodeId
+        - hostname
+        - address
+        - alive
+        - answers
+        - reason
+      properties:
+        nodeId:
+          type: string
+        hostname:
+          type: string
+        address:
+          type: string
+        alive:
+          type: boolean
+        answers:
+          type: boolean
+        returned:
+          description: The last times when gossip had lost it and it came back; milliseconds since the epoch.
+          type: array
+          items:
+            type: number
+        reason:
+          type: string
+        busy:
+          description: It accepts connections, but did not answer in time.
+          type: boolean
+    SkippedRules:
+      description: Firewall rules of other programs that packets skip.
+      type: object
+      required:
+        - fastPathHosts
+        - tunnel
+        - userChains
+        - unread
+      properties:
+        fastPathHosts:
+          description: VTEPs of the hosts with which the fast path exchanges packets.
+          type: array
+          items:
+            type: string
+        tunnel:
+          description: Rules that restrict the tunnels' port. A selective one drops some packets of a tunnel, and the others all or none.
+          type: array
+          items:
+            type: object
+            required:
+              - rule
+              - isSelective
+            properties:
+              rule:
+                type: string
+              isSelective:
+                type: boolean
+        userChains:
+          description: "Commands whose chain DOCKER-USER has rules, but is not called: `iptables-legacy`."
+          type: array
+          items:
+            type: string
+        unread:
+          description: Errors of commands that list rules.
+          type: array
+          items:
+            type: string
+    Snapshot:
+      description: Everything that the doctor looks at, at one moment.
+      type: object
+      required:
+        - version
+        - node
+        - hosts
+        - silent
+      properties:
+        version:
+          type: number
+        node:
+          description: The node that was asked.
+          $ref: "#/components/schemas/NodeFacts"
+        hosts:
+          type: array
+          items:
+            $ref: "#/components/schemas/HostFacts"
+        silent:
+          description: Nodes that did not answer, and why.
+          type: array
+          items:
+            $ref: "#/components/schemas/SilentNode"
+        cluster:
+          description: Undefined on a worker.
+          $ref: "#/components/schemas/ClusterFacts"
+        records:
+          description: The gossip records of networks whose digests differ between hosts.
+          type: array
+          items:
+            $ref: "#/components/schemas/HostRecords"
+        traffic:
+          description: Services whose connections fail, or whose packets are lost. Only for the check `traffic`.
+          type: array
+          items:
+            $ref: "#/components/schemas/TrafficFacts"
+        uncounted:
+          description: Nodes with Skein that cannot tell whether their connections fail, and why.
+          type: array
+          items:
+            type: object
+            required:
+              - node
+              - reason
+            properties:
+              node:
+                type: string
+              reason:
+                type: string
+        noLeader:
+          description: Why this manager could not confirm that it follows a leader. Undefined if it could, and on workers.
+          type: string
+    Suggestion:
+      type: object
+      required:
+        - kind
+        - name
+        - stack
+        - labels
+        - notes
+      properties:
+        kind:
+          type: string
+          enum:
+            - network
+            - service
+        name:
+          type: string
+        stack:
+          type: string
+        labels:
+          type: object
+          additionalProperties:
+            type: string
+        notes:
+          description: Observed connections that the labels do not allow.
+          type: array
+          items:
+            type: string
+    TaskExec:
+      type: object
+      required:
+        - Id
+        - TaskID
+        - NodeID
+      properties:
+        Id:
+          description: The ID for `/exec/{id}/start`, `resize` and `json` of the same manager.
+          type: string
+        TaskID:
+          type: string
+        NodeID:
+          type: string
+    TraceReport:
+      type: object
+      required:
+        - version
+        - source
+        - target
+        - port
+        - protocol
+        - resolution
+        - tasks
+        - state
+        - milliseconds
+      properties:
+        version:
+          const: 1
+        source:
+          type: object
+          required:
+            - name
+            - node
+          properties:
+            name:
+              type: string
+            node:
+              type: string
+        target:
+          type: string
+        port:
+          type: number
+        protocol:
+          $ref: "#/components/schemas/Protocol"
+        resolution:
+          description: "How the source finds the target: one sentence."
+          type: string
+        tasks:
+          type: array
+          items:
+            $ref: "#/components/schemas/TracedTask"
+        cause:
+          description: A failure before any packet is sent, or beside the tasks.
+          $ref: "#/components/schemas/Cause"
+        state:
+          type: string
+          enum:
+            - failed
+            - ok
+        milliseconds:
+          type: number
+    TracedTask:
+      type: object
+      required:
+        - name
+        - node
+        - address
+        - path
+        - replyUs
+        - fullSizeUs
+        - state
+        - problem
+      properties:
+        name:
+          type: string
+        node:
+          type: string
+        address:
+          type: string
+        path:
+          type: string
+          enum:
+            - fast path
+            - outside
+            - same host
+            - tunnel
+        replyUs:
+          description: "Time until the reply, in microseconds. Null: no reply."
+          anyOf:
+            - type: "null"
+            - type: number
+        fullSizeUs:
+          description: The same for a packet of the network's MTU.
+          anyOf:
+            - type: "null"
+            - type: number
+        state:
+          type: string
+          enum:
+            - failed
+            - ok
+        problem:
+          description: "`no reply`, `refused`, … '' if everything works. If the state is `ok`, it says what was not checked, or what an audit would deny."
+          type: string
+        cause:
+          $ref: "#/components/schemas/Cause"
+    TrafficFacts:
+      description: TCP between two services in the last minute. `outside` is every address beyond the overlay networks.
+      type: object
+      required:
+        - client
+        - server
+        - ports
+        - attempts
+        - refusals
+        - unanswered
+        - retransmits
+        - retransmitShare
+      properties:
+        client:
+          type: string
+        server:
+          type: string
+        ports:
+          description: Of the server, such as `5432/tcp`.
+          type: array
+          items:
+            type: string
+        attempts:
+          type: number
+        refusals:
+          type: number
+        unanswered:
+          description: Connections without an answer after one second.
+          type: number
+        retransmits:
+          description: "Segments that were sent again: their number, and their share of all packets."
+          type: number
+        retransmitShare:
+          type: number
+        task:
+          description: The task of the server, if the numbers are only about that one.
+          type: string
+        accepts:
+          description: Undefined if a node that may have accepted connections has not counted them.
+          type: number
+        recent:
+          description: The same for the last 10 to 20 seconds.
+          type: object
+          required:
+            - attempts
+            - refusals
+            - unanswered
+            - retransmits
+          properties:
+            attempts:
+              type: number
+            refusals:
+              type: number
+            unanswered:
+              type: number
+            retransmits:
+              type: number
+    TunnelFacts:
+      description: Packets to containers on another host, over the tunnel.
+      type: object
+      required:
+        - address
+        - network
+        - path
+        - arrives
+        - size
+        - largest
+      properties:
+        address:
+          description: The other host's VTEP.
+          type: string
+        network:
+          type: string
+        path:
+          type: string
+          enum:
+            - fast path
+            - kernel
+        encrypted:
+          description: "The network is encrypted: packets between the hosts are ESP."
+          type: boolean
+        arrives:
+          description: Whether small packets are answered.
+          type: boolean
+        size:
+          description: MTU of the network, and the largest packet that was answered.
+          type: number
+        largest:
+          type: number
+        burst:
+          description: Many small probes, each sent once.
+          type: object
+          required:
+            - sent
+            - lost
+          properties:
+            sent:
+              type: number
+            lost:
+              type: number
+    Verdict:
+      description: "The worst severity. `unknown`: nothing was found, but a check could not run."
+      type: string
+      enum:
+        - fail
+        - pass
+        - unknown
+        - warn
+    Volume:
+      type: object
+      required:
+        - bytes
+        - packets
+      properties:
+        bytes:
+          type: number
+        packets:
+          type: number
+    WireguardFacts:
+      type: object
+      required:
+        - address
+        - endpoint
+        - works
+      properties:
+        address:
+          description: Inside the tunnel.
+          type: string
+        endpoint:
+          description: Outside, without the port.
+          type: string
+        works:
+          description: The hosts have exchanged keys in the last three minutes.
+          type: boolean

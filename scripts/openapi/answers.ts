@@ -1,0 +1,38 @@
+/** The JSON that the `/skein` routes answer. Each export becomes a schema of that name, with its comments as descriptions. */
+import type { DoctorReport } from '../../packages/skein/src/diagnosis/doctor/types.ts';
+import type { Doctor } from '../../packages/skein/src/diagnosis/index.ts';
+
+export type { FindingsUpdate } from '../../packages/skein/src/diagnosis/doctor/types.ts';
+export type { HostFacts } from '../../packages/skein/src/diagnosis/index.ts';
+export type { TraceReport } from '../../packages/skein/src/diagnosis/trace/types.ts';
+export type { PolicyCheck, PolicyStatus, PolicySuggestions } from '../../packages/skein/src/policy/api.ts';
+export type { GossipReport } from '../../packages/skein/src/sandbox/index.ts';
+export type { ClusterState, FlowsReport, FlowsUpdate } from '../../packages/skein/src/traffic/types.ts';
+
+export type DoctorAnswer = DoctorReport & {
+  /** The facts that the checks saw. Only with `Facts`. Their fields may change with each release. */
+  readonly snapshots?: Awaited<ReturnType<Doctor['examine']>>['snapshots'];
+};
+
+export type Features = readonly string[];
+
+export interface NetworkSubnets {
+  /** All subnets of the network. */
+  readonly Subnets: readonly string[];
+}
+
+export interface NetworkLabels {
+  /** All labels of the network. */
+  readonly Labels: Readonly<Record<string, string>>;
+}
+
+export interface TaskExec {
+  /** The ID for `/exec/{id}/start`, `resize` and `json` of the same manager. */
+  readonly Id: string;
+  readonly TaskID: string;
+  readonly NodeID: string;
+}
+
+export interface Failure {
+  readonly message: string;
+}

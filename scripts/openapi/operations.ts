@@ -1,0 +1,193 @@
+/** The public `/skein` routes. Requests are the handlers' own schemas, and answers name the types of answers.ts. */
+import type * as z from 'zod';
+import { requestShape } from '../../packages/skein/src/diagnosis/trace/questions.ts';
+import { doctorRequest } from '../../packages/skein/src/engine/routes/diagnosis.ts';
+import { createBody } from '../../packages/skein/src/engine/routes/exec.ts';
+import { digestsBody } from '../../packages/skein/src/engine/routes/images.ts';
+import { growBody, labelsBody } from '../../packages/skein/src/engine/routes/network-growth.ts';
+import { addressBody } from '../../packages/skein/src/engine/routes/swarm.ts';
+import { window } from '../../packages/skein/src/engine/routes/traffic.ts';
+import { reference, type Schema } from './type-schemas.ts';
+
+export interface Operation {
+  readonly id: string;
+  readonly route: `${'GET' | 'POST'} /skein/${string}`;
+  readonly summary: string;
+  readonly description?: string;
+  /** The commands that use it. */
+  readonly commands: readonly string[];
+  readonly parameters?: readonly Schema[];
+  readonly request?: z.ZodType;
+  /** The default is 200. */
+  readonly status?: number;
+  /** Media type → its description. Undefined: the answer has no body. */
+  readonly content?: Readonly<Record<string, Schema>>;
+}
+
+const json = (name: string) => ({ 'application/json': { schema: reference(name) } });
+const text = { type: 'string' };
+const flag = { type: 'boolean', default: false };
+const id = (description: string): Schema => ({ name: 'id', in: 'path', required: true, description, schema: text });
+const query = (name: string, description: string, schema: Schema): Schema => ({
+  name,
+  in: 'query',
+  description,
+  schema,
+});
+const needed = (name: string, description: string): Schema => ({ ...query(name, description, text), required: true });
+const network = id('The name or ID of an overlay network.');
+
+export const operations: readonly Operation[] = [
+  {
+    id: 'runDoctor',
+    route: 'POST /skein/doctor',
+    summary: 'Runs the checks on all hosts, or on this host if it is a worker',
+    description: '`Only` and `Skip` name checks. With `Facts`, the answer has `snapshots`.',
+    commands: ['doctor'],
+    request: doctorRequest,
+    content: json('DoctorAnswer'),
+  },
+  {
+    id: 'getFacts',
+    route: 'GET /skein/facts',
+    summary: 'Returns the facts about this host that the checks use',
+    description: 'The fields may change with each release.',
+    commands: [],
+    content: json('HostFacts'),
+  },
+  {
+    id: 'trace',
+    route: 'POST /skein/trace',
+    summary: 'Follows a packet',
+    description:
+      '`source` is a task, service or container, or `outside` with an empty `target`. `target` is a name, task or address. Port 0 only asks whether the target answers. `hops` follows working connections, too.',
+    commands: ['trace'],
+    request: requestShape,
+    content: json('TraceReport'),
+  },
+  {
+    id: 'getFlows',
+    route: 'GET /skein/flows',
+    summary: 'Reports who talks to whom',
+    commands: ['flows'],
+    parameters: [
+      query('seconds', 'The period.', {
+        type: 'integer',
+        minimum: window.least,
+        maximum: window.most,
+        default: window.usual,
+      }),
+      query('by', 'The ends of a flow.', { type: 'string', enum: ['service', 'task'], default: 'service' }),
+      query('failed', 'Only flows that are not healthy.', flag),
+      query('filters', 'JSON with lists of names for `service`, `node` and `network`, as for Docker.', text),
+      query('follow', 'Streams one report in each line, as `application/x-ndjson`.', flag),
+    ],
+    content: { ...json('FlowsReport'), 'application/x-ndjson': { schema: reference('FlowsReport') } },
+  },
+  {
+    id: 'followCluster',
+    route: 'GET /skein/live',
+    summary: "Streams the cluster's objects, findings and traffic as server-sent events",
+    description: "`x-events` has the schema of each event's data. The stream begins with one event of each kind.",
+    commands: ['dashboard', 'top'],
+    content: {
+      'text/event-stream': {
+        schema: text,
+        'x-events': {
+          cluster: reference('ClusterState'),
+          findings: reference('FindingsUpdate'),
+          flows: reference('FlowsUpdate'),
+        },
+      },
+    },
+  },
+  {
+    id: 'listFeatures',
+    route: 'GET /skein/features',
+    summary: "Lists the features that every node of this daemon's version has",
+    commands: ['stack deploy'],
+    content: json('Features'),
+  },
+  {
+    id: 'getGossip',
+    route: 'GET /skein/gossip',
+    summary: 'Shows the peers, networks and counters of the gossip',
+    commands: [],
+    content: json('GossipReport'),
+  },
+  {
+    id: 'addImageDigests',
+    route: 'POST /skein/images/{id}/digests',
+    summary: 'Records `repository@sha256:…` names for an image, without asking a registry',
+    commands: ['migrate'],
+    parameters: [id("The image's ID, or a name without a slash.")],
+    request: digestsBody,
+    status: 204,
+  },
+  {
+    id: 'addSubnets',
+    route: 'POST /skein/networks/{id}/subnets',
+    summary: 'Adds subnets to an overlay network',
+    commands: ['network update'],
+    parameters: [network],
+    request: growBody,
+    content: json('NetworkSubnets'),
+  },
+  {
+    id: 'changeNetworkLabels',
+    route: 'POST /skein/networks/{id}/labels',
+    summary: "Removes keys from an overlay network's labels, and adds labels",
+    commands: ['network update'],
+    parameters: [network],
+    request: labelsBody,
+    content: json('NetworkLabels'),
+  },
+  {
+    id: 'getPolicyStatus',
+    route: 'GET /skein/policy',
+    summary: 'Reports the version of the policy rules on each node',
+    commands: ['policy status'],
+    content: json('PolicyStatus'),
+  },
+  {
+    id: 'checkPolicy',
+    route: 'GET /skein/policy/check',
+    summary: 'Decides a connection without sending a packet',
+    commands: ['policy check'],
+    parameters: [needed('from', 'The client.'), needed('to', 'The server and its port, such as `db:5432`.')],
+    content: json('PolicyCheck'),
+  },
+  {
+    id: 'suggestPolicy',
+    route: 'GET /skein/policy/suggest',
+    summary: 'Returns the labels that allow the audited connections',
+    commands: ['policy suggest'],
+    parameters: [needed('name', 'An audited stack, service or network.')],
+    content: json('PolicySuggestions'),
+  },
+  {
+    id: 'createTaskExec',
+    route: 'POST /skein/services/{id}/exec',
+    summary: 'Creates an exec in a task on any node',
+    description: 'The body is that of `/containers/{id}/exec`. It needs `Cmd`, and `Privileged` is rejected.',
+    commands: ['service exec'],
+    parameters: [id('`SERVICE`, `SERVICE.SLOT`, or `SERVICE.NODE` for a global service.')],
+    request: createBody,
+    status: 201,
+    content: json('TaskExec'),
+  },
+  {
+    id: 'changeAddress',
+    route: 'POST /skein/swarm/address',
+    summary: "Changes this node's addresses, or the address at which it looks for a manager",
+    commands: ['swarm readdress'],
+    request: addressBody,
+  },
+  {
+    id: 'backUpSwarm',
+    route: 'GET /skein/swarm/backup',
+    summary: "Returns the swarm's state as a tar file",
+    commands: ['swarm backup'],
+    content: { 'application/x-tar': {} },
+  },
+];
