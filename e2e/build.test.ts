@@ -6,6 +6,7 @@ import { dirname, join } from 'node:path';
 import { test } from 'node:test';
 import { Cluster, eventually } from './support/cluster.ts';
 import { buildxDirectory } from './support/compose.ts';
+import { commandsOf } from './support/guide.ts';
 
 const dockerfile = `
 ARG BASE=ubuntu
@@ -122,12 +123,12 @@ test('docker build makes images of this host', async (context) => {
 
   await context.test('buildah build and docker load', () => {
     const storage = ['buildah', '--root', join(directory, 'storage'), '--runroot', join(directory, 'run')];
-    const archive = join(directory, 'image.tar');
     const scratch = writeContext({ Dockerfile: 'FROM scratch\nCOPY word /word\nCMD ["none"]\n', word: 'x' });
     context.after(() => rmSync(scratch, { recursive: true }));
-    cluster.must('node1', [...storage, 'build', '--format', 'docker', '-t', 'app', scratch]);
-    cluster.must('node1', [...storage, 'push', 'app', `docker-archive:${archive}:app:latest`]);
-    assert.match(docker('load', '-i', archive), /Loaded image: app:latest/);
+    const printed = commandsOf('docs/building.md#buildah-and-docker-load', 3).map((line) =>
+      cluster.must('node1', `env -C ${scratch} ${line.replace(/^buildah/, storage.join(' '))}`),
+    );
+    assert.match(printed.join(''), /Loaded image: app:latest/);
     cluster.must('node1', [...storage, 'rmi', '--all', '--force']);
   });
 

@@ -6,14 +6,12 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { writeStackImages } from './real-stack/images.ts';
 import { Cluster, eventually, type Outcome, skeinBinary } from './support/cluster.ts';
+import { commandsOf, fileOf } from './support/guide.ts';
 import { answered, assertNoFailure, summary, underLoad } from './support/under-load.ts';
 
-const guide = readFileSync(join(import.meta.dirname, '../docs/compose.md'), 'utf8');
-const blocks = (language: string): string[] =>
-  [...guide.matchAll(new RegExp(`^\`\`\`${language}\\n(.*?)^\`\`\``, 'gms'))].map(([, text = '']) => text);
-const [deploy = '', dryRun = '', deployAgain = '', rollBack = ''] = blocks('sh')
-  .flatMap((block) => block.trim().split('\n'))
-  .map((line) => line.replace(/ *#.*/, ''));
+const [deploy = ''] = commandsOf('docs/compose.md#deploy', 1);
+const [dryRun = '', deployAgain = ''] = commandsOf('docs/compose.md#change-the-code-or-the-secret', 2);
+const [rollBack = ''] = commandsOf('docs/compose.md#roll-back', 1);
 
 const url = (address: string): string => `http://${address}:8080/cgi-bin/order`;
 const addresses = ['172.31.1.5', '172.31.1.6', '172.31.1.7'];
@@ -35,8 +33,8 @@ test('a Compose project is deployed, changed and rolled back without a failed re
   const project = join(directory.path, 'project');
   const path = (name: string): string => join(project, name);
   cpSync(join(import.meta.dirname, 'compose-project'), project, { recursive: true });
-  writeFileSync(path('compose.yaml'), blocks('yaml')[0] ?? '');
-  writeFileSync(path('.env'), blocks('ini')[0] ?? '');
+  writeFileSync(path('compose.yaml'), fileOf('docs/compose.md', 'yaml'));
+  writeFileSync(path('.env'), fileOf('docs/compose.md', 'ini'));
   writeFileSync(path('api_key.txt'), 'first key');
 
   await using cluster = await Cluster.start('compose-project', 3, { image: false, managers: 1 });

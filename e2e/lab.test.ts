@@ -10,6 +10,8 @@ import { after, before, describe, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { labCgroups, labProcesses } from '../packages/skein/src/lab/processes.ts';
 import { skeinBinary } from './support/cluster.ts';
+import { commandsOf } from './support/guide.ts';
+import { root } from './support/markdown.ts';
 
 const name = 'labtest';
 const cgroup = `/skein-lab/${name}`;
@@ -44,7 +46,7 @@ function commandOf(pid: number): string {
   }
 }
 
-describe('skein lab', { timeout: 180_000 }, () => {
+describe('skein lab', { timeout: 300_000 }, () => {
   before(() => mustLab('down'));
   after(() => mustLab('down'));
 
@@ -75,6 +77,16 @@ describe('skein lab', { timeout: 180_000 }, () => {
     assert.deepEqual(leftOvers(), []);
     assert.match(lab('exec', 'node1', '--', 'true').stderr, /is not running/);
     mustLab('down');
+  });
+
+  test("the README's lab has a shell on node1", () => {
+    const script = commandsOf('README.md#skein', 4).join('\n').replaceAll('skein lab', `skein lab --name ${name}`);
+    const input = 'echo "$(docker info --format {{.Name}}) and $(skein info --format {{.Name}})"\n';
+    const options = { cwd: root, input, encoding: 'utf8', timeout: 2 * commandTimeoutMs } as const;
+    const { status, stdout, stderr } = spawnSync('sh', ['-ec', script], options);
+    assert.equal(status, 0, stdout + stderr);
+    assert.match(stdout, /node3 .* unix:.*node1 and node1/s);
+    assert.deepEqual(leftOvers(), []);
   });
 
   // These moments reach from the first directory, through hosts, links and containerd, to the daemons' sockets.

@@ -47,6 +47,6 @@ test('three managers, from installation to a restored backup', { timeout: 600_00
   await context.test("the copy of a stopped manager's directory", async (again) => {
     await lab.stopDaemon('node1', 'SIGKILL');
     const other = (step: Step) => run({ ...step, command: step.command.replace('swarm.tar', 'swarm-files.tar') });
-    await followGuide(again, 'managers.md', { run: other, prepare }, 'All managers are lost');
+    await followGuide(again, 'managers.md', { run: other, prepare }, 'all-managers-are-lost');
   });
 });

@@ -1,6 +1,6 @@
 /** `skein -H ssh://…` with OpenSSH on both sides, and a real daemon behind it. */
 import assert from 'node:assert/strict';
-import { execFileSync, spawn } from 'node:child_process';
+import { execFile, execFileSync, spawn } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import { appendFileSync, mkdirSync, mkdtempDisposableSync, readFileSync, writeFileSync } from 'node:fs';
@@ -9,7 +9,9 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { buffer, text } from 'node:stream/consumers';
 import { test } from 'node:test';
+import { promisify } from 'node:util';
 import { Cluster, eventually, skeinBinary } from './support/cluster.ts';
+import { commandsOf } from './support/guide.ts';
 
 test('a daemon through ssh', async (context) => {
   await using cluster = await Cluster.start('ssh', 1);
@@ -46,8 +48,8 @@ SetEnv PATH=${dirname(skeinBinary)}:/usr/bin:/bin SKEIN_HOST=unix://${socket} HO
   await once(server, 'listening');
   const address = `ssh://root@127.0.0.1:${(server.address() as AddressInfo).port}`;
 
+  const env = { PATH: `${temporary.path}:${process.env.PATH}`, HOME: temporary.path };
   const start = (words: readonly string[], host = address) => {
-    const env = { PATH: `${temporary.path}:${process.env.PATH}`, HOME: temporary.path };
     return spawn(skeinBinary, ['-H', host, ...words], { env, detached: true, timeout: 120_000, killSignal: 'SIGKILL' });
   };
   const skein = async (words: readonly string[], options: { host?: string; input?: Buffer } = {}) => {
@@ -89,6 +91,16 @@ SetEnv PATH=${dirname(skeinBinary)}:/usr/bin:/bin SKEIN_HOST=unix://${socket} HO
     assert.match(stranger.err, /^error during connect to ssh:.*status 255: .*Permission denied/s);
     const missing = await skein(['ps'], { host: `${address}${file("it's $HOME.sock")}` });
     assert.match(missing.err, /Cannot connect to the Skein daemon at unix:\S+\/it's \$HOME\.sock/);
+  });
+
+  await context.test('the context of docs/client.md deploys a stack', async () => {
+    cluster.must('node1', 'docker swarm init --advertise-addr 172.31.1.5');
+    writeFileSync(file('compose.yaml'), 'services: { web: { image: ubuntu, command: sleep 1000 } }');
+    const options = { cwd: temporary.path, env, timeout: 120_000 };
+    for (const line of commandsOf('docs/client.md#the-command-on-another-machine', 3))
+      await promisify(execFile)(skeinBinary, line.replace('ssh://ann@manager1', address).split(' ').slice(1), options);
+    assert.equal(cluster.must('node1', 'docker service ls --format {{.Name}}'), 'shop_web\n');
+    await promisify(execFile)(skeinBinary, ['context', 'use', 'default'], options);
   });
 
   await context.test('a shared connection that outlives the command does not hold it up', async () => {

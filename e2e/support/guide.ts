@@ -1,9 +1,12 @@
-/** Guides in docs/ whose commands tests run: console blocks with `node1# command` and the output that follows. */
+/**
+ * Gives tests the commands of the README and the guides. `followGuide` runs console blocks, which have `node1# command`
+ * and its output. `commandsOf` returns the commands of other blocks. scripts/manual.test.ts looks for the calls of both.
+ */
 import assert from 'node:assert/strict';
-import { readFileSync } from 'node:fs';
-import { join } from 'node:path';
 import type { TestContext } from 'node:test';
 import { eventually } from './cluster.ts';
+import { type Block, blocksAt, commandsIn } from './markdown.ts';
+import { notRun } from './not-run.ts';
 
 const stepMs = 60_000;
 /** Read-only commands are repeated until they print what the guide shows. All others run once. */
@@ -22,9 +25,33 @@ export interface GuideRunner {
   prepare?(what: string): Promise<void>;
 }
 
+export const isExcused = (place: string, command: string): boolean =>
+  notRun.some(([where, commands]) => [place, place.split('#')[0]].includes(where) && commands.test(command));
+
+/**
+ * @param place a page and an anchor, such as `README.md#skein`.
+ * @param count the number of commands that the caller runs, so that it cannot miss a new one.
+ * @returns the section's commands, except those of console blocks and of not-run.ts.
+ */
+export function commandsOf(place: string, count: number): string[] {
+  const commands = blocksAt(place)
+    .filter(({ language }) => language !== 'console')
+    .flatMap(commandsIn)
+    .filter((command) => !isExcused(place, command));
+  assert.equal(commands.length, count, `a test runs ${count} commands of ${place}, which has:\n${commands.join('\n')}`);
+  return commands;
+}
+
+/** @returns the first block in this language of a page or section. */
+export function fileOf(place: string, language: string): string {
+  return (
+    blocksAt(place).find((block) => block.language === language)?.text ?? assert.fail(`no ${language} in ${place}`)
+  );
+}
+
 /**
  * Runs all commands of a guide, each as a subtest, and compares what they print.
- * @param name a file in docs/. @param section a heading: only the commands below it.
+ * @param name a file in docs/. @param section a heading's anchor: only the commands below it.
  */
 export async function followGuide(
   context: TestContext,
@@ -32,10 +59,7 @@ export async function followGuide(
   runner: GuideRunner,
   section = '',
 ): Promise<void> {
-  const text = readFileSync(join(import.meta.dirname, '../../docs', name), 'utf8');
-  const [, ...parts] = `\n## \n${text}`.split('\n## ');
-  const chosen = section === '' ? text : parts.find((part) => part.startsWith(`${section}\n`));
-  const steps = readSteps(chosen ?? assert.fail(`${name} has no section "${section}"`));
+  const steps = blocksAt(section === '' ? `docs/${name}` : `docs/${name}#${section}`).flatMap(stepsOf);
   assert.ok(steps.length > 3, `${steps.length} steps`);
   for (const step of steps) {
     if (typeof step === 'string') {
@@ -54,17 +78,14 @@ export async function followGuide(
   }
 }
 
-/** @returns the commands and the texts of `<!-- test: … -->` in their order. */
-function readSteps(text: string): (Step | string)[] {
-  const parts = text.matchAll(/```console\n([\s\S]*?)```|<!-- test: (.*?) -->/g);
-  return [...parts].flatMap(([, block, preparation = '']): (Step | string)[] => {
-    if (block === undefined) return [preparation];
-    const commands = block.split(/^(?=node\d# )/m).filter(Boolean);
-    return commands.map((lines) => {
-      const [first = '', ...shows] = lines.trimEnd().split('\n');
-      const [, host = '', command = ''] = /^(node\d)# (.*)$/.exec(first) ?? [];
-      return { host, command, shows };
-    });
+function stepsOf({ language, text }: Block): (Step | string)[] {
+  if (language === 'test') return [text];
+  if (language !== 'console') return [];
+  const commands = text.split(/^(?=node\d# )/m).filter(Boolean);
+  return commands.map((lines) => {
+    const [first = '', ...shows] = lines.trimEnd().split('\n');
+    const [, host = '', command = ''] = /^(node\d)# (.*)$/.exec(first) ?? [];
+    return { host, command, shows };
   });
 }
 

@@ -1,0 +1,37 @@
+/** The commands of the README and the guides that no test takes from their page, and why. */
+export const notRun: ReadonlyArray<readonly [place: string, commands: RegExp, reason: string]> = [
+  [
+    'README.md#skein',
+    /^npm (test|run package)$|^sh scripts\/setup/,
+    'They build or test the checkout that is being tested',
+  ],
+  ['README.md#skein', /^npm run demo$/, 'It builds the checkout. e2e/walkthrough.test.ts plays its story'],
+  ['README.md#install-a-cluster', /^apt /, 'A lab has no systemd. e2e/package.test.ts installs the package'],
+  ['README.md#the-story', /^skein trace /, 'It needs a fault. e2e/faults.test.ts traces each one'],
+  ['README.md#when-something-does-not-connect', /^skein doctor$/, 'An example of a finding'],
+  ['docs/benchmarks.md', /./, 'Benchmarks need an idle machine'],
+  ['docs/building.md#docker-buildx', /./, "BuildKit's image needs the internet. e2e/build.test.ts uses a stand-in"],
+  ['docs/client.md', /^skein login /, 'It asks for the password on a terminal, and needs a registry'],
+  ['docs/dashboard.md', /^skein dashboard$/, 'It runs until Ctrl-C. e2e/dashboard/lab.test.ts opens its page'],
+  [
+    'docs/encryption.md',
+    /./,
+    "This machine's kernel may lack WireGuard and ESP. e2e/vm/daemons.test.ts boots one with both",
+  ],
+  ['docs/installation.md', /^npm /, 'They change this machine. npm run test:packages installs into a temporary prefix'],
+  [
+    'docs/managers.md',
+    /^apt install etcd|^systemctl disable/,
+    'They change this machine. scripts/setup.sh installs etcd',
+  ],
+  [
+    'docs/migration.md#finish',
+    /./,
+    'It ends the way back, which the guide shows first. e2e/migrate-kills.test.ts runs it',
+  ],
+  [
+    'docs/troubleshooting.md',
+    /^skein (doctor$|trace )/,
+    'Examples of findings. e2e/faults.test.ts injects such faults',
+  ],
+];
