@@ -1,7 +1,13 @@
 /** Renders the keys as the tables of docs/configuration.md. */
-import { dockerKeys } from './docker-keys.ts';
+import * as z from 'zod';
+import { type DockerKey, dockerKeys } from './docker-keys.ts';
 import { flagOf } from './flags.ts';
 import { type Key, keys } from './keys.ts';
+
+function valuesOf(key: DockerKey): string {
+  if (key.state === 'rejected') return 'rejected';
+  return key.schema instanceof z.ZodLiteral ? `only \`${JSON.stringify(key.schema.value)}\`` : 'accepted';
+}
 
 /** @returns a table of supported keys, and one of dockerd's other keys. */
 export function configurationTables(): string {
@@ -9,13 +15,11 @@ export function configurationTables(): string {
     const initial = key.initial === undefined ? '' : `\`${JSON.stringify(key.initial)}\``;
     return `| \`${name}\` | \`--${flagOf(key).name}\` | ${key.meaning} | ${initial} | ${key.reloads ? 'yes' : ''} |`;
   });
-  const others = Object.entries(dockerKeys).map(([name, { state, note }]) => {
-    return `| \`${name}\` | ${state === 'rejected' ? 'rejected' : 'accepted'} | ${note} |`;
-  });
+  const others = Object.entries(dockerKeys).map(([name, key]) => `| \`${name}\` | ${valuesOf(key)} | ${key.note} |`);
   return [
     ['| key | flag | meaning | default | reloads |', '| --- | --- | --- | --- | --- |', ...rows.sort()].join('\n'),
     "### dockerd's other keys",
-    'Accepted keys have no effect. If a value asks for something else than Skein does, the daemon rejects it and says why.',
-    ['| key | | reason, or what to do instead |', '| --- | --- | --- |', ...others.sort()].join('\n'),
+    'These keys have no effect. The daemon rejects a value that asks for something else than Skein does, and says why.',
+    ['| key | values | reason, or what to do instead |', '| --- | --- | --- |', ...others.sort()].join('\n'),
   ].join('\n\n');
 }

@@ -46,7 +46,7 @@ export const networkDisconnect: Fields = {
 const clusterVolumes = 'cluster volumes need a CSI plugin, and Skein has no plugins';
 export const volumeCreate: Fields = {
   Name: supported(),
-  Driver: supported('--driver', '`local` only'),
+  Driver: supported('--driver', 'the only volume driver is `local`'),
   DriverOpts: supported('--opt'),
   Labels: supported('--label'),
   'ClusterVolumeSpec.Group': rejected('group', clusterVolumes),

@@ -77,10 +77,17 @@ function section({ name, request, clientFlags }: Command): string {
   const add = (option: string, note: string): void => {
     notes.set(option, (notes.get(option) ?? new Set()).add(note));
   };
-  for (const [path, field] of Object.entries(requests[request] ?? {})) {
+  const fields = Object.entries(requests[request] ?? {});
+  /** The fields of a list's items go by the list's name if they all have the same note. */
+  const shorten = (path: string, note: string): string => {
+    const [list = ''] = path.split('[].');
+    const items = fields.filter(([other]) => other.startsWith(`${list}[].`));
+    return items.every(([, field]) => field.flag === '' && noteOf(field) === note) ? list : path;
+  };
+  for (const [path, field] of fields) {
     const note = noteOf(field);
     if (field.flag !== '') add(`\`${field.flag}\``, note);
-    else if (note !== '') add(`\`${path}\` (API)`, note);
+    else if (note !== '') add(`\`${shorten(path, note)}\` (API)`, note);
   }
   for (const [flag, note] of Object.entries(clientFlags)) add(`\`${flag}\``, note);
   const works: string[] = [];
