@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
-import { humanDuration, timestampParameter } from './units.ts';
+import { humanDuration } from '../common/index.ts';
+import { timestampParameter } from './units.ts';
 
 const second = 1_000;
 const minute = 60 * second;

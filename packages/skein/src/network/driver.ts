@@ -1,7 +1,9 @@
 /** The overlay driver of a host: it owns the parts of the data path, and runs their changes one after the other. */
+
 import { join } from 'node:path';
+import { setImmediate as turn } from 'node:timers/promises';
 import { NetworkNamespace } from '@skein/netlink';
-import { type EventBus, errorText, type Logger, SkeinError } from '../common/index.ts';
+import { type EventBus, errorText, type Logger, SerialQueue, SkeinError } from '../common/index.ts';
 import { TableKeeper } from '../nftables/index.ts';
 import type { Member, RuleSet } from '../policy/index.ts';
 import { Gateway } from './bridge/gateway.ts';
@@ -19,7 +21,6 @@ import { NamespaceDirectory } from './namespaces.ts';
 import type { AddressPool } from './node/pools.ts';
 import { OverlayContainers } from './overlay-containers.ts';
 import { type OverlayHost, orLog } from './overlay-host.ts';
-import { SerialQueue } from './serial-queue.ts';
 import { OverlayState } from './state.ts';
 import { validateEndpoint } from './subnets.ts';
 import type {
@@ -84,7 +85,8 @@ class Driver implements OverlayDriver {
   readonly #nameservers: OverlayDriverOptions['nameservers'];
   readonly #networks: LocalNetworks;
   readonly #containers: OverlayContainers;
-  readonly #queue = new SerialQueue();
+  /** Calls to the kernel are synchronous, and removing a link takes tens of milliseconds. Other work runs between them. */
+  readonly #queue = new SerialQueue("this host's networks", turn);
   readonly #tables: TableKeeper;
   readonly #resync: NodeJS.Timeout;
 

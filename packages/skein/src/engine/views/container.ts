@@ -1,11 +1,12 @@
 /** Containers as lists and inspections show them: the runtime's facts combined with those of the networks. */
+
+import { humanDuration } from '../../common/index.ts';
 import type { ContainerInspect, ContainerState } from '../../container/types.ts';
 import type { EndpointState, OverlayContainer } from '../../network/types.ts';
 import type { StandaloneNetworking } from '../../standalone/types.ts';
 import { zeroTime } from '../convert/values.ts';
 import type { JsonObject } from '../json.ts';
 import type { Engine } from '../types.ts';
-import { humanDuration } from '../units.ts';
 import { predefinedId } from './network.ts';
 
 const shortIdLength = 12;
