@@ -111,7 +111,7 @@ const asDocker: readonly [
     '/services/create',
     'notjson',
     400,
-    "invalid JSON: invalid character 'o' in literal null (expecting 'u')",
+    `invalid JSON: Unexpected token 'o', "notjson" is not valid JSON`,
   ],
   [
     'node1',

@@ -15,3 +15,13 @@ function rawJson(text: string): unknown {
   const { rawJSON } = JSON as unknown as { rawJSON(text: string): unknown };
   return rawJSON(text);
 }
+
+/** Like `JSON.parse`, but integers that do not fit a double become bigints. */
+export function parseExactJson(text: string): unknown {
+  // A reviver makes parsing ten times slower, and such an integer has at least 16 digits.
+  return /\d{16}/.test(text) ? JSON.parse(text, keepDigits) : JSON.parse(text);
+}
+
+function keepDigits(_key: string, value: unknown, { source = '' }: { source?: string } = {}): unknown {
+  return typeof value === 'number' && !Number.isSafeInteger(value) && /^-?\d+$/.test(source) ? BigInt(source) : value;
+}

@@ -91,11 +91,11 @@ describe('the HTTP server', () => {
     assert.deepEqual(
       answers.map(({ status, json }) => `${status} ${(json as { message: string }).message}`),
       [
-        '400 invalid JSON: unexpected EOF',
+        '400 invalid JSON: Unexpected end of JSON input',
         '400 invalid JSON: json: cannot unmarshal string into Go struct field NetworkCreateRequest.Internal of type bool',
         "400 unsupported Content-Type header (text/plain): must be 'application/json'",
         "400 invalid filter 'nope'",
-        "400 invalid filter: invalid character 'o' in literal null (expecting 'u')",
+        `400 invalid filter: Unexpected token 'o', "nonsense" is not valid JSON`,
         `400 invalid service version 'x': strconv.ParseUint: parsing "x": invalid syntax`,
         '400 invalid JSON: json: cannot unmarshal number into Go struct field AuthConfig.username of type string',
       ],

@@ -1,4 +1,5 @@
 import { jsonText } from '../../common/index.ts';
+import { parseExactJson } from '../../common/json-text.ts';
 
 /**
  * JSON from the daemon. Integers beyond 2^53 (nanoseconds, counters) are bigints, so that the CLI never rounds them.
@@ -6,18 +7,8 @@ import { jsonText } from '../../common/index.ts';
 export type Json = null | boolean | number | bigint | string | Json[] | { [key: string]: Json };
 export type JsonObject = { [key: string]: Json };
 
-interface ReviverContext {
-  readonly source?: string;
-}
-
 /** Parses JSON and keeps every integer exact. */
-export function parseJson(text: string): Json {
-  const exact = (_key: string, value: unknown, context?: ReviverContext): unknown => {
-    if (typeof value !== 'number' || Number.isSafeInteger(value) || !context?.source) return value;
-    return /^-?\d+$/.test(context.source) ? BigInt(context.source) : value;
-  };
-  return JSON.parse(text, exact as (key: string, value: unknown) => unknown) as Json;
-}
+export const parseJson = (text: string): Json => parseExactJson(text) as Json;
 
 /** Go's json.Indent: breaks the text into lines and leaves numbers and escapes unchanged. */
 export function indentJson(text: string, prefix = '', indent = '    '): string {
