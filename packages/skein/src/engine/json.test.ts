@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import fc from 'fast-check';
-import { member, parse, stringify } from './json.ts';
+import { jsonText } from '../common/index.ts';
+import { member, parse } from './json.ts';
 
 describe('JSON as in Go', () => {
   it('rejects damaged texts as invalid arguments', () => {
@@ -10,10 +11,10 @@ describe('JSON as in Go', () => {
   });
 
   it('reads back whatever it writes, including every digit of 64-bit integers', () => {
-    assert.equal(stringify({ timeNano: 1_795_477_847_866_535_383n }), '{"timeNano":1795477847866535383}');
+    assert.equal(jsonText({ timeNano: 1_795_477_847_866_535_383n }), '{"timeNano":1795477847866535383}');
     fc.assert(
       fc.property(fc.bigInt({ min: 2n ** 53n, max: 2n ** 63n - 1n }), (value) => {
-        assert.deepEqual(parse(stringify([value])), [value]);
+        assert.deepEqual(parse(jsonText([value])), [value]);
       }),
     );
     fc.assert(

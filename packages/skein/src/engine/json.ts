@@ -4,16 +4,6 @@ import { parseExactJson } from '../common/json-text.ts';
 
 export type JsonObject = { [key: string]: unknown };
 
-/** `JSON.rawJSON` of the "JSON.parse source text access" proposal (in V8, not yet in TypeScript's library). */
-const rawJson = (JSON as unknown as { rawJSON(text: string): unknown }).rawJSON;
-
-/** @returns the JSON text; a bigint is written as a number with all its digits. */
-export function stringify(value: unknown): string {
-  return JSON.stringify(value, (_key, member: unknown) =>
-    typeof member === 'bigint' ? rawJson(member.toString()) : member,
-  );
-}
-
 /**
  * @returns the parsed value; integers that do not fit a double become bigints.
  * @throws SkeinError InvalidArgument.

@@ -11,10 +11,9 @@ import { createServer as createSecureServer } from 'node:https';
 import type { AddressInfo, Socket } from 'node:net';
 import { type Duplex, Readable, type Writable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
-import { errorText, SkeinError } from '../common/index.ts';
+import { errorText, jsonText, SkeinError } from '../common/index.ts';
 import { RequestBody } from './body.ts';
 import { httpStatus } from './errors.ts';
-import { stringify } from './json.ts';
 import { answerAsManager, checkForwarded, notLeaderHeader } from './leader.ts';
 import { apiVersion, createRouter, parseTarget, type Router } from './router.ts';
 import { allRoutes } from './routes/index.ts';
@@ -245,7 +244,7 @@ class Dispatcher {
   ): Promise<void> {
     switch (reply.kind) {
       case 'json':
-        sendWhole(response, reply.status, 'application/json', `${stringify(reply.value)}\n`, reply.headers);
+        sendWhole(response, reply.status, 'application/json', `${jsonText(reply.value)}\n`, reply.headers);
         return;
       case 'text':
         sendWhole(response, reply.status, 'text/plain; charset=utf-8', reply.text, reply.headers);
@@ -336,7 +335,7 @@ class Dispatcher {
       response,
       status,
       'application/json',
-      `${stringify({ message: errorText(error) })}\n`,
+      `${jsonText({ message: errorText(error) })}\n`,
       notLeaderHeader(error),
     );
   }
@@ -370,5 +369,5 @@ function clientErrorAnswer({ code, message }: NodeJS.ErrnoException): string {
       ? [431, 'the URL and the headers are larger than 1 MB: send long values in the body']
       : [code === 'ERR_HTTP_REQUEST_TIMEOUT' ? 408 : 400, message];
   const headers = 'Content-Type: application/json\r\nConnection: close';
-  return `HTTP/1.1 ${status} ${STATUS_CODES[status]}\r\n${headers}\r\n\r\n${stringify({ message: why })}\n`;
+  return `HTTP/1.1 ${status} ${STATUS_CODES[status]}\r\n${headers}\r\n\r\n${jsonText({ message: why })}\n`;
 }

@@ -1,7 +1,6 @@
 /** Writes long answers, with back-pressure, until they end or the client disconnects. */
 import type { Readable, Writable } from 'node:stream';
-import { errorText } from '../common/index.ts';
-import { stringify } from './json.ts';
+import { errorText, jsonText } from '../common/index.ts';
 
 /** Length of a frame's header: stream type, three zeros, payload length (big endian); see Docker's attach format. */
 const frameHeaderLength = 8;
@@ -85,5 +84,5 @@ export async function copyOutput(
 
 /** One JSON object per line, as in progress and event streams. */
 export function jsonLine(value: unknown): string {
-  return `${stringify(value)}\r\n`;
+  return `${jsonText(value)}\r\n`;
 }

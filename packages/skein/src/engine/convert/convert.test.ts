@@ -2,9 +2,9 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { create } from '@bufbuild/protobuf';
 import fc from 'fast-check';
-import { SkeinError } from '../../common/index.ts';
+import { jsonText, SkeinError } from '../../common/index.ts';
 import { ClusterSpecSchema } from '../../swarm/gen/specs_pb.js';
-import { parse, stringify } from '../json.ts';
+import { parse } from '../json.ts';
 import { readReference } from '../testing/reference.ts';
 import { mergeClusterSpec } from './cluster.ts';
 import { networkCreateToSpec } from './network.ts';
@@ -173,7 +173,7 @@ const spec = fc
   );
 
 /** Serializes and parses a value, as between client and server. */
-const asSent = (value: unknown): unknown => parse(stringify(value));
+const asSent = (value: unknown): unknown => parse(jsonText(value));
 
 describe("Docker's JSON and swarmkit's messages", () => {
   it('preserve every member of a service spec in both directions', () => {

@@ -1,8 +1,8 @@
 /** `docker cp`, `docker diff` and `docker stats`. */
 import { setTimeout as sleep } from 'node:timers/promises';
+import { jsonText } from '../../common/index.ts';
 import type { ContainerStats } from '../../container/types.ts';
 import { invalid } from '../errors.ts';
-import { stringify } from '../json.ts';
 import { flagParameter, pathParameter } from '../parameters.ts';
 import { empty, get, head, json, put, stream } from '../reply.ts';
 import { copyOutput, write } from '../streams.ts';
@@ -19,7 +19,7 @@ export function containerFileRoutes(engine: Engine): Route[] {
   const idOf = (call: Call): string => runtime.find(pathParameter(call, 'id'));
   const statOf = async (call: Call): Promise<Record<string, string>> => {
     const stat = await runtime.files.stat(idOf(call), pathOf(call));
-    return { [statHeader]: Buffer.from(stringify(stat)).toString('base64') };
+    return { [statHeader]: Buffer.from(jsonText(stat)).toString('base64') };
   };
   return [
     head('/containers/:id/archive', async (call) => ({ kind: 'empty', status: 200, headers: await statOf(call) })),
@@ -81,7 +81,7 @@ async function stats({ runtime }: Engine, id: string, call: Call): Promise<Reply
     let before: ContainerStats | undefined;
     while (!signal.aborted) {
       const now = await look();
-      if (!(await write(response, `${stringify(now.json(before))}\n`, signal))) return;
+      if (!(await write(response, `${jsonText(now.json(before))}\n`, signal))) return;
       before = now.stats;
       await sleep(statsPeriodMs, undefined, { signal }).catch(() => undefined);
     }

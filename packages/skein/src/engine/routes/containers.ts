@@ -1,6 +1,6 @@
 /** /containers: list, inspect, create, start, stop and other actions. */
 import type { Writable } from 'node:stream';
-import { loadExisting, SkeinError } from '../../common/index.ts';
+import { jsonText, loadExisting, SkeinError } from '../../common/index.ts';
 import { signalNumber } from '../../container/index.ts';
 import type { LogEntry, WaitCondition } from '../../container/types.ts';
 import { rejectUnsupportedFields } from '../compatibility/reject.ts';
@@ -10,7 +10,7 @@ import { standaloneCreate } from '../convert/container-create.ts';
 import { parseDetachKeys } from '../detach-keys.ts';
 import { invalid, unclassified, unsupportedError, withPrefix } from '../errors.ts';
 import { parseFilters } from '../filters.ts';
-import { isObject, stringify } from '../json.ts';
+import { isObject } from '../json.ts';
 import { flagParameter, numberParameter, pathParameter } from '../parameters.ts';
 import { isPrunable, pruneFilters, pruneOne, publishPrune, untilOf } from '../prune.ts';
 import { empty, get, json, post, remove, stream } from '../reply.ts';
@@ -251,7 +251,7 @@ function wait({ runtime, standalone }: Engine, id: string, call: Call): Reply {
     const { exitCode, error } = await runtime.wait(id, condition, signal);
     await standalone.released(id);
     if (signal.aborted) return;
-    response.write(`${stringify({ StatusCode: exitCode, ...(error === '' ? {} : { Error: { Message: error } }) })}\n`);
+    response.write(`${jsonText({ StatusCode: exitCode, ...(error === '' ? {} : { Error: { Message: error } }) })}\n`);
   });
 }
 

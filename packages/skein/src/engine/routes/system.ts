@@ -1,9 +1,8 @@
 /** /_ping, /version, /info, /events, /system/df, /auth. */
 
-import { type EngineEvent, longestTimeoutMs } from '../../common/index.ts';
+import { type EngineEvent, jsonText, longestTimeoutMs } from '../../common/index.ts';
 import { invalid } from '../errors.ts';
 import { parseFilters } from '../filters.ts';
-import { stringify } from '../json.ts';
 import { flagParameter, timeParameter } from '../parameters.ts';
 import { get, head, json, post, stream, text } from '../reply.ts';
 import { apiVersion } from '../router.ts';
@@ -71,7 +70,7 @@ function followEvents(engine: Engine, call: Call, listeners: { count: number }):
   const accepted = (call.headers.accept ?? '').split(',').map((each) => each.split(';', 1)[0]?.trim() ?? '');
   const type = accepted.find((each) => eventTypes.includes(each)) ?? (isLegacy ? 'application/json' : jsonLines);
   const [before, after] = type === jsonSequence ? ['\x1e', '\n'] : ['', type === 'application/json' ? '\r\n' : '\n'];
-  const line = (event: EngineEvent): string => `${before}${stringify(eventJson(event, isLegacy))}${after}`;
+  const line = (event: EngineEvent): string => `${before}${jsonText(eventJson(event, isLegacy))}${after}`;
   const wanted = (event: EngineEvent): boolean =>
     (until === undefined || event.timeNano <= until) && eventMatches(event, filters);
   return stream(type, async (response, signal) => {

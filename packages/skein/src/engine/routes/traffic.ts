@@ -1,10 +1,10 @@
 /** /skein/flows and /skein/live: who talks to whom, and what exists. */
 import { setTimeout as sleep } from 'node:timers/promises';
+import { jsonText } from '../../common/index.ts';
 import { updateOf } from '../../diagnosis/doctor/index.ts';
 import type { FlowOptions, FlowsReport, FlowsUpdate } from '../../traffic/types.ts';
 import { invalid } from '../errors.ts';
 import { parseFilters } from '../filters.ts';
-import { stringify } from '../json.ts';
 import { flagParameter, numberParameter } from '../parameters.ts';
 import { get, json, stream } from '../reply.ts';
 import { write } from '../streams.ts';
@@ -25,7 +25,7 @@ export function trafficRoutes(engine: Engine): Route[] {
       if (!flagParameter(call, 'follow')) return json(await traffic.report(secondsOf(call), options, call.signal));
       return stream('application/x-ndjson', async (response, signal) => {
         for await (const report of traffic.follow(options, signal))
-          if (!(await write(response, `${stringify(report)}\n`, signal))) return;
+          if (!(await write(response, `${jsonText(report)}\n`, signal))) return;
       });
     }),
     get('/skein/live', () =>
@@ -94,7 +94,7 @@ class Live {
 
   #update({ flows, ...report }: FlowsReport): FlowsUpdate {
     const before = this.#flows;
-    const texts = new Map(flows.map((flow) => [`${flow.client} ${flow.server}`, stringify(flow)]));
+    const texts = new Map(flows.map((flow) => [`${flow.client} ${flow.server}`, jsonText(flow)]));
     this.#flows = texts;
     if (before === undefined) return { ...report, complete: true, flows, gone: [] };
     const gone = [...before.keys()].filter((key) => !texts.has(key));
@@ -113,4 +113,4 @@ class Live {
   }
 }
 
-const event = (name: string, value: unknown): string => `event: ${name}\ndata: ${stringify(value)}\n\n`;
+const event = (name: string, value: unknown): string => `event: ${name}\ndata: ${jsonText(value)}\n\n`;
