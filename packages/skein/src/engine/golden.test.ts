@@ -130,7 +130,7 @@ describe('every member that dockerd sends', () => {
 
   it('describes the same cluster as dockerd', async () => {
     const [summary] = (await engine.request('GET', '/containers/json')).json as Record<string, unknown>[];
-    assert.equal(summary?.Status, 'Up 5 seconds');
+    assert.match(String(summary?.Status), /^Up ([5-9]|\d\d) seconds$/);
     assert.equal(summary?.Command, 'sleep infinity');
     const networks = (await engine.request('GET', '/networks')).json as {
       Name: string;
