@@ -77,8 +77,7 @@ export class Session {
     this.#options = options;
     const { address, credentials, hasAlternative, isWatched } = options;
     this.#timeoutMs = hasAlternative ? callTimeoutMs : onlyManagerTimeoutMs;
-    const { rootCa, certificate, key } = credentials;
-    this.#security = { rootCa, serverName: managerRole, client: { certificate, key } };
+    this.#security = { rootCa: credentials.rootCa, serverName: managerRole, client: credentials };
     this.#connection = connectManager(address, this.#security, isWatched);
     this.#dispatcher = createClient(Dispatcher, this.#connection.transport);
     this.#logBroker = createClient(LogBroker, this.#connection.transport);

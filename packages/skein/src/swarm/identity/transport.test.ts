@@ -133,3 +133,20 @@ test('renewal starts after half of the validity at the earliest, and is retried 
     `pauses ${pauses}`,
   );
 });
+
+test('connections with the same credentials parse the key once', async (t) => {
+  const { credentials } = await makeIdentity(t);
+  const [host = '', port] = (await serveRoot(t, credentials, Buffer.alloc(0))).split(':');
+  let reads = 0;
+  const client = {
+    certificate: credentials.certificate,
+    get key() {
+      reads++;
+      return credentials.key;
+    },
+  };
+  const security = { rootCa: credentials.rootCa, serverName: managerRole, client };
+  for (let round = 0; round < 2; round++)
+    (await connectTls({ host, port: Number(port) }, security, t.signal)).destroy();
+  assert.equal(reads, 1);
+});

@@ -1,6 +1,12 @@
 import { X509Certificate } from 'node:crypto';
 import type { ClientHttp2Stream } from 'node:http2';
-import { connect, type DetailedPeerCertificate, type TLSSocket } from 'node:tls';
+import {
+  connect,
+  createSecureContext,
+  type DetailedPeerCertificate,
+  type SecureContext,
+  type TLSSocket,
+} from 'node:tls';
 import { Code, ConnectError } from '@connectrpc/connect';
 import { SessionManager } from '../../common/session-manager.ts';
 import { verifyServer } from './verification.ts';
@@ -13,7 +19,7 @@ export interface ConnectionSecurity {
   readonly rootCa: string | undefined;
   /** The name that the server's certificate must have: `swarm-ca` or `swarm-manager`. */
   readonly serverName: string;
-  /** The client's certificate, for mutual TLS. */
+  /** The client's certificate, for mutual TLS. Connections with the same object share its parsed form. */
   readonly client?: { readonly certificate: string; readonly key: string };
 }
 
@@ -74,6 +80,18 @@ export class VerifiedSessionManager extends SessionManager {
   }
 }
 
+/** Parsing a certificate and its key is most of the cost of a refused connection, and etcd dials a dead manager all the time. */
+const contexts = new WeakMap<object, SecureContext>();
+
+function contextOf(client: ConnectionSecurity['client']): SecureContext {
+  const minVersion = 'TLSv1.2';
+  if (!client) return createSecureContext({ minVersion });
+  const context =
+    contexts.get(client) ?? createSecureContext({ minVersion, cert: client.certificate, key: client.key });
+  contexts.set(client, context);
+  return context;
+}
+
 /**
  * Opens a TLS connection and checks the server. @param protocol its ALPN name.
  * @throws the system's error, or SkeinError if the server is not trusted.
@@ -88,9 +106,8 @@ export function connectTls(
     ...to,
     servername: serverName,
     ALPNProtocols: [protocol],
-    minVersion: 'TLSv1.2',
     rejectUnauthorized: false,
-    ...(client && { cert: client.certificate, key: client.key }),
+    secureContext: contextOf(client),
   });
   return new Promise((resolve, reject) => {
     const abort = (): void => {

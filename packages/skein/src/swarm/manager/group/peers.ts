@@ -132,8 +132,8 @@ export class Peers implements PeerNetwork {
   async #dialAddress(nodeId: string, address: string, protocol: string, signal: AbortSignal): Promise<TLSSocket> {
     const { hostname, port } = new URL(`tcp://${address}`);
     const to = { host: hostname.replace(/^\[|\]$/g, ''), port: Number(port) };
-    const { rootCa, certificate, key } = this.#options.identity.credentials;
-    const security = { rootCa, serverName: nodeId, client: { certificate, key } };
+    const { credentials } = this.#options.identity;
+    const security = { rootCa: credentials.rootCa, serverName: nodeId, client: credentials };
     const timeout = AbortSignal.timeout(connectTimeoutMs);
     try {
       const socket = await connectTls(to, security, AbortSignal.any([signal, timeout]), protocol);
