@@ -5,13 +5,14 @@ import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { callApi } from '../../e2e/support/api.ts';
 import { Cluster, eventually } from '../../e2e/support/cluster.ts';
+import { labName } from './lab-name.ts';
 import { cpuSeconds } from './processes.ts';
 import type { AgentCounts } from './simulated-agents.ts';
 
 export const managerHosts = ['node1', 'node2', 'node3'] as const;
 /** Each node has an address on the ingress network, and the default one has room for 253. */
 const ingressSubnet = '10.255.0.0/16';
-const timeoutMs = 600_000;
+const timeoutMs = 180_000;
 const pollMs = 200;
 
 export interface ListedNode {
@@ -35,7 +36,7 @@ export class LargeSwarm implements AsyncDisposable {
 
   static async start(): Promise<LargeSwarm> {
     const { length } = managerHosts;
-    const cluster = await Cluster.start('bench-scale', length, { managers: length, image: false });
+    const cluster = await Cluster.start(labName('scale'), length, { managers: length, image: false });
     cluster.skipFinalChecks();
     return new LargeSwarm(cluster);
   }
