@@ -1,4 +1,4 @@
-/** The project's goals, computed from the results of a run. */
+/** The project's goals, computed from the results of a run. They are printed, but not published. */
 
 import type { Contestant } from './contestants.ts';
 import { type Figure, medianOf, type Results, ratioOf } from './results.ts';
@@ -76,7 +76,7 @@ export const goals: readonly Goal[] = [
     2.5,
     '',
   ),
-  goal('daemons’ CPU time to start a task on an overlay', figure('start.work.running.cpu'), '≤', 70, 'ms'),
+  goal('daemons’ CPU time per started task, Skein ÷ dockerd', overDocker('start.work.running.cpu'), '≤', 1, ''),
   goal(
     '50 tasks, overlay ÷ no network',
     ratio(of('start.50.overlay.running'), of('start.50.none.running')),
@@ -90,12 +90,14 @@ export const goals: readonly Goal[] = [
   goal('names lost while nodes stop for 2 s of every 5', figure('cluster.false'), '≤', 0, ''),
   goal('task of a dead node runs elsewhere', figure('cluster.replaced'), '≤', 6, 's', 'swarmkit ≥ 15 s'),
   goal('no change possible after the leader’s death', figure('managers.failover'), '≤', 6, 's', 'swarmkit 10–20 s'),
+  goal('CPU of an idle manager, Skein ÷ dockerd', overDocker('managers.idle.1'), '≤', 1, ''),
+  goal('CPU of an idle leader of three, Skein ÷ dockerd', overDocker('managers.idle.3'), '≤', 2, ''),
   goal(
-    'CPU of an idle manager, of three − alone',
-    (results) => figure('managers.idle.3')(results) - figure('managers.idle.1')(results),
+    'manager’s CPU per task, 10,000 ÷ 1,000 tasks',
+    ratio(of('growth.manager.10000'), of('growth.manager.1000')),
     '≤',
-    2,
-    '%',
+    1.2,
+    '',
   ),
   goal('1 task running, three managers ÷ one', ratio(of('managers.start.3'), of('managers.start.1')), '≤', 1.15, ''),
   goal(

@@ -1,8 +1,5 @@
 /** The command line of the benchmark. */
-import { join } from 'node:path';
 import { parseArgs } from 'node:util';
-
-const root = join(import.meta.dirname, '..');
 
 export interface Options {
   /** Names of the sections to run. Empty means all. */
@@ -21,45 +18,60 @@ export interface Options {
    * kernel's own path.
    */
   readonly variant: string | undefined;
-  /** Directory for results.json, the tables and the chart. */
-  readonly results: string;
-  readonly docs: string;
+  /** Another built checkout, whose Skein is that contestant. */
+  readonly against: string | undefined;
+  /** Directory for the results and the pages. Undefined means that they are published in the checkout. */
+  readonly output: string | undefined;
+  /** Continues the saved run. */
+  readonly resume: boolean;
   /** Runs nothing, and writes tables and chart again from the existing results. */
   readonly render: boolean;
 }
 
 export const usage = `Usage: npm run bench -- [options]
-  --only NAME[,NAME…]   Only these sections; the others keep the results of earlier runs
+Without --output, the run is published. That needs a clean commit and the defaults.
+  --only NAME[,NAME…]   Only these sections
   --rounds NUMBER       Rounds of each interleaved measurement (3)
-  --seconds NUMBER      Length of one turn of a traffic measurement (0.25)
+  --seconds NUMBER      Length of one turn of a traffic measurement (0.2)
   --nodes NUMBER        Hosts of the large cluster (20)
   --workers NUMBER      Simulated workers of the scale section (500)
   --tasks NUMBER        Their tasks (10000)
-  --variant=FLAGS       Flags of "skein daemon": a further contestant of the traffic section
-                        (--fast-path=off, where the daemon has that flag; "" for none)
-  --output DIRECTORY    Write everything there, not to bench/results and docs
-  --render              Only write tables and chart anew
+  --variant=FLAGS       Flags of "skein daemon": a further contestant of traffic and http
+                        (--fast-path=off, in traffic only; "" for none)
+  --against CHECKOUT    The Skein of another built checkout is that contestant
+  --output DIRECTORY    Write everything there, and publish nothing
+  --resume              Continue an interrupted run with its next section
+  --render              Only write the pages again, from the last results
   --list                List the sections
 `;
 
-/** @throws Error for an unknown option or an invalid number. */
+/** The options that do not change the measurements. */
+const publishable = ['resume', 'render', 'list', 'help'];
+
+/** @throws Error for an unknown option, an invalid number, or a changed run that would be published. */
 export function parseOptions(argv: readonly string[]): Options & { readonly list: boolean; readonly help: boolean } {
-  const { values } = parseArgs({
+  const { values, tokens } = parseArgs({
     args: [...argv],
+    tokens: true,
     options: {
       only: { type: 'string', default: '' },
       rounds: { type: 'string', default: '3' },
-      seconds: { type: 'string', default: '0.25' },
+      seconds: { type: 'string', default: '0.2' },
       nodes: { type: 'string', default: '20' },
       workers: { type: 'string', default: '500' },
       tasks: { type: 'string', default: '10000' },
       variant: { type: 'string' },
+      against: { type: 'string' },
+      resume: { type: 'boolean', default: false },
       output: { type: 'string' },
       render: { type: 'boolean', default: false },
       list: { type: 'boolean', default: false },
       help: { type: 'boolean', default: false },
     },
   });
+  const changed = tokens.find((token) => token.kind === 'option' && !publishable.includes(token.name));
+  if (changed?.kind === 'option' && values.output === undefined)
+    throw new Error(`only a whole run with the defaults is published: ${changed.rawName} needs --output DIRECTORY`);
   return {
     only: values.only.split(',').filter(Boolean),
     rounds: positive('--rounds', values.rounds),
@@ -68,8 +80,9 @@ export function parseOptions(argv: readonly string[]): Options & { readonly list
     workers: positive('--workers', values.workers),
     tasks: positive('--tasks', values.tasks),
     variant: values.variant,
-    results: values.output ?? join(root, 'bench/results'),
-    docs: values.output ?? join(root, 'docs'),
+    against: values.against,
+    output: values.output,
+    resume: values.resume,
     render: values.render,
     list: values.list,
     help: values.help,

@@ -1,17 +1,20 @@
-/** The results, stored by section, so that one section can run again without the others. */
+/** The results of a run, and the statistics over them. */
 import { execFileSync } from 'node:child_process';
-import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { availableParallelism, cpus, release, totalmem } from 'node:os';
 import { join } from 'node:path';
 import type { Contestant } from './contestants.ts';
 
-export interface SectionResult {
+export interface Run {
   readonly date: string;
   readonly commit: string;
   readonly machine: Machine;
-  readonly rounds: number;
-  /** Flags of the contestant `skein-variant`, or ''. */
+  /** How the contestant `skein-variant` differs from Skein, or ''. */
   readonly variant: string;
+  readonly sections: Results;
+}
+
+export interface SectionResult {
   /** Duration in seconds. */
   readonly seconds: number;
   /** Failed steps, with the reason. */
@@ -36,16 +39,20 @@ export type Results = Record<string, SectionResult>;
 
 const fileName = 'latest.json';
 
-/** @returns the results of earlier runs, if any. */
-export function readResults(directory: string): Results {
+/** @throws Error if the directory has no run. */
+export function readRun(directory: string): Run {
   const file = join(directory, fileName);
-  return existsSync(file) ? (JSON.parse(readFileSync(file, 'utf8')) as Results) : {};
+  const run = existsSync(file) ? (JSON.parse(readFileSync(file, 'utf8')) as Partial<Run>) : {};
+  if (run.sections === undefined) throw new Error(`${file} has no run of the benchmark`);
+  return run as Run;
 }
 
-/** Replaces the results in a directory. */
-export function writeResults(directory: string, results: Results): void {
+/** Replaces the run in a directory, all or nothing. */
+export function writeRun(directory: string, run: Run): void {
   mkdirSync(directory, { recursive: true });
-  writeFileSync(join(directory, fileName), `${JSON.stringify(results, null, 1)}\n`);
+  const file = join(directory, fileName);
+  writeFileSync(`${file}.new`, `${JSON.stringify(run, null, 1)}\n`);
+  renameSync(`${file}.new`, file);
 }
 
 /** @returns a description of the machine. */
@@ -64,14 +71,14 @@ export function describeMachine(): Machine {
   };
 }
 
-/** @returns the checkout's commit, marked as dirty if files have changed. */
+/** @returns the checkout's commit, with `-dirty` if files have changed or are new. */
 export function commit(): string {
   const git = (...args: string[]): string =>
     execFileSync('git', args, { cwd: import.meta.dirname, encoding: 'utf8' }).trim();
   try {
-    return git('describe', '--always', '--dirty', '--exclude=*');
+    return `${git('rev-parse', '--short', 'HEAD')}${git('status', '--porcelain') === '' ? '' : '-dirty'}`;
   } catch {
-    return 'unknown'; // This is not a checkout, or git is missing.
+    return 'unknown-dirty'; // This is not a checkout, or git is missing.
   }
 }
 
@@ -87,11 +94,6 @@ export function quantile(values: readonly number[], share: number): number {
   const [low, high] = [sorted[Math.floor(position)], sorted[Math.ceil(position)]];
   if (low === undefined || high === undefined) return Number.NaN;
   return low + (high - low) * (position - Math.floor(position));
-}
-
-/** @returns the flags of the contestant `skein-variant`, or ''. */
-export function variantOf(results: Results): string {
-  return Object.values(results).find(({ variant }) => variant !== '')?.variant ?? '';
 }
 
 /** A measure of one contestant. */
@@ -113,12 +115,23 @@ function valuesOf(results: Results, { measure, contestant }: Figure): readonly n
 }
 
 /**
- * @returns the ratio of two measures: the median of the ratios of values that were measured one after the other, so
- * that a temporary slowdown of the machine affects both. If values are missing, the ratio of the medians. NaN if one
- * was not measured.
+ * @returns the ratios of values that were measured one after the other, so that a temporary slowdown of the machine affects both.
+ * If the values do not pair up, there is only the ratio of the medians. The list is empty if one was not measured.
  */
-export function ratioOf(results: Results, over: Figure, under: Figure): number {
+export function ratiosOf(results: Results, over: Figure, under: Figure): number[] {
   const [above, below] = [valuesOf(results, over), valuesOf(results, under)];
-  if (above.length !== below.length) return median(above) / median(below);
-  return median(above.map((value, index) => value / (below[index] ?? Number.NaN)));
+  const isPaired = above.length === below.length;
+  const ratios = isPaired ? above.map((value, index) => value / (below[index] ?? 0)) : [median(above) / median(below)];
+  return ratios.filter(Number.isFinite);
+}
+
+/** @returns the median of {@link ratiosOf}, or NaN. */
+export function ratioOf(results: Results, over: Figure, under: Figure): number {
+  return median(ratiosOf(results, over, under));
+}
+
+/** @returns the quartiles of five or more values, the extremes of fewer, and nothing for a single one. */
+export function spreadOf(values: readonly number[]): [number, number] | undefined {
+  const share = values.length >= 5 ? 0.25 : 0;
+  return values.length > 1 ? [quantile(values, share), quantile(values, 1 - share)] : undefined;
 }

@@ -1,16 +1,14 @@
-/**
- * `npm run bench`: runs the sections, prints the table, and writes results, tables and chart. See docs/benchmarks.md.
- */
+/** `npm run bench`: runs the sections, prints the tables, and publishes the run or writes it elsewhere. See README.md. */
 
 import { realpathSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { parseOptions, usage } from './options.ts';
 import { Probe } from './probe.ts';
-import { writeDocuments } from './render/documents.ts';
+import { checkout, documents, writeDocuments } from './render/documents.ts';
 import { goalTable, resultTable } from './render/tables.ts';
-import { commit, describeMachine, type Results, readResults, writeResults } from './results.ts';
+import { commit, describeMachine, type Run, readRun, writeRun } from './results.ts';
 import { runSection } from './section.ts';
-import { sections } from './sections/all.ts';
+import { sections } from './sections/index.ts';
 import { Stage } from './stage/stage.ts';
 import type { Section } from './types.ts';
 
@@ -18,6 +16,10 @@ const options = parseOptions(process.argv.slice(2));
 const started = performance.now();
 /** Above this load average, other processes disturb the results. */
 const quietLoad = 0.5;
+const published = join(checkout, 'bench/results');
+/** The run is saved here after each section. git ignores the default, so the checkout stays clean until the end. */
+const saved = options.output ?? join(checkout, 'node_modules/.cache/bench');
+const flags = options.variant ?? (options.against === undefined ? '--fast-path=off' : '');
 const say = (text: string): void => {
   const seconds = Math.round((performance.now() - started) / 1000);
   console.log(`${String(Math.floor(seconds / 60)).padStart(2)}:${String(seconds % 60).padStart(2, '0')} ${text}`);
@@ -27,46 +29,72 @@ function chosen(): Section[] {
   const unknown = options.only.filter((name) => !sections.some((section) => section.name === name));
   if (unknown.length > 0)
     throw new Error(`no section ${unknown.join(', ')}; there are ${sections.map(({ name }) => name).join(', ')}`);
-  return sections.filter(({ name, onRequest }) =>
-    options.only.length === 0 ? !onRequest : options.only.includes(name),
-  );
+  return sections.filter(({ name }) => options.only.length === 0 || options.only.includes(name));
 }
 
-/** Runs the sections in order. @returns the results of this run. */
-async function measure(): Promise<Results> {
-  const results: Results = {};
-  const machine = describeMachine();
-  say(`${machine.cpu}, ${machine.cores} CPUs, load ${machine.loadBefore}`);
-  if (machine.loadBefore > quietLoad)
-    say('the machine is not quiet: of its rates and times, trust the CPU costs alone');
+/** @throws Error if the run is to be published, and the checkout is not its clean commit. */
+function checkCommit(run: Run): void {
+  if (options.output !== undefined) return;
+  const now = commit();
+  if (now.endsWith('-dirty'))
+    throw new Error('only a clean commit is published: commit the changes, or add --output DIRECTORY');
+  if (now !== run.commit) throw new Error(`the run in ${saved} is of commit ${run.commit}, but this is ${now}`);
+}
+
+function newRun(): Run {
+  const variant = options.against === undefined ? flags : `of ${basename(options.against)} ${flags}`.trim();
+  return { date: new Date().toISOString(), commit: commit(), machine: describeMachine(), variant, sections: {} };
+}
+
+/** Runs the sections that the run lacks, in order. */
+async function measure(run: Run): Promise<void> {
+  const { cpu, cores, loadBefore } = run.machine;
+  say(`${cpu}, ${cores} CPUs, load ${loadBefore}; saving to ${saved}`);
+  if (loadBefore > quietLoad) say('the machine is not quiet: of its rates and times, trust the CPU costs alone');
   using probe = Probe.build();
-  const against = process.env.BENCH_AGAINST;
-  const flags = options.variant ?? (against === undefined ? '--fast-path=off' : '');
+  const { against, variant } = options;
   const command = against === undefined ? undefined : realpathSync(join(against, 'packages/skein/bin/skein'));
-  const variant = against === undefined ? flags : `of ${basename(against)} ${flags}`.trim();
-  await using stage = new Stage({ flags, command, isChosen: (against ?? options.variant) !== undefined }, say);
+  await using stage = new Stage({ flags, command, isChosen: (against ?? variant) !== undefined }, say);
+  let isInterrupted = false;
   const interrupt = (): void => {
-    say('interrupted: taking the hosts down');
+    isInterrupted = true;
+    say('interrupted: taking the hosts down; --resume continues with the next section');
     void stage.clear().finally(() => process.exit(130));
   };
   process.once('SIGINT', interrupt).once('SIGTERM', interrupt);
-  for (const section of chosen()) {
+  for (const section of chosen().filter(({ name }) => !(name in run.sections))) {
+    // This stays if the process ends here, so that a resumed run names the section and does not try it again.
+    run.sections[section.name] = { seconds: 0, failures: [`${section.name}: interrupted`], values: {} };
+    writeRun(saved, run);
     const result = await runSection(section, { options, stage, probe, say });
-    results[section.name] = { date: new Date().toISOString(), commit: commit(), machine, variant, ...result };
-    // Written after each section, so that an interrupted run keeps its results.
-    writeResults(options.results, { ...readResults(options.results), ...results });
+    // The handler ends the process when the hosts are down.
+    if (isInterrupted) await new Promise(() => undefined);
+    run.sections[section.name] = result;
+    writeRun(saved, run);
   }
-  return results;
+}
+
+function report(run: Run): void {
+  console.log(`\n${resultTable(run, 'text')}\n\n${goalTable(run.sections)}\n`);
+  const failures = Object.values(run.sections).flatMap((result) => result.failures);
+  for (const failure of failures) console.log(`FAILED ${failure}`);
+  process.exitCode = failures.length > 0 ? 1 : 0;
 }
 
 if (options.help) console.log(usage);
 else if (options.list) for (const { name, title } of sections) console.log(`${name.padEnd(10)}${title}`);
-else {
-  const results = options.render ? readResults(options.results) : await measure();
-  console.log(`\n${resultTable(results, 'text')}\n\n${goalTable(results, 'text')}\n`);
-  writeDocuments(options.docs, readResults(options.results));
-  const failures = Object.values(results).flatMap((result) => result.failures);
-  for (const failure of failures) console.log(`FAILED ${failure}`);
-  say(`results in ${options.results}, tables and chart in ${options.docs}`);
-  process.exitCode = failures.length > 0 ? 1 : 0;
+else if (options.render) {
+  const run = readRun(options.output ?? published);
+  report(run);
+  writeDocuments(options.output ?? checkout, run);
+} else {
+  const run = options.resume ? readRun(saved) : newRun();
+  checkCommit(run);
+  documents(run); // A page that cannot be written shows now, not after the measurements.
+  await measure(run);
+  report(run);
+  checkCommit(run);
+  writeRun(options.output ?? published, run);
+  writeDocuments(options.output ?? checkout, run);
+  say(options.output === undefined ? 'published: commit the changed files' : `written to ${options.output}`);
 }

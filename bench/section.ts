@@ -9,7 +9,7 @@ const failureLength = 600;
 export async function runSection(
   section: Section,
   given: Pick<Bench, 'options' | 'stage' | 'probe' | 'say'>,
-): Promise<Pick<SectionResult, 'rounds' | 'seconds' | 'failures' | 'values'>> {
+): Promise<SectionResult> {
   const begin = performance.now();
   const seconds = (): number => (performance.now() - begin) / 1000;
   const values: SectionResult['values'] = {};
@@ -47,5 +47,5 @@ export async function runSection(
   };
   say(section.title);
   await bench.attempt('the section', () => section.run(bench));
-  return { rounds: given.options.rounds, seconds: Math.round(seconds()), failures, values };
+  return { seconds: Math.round(seconds()), failures, values };
 }

@@ -18,8 +18,6 @@ export interface Section {
   readonly measures: Readonly<Record<string, Measure>>;
   /** No new round begins after this many seconds. The first round always runs. */
   readonly budgetSeconds: number;
-  /** Runs only if it is named. The other sections together already take as long as a run may. */
-  readonly onRequest?: true;
   run(bench: Bench): Promise<void>;
 }
 

@@ -1,7 +1,7 @@
 /** A chart of the share of the bare host's speed that an overlay keeps, and of start times. */
 
 import type { Contestant } from '../contestants.ts';
-import { medianOf, type Results, ratioOf, variantOf } from '../results.ts';
+import { medianOf, type Results, ratioOf } from '../results.ts';
 import { number } from './tables.ts';
 
 interface Bar {
@@ -38,18 +38,16 @@ const titleHeight = 34;
 const margin = 16;
 
 const trafficRows: readonly [string, string][] = [
+  ['http.keep.mesh', 'HTTP, mesh port, task on that node'],
+  ['http.keep.remote', 'HTTP, mesh port, task on another node'],
+  ['http.keep.host', 'HTTP, host-mode port'],
+  ['http.keep.overlay', 'HTTP, across hosts'],
   ['far.stream', 'TCP stream, across hosts'],
   ['far.rr', 'TCP_RR, across hosts'],
   ['far.crr', 'TCP_CRR, across hosts'],
-  ['far.udp', 'UDP_RR, across hosts'],
-  ['rules.rr', 'TCP_RR, nat rules on all hosts'],
-  ['rules.crr', 'TCP_CRR, nat rules on all hosts'],
-  ['near.stream', 'TCP stream, on one host'],
-  ['near.rr', 'TCP_RR, on one host'],
 ];
 const timeRows: readonly [string, string][] = [
   ['start.50.overlay.running', '50 tasks running, overlay'],
-  ['start.50.none.running', '50 tasks running, no network'],
   ['start.50.overlay.removed', '50 tasks removed, overlay'],
   ['cluster.noticed.p50', 'dead node noticed, p50'],
   ['cluster.replaced', 'its task runs elsewhere'],
@@ -76,10 +74,10 @@ export function chart(results: Results): string {
   });
   const height = y + titleHeight;
   const background = `<rect width="${width}" height="${height}" fill="#ffffff"/>`;
-  return `<svg xmlns="http://www.w3.org/2000/svg" width="${width}" height="${height}" viewBox="0 0 ${width} ${height}" font-family="sans-serif" font-size="12" fill="#1c1e21">\n<title>Skein beside dockerd and the bare host</title>\n${background}\n${parts.join('\n')}\n${legend(y, variantOf(results))}\n</svg>\n`;
+  return `<svg xmlns="http://www.w3.org/2000/svg" width="${width}" height="${height}" viewBox="0 0 ${width} ${height}" font-family="sans-serif" font-size="12" fill="#1c1e21">\n<title>Skein beside dockerd and the bare host</title>\n${background}\n${parts.join('\n')}\n${legend(y)}\n</svg>\n`;
 }
 
-const compared: readonly Contestant[] = ['skein', 'skein-variant', 'dockerd'];
+const compared: readonly Contestant[] = ['skein', 'dockerd'];
 
 function row(label: string, bars: readonly Bar[]): Row[] {
   return bars.length > 0 ? [{ label, bars }] : [];
@@ -127,11 +125,10 @@ function drawPanel({ title, rows, full, mark }: Panel, top: number): { text: str
   return { text: parts.join('\n'), end: y };
 }
 
-function legend(y: number, variant: string): string {
+function legend(y: number): string {
   const entries: readonly [Contestant, string][] = [
     ['skein', 'Skein'],
-    ['dockerd', 'dockerd 20.10'],
-    ...(variant === '' ? [] : [['skein-variant', `Skein ${variant}`] satisfies [Contestant, string]]),
+    ['dockerd', 'dockerd'],
   ];
   return entries
     .map(([contestant, label], index) => {

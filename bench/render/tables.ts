@@ -2,72 +2,77 @@
 
 import { type Contestant, contestants } from '../contestants.ts';
 import { goals, isReached } from '../goals.ts';
-import { medianOf, type Results, ratioOf, variantOf } from '../results.ts';
-import { sections } from '../sections/all.ts';
-import type { Measure, Section } from '../types.ts';
+import { type Figure, median, medianOf, type Results, type Run, ratiosOf, spreadOf } from '../results.ts';
+import { sections } from '../sections/index.ts';
+import type { Measure } from '../types.ts';
 
 export type Format = 'text' | 'markdown';
 
 const notMeasured = '–';
+const measures = new Map(sections.flatMap((section) => Object.entries(section.measures)));
 
-/** One row for each measure, with the medians of all contestants and Skein's ratios. */
-export function resultTable(results: Results, format: Format): string {
-  const shown = (Object.keys(contestants) as Contestant[]).filter((contestant) =>
-    Object.values(results).some(({ values }) => Object.values(values).some((row) => row[contestant] !== undefined)),
-  );
-  const header = [
-    '',
-    'unit',
-    ...shown.map((contestant) => titleOf(contestant, results)),
-    'Skein ÷ host',
-    'Skein ÷ dockerd',
-  ];
-  const withVariant = shown.includes('skein-variant') ? ['with flags ÷ host', 'with flags ÷ dockerd'] : [];
-  const rows = sections.flatMap((section) => sectionRows(results, section, shown));
-  return layOut(format, [...header, ...withVariant], rows);
+/** The ratios of a table: Skein's against the others, and against the variant if it is shown. */
+const divisors = ['dockerd', 'bare', 'skein-variant'] as const;
+
+/** One row for each measure that has values. */
+export function resultTable(run: Run, format: Format): string {
+  const all = Object.keys(contestants) as Contestant[];
+  const ids = [...measures.keys()].filter((id) => all.some((each) => medianOf(run.sections, id, each) !== undefined));
+  return measureTable(run, format, ids, all);
 }
 
-const titleOf = (contestant: Contestant, results: Results): string =>
-  contestant === 'skein-variant' ? `Skein ${variantOf(results)}` : contestants[contestant];
-
-function sectionRows(results: Results, section: Section, shown: readonly Contestant[]): string[][] {
-  const ours = (['skein', 'skein-variant'] as const).filter((own) => own === 'skein' || shown.includes(own));
-  const others = ['bare', 'dockerd'] as const;
-  return Object.entries(section.measures).flatMap(([id, measure]) => {
-    const values = shown.map((contestant) => medianOf(results, id, contestant));
-    if (values.every((value) => value === undefined)) return [];
-    const ratios = ours.flatMap((own) => others.map((other) => ratio(results, id, own, other)));
-    return [[measure.title, unitOf(measure), ...values.map(number), ...ratios]];
+/**
+ * The medians and Skein's ratios. Contestants without values get no column.
+ * @throws Error for an unknown measure.
+ */
+export function measureTable(run: Run, format: Format, ids: readonly string[], wanted: readonly Contestant[]): string {
+  const results = run.sections;
+  const shown = wanted.filter((contestant) => ids.some((id) => medianOf(results, id, contestant) !== undefined));
+  const others = divisors.filter((other) => shown.includes(other));
+  const titleOf = (contestant: Contestant): string =>
+    contestant === 'skein-variant' ? `Skein ${run.variant}` : contestants[contestant];
+  const rows = ids.map((measure) => {
+    const found = measures.get(measure);
+    if (found === undefined) throw new Error(`no section has the measure ${measure}`);
+    return [
+      found.title,
+      unitOf(found),
+      ...shown.map((contestant) => number(medianOf(results, measure, contestant))),
+      ...others.map((contestant) => ratioText(results, { measure, contestant: 'skein' }, { measure, contestant })),
+    ];
   });
+  return layOut(
+    format,
+    ['', 'unit', ...shown.map(titleOf), ...others.map((other) => `Skein ÷ ${titleOf(other)}`)],
+    rows,
+  );
 }
 
 /** The arrow shows which direction is better. */
 const unitOf = ({ unit, better }: Measure): string => `${unit} ${better === 'higher' ? '↑' : '↓'}`.trim();
 
-function ratio(results: Results, id: string, own: Contestant, other: Contestant): string {
-  const found = ratioOf(results, { measure: id, contestant: own }, { measure: id, contestant: other });
-  return Number.isFinite(found) ? found.toFixed(2) : notMeasured;
+/** A ratio with its spread. */
+export function ratioText(results: Results, over: Figure, under: Figure): string {
+  const ratios = ratiosOf(results, over, under);
+  if (ratios.length === 0) return notMeasured;
+  const spread = spreadOf(ratios)?.map((value) => value.toFixed(2));
+  return `${median(ratios).toFixed(2)} (${spread?.join('–') ?? 'once'})`;
 }
 
-/** The goals and their results. A terminal only shows measured ones. */
-export function goalTable(results: Results, format: Format): string {
-  const shown = goals.filter((goal) => format === 'markdown' || isReached(goal, results) !== undefined);
-  const rows = shown.map((goal) => {
+/** The goals that were measured, for the terminal. */
+export function goalTable(results: Results): string {
+  const rows = goals.flatMap((goal) => {
     const reached = isReached(goal, results);
+    if (reached === undefined) return [];
     const value = goal.value(results);
-    const verdict =
-      reached === undefined ? 'not measured' : reached ? 'reached' : `missed: ${shortfall(value, goal.goal)}`;
     const unit = goal.unit === '' ? '' : ` ${goal.unit}`;
+    const verdict = reached ? 'reached' : `missed: ${shortfall(value, goal.goal)}`;
+    const byCpu = goal.byCpu === undefined ? '' : number(goal.byCpu(results));
     return [
-      goal.what,
-      `${goal.relation} ${goal.goal}${unit}`,
-      reached === undefined ? notMeasured : `${number(value)}${unit}`,
-      verdict,
-      reached === undefined || goal.byCpu === undefined ? '' : number(goal.byCpu(results)),
-      goal.reference,
+      [goal.what, `${goal.relation} ${goal.goal}${unit}`, `${number(value)}${unit}`, verdict, byCpu, goal.reference],
     ];
   });
-  return layOut(format, ['goal', 'wanted', 'measured', '', 'by CPU cost', 'reference'], rows);
+  return layOut('text', ['goal', 'wanted', 'measured', '', 'by CPU cost', 'reference'], rows);
 }
 
 function shortfall(value: number, wanted: number): string {
@@ -78,11 +83,11 @@ function shortfall(value: number, wanted: number): string {
 export function number(value: number | undefined): string {
   if (value === undefined) return notMeasured;
   const magnitude = Math.abs(value);
-  if (magnitude >= 1000) return Math.round(value).toLocaleString('en');
-  return value.toFixed(magnitude >= 100 ? 0 : magnitude >= 10 ? 1 : magnitude >= 0.1 || magnitude === 0 ? 2 : 3);
+  if (magnitude >= 1000 || Number.isInteger(value)) return Math.round(value).toLocaleString('en');
+  return value.toFixed(magnitude >= 100 ? 0 : magnitude >= 10 ? 1 : magnitude >= 0.1 ? 2 : 3);
 }
 
-function layOut(format: Format, header: readonly string[], rows: readonly (readonly string[])[]): string {
+export function layOut(format: Format, header: readonly string[], rows: readonly (readonly string[])[]): string {
   if (format === 'markdown') {
     const line = (cells: readonly string[]): string => `| ${cells.join(' | ')} |`;
     const rule = header.map((_, index) => (index === 0 ? '---' : '---:'));

@@ -4,18 +4,19 @@ import { quantile } from '../results.ts';
 import { type Member, Swarm } from '../stage/swarm.ts';
 import type { Bench, Section } from '../types.ts';
 import { GossipMeter } from './gossip-meter.ts';
+import { changeRules, ruleMeasures } from './policy.ts';
 
 const network = 'bench-cluster';
 const watchers = 'watch';
-const creations = 5;
+const creations = 3;
 const deaths = 2;
 const probeSeconds = 60;
 /** Time for the gossip after a join to settle. */
 const settleMs = 5000;
-const meterSeconds = 15;
+const meterSeconds = 10;
 /** This many daemons are stopped together, like machines that swap. */
 const stopped = 3;
-const stopRounds = 6;
+const stopRounds = 3;
 const stopMs = 2000;
 const goMs = 3000;
 /** After this time, every host knows a new name. */
@@ -34,6 +35,7 @@ export const cluster: Section = {
     'cluster.replaced': { title: 'task of a dead host runs elsewhere', unit: 's', better: 'lower' },
     'cluster.false': { title: 'names lost while 3 daemons stop 2 s of every 5', unit: '', better: 'lower' },
     'cluster.gossip': { title: 'gossip that a host sends, idle', unit: 'B/s', better: 'lower' },
+    ...ruleMeasures,
   },
   async run(bench) {
     await bench.stage.clear(); // This section needs the memory and CPU time of the other hosts.
@@ -82,6 +84,7 @@ class ClusterRun {
     }
     await this.#step('idle gossip', () => this.#meterGossip());
     await this.#step('new endpoints', () => this.#createEndpoints());
+    if (swarm.engine === 'skeind') await this.#step('changed rules', () => changeRules(this.#bench, swarm));
     await this.#step('stopped daemons', () => this.#stopDaemons());
     await this.#step('dead hosts', () => this.#killHosts());
   }

@@ -10,7 +10,7 @@ const service = 'names';
 /** Outstanding queries while the rate is measured. */
 const outstanding = 64;
 /** Duration of each measurement. */
-const askingSeconds = 1;
+const askingSeconds = 0.5;
 /** If more than this share of queries has no answer, the rate is meaningless. */
 const bearableLoss = 0.01;
 

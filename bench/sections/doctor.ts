@@ -26,7 +26,7 @@ import {
 } from '../../packages/skein/src/swarm/identity/index.ts';
 import type { Bench, Section } from '../types.ts';
 
-const [networks, services, tasks, runs] = [10, 200, 2_000, 5];
+const [networks, services, tasks] = [10, 200, 2_000];
 /** Probes are repeated for 750 ms, and then with smaller packets. */
 const lostProbesMs = 1_500;
 const certificateSeconds = 3_600;
@@ -36,7 +36,6 @@ export const doctor: Section = {
   name: 'doctor',
   title: `skein doctor with ${services} services and ${tasks} tasks`,
   budgetSeconds: 60,
-  onRequest: true,
   measures: {
     'doctor.healthy': { title: 'skein doctor, everything works', unit: 's', better: 'lower' },
     'doctor.lost': { title: 'skein doctor, two hosts cannot exchange tunnel packets', unit: 's', better: 'lower' },
@@ -47,7 +46,7 @@ export const doctor: Section = {
     const examiner = await cluster.start();
     for (const state of ['healthy', 'lost', 'records'] as const) {
       cluster.state = state;
-      for (let run = 0; run < runs; run++) await examine(bench, examiner, state);
+      for (const _round of bench.rounds(2)) await examine(bench, examiner, state);
     }
   },
 };

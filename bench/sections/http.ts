@@ -17,7 +17,7 @@ const paths = {
   overlay: 'between containers on two hosts',
 } as const;
 type Path = keyof typeof paths;
-const modes = { keep: 'HTTP', close: 'HTTP, new connections' } as const;
+const modes = { keep: 'HTTP', close: 'HTTP without keep-alive' } as const;
 type Mode = keyof typeof modes;
 
 /** A client's way to a server. */
@@ -33,7 +33,7 @@ interface Route {
 export const http: Section = {
   name: 'http',
   title: `nginx and wrk with ${connections} connections`,
-  budgetSeconds: 100,
+  budgetSeconds: 110,
   measures: Object.fromEntries(
     Object.entries(modes).flatMap(([mode, name]) =>
       Object.entries(paths).flatMap(([path, where]): [string, Measure][] => [

@@ -5,9 +5,10 @@ import { cluster } from './cluster.ts';
 import { dns } from './dns.ts';
 import { doctor } from './doctor.ts';
 import { growth } from './growth.ts';
+import { http } from './http.ts';
 import { managers } from './managers.ts';
 import { many } from './many.ts';
-import { policy, policyChange } from './policy.ts';
+import { policy } from './policy.ts';
 import { scale } from './scale.ts';
 import { start } from './start.ts';
 import { traffic } from './traffic.ts';
@@ -15,16 +16,16 @@ import { vip } from './vip.ts';
 
 export const sections: readonly Section[] = [
   traffic,
+  policy,
+  http,
   dns,
   api,
   start,
   many,
   vip,
-  cluster,
   managers,
-  scale,
-  growth,
+  cluster,
   doctor,
-  policy,
-  policyChange,
+  growth,
+  scale,
 ];

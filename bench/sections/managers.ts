@@ -2,20 +2,20 @@
 import { readFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { cpuSeconds } from '../stage/processes.ts';
-import type { SmallSwarm } from '../stage/stage.ts';
 import { Swarm } from '../stage/swarm.ts';
 import type { Bench, Section } from '../types.ts';
 import { timed } from './start.ts';
 
 const group = 3;
-/** Deaths of a leader in each round. One of dockerd takes 10 to 20 s. */
-const deaths = 3;
-const idleSeconds = 20;
+/** Deaths of a leader. One of dockerd takes 10 to 20 s. */
+const deaths = 2;
+/** The median of two windows is their mean, so work that comes once a minute counts in full. */
+const idleWindows = 2;
+const idleSeconds = 30;
 /** The work after an election ends within this time. */
 const settleMs = 5000;
-/** The work after the start of a swarm ends within this time. */
-const restMs = 25_000;
-const starts = 9;
+/** The work after the start of a swarm ends within this time. Skein's doctor first runs after 30 s. */
+const restMs = 40_000;
 
 interface ManagerNode {
   readonly Description: { readonly Hostname: string };
@@ -25,7 +25,7 @@ interface ManagerNode {
 export const managers: Section = {
   name: 'managers',
   title: 'three managers, and the death of their leader',
-  budgetSeconds: 360,
+  budgetSeconds: 240,
   measures: {
     'managers.failover': { title: 'no change possible after the leader’s death', unit: 's', better: 'lower' },
     'managers.idle.1': { title: 'CPU of an idle manager, alone', unit: '%', better: 'lower' },
@@ -35,61 +35,74 @@ export const managers: Section = {
   },
   async run(bench) {
     await bench.stage.clear();
+    await using made = new AsyncDisposableStack();
+    const groups: Group[] = [];
     for (const contestant of bench.stage.engines) {
-      const engine = contestant === 'dockerd' ? 'dockerd' : 'skeind';
-      for (const count of [1, group]) {
+      for (const count of [group, 1]) {
         await bench.attempt(`${count} of 3 hosts of ${contestant} as managers`, async () => {
-          const options = { contestant, engine, nodes: group, managers: count } as const;
-          await using swarm = bench.stage.keep(await Swarm.start(options));
-          await sleep(restMs);
-          await measureIdle(bench, swarm, contestant, `managers.idle.${count}`);
-          for (let number = 1; number <= starts; number++)
-            await measureStart(bench, swarm, contestant, `managers.start.${count}`, number);
-          if (count > 1) for (const _ of bench.rounds()) await measureDeaths(bench, swarm, contestant);
+          const engine = contestant === 'dockerd' ? 'dockerd' : 'skeind';
+          const options = { contestant, engine, nodes: group, managers: count, lab: `${contestant}${count}` } as const;
+          groups.push({ count, swarm: made.use(bench.stage.keep(await Swarm.start(options))) });
         });
       }
     }
+    await sleep(restMs);
+    for (const _round of bench.rounds(idleWindows)) await bench.attempt('rest', () => measureIdle(bench, groups));
+    for (const round of bench.rounds()) {
+      for (const each of groups)
+        await bench.attempt(`a task of ${each.swarm.contestant}`, () => measureStart(bench, each, round));
+    }
+    // The engines only wait for timers here, so they can do it at the same time.
+    const mortal = groups.filter(({ count }) => count > 1);
+    await Promise.all(
+      mortal.map(({ swarm }) => bench.attempt(`deaths of ${swarm.contestant}`, () => measureDeaths(bench, swarm))),
+    );
   },
 };
 
-async function measureIdle(bench: Bench, swarm: Swarm, contestant: SmallSwarm, measure: string): Promise<void> {
-  const daemon = swarm.engines.pid(await leaderOf(swarm, 'node1'));
-  const processes = [daemon, ...childrenOf(daemon, 'etcd')];
-  const used = () => processes.reduce((sum, pid) => sum + cpuSeconds(pid), 0);
-  const before = used();
-  await sleep(idleSeconds * 1000);
-  bench.record(measure, contestant, ((used() - before) / idleSeconds) * 100);
+/** A swarm with this many managers. */
+interface Group {
+  readonly count: number;
+  readonly swarm: Swarm;
 }
 
-async function measureStart(
-  bench: Bench,
-  swarm: Swarm,
-  contestant: SmallSwarm,
-  measure: string,
-  number: number,
-): Promise<void> {
-  const name = `start-${number}`;
-  await timed(bench, contestant, measure, async () => {
+/** All swarms rest during the same seconds. */
+async function measureIdle(bench: Bench, groups: readonly Group[]): Promise<void> {
+  const daemons = await Promise.all(groups.map(async ({ swarm }) => swarm.engines.pid(await leaderOf(swarm, 'node1'))));
+  const used = (): number[] =>
+    daemons.map((daemon) => [daemon, ...childrenOf(daemon, 'etcd')].reduce((sum, pid) => sum + cpuSeconds(pid), 0));
+  const before = used();
+  await sleep(idleSeconds * 1000);
+  const after = used();
+  for (const [index, { count, swarm }] of groups.entries()) {
+    const seconds = (after[index] ?? Number.NaN) - (before[index] ?? Number.NaN);
+    bench.record(`managers.idle.${count}`, swarm.contestant, (seconds / idleSeconds) * 100);
+  }
+}
+
+/** The task stays: its removal would take longer than the measurement. */
+async function measureStart(bench: Bench, { count, swarm }: Group, round: number): Promise<void> {
+  const name = `start-${round}`;
+  await timed(bench, swarm.contestant, `managers.start.${count}`, async () => {
     await swarm.createService({ name, replicas: 1 });
     await swarm.running(name, 1);
   });
-  await swarm.removeService(name);
-  await swarm.gone(name);
 }
 
 /** Kills the leader's daemon, and asks another manager for a change until it is made. */
-async function measureDeaths(bench: Bench, swarm: Swarm, contestant: SmallSwarm): Promise<void> {
+async function measureDeaths(bench: Bench, swarm: Swarm): Promise<void> {
   for (let death = 1; death <= deaths; death++) {
     const leader = await leaderOf(swarm, 'node1');
     const survivor = swarm.hosts.find((host) => host !== leader) ?? 'node2';
-    process.kill(swarm.engines.pid(leader), 'SIGKILL');
-    await timed(bench, contestant, 'managers.failover', async () => {
+    await timed(bench, swarm.contestant, 'managers.failover', async () => {
+      await swarm.engines.kill(leader);
       await swarm.until('another manager accepts changes', async () => {
         const name = `death-${Date.now()}`;
         await swarm.call(survivor, 'POST', '/configs/create', { Name: name, Data: 'eA==' });
         return true;
       });
     });
+    if (death === deaths) return;
     await swarm.engines.start(leader);
     await swarm.until('all managers are reachable', async () => {
       const nodes = await swarm.call<ManagerNode[]>('node1', 'GET', '/nodes');

@@ -1,4 +1,4 @@
-/** 200 tasks on two hosts: start, the engine's memory, adoption by a restarted daemon, removal. */
+/** 100 tasks on two hosts: start, the engine's memory, and adoption by a restarted daemon. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { engineMemory } from '../stage/processes.ts';
 import type { Swarm } from '../stage/swarm.ts';
@@ -7,20 +7,19 @@ import { timed } from './start.ts';
 
 const network = 'bench-many';
 const service = 'many';
-const tasks = 200;
+const tasks = 100;
 /** Time to collect the garbage of the start. */
 const settleMs = 5000;
 const adoptionTimeoutMs = 90_000;
 
 export const many: Section = {
   name: 'many',
-  title: `${tasks} tasks: start, memory, adoption, removal`,
+  title: `${tasks} tasks: start, memory, adoption`,
   budgetSeconds: 300,
   measures: {
     'many.running': { title: `${tasks} tasks running, overlay`, unit: 's', better: 'lower' },
-    'many.removed': { title: `${tasks} tasks removed, overlay`, unit: 's', better: 'lower' },
-    'memory.idle': { title: 'daemon and containerd of an idle worker, RSS', unit: 'MB', better: 'lower' },
-    'memory.task': { title: 'engine and shims per container, PSS', unit: 'MB', better: 'lower' },
+    'memory.idle': { title: 'memory of an idle worker with containerd, RSS', unit: 'MB', better: 'lower' },
+    'memory.task': { title: 'memory of engine and shims per container, PSS', unit: 'MB', better: 'lower' },
     'adopt.api': { title: `API answers after kill -9, ${tasks / 2} containers per host`, unit: 's', better: 'lower' },
     'adopt.tasks': { title: `all ${tasks} tasks listed as running after kill -9`, unit: 's', better: 'lower' },
   },
@@ -28,6 +27,7 @@ export const many: Section = {
     for (const engine of bench.stage.engines) {
       await bench.attempt(`${tasks} tasks of ${engine}`, async () => measure(bench, await bench.stage.swarm(engine)));
     }
+    await bench.stage.clear(); // This is quicker than a removal of the tasks.
   },
 };
 
@@ -45,11 +45,6 @@ async function measure(bench: Bench, swarm: Swarm): Promise<void> {
   bench.record('memory.task', swarm.contestant, (full.proportional - idle.proportional) / containers);
   // In a swarm, dockerd adopts nothing: it ends the containers that it finds, and new tasks start.
   if (swarm.engine === 'skeind') await bench.attempt('adoption', () => adopt(bench, swarm));
-  await timed(bench, swarm.contestant, 'many.removed', async () => {
-    await swarm.removeService(service);
-    await swarm.gone(service);
-  });
-  await swarm.removeNetwork(network);
 }
 
 const runningOn = (swarm: Swarm, host: string): Promise<unknown[]> =>

@@ -4,7 +4,7 @@ import type { Socket } from 'node:net';
 import { connectTcpIn, NetworkNamespace, tcpServerIn } from '@skein/netlink';
 import { fromLabel } from '../../packages/skein/src/policy/index.ts';
 import { trafficCpu, turns } from '../probe.ts';
-import { type Member, Swarm } from '../stage/swarm.ts';
+import type { Member, Swarm } from '../stage/swarm.ts';
 import type { Bench, Measure, Section } from '../types.ts';
 
 const transactions = { rr: 'TCP_RR', crr: 'TCP_CRR' } as const;
@@ -31,7 +31,6 @@ export const policy: Section = {
   name: 'policy',
   title: 'transactions across hosts, with and without network policy',
   budgetSeconds: 60,
-  onRequest: true,
   measures: Object.fromEntries(
     Object.entries(transactions).flatMap(([key, name]) =>
       sizes.flatMap((size): [string, Measure][] => [
@@ -48,8 +47,11 @@ export const policy: Section = {
       const network = `bench-policy${size}`;
       await swarm.createNetwork(network, labelsOf(size, `client${size}`));
       made.defer(() => swarm.removeNetwork(network));
-      const from = await startTask(swarm, made, `client${size}`, network, 'node1');
-      const to = await startTask(swarm, made, `server${size}`, network, 'node2');
+      const [from, to] = await swarm.startTasks(made, network, [
+        { name: `client${size}`, host: 'node1' },
+        { name: `server${size}`, host: 'node2' },
+      ]);
+      if (!from || !to) throw new Error('not all containers are there');
       const server = await bench.probe.serve(to, trafficCpu);
       made.defer(() => server.stop());
       pairs.push({ size, from, to, server });
@@ -69,48 +71,28 @@ export const policy: Section = {
   },
 };
 
-export const policyChange: Section = {
-  name: 'relabel',
-  title: 'a changed rule of network policy in a cluster of 20 hosts',
-  budgetSeconds: 240,
-  onRequest: true,
-  measures: {
-    'relabel.first': { title: "a network's first rule is enforced on all hosts", unit: 's', better: 'lower' },
-    'relabel.changed': { title: 'a changed rule is enforced on all hosts', unit: 's', better: 'lower' },
-  },
-  async run(bench) {
-    await bench.stage.clear(); // This section needs the memory and CPU time of the other hosts.
-    const { nodes } = bench.options;
-    bench.say(`starting ${nodes} hosts`);
-    await using swarm = bench.stage.keep(await Swarm.start({ contestant: 'skein', engine: 'skeind', nodes }));
-    await using made = new AsyncDisposableStack();
-    const network = 'bench-rules';
-    await swarm.createNetwork(network);
-    const client = await startTask(swarm, made, 'client', network, 'node1');
-    await swarm.createService({ name: 'server', network });
-    await swarm.running('server', nodes);
-    const servers = (await Promise.all(swarm.hosts.map((host) => swarm.members(host, 'server', network)))).flat();
-    await measureChange(bench, 'relabel.first', swarm, client, servers);
-    for (const _round of bench.rounds()) {
-      await setRule(swarm, 'client');
-      await measureChange(bench, 'relabel.changed', swarm, client, servers);
-    }
-  },
+/** The measures of {@link changeRules}, which runs in the large cluster. */
+export const ruleMeasures: Readonly<Record<string, Measure>> = {
+  'relabel.first': { title: 'a network’s first rule of policy is enforced on all hosts', unit: 's', better: 'lower' },
+  'relabel.changed': { title: 'a changed rule of policy is enforced on all hosts', unit: 's', better: 'lower' },
 };
 
-async function startTask(
-  swarm: Swarm,
-  made: AsyncDisposableStack,
-  name: string,
-  network: string,
-  host: string,
-): Promise<Member> {
-  await swarm.createService({ name, network, replicas: 1, constraints: [`node.hostname==${host}`] });
-  made.defer(() => swarm.removeService(name).then(() => swarm.gone(name)));
-  await swarm.running(name, 1);
-  const [member] = await swarm.members(host, name, network);
-  if (member === undefined) throw new Error(`no container of ${name} on ${host}`);
-  return member;
+export async function changeRules(bench: Bench, swarm: Swarm): Promise<void> {
+  await using made = new AsyncDisposableStack();
+  const network = 'bench-rules';
+  await swarm.createNetwork(network);
+  made.defer(() => swarm.removeNetwork(network));
+  const [client] = await swarm.startTasks(made, network, [{ name: 'client', host: 'node1' }]);
+  if (client === undefined) throw new Error('no container of the client');
+  await swarm.createService({ name: 'server', network });
+  made.defer(() => swarm.removeService('server').then(() => swarm.gone('server')));
+  await swarm.running('server', swarm.hosts.length);
+  const servers = (await Promise.all(swarm.hosts.map((host) => swarm.members(host, 'server', network)))).flat();
+  await measureChange(bench, 'relabel.first', swarm, client, servers);
+  for (const _round of bench.rounds()) {
+    await setRule(swarm, 'client');
+    await measureChange(bench, 'relabel.changed', swarm, client, servers);
+  }
 }
 
 async function setRule(swarm: Swarm, from: string): Promise<void> {

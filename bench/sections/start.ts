@@ -10,10 +10,7 @@ import type { Swarm } from '../stage/swarm.ts';
 import type { Bench, Measure, Section } from '../types.ts';
 
 const network = 'bench-start';
-/** Maximum number of rounds for the larger service. */
-const roundsOfMany = 2;
-const few = 1;
-const many = 50;
+const tasks = 50;
 const states = ['running', 'removed'] as const;
 type State = (typeof states)[number];
 
@@ -29,7 +26,7 @@ const work = {
 export const start: Section = {
   name: 'start',
   title: 'services from creation to running, and from removal to nothing',
-  budgetSeconds: 120,
+  budgetSeconds: 110,
   measures: { ...timeMeasures(), ...workMeasures() },
   async run(bench) {
     const swarms: Swarm[] = [];
@@ -40,16 +37,11 @@ export const start: Section = {
         swarms.push(swarm);
       });
     }
-    for (const [tasks, rounds] of [
-      [few, undefined],
-      [many, roundsOfMany],
-    ] as const) {
-      for (const round of bench.rounds(rounds)) {
-        for (const overlay of [true, false]) {
-          for (const swarm of swarms) await startAndRemove(bench, swarm, tasks, overlay, round);
-        }
-      }
+    for (const round of bench.rounds()) {
+      for (const swarm of swarms) await startAndRemove(bench, swarm, true, round);
     }
+    for (const swarm of swarms.filter(({ engine }) => engine === 'skeind'))
+      await startAndRemove(bench, swarm, false, 1);
     for (const swarm of swarms) {
       await bench.attempt(`removing the network of ${swarm.contestant}`, () => swarm.removeNetwork(network));
     }
@@ -58,13 +50,11 @@ export const start: Section = {
 
 function timeMeasures(): Record<string, Measure> {
   return Object.fromEntries(
-    [few, many].flatMap((tasks) =>
-      [true, false].flatMap((overlay) =>
-        states.map((state) => {
-          const title = `${tasks} ${tasks === 1 ? 'task' : 'tasks'} ${state}, ${overlay ? 'overlay' : 'no network'}`;
-          return [measureOf(state, tasks, overlay), { title, unit: 's', better: 'lower' as const }];
-        }),
-      ),
+    [true, false].flatMap((overlay) =>
+      states.map((state) => {
+        const title = `${tasks} tasks ${state}, ${overlay ? 'overlay' : 'no network'}`;
+        return [measureOf(state, overlay), { title, unit: 's', better: 'lower' as const }];
+      }),
     ),
   );
 }
@@ -84,23 +74,17 @@ function workMeasureOf(state: State, name: string): string {
   return `start.work.${state}.${name}`;
 }
 
-function measureOf(state: State, tasks: number, overlay: boolean): string {
+function measureOf(state: State, overlay: boolean): string {
   return `start.${tasks}.${overlay ? 'overlay' : 'none'}.${state}`;
 }
 
-async function startAndRemove(
-  bench: Bench,
-  swarm: Swarm,
-  tasks: number,
-  overlay: boolean,
-  round: number,
-): Promise<void> {
+async function startAndRemove(bench: Bench, swarm: Swarm, overlay: boolean, round: number): Promise<void> {
   const name = `many-${tasks}-${overlay ? 'overlay' : 'none'}-${round}`;
   const isDone = await bench.attempt(`${tasks} tasks of ${swarm.contestant}`, async () => {
     const wish = { name, replicas: tasks, ...(overlay ? { network } : {}) };
     const measure = async (state: State, action: () => Promise<void>): Promise<void> => {
-      const run = (): Promise<void> => timed(bench, swarm.contestant, measureOf(state, tasks, overlay), action);
-      await (tasks === many && overlay ? counted(bench, swarm, state, run) : run());
+      const run = (): Promise<void> => timed(bench, swarm.contestant, measureOf(state, overlay), action);
+      await (overlay ? counted(bench, swarm, state, run) : run());
     };
     await measure('running', async () => {
       await swarm.createService(wish);
@@ -115,7 +99,7 @@ async function startAndRemove(
   if (!isDone) await swarm.removeService(name).catch(() => undefined);
 }
 
-/** Records what the daemons do during an action for `many` tasks. */
+/** Records what the daemons do during an action for each task. */
 async function counted(bench: Bench, swarm: Swarm, state: State, action: () => Promise<void>): Promise<void> {
   const pids = swarm.hosts.map((host) => swarm.engines.pid(host));
   const cpuMs = (): number => pids.reduce((sum, pid) => sum + cpuSeconds(pid) * 1000, 0);
@@ -123,8 +107,8 @@ async function counted(bench: Bench, swarm: Swarm, state: State, action: () => P
   const before = cpuMs();
   await action();
   for (const [name, count] of Object.entries({ cpu: cpuMs() - before, ...counter.read() })) {
-    bench.record(workMeasureOf(state, name), swarm.contestant, count / many);
-    bench.say(`${workMeasureOf(state, name)} ${swarm.contestant}: ${(count / many).toFixed(1)}`);
+    bench.record(workMeasureOf(state, name), swarm.contestant, count / tasks);
+    bench.say(`${workMeasureOf(state, name)} ${swarm.contestant}: ${(count / tasks).toFixed(1)}`);
   }
 }
 

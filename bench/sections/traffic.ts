@@ -19,6 +19,9 @@ const transactions = { rr: 'TCP_RR', crr: 'TCP_CRR', udp: 'UDP_RR' } as const;
 /** The tool's names for them. */
 const words = { rr: 'rr', crr: 'crr', udp: 'udp-rr' } as const;
 type Transaction = keyof typeof transactions;
+const measured: Record<Setting, Transaction[]> = { far: ['rr', 'crr', 'udp'], near: ['rr'], rules: ['rr', 'crr'] };
+/** Maximum number of rounds on one host, and with nat rules. */
+const minorRounds = 2;
 
 /** Client and server of one contestant, with the server running. */
 interface Pair {
@@ -31,29 +34,34 @@ interface Pair {
 export const traffic: Section = {
   name: 'traffic',
   title: 'TCP and UDP between containers, and between hosts',
-  budgetSeconds: 170,
-  measures: Object.fromEntries(
-    Object.entries(settings)
-      .flatMap(([setting, where]) => [
-        ...streamRows(`${setting}.stream`, where),
-        ...Object.entries(transactions).flatMap(([key, name]) => [
-          row(`${setting}.${key}`, `${name}, ${where}`, '1/s', 'higher'),
-          row(`${setting}.${key}.cpu`, `${name}, ${where}, CPU`, 'µs each', 'lower'),
-        ]),
-      ])
-      .concat(streamRows('split.stream', 'across hosts without segmentation offload')),
-  ),
+  budgetSeconds: 130,
+  measures: Object.fromEntries([
+    ...streamRows('far.stream', settings.far),
+    ...streamRows('split.stream', 'across hosts without segmentation offload'),
+    ...transactionRows('far'),
+    ...streamRows('near.stream', settings.near),
+    ...transactionRows('near'),
+    ...transactionRows('rules'),
+  ]),
   async run(bench) {
     await using scene = await Scene.prepare(bench);
     for (const round of bench.rounds()) {
       bench.say(`round ${round}`);
       await scene.measure('far');
       await scene.measureWithoutOffload();
+      if (round > minorRounds) continue;
       await scene.measure('near');
       await scene.measureWithRules();
     }
   },
 };
+
+function transactionRows(setting: Setting): [string, Measure][] {
+  return measured[setting].flatMap((key) => [
+    row(`${setting}.${key}`, `${transactions[key]}, ${settings[setting]}`, '1/s', 'higher'),
+    row(`${setting}.${key}.cpu`, `${transactions[key]}, ${settings[setting]}, CPU`, 'µs each', 'lower'),
+  ]);
+}
 
 function row(id: string, title: string, unit: string, better: Measure['better']): [string, Measure] {
   return [id, { title, unit, better }];
@@ -92,18 +100,20 @@ class Scene implements AsyncDisposable {
   /** Runs one measurement after the other, each with all contestants in turn. */
   async measure(setting: Setting): Promise<void> {
     const pairs = setting === 'rules' ? this.#pairs.far : this.#pairs[setting];
-    await this.#inTurns(pairs, setting, (pair) => this.#stream(`${setting}.stream`, pair));
-    for (const transaction of Object.keys(transactions) as Transaction[]) {
+    if (setting !== 'rules') await this.#inTurns(pairs, setting, (pair) => this.#stream(`${setting}.stream`, pair));
+    for (const transaction of measured[setting]) {
       await this.#inTurns(pairs, setting, (pair) => this.#transact(setting, transaction, pair));
     }
   }
 
   /** Streams across hosts whose links cannot split segments. */
   async measureWithoutOffload(): Promise<void> {
-    const bare = await this.#bench.stage.bare();
-    using changed = new DisposableStack();
-    for (const { cluster } of [bare, ...this.#swarms]) changed.use(withoutOffload(cluster));
-    await this.#inTurns(this.#pairs.far, 'far', (pair) => this.#stream('split.stream', pair));
+    await this.#bench.attempt('links without offload', async () => {
+      const bare = await this.#bench.stage.bare();
+      using changed = new DisposableStack();
+      for (const { cluster } of [bare, ...this.#swarms]) changed.use(withoutOffload(cluster));
+      await this.#inTurns(this.#pairs.far, 'far', (pair) => this.#stream('split.stream', pair));
+    });
   }
 
   /** Like `far`, with dockerd's rules on the other hosts as well. */

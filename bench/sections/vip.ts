@@ -1,7 +1,7 @@
 /**
- * Connections to a virtual IP compared with direct ones, with few and many services. They are redirected by nft and,
- * as "Skein with flags", at connect time where the kernel supports it. The balancer runs directly in namespaces on
- * one bridge, because ten thousand services do not need ten thousand tasks. dockerd needs IPVS, which the kernel of
+ * Connections to a virtual IP compared with direct ones, with few and many services. They are redirected at connect time where the
+ * kernel supports it, and by nft for comparison. The balancer runs directly in namespaces on one bridge, because ten thousand services
+ * do not need ten thousand tasks. dockerd needs IPVS, which the kernel of
  * our measurements lacks.
  */
 import { RouteSocket } from '@skein/netlink';
@@ -12,7 +12,7 @@ import type { Contestant } from '../contestants.ts';
 import { type Place, trafficCpu, turns } from '../probe.ts';
 import type { Bench, Measure, Section } from '../types.ts';
 
-const sizes = [1, 100, 10_000];
+const sizes = [1, 10_000];
 const transactions = { rr: 'TCP_RR', crr: 'TCP_CRR' } as const;
 const task = '10.88.0.11';
 /** Virtual IPs and task addresses of the other services. Nobody uses them. */
@@ -29,11 +29,13 @@ export const vip: Section = {
       const services = `${size.toLocaleString('en')} ${size === 1 ? 'service' : 'services'}`;
       const rates = Object.entries(transactions).flatMap(([key, name]) => [
         ...rows(`vip.${key}.${size}`, `${name} to a virtual IP, ${services}`),
+        ...rows(`nft.${key}.${size}`, `${name} to a virtual IP without BPF, ${services}`),
         ...rows(`direct.${key}.${size}`, `${name} to the task itself from the same container, ${services}`),
       ]);
       return [
         ...rates,
         [`vip.program.${size}`, { title: `program ${services} in a container`, unit: 'ms', better: 'lower' }],
+        [`nft.program.${size}`, { title: `program ${services} without BPF`, unit: 'ms', better: 'lower' }],
       ];
     }),
   ),
@@ -62,10 +64,10 @@ export const vip: Section = {
         await bench.attempt(`${size} services at connect time`, () => addClient(bench, segment, size, cgroup));
       }
     }
-    for (const _round of bench.rounds()) {
+    for (const _round of bench.rounds(2)) {
       for (const size of sizes) {
         for (const transaction of Object.keys(transactions) as (keyof typeof transactions)[]) {
-          const run = (kind: 'vip' | 'direct', contestant: Contestant, place: Place): Promise<boolean> =>
+          const run = (kind: 'vip' | 'nft' | 'direct', contestant: Contestant, place: Place): Promise<boolean> =>
             bench.attempt(`${transactions[transaction]}, ${size} services`, () =>
               measure(bench, `${kind}.${transaction}.${size}`, contestant, place, transaction, server.pid),
             );
@@ -81,7 +83,7 @@ export const vip: Section = {
             await run('vip', 'bare', place('plain', task));
             await run('direct', 'skein', place(own, task, cgroup));
             await run('vip', 'skein', place(own, measured, cgroup));
-            if (cgroup !== undefined) await run('vip', 'skein-variant', place(clientOf(size), measured));
+            if (cgroup !== undefined) await run('nft', 'skein', place(clientOf(size), measured));
           }
         }
       }
@@ -89,8 +91,6 @@ export const vip: Section = {
   },
 };
 
-/** Redirection at connect time is the default where the kernel supports it, and nft is the variant. */
-const byNft: Contestant = TestCgroup.root === undefined ? 'skein' : 'skein-variant';
 /** Short, because it becomes part of an interface's name. */
 const clientOf = (size: number): string => `with${size}`;
 /** A separate namespace, because flows that nft has translated would affect later connections from the same ports. */
@@ -124,7 +124,7 @@ async function addClient(bench: Bench, segment: TestSegment, size: number, cgrou
     networkNamespace: segment.path(name),
     networks: [{ id: networkId, subnets: [subnet] }],
   });
-  bench.record(`vip.program.${size}`, cgroup === undefined ? byNft : 'skein', performance.now() - begin);
+  bench.record(`${cgroup === undefined ? 'nft' : 'vip'}.program.${size}`, 'skein', performance.now() - begin);
 }
 
 async function measure(

@@ -29,6 +29,8 @@ export interface SwarmOptions {
   readonly nodes: number;
   /** The first hosts are managers. Default: one. */
   readonly managers?: number;
+  /** Tells apart the labs of one contestant that exist at the same time. */
+  readonly lab?: string;
   /** Further flags of `skein daemon`. */
   readonly flags?: string;
   /** The `skein` of another checkout. */
@@ -68,7 +70,7 @@ export class Swarm implements AsyncDisposable {
 
   /** Creates the hosts, starts the engines, loads the image, and joins all hosts to node1's swarm. */
   static async start(options: SwarmOptions): Promise<Swarm> {
-    const name = labName(options.contestant);
+    const name = labName(options.lab ?? options.contestant);
     const skein = skeinCommand(options.command ?? skeinBinary, options.flags ?? '');
     const cluster = await Cluster.start(name, options.nodes, { daemons: false, skein });
     cluster.skipFinalChecks();

@@ -1,0 +1,85 @@
+/** The published texts: the README's headline, the figures of docs/benchmarks.md, and the page of all measures. */
+import type { Contestant } from '../contestants.ts';
+import type { Figure, Run } from '../results.ts';
+import { sections } from '../sections/index.ts';
+import { layOut, measureTable, ratioText, resultTable } from './tables.ts';
+
+const published: readonly Contestant[] = ['skein', 'dockerd', 'bare'];
+
+const headlineRows = [
+  'http.keep.mesh',
+  'http.keep.overlay',
+  'far.stream',
+  'start.50.overlay.running',
+  'cluster.replaced',
+  'dns.rate',
+  'managers.idle.1',
+  'memory.idle',
+];
+const trafficRows = [
+  ...['keep', 'close'].flatMap((mode) => ['mesh', 'remote', 'host', 'overlay'].map((path) => `http.${mode}.${path}`)),
+  ...['far.stream', 'split.stream', 'far.rr', 'far.crr', 'dns.rate'],
+];
+const engineRows = [
+  ...['start.50.overlay.running', 'start.work.running.cpu', 'managers.idle.1', 'managers.idle.3'],
+  ...['memory.idle', 'memory.task', 'cluster.usable.p99', 'cluster.noticed.p50', 'cluster.replaced'],
+  ...['relabel.changed', 'managers.failover'],
+];
+
+const of = (measure: string, contestant: Contestant = 'skein'): Figure => ({ measure, contestant });
+/** Ratios between two rows. */
+const costs: readonly [string, Figure, Figure][] = [
+  ['HTTP forwarded by one more bare host ÷ direct', of('http.keep.forwarded', 'bare'), of('http.keep.remote', 'bare')],
+  ['the same without keep-alive', of('http.close.forwarded', 'bare'), of('http.close.remote', 'bare')],
+  ['TCP_RR with the fast path ÷ without', of('far.rr'), of('far.rr', 'skein-variant')],
+  ['TCP_CRR to one of 10,000 virtual IPs ÷ direct', of('vip.crr.10000'), of('direct.crr.10000')],
+  ['TCP_RR with 1,000 rules of policy ÷ without policy', of('policy.rr.1000'), of('policy.rr.0')],
+  ['TCP_CRR with 1,000 rules of policy ÷ without policy', of('policy.crr.1000'), of('policy.crr.0')],
+  ['manager’s CPU time per task, at 10,000 tasks ÷ at 1,000', of('growth.manager.10000'), of('growth.manager.1000')],
+];
+
+export function headline(run: Run): string {
+  return [
+    measureTable(run, 'markdown', headlineRows, published),
+    `The hosts are namespaces on one machine with ${run.machine.cores} CPUs, without network cards, and their links have Linux's default segments of 64 KB.\n` +
+      'Brackets show the spread, and arrows the better direction. [Benchmarks](docs/benchmarks.md) has the machine, the method and more rows.',
+  ].join('\n\n');
+}
+
+/** @param picture file name of the chart. */
+export function figures(run: Run, picture: string): string {
+  const scale = sections.filter(({ name }) => name === 'scale');
+  const ratios = costs.map(([title, over, under]) => [title, ratioText(run.sections, over, under)]);
+  return [
+    origin(run),
+    `![Traffic beside the bare host, and times of starting](${picture})`,
+    '## Traffic',
+    measureTable(run, 'markdown', trafficRows, published),
+    '## Engine and cluster',
+    measureTable(run, 'markdown', engineRows, published),
+    '## Costs',
+    layOut('markdown', ['', 'ratio'], ratios),
+    ...scale.flatMap(({ measures }) => ['## Scale', measureTable(run, 'markdown', Object.keys(measures), published)]),
+    ...failures(run),
+    '[All measures](../bench/results/latest.md) include the CPU cost of each rate. `bench/results/latest.json` has every value.',
+  ].join('\n\n');
+}
+
+export function allMeasures(run: Run): string {
+  const method = '`npm run bench` writes this page. [Benchmarks](../../docs/benchmarks.md) explains it.';
+  return `${['# All measures', method, origin(run), resultTable(run, 'markdown'), ...failures(run)].join('\n\n')}\n`;
+}
+
+function origin({ date, commit, machine }: Run): string {
+  const { cpu, cores, memoryGb, kernel, dockerd, containerd, node, loadBefore } = machine;
+  return (
+    `All figures come from one run of commit ${commit}, on ${date.slice(0, 10)}, with a load of ${loadBefore} before it.\n` +
+    `${cpu}, ${cores} CPUs, ${memoryGb} GB; Linux ${kernel}; dockerd ${dockerd}; containerd ${containerd}; Node ${node}.`
+  );
+}
+
+function failures(run: Run): string[] {
+  const all = new Set(Object.values(run.sections).flatMap((result) => result.failures));
+  const lines = [...all].map((text) => `- ${text.split('\n')[0]}`);
+  return lines.length === 0 ? [] : ['## Failed steps', 'Their values are missing above.', lines.join('\n')];
+}
