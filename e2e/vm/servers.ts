@@ -25,6 +25,15 @@ export interface ServerFiles {
   readonly image: string;
 }
 
+/** An emulated processor needs longer, and would spend its time on probes that follow each other closely. */
+export interface Pace {
+  /** Between two probes. */
+  readonly pauseMs: number;
+  readonly convergenceMs: number;
+  /** The release does not announce its restart, so it has to be back within three heartbeats. */
+  readonly heartbeat: string;
+}
+
 /** Writes the files to a folder. */
 export async function buildServerFiles(folder: string): Promise<ServerFiles> {
   const files = { current: buildPackage(), released: releasePackage('6ed207d'), image: join(folder, 'ubuntu.tar') };
@@ -32,22 +41,23 @@ export async function buildServerFiles(folder: string): Promise<ServerFiles> {
   return files;
 }
 
-const convergenceMs = 180_000;
 const web = '$(docker ps -q --filter name=web)';
 const inside = `docker exec ${web}`;
 const running = "docker service ps web --filter desired-state=running --format '{{.Node}} {{.CurrentState}}'";
 
-/**
- * Pings the other server's container and looks up names in a container, until `losses` reads the result. An emulated server needs
- * up to a minute to start the new version.
- */
-const watch = (address: string): string => `
-docker exec -d ${web} sh -c 'ping -i 0.2 ${address} >/pings'
-docker exec -d ${web} sh -c 'while :; do nslookup -timeout=120 tasks.web >/lookup || cat /lookup >>/lost; echo >>/lookups; sleep 0.2; done'`;
-const losses = `${inside} sh -c 'killall -INT ping; sleep 1; grep transmitted /pings; wc -l </lookups; cat /lost 2>/dev/null; true'`;
+/** Pings an address from a container, until `answeredPings` ends it. */
+const ping = (address: string): string => `set -e
+container=${web}
+docker exec -d $container sh -c 'exec ping -i 0.2 ${address} >/pings'
+docker exec $container timeout 60 sh -c 'until grep -qs seq= /pings; do sleep 0.2; done'`;
+/** Waits for one more answer, so each lost ping leaves a gap. The totals of ping would count a packet on its way as lost. */
+const answeredPings = `${inside} timeout 60 sh -ec 'before=$(wc -l </pings)
+until [ $(wc -l </pings) -gt $before ]; do sleep 0.2; done
+killall ping; grep -o "seq=[0-9]*" /pings; rm /pings'`;
 
 /** Sends requests to the service from a container until `failures` reads how many there were, and how many failed. */
-const request = `docker exec -d ${web} sh -c 'while :; do timeout 30 wget -q -O /dev/null http://web/busybox || echo >>/failed; echo >>/requests; sleep 0.1; done'`;
+const request = (pauseMs: number): string =>
+  `docker exec -d ${web} sh -c 'while :; do timeout 30 wget -q -O /dev/null http://web/busybox || echo >>/failed; echo >>/requests; sleep ${pauseMs / 1000}; done'`;
 const failures = `${inside} sh -c 'touch /failed; wc -l </requests; wc -l </failed'`;
 
 /** The package's command-line help, and what the daemon says about its configuration. */
@@ -71,7 +81,24 @@ systemctl list-units --all --plain --no-legend 'skein*'`;
 const install = (file: string, options = ''): string =>
   `DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends ${options} /tmp/share/${file} 2>&1`;
 
-async function untilRunning(manager: Server, names: readonly string[]): Promise<void> {
+async function untilBothTasksResolve(server: Server, { pauseMs, convergenceMs }: Pace): Promise<void> {
+  let answer = '';
+  await eventually(
+    () => `${server.name} finds two tasks:\n${answer}`,
+    async () => {
+      answer = await server.run(`${inside} nslookup tasks.web`);
+      return new Set(answer.match(/\b10\.0\.\d+\.\d+/g)).size === 2;
+    },
+    convergenceMs,
+    pauseMs,
+  );
+}
+
+async function untilRunning(
+  manager: Server,
+  names: readonly string[],
+  { pauseMs, convergenceMs }: Pace,
+): Promise<void> {
   let tasks = '';
   await eventually(
     () => `a task runs on each server:\n${tasks}`,
@@ -81,6 +108,7 @@ async function untilRunning(manager: Server, names: readonly string[]): Promise<
       return nodes.sort().join() === names.join();
     },
     convergenceMs,
+    pauseMs,
   );
 }
 
@@ -89,7 +117,9 @@ export async function liveOnServers(
   [first, second]: readonly [Server, Server],
   { current, released, image }: ServerFiles,
   log: (line: string) => void,
+  pace: Pace = { pauseMs: 200, convergenceMs: 180_000, heartbeat: '5s' },
 ): Promise<void> {
+  const { pauseMs, convergenceMs, heartbeat } = pace;
   const servers = [first, second];
   const both = (script: string): Promise<string[]> => Promise.all(servers.map((server) => server.run(script)));
   for (const server of servers) {
@@ -102,7 +132,7 @@ export async function liveOnServers(
   assert.match(await second.run(help), /^completes create$/m);
   log('installed');
 
-  await first.run(`docker swarm init --advertise-addr ${first.address}`);
+  await first.run(`docker swarm init --advertise-addr ${first.address} --dispatcher-heartbeat ${heartbeat}`);
   const token = (await first.run('docker swarm join-token -q worker')).trim();
   await second.run(`docker swarm join --token ${token} ${first.address}:2377`);
   await both('docker import /tmp/share/ubuntu.tar ubuntu');
@@ -111,9 +141,9 @@ export async function liveOnServers(
     'docker service create --detach --no-resolve-image --name web --network net --publish 8080:80 --mode global --stop-signal KILL ubuntu httpd -f -h /bin',
   );
   const names = servers.map(({ name }) => name);
-  await untilRunning(first, names);
+  await untilRunning(first, names, pace);
   for (const server of servers) {
-    assert.equal(new Set((await server.run(`${inside} nslookup tasks.web`)).match(/\b10\.0\.\d+\.\d+/g)).size, 2);
+    await untilBothTasksResolve(server, pace);
     await server.run(`${inside} wget -q -O /dev/null http://web/busybox`);
     await server.run(`busybox wget -q -O /dev/null http://${first.address}:8080/busybox`);
   }
@@ -126,22 +156,28 @@ export async function liveOnServers(
 
   const address = async (server: Server): Promise<string> =>
     (await server.run(`docker inspect -f '{{.NetworkSettings.Networks.net.IPAddress}}' ${web}`)).trim();
+  const addresses = await Promise.all([address(first), address(second)]);
   const changeVersion = async (file: string, options = ''): Promise<void> => {
-    await first.run(watch(await address(second)));
-    await second.run(watch(await address(first)));
+    await Promise.all([first.run(ping(addresses[1])), second.run(ping(addresses[0]))]);
     await both(install(file, options));
-    for (const lost of await both(losses)) {
-      log(`${file}: ${lost.trim().replaceAll('\n', ', ')} lookups`);
-      const [, sent, received] = /^(\d+) packets transmitted, (\d+) /.exec(lost) ?? [];
-      assert.ok(Number(sent) > 0 && sent === received, lost);
-      assert.equal(lost.trim().split('\n').length, 2, lost);
+    for (const output of await both(answeredPings)) {
+      const answered = new Set(output.trim().split('\n'));
+      assert.deepEqual(answered, new Set(Array.from(answered, (_, number) => `seq=${number}`)));
+      log(`${file}: none of ${answered.size} pings was lost`);
     }
+    // The release has no keeper, so names do not resolve during the change.
+    await Promise.all(servers.map((server) => untilBothTasksResolve(server, pace)));
   };
   await first.run('docker run -d --name proxy --stop-signal KILL -v /run/skein.sock:/api.sock ubuntu sleep infinity');
   const proxy = (await first.run("docker inspect -f '{{.State.Pid}}' proxy")).trim();
   const askAsProxy = `docker -H unix:///proc/${proxy}/root/api.sock ps --format '{{.Names}}' 2>&1 || true`;
   await changeVersion('skein.deb');
-  await eventually('the container has the socket', async () => /^proxy$/m.test(await first.run(askAsProxy)));
+  await eventually(
+    'the container has the socket',
+    async () => /^proxy$/m.test(await first.run(askAsProxy)),
+    convergenceMs,
+    pauseMs,
+  );
   const status = `docker node inspect -f '{{.Status.Message}}' ${second.name}`;
   await second.run('systemctl stop skein');
   assert.doesNotMatch(await first.run(status), /restarting/);
@@ -154,12 +190,12 @@ export async function liveOnServers(
     /"isRestart":true/,
   );
   await first.run('docker rm -f proxy');
-  await untilRunning(first, names);
+  await untilRunning(first, names, pace);
   log('the socket survived the upgrade and a restart');
   await changeVersion('released.deb', '--allow-downgrades');
   await changeVersion('skein.deb');
 
-  await second.run(request);
+  await second.run(request(pauseMs));
   await first.reboot();
   await eventually(
     'the manager has its task, network and swarm again',
@@ -168,8 +204,9 @@ export async function liveOnServers(
       return true;
     },
     convergenceMs,
+    pauseMs,
   );
-  await untilRunning(first, names);
+  await untilRunning(first, names, pace);
   const [requests, failed] = (await second.run(failures)).trim().split('\n');
   log(`the manager came back after a reboot; meanwhile, ${failed} of ${requests} requests failed`);
   assert.equal(failed, '0');
