@@ -23,6 +23,10 @@ mirror=$(sh "$here/../../scripts/debian-archive.sh" mirror)
 debootstrap --variant=minbase --include=$tools "$release" "$tree" "$mirror" >&2
 
 echo 'share /tmp/share 9p trans=virtio,version=9p2000.L,msize=524288 0 0' >"$tree/etc/fstab"
+# The addresses of ethernet.ts. With `ip=` on the kernel's command line, Debian 13's initramfs would wait three minutes for eth0.
+for number in 1 2; do
+  printf '[Match]\nHost=node%s\nName=eth0\n[Network]\nAddress=10.99.0.%s/24\n' $number $number >"$tree/etc/systemd/network/node$number.network"
+done
 # After the boot, so that the first command finds a server that is ready.
 cat >"$tree/etc/systemd/system/commands.service" <<'EOF'
 [Unit]
@@ -36,22 +40,25 @@ TTYPath=/dev/ttyS0
 [Install]
 WantedBy=multi-user.target
 EOF
-# The server has no way out, so apt finds the package's dependencies in its cache.
+# The server has no way out, so the disk has the package's dependencies, and no lists of packages, which an emulated
+# processor would read at each call of apt.
 dependencies=$(sed -n '/^Depends: /{s///; s/ *[|(][^,]*//g; s/,//g; p}' "$control")
 unshare --mount chroot "$tree" sh -ec '
   export DEBIAN_FRONTEND=noninteractive
   mount -t proc proc /proc
   echo MODULES=list >/etc/initramfs-tools/conf.d/modules
   printf "virtio_pci\nvirtio_blk\next4\n" >>/etc/initramfs-tools/modules
-  apt-get install -y -q --no-install-recommends linux-image-amd64
-  apt-get clean
-  systemctl enable systemd-networkd systemd-network-generator commands
-  apt-get install -y -q --no-install-recommends --download-only $0
+  apt-get install -y -q --no-install-recommends linux-image-amd64 $0
+  systemctl enable systemd-networkd commands
   cd /tmp
   apt-get download "$1"
   # Only the client: dockerd would keep its socket.
   dpkg-deb --fsys-tarfile "$1"_*.deb | tar -x -C / ./usr/bin/docker
   rm "$1"_*.deb
+  apt-get clean
+  rm -r /var/lib/apt/lists/*
+  # Otherwise, the first boot of Debian 13 rebuilds the caches that the packages have just built.
+  [ ! -e /lib/systemd/systemd-update-done ] || /lib/systemd/systemd-update-done
 ' "$dependencies" "$client" >&2
 cp -L "$tree/vmlinuz" "$tree/initrd.img" "$new"
 truncate -s 8G "$new/disk"

@@ -10,15 +10,21 @@ import type { Server } from './servers.ts';
 export type DebianRelease = 'bookworm' | 'trixie';
 
 const cache = resolve(import.meta.dirname, '../../node_modules/.cache/vm');
+/** On a busy machine, an installation takes more than ten minutes. */
+const commandTimeoutMs = 1_800_000;
 
 export class DebianServer extends Machine implements Server {
   constructor(name: string, address: string, ethernet: string, release: DebianRelease) {
     const folder = join(cache, release);
     super(name, address, ethernet, (share) => [
-      ...qemu({ name, address, share, folder, parameters: commandLine(name, address) }),
+      ...qemu({ name, address, share, folder, parameters: commandLine(name) }),
       // Changes go to a temporary file.
       ...['-drive', `file=${join(folder, 'disk')},format=raw,if=virtio,snapshot=on`],
     ]);
+  }
+
+  override run(script: string, timeoutMs = commandTimeoutMs): Promise<string> {
+    return super.run(script, timeoutMs);
   }
 
   async reboot(): Promise<void> {
@@ -28,10 +34,13 @@ export class DebianServer extends Machine implements Server {
   }
 }
 
-function commandLine(name: string, address: string): string {
-  const network = `ip=${address}:::255.255.255.0::eth0:none`;
+function commandLine(name: string): string {
   const console = 'systemd.show_status=no systemd.getty_auto=no';
   // apt's own timers would lock its database.
   const timers = 'systemd.mask=apt-daily.timer systemd.mask=apt-daily-upgrade.timer';
-  return `root=/dev/vda rw systemd.hostname=${name} ${network} ${console} ${timers}`;
+  // QEMU translates a program again for each address at which it is loaded.
+  const cheap = 'norandmaps init_on_alloc=0 cryptomgr.notests';
+  // If this machine is busy, the server stands still at times.
+  const patient = 'no_timer_check nowatchdog tsc=reliable';
+  return `root=/dev/vda rw systemd.hostname=${name} ${console} ${timers} ${cheap} ${patient}`;
 }
