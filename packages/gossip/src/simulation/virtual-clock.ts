@@ -46,14 +46,25 @@ export class VirtualClock implements Clock {
         await settlePromises();
         this.#settled = next.at;
       }
-      const due = this.#heap[0] as Event;
-      if (due.at > end) break;
-      this.#now = due.at;
-      this.#pop();
-      due.callback?.();
+      if (!this.runNext(end)) break;
     }
     this.#now = end;
     await settlePromises();
+  }
+
+  /** Runs the earliest timer. If none expires by `end`, advances to `end` and returns false. */
+  runNext(end: number): boolean {
+    const due = this.#heap[0];
+    this.#now = Math.min(due?.at ?? end, end);
+    if (!due || due.at > end) return false;
+    this.#pop();
+    due.callback?.();
+    return true;
+  }
+
+  /** The number of pending timers, for leak checks. */
+  get pending(): number {
+    return this.#heap.filter(({ callback }) => callback).length;
   }
 
   /** Advances in steps until the condition holds. Returns false if it does not within `limit` ms. */

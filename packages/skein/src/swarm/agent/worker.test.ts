@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { create } from '@bufbuild/protobuf';
 import { silentLogger } from '../../common/index.ts';
+import { TestClock } from '../../common/test-clock.ts';
 import {
   type AssignmentChange,
   AssignmentChange_AssignmentAction,
@@ -13,7 +14,6 @@ import {
 import { ConfigSchema, type Task, TaskSchema } from '../gen/objects_pb.js';
 import { TaskSpecSchema } from '../gen/specs_pb.js';
 import { TaskState, TaskStatusSchema } from '../gen/types_pb.js';
-import { TestClock } from '../identity/testing.ts';
 import { TaskDatabase } from './task-database.ts';
 import { aborted, FakeExecutor } from './testing.ts';
 import { TemporaryError } from './types.ts';
@@ -105,11 +105,11 @@ test('a delayed step reports the reason once', async (t) => {
   };
   worker.update([change(assigned('t1'))]);
   await settle();
-  await clock.advance(1_000);
+  await clock.advanceAsync(1_000);
   await settle();
   assert.deepEqual(reports.slice(-2), ['STARTING ', 'STARTING the old task still runs']);
   waits = false;
-  await clock.advance(1_000);
+  await clock.advanceAsync(1_000);
   await settle();
   assert.equal(reports.at(-1), 'RUNNING ');
 });
@@ -185,7 +185,7 @@ test('a failed removal is retried, even after a restart', async (t) => {
   await settle();
   first.worker.update([change(assigned('t1'), REMOVE)]);
   await settle();
-  await first.clock.advance(1_000);
+  await first.clock.advanceAsync(1_000);
   assert.equal(first.executor.controllers.get('t1')?.calls.filter((call) => call === 'remove').length, 2);
   await first.worker.close();
 

@@ -9,10 +9,10 @@ import { test } from 'node:test';
 import { createServer } from 'node:tls';
 import { createClient } from '@connectrpc/connect';
 import { silentLogger, systemClock } from '../../common/index.ts';
+import { TestClock } from '../../common/test-clock.ts';
 import { eventually } from '../../common/testing.ts';
 import { CA } from '../gen/ca_pb.js';
 import { connectManager, createRootCa, managerRole, NodeIdentity } from './index.ts';
-import { TestClock } from './testing.ts';
 import { connectTls } from './verified-session.ts';
 
 async function makeIdentity(t: { after(action: () => void): void }, clock = systemClock) {
@@ -117,13 +117,13 @@ test('renewal starts after half of the validity at the earliest, and is retried 
     asked.push(clock.date());
     return [];
   });
-  await clock.advance(notBefore + 0.5 * (notAfter - notBefore) - clock.date() - 1_000);
+  await clock.advanceAsync(notBefore + 0.5 * (notAfter - notBefore) - clock.date() - 1_000);
   assert.deepEqual(asked, []);
-  await clock.advance(notBefore + 0.8 * (notAfter - notBefore) - clock.date());
+  await clock.advanceAsync(notBefore + 0.8 * (notAfter - notBefore) - clock.date());
   // Keys are generated on threads, so each step of the clock needs some real time.
   for (let turn = 0; asked.length < 4 && turn < 1_000; turn++) {
     await new Promise((resolve) => setTimeout(resolve, 2));
-    await clock.advance(200);
+    await clock.advanceAsync(200);
   }
   // A fast machine makes more than four attempts.
   const pauses = asked.slice(1, 4).map((at, index) => at - (asked[index] ?? 0));

@@ -2,15 +2,15 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { create } from '@bufbuild/protobuf';
 import { type Clock, silentLogger } from '../../common/index.ts';
+import { TestClock } from '../../common/test-clock.ts';
 import { NodeSchema } from '../gen/objects_pb.js';
 import { openStore } from '../store/index.ts';
 import { Loop } from './loop.ts';
-import { VirtualClock } from './testing/virtual-clock.ts';
 
 const hourMs = 3_600_000;
 
 test('a loop notices commits after the clock jumped past its next run', async () => {
-  const time = new VirtualClock();
+  const time = new TestClock();
   let setForwardMs = 0;
   const clock: Clock = {
     date: () => time.date() + setForwardMs,

@@ -7,6 +7,7 @@ import { clone, create } from '@bufbuild/protobuf';
 import { durationMs } from '@bufbuild/protobuf/wkt';
 import { createClient } from '@connectrpc/connect';
 import { silentLogger } from '../../../common/index.ts';
+import { setBack, TestClock } from '../../../common/test-clock.ts';
 import { AssignmentsMessage_Type, Dispatcher as DispatcherService } from '../../gen/dispatcher_pb.js';
 import { NodeSchema, ServiceSchema, TaskSchema } from '../../gen/objects_pb.js';
 import { NodeSpec_Availability } from '../../gen/specs_pb.js';
@@ -18,11 +19,9 @@ import {
   TaskState,
 } from '../../gen/types_pb.js';
 import { connectManager, managerRole, NodeIdentity } from '../../identity/index.ts';
-import { TestClock } from '../../identity/testing.ts';
 import { NotLeader, openStore } from '../../store/index.ts';
 import { startTestCluster } from '../server/testing.ts';
 import { fewerNodes } from '../tasks.ts';
-import { setBack } from '../testing/virtual-clock.ts';
 import type { HostWitness } from '../types.ts';
 import { Dispatcher } from './index.ts';
 import { SessionTable } from './sessions.ts';
@@ -31,7 +30,7 @@ type TestContext = Parameters<typeof startTestCluster>[0];
 
 /** A manager with a test clock, and a joined node's client for its dispatcher. */
 async function setUp(t: TestContext, witness?: HostWitness) {
-  const clock = new TestClock();
+  const clock = new TestClock(Date.now());
   const cluster = await startTestCluster(t, { clock, witness });
   const directory = mkdtempSync(join(tmpdir(), 'skein-node-'));
   t.after(() => rmSync(directory, { recursive: true, force: true }));
@@ -89,13 +88,13 @@ test('a node without heartbeats is DOWN after three periods, and its tasks are O
   });
   const { sessionId, messages } = await openSession();
   assert.equal(node()?.status?.state, NodeStatus_State.READY);
-  await clock.advance(14_000);
+  await clock.advanceAsync(14_000);
   const { period } = await client.heartbeat({ sessionId });
   const periodMs = period === undefined ? 0 : durationMs(period);
   assert.ok(periodMs >= 4_500 && periodMs <= 5_500, `${periodMs} ms`);
-  await clock.advance(3 * periodMs - 10);
+  await clock.advanceAsync(3 * periodMs - 10);
   assert.equal(node()?.status?.state, NodeStatus_State.READY);
-  await clock.advance(20);
+  await clock.advanceAsync(20);
   assert.equal(node()?.status?.state, NodeStatus_State.DOWN);
   assert.equal(node()?.status?.message, 'heartbeat failure');
   const rest = async () => {
@@ -103,7 +102,7 @@ test('a node without heartbeats is DOWN after three periods, and its tasks are O
   };
   assert.equal(await failure(rest()), rpc('Aborted', 'node must disconnect'));
   assert.equal(await failure(client.heartbeat({ sessionId })), rpc('NotFound', 'node not registered'));
-  await clock.advance(24 * 3_600_000);
+  await clock.advanceAsync(24 * 3_600_000);
   assert.equal(store.view((transaction) => transaction.get('task', 't1'))?.status?.state, TaskState.ORPHANED);
 });
 
@@ -114,16 +113,16 @@ test('a daemon that has announced its restart stays READY for two minutes, and o
     const { sessionId } = await openSession();
     await client.heartbeat({ sessionId, restarting: true });
     await client.updateTaskStatus({ sessionId, updates: [] });
-    await clock.advance(119_000);
+    await clock.advanceAsync(119_000);
     assert.deepEqual(status(), [NodeStatus_State.READY, 'daemon is restarting']);
   };
   await restart();
   await openSession();
   assert.deepEqual(status(), [NodeStatus_State.READY, '']);
-  await clock.advance(15_100);
+  await clock.advanceAsync(15_100);
   assert.equal(node()?.status?.state, NodeStatus_State.DOWN);
   await restart();
-  await clock.advance(1_100);
+  await clock.advanceAsync(1_100);
   assert.deepEqual(status(), [NodeStatus_State.DOWN, 'heartbeat failure']);
 });
 
@@ -133,23 +132,23 @@ test('a node that dies while the manager cannot write is DOWN as soon as it can'
   const { mock } = t.mock.method(store, 'update', () => {
     throw new Error('database or disk is full');
   });
-  await clock.advance(60_000);
+  await clock.advanceAsync(60_000);
   assert.equal(node()?.status?.state, NodeStatus_State.READY);
   mock.restore();
-  await clock.advance(1_000);
+  await clock.advanceAsync(1_000);
   assert.equal(node()?.status?.state, NodeStatus_State.DOWN);
 });
 
 test('a busy node whose heartbeats are late stays READY while it calls or resumes its session', async (t) => {
   const { clock, client, node, openSession } = await setUp(t);
   const { sessionId } = await openSession();
-  await clock.advance(14_000);
+  await clock.advanceAsync(14_000);
   await client.updateTaskStatus({ sessionId, updates: [] });
-  await clock.advance(14_000);
+  await clock.advanceAsync(14_000);
   assert.equal((await openSession(sessionId)).sessionId, sessionId);
-  await clock.advance(14_000);
+  await clock.advanceAsync(14_000);
   assert.equal(node()?.status?.state, NodeStatus_State.READY);
-  await clock.advance(2_000);
+  await clock.advanceAsync(2_000);
   assert.equal(node()?.status?.message, 'heartbeat failure');
 });
 
@@ -180,7 +179,7 @@ test('a node is DOWN early if its host does not answer, but not if only the goss
   const { messages } = await openSession();
   const pass = async (milliseconds: number) => {
     for (let passed = 0; passed < milliseconds; passed += 100) {
-      await clock.advance(100);
+      await clock.advanceAsync(100);
       await new Promise((resolve) => setTimeout(resolve, 5)); // For answers to pings.
     }
   };
@@ -199,7 +198,7 @@ test('a node is DOWN early if its host does not answer, but not if only the goss
 });
 
 test('after being suspended, a manager gives its nodes a new grace period', async (t) => {
-  const clock = new TestClock();
+  const clock = new TestClock(Date.now());
   const expired: string[] = [];
   const sessions = new SessionTable({
     clock,
@@ -210,10 +209,10 @@ test('after being suspended, a manager gives its nodes a new grace period', asyn
   sessions.register('n1', { address: '192.0.2.1', ping: async () => true });
   const now = clock.date.bind(clock);
   const stoodStill = t.mock.method(clock, 'date', () => now() + 20_000);
-  await clock.advance(15_000);
+  await clock.advanceAsync(15_000);
   assert.deepEqual(expired, []);
   stoodStill.mock.restore();
-  await clock.advance(15_000);
+  await clock.advanceAsync(15_000);
   assert.deepEqual(expired, ['n1']);
 });
 
@@ -235,7 +234,7 @@ test('a known session is resumed, an unknown ID starts a new one, and too many r
 });
 
 test('nodes of a starting manager are UNKNOWN, and DOWN after six periods', async (t) => {
-  const clock = new TestClock();
+  const clock = new TestClock(Date.now());
   const logger = silentLogger();
   const store = openStore({ path: ':memory:', logger });
   t.after(() => store[Symbol.dispose]());
@@ -246,9 +245,9 @@ test('nodes of a starting manager are UNKNOWN, and DOWN after six periods', asyn
   t.after(() => dispatcher.close());
   const status = () => store.view((transaction) => transaction.get('node', 'n1'))?.status;
   assert.equal(status()?.state, NodeStatus_State.UNKNOWN);
-  await clock.advance(29_000);
+  await clock.advanceAsync(29_000);
   assert.equal(status()?.state, NodeStatus_State.UNKNOWN);
-  await clock.advance(1_500);
+  await clock.advanceAsync(1_500);
   assert.equal(status()?.state, NodeStatus_State.DOWN);
   assert.equal(status()?.message, 'heartbeat failure for node in "unknown" state');
 });
@@ -259,14 +258,14 @@ test('the next leader gives a restarting node its two minutes, too', async (t) =
   await server.close();
   const next = new Dispatcher({ store, clusterId: 'c', nodeId: 'm', clock, logger: silentLogger() });
   t.after(() => next.close());
-  await clock.advance(119_000);
+  await clock.advanceAsync(119_000);
   assert.equal(node()?.status?.state, NodeStatus_State.READY);
-  await clock.advance(1_500);
+  await clock.advanceAsync(1_500);
   assert.equal(node()?.status?.state, NodeStatus_State.DOWN);
 });
 
 test('a dispatcher that cannot write when it starts leaves nothing running', async (t) => {
-  const clock = new TestClock();
+  const clock = new TestClock(Date.now());
   const logger = silentLogger();
   const store = openStore({ path: ':memory:', logger });
   t.after(() => store[Symbol.dispose]());
@@ -280,7 +279,7 @@ test('a dispatcher that cannot write when it starts leaves nothing running', asy
   });
   const witness = { lost: t.mock.fn(() => []), answers: () => Promise.resolve(true) };
   assert.throws(() => new Dispatcher({ store, clusterId: 'c', nodeId: 'm', clock, logger, witness }), /full/);
-  await clock.advance(60_000);
+  await clock.advanceAsync(60_000);
   assert.equal(witness.lost.mock.callCount(), 0);
   assert.equal(mock.callCount(), 2, 'no timer has tried to write');
 });
@@ -298,7 +297,7 @@ test('a manager that no longer leads ends its sessions, and tries no more to wri
   });
   await server.close();
   const attempts = mock.callCount();
-  await clock.advance(10_000);
+  await clock.advanceAsync(10_000);
   assert.equal(mock.callCount(), attempts);
 });
 
@@ -311,7 +310,7 @@ test('policy rules arrive with the task that needs them, and only at nodes that 
     client.assignments({ sessionId, wantsPolicy }, { signal: abort.signal })[Symbol.asyncIterator]();
   const messages = follow(true);
   assert.deepEqual((await messages.next()).value?.policy?.services, []);
-  await clock.advance(1000);
+  await clock.advanceAsync(1000);
   store.update((transaction) => {
     const annotations = { name: 'db', labels: { 'skein.policy.from': 'api' } };
     transaction.create('service', create(ServiceSchema, { id: 's1', spec: { annotations } }));
@@ -320,7 +319,7 @@ test('policy rules arrive with the task that needs them, and only at nodes that 
   });
   const next = messages.next();
   await new Promise((resolve) => setImmediate(resolve));
-  await clock.advance(100);
+  await clock.advanceAsync(100);
   const { policy, changes } = (await next).value;
   assert.deepEqual([policy?.services[0]?.name, changes.length], ['db', 1]);
   assert.equal((await follow(false).next()).value?.policy, undefined);
@@ -343,23 +342,23 @@ test('assignments start with a COMPLETE message, followed by numbered batches of
   }
   const next = messages.next();
   await new Promise((resolve) => setImmediate(resolve));
-  await clock.advance(100);
+  await clock.advanceAsync(100);
   const second = (await next).value;
   assert.equal(second?.type, AssignmentsMessage_Type.INCREMENTAL);
   assert.deepEqual([second?.appliesTo, second?.resultsIn, second?.changes.length], ['1', '2', 3]);
 
   const third = messages.next();
-  await clock.advance(1000);
+  await clock.advanceAsync(1000);
   store.update((transaction) => transaction.delete('task', 't1'));
   await new Promise((resolve) => setImmediate(resolve));
-  await clock.advance(0);
+  await clock.advanceAsync(0);
   assert.deepEqual((await third).value?.changes.length, 1, 'after a pause a change is sent at once');
 
   setBack(t, clock);
   const fourth = messages.next();
   store.update((transaction) => transaction.delete('task', 't2'));
   await new Promise((resolve) => setImmediate(resolve));
-  await clock.advance(100);
+  await clock.advanceAsync(100);
   assert.deepEqual((await fourth).value?.changes.length, 1, 'a clock that was set back delays nothing');
 });
 
@@ -383,13 +382,13 @@ test("reported statuses are written in batches; lower states and other nodes' ta
   await report('t1', TaskState.RUNNING);
   await report('t2', TaskState.PREPARING);
   await report('gone', TaskState.RUNNING);
-  await clock.advance(0);
+  await clock.advanceAsync(0);
   assert.equal(store.version, before + 1n, 'at once, in one transaction');
   await report('t1', TaskState.STARTING);
   await report('t2', TaskState.READY);
-  await clock.advance(90);
+  await clock.advanceAsync(90);
   assert.equal(store.version, before + 1n, 'not sooner than after 100 ms');
-  await clock.advance(10);
+  await clock.advanceAsync(10);
   const states = ['t1', 't2'].map((id) => store.view((transaction) => transaction.get('task', id))?.status?.state);
   assert.deepEqual(states, [TaskState.RUNNING, TaskState.READY]);
   assert.equal(store.view((transaction) => transaction.get('task', 't1'))?.status?.err, remark, 'of the scheduler');
@@ -427,7 +426,7 @@ test('a manager that no longer leads ends its services, although it cannot write
   await server.close();
   store.useJournal(undefined);
   const before = store.version;
-  await clock.advance(60_000);
+  await clock.advanceAsync(60_000);
   assert.equal(store.version, before, 'a later leadership of this manager must not see old timers');
   store.update((transaction) => {
     const stored = node() ?? assert.fail();

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
 import { silentLogger } from '../../../common/index.ts';
-import { TestClock } from '../../identity/testing.ts';
+import { TestClock } from '../../../common/test-clock.ts';
 import type { HostWitness } from '../types.ts';
 import { HostWatch } from './host-watch.ts';
 import type { RegisteredNode } from './sessions.ts';
@@ -11,7 +11,7 @@ const silenceMs = 1_500;
 
 /** Nodes from 10.0.0.1 on, whose state the test controls. */
 function setUp(t: { after(action: () => void): void }, count: number, more: Partial<HostWitness> = {}) {
-  const clock = new TestClock();
+  const clock = new TestClock(Date.now());
   const lost = new Set<string>();
   const answering = new Set<string>();
   const ponging = new Set<string>();
@@ -37,9 +37,9 @@ function setUp(t: { after(action: () => void): void }, count: number, more: Part
 
 test('a host is gone if the gossip has lost it and it does not answer for 1.5 s', async (t) => {
   const { clock, lost, gone } = setUp(t, 4);
-  await clock.advance(10_000);
+  await clock.advanceAsync(10_000);
   lost.add('10.0.0.2');
-  await clock.advance(10_000);
+  await clock.advanceAsync(10_000);
   assert.deepEqual(gone, ['n2 11600']);
 });
 
@@ -51,12 +51,12 @@ test('a witness that announces losses is not polled, and a host is gone just as 
   };
   const lost = t.mock.fn((): string[] => []);
   const { clock, gone } = setUp(t, 4, { lost, onLost });
-  await clock.advance(5_000);
+  await clock.advanceAsync(5_000);
   assert.equal(lost.mock.callCount(), 1);
   lost.mock.mockImplementation(() => ['10.0.0.2']);
   for (const listener of listeners) listener();
   await setImmediate();
-  await clock.advance(10_000);
+  await clock.advanceAsync(10_000);
   assert.deepEqual(gone, ['n2 6500']);
   assert.equal(listeners.size, 0);
 });
@@ -66,10 +66,10 @@ test('a host is not gone while its kernel or its daemon answers, even if the gos
   for (const address of ['10.0.0.1', '10.0.0.2']) lost.add(address);
   answering.add('10.0.0.1');
   ponging.add('n2');
-  await clock.advance(60_000);
+  await clock.advanceAsync(60_000);
   assert.deepEqual(gone, []);
   answering.clear(); // First the daemon is killed, then the host dies.
-  await clock.advance(60_000);
+  await clock.advanceAsync(60_000);
   assert.deepEqual(gone, ['n1 61600']);
 });
 
@@ -77,10 +77,10 @@ test('an intermittent host is not gone, because each answer restarts the timer',
   const { clock, lost, answering, gone } = setUp(t, 3);
   for (let round = 0; round < 10; round++) {
     lost.add('10.0.0.1');
-    await clock.advance(1_400);
+    await clock.advanceAsync(1_400);
     if (round % 2 === 0) lost.clear();
     else answering.add('10.0.0.1');
-    await clock.advance(200);
+    await clock.advanceAsync(200);
     answering.clear();
   }
   assert.deepEqual(gone, []);
@@ -89,13 +89,13 @@ test('an intermittent host is not gone, because each answer restarts the timer',
 test('a manager that loses most nodes at once assumes that it is cut off itself', async (t) => {
   const { clock, lost, gone } = setUp(t, 5);
   for (const address of ['10.0.0.1', '10.0.0.2', '10.0.0.3']) lost.add(address);
-  await clock.advance(60_000);
+  await clock.advanceAsync(60_000);
   assert.deepEqual(gone, []);
   lost.delete('10.0.0.3');
-  await clock.advance(2_000);
+  await clock.advanceAsync(2_000);
   assert.deepEqual(gone, ['n1 61600', 'n2 61600']);
   const alone = setUp(t, 1);
   alone.lost.add('10.0.0.1');
-  await alone.clock.advance(60_000);
+  await alone.clock.advanceAsync(60_000);
   assert.deepEqual(alone.gone, []);
 });

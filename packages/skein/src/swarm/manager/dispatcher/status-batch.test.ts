@@ -2,19 +2,19 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { create } from '@bufbuild/protobuf';
 import { silentLogger } from '../../../common/index.ts';
+import { setBack, TestClock } from '../../../common/test-clock.ts';
 import { TaskSchema } from '../../gen/objects_pb.js';
 import { TaskState, TaskStatusSchema } from '../../gen/types_pb.js';
 import { openStore, type ReplicaStore } from '../../store/index.ts';
-import { setBack, VirtualClock } from '../testing/virtual-clock.ts';
 import { StatusBatch } from './status-batch.ts';
 
 const logger = silentLogger();
 
-function startBatch(tasks: number): { store: ReplicaStore; clock: VirtualClock; batch: StatusBatch; ids: string[] } {
+function startBatch(tasks: number): { store: ReplicaStore; clock: TestClock; batch: StatusBatch; ids: string[] } {
   const store = openStore({ path: ':memory:', logger });
   const ids = Array.from({ length: tasks }, (_, index) => `task${index}`);
   for (const id of ids) store.update((tx) => tx.create('task', create(TaskSchema, { id })));
-  const clock = new VirtualClock();
+  const clock = new TestClock();
   return { store, clock, batch: new StatusBatch({ store, clock, logger, managerId: 'm' }), ids };
 }
 

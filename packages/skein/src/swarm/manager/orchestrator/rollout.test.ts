@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { create } from '@bufbuild/protobuf';
 import { durationFromMs } from '@bufbuild/protobuf/wkt';
+import { setBack } from '../../../common/test-clock.ts';
 import type { Task } from '../../gen/objects_pb.js';
 import type { ServiceSpec } from '../../gen/specs_pb.js';
 import {
@@ -16,7 +17,6 @@ import {
 } from '../../gen/types_pb.js';
 import { isWanted } from '../tasks.ts';
 import { serviceSpec, setImage, TestCluster } from '../testing/cluster.ts';
-import { setBack } from '../testing/virtual-clock.ts';
 
 const image = (task: Task) => (task.spec?.runtime.case === 'container' ? task.spec.runtime.value.image : '');
 const images = (cluster: TestCluster, id: string) =>

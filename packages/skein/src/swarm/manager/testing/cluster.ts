@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { clone, create } from '@bufbuild/protobuf';
 import { builtInFeaturePlugins, silentLogger } from '../../../common/index.ts';
+import { TestClock } from '../../../common/test-clock.ts';
 import { type Node, NodeSchema, type Service, type Task, TaskSchema } from '../../gen/objects_pb.js';
 import { NetworkSpecSchema, NodeSpec_Availability, type ServiceSpec, ServiceSpecSchema } from '../../gen/specs_pb.js';
 import { NodeStatus_State, RootCASchema, TaskState } from '../../gen/types_pb.js';
@@ -11,7 +12,6 @@ import { startManagerLoops } from '../loops.ts';
 import { createClusterObjects } from '../predefined.ts';
 import { isAlive, isWanted, setStatus, stateOf } from '../tasks.ts';
 import type { Control } from '../types.ts';
-import { VirtualClock } from './virtual-clock.ts';
 
 /** The state that a fake agent reports for a task that should run. undefined: no change. */
 export type Behaviour = (task: Task) => TaskState | undefined;
@@ -20,7 +20,7 @@ const logger = silentLogger();
 
 /** For tests: a cluster in one process and in virtual time, with the real store, control and loops, and fake agents. */
 export class TestCluster implements AsyncDisposable {
-  readonly clock = new VirtualClock();
+  readonly clock = new TestClock();
   readonly store: Store;
   control: Control;
   behaviour: Behaviour = () => TaskState.RUNNING;
