@@ -6,13 +6,13 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { errorText, isDiskFull, longestTimeoutMs, SerialQueue, SkeinError } from '../common/index.ts';
 import { fromContainerd, isNotFound, unlessNotFound } from './containerd/client.ts';
 import { withinEntryTime } from './containerd/stuck-entry.ts';
-import { type Context, cgroupOf } from './context.ts';
+import type { Context } from './context.ts';
 import { Entering } from './entering.ts';
+import { publishContainerEvent, publishVolumeEvents } from './events.ts';
 import { Status } from './gen/task_types_pb.js';
 import { HealthMonitor, type ProbeResult } from './health.ts';
-import { checkKernelLimits, grantRealtime } from './kernel-limits.ts';
+import { checkKernelLimits } from './kernel-limits.ts';
 import { validateLimits } from './oci/limits.ts';
-import { resourcesOf } from './oci/resources.ts';
 import { writeEtcFiles } from './prepare.ts';
 import { deleteTask, type Exit, waitForExit } from './process/exit.ts';
 import { livenessOf } from './process/liveness.ts';
@@ -20,7 +20,7 @@ import { signalNumber } from './signals.ts';
 import { otherFailure, startFailure } from './start-error.ts';
 import type { ContainerRecord } from './state.ts';
 import { ContainerStreams } from './streams.ts';
-import { createTask, findTask, mayBlockShim } from './task.ts';
+import { applyLimits, createTask, findTask, mayBlockShim } from './task.ts';
 import { formatTime, nowText } from './time.ts';
 import type {
   ContainerState,
@@ -37,7 +37,6 @@ import { Waiters } from './waiters.ts';
 const killTimeoutMs = 10_000;
 /** Time for an exit event to arrive after a signal could not be delivered, in milliseconds. */
 const exitTimeoutMs = 2_000;
-const resourcesType = 'types.containerd.io/opencontainers/runtime-spec/1/LinuxResources';
 const never = new AbortController().signal;
 
 /** Runs a health probe in the container. */
@@ -109,25 +108,8 @@ export class Container {
     return await (otherwise ?? action)();
   }
 
-  /** Publishes a Docker container event with the container's labels, image and name. */
   publish(action: string, attributes: Record<string, string> = {}): void {
-    const { config, name, id } = this.record;
-    this.#context.events.publish({
-      type: 'container',
-      action,
-      actor: { id, attributes: { ...config.Labels, image: config.Image, name, ...attributes } },
-      scope: 'local',
-    });
-  }
-
-  /** Publishes Docker's events for the container's volumes (moby daemon/volumes.go). */
-  #publishVolumes(action: 'mount' | 'unmount'): void {
-    for (const { Type, Name: id, Driver: driver = 'local', Destination, Propagation, RW } of this.record.mountPoints) {
-      if (Type !== 'volume' || id === undefined) continue;
-      const mount = { destination: Destination, propagation: Propagation, 'read/write': String(RW) };
-      const attributes = { driver, container: this.id, ...(action === 'mount' && mount) };
-      this.#context.events.publish({ type: 'volume', action, actor: { id, attributes }, scope: 'local' });
-    }
+    publishContainerEvent(this.#context, this.record, action, attributes);
   }
 
   async #save(change: Partial<ContainerState> = {}): Promise<void> {
@@ -162,7 +144,7 @@ export class Container {
       const { pid } = await containerd.tasks.start({ containerId: this.id });
       await this.#running(pid, nowText(), exit);
       this.#streams.started();
-      this.#publishVolumes('mount');
+      publishVolumeEvents(this.#context, this.record, 'mount');
       this.publish('start');
     } catch (error) {
       // The user gets the error of the start itself. The next start or the removal cleans up the rest.
@@ -244,7 +226,7 @@ export class Container {
       this.#context.logger.error({ err: error, id: this.id }, 'could not save the exit of a container');
     });
     await this.#streams.end();
-    this.#publishVolumes('unmount');
+    publishVolumeEvents(this.#context, this.record, 'unmount');
     this.publish('die', {
       exitCode: String(exit.exitCode),
       execDuration: String(Math.max(Math.floor(ranMs / 1000), 0)),
@@ -450,14 +432,7 @@ export class Container {
       const next = { ...this.record.hostConfig, ...change };
       validateLimits(next);
       await checkKernelLimits(next, this.#context.cgroupVersion);
-      const apply = async (): Promise<void> => {
-        await grantRealtime(cgroupOf(this.#context, this.record), next);
-        const limits = resourcesOf(next, this.#context.kernel);
-        const resources = { typeUrl: resourcesType, value: Buffer.from(JSON.stringify(limits)) };
-        await this.#context.containerd.tasks.update({ containerId: this.id, resources }).catch((error: unknown) => {
-          throw fromContainerd(error);
-        });
-      };
+      const apply = () => applyLimits(this.#context, this.record, next);
       await this.whileRunning(apply, async () => undefined);
       this.record.hostConfig = next;
       await this.#save();

@@ -1,24 +1,27 @@
-/** Creates the containerd task of a container, and finds it again after a restart of the daemon. */
+/** Creates the containerd task of a container, changes its limits, and finds it again after a restart of the daemon. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { create, toBinary } from '@bufbuild/protobuf';
 import { ConnectError } from '@connectrpc/connect';
 import { SkeinError } from '../common/index.ts';
 import { hostAppArmor } from './apparmor.ts';
-import { unlessNotFound } from './containerd/client.ts';
+import { fromContainerd, unlessNotFound } from './containerd/client.ts';
 import { ownShim, type Shim } from './containerd/shim-groups.ts';
 import { withinEntryTime } from './containerd/stuck-entry.ts';
-import type { Context } from './context.ts';
+import { type Context, cgroupOf } from './context.ts';
 import { type ContainerDefaults, stockRuntime } from './defaults.ts';
 import { OptionsSchema } from './gen/runc_pb.js';
 import { type Process, Status } from './gen/task_types_pb.js';
+import { grantRealtime } from './kernel-limits.ts';
 import { MountSources } from './mounts-sources.ts';
-import { isThrottled } from './oci/resources.ts';
+import { isThrottled, resourcesOf } from './oci/resources.ts';
 import { appArmorProfileOf } from './oci/security.ts';
 import { writeSpec } from './prepare.ts';
 import type { FifoPaths } from './process/fifos.ts';
 import { requireTag } from './process/log-tag.ts';
 import type { ContainerRecord } from './state.ts';
+import type { HostConfig } from './types.ts';
 
+const resourcesType = 'types.containerd.io/opencontainers/runtime-spec/1/LinuxResources';
 /** Pause before asking an unresponsive shim again, in milliseconds. */
 const findIntervalMs = 200;
 /**
@@ -112,4 +115,13 @@ export async function findTask(
     if (performance.now() >= deadline) return state.Running ? task.process : undefined;
     await sleep(findIntervalMs, undefined, { signal: closed });
   }
+}
+
+/** Changes the limits of a running task. */
+export async function applyLimits(context: Context, record: ContainerRecord, limits: HostConfig): Promise<void> {
+  await grantRealtime(cgroupOf(context, record), limits);
+  const resources = { typeUrl: resourcesType, value: Buffer.from(JSON.stringify(resourcesOf(limits, context.kernel))) };
+  await context.containerd.tasks.update({ containerId: record.id, resources }).catch((error: unknown) => {
+    throw fromContainerd(error);
+  });
 }
