@@ -7,16 +7,10 @@ import { managerRole, NodeIdentity } from '../identity/index.ts';
 import { isNotPromoted, type TunnelOffer } from '../manager/index.ts';
 import type { ClusterLogs, Control } from '../manager/types.ts';
 import { killStrayEtcd } from '../replication/index.ts';
+import { AddressWatch } from './address-watch.ts';
 import { localAddress, managerAddress, type NodeAddresses, resolveAddresses, tunnelAddress } from './addresses.ts';
 import { backup, removeUnfinishedBackups } from './backup.ts';
-import {
-  addressProblem,
-  choosesAddress,
-  withChangedAddress,
-  withCurrentAddress,
-  withLinks,
-  withReplacedAddress,
-} from './current-address.ts';
+import { choosesAddress, withChangedAddress, withCurrentAddress, withLinks } from './current-address.ts';
 import { advertisedTo, checkDataPathPort, enrol, leavingIdentity, newCluster, sessionTimeoutMs } from './enrolment.ts';
 import {
   alreadyInSwarm,
@@ -57,8 +51,12 @@ const majorityTimeoutMs = 5_000;
 /** Delays between attempts to start a node (moby daemon/cluster: reconnect delays). */
 const restartBackoffMs = { base: 1000, cap: 30_000 } as const;
 const roleBackoffCapMs = 5_000;
-/** How often the host's addresses are checked. */
-const addressCheckMs = 5_000;
+
+/** A `locked` manager waits for its key. A `stopped` node is about to start, or its start has failed. */
+type Phase =
+  | { readonly kind: 'outside'; readonly state?: never; readonly membership?: never }
+  | { readonly kind: 'locked' | 'stopped'; readonly state: MembershipState; readonly membership?: never }
+  | { readonly kind: 'running'; readonly state: MembershipState; readonly membership: Membership };
 
 export type SwarmNodeOptions = Omit<MembershipContext, 'keys' | 'closing'>;
 
@@ -73,15 +71,9 @@ class Node implements SwarmNode {
   readonly #context: MembershipContext;
   readonly #keys: KeyHolder;
   readonly #closing = new AbortController();
-  #membership: Membership | undefined;
-  /** The stored membership, even while the node is not running. */
-  #state: MembershipState | undefined;
-  /** Whether the manager waits for `unlock`. */
-  #isLocked = false;
+  readonly #addresses: AddressWatch;
+  #phase: Phase = { kind: 'outside' };
   #error = '';
-  /** Whether the last check found that the host has lost an address. */
-  #lacksAddress = false;
-  #watching: Promise<void> | undefined;
   /** Changes of the membership run one after the other. */
   readonly #changes = new SerialQueue("this node's membership");
   #restarting: Promise<void> | undefined;
@@ -91,45 +83,33 @@ class Node implements SwarmNode {
   constructor(context: SwarmNodeOptions) {
     this.#keys = new KeyHolder(context.stateDirectory);
     this.#context = { ...context, keys: this.#keys, closing: this.#closing.signal };
+    const move = (from: MembershipState, to: MembershipState) => this.#move(from, to);
+    this.#addresses = new AddressWatch({ ...this.#context, state: () => this.#phase.state, move });
   }
 
   async resume(): Promise<void> {
-    this.#watching = this.#watchAddresses();
-    this.#state = readMembership(this.#context.stateDirectory);
-    if (hasOrphanedFiles(this.#context.stateDirectory)) {
-      this.#failed(membershipMissing(membershipPath(this.#context.stateDirectory)));
-      return;
-    }
-    if (!this.#state) {
-      // Left behind by a crash during init, join or leave.
-      await removeMembership(this.#context.stateDirectory);
-      return;
-    }
-    clearIntentions(this.#context.stateDirectory);
-    removeUnfinishedBackups(this.#context.stateDirectory);
+    const { stateDirectory, logger } = this.#context;
+    const state = readMembership(stateDirectory);
+    if (state) this.#phase = { kind: 'stopped', state };
+    if (hasOrphanedFiles(stateDirectory)) return this.#failed(membershipMissing(membershipPath(stateDirectory)));
+    // Left behind by a crash during init, join or leave.
+    if (!state) return removeMembership(stateDirectory);
+    clearIntentions(stateDirectory);
+    removeUnfinishedBackups(stateDirectory);
     // A worker may still have keys from an attempt to become a manager.
-    this.#isLocked = this.#state.role === 'manager' && this.#keys.isLocked;
-    if (this.#isLocked) {
-      this.#context.logger.warn(
-        'the manager is locked and waits for "docker swarm unlock"; its containers keep running',
+    if (state.role === 'manager' && this.#keys.isLocked) {
+      this.#phase = { kind: 'locked', state };
+      logger.warn('the manager is locked and waits for "docker swarm unlock"; its containers keep running');
+      await killStrayEtcd(managerDirectory(stateDirectory)).catch((error: unknown) =>
+        logger.error({ err: error }, 'could not stop the etcd of an earlier run'),
       );
-      await killStrayEtcd(managerDirectory(this.#context.stateDirectory)).catch((error: unknown) =>
-        this.#context.logger.error({ err: error }, 'could not stop the etcd of an earlier run'),
-      );
-      return;
-    }
-    try {
-      await this.#start(this.#state);
-    } catch (error) {
-      this.#failed(error);
-      this.#restarting = this.#keepStarting(this.#state);
-    }
+    } else await this.#start(state).catch((error: unknown) => this.#startLater(error));
   }
 
   init(request: InitRequest): Promise<string> {
     return this.#changes.run(async () => {
-      if (this.#state && request.forceNewCluster) return this.#forceNewCluster(this.#state, request);
-      if (this.#state) throw alreadyInSwarm();
+      if (this.#phase.state && request.forceNewCluster) return this.#forceNewCluster(this.#phase.state, request);
+      if (this.#phase.state) throw alreadyInSwarm();
       const addresses = resolveAddresses(request);
       checkDataPathPort(request.dataPathPort);
       const place = { addresses, managers: [], choosesAddress: choosesAddress(request.advertiseAddress) };
@@ -145,7 +125,7 @@ class Node implements SwarmNode {
    * for a restored backup, for a host with another address, and for the survivor of a lost quorum.
    */
   async #forceNewCluster(current: MembershipState, request: InitRequest): Promise<string> {
-    if (this.#isLocked) throw swarmLocked();
+    if (this.#phase.kind === 'locked') throw swarmLocked();
     if (current.role === 'worker') throw notManagerWorker();
     if (request.usesWireguard && !readTunnelKey(this.#context.stateDirectory))
       throw new SkeinError('InvalidArgument', 'an existing swarm cannot change its data path to WireGuard');
@@ -165,57 +145,38 @@ class Node implements SwarmNode {
   /** Stores another membership and continues with it. Tasks keep running. After a failure, it keeps trying. */
   async #restart(state: MembershipState, beginning?: ManagerBeginning): Promise<Membership> {
     await writeMembership(this.#context.stateDirectory, state);
-    this.#state = state;
-    const former = this.#membership;
-    this.#membership = undefined;
+    const former = this.#phase.membership;
+    this.#phase = { kind: 'stopped', state };
     try {
       await former?.[Symbol.asyncDispose]();
       return await this.#start(state, beginning);
     } catch (error) {
-      this.#failed(error);
-      if (!this.#membership) this.#restarting = this.#keepStarting(state);
+      this.#startLater(error);
       throw error;
     }
   }
 
   async changeAddress(change: AddressChange): Promise<void> {
     const membership = await this.#changes.run(() => {
-      if (!this.#state) throw notInSwarm();
-      if (this.#isLocked) throw swarmLocked();
+      if (!this.#phase.state) throw notInSwarm();
+      if (this.#phase.kind === 'locked') throw swarmLocked();
       const usesWireguard = readTunnelKey(this.#context.stateDirectory) !== undefined;
-      return this.#restart(withChangedAddress(this.#state, change, usesWireguard));
+      return this.#restart(withChangedAddress(this.#phase.state, change, usesWireguard));
     });
     if (!(await this.#hasSession(membership))) throw noSessionYet(membership.agent.status().lastError);
   }
 
-  async #watchAddresses(): Promise<void> {
-    const { logger, closing } = this.#context;
-    while (await sleep(addressCheckMs, true, { signal: closing, ref: false }).catch(() => false))
-      await this.#checkAddresses().catch((err: unknown) =>
-        logger.error({ err }, "could not follow the host's address"),
-      );
-  }
-
-  /** Follows a new address of the host, or reports the lost one. */
-  async #checkAddresses(): Promise<void> {
-    const { logger, closing } = this.#context;
-    const state = this.#state;
-    const problem = state ? addressProblem(state) : '';
-    // An address may be gone for a moment while DHCP renews it.
-    const next = state && problem && this.#lacksAddress ? await withReplacedAddress(state) : undefined;
-    if (problem && !this.#lacksAddress) logger.warn(problem);
-    this.#lacksAddress = problem !== '';
-    if (!next) return;
-    await this.#changes.run(async () => {
-      if (this.#state !== state || !this.#membership || closing.aborted) return;
-      logger.warn({ address: next.addresses.advertise.host }, 'this host has a new address');
-      await this.#restart(next);
+  #move(from: MembershipState, to: MembershipState): Promise<void> {
+    return this.#changes.run(async () => {
+      if (this.#phase.state !== from || this.#phase.kind !== 'running' || this.#closing.signal.aborted) return;
+      this.#context.logger.warn({ address: to.addresses.advertise.host }, 'this host has a new address');
+      await this.#restart(to);
     });
   }
 
   join(request: JoinRequest): Promise<void> {
     return this.#changes.run(async () => {
-      if (this.#state) throw alreadyInSwarm();
+      if (this.#phase.state) throw alreadyInSwarm();
       if (request.remoteAddresses.length === 0)
         throw new SkeinError('InvalidArgument', 'at least 1 RemoteAddr is required to join');
       const managers = request.remoteAddresses.map(managerAddress);
@@ -237,29 +198,28 @@ class Node implements SwarmNode {
   }
 
   leave(force: boolean): Promise<void> {
-    if (force) this.#membership?.cancel();
+    if (force) this.#phase.membership?.cancel();
     return this.#changes.run(async () => {
       if (force && hasOrphanedFiles(this.#context.stateDirectory)) return this.#forget();
-      if (!this.#state) throw notInSwarm();
-      if (this.#isLocked && !force) throw lockedManagerLeaves();
-      if (this.#state.role === 'manager' && !force) throw managerLeaves(this.#membership?.manager?.members);
+      if (!this.#phase.state) throw notInSwarm();
+      if (this.#phase.kind === 'locked' && !force) throw lockedManagerLeaves();
+      if (this.#phase.state.role === 'manager' && !force) throw managerLeaves(this.#phase.membership?.manager?.members);
       await this.#forget();
     });
   }
 
   async unlock(key: string): Promise<void> {
     const membership = await this.#changes.run(async () => {
-      if (!this.#isLocked || !this.#state) {
+      if (this.#phase.kind !== 'locked') {
         this.#manager();
         throw notLocked();
       }
       this.#keys.unlock(key);
-      this.#isLocked = false;
+      this.#phase = { kind: 'stopped', state: this.#phase.state };
       try {
-        return await this.#start(this.#state);
+        return await this.#start(this.#phase.state);
       } catch (error) {
-        this.#failed(error);
-        this.#restarting = this.#keepStarting(this.#state);
+        this.#startLater(error);
         throw new SkeinError('Internal', `swarm component could not be started: ${errorText(error)}`, { cause: error });
       }
     });
@@ -279,10 +239,8 @@ class Node implements SwarmNode {
   }
 
   async #forget(): Promise<void> {
-    const membership = this.#membership ?? (await this.#startToLeave());
-    this.#isLocked = false;
-    this.#membership = undefined;
-    this.#state = undefined;
+    const membership = this.#phase.membership ?? (await this.#startToLeave());
+    this.#phase = { kind: 'outside' };
     this.#error = '';
     if (membership) await membership.leave();
     else await removeMembership(this.#context.stateDirectory);
@@ -290,10 +248,10 @@ class Node implements SwarmNode {
 
   /** A node that is locked or does not start still has tasks, which only a running agent can remove. */
   async #startToLeave(): Promise<Membership | undefined> {
-    if (!this.#state) return undefined;
+    if (!this.#phase.state) return undefined;
     try {
       const identity = await leavingIdentity(this.#identityContext(), this.#context.stateDirectory);
-      const state: MembershipState = { ...this.#state, role: 'worker', managers: [] };
+      const state: MembershipState = { ...this.#phase.state, role: 'worker', managers: [] };
       return identity && (await Membership.start(this.#context, state, identity));
     } catch (error) {
       this.#context.logger.error({ err: error }, "could not remove the containers of this node's tasks");
@@ -302,15 +260,15 @@ class Node implements SwarmNode {
   }
 
   status(): SwarmStatus {
-    const membership = this.#membership;
+    const membership = this.#phase.membership;
     const agent = membership?.agent.status();
-    const problem = this.#lacksAddress && this.#state ? addressProblem(this.#state) : '';
+    const problem = this.#addresses.problem();
     return {
       nodeId: membership?.identity.nodeId ?? '',
-      nodeAddress: this.#state?.addresses.advertise.host ?? '',
+      nodeAddress: this.#phase.state?.addresses.advertise.host ?? '',
       localNodeState: this.#localState(agent?.connected ?? false),
       controlAvailable: membership?.manager !== undefined,
-      error: this.#isLocked ? swarmLocked().message : problem || this.#error || agent?.lastError || '',
+      error: this.#phase.kind === 'locked' ? swarmLocked().message : problem || this.#error || agent?.lastError || '',
       remoteManagers: agent?.managers.map(({ nodeId, address }) => ({ nodeId, address })) ?? [],
       description: agent?.node?.description,
     };
@@ -325,7 +283,7 @@ class Node implements SwarmNode {
   }
 
   managerGroup(): ManagerGroup | undefined {
-    return this.#membership?.manager;
+    return this.#phase.membership?.manager;
   }
 
   onEngineConnection(listener: (connection: Duplex) => void): void {
@@ -341,36 +299,38 @@ class Node implements SwarmNode {
   }
 
   #member(): Membership {
-    if (this.#membership) return this.#membership;
-    throw this.#state
+    if (this.#phase.membership) return this.#phase.membership;
+    throw this.#phase.state
       ? new SkeinError('Unavailable', this.#error || 'the swarm node is starting')
       : new SkeinError('NotFound', 'this node is not in a swarm');
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
     this.#closing.abort(new SkeinError('Canceled', 'the daemon is stopping'));
-    this.#membership?.cancel();
-    await this.#watching;
+    this.#phase.membership?.cancel();
+    await this.#addresses.ended;
     await this.#restarting;
     await this.#adjusting;
     await this.#changes.settled();
-    await this.#membership?.[Symbol.asyncDispose]();
+    await this.#phase.membership?.[Symbol.asyncDispose]();
   }
 
   #manager() {
-    if (!this.#state) throw notManagerNoSwarm();
-    if (this.#isLocked) throw swarmLocked();
+    if (!this.#phase.state) throw notManagerNoSwarm();
+    if (this.#phase.kind === 'locked') throw swarmLocked();
     // The stored role follows a promotion or demotion a moment later.
-    if (this.#membership?.manager) return this.#membership.manager;
-    throw this.#membership || this.#state.role === 'worker' ? notManagerWorker() : managerNotReady(this.#error);
+    if (this.#phase.membership?.manager) return this.#phase.membership.manager;
+    throw this.#phase.membership || this.#phase.state.role === 'worker'
+      ? notManagerWorker()
+      : managerNotReady(this.#error);
   }
 
   #localState(connected: boolean): SwarmStatus['localNodeState'] {
-    if (!this.#state) return 'inactive';
-    if (this.#isLocked) return 'locked';
-    if (!this.#membership) return this.#error ? 'error' : 'pending';
+    if (!this.#phase.state) return 'inactive';
+    if (this.#phase.kind === 'locked') return 'locked';
+    if (!this.#phase.membership) return this.#error ? 'error' : 'pending';
     // As with dockerd, a member without a connection to its manager is still active.
-    return connected || this.#membership.agent.status().node ? 'active' : 'pending';
+    return connected || this.#phase.membership.agent.status().node ? 'active' : 'pending';
   }
 
   /**
@@ -403,8 +363,7 @@ class Node implements SwarmNode {
       await removeMembership(this.#context.stateDirectory);
       throw error;
     }
-    this.#state = state;
-    this.#adopt(membership);
+    this.#run(state, membership);
     if (await this.#hasSession(membership)) return membership.identity.nodeId;
     if (state.managers.length > 0) throw joinTimedOut();
     const { lastError } = membership.agent.status();
@@ -431,16 +390,15 @@ class Node implements SwarmNode {
         `the node's certificates are missing in ${certificateDirectory(this.#context.stateDirectory)}: restore them from a backup, or leave the swarm with --force and join again`,
       );
     const membership = await Membership.start(this.#context, state, identity, beginning);
-    this.#state = state;
-    this.#adopt(membership);
+    this.#run(state, membership);
     this.#error = '';
     // An interrupted attempt to leave is over.
     await rm(leavingDirectory(this.#context.stateDirectory), { recursive: true, force: true });
     return membership;
   }
 
-  #adopt(membership: Membership): void {
-    this.#membership = membership;
+  #run(state: MembershipState, membership: Membership): void {
+    this.#phase = { kind: 'running', state, membership };
     membership.onEngineConnection((connection) => {
       for (const listener of this.#engineListeners) listener(connection);
     });
@@ -454,13 +412,14 @@ class Node implements SwarmNode {
   /** Becomes a manager, or stops being one, until that has worked or the node leaves. */
   async #keepAdjusting(membership: Membership): Promise<void> {
     let pause: number = restartBackoffMs.base;
-    while (this.#membership === membership && membership.needsAnotherRole && !this.#closing.signal.aborted) {
+    while (this.#phase.membership === membership && membership.needsAnotherRole && !this.#closing.signal.aborted) {
       try {
         await this.#changes.run(async () => {
-          if (this.#membership === membership) this.#state = await membership.adjustRole();
+          if (this.#phase.membership !== membership) return;
+          this.#phase = { kind: 'running', state: await membership.adjustRole(), membership };
         });
       } catch (error) {
-        if (this.#membership !== membership || this.#closing.signal.aborted) return;
+        if (this.#phase.membership !== membership || this.#closing.signal.aborted) return;
         // A demoted manager is removed before it gets a worker's certificate.
         if (!isNotPromoted(error)) this.#failed(error);
         await sleep(pause, undefined, { signal: this.#closing.signal }).catch(() => {});
@@ -468,23 +427,23 @@ class Node implements SwarmNode {
       }
     }
     // Perhaps it shall no longer have the role that it could not get.
-    if (this.#membership === membership && !membership.needsAnotherRole) this.#error = '';
+    if (this.#phase.membership === membership && !membership.needsAnotherRole) this.#error = '';
+  }
+
+  /** Logs why a start has failed, and keeps trying. */
+  #startLater(error: unknown): void {
+    this.#failed(error);
+    if (this.#phase.kind === 'stopped') this.#restarting = this.#keepStarting(this.#phase.state);
   }
 
   async #keepStarting(state: MembershipState): Promise<void> {
-    for (
-      let pause: number = restartBackoffMs.base;
-      this.#state === state && !this.#closing.signal.aborted;
-      pause = Math.min(2 * pause, restartBackoffMs.cap)
-    ) {
-      try {
-        await sleep(pause, undefined, { signal: this.#closing.signal });
-      } catch {
-        return; // The daemon ends.
-      }
+    const { base, cap } = restartBackoffMs;
+    for (let pause: number = base; this.#phase.state === state; pause = Math.min(2 * pause, cap)) {
+      const isOpen = await sleep(pause, true, { signal: this.#closing.signal }).catch(() => false);
+      if (!isOpen) return;
       try {
         await this.#changes.run(async () => {
-          if (this.#state === state && !this.#membership) await this.#start(state);
+          if (this.#phase.state === state && !this.#phase.membership) await this.#start(state);
         });
         return;
       } catch (error) {
