@@ -15,39 +15,20 @@ import { errorText, type Logger, SkeinError } from '../common/index.ts';
 import type { Discovery } from '../discovery/types.ts';
 import { plainAddress } from '../network/index.ts';
 import type { OverlayDriver } from '../network/types.ts';
+import { type ClusterKey, keysFor } from './cluster-keys.ts';
+import { ClusterTunnel, type TunnelNode } from './cluster-tunnel.ts';
 import { IngressEntrance } from './ingress-entrance.ts';
 import type { ContainerNamespaces } from './namespaces.ts';
 import type { NodeAttachment } from './types.ts';
 
-/** What keys are for (swarmkit manager/keymanager): gossip, and encrypted networks. */
-type Subsystem = 'networking:gossip' | 'networking:ipsec';
-/** Keys per subsystem: previous, current, next (libnetwork agent.go). */
-const keysPerSubsystem = 3;
 /** TCP and UDP port of the gossip on every node (libnetwork networkdb). */
 export const gossipPort = 7946;
 /** UDP port of VXLAN unless the cluster sets another (RFC 7348). */
 export const defaultDataPathPort = 4789;
 
-/** A key as the manager sends it (swarmkit EncryptionKey). */
-export interface ClusterKey {
-  readonly subsystem: string;
-  readonly key: Uint8Array;
-  readonly lamportTime: bigint;
-}
-
 /** A manager as the dispatcher lists it (swarmkit WeightedPeer). */
 export interface ManagerPeer {
   readonly peer?: { readonly nodeId: string; readonly addr: string } | undefined;
-}
-
-/** A node's end of the WireGuard tunnels, as the dispatcher lists it. */
-export interface TunnelNode {
-  readonly nodeId: string;
-  readonly publicKey: Uint8Array;
-  /** Inside the tunnel. */
-  readonly address: string;
-  /** Plain address outside. */
-  readonly endpoint: string;
 }
 
 /** The addresses of this host in the cluster. */
@@ -60,7 +41,7 @@ export interface ClusterAddresses {
   readonly dataPath: string;
 }
 
-/** What this host offers to other nodes beside gossip, on the same port. */
+/** This host's offers to other nodes beside gossip, on the same port. */
 export type GossipAnnouncement = Pick<NetworkDBOptions, 'meta' | 'acceptTls'>;
 
 /** State and counters of this host's gossip, for diagnosis. */
@@ -80,7 +61,7 @@ export interface GossipReport extends Pick<NetworkDBStats, 'drops' | 'localHealt
 export class ClusterNetwork implements AsyncDisposable {
   readonly #nodeId: string;
   readonly #hostAddresses: ClusterAddresses;
-  readonly #tunnelKey: Uint8Array | undefined;
+  readonly #tunnel: ClusterTunnel;
   readonly #overlay: OverlayDriver;
   readonly #discovery: Discovery;
   readonly #balancer: LoadBalancer;
@@ -92,10 +73,6 @@ export class ClusterNetwork implements AsyncDisposable {
   #gossip: NetworkDB | undefined;
   #keyTimes = '';
   #managers: readonly ManagerPeer[] = [];
-  /** By node ID. Empty if the nodes reach each other without WireGuard. BOUNDED by the nodes of the swarm. */
-  #tunnel: ReadonlyMap<string, TunnelNode> = new Map();
-  /** Why this host does not have the tunnel. */
-  #tunnelError: unknown;
   #joined = Promise.withResolvers<void>();
   #dataPathPort = defaultDataPathPort;
 
@@ -113,7 +90,9 @@ export class ClusterNetwork implements AsyncDisposable {
   }) {
     this.#nodeId = options.nodeId;
     this.#hostAddresses = options.addresses;
-    this.#tunnelKey = options.tunnelKey;
+    const outerAddress = plainAddress(options.addresses.dataPath);
+    const own = { nodeId: options.nodeId, privateKey: options.tunnelKey, outerAddress };
+    this.#tunnel = new ClusterTunnel(options.overlay, own);
     this.#overlay = options.overlay;
     this.#discovery = options.discovery;
     this.#balancer = options.balancer;
@@ -129,13 +108,13 @@ export class ClusterNetwork implements AsyncDisposable {
 
   /** With WireGuard, gossip and VXLAN only use the address inside the tunnel. */
   get addresses(): ClusterAddresses {
-    const own = this.#tunnel.get(this.#nodeId)?.address;
+    const own = this.#tunnel.addressOf(this.#nodeId);
     return own === undefined ? this.#hostAddresses : { bind: own, advertise: own, dataPath: own };
   }
 
   /** @returns where hosts outside of the swarm reach a node. @param address as in gossip. */
   outerAddress(address: string): string {
-    return this.#tunnel.values().find((node) => node.address === address)?.endpoint ?? address;
+    return this.#tunnel.endpointOf(address) ?? address;
   }
 
   /** @returns undefined before the first keys. */
@@ -200,7 +179,7 @@ export class ClusterNetwork implements AsyncDisposable {
   async joined(signal: AbortSignal): Promise<void> {
     const aborted = Promise.withResolvers<never>();
     const abort = (): void => {
-      const why = this.#tunnelError === undefined ? 'no network keys from a manager yet' : errorText(this.#tunnelError);
+      const why = errorText(this.#tunnel.error ?? 'no network keys from a manager yet');
       const message = `the node is not in the cluster's gossip: ${why}`;
       aborted.reject(new SkeinError('Unavailable', message, { cause: signal.reason }));
     };
@@ -237,14 +216,8 @@ export class ClusterNetwork implements AsyncDisposable {
    * Sends the traffic between nodes through WireGuard, or follows changes of the nodes. An empty list removes the tunnel.
    * @throws SkeinError FailedPrecondition if this host cannot have the tunnel.
    */
-  async setTunnel(nodes: readonly TunnelNode[]): Promise<void> {
-    try {
-      await this.#applyTunnel(nodes);
-      this.#tunnelError = undefined;
-    } catch (error) {
-      this.#tunnelError = error;
-      throw error;
-    }
+  setTunnel(nodes: readonly TunnelNode[]): Promise<void> {
+    return this.#tunnel.apply(nodes, this.#dataPathPort);
   }
 
   /** Takes new keys. The first ones start the gossip. @throws Error unless there are three keys for each subsystem. */
@@ -295,7 +268,7 @@ export class ClusterNetwork implements AsyncDisposable {
       nodeName: randomBytes(6).toString('hex'),
       bindAddress: bind,
       advertiseAddress: advertise,
-      ...(this.#tunnel.size > 0 && { sockets: socketsIn(this.#overlay.underlay) }),
+      ...(this.#tunnel.isUsed && { sockets: socketsIn(this.#overlay.underlay) }),
       port: gossipPort,
       keys,
       primary,
@@ -320,36 +293,15 @@ export class ClusterNetwork implements AsyncDisposable {
     }
   }
 
-  async #applyTunnel(nodes: readonly TunnelNode[]): Promise<void> {
-    const own = nodes.find(({ nodeId }) => nodeId === this.#nodeId);
-    const port = this.#dataPathPort;
-    if (own === undefined || this.#tunnelKey === undefined) {
-      if (nodes.length > 0)
-        throw new SkeinError('FailedPrecondition', "the managers do not know this node's WireGuard key");
-      await this.#overlay.setTunnel(undefined);
-    } else
-      await this.#overlay.setTunnel({
-        privateKey: this.#tunnelKey,
-        address: own.address,
-        port,
-        outerAddress: plainAddress(this.#hostAddresses.dataPath),
-        peers: nodes
-          .filter((node) => node !== own)
-          .map(({ publicKey, address, endpoint }) => ({ publicKey, address, endpoint: { address: endpoint, port } })),
-      });
-    this.#tunnel = new Map(nodes.map((node) => [node.nodeId, node]));
-  }
-
   /** A node that was removed is cut off from the tunnel, and cannot tell the gossip that it leaves. */
   #isMember(address: string): boolean {
-    const { host } = parseAddress(address, gossipPort);
-    return this.#tunnel.size === 0 || [...this.#tunnel.values()].some((node) => node.address === host);
+    return !this.#tunnel.isUsed || this.#tunnel.endpointOf(parseAddress(address, gossipPort).host) !== undefined;
   }
 
   /** @returns undefined for this host, and for a manager that is not in the tunnel yet. */
   #gossipAddressOf(peer: ManagerPeer['peer']): string | undefined {
     if (peer === undefined || peer.nodeId === this.#nodeId || peer.addr === '') return undefined;
-    return this.#tunnel.size > 0 ? this.#tunnel.get(peer.nodeId)?.address : hostOf(peer.addr);
+    return this.#tunnel.isUsed ? this.#tunnel.addressOf(peer.nodeId) : hostOf(peer.addr);
   }
 
   #managerHosts(): string[] {
@@ -374,16 +326,6 @@ const socketsIn = (namespace: NetworkNamespace): SocketFactory => ({
   listenTcp: ({ host: address, port }) => tcpServerIn(namespace, { address, port }),
   connectTcp: ({ host: address, port }) => dialTcpIn(namespace, { address, port }),
 });
-
-/** @returns the previous, the current and the next key. */
-function keysFor(subsystem: Subsystem, keys: readonly ClusterKey[]): [ClusterKey, ClusterKey, ClusterKey] {
-  const own = keys
-    .filter((key) => key.subsystem === subsystem)
-    .sort((a, b) => (a.lamportTime < b.lamportTime ? -1 : 1));
-  const [previous, current, next] = own;
-  if (own.length === keysPerSubsystem && previous && current && next) return [previous, current, next];
-  throw new Error(`incorrect number of keys for subsystem ${subsystem}: ${own.length}, want ${keysPerSubsystem}`);
-}
 
 function hostOf(address: string): string {
   return address.replace(/:\d+$/, '').replace(/^\[|\]$/g, '');
