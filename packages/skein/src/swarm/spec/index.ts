@@ -4,5 +4,11 @@
  */
 export { type Balancing, balancingOf, isBalanceLabel } from './balancing.ts';
 export { parseConstraints, satisfiesConstraints, spreadValue } from './constraints.ts';
-export { hasBroadcast, ingressSourceLabel, networkLabelProblems, serviceLabelProblems } from './labels.ts';
+export {
+  hasBroadcast,
+  ingressSourceLabel,
+  networkLabelProblems,
+  serviceLabelProblems,
+  skippedChecks,
+} from './labels.ts';
 export { allPorts, readScopes, separatePorts } from './port-scopes.ts';

@@ -69,10 +69,12 @@ test("mistakes in a service's labels are reported with the closest valid one", (
     ['skein.balance.sticky', 'true', /"true" is not "client" or "none"/],
     ['skein.ingress.source', 'masquarade', /did you mean "masquerade"/],
     ['Skein.Ingress.Source', 'client', /did you mean "skein.ingress.source"/],
+    ['skein.doctor.skip', 'services,trafic', /"trafic" is not .*did you mean "traffic"/],
+    ['skein.doctor.skip', 'traffic, programs', /^$/],
     ['skein.broadcast', 'true', /is for networks/],
   ];
   for (const [key, value, expected] of cases) assert.match(problemsOf({ [key]: value }).join(), expected);
-  const others = ['skein.failover', 'skein.policy.from', 'skein.virtual-ip', 'skein.doctor.skip', 'publish'];
+  const others = ['skein.failover', 'skein.policy.from', 'skein.virtual-ip', 'publish'];
   assert.deepEqual(problemsOf(Object.fromEntries(others.map((key) => [key, 'x']))), []);
   const value = { labels: { 'skein.publish.8080.address': '127.0.0.1' } };
   const misplaced = create(ServiceSpecSchema, { task: { runtime: { case: 'container', value } } });

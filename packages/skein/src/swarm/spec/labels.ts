@@ -8,6 +8,8 @@ import { choiceProblems, invalidLabel, type Labels, quoted } from './problems.ts
 /** `masquerade` makes every entrance of the mesh replace clients' addresses with its own, as Docker does. `client` keeps them. */
 export const ingressSourceLabel = 'skein.ingress.source';
 const broadcastLabel = 'skein.broadcast';
+const skipLabel = 'skein.doctor.skip';
+const skippableChecks = ['services', 'programs', 'traffic'];
 const fixedServiceLabels = [ingressSourceLabel, ...balanceLabels];
 const ownTopics = ['publish', 'balance', 'broadcast', 'ingress'];
 /** Similar words that are not mistakes for those. */
@@ -25,6 +27,10 @@ const meantKeys = (labels: Labels | undefined): string[] => Object.keys(labels ?
 function unknownLabel(key: string, known: readonly string[], list: string): string {
   return `unknown label ${quoted(key)}${didYouMean(key.slice(0, 80), known)}: ${list}`;
 }
+
+/** @returns the checks of `skein doctor` that leave out a service with these labels. */
+export const skippedChecks = (labels: Labels): string[] =>
+  (labels[skipLabel] ?? '').split(',').flatMap((name) => name.trim() || []);
 
 export function serviceLabelProblems({ annotations, endpoint, task }: ServiceSpec): string[] {
   const labels = annotations?.labels ?? {};
@@ -52,6 +58,7 @@ export function serviceLabelProblems({ annotations, endpoint, task }: ServiceSpe
     ...forContainers,
     ...withoutBalancer,
     ...choiceProblems(labels, ingressSourceLabel, ['client', 'masquerade']),
+    ...skippedChecks(labels).flatMap((name) => choiceProblems({ [skipLabel]: name }, skipLabel, skippableChecks)),
     ...balancingProblems(labels),
     ...readScopes(labels, ports).problems,
   ];
