@@ -98,19 +98,18 @@ function denialLine(denial: Denial): string {
   return `${time}  ${ends}  ${verdictWords[denial.verdict].padEnd(8)}  ${remedyOf(denial)}`;
 }
 
+export const denialHeaders = ['CLIENT', 'SERVER', 'POLICY', 'COUNT', 'TO ALLOW IT'];
+export const denialCells = (denial: Denial): string[] => [
+  denial.client,
+  targetOf(denial),
+  verdictWords[denial.verdict],
+  `${denial.count}`,
+  remedyOf(denial),
+];
+
 /** @returns a second table, if policy rules have denied something. */
-function denialsText({ denials = [] }: FlowsReport): string {
-  const rows = denials.map((each) => [
-    each.client,
-    targetOf(each),
-    verdictWords[each.verdict],
-    `${each.count}`,
-    remedyOf(each),
-  ]);
-  return rows.length === 0
-    ? ''
-    : `\n${alignColumns([['CLIENT', 'SERVER', 'POLICY', 'COUNT', 'TO ALLOW IT'], ...rows], 5)}`;
-}
+const denialsText = ({ denials = [] }: FlowsReport): string =>
+  denials.length === 0 ? '' : `\n${alignColumns([denialHeaders, ...denials.map(denialCells)], denialHeaders.length)}`;
 
 const missingText = ({ missing }: FlowsReport): string =>
   missing.map(({ node, reason }) => `Not counted: ${node} (${reason})\n`).join('');

@@ -45,6 +45,7 @@ class Screen implements AsyncDisposable {
   #data: Data = {
     cluster: { manager: false, nodes: [], services: [], tasks: [], networks: [] },
     flows: [],
+    denials: [],
     seconds: 60,
     findings: [],
   };
@@ -90,7 +91,8 @@ class Screen implements AsyncDisposable {
     if (name === 'findings') this.#data = { ...this.#data, ...(value as Pick<Data, 'findings'>) };
     if (name === 'flows') {
       const update = value as FlowsUpdate;
-      this.#data = { ...this.#data, flows: updateFlows(this.#data.flows, update), seconds: update.seconds };
+      const { seconds, denials = [] } = update;
+      this.#data = { ...this.#data, flows: updateFlows(this.#data.flows, update), denials, seconds };
     }
     this.#draw();
   }

@@ -1,14 +1,15 @@
-/** What `skein top` shows, and how keys change it. Pure. */
+/** The state of `skein top`, and how keys change it. Pure. */
 import type { Finding } from '../../../diagnosis/doctor/index.ts';
-import type { ClusterState, Flow, FlowsUpdate } from '../../../traffic/types.ts';
+import type { ClusterState, Denial, Flow, FlowsUpdate } from '../../../traffic/types.ts';
 
-export const views = ['services', 'pairs', 'nodes', 'networks'] as const;
+export const views = ['services', 'pairs', 'nodes', 'networks', 'denials'] as const;
 export type View = (typeof views)[number];
 
 /** The latest events of /skein/live. */
 export interface Data {
   readonly cluster: ClusterState;
   readonly flows: readonly Flow[];
+  readonly denials: readonly Denial[];
   readonly seconds: number;
   readonly findings: readonly Finding[];
 }
@@ -78,7 +79,7 @@ export const helpPage: Page = {
     'Enter             open: the connections of a service, node or network',
     'Esc               back',
     '/                 filter the lines',
-    ':                 go to a view: services, pairs, nodes, networks; or q',
+    ':                 go to a view: services, pairs, nodes, networks, denials; or q',
     's                 sort by the next column',
     't                 trace the way of a connection',
     'd                 run the doctor',

@@ -1,7 +1,7 @@
 /** Draws `skein top` as lines of text. Pure. */
 import { badnessOf } from '../../../traffic/flows.ts';
 import type { Flow } from '../../../traffic/types.ts';
-import { alignColumns, numberColumns, rate, serverOf, share } from '../flows.ts';
+import { alignColumns, denialCells, denialHeaders, numberColumns, rate, serverOf, share } from '../flows.ts';
 import { type Data, type Model, type Selected, type View, views } from './model.ts';
 
 const colours = { bad: '\u001b[31m', dim: '\u001b[2m', selected: '\u001b[7m', off: '\u001b[0m' } as const;
@@ -99,6 +99,15 @@ const tables: Readonly<Record<View, (data: Data) => Table>> = {
       return { name, badness, cells: [name, subnets[0] ?? '', String(services), ...cells] };
     }),
   }),
+  denials: ({ denials }) => ({
+    headers: denialHeaders,
+    texts: denialHeaders.length,
+    rows: denials.map((each) => ({
+      name: each.client,
+      badness: each.verdict === 'deny' ? 2 : 0,
+      cells: denialCells(each),
+    })),
+  }),
 };
 
 /** @returns the number that a cell shows, so that `9 kB/s` comes after `1 MB/s`. */
@@ -112,7 +121,9 @@ function sorted({ rows, headers, texts }: Table, sort: number): readonly Row[] {
   if (column === 0) return [...rows].sort((left, right) => right.badness - left.badness);
   const cell = (row: Row): string => row.cells[column - 1] ?? '';
   return [...rows].sort((left, right) =>
-    column <= texts ? cell(left).localeCompare(cell(right)) : numberOf(cell(right)) - numberOf(cell(left)),
+    column <= texts
+      ? cell(left).localeCompare(cell(right), undefined, { numeric: true })
+      : numberOf(cell(right)) - numberOf(cell(left)),
   );
 }
 
@@ -163,9 +174,11 @@ export function draw(model: Model, data: Data, size: { width: number; height: nu
 const fill = (lines: readonly string[], count: number): string[] =>
   Array.from({ length: count }, (_, index) => lines[index] ?? '');
 
-function titleOf({ cluster, findings }: Data): string {
+function titleOf({ cluster, findings, denials }: Data): string {
   const count = (severity: string): number => findings.filter((finding) => finding.severity === severity).length;
-  const problems = [`${count('fail')} FAIL`, `${count('warn')} WARN`].filter((text) => !text.startsWith('0'));
+  const denied = denials.filter(({ verdict }) => verdict === 'deny').length;
+  const counts = [`${count('fail')} FAIL`, `${count('warn')} WARN`, `${denied} DENIED`];
+  const problems = counts.filter((text) => !text.startsWith('0'));
   if (findings.some(({ unchecked }) => unchecked !== undefined)) problems.push('NOT ALL CHECKED');
   const running = cluster.tasks.filter(({ state }) => state === 'running').length;
   const parts = [

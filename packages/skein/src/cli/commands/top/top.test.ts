@@ -35,6 +35,7 @@ const data: Data = {
     networks: [{ id: 'b', name: 'back', subnets: ['10.0.1.0/24'] }],
   },
   flows: [flow('outside', 'web'), flow('web', 'db', failing)],
+  denials: [],
   seconds: 60,
   findings: [],
 };
@@ -79,6 +80,18 @@ test('keys filter, sort, and change the view', () => {
     [after('q')[1], after('?', '\u0003')[1], after(':', 'q', '\r')[1]],
     [{ kind: 'quit' }, { kind: 'quit' }, { kind: 'quit' }],
   );
+});
+
+test('denials have a view, and the title counts those that are enforced', () => {
+  const denial = { server: 'db', port: '5432/tcp', network: 'back', count: 3, nodes: [], reason: 'not listed' };
+  const denials = [
+    { ...denial, client: 'api', verdict: 'audit' },
+    { ...denial, client: 'web', verdict: 'deny' },
+  ] as const;
+  const lines = draw(after(':', 'd', '\r')[0], { ...data, denials }, size, false);
+  assert.match(lines[0] ?? '', / 1 DENIED /);
+  assert.match(lines[3] ?? '', /^> web +db:5432 +denied +3 +not listed/);
+  assert.match(lines[4] ?? '', /^ {2}api +db:5432 +would be denied /);
 });
 
 test('an update replaces changed flows, and removes those that are gone', () => {
