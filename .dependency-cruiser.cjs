@@ -68,6 +68,7 @@ const folders = {
     'swarm/identity',
     'swarm/manager',
     'swarm/node',
+    'swarm/spec',
     'nftables',
     'network',
     'discovery',

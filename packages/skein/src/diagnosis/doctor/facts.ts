@@ -303,6 +303,7 @@ export type ClusterFacts = {
     readonly replicas?: ReplicaFacts | undefined;
     /** The checks that its label `skein.doctor.skip` names. */
     readonly skipped?: readonly string[] | undefined;
+    readonly scopedPorts?: readonly ScopedPortFacts[] | undefined;
   }[];
   readonly networks: readonly {
     readonly id: string;
@@ -322,6 +323,17 @@ export type ClusterFacts = {
     readonly running: boolean;
     readonly endpoints: readonly { readonly networkId: string; readonly address: string }[];
   }[];
+};
+
+/** A published port that the labels `skein.publish.*` limit. */
+export type ScopedPortFacts = {
+  /** Such as `443/tcp`. */
+  readonly port: string;
+  /** Subnets. Empty means all addresses. */
+  readonly addresses: readonly string[];
+  readonly constraints: readonly string[];
+  /** The nodes that satisfy the constraints. */
+  readonly nodeIds: readonly string[];
 };
 
 /** The tasks of a service. Those that have completed as they should are not wanted any more. */

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
 import { reportOn } from './diagnose.ts';
-import type { ClusterFacts, HostFacts, Snapshot, TrafficFacts } from './facts.ts';
+import type { ClusterFacts, HostFacts, ScopedPortFacts, Snapshot, TrafficFacts } from './facts.ts';
 import { symptomChecks } from './types.ts';
 
 const recorded = JSON.parse(readFileSync(new URL('./fixtures/two-nodes.json', import.meta.url), 'utf8')) as Snapshot;
@@ -156,4 +156,19 @@ test('rules that are old or not in force are problems, and unknown names are not
     `fail policy rules are not in force on ${second.node.hostname}`,
     `warn ${second.node.hostname} enforces an old version of the policy rules`,
   ]);
+});
+
+test('a published port whose scope matches no node is a warning, unless a node that might match is silent', () => {
+  const causes = (scope: Partial<ScopedPortFacts>): unknown[] => {
+    const scopedPorts = [{ port: '443/tcp', addresses: [], constraints: [], nodeIds: [first.node.id], ...scope }];
+    const { findings } = reportOn([{ ...healthy, ...withWeb({ scopedPorts }) }], ['ports']);
+    return findings.map(({ severity, subject, cause }) => `${severity} ${subject}: ${cause}`);
+  };
+  const closed = 'warn web: published port 443/tcp is open on no node: no node';
+  const addresses = [`${second.node.address}/32`];
+  assert.deepEqual(causes({ constraints: ['node.role==x'], nodeIds: [] }), [`${closed} satisfies node.role==x`]);
+  assert.deepEqual(causes({ addresses }), [`${closed} has an address in ${addresses}`]);
+  assert.deepEqual(causes({}), []);
+  for (const other of [second.node.id, 'silent'])
+    assert.deepEqual(causes({ addresses, nodeIds: [first.node.id, other] }), []);
 });

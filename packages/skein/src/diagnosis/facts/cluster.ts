@@ -1,4 +1,4 @@
-/** What the manager knows of the cluster. */
+/** The manager's facts about the cluster. */
 import { Prefix } from '@skein/netlink';
 import { plainAddress } from '../../network/index.ts';
 import type { Network, Node, Task } from '../../swarm/gen/objects_pb.js';
@@ -8,13 +8,14 @@ import {
   ManagerStatus_Reachability,
   NodeRole,
   NodeStatus_State,
+  type PortConfig,
+  PortConfig_Protocol,
   TaskState,
 } from '../../swarm/gen/types_pb.js';
 import type { Control } from '../../swarm/manager/types.ts';
-import type { ClusterFacts } from '../doctor/facts.ts';
+import { parseConstraints, satisfiesConstraints, skippedChecks } from '../../swarm/spec/index.ts';
+import type { ClusterFacts, ScopedPortFacts } from '../doctor/facts.ts';
 import { replicasOf } from './replicas.ts';
-
-const skipLabel = 'skein.doctor.skip';
 
 /** How many IPv4 addresses of a network are in use. */
 export type NetworkUsage = Pick<ClusterFacts['networks'][number], 'name' | 'addresses' | 'used'>;
@@ -53,7 +54,8 @@ export function clusterFacts(control: Pick<Control, 'store'>): ClusterFacts {
       services: services.map(({ id, spec, endpoint }) => ({
         id,
         replicas: replicas.get(id),
-        skipped: spec?.annotations?.labels[skipLabel]?.split(',').map((name) => name.trim()),
+        skipped: skippedChecks(spec?.annotations?.labels ?? {}),
+        scopedPorts: endpoint?.scopedPorts.map((port) => scopeFacts(port, nodes)),
         name: spec?.annotations?.name ?? '',
         aliases: (spec?.task?.networks ?? []).flatMap(({ aliases }) => aliases),
         stack: spec?.annotations?.labels['com.docker.stack.namespace'],
@@ -93,6 +95,16 @@ const nodeFacts = ({ id, description, status, role, spec, managerStatus }: Node)
   drained: spec?.availability === NodeSpec_Availability.DRAIN,
   ...(managerStatus && { reachable: managerStatus.reachability === ManagerStatus_Reachability.REACHABLE }),
 });
+
+function scopeFacts({ publishedPort, targetPort, protocol, scope }: PortConfig, nodes: Node[]): ScopedPortFacts {
+  const constraints = parseConstraints(scope?.nodes ?? []);
+  return {
+    port: `${publishedPort || `auto-${targetPort}`}/${PortConfig_Protocol[protocol]?.toLowerCase()}`,
+    addresses: scope?.addresses ?? [],
+    constraints: scope?.nodes ?? [],
+    nodeIds: nodes.filter((node) => satisfiesConstraints(node, constraints)).map(({ id }) => id),
+  };
+}
 
 const isUsed = ({ status }: Task): boolean => (status?.state ?? TaskState.NEW) <= TaskState.RUNNING;
 

@@ -2,6 +2,7 @@
 import type { Finding } from '../types.ts';
 import { shortName, type View } from '../view.ts';
 import { repairFindings } from './repairs.ts';
+import { checkScopes } from './scopes.ts';
 import { checkUserChains } from './skipped-rules.ts';
 
 export function checkPorts(view: View): Finding[] {
@@ -55,5 +56,11 @@ export function checkPorts(view: View): Finding[] {
         };
       }),
   );
-  return [...findings, ...inside, ...checkUserChains(view), ...repairFindings(view, 'ports', 'published ports')];
+  return [
+    ...findings,
+    ...inside,
+    ...checkScopes(view),
+    ...checkUserChains(view),
+    ...repairFindings(view, 'ports', 'published ports'),
+  ];
 }
