@@ -7,7 +7,7 @@
 export { commandLineValues } from './command-line.ts';
 export { daemonFlags } from './flags.ts';
 export { configurationText, convertDockerSettings, importDockerConfiguration } from './import.ts';
-export { type AddressPool, cdiDirectories, type DockerUlimit, type Settings } from './keys.ts';
+export { type AddressPool, cdiDirectories, type Settings } from './keys.ts';
 export {
   type ConfigurationSource,
   defaultConfigFile,

@@ -63,7 +63,6 @@ const levels = ['trace', 'debug', 'info', 'warn', 'error', 'fatal'] as const;
 
 export const cdiDirectories = ['/etc/cdi', '/var/run/cdi'];
 
-export type DockerUlimit = z.output<typeof ulimit>;
 export type AddressPool = z.output<typeof addressPool>;
 
 export const keys = {

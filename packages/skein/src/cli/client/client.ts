@@ -70,8 +70,6 @@ export class Client implements Disposable {
   #opened: Agent | undefined;
   readonly #signal: AbortSignal | undefined;
   #version: Promise<string> | undefined;
-  /** The headers of the first reply to `/_ping`. */
-  #ping: IncomingHttpHeaders = {};
 
   /**
    * @param host a function is called on first use, so that commands without requests work despite a broken context.
@@ -105,17 +103,10 @@ export class Client implements Disposable {
     return this.#version;
   }
 
-  /** @returns the daemon's headers for `/_ping`. */
-  async pingHeaders(): Promise<IncomingHttpHeaders> {
-    await this.version();
-    return this.#ping;
-  }
-
   async #negotiate(): Promise<string> {
     const reply = await this.#send('GET', '/_ping', {});
     // The connection is free for the next request once its body has been read.
     await readText(reply.body);
-    this.#ping = reply.headers;
     const offered = String(reply.headers['api-version'] ?? fallbackApiVersion);
     return olderVersion(offered, newestApiVersion);
   }

@@ -71,7 +71,6 @@ function nodes(): readonly string[] {
   return ['n1', 'n2', 'n3', 'n4'];
 }
 const zoneOf = (id: string): string => (id < 'n3' ? 'a' : 'b');
-export const nodeCpus = 4n * 1_000_000_000n;
 
 export class History implements AsyncDisposable {
   /** Few and small subnets, so that they run out. */
