@@ -612,6 +612,10 @@ components:
                 type: array
                 items:
                   type: string
+              scopedPorts:
+                type: array
+                items:
+                  $ref: "#/components/schemas/ScopedPortFacts"
         networks:
           type: array
           items:
@@ -2242,6 +2246,32 @@ components:
         hasNewTasks:
           description: A task is starting, or has just started.
           type: boolean
+    ScopedPortFacts:
+      description: A published port that the labels `skein.publish.*` limit.
+      type: object
+      required:
+        - port
+        - addresses
+        - constraints
+        - nodeIds
+      properties:
+        port:
+          description: Such as `443/tcp`.
+          type: string
+        addresses:
+          description: Subnets. Empty means all addresses.
+          type: array
+          items:
+            type: string
+        constraints:
+          type: array
+          items:
+            type: string
+        nodeIds:
+          description: The nodes that satisfy the constraints.
+          type: array
+          items:
+            type: string
     Severity:
       description: "`fail`: connections fail. `warn`: they may fail. `note`: the doctor could not check everything, or has to wait."
       type: string
