@@ -5,7 +5,7 @@
 
 import type { NetworkDB } from '@skein/gossip';
 import { NetworkNamespace } from '@skein/netlink';
-import type { Logger } from '../common/index.ts';
+import { everyTick, type Logger } from '../common/index.ts';
 import { TableKeeper } from '../nftables/index.ts';
 import { AddressWatch } from './address-watch.ts';
 import { Clients, isSctpLoaded } from './clients.ts';
@@ -33,7 +33,7 @@ export interface LoadBalancerOptions {
   readonly lostGraceMs?: number;
 }
 
-/** Records expire after ten seconds or more. The interval is that of the listeners, so that both share a wake-up. */
+/** Records expire after ten seconds or more. */
 const defaultAuditIntervalMs = 1_000;
 /** Until a server is found to listen on IPv6, a relay serves its IPv6 clients. */
 const defaultListenersIntervalMs = 1_000;
@@ -59,8 +59,8 @@ class Balancer implements LoadBalancer {
   readonly #entrance: MeshEntrance;
   readonly #passes: Passes;
   readonly #addresses: AddressWatch;
-  readonly #audit: NodeJS.Timeout;
-  readonly #listeners: NodeJS.Timeout;
+  readonly #audit: Disposable;
+  readonly #listeners: Disposable;
 
   constructor({ logger, hostNamespace, auditIntervalMs, ...options }: LoadBalancerOptions) {
     this.#ownsHost = hostNamespace === undefined;
@@ -90,13 +90,11 @@ class Balancer implements LoadBalancer {
       () => this.#checkAddresses(),
       (error) => this.#report("cannot follow the host's addresses, so they are polled", error),
     );
-    this.#audit = setInterval(() => this.#forgetOld(), auditIntervalMs ?? defaultAuditIntervalMs);
-    this.#audit.unref();
-    this.#listeners = setInterval(() => {
+    this.#audit = everyTick(auditIntervalMs ?? defaultAuditIntervalMs, () => this.#forgetOld());
+    this.#listeners = everyTick(options.listenersIntervalMs ?? defaultListenersIntervalMs, () => {
       this.#clients.findListeners();
       this.#clients.noticeSctp();
-    }, options.listenersIntervalMs ?? defaultListenersIntervalMs);
-    this.#listeners.unref();
+    });
   }
 
   setNode(node: ThisNode): void {
@@ -147,8 +145,8 @@ class Balancer implements LoadBalancer {
 
   async [Symbol.asyncDispose](): Promise<void> {
     this.#addresses[Symbol.dispose]();
-    clearInterval(this.#audit);
-    clearInterval(this.#listeners);
+    this.#audit[Symbol.dispose]();
+    this.#listeners[Symbol.dispose]();
     this.#tables[Symbol.dispose]();
     this.#services[Symbol.dispose]();
     await this.#passes[Symbol.asyncDispose]();

@@ -11,7 +11,7 @@
 import { type AddressInfo, isIPv6 } from 'node:net';
 import { setImmediate } from 'node:timers/promises';
 import { hasCode, type NetworkNamespace, tcpServerIn, udpSocketIn } from '@skein/netlink';
-import { descriptorLimit, errorText, type Logger, SkeinError } from '../common/index.ts';
+import { descriptorLimit, errorText, everyTick, type Logger, SkeinError } from '../common/index.ts';
 import { type Ipv6Relay, Ipv6Relays, type RelayEnd } from './ipv6-relay.ts';
 import { holderOf } from './port-holder.ts';
 import { anyAddress, anyIpv6Address, overlap, type PortPlace, placeKey } from './port-place.ts';
@@ -66,7 +66,7 @@ export class Reservations implements Disposable {
   readonly #host: NetworkNamespace;
   readonly #logger: Logger;
   readonly #relays: Ipv6Relays;
-  readonly #retry: NodeJS.Timeout;
+  readonly #retry: Disposable;
   #isRetrying = false;
   #opened = 0;
   readonly #descriptors: number;
@@ -88,8 +88,7 @@ export class Reservations implements Disposable {
     this.#relays = new Ipv6Relays(host);
     this.#logger = logger;
     this.#descriptors = descriptors;
-    this.#retry = setInterval(() => void this.#retryRelays(), retryMs);
-    this.#retry.unref();
+    this.#retry = everyTick(retryMs, () => void this.#retryRelays());
   }
 
   /**
@@ -161,7 +160,7 @@ export class Reservations implements Disposable {
   }
 
   [Symbol.dispose](): void {
-    clearInterval(this.#retry);
+    this.#retry[Symbol.dispose]();
     for (const reservation of this.#held.values()) close(reservation);
     this.#held.clear();
   }

@@ -37,5 +37,6 @@ export { RepeatedMessages } from './repeats.ts';
 export { KeyedQueue, SerialQueue } from './serial-queue.ts';
 export { sizeOf } from './size.ts';
 export { decodeText } from './text-file.ts';
+export { everyTick, untilTick } from './ticks.ts';
 export { uniqueLocalSubnets } from './unique-local.ts';
 export { parseUserId } from './user-id.ts';

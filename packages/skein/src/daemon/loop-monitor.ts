@@ -1,5 +1,5 @@
 /** Warns if the event loop was blocked. Everything in the daemon shares it. */
-import type { Logger } from '../common/index.ts';
+import { everyTick, type Logger } from '../common/index.ts';
 
 /** Clients and other nodes notice longer delays, in milliseconds: gossip expects the answer to a probe within 500 ms. */
 const limitMs = 250;
@@ -22,7 +22,7 @@ interface Block {
 export class LoopMonitor implements Disposable {
   readonly #logger: Logger;
   #lookedAt = performance.now();
-  readonly #timers: readonly NodeJS.Timeout[];
+  readonly #timers: readonly Disposable[];
   /** Checks since the last report that found too long a delay, and the longest delay. */
   #count = 0;
   #longestMs = 0;
@@ -30,8 +30,7 @@ export class LoopMonitor implements Disposable {
 
   constructor(logger: Logger, { lookMs, reportMs } = defaultPeriods) {
     this.#logger = logger;
-    this.#timers = [setInterval(() => this.#look(lookMs), lookMs), setInterval(() => this.#report(), reportMs)];
-    for (const timer of this.#timers) timer.unref();
+    this.#timers = [everyTick(lookMs, () => this.#look(lookMs)), setInterval(() => this.#report(), reportMs).unref()];
   }
 
   /** @returns the last delays of more than two seconds. */
@@ -60,7 +59,7 @@ export class LoopMonitor implements Disposable {
   }
 
   [Symbol.dispose](): void {
-    for (const timer of this.#timers) clearInterval(timer);
+    for (const timer of this.#timers) timer[Symbol.dispose]();
     this.#report();
   }
 }

@@ -15,7 +15,7 @@ import {
   portKey,
   type Reservations,
 } from '../balancer/index.ts';
-import { errorText, type Logger } from '../common/index.ts';
+import { errorText, everyTick, type Logger } from '../common/index.ts';
 import { TableKeeper, type TableRepair } from '../nftables/index.ts';
 import { HostPorts, requestedPorts } from './host-ports.ts';
 import { isScoped, type SandboxRecord } from './records.ts';
@@ -62,7 +62,7 @@ export class PublishedPorts implements Disposable {
   readonly #rules: Readonly<Record<Family, PortTable>>;
   readonly #tables: TableKeeper;
   readonly #unwatch: () => void;
-  readonly #listeners: NodeJS.Timeout;
+  readonly #listeners: Disposable;
   /** Container ID → ports at which its servers listen on IPv6. BOUNDED by the containers with published ports. */
   #takingIpv6: ReadonlyMap<string, ReadonlySet<string>> = new Map();
 
@@ -77,8 +77,7 @@ export class PublishedPorts implements Disposable {
     this.#tables = new TableKeeper(parts.logger);
     for (const table of Object.values(this.#rules)) this.#tables.keep(table, "of containers' published ports");
     this.#unwatch = parts.reservations.onIpv6(() => this.#applyInBackground());
-    this.#listeners = setInterval(() => this.#checkListeners(), listenersIntervalMs);
-    this.#listeners.unref();
+    this.#listeners = everyTick(listenersIntervalMs, () => this.#checkListeners());
   }
 
   /**
@@ -173,7 +172,7 @@ export class PublishedPorts implements Disposable {
 
   /** The rules stay for the next daemon. */
   [Symbol.dispose](): void {
-    clearInterval(this.#listeners);
+    this.#listeners[Symbol.dispose]();
     this.#unwatch();
     this.#tables[Symbol.dispose]();
     for (const table of Object.values(this.#rules)) table[Symbol.dispose]();

@@ -8,7 +8,7 @@ import { type FileHandle, mkdir, open, readFile, rename, rm } from 'node:fs/prom
 import { connect } from 'node:net';
 import { dirname, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { errorText, type Logger, makePrivateDirectory, SkeinError } from '../../common/index.ts';
+import { errorText, type Logger, makePrivateDirectory, SkeinError, untilTick } from '../../common/index.ts';
 import { writeDurably } from '../../state/index.ts';
 
 /** Paths of a supervised containerd: its data on disk, its runtime state, its socket. */
@@ -167,7 +167,7 @@ export class ContainerdSupervisor implements Disposable {
     let backoffMs = minimumBackoffMs;
     let isUnchanged = (): boolean => false;
     while (!signal.aborted) {
-      await sleep(watchIntervalMs, undefined, { signal, ref: false });
+      await sleep(untilTick(watchIntervalMs), undefined, { signal, ref: false });
       if (isUnchanged()) continue;
       await this.#stopReplaced();
       if (await isListening(this.#paths.socket)) {

@@ -2,7 +2,7 @@
  * Publishes changes to the cluster's objects as `docker events` shows them (moby daemon/events.go:
  * generateClusterEvent).
  */
-import type { EngineEvent } from '../../common/index.ts';
+import { type EngineEvent, everyTick } from '../../common/index.ts';
 import type { Network, Node, Service } from '../../swarm/gen/objects_pb.js';
 import { NodeSpec_Availability as Availability } from '../../swarm/gen/specs_pb.js';
 import {
@@ -55,10 +55,9 @@ export function publishClusterEvents(engine: Engine): () => void {
     }
   };
   tryToFollow();
-  const timer = setInterval(tryToFollow, followIntervalMs);
-  timer.unref();
+  const timer = everyTick(followIntervalMs, tryToFollow);
   return () => {
-    clearInterval(timer);
+    timer[Symbol.dispose]();
     stop();
   };
 }

@@ -1,6 +1,6 @@
 /** Reads the kernel's policy verdicts on this host, for flows, metrics and audits. */
 import * as z from 'zod';
-import { errorText, type Logger, RepeatedMessages, SkeinError } from '../../common/index.ts';
+import { errorText, everyTick, type Logger, RepeatedMessages, SkeinError } from '../../common/index.ts';
 import type { NodeQueries } from '../../diagnosis/queries/types.ts';
 import type { CountedAttempt, RuleSet } from '../../policy/index.ts';
 import { steadyTime } from '../history.ts';
@@ -39,7 +39,7 @@ export class Verdicts implements Disposable {
   readonly #options: VerdictsOptions;
   readonly #audit: AuditRecord;
   readonly #repeats: RepeatedMessages;
-  readonly #timer: NodeJS.Timeout;
+  readonly #timer: Disposable;
   /** Oldest first. BOUNDED by `limits` and `recentMs`. */
   #recent: { readonly time: number; readonly attempt: CountedAttempt }[] = [];
   /** BOUNDED by `limits`. */
@@ -49,7 +49,7 @@ export class Verdicts implements Disposable {
     this.#options = options;
     this.#audit = new AuditRecord(options.auditFile, options.logger);
     this.#repeats = new RepeatedMessages(options.logger);
-    this.#timer = setInterval(() => this.read(), readingMs).unref();
+    this.#timer = everyTick(readingMs, () => this.read());
     options.queries.answer(question, async (request, { manager }) => {
       if (!manager) throw new SkeinError('PermissionDenied', 'only managers may ask for the policy of a host');
       this.read();
@@ -106,7 +106,7 @@ export class Verdicts implements Disposable {
   }
 
   [Symbol.dispose](): void {
-    clearInterval(this.#timer);
+    this.#timer[Symbol.dispose]();
     this.read();
     this.#audit.save(Date.now());
   }

@@ -1,5 +1,5 @@
 import { clone, create, equals } from '@bufbuild/protobuf';
-import { type Logger, SkeinError } from '../../../common/index.ts';
+import { everyTick, type Logger, SkeinError } from '../../../common/index.ts';
 import { NodeSchema } from '../../gen/objects_pb.js';
 import { type ManagerStatus, ManagerStatus_Reachability, ManagerStatusSchema } from '../../gen/types_pb.js';
 import type { Replication } from '../../replication/index.ts';
@@ -25,7 +25,7 @@ export class ManagerStatuses implements Disposable {
   readonly #options: ManagerStatusesOptions;
   readonly #store: Store;
   readonly #unwatch: () => void;
-  readonly #timer: NodeJS.Timeout;
+  readonly #timer: Disposable;
 
   /** Writes the statuses before it returns. @throws Error if this manager's node is not in the store. */
   constructor(options: ManagerStatusesOptions) {
@@ -35,11 +35,11 @@ export class ManagerStatuses implements Disposable {
       throw new Error(`this manager's node ${options.own.nodeId} is not in the store`);
     this.#record();
     this.#unwatch = options.replication.watch(() => this.#tryToRecord());
-    this.#timer = setInterval(() => this.#tryToRecord(), pollMs);
+    this.#timer = everyTick(pollMs, () => this.#tryToRecord());
   }
 
   [Symbol.dispose](): void {
-    clearInterval(this.#timer);
+    this.#timer[Symbol.dispose]();
     this.#unwatch();
   }
 
