@@ -5,7 +5,7 @@
  *
  * AES-GCM; version 1 is not padded, version 0 is padded with PKCS#7 to 16 bytes.
  */
-import { type CipherGCMTypes, createCipheriv, createDecipheriv } from 'node:crypto';
+import { type CipherGCMTypes, createCipheriv, createDecipheriv, createSecretKey, type KeyObject } from 'node:crypto';
 import type { Random } from '../runtime/index.ts';
 import { WireError } from './errors.ts';
 import type { Keyring } from './keyring.ts';
@@ -23,10 +23,21 @@ export const ENCRYPTION_OVERHEAD = VERSION_SIZE + NONCE_SIZE + TAG_SIZE;
 const NO_DATA = new Uint8Array(0);
 const cipherOf = (key: Uint8Array): CipherGCMTypes => `aes-${(key.length * 8) as 128 | 192 | 256}-gcm`;
 
+/** Node takes longer to import a key's bytes than to encrypt a packet. The bytes of a key never change. */
+const importedKeys = new WeakMap<Uint8Array, KeyObject>();
+
+function imported(key: Uint8Array): KeyObject {
+  const known = importedKeys.get(key);
+  if (known) return known;
+  const secret = createSecretKey(key);
+  importedKeys.set(key, secret);
+  return secret;
+}
+
 /** Encrypts `plain`. `data` is authenticated with it, but not included in the result. */
 export function encrypt(plain: Uint8Array, key: Uint8Array, random: Random, data: Uint8Array = NO_DATA): Uint8Array {
   const nonce = random.bytes(NONCE_SIZE);
-  const cipher = createCipheriv(cipherOf(key), key, nonce).setAAD(data);
+  const cipher = createCipheriv(cipherOf(key), imported(key), nonce).setAAD(data);
   return Buffer.concat([Uint8Array.of(UNPADDED), nonce, cipher.update(plain), cipher.final(), cipher.getAuthTag()]);
 }
 
@@ -48,7 +59,7 @@ function open(sealed: Uint8Array, key: Uint8Array, data: Uint8Array): Uint8Array
   const body = VERSION_SIZE + NONCE_SIZE;
   const tag = sealed.length - TAG_SIZE;
   const nonce = sealed.subarray(VERSION_SIZE, body);
-  const decipher = createDecipheriv(cipherOf(key), key, nonce, { authTagLength: TAG_SIZE });
+  const decipher = createDecipheriv(cipherOf(key), imported(key), nonce, { authTagLength: TAG_SIZE });
   decipher.setAAD(data).setAuthTag(sealed.subarray(tag));
   const plain = decipher.update(sealed.subarray(body, tag));
   try {
