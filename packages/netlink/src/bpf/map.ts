@@ -86,8 +86,8 @@ export class BpfMap implements Disposable {
   /** Writes several entries in one call. If one fails, those before it are written. @throws SystemError */
   setAll(entries: readonly BpfEntry[]): void {
     if (entries.length === 0) return;
-    const keys = concatenate(entries.map(([key]) => this.#key(key)));
-    const values = concatenate(entries.map(([, value]) => this.#value(value)));
+    const keys = concatenate(entries.map(([key]) => this.#sized('key', key)));
+    const values = concatenate(entries.map(([, value]) => this.#sized('value', value)));
     const { fd: mapFd, spec } = this;
     const count = entries.length;
     call(commands.mapUpdateBatch, { mapFd, count, keys: keys, values: values }, spec.name);
@@ -154,17 +154,18 @@ export class BpfMap implements Disposable {
   }
 
   #key(key: Uint8Array): Uint8Array {
-    if (key.length !== this.spec.keySize) {
-      throw new RangeError(`map ${this.spec.name}: a key has ${this.spec.keySize} bytes, not ${key.length}`);
-    }
-    return stable(key);
+    return stable(this.#sized('key', key));
   }
 
   #value(value: Uint8Array): Uint8Array {
-    if (value.length !== this.spec.valueSize) {
-      throw new RangeError(`map ${this.spec.name}: a value has ${this.spec.valueSize} bytes, not ${value.length}`);
-    }
-    return stable(value);
+    return stable(this.#sized('value', value));
+  }
+
+  #sized(what: 'key' | 'value', bytes: Uint8Array): Uint8Array {
+    const size = what === 'key' ? this.spec.keySize : this.spec.valueSize;
+    if (bytes.length !== size)
+      throw new RangeError(`map ${this.spec.name}: a ${what} has ${size} bytes, not ${bytes.length}`);
+    return bytes;
   }
 }
 

@@ -68,9 +68,9 @@ export function struct<const F extends Record<string, FieldType>>(fields: F): St
     decode(bytes) {
       if (bytes.length < size) throw new RangeError(`struct of ${size} bytes in ${bytes.length} bytes`);
       const view = new DataView(bytes.buffer, bytes.byteOffset, size);
-      return Object.fromEntries(
-        layout.map(({ name, type, offset }) => [name, take(view, offset, type)]),
-      ) as StructValue<F>;
+      const value: Record<string, number | bigint | Uint8Array> = {};
+      for (const { name, type, offset } of layout) value[name] = take(view, offset, type);
+      return value as StructValue<F>;
     },
   };
 }

@@ -1,7 +1,16 @@
 /** The entries of one network namespace in the BPF maps. */
 import { type BpfMap, normalizeAddress } from '@skein/netlink';
 import type { ServiceKey } from '../service-table.ts';
-import { addressOfValue, addressValue, serviceKey, serviceOfKey, serviceValue, taskCount, taskKey } from './records.ts';
+import {
+  addressOfValue,
+  addressValue,
+  serviceKey,
+  serviceOfKey,
+  serviceValue,
+  taskCount,
+  taskKey,
+  taskKeyOf,
+} from './records.ts';
 
 /** The maps with services and tasks. */
 export interface ServiceMaps {
@@ -60,9 +69,10 @@ export class NamespaceMaps {
     }
     const { cookie } = this;
     this.#maps.tasks.setAll(
-      changed.flatMap(([virtualIp, tasks]) =>
-        tasks.map((address, index) => [taskKey(cookie, virtualIp, index), addressValue(address)] as const),
-      ),
+      changed.flatMap(([virtualIp, tasks]) => {
+        const service = serviceKey(cookie, virtualIp);
+        return valuesOf(tasks).map((value, index) => [taskKeyOf(service, index), value] as const);
+      }),
     );
     this.#maps.services.setAll(
       changed.map(([virtualIp, { length }]) => [
@@ -103,6 +113,15 @@ export class NamespaceMaps {
     const count = this.#written.get(virtualIp)?.count ?? 0;
     for (let index = first; index < count; index++) this.#maps.tasks.delete(taskKey(this.cookie, virtualIp, index));
   }
+}
+
+/** The containers of a network usually get the same list, so it is encoded once. */
+const encodedTasks = new WeakMap<readonly string[], readonly Buffer[]>();
+
+function valuesOf(tasks: readonly string[]): readonly Buffer[] {
+  const values = encodedTasks.get(tasks) ?? tasks.map(addressValue);
+  encodedTasks.set(tasks, values);
+  return values;
 }
 
 function readTasks({ tasks }: ServiceMaps, namespace: bigint, virtualIp: ServiceKey, count: number): string[] {

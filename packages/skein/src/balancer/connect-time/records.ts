@@ -1,10 +1,13 @@
 /** Encodes and decodes entries of the BPF maps, as declared in connect-time.bpf.c. Numbers are in host byte order. */
+import { endianness } from 'node:os';
 import { formatAddress, parseAddress } from '@skein/netlink';
 
 /** RFC 4291 section 2.5.5.2 */
 const ipv4Mapped = Uint8Array.of(0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0xff, 0xff);
 const ADDRESS_SIZE = 16;
 const COOKIE_SIZE = 8;
+const INDEX_SIZE = 8;
+const writeWord = endianness() === 'LE' ? 'writeBigUInt64LE' : 'writeBigUInt64BE';
 
 /** struct address */
 export function addressValue(address: string): Buffer {
@@ -31,7 +34,15 @@ export const taskCount = (value: Uint8Array): number => new Uint32Array(value.sl
 
 /** struct task_key */
 export const taskKey = (namespace: bigint, virtualIp: string, index: number): Buffer =>
-  Buffer.concat([serviceKey(namespace, virtualIp), words64(BigInt(index))]);
+  taskKeyOf(serviceKey(namespace, virtualIp), index);
+
+/** Like `taskKey`, for the many tasks of one service. @param service struct service_key */
+export function taskKeyOf(service: Buffer, index: number): Buffer {
+  const key = Buffer.allocUnsafe(service.length + INDEX_SIZE);
+  key.set(service);
+  key[writeWord](BigInt(index), service.length);
+  return key;
+}
 
 /** Decodes struct service_key, which is also the beginning of struct task_key. */
 export const serviceOfKey = (key: Uint8Array): { namespace: bigint; virtualIp: string } => ({
