@@ -83,8 +83,7 @@ export class TaskManager {
   }
 
   #moved(status: TaskStatus): void {
-    const task = clone(TaskSchema, this.#task);
-    task.status = status;
+    const task = { ...this.#task, status };
     this.#task = task;
     this.#options.logger.debug(
       { task: task.id, state: status.state, message: status.message, err: status.err },
