@@ -22,11 +22,12 @@ export class PolicyFeed {
     this.#store = store;
   }
 
-  /** Takes note of a commit. @returns whether the rules may have changed. */
+  /** Takes note of a commit. @returns whether the rules have changed, which wakes the stream of every node. */
   notice(events: readonly StoreEvent[]): boolean {
-    const mayChange = events.some((event) => this.#concerns(event));
-    this.#isStale ||= mayChange;
-    return mayChange;
+    if (!events.some((event) => this.#concerns(event))) return false;
+    const before = this.#rules;
+    this.#isStale = true;
+    return this.current() !== before;
   }
 
   /** @returns the same object as long as the rules are the same. */
