@@ -164,7 +164,13 @@ export class Keeper implements Disposable {
     const log = opened.adopt(openSync(files.log, 'a', 0o600), closeSync);
     rmSync(files.control, { force: true });
     const control = opened.adopt(unixListener(files.control, backlog), closeSync);
-    const command = [process.execPath, ...ownCommand('keeper', dataRoot, execRoot)];
+    // The daemon's young generation is larger than the keeper needs. The last flag counts.
+    const words = ownCommand('keeper', dataRoot, execRoot).toSpliced(
+      process.execArgv.length,
+      0,
+      '--max-semi-space-size=1',
+    );
+    const command = [process.execPath, ...words];
     const child = spawn('/bin/sh', ['-c', standby, 'skein-keeper', ...command], {
       cwd: files.directory,
       detached: true,
