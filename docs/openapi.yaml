@@ -527,7 +527,7 @@ components:
         fix:
           type: string
     ClusterFacts:
-      description: What the manager knows of the cluster.
+      description: The manager's view of the cluster.
       type: object
       required:
         - nodes
@@ -731,7 +731,7 @@ components:
                 description: "`leader`, `reachable` or `unreachable`; only for managers."
                 type: string
               cpus:
-                description: What the host has.
+                description: The host's processors and memory.
                 type: number
               memoryBytes:
                 type: number
@@ -904,7 +904,7 @@ components:
               mac:
                 type: string
               faults:
-                description: What differs from the settings in the container's namespace.
+                description: The differences from the settings in the container's namespace.
                 type: array
                 items:
                   type: string
@@ -1173,15 +1173,15 @@ components:
         severity:
           $ref: "#/components/schemas/Severity"
         subject:
-          description: "What is wrong, without numbers that change: findings with the same subject are the same."
+          description: "The fault, without numbers that change: findings with the same subject are the same."
           type: string
         affects:
-          description: Who notices it.
+          description: The users or services that notice it.
           type: string
         cause:
           type: string
         remedy:
-          description: "What to do: a command if there is one."
+          description: "The remedy: a command if there is one."
           type: string
         evidence:
           description: The facts behind it.

@@ -27,7 +27,7 @@ test('a swarm with several managers', { timeout: 600_000 }, async (context) => {
     assert.notEqual(exitCode, 0, `${host}$ docker ${command} succeeded: ${stdout}`);
     return stderr.trim();
   };
-  /** What `docker node ls` shows of the managers: `node1 Leader, node2 Reachable`. */
+  /** The managers in `docker node ls`: `node1 Leader, node2 Reachable`. */
   const managers = (host: string): string => {
     const lines = on(host, ['node', 'ls', '--format', '{{.Hostname}} {{.ManagerStatus}}']).split('\n');
     return lines

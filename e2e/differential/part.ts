@@ -4,7 +4,7 @@ import type { Engine, EngineName } from './engine.ts';
 /** A difference that is meant to be. docs/differences.md shows it to users. */
 export interface Difference {
   readonly subject: string;
-  /** What differs, and why. Markdown. */
+  /** The difference and its reason. Markdown. */
   readonly reason: string;
   /** Matches the observations that only Skein has. It has to match at least one. */
   readonly skein?: RegExp;

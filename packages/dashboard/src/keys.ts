@@ -126,7 +126,7 @@ function moveOnMap(key: string): boolean {
     .map((element) => {
       const [toX, toY] = centre(element);
       const [along, across] = isSideways ? [(toX - x) * sign, toY - y] : [(toY - y) * sign, toX - x];
-      // What lies in the direction of the arrow is closer than what lies beside it.
+      // A box in the direction of the arrow is closer than one beside it.
       return { element, along, distance: along + 3 * Math.abs(across) };
     })
     .filter(({ along }) => along > 1)

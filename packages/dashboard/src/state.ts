@@ -1,4 +1,4 @@
-/** What the page knows and shows. Views read these signals; keys and clicks write them. */
+/** The state of the page. Views read these signals; keys and clicks write them. */
 import { computed, effect, signal } from '@preact/signals';
 import type { ClusterState, Denial, Finding, Flow, Verdict } from './api/types.ts';
 import { keyOf } from './model/flows.ts';
@@ -42,7 +42,7 @@ export const hosts = computed(() => {
   return nodes.filter((node) => !isFormer(node, nodes));
 });
 
-/** What the panel describes instead of the whole cluster. */
+/** The subject of the panel, instead of the whole cluster. */
 export interface Subject {
   readonly kind: 'service' | 'host' | 'network' | 'stack';
   readonly name: string;
@@ -78,7 +78,7 @@ export function startState(): void {
   addEventListener('hashchange', () => {
     const [from, to] = [route.value.view, readRoute(location.hash)];
     route.value = to;
-    // Who comes back from a trace finds the same row selected.
+    // A user who comes back from a trace finds the same row selected.
     if (from !== 'trace' && to.view !== 'trace') cursor.value = '';
     if (to.view !== 'trace') lastView = to.view;
     // The findings have no panel that shows the subject.
@@ -154,7 +154,7 @@ export const openProblem = computed(
   () => selectedProblem.value ?? (cursor.value === '' ? shownProblems.value[0] : undefined),
 );
 
-/** What `t` traces. Without a connection, the user has to fill in the rest. */
+/** The trace that `t` starts. Without a connection, the user has to fill in the rest. */
 export const selectedTrace = computed((): TraceTarget => {
   const flow = selectedFlow.value ?? openProblem.value?.flows[0];
   const found = flow && traceOf(flow, cluster.value?.services ?? []);

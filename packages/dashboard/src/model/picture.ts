@@ -73,7 +73,7 @@ export function pictureOf(wish: Wish): Picture {
   const groups = fold([...members.values()], wish);
   const boxes = [...groups].map(([id, own]) => boxOf(id, own, wish.problems));
   const edges = edgesOf(boxes, flows);
-  // Who filters wants to see these connections.
+  // A user who filters wants to see these connections.
   const common = filter === '' ? commonBoxes(boxes, edges) : new Set<Box>();
   const hidden = new Set([...common].map(({ id }) => id));
   // A failing connection is always drawn.

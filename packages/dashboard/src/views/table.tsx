@@ -19,7 +19,7 @@ import { FlowState } from './rows.tsx';
 
 interface Cell {
   readonly text: ComponentChildren;
-  /** What the column is sorted by. */
+  /** The value by which the column is sorted. */
   readonly value: string | number;
 }
 

@@ -1,4 +1,4 @@
-/** What tests of every folder need. The product never imports it. */
+/** Helpers for the tests of every folder. The product never imports them. */
 import { setTimeout as sleep } from 'node:timers/promises';
 
 /** Pauses between probes grow: most states are reached at once, and probes may be whole commands. */

@@ -86,7 +86,7 @@ export interface PublishedEndpoint {
  */
 export type QueryResult = 'own' | 'outside' | 'unknown' | 'failed';
 
-/** What the DNS servers have seen in the last minutes. */
+/** The observations of the DNS servers in the last minutes. */
 export interface DiscoveryReport {
   /** Names without a dot that neither a network of the container nor anybody else knows. */
   readonly unknown: readonly {

@@ -1,4 +1,4 @@
-/** What this host has counted in the last five minutes. */
+/** This host's counts of the last five minutes. */
 import type { Party } from './endpoints.ts';
 import { type Counts, counts, noCounts, type Protocol } from './kernel/records.ts';
 
@@ -22,7 +22,7 @@ export type Window = {
   readonly from: number;
   readonly until: number;
   readonly ways: readonly CountedWay[];
-  /** What had no room. */
+  /** The counts that had no room. */
   readonly other: Counts;
   /** Why the host does not see all failed connections. Undefined if it does. */
   readonly blind?: string | undefined;

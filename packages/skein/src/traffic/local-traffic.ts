@@ -147,7 +147,7 @@ export class LocalTraffic implements Disposable {
     if (owner === undefined) return [];
     const peer = this.#partyAt(networkId, key.peer, endpoints, now);
     const [source, destination] = key.received ? [peer, owner] : [owner, peer];
-    // Who opens connections is the client. Without a connection since the daemon started, the lower port is the server's.
+    // The side that opens connections is the client. Without a connection since the daemon started, the lower port is the server's.
     const toServer = total.attempts > 0 || (total.accepts + total.refusals === 0 && key.toServer);
     const network = endpoints.networkName(networkId);
     return [{ way: { source, destination, networkId, network, protocol: key.protocol, toServer, ports }, counts }];

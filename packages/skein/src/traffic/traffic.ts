@@ -1,4 +1,4 @@
-/** Who talks to whom in the cluster: the counters of all nodes, put together. */
+/** The traffic of the cluster: the counters of all nodes, put together. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { errorText, SkeinError } from '../common/index.ts';
 import type { TrafficFacts } from '../diagnosis/doctor/facts.ts';

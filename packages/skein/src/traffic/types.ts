@@ -1,5 +1,5 @@
 /**
- * What `GET /skein/flows` and `GET /skein/live` answer, as plain JSON. New fields are optional, and the meaning of a field
+ * The answers of `GET /skein/flows` and `GET /skein/live`, as plain JSON. New fields are optional, and the meaning of a field
  * never changes.
  */
 
@@ -114,7 +114,7 @@ export type ClusterState = {
     readonly address?: string;
     /** `leader`, `reachable` or `unreachable`; only for managers. */
     readonly managerStatus?: string;
-    /** What the host has. */
+    /** The host's processors and memory. */
     readonly cpus?: number;
     readonly memoryBytes?: number;
   }[];

@@ -216,7 +216,7 @@ export type ContainerFacts = {
     /** Plain address. */
     readonly address: string;
     readonly mac: string;
-    /** What differs from the settings in the container's namespace. */
+    /** The differences from the settings in the container's namespace. */
     readonly faults: readonly string[];
   }[];
   readonly publishes: readonly PublicationFacts[];
@@ -274,7 +274,7 @@ export type RepairFacts = {
   readonly times: readonly number[];
 };
 
-/** What the manager knows of the cluster. */
+/** The manager's view of the cluster. */
 export type ClusterFacts = {
   /** The version of the managers' rules, and labels that have no effect. */
   readonly policy?: { readonly version: string; readonly warnings: readonly string[] };

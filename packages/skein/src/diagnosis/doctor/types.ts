@@ -1,4 +1,4 @@
-/** What the doctor reports. */
+/** The doctor's report. */
 
 /** All checks, in the order of the report. */
 export const allChecks = [
@@ -34,12 +34,12 @@ export type Verdict = 'pass' | 'unknown' | 'warn' | 'fail';
 export type Finding = {
   readonly check: CheckName;
   readonly severity: Severity;
-  /** What is wrong, without numbers that change: findings with the same subject are the same. */
+  /** The fault, without numbers that change: findings with the same subject are the same. */
   readonly subject: string;
-  /** Who notices it. */
+  /** The users or services that notice it. */
   readonly affects?: string;
   readonly cause?: string;
-  /** What to do: a command if there is one. */
+  /** The remedy: a command if there is one. */
   readonly remedy: string;
   /** The facts behind it. */
   readonly evidence?: readonly string[];

@@ -37,7 +37,7 @@ export interface Destination {
   readonly owner: string;
 }
 
-/** What a peer record says about an endpoint. */
+/** An endpoint, as its peer record describes it. */
 export interface PeerFact {
   readonly addresses: readonly string[];
   readonly mac: string;

@@ -10,7 +10,7 @@ const markMask = 0xffff_fc00;
 /** The normal end of a packet, which the tracepoint also reports on some kernels. */
 const notDropped = new Set(['SKB_NOT_DROPPED_YET', 'SKB_CONSUMED']);
 
-/** What drops.bpf.c needs of the running kernel. */
+/** The details of the running kernel that drops.bpf.c needs. */
 interface Kernel {
   readonly offsets: readonly number[];
   readonly reasons: ReadonlyMap<number, string>;

@@ -30,7 +30,7 @@ const maximumDiagnoses = 2;
 /** Each takes a few sockets and a program in the kernel, for at most two seconds. */
 const maximumWatches = 32;
 
-/** What the manager tells the node that runs the trace. */
+/** The manager's request to the node that runs the trace. */
 type Hints = { readonly known?: KnownName | undefined; readonly names: readonly string[] };
 
 export class Tracer {

@@ -65,7 +65,7 @@ export type TraceReport = {
   readonly milliseconds: number;
 };
 
-/** What the manager knows about a name. */
+/** The manager's facts about a name. */
 export type KnownName = {
   readonly kind: 'service' | 'task';
   readonly name: string;
@@ -104,7 +104,7 @@ export type Drop = {
   readonly text: string;
 };
 
-/** What one host knows about the way between an endpoint of its own and another one. */
+/** One host's facts about the way between an endpoint of its own and another one. */
 export type Side = {
   readonly node: string;
   /** Plain address of its VTEP. */

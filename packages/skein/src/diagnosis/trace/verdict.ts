@@ -47,7 +47,7 @@ export function explain(evidence: Evidence): Cause {
     : { hops, because: 'packets arrive and are answered now, so the failure does not last' };
 }
 
-/** What the other endpoints of a host tell about it, if it cannot be asked. */
+/** The evidence of a host's other endpoints, if the host cannot be asked. */
 function seenFromOutside({ target: { node, name }, near, farProblem, neighboursReply }: Evidence): string {
   if (neighboursReply === undefined) return `${node} was not asked: ${farProblem}`;
   return neighboursReply

@@ -60,7 +60,7 @@ function optionsOf(call: Call): FlowOptions {
 
 const everything: FlowOptions = { by: 'service', services: [], nodes: [], networks: [], failed: false };
 
-/** What one listener has seen, so that it gets only changes. */
+/** The state that one listener has seen, so that it gets only changes. */
 class Live {
   readonly #engine: Engine;
   readonly #signal: AbortSignal;

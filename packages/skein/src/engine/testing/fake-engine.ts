@@ -172,7 +172,7 @@ class FakeNetworking {
   }
 }
 
-/** What /info shows of a daemon without a configuration file. */
+/** The settings in /info of a daemon without a configuration file. */
 export const plainSettings: EngineSettings = {
   logDriver: 'json-file',
   runtimes: {},

@@ -140,7 +140,7 @@ export class Group implements AsyncDisposable {
       const target = this.#successor();
       if (!journal || target === undefined)
         throw new SkeinError('FailedPrecondition', 'no other manager could lead the swarm');
-      // What is not safe by then fails, and its clients are told.
+      // Commits that are not safe by then fail, and their clients are told.
       await unlessAborted(journal.drain(), AbortSignal.timeout(drainTimeoutMs)).catch(() => undefined);
       await this.#stepDown();
       await this.client.moveLeader(target.id, this.#ended.signal);

@@ -18,9 +18,9 @@ const connectTimeoutMs = 12_000;
 const silentMs = 4_000;
 const checkMs = 1_000;
 
-/** What a manager asks another one, besides opening a connection to its etcd. */
+/** The questions of one manager to another, besides opening a connection to its etcd. */
 export type Question =
-  /** Who is a member, and am I? */
+  /** Asks for the members, and whether the caller is one. */
   | { readonly kind: 'membership' }
   /** I have everything up to this revision: let me vote. */
   | { readonly kind: 'ready'; readonly revision: string }

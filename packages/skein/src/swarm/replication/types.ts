@@ -20,7 +20,7 @@ export interface ReplicationMember {
   readonly leader: boolean;
 }
 
-/** What `add` returns and the new manager opens with. It can be sent as JSON and contains no secrets. */
+/** The result of `add`, with which the new manager opens. It can be sent as JSON and contains no secrets. */
 export interface Invitation {
   /** Grows with each `force-new-cluster`. Managers of different incarnations never talk to each other. */
   readonly incarnation: number;

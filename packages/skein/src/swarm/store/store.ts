@@ -11,7 +11,7 @@ import type { Note, ReadTransaction, StoreEvent, TableName, WriteTransaction } f
 const rewrittenTogether = 50;
 /** Commits that listeners may cause in response to one commit. More count as an endless loop. */
 const maxNestedCommits = 10_000;
-/** What several managers can store in one transaction. A single manager has the same limits, so that it can get company. */
+/** The limits of one transaction of several managers. A single manager has the same limits, so that it can get company. */
 const maxTransactionBytes = 7 * 1024 * 1024;
 const maxTransactionChanges = 9_000;
 

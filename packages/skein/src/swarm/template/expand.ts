@@ -14,7 +14,7 @@ import type { NodeDescription } from '../gen/types_pb.js';
 import { TemplateBudget } from './budget.ts';
 import { taskNameOf } from './task-name.ts';
 
-/** What templates can refer to (swarmkit template/context.go). */
+/** The values that templates can refer to (swarmkit template/context.go). */
 export interface TemplateContext {
   readonly task: Task;
   readonly node: { readonly id: string; readonly description: NodeDescription | undefined };

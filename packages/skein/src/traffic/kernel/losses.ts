@@ -1,12 +1,12 @@
 /**
- * What the kernel reports about lost packets: segments that sockets send again (tracepoint tcp_retransmit_skb), and packets
+ * The kernel's reports of lost packets: segments that sockets send again (tracepoint tcp_retransmit_skb), and packets
  * that it drops, with its reason (tracepoint kfree_skb, since Linux 5.17).
  */
 import { readFileSync } from 'node:fs';
 import { attachRawTracepoint, type BpfMap, BpfObject, Btf } from '@skein/netlink';
 import { decodeDrop, decodeLoss, type Loss, offsetsValue, placesValue, trafficObject } from './records.ts';
 
-/** What the programs need of the running kernel. */
+/** The details of the running kernel that the programs need. */
 interface Kernel {
   /** struct offsets */
   readonly offsets: Uint8Array;

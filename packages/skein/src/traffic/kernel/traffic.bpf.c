@@ -14,7 +14,7 @@
 /* include/net/tcp_states.h */
 #define TCP_SYN_SENT 2
 
-/* What follows the Ethernet header of an IPv4 packet without options. */
+/* The headers after the Ethernet header of an IPv4 packet without options. */
 struct headers {
 	u8 version_and_length, service;
 	u16 length, identification, fragment;
@@ -64,7 +64,7 @@ struct network {
 
 /* Shared by all networks of the host. */
 struct map pairs HASH(struct pair, struct count, 1 << 14);
-/* What has no room in `pairs`. */
+/* The counts that have no room in `pairs`. */
 struct map rest ARRAY(struct count, 1);
 /* Per network. */
 struct map network ARRAY(struct network, 1);

@@ -1,4 +1,4 @@
-/** Who may become a manager, and who may stop being one. */
+/** The conditions for becoming a manager, and for ceasing to be one. */
 import { hostname } from 'node:os';
 import { featurePlugin, hasFeature, RpcError, SkeinError } from '../../../common/index.ts';
 import type { Node } from '../../gen/objects_pb.js';
