@@ -237,7 +237,7 @@ export class Session {
 
   /** A firewall may have forgotten the session's connection. TCP notices that after a quarter of an hour. */
   #acceptStray(response: HeartbeatResponse): HeartbeatResponse {
-    const now = this.#options.clock.date();
+    const now = this.#options.clock.elapsed();
     this.#stuckSince ??= now;
     if (now - this.#stuckSince > stuckMs) throw new SkeinError('Unavailable', 'the connection to the manager is stuck');
     return response;

@@ -323,10 +323,11 @@ test('a node whose connection is stuck sends its heartbeats to the only manager 
   const proxy = await startProxy(t, cluster.address);
   const { identity, executor, directory, agent: first } = await joinHost(t, cluster);
   await first.close({ stopTasks: false });
-  // Heartbeats every 50 ms, and an answer is late after 50 ms.
+  // Heartbeats every 50 ms, and an answer is late after 50 ms. Opening the session may take its usual time.
   const hasty: Clock = {
     ...systemClock,
-    setTimeout: (action, milliseconds) => systemClock.setTimeout(action, milliseconds > 4_000 ? 50 : milliseconds),
+    setTimeout: (action, milliseconds) =>
+      systemClock.setTimeout(action, milliseconds > 4_000 && milliseconds < 6_000 ? 50 : milliseconds),
   };
   const agent = await startAgent(t, identity, executor, directory, [proxy.address], hasty);
   await eventually('session', () => agent.status().connected);
