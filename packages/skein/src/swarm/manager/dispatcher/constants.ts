@@ -6,7 +6,9 @@ export const heartbeatEpsilonMs = 500;
 /** Missed periods before a node is down. Nodes that a starting manager only knows from its store get twice as many. */
 export const gracePeriods = 3;
 export const unknownGracePeriods = 6;
-/** The same for a daemon that has announced its restart: two minutes. */
+/** Their grace lasts until none of them has connected for this many periods. */
+export const returnGapPeriods = 3;
+/** Missed periods of a daemon that has announced its restart: two minutes. */
 export const restartGracePeriods = 24;
 /** A timer that is this late means that the manager itself was suspended. Nodes then get a new grace period. */
 export const stallMs = 1_000;

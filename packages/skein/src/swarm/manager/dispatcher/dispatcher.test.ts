@@ -24,6 +24,7 @@ import { startTestCluster } from '../server/testing.ts';
 import { fewerNodes } from '../tasks.ts';
 import type { HostWitness } from '../types.ts';
 import { Dispatcher } from './index.ts';
+import { NodeStatuses } from './node-status.ts';
 import { SessionTable } from './sessions.ts';
 
 type TestContext = Parameters<typeof startTestCluster>[0];
@@ -250,6 +251,34 @@ test('nodes of a starting manager are UNKNOWN, and DOWN after six periods', asyn
   await clock.advanceAsync(1_500);
   assert.equal(status()?.state, NodeStatus_State.DOWN);
   assert.equal(status()?.message, 'heartbeat failure for node in "unknown" state');
+});
+
+test('the grace of a new leader lasts while other nodes still return', async (t) => {
+  const clock = new TestClock(Date.now());
+  const logger = silentLogger();
+  const store = openStore({ path: ':memory:', logger });
+  t.after(() => store[Symbol.dispose]());
+  const ids = ['first', 'second', 'late', 'gone'];
+  store.update((transaction) => {
+    for (const id of ids)
+      transaction.create('node', create(NodeSchema, { id, status: { state: NodeStatus_State.READY } }));
+  });
+  const statuses = new NodeStatuses(store, clock, logger);
+  t.after(() => statuses.close());
+  statuses.start(5_000);
+  const down = () =>
+    ids.filter((id) => store.view((tx) => tx.get('node', id))?.status?.state === NodeStatus_State.DOWN);
+  for (const id of ['first', 'second', 'late']) {
+    await clock.advanceAsync(14_000);
+    assert.deepEqual(down(), []);
+    statuses.ready(id, '192.0.2.1', undefined);
+  }
+  await clock.advanceAsync(14_000);
+  assert.deepEqual([down(), statuses.expected().length], [[], 1]);
+  // A node that only renews its session prolongs nothing.
+  statuses.ready('first', '192.0.2.1', undefined);
+  await clock.advanceAsync(1_500);
+  assert.deepEqual(down(), ['gone']);
 });
 
 test('the next leader gives a restarting node its two minutes, too', async (t) => {

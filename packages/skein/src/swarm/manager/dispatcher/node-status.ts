@@ -12,7 +12,14 @@ import {
 } from '../../gen/types_pb.js';
 import type { Store } from '../../store/types.ts';
 import { gossipAddress } from '../tunnel.ts';
-import { gracePeriods, messages, orphanAfterMs, restartGracePeriods, unknownGracePeriods } from './constants.ts';
+import {
+  gracePeriods,
+  messages,
+  orphanAfterMs,
+  restartGracePeriods,
+  returnGapPeriods,
+  unknownGracePeriods,
+} from './constants.ts';
 import type { WatchedNode } from './host-watch.ts';
 
 /** Pause before a status is written again. */
@@ -31,6 +38,8 @@ export class NodeStatuses {
   readonly #timers = new Map<string, Timer>();
   /** Nodes that have not connected to this leader yet. BOUNDED by the number of nodes. */
   readonly #expected = new Map<string, { readonly node: WatchedNode; readonly connected: AbortController }>();
+  /** The time at which the last of them connected. */
+  #lastReturn = Number.NEGATIVE_INFINITY;
 
   constructor(store: Store, clock: Clock, logger: Logger) {
     this.#store = store;
@@ -55,7 +64,7 @@ export class NodeStatuses {
         this.#after(id, heartbeatPeriodMs * restartGracePeriods, () => this.down(id, messages.heartbeatFailure));
       } else {
         this.#set(id, { state: NodeStatus_State.UNKNOWN, message: messages.unknown });
-        this.#after(id, heartbeatPeriodMs * unknownGracePeriods, () => this.down(id, messages.unknownHeartbeatFailure));
+        this.#after(id, heartbeatPeriodMs * unknownGracePeriods, () => this.#giveUp(id, heartbeatPeriodMs));
       }
       const connected = new AbortController();
       const node = {
@@ -75,6 +84,7 @@ export class NodeStatuses {
 
   /** The node registered. It becomes READY, with its address and description. */
   ready(nodeId: string, address: string, description: NodeDescription | undefined): void {
+    if (this.#expected.has(nodeId)) this.#lastReturn = this.#clock.elapsed();
     this.#cancel(nodeId);
     this.#set(nodeId, { state: NodeStatus_State.READY, message: '', addr: address }, description);
   }
@@ -135,6 +145,13 @@ export class NodeStatuses {
     });
   }
 
+  /** Hundreds of nodes take longer to reconnect than their grace period. So it lasts while others still return. */
+  #giveUp(nodeId: string, periodMs: number): void {
+    const restMs = this.#lastReturn + returnGapPeriods * periodMs - this.#clock.elapsed();
+    if (restMs <= 0) this.down(nodeId, messages.unknownHeartbeatFailure);
+    else this.#schedule(nodeId, restMs, () => this.#giveUp(nodeId, periodMs));
+  }
+
   #orphanLater(nodeId: string): void {
     this.#after(nodeId, orphanAfterMs, () => {
       this.#logger.warn({ node: nodeId }, 'node stays down: its tasks are orphaned');
@@ -150,6 +167,10 @@ export class NodeStatuses {
 
   #after(nodeId: string, milliseconds: number, action: () => void): void {
     this.#cancel(nodeId);
+    this.#schedule(nodeId, milliseconds, action);
+  }
+
+  #schedule(nodeId: string, milliseconds: number, action: () => void): void {
     const timer = this.#clock.setTimeout(() => {
       this.#timers.delete(nodeId);
       this.#insist(nodeId, action);
