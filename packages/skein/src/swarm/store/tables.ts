@@ -50,7 +50,7 @@ export function objectName<T extends TableName>(table: T, object: Tables[T]): st
   return (object as Tables[Exclude<TableName, 'task'>]).spec?.annotations?.name ?? '';
 }
 
-/** Finds the IDs of objects by their keys. '' is no key. BOUNDED by the objects of its table. */
+/** Finds the IDs of objects by their keys. It skips empty keys. BOUNDED by the objects of its table. */
 class Index<O extends { id: string }> {
   readonly #keysOf: (object: O) => readonly string[];
   readonly #ids = new Map<string, Set<string>>();
