@@ -17,7 +17,7 @@ test('hosts with new addresses', { timeout: 420_000 }, async (context) => {
       on(host, `ip ${change}`);
   };
   const create = 'docker service create --detach --no-resolve-image --stop-grace-period 1s --mode global';
-  const container = (host: string, service: string): string => on(host, `docker ps --quiet --filter name=${service}`);
+  const container = (host: string, service: string): string => on(host, `docker ps --quiet --filter name=^${service}`);
   /** A new service with a new network runs on both hosts, and the containers of all services reach each other. */
   const works = async (...services: string[]): Promise<void> => {
     const [added] = services;

@@ -35,7 +35,7 @@ test('a locked manager keeps its containers, and serves again after docker swarm
   must(
     'docker service create --detach --no-resolve-image --stop-grace-period 1s --name web --network front --replicas 2 ubuntu sleep infinity',
   );
-  const running = (host: string) => () => cluster.must(host, 'docker ps -q --filter name=web').trim() || undefined;
+  const running = (host: string) => () => cluster.must(host, 'docker ps -q --filter name=^web').trim() || undefined;
   const container = await eventually('a task runs on node1', running('node1'));
   const started = (): string => must(`docker inspect --format {{.State.StartedAt}} ${container}`);
   const before = started();

@@ -86,6 +86,6 @@ test('containers are confined', async (context) => {
   await context.test('tasks of services', async () => {
     docker('swarm init --advertise-addr 172.31.1.5');
     docker('service create -d --no-resolve-image --name web ubuntu sleep infinity');
-    assertConfined(look(await eventually('the task runs', () => docker('ps -q -f name=web') || undefined)));
+    assertConfined(look(await eventually('the task runs', () => docker('ps -q -f name=^web') || undefined)));
   });
 });

@@ -65,7 +65,7 @@ test('connections are redirected to tasks at connect time, also after the daemon
       const pid = cluster.must('node1', ['docker', 'inspect', '--format', '{{.State.Pid}}', container]).trim();
       return ['nsenter', '--target', pid, '--net', '--'];
     };
-    const task = enter(cluster.must('node1', 'docker ps -q --filter name=echo').trim());
+    const task = enter(cluster.must('node1', 'docker ps -q --filter name=^echo').trim());
     const server = cluster.start('node1', [...task, process.execPath, who, 'serve', '81']);
     const [, own] = /inet (10\.[\d.]+)/.exec(inClient('ip address')) ?? [];
     try {

@@ -79,7 +79,7 @@ function assertFound(expected: readonly RegExp[]): void {
 }
 
 const inTask = (service: string, ...words: string[]): string[] => {
-  const id = cluster.must('node1', `docker ps -q --filter name=${service}.`).trim().split('\n')[0] ?? '';
+  const id = cluster.must('node1', `docker ps -q --filter name=^${service}.`).trim().split('\n')[0] ?? '';
   return ['docker', 'exec', id, ...words];
 };
 
@@ -100,7 +100,7 @@ test('services whose programs do not listen, and a port that another program has
 });
 
 test('skein flows counts known traffic as the interfaces do', async () => {
-  const server = cluster.must('node2', 'docker ps -q --filter name=web.').trim();
+  const server = cluster.must('node2', 'docker ps -q --filter name=^web.').trim();
   const format = '{{.NetworkSettings.Networks.shop.IPAddress}}';
   const address = cluster.must('node2', ['docker', 'inspect', '--format', format, server]).trim();
   const read = 'cat /sys/class/net/eth*/statistics/tx_bytes';
@@ -238,7 +238,7 @@ test(`${churnSeconds} s of changes without a false alarm, seed ${churnSeed}`, as
 
 test('leftovers, overlapping routes and tables that another program keeps changing are found', async () => {
   // Only tasks with a port of the routing mesh have a table.
-  const id = cluster.must('node1', 'docker ps -q --filter name=web.').trim();
+  const id = cluster.must('node1', 'docker ps -q --filter name=^web.').trim();
   const pid = cluster.must('node1', ['docker', 'inspect', '--format', '{{.State.Pid}}', id]).trim();
   const flush = `while :; do nsenter --target ${pid} --net nft flush table ip skein; sleep 0.1; done 2>/dev/null`;
   const loop = cluster.start('node1', ['sh', '-c', flush]);

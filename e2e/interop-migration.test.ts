@@ -46,7 +46,7 @@ async function deploy(swarm: MigratingSwarm): Promise<void> {
 
 /** Asks from a task of `web`, with its secret. Without IPVS, dockerd has no virtual IPs, so this uses the task's name. */
 function query(swarm: MigratingSwarm, host: string, sql: string): string {
-  const [web = ''] = swarm.docker(host, 'ps --quiet --filter name=web').split('\n');
+  const [web = ''] = swarm.docker(host, 'ps --quiet --filter name=^web').split('\n');
   const client =
     'PGPASSWORD=$(cat /run/secrets/password) PGCONNECT_TIMEOUT=5 psql -qAt -h tasks.database -U shop postgres -c "$0"';
   return swarm.docker(host, ['exec', web, 'sh', '-c', client, sql]);

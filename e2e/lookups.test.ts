@@ -23,7 +23,7 @@ test('no lookup fails while the daemon restarts or was killed', async (context) 
   const tasks = 4;
   const lookups = await Promise.all(
     ['node1', 'node2'].map(async (host) => {
-      const container = cluster.must(host, 'docker ps -q --filter name=test').split('\n')[0] ?? '';
+      const container = cluster.must(host, 'docker ps -q --filter name=^test').split('\n')[0] ?? '';
       const pid = cluster.must(host, ['docker', 'inspect', '-f', '{{.State.Pid}}', container]).trim();
       await eventually('all names are known', () => {
         const found = cluster.must(host, ['docker', 'exec', container, 'nslookup', 'tasks.test']);

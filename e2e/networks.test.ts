@@ -128,7 +128,7 @@ test('networks honour their options and grow', async (context) => {
         );
       docker('node1', 'service create --quiet --detach --name web --network small --replicas 6 ubuntu sleep infinity');
       await eventually('the network is full', () => /no addresses left on network small/.test(states()) || undefined);
-      const before = (): string[] => hosts.flatMap((host) => docker(host, 'ps -q --filter name=web').split('\n'));
+      const before = (): string[] => hosts.flatMap((host) => docker(host, 'ps -q --filter name=^web').split('\n'));
       await eventually('three tasks run', () => (states().match(/Running/g) ?? []).length === 3 || undefined);
       const [first, ids] = [before().filter(Boolean), running()];
 

@@ -26,7 +26,7 @@ test('a swarm without a registry', async (context) => {
     eventually(
       `${service} runs ${id} on ${host}`,
       () => {
-        const images = `docker ps -q -f name=${service}. | xargs -r docker inspect -f {{.Image}}`;
+        const images = `docker ps -q -f name=^${service}. | xargs -r docker inspect -f {{.Image}}`;
         return shell(host, images).stdout.trim() === id;
       },
       patienceMs,
@@ -102,7 +102,7 @@ test('a swarm without a registry', async (context) => {
   const untilCommands = (count: number) =>
     eventually(
       `${count} commands run`,
-      () => must('node3', 'docker top $(docker ps -q -f name=app.)').split('sleep 777').length - 1 === count,
+      () => must('node3', 'docker top $(docker ps -q -f name=^app.)').split('sleep 777').length - 1 === count,
       patienceMs,
     );
   await eventually(

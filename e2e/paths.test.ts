@@ -24,7 +24,7 @@ test('what works on Docker works with client addresses, virtual IPs at the socke
       `service create --detach --no-resolve-image --stop-grace-period 1s --name ${name} ${options} ${sleeper}`,
       host,
     );
-    return eventually(`${name} runs`, () => docker(`ps -q --filter name=${name}.1`, host) || undefined, patienceMs);
+    return eventually(`${name} runs`, () => docker(`ps -q --filter name=^${name}.1`, host) || undefined, patienceMs);
   };
   const pidOf = (container: string): string => docker(`inspect --format {{.State.Pid}} ${container}`);
   const inside = (container: string): string[] => ['nsenter', '--net', `--target=${pidOf(container)}`];

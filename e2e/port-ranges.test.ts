@@ -13,7 +13,7 @@ test('10,000 published UDP ports', { timeout: 420_000 }, async (context) => {
   const serve = async (name: string, ports: readonly number[]): Promise<void> => {
     const container = await eventually(
       `${name} runs`,
-      () => on('node2', `docker ps -q --filter name=${name}`) || undefined,
+      () => on('node2', `docker ps -q --filter name=^${name}`) || undefined,
     );
     const inside = [
       'nsenter',

@@ -122,7 +122,7 @@ test('a swarm of 1eadc96 is upgraded', async (context) => {
     assert.doesNotMatch(shell(cluster, 'node4', 'docker network ls'), /user/);
     const record = join(
       dataOf('node4'),
-      `sandbox/${shell(cluster, 'node4', 'docker ps -q --no-trunc -f name=echo')}.json`,
+      `sandbox/${shell(cluster, 'node4', 'docker ps -q --no-trunc -f name=^echo')}.json`,
     );
     await eventually('6ed207d connects an empty namespace for the task', () => existsSync(record), patienceMs);
     await changeVersion(cluster, 'node4', 'current');

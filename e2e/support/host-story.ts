@@ -19,7 +19,7 @@ export function deployWeb(cluster: Cluster, ...flags: string[]): void {
 /** @returns the short ID of the container of `web` on a host, which is its host name. */
 export function webOn(cluster: Cluster, host: string): Promise<string> {
   const find = () => {
-    const id = cluster.must(host, 'docker ps -q --filter name=web.').trim();
+    const id = cluster.must(host, 'docker ps -q --filter name=^web.').trim();
     return id || assert.fail(cluster.must('node1', 'docker service ps --no-trunc web'));
   };
   return eventually(`a task runs on ${host}`, find, patienceMs);

@@ -33,7 +33,8 @@ function addRule({ cluster }: Scene, host: string, chain: string, rule: string, 
   return () => cluster.must(host, [...prefix, 'nft', 'delete', 'table', family, 'outage']);
 }
 
-const database = ({ cluster }: Scene): string => cluster.must(databaseHost, 'docker ps -q --filter name=db.').trim();
+/** The filter is a regular expression. Without `^`, it also matches the random IDs in the names of other tasks. */
+const database = ({ cluster }: Scene): string => cluster.must(databaseHost, 'docker ps -q --filter name=^db.').trim();
 const pidOf = (scene: Scene): string =>
   scene.cluster.must(databaseHost, `docker inspect --format {{.State.Pid}} ${database(scene)}`).trim();
 const inDatabase = (scene: Scene): string[] => ['nsenter', `--target=${pidOf(scene)}`, '--net'];

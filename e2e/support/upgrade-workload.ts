@@ -5,7 +5,7 @@ import { EchoConnection, patienceMs, shell } from './upgrade.ts';
 
 const server = "--stop-signal KILL ubuntu sh -c 'echo started; exec nc -ll -p 7 -e cat'";
 /** Expands to the host's task. */
-export const task = '$(docker ps -q --filter name=echo)';
+export const task = '$(docker ps -q --filter name=^echo)';
 const port = { mesh: 7000, task: 7001, bridged: 7002, attached: 7003, stopped: 7004 } as const;
 
 /** The long heartbeat keeps the tasks of a daemon that restarts slowly on a busy machine. */

@@ -41,7 +41,7 @@ export async function buildServerFiles(folder: string): Promise<ServerFiles> {
   return files;
 }
 
-const web = '$(docker ps -q --filter name=web)';
+const web = '$(docker ps -q --filter name=^web)';
 const inside = `docker exec ${web}`;
 const running = "docker service ps web --filter desired-state=running --format '{{.Node}} {{.CurrentState}}'";
 

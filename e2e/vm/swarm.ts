@@ -5,7 +5,7 @@ import type { Machine } from './machine.ts';
 const commands = { skeind: 'skein daemon', dockerd: 'dockerd --host unix:///run/docker.sock' };
 export const convergenceMs = 300_000;
 /** Runs a command of busybox in the machine's task of `web`. */
-export const inWeb = 'docker exec $(docker ps -q --filter name=web) /bin/busybox';
+export const inWeb = 'docker exec $(docker ps -q --filter name=^web) /bin/busybox';
 
 /** Starts an engine, and gives it the image `busybox`, whose only file is `/bin/busybox`. */
 export async function startEngine(machine: Machine, engine: keyof typeof commands = 'skeind'): Promise<void> {
