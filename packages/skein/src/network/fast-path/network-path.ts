@@ -3,13 +3,13 @@ import { type NetworkNamespace, RouteSocket } from '@skein/netlink';
 import type { Logger } from '../../common/index.ts';
 import { ensureGate } from './gate.ts';
 import { MeshLease } from './mesh-lease.ts';
+import { OwnedEntries } from './owned-entries.ts';
 import type { HostPrograms, NetworkPrograms } from './programs.ts';
 import {
   addressKey,
   endpointValue,
   indexKey,
   ipKey,
-  OwnedEntries,
   peerValue,
   type RemoteEndpoint,
   type Resident,

@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { BpfMap, formatAddress } from '@skein/netlink';
-import { ipKey, OwnedEntries } from './records.ts';
+import { OwnedEntries } from './owned-entries.ts';
+import { ipKey } from './records.ts';
 
 test('an owner writes missing and wrong entries, or all on request, and never those of others', () => {
   using map = BpfMap.create({ name: 'owned', type: 'hash', keySize: 4, valueSize: 4, maximumEntries: 8, flags: 0 });
