@@ -68,11 +68,22 @@ for (const mode of ['auto', 'clsact'] as const)
 
     // A killed daemon cannot end the lease.
     using maps = openPortMaps(here, ports[0]?.index ?? 0);
-    const until = Buffer.from(maps?.maps.get('sandbox')?.get(indexKey(0)) ?? []).readBigUInt64LE(8);
+    const sandbox = maps?.maps.get('sandbox') ?? assert.fail('the port has no maps');
+    const value = Buffer.from(sandbox.get(indexKey(0)) ?? []);
+    const until = value.readBigUInt64LE(8);
     assert.ok(until > 1n && until <= process.hrtime.bigint() + 15_000_000_000n, `the lease ends at ${until}`);
 
     await left.driver[Symbol.asyncDispose]();
     assert.equal(await framesAt(here, 'vxlan0', toFar), `${fast}, out segments`);
+    // Without a daemon, the kernel ends the lease on its own.
+    for (const [remainingNs, frames] of [
+      [600_000_000_000n, fast],
+      [0n, `${fast}, out segments`],
+    ] as const) {
+      value.writeBigUInt64LE(process.hrtime.bigint() + remainingNs, 8);
+      sandbox.set(indexKey(0), value);
+      assert.equal(await framesAt(here, 'vxlan0', toFar), frames);
+    }
     left.driver = underlay.driverFor(left);
     await left.driver.adopt(new Set(['ee', 'aa'].map((id) => id.padEnd(64, '0'))));
   });
