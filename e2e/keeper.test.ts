@@ -179,6 +179,22 @@ test('the daemon is away', async (t) => {
     },
   );
 
+  await t.test(
+    'a keeper that starts only after the daemon has ended still learns that no restart follows',
+    async () => {
+      const keeper = keeperPid();
+      process.kill(keeper, 'SIGSTOP');
+      try {
+        await lab.stopDaemon('node1', 'SIGINT');
+      } finally {
+        process.kill(keeper, 'SIGCONT');
+      }
+      // Otherwise, the client waits for a minute.
+      assert.match(cluster.run('node1', 'docker ps', { timeoutMs: 45_000 }).stderr, /the Skein daemon is not running/);
+      await lab.startDaemon('node1');
+    },
+  );
+
   await t.test('the keeper ends with the last container, and removes the sockets', async () => {
     cluster.skipFinalChecks();
     docker('service', 'rm', 'web');

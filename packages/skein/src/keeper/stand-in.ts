@@ -1,4 +1,5 @@
 /** `skein keeper`: the keeper while its daemon is away. It imports single files, because whole folders would double its size. */
+import { writeSync } from 'node:fs';
 import { createServer, Socket } from 'node:net';
 import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
 import { createLogger, errorText, type Logger, SerialQueue } from '../common/index.ts';
@@ -22,6 +23,16 @@ export async function runKeeper([dataRoot = '', execRoot = '']: readonly string[
   const reason = await new StandIn(dataRoot, execRoot, logger).run();
   logger.info({ pid: process.pid, reason }, 'the keeper ends');
   process.exit(0);
+}
+
+/** Tells the daemon that the keeper is ready. A failed `parent.write` would discard the daemon's unread request. */
+function answer(parent: Socket): void {
+  try {
+    if (!parent.destroyed) writeSync(descriptors.parent, '\n');
+  } catch (error) {
+    // The daemon has crashed, or could not wait any longer.
+    if ((error as NodeJS.ErrnoException).code !== 'EPIPE') throw error;
+  }
 }
 
 class StandIn {
@@ -92,10 +103,10 @@ class StandIn {
     parent.on('data', (text) => {
       if (String(text) === noRestart) this.#patienceMs = 0;
     });
-    // A daemon that has crashed cannot read the answer.
+    // `close` follows.
     parent.on('error', () => undefined);
     void this.#step(() => this.#output.hold());
-    void this.#step(() => this.#dns.load()).then(() => parent.write('\n'));
+    void this.#step(() => this.#dns.load()).then(() => answer(parent));
     parent.once('close', () => {
       this.#leftMs = performance.now();
       this.#logger.info({ pid: process.pid }, 'the daemon is away: the keeper stands in');
