@@ -24,5 +24,12 @@ test('a Debian 12 manager and a Debian 13 worker live with the package', async (
   const log = (line: string): void => console.log(`${Math.round(process.uptime())} s: ${line}`);
   for (const server of servers)
     log((await server.run('cat /etc/debian_version; uname -r; containerd --version')).trim().replaceAll('\n', ', '));
-  await liveOnServers(servers, files, log, { pauseMs: 3000, convergenceMs: 600_000, heartbeat: '30s' });
+  try {
+    await liveOnServers(servers, files, log, { pauseMs: 3000, convergenceMs: 600_000, heartbeat: '30s' });
+  } catch (error) {
+    // The disks are gone after the test.
+    const logs = 'journalctl -u skein -o short-monotonic -n 150; tail -n 20 /run/skein/keeper/keeper.log';
+    for (const server of servers) log(`${server.name}:\n${await server.run(logs, 60_000).catch(String)}`);
+    throw error;
+  }
 });
