@@ -4,7 +4,9 @@
  *
  * Usage: test.ts [--tier quick|full] [PART...]. Without a tier, both run. With parts, only files whose path contains one.
  */
-import { resolve } from 'node:path';
+import { mkdtempDisposableSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join, resolve } from 'node:path';
 import { parseArgs } from 'node:util';
 import { isTier, planTests } from './test/plan.ts';
 import { closingLines, type FileResult, hasPassed } from './test/results.ts';
@@ -17,6 +19,10 @@ if (tier !== undefined && !isTier(tier)) {
   console.error(`unknown tier "${tier}": use quick or full`);
   process.exit(2);
 }
+
+// Without it, each test file and each daemon would compile the same modules again.
+using compiled = mkdtempDisposableSync(join(tmpdir(), 'skein-compiled-'));
+process.env.NODE_COMPILE_CACHE = compiled.path;
 
 const results: FileResult[] = [];
 for (const { files, atOnce } of planTests(root, tier, positionals))

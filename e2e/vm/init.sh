@@ -33,5 +33,6 @@ ip address add "$address" dev $link
 ip link set $link up
 # Processes that enter a container's mount namespace would find the first root, if it were not replaced.
 mount --move . /
-export PATH="$path" HOME=/root
+# Compiling the same modules again would cost an emulated processor much time.
+export PATH="$path" HOME=/root NODE_COMPILE_CACHE=/tmp/compiled
 exec chroot . sh /tmp/share/commands.sh
