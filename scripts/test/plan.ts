@@ -12,7 +12,7 @@ interface Group {
   readonly atOnce: number;
   /** Patterns of paths. Files start in the order of the patterns, so the slowest come first. */
   readonly patterns: readonly string[];
-  /** The group only gets the files that no other group names. */
+  /** The group only gets the files that no other group names, and that no earlier rest has taken. */
   readonly isRest?: true;
 }
 
@@ -21,8 +21,13 @@ const skein = (...names: string[]): string[] => names.map((name) => `packages/sk
 const processors = availableParallelism();
 
 const groups: readonly Group[] = [
-  { tier: 'quick', atOnce: processors, patterns: ['{packages/*/src,scripts}/**/*.test.ts'], isRest: true },
-  { tier: 'quick', atOnce: 2, patterns: e2e('walkthrough', 'confinement') },
+  // The labs, and many of the others, mostly wait.
+  {
+    tier: 'quick',
+    atOnce: processors + 1,
+    patterns: [...e2e('walkthrough', 'confinement'), '{packages/*/src,scripts}/**/*.test.ts'],
+    isRest: true,
+  },
   // Emulated machines, and tests of packages that take more than about ten seconds.
   {
     tier: 'full',
@@ -74,13 +79,14 @@ export function planTests(root: string, tier: Tier | undefined, parts: readonly 
     // Large files tend to take longest. They start first, so that none runs alone at the end.
     return files.sort().sort((a, b) => size(b) - size(a));
   };
-  const named = new Set(groups.filter(({ isRest }) => !isRest).flatMap(({ patterns }) => patterns.flatMap(find)));
+  const filesOf = (group: Group): string[] => {
+    const others = groups.filter((other, index) => group.isRest && (!other.isRest || index < groups.indexOf(group)));
+    const taken = new Set(others.flatMap(({ patterns }) => patterns.flatMap(find)));
+    return [...new Set(group.patterns.flatMap(find))].filter((file) => !taken.has(file));
+  };
   const isWanted = (file: string): boolean => parts.length === 0 || parts.some((part) => file.includes(part));
   return groups
     .filter((group) => tier === undefined || group.tier === tier)
-    .map(({ patterns, atOnce, isRest }) => ({
-      files: [...new Set(patterns.flatMap(find))].filter((file) => isWanted(file) && !(isRest && named.has(file))),
-      atOnce,
-    }))
+    .map((group) => ({ files: filesOf(group).filter(isWanted), atOnce: group.atOnce }))
     .filter(({ files }) => files.length > 0);
 }
