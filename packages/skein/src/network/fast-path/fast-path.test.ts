@@ -11,6 +11,7 @@ import {
   RouteSocket,
   SystemError,
   udpSocketIn,
+  writeSysctl,
 } from '@skein/netlink';
 import pino from 'pino';
 import { TestNamespaces } from '../../../../netlink/src/testing.ts';
@@ -194,6 +195,9 @@ test('segments of more than 64 KB travel whole if host and underlay accept them,
   const c = await plain.driver.attach(testContainer('cc', 6, [network]));
   await untilFast(left, network, path(a), path(b), '10.77.60.4');
   await untilFast(right, network, path(b), path(a), '10.77.60.3');
+  // By default, TCP puts a millisecond of its rate into a segment, which is too little on a slow machine.
+  using sender = NetworkNamespace.open(path(a));
+  writeSysctl(sender, 'net.ipv4.tcp_min_tso_segs', 255);
   /** @returns the size of the largest frame received on a link during a transfer in both directions. */
   const largest = async (
     link: [path: string, name: string],
