@@ -1,5 +1,6 @@
 /** Not part of index.ts: the command line does not need gRPC, and would load it each time. */
-import type { ClientHttp2Session, ClientHttp2Stream } from 'node:http2';
+import { type ClientHttp2Session, type ClientHttp2Stream, constants } from 'node:http2';
+import { Code, ConnectError } from '@connectrpc/connect';
 import { Http2SessionManager } from '@connectrpc/connect-node';
 
 /**
@@ -22,6 +23,16 @@ export class SessionManager extends Http2SessionManager {
       this.#session = session;
       session.on('error', () => {});
     }
+    failWithoutAnswer(stream);
     return stream;
   }
+}
+
+/** Connect would wait forever for the answer on a stream that has closed without an error. */
+function failWithoutAnswer(stream: ClientHttp2Stream): void {
+  const fail = (): void => {
+    if (stream.rstCode === constants.NGHTTP2_NO_ERROR)
+      stream.emit('error', new ConnectError('the call was closed without an answer', Code.Unavailable));
+  };
+  stream.once('close', fail).once('response', () => stream.off('close', fail));
 }

@@ -30,7 +30,10 @@ export interface Welcome {
 
 /** Asks the leader to add this manager. @throws RpcError of the last attempt. */
 export async function requestInvitation(call: GroupCall, advertise: string): Promise<Welcome> {
-  let failure: unknown = new RpcError('Unavailable', 'no manager is known');
+  let failure: unknown = new RpcError(
+    'Unavailable',
+    `no manager ${call.addresses.length > 0 ? 'answers' : 'is known'}`,
+  );
   for (let attempt = 0; !call.signal.aborted; attempt++) {
     const address = call.addresses[attempt % call.addresses.length];
     if (address === undefined) break;
