@@ -27,8 +27,13 @@ const exitTimeoutMs = 5_000;
 export async function runDaemon(source: ConfigurationSource): Promise<void> {
   await using parts = new AsyncDisposableStack();
   parts.defer(limitExit);
-  const { network, keeper, stop, logger } = await start(source, parts, { isPurge: false });
-  const signal = await untilSignal();
+  const stopping = Promise.withResolvers<NodeJS.Signals>();
+  // Until then, a signal ends the process like a crash, so it also ends a start that hangs.
+  const beforeApi = (): void => {
+    for (const name of ['SIGTERM', 'SIGINT'] as const) process.once(name, () => stopping.resolve(name));
+  };
+  const { network, keeper, stop, logger } = await start(source, parts, { isPurge: false, beforeApi });
+  const signal = await stopping.promise;
   stop.isRestart = signal === 'SIGTERM' && (await mayRestart(logger));
   await Promise.all([keeper.wake(stop), drainWithHost(network, logger)]);
   logger.info({ signal, ...stop }, 'skeind is stopping; containers keep running');
@@ -50,8 +55,14 @@ export async function removeEverything(source: ConfigurationSource): Promise<voi
   if (cgroup !== undefined) releasePrograms(cgroup);
 }
 
+interface Start {
+  readonly isPurge: boolean;
+  /** Called before the first client can get an answer. */
+  readonly beforeApi?: () => void;
+}
+
 /** @param parts takes each part as soon as it has started. */
-async function start(source: ConfigurationSource, parts: AsyncDisposableStack, { isPurge }: { isPurge: boolean }) {
+async function start(source: ConfigurationSource, parts: AsyncDisposableStack, { isPurge, beforeApi }: Start) {
   const daemon = await openProcess(source, parts, isPurge);
   const runtime = await openRuntime(daemon);
   const networking = await openNetworking(daemon);
@@ -67,6 +78,7 @@ async function start(source: ConfigurationSource, parts: AsyncDisposableStack, {
     await standalone.leaveSwarm();
     await forgetFormerSwarm(daemon, networking, member);
   }
+  beforeApi?.();
   await openApi(daemon, networking, member, { runtime, standalone, tracer, traffic });
   daemon.logger.info({ hosts: daemon.settings.hosts, pid: process.pid }, 'skeind is ready');
   daemon.reportReady();
@@ -80,10 +92,4 @@ function limitExit(): void {
     createLogger('error').error({ resources }, 'skeind has stopped, but something still runs');
     process.exit();
   }, exitTimeoutMs).unref();
-}
-
-function untilSignal(): Promise<NodeJS.Signals> {
-  return new Promise((resolve) => {
-    for (const signal of ['SIGTERM', 'SIGINT'] as const) process.once(signal, () => resolve(signal));
-  });
 }
