@@ -1,8 +1,11 @@
 /** Kills a host: its link goes down, and its processes are gone at once. */
+import assert from 'node:assert/strict';
 import { readdirSync, readFileSync, readlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { labCgroups } from '../../packages/skein/src/lab/processes.ts';
 import type { Cluster } from './cluster.ts';
+
+const timeoutMs = 60_000;
 
 /**
  * Kills the daemon, containerd, shims and containers of a host. The process that holds its namespaces stays, for
@@ -12,25 +15,46 @@ export function killHost(cluster: Cluster, host: string): void {
   // It stays silent until the end of the test.
   cluster.skipFinalChecks('control');
   cluster.must(host, 'ip link set eth0 down');
-  const { holder } = cluster.lab.host(host);
-  const mounts = (pid: number | string): string => {
-    try {
-      return readlinkSync(`/proc/${pid}/ns/mnt`);
-    } catch {
-      return ''; // The process has ended.
-    }
-  };
-  const own = mounts(holder ?? 0);
-  const daemons = readdirSync('/proc').filter((name) => /^\d+$/.test(name) && mounts(name) === own);
-  const containers = labCgroups(`${cluster.lab.paths.cgroup}/${host}`).flatMap((directory) =>
-    readFileSync(join(directory, 'cgroup.procs'), 'utf8').split('\n').filter(Boolean),
-  );
-  for (const pid of new Set([...daemons, ...containers].map(Number))) {
-    if (pid === holder || own === '') continue;
-    try {
-      process.kill(pid, 'SIGKILL');
-    } catch (error) {
-      if ((error as NodeJS.ErrnoException).code !== 'ESRCH') throw error;
-    }
+  for (const end = performance.now() + timeoutMs; ; ) {
+    const pids = processesOf(cluster, host);
+    if (pids.length === 0) return;
+    assert.ok(performance.now() < end, `processes of ${host} do not end: ${pids.join(' ')}`);
+    // Frozen first, so that none cleans up after another. One may still have started a child meanwhile.
+    for (const signal of ['SIGSTOP', 'SIGKILL'] as const) for (const pid of pids) send(pid, signal);
+  }
+}
+
+function processesOf({ lab }: Cluster, host: string): number[] {
+  const { holder = 0 } = lab.host(host);
+  const own = mountsOf(holder);
+  if (own === '') return [];
+  const daemons = readdirSync('/proc').filter((name) => /^\d+$/.test(name) && mountsOf(name) === own);
+  const containers = labCgroups(`${lab.paths.cgroup}/${host}`).flatMap(membersOf);
+  return [...new Set([...daemons, ...containers].map(Number))].filter((pid) => pid !== holder);
+}
+
+function membersOf(cgroup: string): string[] {
+  try {
+    return readFileSync(join(cgroup, 'cgroup.procs'), 'utf8').split('\n').filter(Boolean);
+  } catch (error) {
+    // The group was removed meanwhile.
+    if (['ENOENT', 'ENODEV'].includes((error as NodeJS.ErrnoException).code ?? '')) return [];
+    throw error;
+  }
+}
+
+function mountsOf(pid: number | string): string {
+  try {
+    return readlinkSync(`/proc/${pid}/ns/mnt`);
+  } catch {
+    return ''; // The process has ended.
+  }
+}
+
+function send(pid: number, signal: NodeJS.Signals): void {
+  try {
+    process.kill(pid, signal);
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code !== 'ESRCH') throw error;
   }
 }
