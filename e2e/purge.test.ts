@@ -16,6 +16,7 @@ exec chroot . sh -c '
   rm -r skein-migration
   mount --bind database skein/volumes/db/_data
   sh -c "sleep 1000; true" /run/skein/containerd.sock & shim=$!
+  until grep -qzx "/run/skein/containerd[.]sock" /proc/$shim/cmdline; do sleep 0.1; done
   sh /postrm purge 2>/dev/null || echo "refused: $(ls)"
   kill $shim; wait $shim 2>/dev/null || true
   sh /postrm purge 2>/dev/null; ls; cat database/table'`;
