@@ -11,7 +11,7 @@ const watchers = 'watch';
 const creations = 3;
 const deaths = 2;
 const probeSeconds = 60;
-/** Time for the gossip to settle after a change. */
+/** Time for the gossip after a join to settle. */
 const settleMs = 5000;
 const meterSeconds = 10;
 /** This many daemons are stopped together, like machines that swap. */
@@ -19,6 +19,8 @@ const stopped = 3;
 const stopRounds = 3;
 const stopMs = 2000;
 const goMs = 3000;
+/** After this time, every host knows a new name. */
+const arrivedMs = 4000;
 
 export const cluster: Section = {
   name: 'cluster',
@@ -150,13 +152,11 @@ class ClusterRun {
       await this.#swarm.createService({ name, replicas: 1, network, constraints: ['node.role==worker'] });
       await this.#swarm.running(name, 1);
       const { member, node } = await this.#container(name);
-      // Not the victim's name: Skein keeps the only address of a name until the task is replaced.
-      const address = this.#watchers.get(member.host)?.address;
-      if (address === undefined) throw new Error(`${name} runs on ${member.host}, which is dead`);
       this.#watchers.delete(member.host);
-      await sleep(settleMs);
+      // A name that has not arrived yet would look like a removed one.
+      await sleep(arrivedMs);
       const probes = [...this.#watchers.values()].map((watcher) =>
-        this.#bench.probe.start(watcher, 'gone', `tasks.${watchers}`, address, probeSeconds),
+        this.#bench.probe.start(watcher, 'gone', `tasks.${name}`, member.address, probeSeconds),
       );
       await sleep(1000);
       const begin = Date.now();
