@@ -66,7 +66,8 @@ export class ManagerPort implements AsyncDisposable {
   serve(store: Store, calls: CallHandler): void {
     this.#store = store;
     this.#calls = calls;
-    this.#unwatch = store.watch((events) => {
+    // Answers wait until a commit is safe, and one of them may tell the node why it was removed.
+    this.#unwatch = store.watchSettled((events) => {
       for (const { table, action, object } of events) {
         if (table === 'node' && action === 'delete') this.#listener?.expel(object.id);
       }
