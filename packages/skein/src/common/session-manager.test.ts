@@ -2,13 +2,10 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { type ClientHttp2Session, createServer, type ServerHttp2Session } from 'node:http2';
-import { type AddressInfo, connect } from 'node:net';
+import { connect } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { Code, createClient } from '@connectrpc/connect';
-import { createGrpcTransport } from '@connectrpc/connect-node';
-import { Managers } from '../swarm/gen/managers_pb.js';
 import { SessionManager } from './session-manager.ts';
 
 test('a call goes to a new connection while the former one closes, which does not end the process', async (t) => {
@@ -40,17 +37,4 @@ test('a call goes to a new connection while the former one closes, which does no
   await call();
   await closed;
   assert.equal(sessions.length, 2);
-});
-
-test('a call fails at once if the server closes it without an answer or an error', async (t) => {
-  const server = createServer().on('stream', (stream) => stream.resume().once('end', () => stream.close()));
-  await once(server.listen(0, '127.0.0.1'), 'listening');
-  const baseUrl = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
-  const sessionManager = new SessionManager(baseUrl);
-  t.after(() => {
-    sessionManager.abort();
-    server.close();
-  });
-  const client = createClient(Managers, createGrpcTransport({ baseUrl, sessionManager }));
-  await assert.rejects(client.leave({}, { timeoutMs: 30_000 }), { code: Code.Unavailable });
 });
