@@ -29,10 +29,17 @@ export const parentOf = (pid: number): number => Number(/^PPid:\s*(\d+)/m.exec(p
 
 const allProcesses = (): number[] => readdirSync('/proc').map(Number).filter(Number.isInteger);
 
+const threadsOf = (pid: number): string[] =>
+  ofProcess(() => readdirSync(`/proc/${pid}/task`).join()).match(/\d+/g) ?? [];
+
 /** Leaves out daemons in containers, rootless ones, and those of a lab's other hosts. */
 export function findProcesses(matches: (commandLine: readonly string[]) => boolean): number[] {
-  const isOfHost = (pid: number): boolean =>
-    ['net', 'pid', 'user'].every((kind) => processLink(pid, `ns/${kind}`) === processLink(process.pid, `ns/${kind}`));
+  const isHere = (pid: number, thread: string): boolean =>
+    ['net', 'pid', 'user'].every(
+      (kind) => processLink(pid, `task/${thread}/ns/${kind}`) === processLink(process.pid, `ns/${kind}`),
+    );
+  // A daemon's main thread may be at work in a container's network namespace.
+  const isOfHost = (pid: number): boolean => threadsOf(pid).some((thread) => isHere(pid, thread));
   return allProcesses().filter((pid) => pid !== process.pid && matches(commandLineOf(pid)) && isOfHost(pid));
 }
 
