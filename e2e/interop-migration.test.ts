@@ -79,8 +79,13 @@ test('a Docker swarm moves to Skein and back, and loses no row', async (context)
     const others = (): string[][] => swarm.hosts.filter((each) => each !== host).map((each) => swarm.processes(each));
     const tasks = (): string[] => swarm.processes(host).map((line) => line.replace(/ \d+$/, ''));
     const before = { others: others(), tasks: tasks() };
+    // A stopping dockerd sometimes leaves such a device. The second one is the user's.
+    for (const link of ['vx-00f001-abcde type vxlan id 61441', 'vx-office type vxlan id 7'])
+      swarm.cluster.must(host, `ip link add ${link} dstport 4790`);
     const began = Date.now();
     const output = swarm.migrate(host, flags);
+    assert.match(swarm.cluster.must(host, 'ip -br link show type vxlan'), /^vx-office .*\n$/);
+    swarm.cluster.must(host, 'ip link delete vx-office');
     context.diagnostic(`${host} ${flags.join(' ')}: the command took ${Date.now() - began} ms`);
     for (const each of new Set([host, 'node1'])) assert.equal(await ask(each, 'select count(*) from moves'), `${rows}`);
     assert.deepEqual({ others: others(), tasks: tasks() }, before);

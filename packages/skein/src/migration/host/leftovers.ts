@@ -11,6 +11,7 @@ import { runIfInstalled, runProgram } from './programs.ts';
 export async function removeDockerLeftovers(execRoot: string, bridges: readonly string[]): Promise<void> {
   // The namespace of an overlay network would keep its VNI.
   for (const place of await mountsBelow(join(execRoot, 'netns'))) await unmount(place);
+  removeVxlanDevices();
   removeBridges(bridges);
   for (const program of ['iptables', 'ip6tables']) {
     const removal = removalOfDockerRules(runIfInstalled(`${program}-save`, []) ?? '', bridges);
@@ -19,6 +20,18 @@ export async function removeDockerLeftovers(execRoot: string, bridges: readonly 
   using nft = Nftables.open();
   for (const table of nft.tables()) if (table.name === 'docker-bridges') nft.deleteTable(table);
   removeAssociations();
+}
+
+/**
+ * dockerd moves an overlay's VXLAN device back to the host before it deletes it, and may exit in between. The device keeps its VNI.
+ * Its name has the VNI in hexadecimal, and the start of the network's ID.
+ */
+function removeVxlanDevices(): void {
+  using route = RouteSocket.open();
+  for (const { name, index, vxlan } of route.links.list()) {
+    const [, vni] = /^vx-([0-9a-f]{6})-[0-9a-z]{5}$/.exec(name) ?? [];
+    if (vni !== undefined && vxlan?.vni === Number.parseInt(vni, 16)) route.links.delete(index);
+  }
 }
 
 /** A network may use a bridge of the user's, perhaps the one with the host's own address. That bridge has a port that is no veth. */
