@@ -181,7 +181,13 @@ async function createVxlan(host: NetworkNamespace, spec: VxlanSpec): Promise<voi
       route.links.create(spec);
       return;
     } catch (error) {
-      if (!hasCode(error, 'EEXIST') || attempt === vniRetries) throw error;
+      if (!hasCode(error, 'EEXIST')) throw error;
+      if (attempt === vniRetries) {
+        const remedy = 'find it with "ip -d link show type vxlan", and delete it if a stopped dockerd has left it';
+        throw new Error(`another VXLAN device has VNI ${spec.vni} on UDP port ${spec.port}: ${remedy}`, {
+          cause: error,
+        });
+      }
     }
     await sleep(vniRetryDelayMs);
   }
