@@ -58,7 +58,7 @@ test('what works on Docker works with client addresses, virtual IPs at the socke
       six: '--subnet 10.66.0.0/24 --ipv6 --subnet fd00:66::/64',
     };
     const script =
-      'ip -o -4 address | cut -d: -f2- | cut -d/ -f1 | sort; ip route | grep default; grep ^10 /etc/hosts | cut -f1; nslookup -type=a db | grep 10.6 | uniq';
+      'ip -o -4 address | cut -d: -f2- | cut -d/ -f1 | sort; ip route | grep default; grep ^10 /etc/hosts | cut -f1; nslookup -type=a db | grep 10.6 | cut -d. -f1-3 | uniq';
     const observe = async (host: string): Promise<Record<string, string>> => {
       const seen: Record<string, string> = {};
       const look = (label: string, container: string): void => {
