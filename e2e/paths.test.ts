@@ -58,7 +58,7 @@ test('what works on Docker works with client addresses, virtual IPs at the socke
       six: '--subnet 10.66.0.0/24 --ipv6 --subnet fd00:66::/64',
     };
     const script =
-      'ip -o -4 address | cut -d: -f2- | cut -d/ -f1 | sort; ip route | grep default; grep ^10 /etc/hosts | cut -f1; nslookup -type=a db | grep 10.6 | cut -d. -f1-3 | uniq';
+      'ip -o -4 address | cut -d: -f2- | cut -d/ -f1 | sort; ip route | grep default; grep ^10 /etc/hosts | cut -f1; nslookup -type=a db | grep 10.6';
     const observe = async (host: string): Promise<Record<string, string>> => {
       const seen: Record<string, string> = {};
       const look = (label: string, container: string): void => {
@@ -85,6 +85,8 @@ test('what works on Docker works with client addresses, virtual IPs at the socke
     };
     const [skein, dockerd] = [await observe('node1'), await observe('node2')];
     assert.match(`${skein.task}`, /eth0 inet 10\.62\.0\n.*Address: 10\.62\.0\n/s);
+    // dockerd sometimes adds a second address of the same network. Skein has to answer with one.
+    for (const [label, text] of Object.entries(dockerd)) dockerd[label] = text.replace(/^(Address: .*\n)\1+/m, '$1');
     assert.deepEqual(skein, dockerd);
   });
 
