@@ -91,23 +91,28 @@ test('with jumbo frames, a network has the same MTU on Skein and dockerd, whiche
   ] as const) {
     const token = /--token (\S+)/.exec(docker(manager, `swarm init --advertise-addr ${address}`))?.[1];
     docker(worker, `swarm join --token ${token} ${address}`);
-    const network = `by${manager}`;
-    docker(manager, `network create -d overlay --subnet 10.9.0.0/24 ${network}`);
-    // Tasks, because a dockerd that joins two networks at once may need longer than `docker run` waits (docs/interop.md).
+    const network = `by-${manager}`;
+    docker(manager, `network create -d overlay --attachable --subnet 10.9.0.0/24 ${network}`);
+    // A task comes first: a dockerd that joins two networks at once may need longer than `docker run` waits (docs/interop.md).
     const options = `--detach --no-resolve-image --mode global --stop-signal KILL --network ${network}`;
     docker(manager, `service create ${options} --name ${network} ubuntu sleep inf`);
-    const taskOn = (host: string) =>
-      eventually(`a task runs on ${host}`, () => docker(host, `ps -q -f name=^${network}`) || undefined, 90_000);
-    const tasks = { node1: await taskOn('node1'), node2: await taskOn('node2') };
-    for (const [host, task] of Object.entries(tasks))
-      assert.equal(docker(host, `exec ${task} cat /sys/class/net/eth0/mtu`), '1450', `${host}, managed by ${manager}`);
-    const target = docker('node2', `inspect -f {{.NetworkSettings.Networks.${network}.IPAddress}} ${tasks.node2}`);
+    for (const host of [manager, worker]) {
+      const task = await eventually(
+        'a task runs',
+        () => docker(host, `ps -q -f name=^${network}`) || undefined,
+        90_000,
+      );
+      docker(host, `run -d --name box --network ${network} --ip 10.9.0.10${host.at(-1)} ubuntu sleep inf`);
+      for (const container of [task, 'box'])
+        assert.equal(docker(host, `exec ${container} cat /sys/class/net/eth0/mtu`), '1450', `${host}, ${network}`);
+    }
     await eventually(
       'a large datagram arrives',
-      () => docker('node1', `exec ${tasks.node1} ping -c 1 -W 2 -s 8000 ${target}`),
+      () => docker('node1', 'exec box ping -c 1 -W 2 -s 8000 10.9.0.102'),
       90_000,
     );
     if (manager === 'node2') break;
+    for (const host of [worker, manager]) docker(host, 'rm -f box');
     for (const host of [worker, manager]) docker(host, 'swarm leave --force');
   }
 });
