@@ -23,6 +23,11 @@ exec chroot . sh -c '
 
 test('a purge keeps the directory of a volume, the files of containers that still run, and those of a migration', () => {
   const words = ['--mount', '--pid', '--fork', '--kill-child', '--propagation', 'private', 'sh', '-ec', script];
-  const output = execFileSync('unshare', words, { cwd: resolve(import.meta.dirname, '..'), encoding: 'utf8' });
+  const output = execFileSync('unshare', words, {
+    cwd: resolve(import.meta.dirname, '..'),
+    encoding: 'utf8',
+    timeout: 120_000,
+    killSignal: 'SIGKILL',
+  });
   assert.equal(output, 'migrating: program\nvolumes\nrefused: database\nskein\ndatabase\nprecious\n');
 });

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { readdirSync, readFileSync, readlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { labCgroups } from '../../packages/skein/src/lab/processes.ts';
+import { signalProcess } from '../../packages/skein/src/migration/host/processes.ts';
 import type { Cluster } from './cluster.ts';
 
 const timeoutMs = 60_000;
@@ -20,7 +21,7 @@ export function killHost(cluster: Cluster, host: string): void {
     if (pids.length === 0) return;
     assert.ok(performance.now() < end, `processes of ${host} do not end: ${pids.join(' ')}`);
     // Frozen first, so that none cleans up after another. One may still have started a child meanwhile.
-    for (const signal of ['SIGSTOP', 'SIGKILL'] as const) for (const pid of pids) send(pid, signal);
+    for (const signal of ['SIGSTOP', 'SIGKILL'] as const) for (const pid of pids) signalProcess(pid, signal);
   }
 }
 
@@ -48,13 +49,5 @@ function mountsOf(pid: number | string): string {
     return readlinkSync(`/proc/${pid}/ns/mnt`);
   } catch {
     return ''; // The process has ended.
-  }
-}
-
-function send(pid: number, signal: NodeJS.Signals): void {
-  try {
-    process.kill(pid, signal);
-  } catch (error) {
-    if ((error as NodeJS.ErrnoException).code !== 'ESRCH') throw error;
   }
 }
