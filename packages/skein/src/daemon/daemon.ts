@@ -28,7 +28,7 @@ export async function runDaemon(source: ConfigurationSource): Promise<void> {
   await using parts = new AsyncDisposableStack();
   parts.defer(limitExit);
   const stopping = Promise.withResolvers<NodeJS.Signals>();
-  // Until then, a signal ends the process like a crash, so it also ends a start that hangs.
+  // An earlier signal ends the process like a crash, so users can end a start that hangs.
   const beforeApi = (): void => {
     for (const name of ['SIGTERM', 'SIGINT'] as const) process.once(name, () => stopping.resolve(name));
   };
