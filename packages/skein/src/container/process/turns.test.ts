@@ -1,39 +1,42 @@
 import assert from 'node:assert/strict';
 import { PassThrough, Readable } from 'node:stream';
-import { test } from 'node:test';
-import { setTimeout as sleep } from 'node:timers/promises';
+import { type TestContext, test } from 'node:test';
+import { setImmediate as immediate, setTimeout as sleep } from 'node:timers/promises';
 import { eventually } from '../../common/testing.ts';
 import { Turns, type Worker } from './turns.ts';
 
-const busy = (milliseconds: number): void => {
-  const end = performance.now() + milliseconds;
-  while (performance.now() < end);
+/** Time passes only by work and by rests, so a busy machine cannot lengthen a turn. */
+const fakeClock = (t: TestContext): { nowMs: number } => {
+  const clock = { nowMs: 0 };
+  t.mock.method(performance, 'now', () => clock.nowMs);
+  t.mock.method(globalThis, 'setTimeout', (wake: () => void, restMs: number) => {
+    clock.nowMs += restMs;
+    setImmediate(wake);
+  });
+  return clock;
 };
 
-test('busy workers share the event loop fairly and leave half of it free', async () => {
+test('busy workers share the event loop fairly and leave half of it free', async (t) => {
+  const clock = fakeClock(t);
   const turns = new Turns();
-  const startedMs = performance.now();
-  let longestMs = 0;
   const work = async (turnMs: number): Promise<number> => {
     const worker: Worker = { usedMs: 0 };
-    while (performance.now() - startedMs < 600) {
+    let workedMs = 0;
+    for (;;) {
       await turns.next(worker);
-      const turnStartedMs = performance.now();
-      busy(turnMs);
-      longestMs = Math.max(longestMs, performance.now() - turnStartedMs);
+      if (clock.nowMs >= 600) return workedMs;
+      clock.nowMs += turnMs;
+      workedMs += turnMs;
     }
-    await turns.next({ usedMs: 0 }); // The worker's last turn is counted by now.
-    return worker.usedMs;
   };
-  const used = await Promise.all([work(2), work(2), work(8)]);
-  const elapsedMs = performance.now() - startedMs;
-  const seen = `${used.map(Math.round)} of ${Math.round(elapsedMs)} ms, the longest turn took ${Math.round(longestMs)} ms`;
-  const marginMs = 2 * longestMs + 10;
-  assert.ok(used.reduce((sum, each) => sum + each, 0) < elapsedMs / 2 + marginMs, seen);
-  assert.ok(Math.max(...used) - Math.min(...used) < marginMs, seen);
+  const worked = await Promise.all([work(2), work(2), work(8)]);
+  const seen = `${worked} of ${clock.nowMs} ms`;
+  assert.equal(2 * worked.reduce((sum, each) => sum + each, 0), clock.nowMs, seen);
+  assert.ok(Math.max(...worked) - Math.min(...worked) <= 8, seen);
 });
 
-test('an occasional worker does not wait behind a hundred busy ones', async () => {
+test('an occasional worker does not wait behind a hundred busy ones', async (t) => {
+  const clock = fakeClock(t);
   const turns = new Turns();
   let floodTurns = 0;
   let stopped = false;
@@ -42,24 +45,22 @@ test('an occasional worker does not wait behind a hundred busy ones', async () =
     while (!stopped) {
       await turns.next(worker);
       floodTurns += 1;
-      busy(0.2);
+      clock.nowMs += 0.2;
     }
   };
   const floods = Array.from({ length: 100 }, flood);
   const quiet: Worker = { usedMs: 0 };
   const before: number[] = [];
-  while (floodTurns < 300) await sleep(1);
   for (let round = 0; round < 20; round++) {
-    await sleep(5);
+    while (floodTurns < 300 + 50 * round) await immediate();
     const start = floodTurns;
     await turns.next(quiet);
     before.push(floodTurns - start);
+    clock.nowMs += 0.05;
   }
   stopped = true;
   await Promise.all(floods);
-  // On a busy machine, the kernel may interrupt one of its turns, which then counts as a long one.
-  const waits = before.filter((others) => others > 2).length;
-  assert.ok(waits <= before.length / 4, `turns of others before its own: ${before}`);
+  assert.deepEqual(before, Array(20).fill(0));
 });
 
 test('a paced stream has all data, and does not block its source after it is destroyed', async () => {
