@@ -141,11 +141,10 @@ testBoth('a task that is shutting down keeps its connections; those to a deleted
   connection.write('still there?');
   const [echo] = (await once(connection, 'data')) as [Buffer];
   assert.equal(echo.toString(), 'still there?');
-  const failed = once(connection, 'error', { signal: AbortSignal.timeout(1000) });
+  const failed = once(connection, 'error', { signal: AbortSignal.timeout(10_000) });
   gossip.forget('10.88.0.11');
-  await sleep(100);
-  connection.write('and now?');
-  const [error] = (await failed) as [NodeJS.ErrnoException];
+  const asking = setInterval(() => connection.write('and now?'), 100);
+  const [error] = (await failed.finally(() => clearInterval(asking))) as [NodeJS.ErrnoException];
   assert.equal(error.code, way === 'nft' ? 'ECONNRESET' : 'ECONNABORTED');
 });
 
@@ -201,7 +200,8 @@ testBoth('a virtual IP without tasks refuses connections at once', async (way) =
   await eventually('the task is out', () => !tableOf(segment, 'client').includes('10.88.0.11'));
   const begin = performance.now();
   assert.equal(await greeting(segment.get('client'), virtualIp, port), 'ECONNREFUSED');
-  assert.ok(performance.now() - begin < 500, `${performance.now() - begin} ms`);
+  // The kernel sends a dropped SYN again after a second.
+  assert.ok(performance.now() - begin < 1000, `${performance.now() - begin} ms`);
 });
 
 test('connect() balancing works for IPv4 over an IPv6 socket, and leaves other processes to nft', {

@@ -4,6 +4,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { tcpServerIn, udpSocketIn } from '@skein/netlink';
 import { pino } from 'pino';
 import { TestNamespaces } from '../../../netlink/src/testing.ts';
+import { eventually } from '../common/testing.ts';
 import { Reservations } from './reservations.ts';
 
 test('a port that another program has on IPv6 is logged once, and reserved when it becomes free', async () => {
@@ -24,6 +25,7 @@ test('a port that another program has on IPv6 is logged once, and reserved when 
     claims.map((claim) => reservations.holdsIpv6(claim)),
     [false, false],
   );
+  await eventually('both holders are logged', () => lines.length >= 2);
   await sleep(100);
   assert.equal(lines.length, 2, lines.join('\n'));
   for (const line of lines) assert.match(line, new RegExp(`7000/(tcp|udp) of this host is held by .*${process.pid}`));

@@ -549,28 +549,36 @@ describe('container runtime', { timeout: 120_000 }, () => {
     await runtime.remove(id, { force: true });
   });
 
+  const logGrows = async (id: string): Promise<void> => {
+    const before = (await logsOf(id)).length;
+    await eventually('the log has new lines', async () => (await logsOf(id)).length > before + 2);
+  };
+
   test('adopts running containers after a restart of the daemon, and records exits that happened meanwhile', async () => {
     const id = await create(['sh', '-c', 'n=0; while :; do n=$((n+1)); echo $n; sleep 0.1; done']);
-    const ending = await create(['sh', '-c', 'sleep 0.4; exit 9']);
+    const ending = await create(['sh', '-c', 'trap "exit 9" TERM; echo ready; sleep 600 & wait']);
     await runtime.start(id);
     await runtime.start(ending);
     const { Pid } = (await runtime.inspect(id)).State;
-    await sleep(250);
+    const endingPid = (await runtime.inspect(ending)).State.Pid;
+    await eventually('the container prints', async () => (await logsOf(id)).length > 0);
+    await eventually('the other waits for its signal', async () => (await logsOf(ending)).length > 0);
     await runtime[Symbol.asyncDispose]();
+    process.kill(endingPid, 'SIGTERM');
+    await eventually('the other has exited', () => !existsSync(`/proc/${endingPid}`));
     await sleep(600);
     runtime = await open();
     const { State } = await runtime.inspect(id);
     assert.deepEqual([State.Status, State.Pid], ['running', Pid]);
     const missed = (await runtime.inspect(ending)).State;
     assert.deepEqual([missed.Status, missed.ExitCode], ['exited', 9]);
-    await sleep(300);
+    await logGrows(id);
     const numbers = (await logsOf(id)).map(({ line }) => Number(Buffer.from(line).toString()));
     assert.deepEqual(
       numbers,
       numbers.map((_, position) => position + 1),
       'no line is lost',
     );
-    assert.ok(numbers.length > 8, `${numbers.length} lines`);
     await runtime.restart(id, { timeout: 0 });
     assert.notEqual((await runtime.inspect(id)).State.Pid, Pid);
     await runtime.rename(id, 'renamed');
@@ -604,9 +612,8 @@ describe('container runtime', { timeout: 120_000 }, () => {
     assert.equal((await runtime.inspect(spec.id)).State.Status, 'running');
     assert.throws(() => runtime.find('half'), /No such container: half/);
     assert.equal(existsSync(join(directory, 'containers', halfMade)), false);
-    await sleep(200);
+    await logGrows(spec.id);
     const numbers = (await logsOf(spec.id)).map(({ line }) => Number(Buffer.from(line).toString()));
-    assert.ok(numbers.length > 8, `${numbers.length} lines`);
     assert.deepEqual(
       numbers,
       numbers.map((_, position) => position + 1),

@@ -30,8 +30,8 @@ async function connected(
 }
 
 test('a client that sends its query byte by byte is disconnected after the idle timeout', async () => {
-  using pair = await connected((connection) => serveConnection(connection, (_message, send) => send(undefined), 200));
   const begin = performance.now();
+  using pair = await connected((connection) => serveConnection(connection, (_message, send) => send(undefined), 200));
   const closed = once(pair.server, 'close', { signal: AbortSignal.timeout(3000) });
   const long = frame(Buffer.alloc(1000));
   let sent = 0;
@@ -43,12 +43,12 @@ test('a client that sends its query byte by byte is disconnected after the idle 
 
 test('a slow answer does not count as idle time', async () => {
   const answer = async (send: (answer: Answer) => void): Promise<void> => {
-    await sleep(300);
+    await sleep(1500);
     send(Buffer.alloc(20));
   };
-  using pair = await connected((connection) => serveConnection(connection, (_message, send) => void answer(send), 100));
+  using pair = await connected((connection) => serveConnection(connection, (_message, send) => void answer(send), 750));
   pair.client.write(query);
-  const [chunk] = await once(pair.client, 'data', { signal: AbortSignal.timeout(3000) });
+  const [chunk] = await once(pair.client, 'data', { signal: AbortSignal.timeout(10_000) });
   assert.equal(new MessageReader().read(chunk).length, 1);
 });
 

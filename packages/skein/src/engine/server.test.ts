@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import { describe, it } from 'node:test';
 import { setTimeout as delay } from 'node:timers/promises';
 import { EventBus, SkeinError, silentLogger } from '../common/index.ts';
+import { eventually } from '../common/testing.ts';
 import { startEngine } from './server.ts';
 import {
   FakeEngine,
@@ -369,6 +370,9 @@ describe('attached sessions', () => {
 });
 
 describe('streams', () => {
+  const listeners = async (engine: FakeEngine): Promise<number> =>
+    ((await engine.request('GET', '/info')).json as { NEventsListener: number }).NEventsListener;
+
   it('send past events with since, and future ones until the given time', async () => {
     await using engine = await FakeEngine.start();
     const publish = (id: string, action: string): void =>
@@ -380,10 +384,10 @@ describe('streams', () => {
       });
     publish('one', 'start');
     publish('two', 'die');
-    const until = Date.now() / 1000 + 0.3;
+    const until = Date.now() / 1000 + 3;
     const filters = encodeURIComponent('{"container":{"one":true},"event":{"start":true,"stop":true}}');
     const answer = engine.request('GET', `/events?since=1&until=${until}&filters=${filters}`);
-    await delay(100);
+    await eventually('the client listens', async () => (await listeners(engine)) > 0);
     publish('one', 'stop');
     publish('one', 'destroy');
     const lines = (await answer).text
@@ -405,8 +409,8 @@ describe('streams', () => {
     await engine.request('POST', '/swarm/init', {});
     // The engine checks twice a second whether this node is a manager.
     await delay(700);
-    const answer = engine.request('GET', `/events?until=${Date.now() / 1000 + 0.4}`);
-    await delay(100);
+    const answer = engine.request('GET', `/events?until=${Date.now() / 1000 + 3}`);
+    await eventually('the client listens', async () => (await listeners(engine)) > 0);
     await engine.request('POST', '/services/create', { Name: 'web', TaskTemplate: { ContainerSpec: { Image: 'a' } } });
     const service = engine.swarm.control().findService('web');
     await engine.request('POST', `/services/web/update?version=${service.meta?.version?.index}`, {
@@ -439,14 +443,12 @@ describe('streams', () => {
 
   it('end when the client hangs up', async () => {
     await using engine = await FakeEngine.start();
-    const listening = async (): Promise<number> =>
-      ((await engine.request('GET', '/info')).json as { NEventsListener: number }).NEventsListener;
     const sent = request({ socketPath: engine.socketPath, path: '/events' });
     sent.on('error', () => {});
     sent.end();
-    while ((await listening()) === 0) await delay(10);
+    await eventually('the client listens', async () => (await listeners(engine)) > 0);
     sent.destroy();
-    while ((await listening()) > 0) await delay(10);
+    await eventually('the client is gone', async () => (await listeners(engine)) === 0);
   });
 
   it('end when a client hangs up after an upgrade that was not granted', async () => {

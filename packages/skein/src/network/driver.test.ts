@@ -284,7 +284,7 @@ test('an adopted network loses rows without a record after the grace period', as
   const index = route.links.get('vxlan0')?.index ?? 0;
   await host.driver[Symbol.asyncDispose]();
   route.neighbours.add({ index, ip: '10.77.5.99', mac: '02:42:0a:4d:05:63' });
-  host.driver = underlay.driverFor(host, 400);
+  host.driver = underlay.driverFor(host, 2_000);
   await host.driver.adopt(new Set([a.containerId]));
   await underlay.join(host);
   await sleep(250);
