@@ -24,6 +24,11 @@ export function isAlive(task: Task): boolean {
   return stateOf(task) <= TaskState.RUNNING;
 }
 
+/** @returns whether the task stands for a standalone container on a swarm's network. */
+export function isAttachment({ spec }: Task): boolean {
+  return spec?.runtime.case === 'attachment';
+}
+
 /** @returns whether the task should run now or later. For a job: run to completion. */
 export function isWanted(task: Task): boolean {
   return task.desiredState <= TaskState.COMPLETE;

@@ -27,6 +27,11 @@ export const registrationLimit = { count: 3, periodMs: 8_000 } as const;
 /** Shortest time between two messages or transactions. The first change after a pause is sent at once. */
 export const assignmentBatchMs = 100;
 export const statusBatchMs = 100;
+/**
+ * dockerd rejects a container's attachment if the node's own address on that network has not arrived yet. That address
+ * comes in the Session stream, and gets this head start, as with swarmkit.
+ */
+export const attachmentDelayMs = 100;
 /** Weight of each manager in a Session message (swarmkit remotes: DefaultObservationWeight). */
 export const managerWeight = 10n;
 

@@ -6,15 +6,21 @@ import { test } from 'node:test';
 import { clone, create } from '@bufbuild/protobuf';
 import { durationMs } from '@bufbuild/protobuf/wkt';
 import { createClient } from '@connectrpc/connect';
-import { silentLogger } from '../../../common/index.ts';
+import { featurePlugin, silentLogger } from '../../../common/index.ts';
 import { setBack, TestClock } from '../../../common/test-clock.ts';
-import { AssignmentsMessage_Type, Dispatcher as DispatcherService } from '../../gen/dispatcher_pb.js';
+import { eventually } from '../../../common/testing.ts';
+import {
+  AssignmentsMessage_Type,
+  Dispatcher as DispatcherService,
+  type SessionRequest,
+} from '../../gen/dispatcher_pb.js';
 import { NodeSchema, ServiceSchema, TaskSchema } from '../../gen/objects_pb.js';
 import { NodeSpec_Availability } from '../../gen/specs_pb.js';
 import {
   CertificateSchema,
   IssuanceStatus_State,
   IssuanceStatusSchema,
+  NodeDescriptionSchema,
   NodeStatus_State,
   TaskState,
 } from '../../gen/types_pb.js';
@@ -51,10 +57,10 @@ async function setUp(t: TestContext, witness?: HostWitness) {
   const { store } = cluster;
   const node = () => store.view((transaction) => transaction.get('node', identity.nodeId));
   /** Opens a session and reads its first message. */
-  const openSession = async (sessionId = '') => {
+  const openSession = async (sessionId = '', description?: SessionRequest['description']) => {
     const abort = new AbortController();
     t.after(() => abort.abort());
-    const messages = client.session({ sessionId }, { signal: abort.signal })[Symbol.asyncIterator]();
+    const messages = client.session({ sessionId, description }, { signal: abort.signal })[Symbol.asyncIterator]();
     const first = await messages.next().catch((error: unknown) => Promise.reject(connection.error(error)));
     if (first.done === true) assert.fail('no session message');
     return { messages, first: first.value, sessionId: first.value.sessionId };
@@ -390,6 +396,35 @@ test('assignments start with a COMPLETE message, followed by numbered batches of
   await clock.advanceAsync(100);
   assert.deepEqual((await fourth).value?.changes.length, 1, 'a clock that was set back delays nothing');
 });
+
+for (const [engine, plugins, pauseMs] of [
+  ['dockerd', [], 100],
+  ['Skein', [featurePlugin('manager')], 0],
+] as const) {
+  test(`${engine} learns of a container's attachment after ${pauseMs} ms`, async (t) => {
+    const { clock, client, openSession, store, identity } = await setUp(t);
+    const { sessionId } = await openSession('', create(NodeDescriptionSchema, { engine: { plugins: [...plugins] } }));
+    const messages = client.assignments({ sessionId }, { signal: t.signal })[Symbol.asyncIterator]();
+    await messages.next();
+    await clock.advanceAsync(1000);
+    const spec = { runtime: { case: 'attachment', value: {} } } as const;
+    const task = { id: 't1', nodeId: identity.nodeId, spec, status: { state: TaskState.ASSIGNED } };
+    store.update((transaction) => transaction.create('task', create(TaskSchema, task)));
+    let changes = 0;
+    const arrival = messages.next().then(({ value }) => (changes = value.changes.length));
+    const passed = async (ms: number): Promise<number> => {
+      // A message that has been sent arrives before a later call's answer.
+      await client.heartbeat({ sessionId });
+      await clock.advanceAsync(ms);
+      await client.heartbeat({ sessionId });
+      return changes;
+    };
+    if (pauseMs > 0) assert.equal(await passed(pauseMs - 1), 0);
+    await passed(Math.min(pauseMs, 1));
+    await eventually('the task arrives', () => changes === 1);
+    await arrival;
+  });
+}
 
 test("reported statuses are written in batches; lower states and other nodes' tasks are not accepted", async (t) => {
   const { clock, client, openSession, store, identity, failure } = await setUp(t);

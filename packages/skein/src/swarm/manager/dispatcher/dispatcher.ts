@@ -3,6 +3,7 @@ import { durationFromMs, durationMs } from '@bufbuild/protobuf/wkt';
 import type { HandlerContext, ServiceImpl } from '@connectrpc/connect';
 import { type Clock, delay, type Logger, RpcError } from '../../../common/index.ts';
 import {
+  type AssignmentChange,
   type AssignmentsMessage,
   AssignmentsMessage_Type,
   AssignmentsMessageSchema,
@@ -18,14 +19,17 @@ import { type WeightedPeer, WeightedPeerSchema } from '../../gen/types_pb.js';
 import { Wakeup } from '../../identity/index.ts';
 import { NotLeader } from '../../store/index.ts';
 import type { ReadTransaction, Store, StoreEvent } from '../../store/types.ts';
+import { runsSkein } from '../group/requirements.ts';
 import { LatestCalls } from '../latest-calls.ts';
 import { checkDescription, checkedStatus } from '../reported.ts';
 import { callerOf, hostOf, peerKey } from '../server/peer.ts';
+import { isAttachment } from '../tasks.ts';
 import { concernsTunnels, gossipAddress, tunnelNodes } from '../tunnel.ts';
 import type { HostWitness } from '../types.ts';
 import { AssignmentSet } from './assignments.ts';
 import {
   assignmentBatchMs,
+  attachmentDelayMs,
   defaultHeartbeatPeriodMs,
   gracePeriods,
   managerWeight,
@@ -240,6 +244,7 @@ export class Dispatcher {
         const changes = assigned.takeChanges();
         const policy = currentPolicy() === sentPolicy ? undefined : currentPolicy();
         if (changes.length === 0 && policy === undefined) continue;
+        if (changes.some(assignsAttachment) && this.#isDockerd(nodeId)) await delay(clock, attachmentDelayMs, ended);
         sentPolicy = policy ?? sentPolicy;
         sentAt = clock.elapsed();
         const [appliesTo, resultsIn] = [String(sequence), String(++sequence)];
@@ -292,6 +297,11 @@ export class Dispatcher {
     });
   }
 
+  #isDockerd(nodeId: string): boolean {
+    const node = this.#options.store.view((transaction) => transaction.get('node', nodeId));
+    return node !== undefined && !runsSkein(node);
+  }
+
   #hasOtherManagers(): boolean {
     return this.#options.store.view((transaction) => managersOf(transaction).length > 1);
   }
@@ -309,6 +319,10 @@ export class Dispatcher {
   #checkRunning(): void {
     if (this.#stopping.signal.aborted) throw new RpcError('Aborted', 'dispatcher is stopped');
   }
+}
+
+function assignsAttachment({ assignment }: AssignmentChange): boolean {
+  return assignment?.item.case === 'task' && isAttachment(assignment.item.value);
 }
 
 function heartbeatPeriodMs(cluster: Cluster | undefined): number {

@@ -2,12 +2,13 @@ import { create } from '@bufbuild/protobuf';
 import { timestampFromMs } from '@bufbuild/protobuf/wkt';
 import type { ServiceImpl } from '@connectrpc/connect';
 import { type Clock, hasFeature, newObjectId, RpcError } from '../../../common/index.ts';
-import { type Network, type Task, TaskSchema } from '../../gen/objects_pb.js';
+import { type Network, TaskSchema } from '../../gen/objects_pb.js';
 import type { ResourceAllocator } from '../../gen/resource_pb.js';
 import { TaskState } from '../../gen/types_pb.js';
 import type { ReadTransaction, Store } from '../../store/types.ts';
 import { networkName, permanentObstacle } from '../allocator/index.ts';
 import { isEnforced } from '../policy.ts';
+import { isAttachment } from '../tasks.ts';
 import { callerOf } from './peer.ts';
 
 /** Maximum number of attachments per node. Hosts run fewer containers. */
@@ -70,10 +71,6 @@ export function resourceAllocator(store: Store, clock: Clock): ServiceImpl<typeo
       return {};
     },
   };
-}
-
-function isAttachment({ spec }: Task): boolean {
-  return spec?.runtime.case === 'attachment';
 }
 
 function attachableNetwork(transaction: ReadTransaction, target: string): Network {
