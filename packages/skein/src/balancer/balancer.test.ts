@@ -141,7 +141,7 @@ testBoth('a task that is shutting down keeps its connections; those to a deleted
   connection.write('still there?');
   const [echo] = (await once(connection, 'data')) as [Buffer];
   assert.equal(echo.toString(), 'still there?');
-  const failed = once(connection, 'error', { signal: AbortSignal.timeout(10_000) });
+  const failed = once(connection, 'error', { signal: AbortSignal.timeout(1000) });
   gossip.forget('10.88.0.11');
   const asking = setInterval(() => connection.write('and now?'), 100);
   const [error] = (await failed.finally(() => clearInterval(asking))) as [NodeJS.ErrnoException];
