@@ -8,7 +8,7 @@ test("a daemon is found while its main thread is in another network namespace, b
   const mark = `daemon-of-${process.pid}`;
   const other = spawn('unshare', ['--net', 'sh', '-c', 'echo; read line', mark]);
   t.after(() => other.kill('SIGKILL'));
-  await once(other.stdout, 'data');
+  await once(other.stdout, 'data', { signal: AbortSignal.timeout(60_000) });
   const script = `import { writeSync } from 'node:fs';
     import { NetworkNamespace } from '${import.meta.resolve('@skein/netlink')}';
     NetworkNamespace.open('/proc/${other.pid}/ns/net').run(() => {

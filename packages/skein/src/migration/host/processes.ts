@@ -1,19 +1,20 @@
 /** Finds this host's daemons in /proc. */
 import { readdirSync, readFileSync, readlinkSync } from 'node:fs';
 
-/** @returns '' if the process has ended. */
-function ofProcess(read: () => string): string {
+/** @returns undefined if the process has ended. */
+function ofProcess<T>(read: () => T): T | undefined {
   try {
     return read();
   } catch (error) {
-    if (['ENOENT', 'ESRCH', 'EACCES'].includes((error as NodeJS.ErrnoException).code ?? '')) return '';
+    if (['ENOENT', 'ESRCH', 'EACCES'].includes((error as NodeJS.ErrnoException).code ?? '')) return undefined;
     throw error;
   }
 }
 
 export const processFile = (pid: number, name: string): string =>
-  ofProcess(() => readFileSync(`/proc/${pid}/${name}`, 'utf8'));
-export const processLink = (pid: number, name: string): string => ofProcess(() => readlinkSync(`/proc/${pid}/${name}`));
+  ofProcess(() => readFileSync(`/proc/${pid}/${name}`, 'utf8')) ?? '';
+export const processLink = (pid: number, name: string): string =>
+  ofProcess(() => readlinkSync(`/proc/${pid}/${name}`)) ?? '';
 
 /** @returns no words for a zombie. */
 export const commandLineOf = (pid: number): string[] => processFile(pid, 'cmdline').split('\0').slice(0, -1);
@@ -29,8 +30,7 @@ export const parentOf = (pid: number): number => Number(/^PPid:\s*(\d+)/m.exec(p
 
 const allProcesses = (): number[] => readdirSync('/proc').map(Number).filter(Number.isInteger);
 
-const threadsOf = (pid: number): string[] =>
-  ofProcess(() => readdirSync(`/proc/${pid}/task`).join()).match(/\d+/g) ?? [];
+const threadsOf = (pid: number): string[] => ofProcess(() => readdirSync(`/proc/${pid}/task`)) ?? [];
 
 /** Leaves out daemons in containers, rootless ones, and those of a lab's other hosts. */
 export function findProcesses(matches: (commandLine: readonly string[]) => boolean): number[] {
