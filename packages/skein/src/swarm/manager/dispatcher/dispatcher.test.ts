@@ -410,19 +410,16 @@ for (const [engine, plugins, pauseMs] of [
     const spec = { runtime: { case: 'attachment', value: {} } } as const;
     const task = { id: 't1', nodeId: identity.nodeId, spec, status: { state: TaskState.ASSIGNED } };
     store.update((transaction) => transaction.create('task', create(TaskSchema, task)));
-    let changes = 0;
-    const arrival = messages.next().then(({ value }) => (changes = value.changes.length));
-    const passed = async (ms: number): Promise<number> => {
+    const assignedAt = clock.elapsed();
+    let arrivedAfterMs: number | undefined;
+    const arrival = messages.next().finally(() => (arrivedAfterMs = clock.elapsed() - assignedAt));
+    for (const ms of pauseMs > 0 ? [pauseMs - 1, 1] : [0]) {
       // A message that has been sent arrives before a later call's answer.
       await client.heartbeat({ sessionId });
       await clock.advanceAsync(ms);
-      await client.heartbeat({ sessionId });
-      return changes;
-    };
-    if (pauseMs > 0) assert.equal(await passed(pauseMs - 1), 0);
-    await passed(Math.min(pauseMs, 1));
-    await eventually('the task arrives', () => changes === 1);
-    await arrival;
+    }
+    assert.equal(await eventually('the task arrives', () => arrivedAfterMs), pauseMs);
+    assert.equal((await arrival).value.changes.length, 1);
   });
 }
 
