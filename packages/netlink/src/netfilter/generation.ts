@@ -11,7 +11,7 @@ const NFT_MSG_GETGEN = 16;
 /** NFTA_GEN_* */
 const generationAttributes = attributes({ id: [1, be32] });
 /** NFTA_TABLE_* */
-const tableAttributes = attributes({ name: [1, string] });
+const tableAttributes = attributes({ name: [1, string], flags: [2, be32] });
 /** NFPROTO_*, linux/netfilter.h */
 const protocols: Readonly<Record<NftFamily, number>> = { inet: 1, ip: 2, arp: 3, netdev: 5, bridge: 7, ip6: 10 };
 
@@ -43,14 +43,20 @@ export class RulesetGeneration implements Disposable {
   }
 
   /** Returns whether the table exists. This is as cheap as `read`; libnftables would read the whole ruleset. */
-  hasTable({ family, name }: { family: NftFamily; name: string }): boolean {
+  hasTable(table: { family: NftFamily; name: string }): boolean {
+    return this.tableFlags(table) !== undefined;
+  }
+
+  /** @returns the bits of enum nft_table_flags, or undefined if the table does not exist. */
+  tableFlags({ family, name }: { family: NftFamily; name: string }): number | undefined {
     const type = messageType('nftables', NFT_MSG_GETTABLE);
     const header = nfgenmsg.encode({ family: protocols[family] });
     const payload = Buffer.concat([header, tableAttributes.encode({ name })]);
     try {
-      return this.#connection.request({ type, payload, operation: `NFT_MSG_GETTABLE ${family} ${name}` }).length > 0;
+      const [answer] = this.#connection.request({ type, payload, operation: `NFT_MSG_GETTABLE ${family} ${name}` });
+      return answer && (tableAttributes.decode(answer.payload.subarray(nfgenmsg.size)).flags ?? 0);
     } catch (error) {
-      if (hasCode(error, 'ENOENT')) return false;
+      if (hasCode(error, 'ENOENT')) return undefined;
       throw error;
     }
   }

@@ -154,3 +154,24 @@ test('a table with an owner disappears with the context that created it', async 
   for (let tries = 0; tries < 3_000 && other.tables().length > 0; tries++) await sleep(20);
   assert.deepEqual(other.tables(), []);
 });
+
+test('a table with a flag has the same content as one without, and listing it corrupts no memory', () => {
+  using nft = Nftables.open(namespaces.create('flags'));
+  const table = { family: 'inet', name: 'flagged' } as const;
+  const content = `set hosts { type ipv4_addr; elements = { 192.0.2.1 }; }
+    map marks { type ipv4_addr : mark; elements = { 192.0.2.2 : 7 }; }
+    chain inner { ip saddr @hosts drop; tcp dport { 80, 443 } accept; }
+    chain input { type filter hook input priority 0; jump inner; }`;
+  const lines = (objects: object[]) =>
+    objects.map((each) => JSON.stringify(each, (key, value) => (key === 'handle' ? undefined : value))).sort();
+  nft.runText('table inet other { chain input { counter; }; }');
+  nft.runText(`table inet flagged {\n${content}\n}`);
+  const [expected, all] = [lines(nft.list(table)), lines(nft.ruleset())];
+  assert.equal(expected.length, 8);
+  for (const flag of ['dormant', 'owner']) {
+    nft.deleteTable(table);
+    nft.runText(`table inet flagged {\nflags ${flag}\n${content}\n}`);
+    for (let round = 0; round < 20; round++)
+      assert.deepEqual([lines(nft.list(table)), lines(nft.ruleset())], [expected, all], flag);
+  }
+});

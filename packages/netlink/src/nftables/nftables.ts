@@ -3,6 +3,7 @@
  * So put related changes into one transaction.
  */
 import { NetworkNamespace } from '../namespace.ts';
+import { RulesetGeneration } from '../netfilter/generation.ts';
 import {
   type Context,
   DEBUG_NETLINK,
@@ -68,6 +69,7 @@ export class Nftables implements Disposable {
   readonly #library: LibNftables;
   readonly #namespace: NetworkNamespace;
   #context: Context | undefined;
+  #kernel: RulesetGeneration | undefined;
 
   private constructor(library: LibNftables, namespace: NetworkNamespace, context: Context) {
     this.#library = library;
@@ -129,17 +131,18 @@ export class Nftables implements Disposable {
 
   /** Lists the tables. Equivalent to `nft list tables`. */
   tables(): NftTable[] {
-    // As JSON, libnftables 1.0.6 prints random bytes for the flag `owner`.
+    // JSON is not safe for tables with one flag: see #hasOneFlag.
     const lines = this.runText('list tables').matchAll(/^table (\w+) (\S+)/gm);
     return [...lines].map(([, family, name = '']) => ({ family: family as NftFamily, name }));
   }
 
   /**
    * Lists a table with its chains, rules, sets and maps. Empty if it does not exist. Equivalent to `nft list table`.
+   * A dormant or owned table comes without its own handle, and without named objects such as counters.
    */
   list(table: { family: NftFamily; name: string }): NftObject[] {
     try {
-      return this.#list({ table });
+      return this.#hasOneFlag(table) ? this.#listInParts(table) : this.#list({ table });
     } catch (error) {
       if (error instanceof NftablesError && error.code === 'ENOENT') return [];
       throw error;
@@ -148,6 +151,8 @@ export class Nftables implements Disposable {
 
   /** Lists all tables with their contents. Equivalent to `nft list ruleset`. */
   ruleset(): NftObject[] {
+    const tables = this.tables();
+    if (tables.some((table) => this.#hasOneFlag(table))) return tables.flatMap((table) => this.list(table));
     return this.#list({ ruleset: null });
   }
 
@@ -172,6 +177,27 @@ export class Nftables implements Disposable {
   /** Deletes a table with its contents, if it exists. Equivalent to `nft delete table`. */
   deleteTable(table: { family: NftFamily; name: string }): void {
     this.change([{ add: { table } }, { delete: { table } }]);
+  }
+
+  /** libnftables 1.0.6 corrupts the heap when it prints such a table as JSON, for example an owned or a dormant one. */
+  #hasOneFlag(table: { family: NftFamily; name: string }): boolean {
+    if (this.#context === undefined) throw new TypeError('the nftables context is closed');
+    this.#kernel ??= RulesetGeneration.open(this.#namespace);
+    const flags = this.#kernel.tableFlags(table) ?? 0;
+    return flags !== 0 && (flags & (flags - 1)) === 0;
+  }
+
+  /** These commands do not print the table itself. */
+  #listInParts({ family, name: table }: { family: NftFamily; name: string }): NftObject[] {
+    const parts = (['set', 'map', 'chain'] as const).flatMap((kind) => {
+      const all = this.#list({ [`${kind}s`]: { family } }) as Partial<
+        Record<typeof kind, Pick<NftChain, 'table' | 'name'>>
+      >[];
+      return all.flatMap(({ [kind]: part }) =>
+        part?.table === table ? this.#list({ [kind]: { family, table, name: part.name } }) : [],
+      );
+    });
+    return [{ table: { family, name: table } }, ...parts];
   }
 
   #list(what: Record<string, unknown>): NftObject[] {
@@ -208,6 +234,7 @@ export class Nftables implements Disposable {
     this.#context = undefined;
     retire(() => {
       this.#library.freeContext(context);
+      this.#kernel?.[Symbol.dispose]();
       this.#namespace[Symbol.dispose]();
     });
   }
