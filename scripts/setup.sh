@@ -141,19 +141,20 @@ if [ ! -x node_modules/.bin/node ] || [ "$(cat node_modules/.skein-lock 2>/dev/n
   printf '%s\n' "$lock" >node_modules/.skein-lock
 fi
 
-# Unpacks packages of Debian 13 below node_modules/.cache, once. Arguments: the directory's name, and the packages.
+# Unpacks packages of another Debian release below node_modules/.cache, once.
+# Arguments: the release, the directory's name, and the packages.
 unpack() {
-  directory="node_modules/.cache/$1"
-  shift
+  release="$1" directory="node_modules/.cache/$2"
+  shift 2
   [ ! -e "$directory" ] || return 0
-  echo "skein setup: unpacking Debian 13's $* in $directory"
-  sh scripts/debian-archive.sh unpack trixie "$directory" "$@"
+  echo "skein setup: unpacking $* of Debian $release in $directory"
+  sh scripts/debian-archive.sh unpack "$release" "$directory" "$@"
 }
 if [ "$purpose" = "--test" ] || [ "$purpose" = "--full" ]; then
-  [ -x "$compose" ] || unpack docker-compose docker-compose
-  unpack docker-buildx docker-buildx
+  [ -x "$compose" ] || unpack trixie docker-compose docker-compose
+  unpack trixie docker-buildx docker-buildx
   # Debian 12's dockerd is too old to compare Skein with.
-  unpack dockerd docker.io containerd
+  unpack trixie dockerd docker.io containerd
 fi
 # Installs a program that Debian lacks below node_modules/.cache, once. Arguments: its name, and its major version.
 from_conda_forge() {
@@ -167,6 +168,8 @@ from_conda_forge() {
   fi
 }
 if [ "$purpose" = "--full" ]; then
+  # The newest dockerd that Debian has, for the tests of "skein migrate".
+  unpack unstable dockerd-unstable docker.io containerd
   sh e2e/vm/stock-kernel.sh
   from_conda_forge traefik 3
 fi
