@@ -1,5 +1,5 @@
 /** A real dockerd on a lab host, next to skeinds on the others. */
-import { existsSync, readFileSync } from 'node:fs';
+import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import type { Cluster } from './cluster.ts';
 import { eventually } from './cluster.ts';
@@ -7,17 +7,29 @@ import { eventually } from './cluster.ts';
 const startTimeoutMs = 60_000;
 /** The newer dockerd and containerd that scripts/setup.sh unpacks. */
 export const unpacked = resolve(import.meta.dirname, '../../node_modules/.cache/dockerd/usr');
+/** Those of Debian unstable, which are version 28 or newer. */
+const unpackedUnstable = resolve(import.meta.dirname, '../../node_modules/.cache/dockerd-unstable/usr');
 
-/** The installed dockerd, and the unpacked one. */
-const versions = ['20.10', '26.1'] as const;
+/** The installed dockerd, and the unpacked ones. */
+const versions = ['20.10', '26.1', '28'] as const;
 export type DockerdVersion = (typeof versions)[number];
+const prefixes = { '20.10': undefined, '26.1': unpacked, '28': unpackedUnstable } as const;
+
+const imageStores = ['classic', 'containerd'] as const;
+/** dockerd 20.10 has only the classic one. */
+export type ImageStore = (typeof imageStores)[number];
 
 /** @returns the version in `SKEIN_DOCKERD`, or else the test's usual one. */
-export function chosenDockerd(usual: DockerdVersion): DockerdVersion {
-  const wanted = process.env.SKEIN_DOCKERD || usual;
-  const version = versions.find((each) => each === wanted);
-  if (version === undefined) throw new Error(`SKEIN_DOCKERD is "${wanted}": choose ${versions.join(' or ')}`);
-  return version;
+export const chosenDockerd = (usual: DockerdVersion): DockerdVersion => chosen('SKEIN_DOCKERD', versions, usual);
+
+/** @returns the store in `SKEIN_IMAGE_STORE`, or else the test's usual one. */
+export const chosenImageStore = (usual: ImageStore): ImageStore => chosen('SKEIN_IMAGE_STORE', imageStores, usual);
+
+function chosen<T extends string>(variable: string, choices: readonly T[], usual: T): T {
+  const wanted = process.env[variable] || usual;
+  const choice = choices.find((each) => each === wanted);
+  if (choice === undefined) throw new Error(`${variable} is "${wanted}": choose ${choices.join(' or ')}`);
+  return choice;
 }
 
 /** Address of dockerd's socket on the host. */
@@ -26,20 +38,28 @@ export const dockerdSocket = 'unix:///run/docker.sock';
 /**
  * Starts Debian's dockerd on a host without a skeind. It ends with the lab. Its log is `dockerd.log` in the lab's
  * directory.
- * @param options.current starts the newer dockerd instead of the installed one.
+ * @param options.current is short for the version 26.1. The default is the installed dockerd.
  */
 export async function startDockerd(
   cluster: Cluster,
   name: string,
-  options: { current?: boolean } = {},
+  options: { current?: boolean; version?: DockerdVersion; imageStore?: ImageStore } = {},
 ): Promise<number> {
   const host = cluster.lab.host(name);
   const log = dockerdLog(cluster, name);
+  const prefix = prefixes[options.version ?? (options.current ? '26.1' : '20.10')];
+  const configFile = join(cluster.lab.paths.data, `${name}-dockerd.json`);
+  const features = { 'containerd-snapshotter': options.imageStore === 'containerd' };
+  // Without the key, the store depends on the version.
+  const choosesStore = prefix !== undefined && options.imageStore !== undefined;
+  if (choosesStore) writeFileSync(configFile, JSON.stringify({ features }));
+  else if (features['containerd-snapshotter']) throw new Error("dockerd 20.10 cannot use containerd's image store");
   const pid = await host.start(
     [
-      ...(options.current
-        ? ['env', `PATH=${unpacked}/sbin:${unpacked}/bin:${process.env.PATH}`, `${unpacked}/sbin/dockerd`]
+      ...(prefix
+        ? ['env', `PATH=${prefix}/sbin:${prefix}/bin:${process.env.PATH}`, `${prefix}/sbin/dockerd`]
         : ['dockerd']),
+      ...(choosesStore ? [`--config-file=${configFile}`] : []),
       `--data-root=${join(host.paths.data, 'docker')}`,
       '--exec-root=/run/docker',
       '--pidfile=/run/docker.pid',

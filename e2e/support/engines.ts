@@ -33,7 +33,7 @@ export class Engines {
   /** Starts a host's engine, for the first time or again. */
   async start(host: string): Promise<void> {
     if (this.kind(host) === 'skeind') await this.#cluster.lab.startDaemon(host);
-    else this.#dockerds.set(host, await startDockerd(this.#cluster, host, { current: this.#version === '26.1' }));
+    else this.#dockerds.set(host, await startDockerd(this.#cluster, host, { version: this.#version }));
   }
 
   /** kill -9 of a host's engine. skeind's containers keep running. A dockerd ends its own when it starts again. */

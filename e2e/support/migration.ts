@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { Cluster, eventually, skeinBinary } from './cluster.ts';
-import { type DockerdVersion, dockerdSocket, startDockerd } from './dockerd.ts';
+import { type DockerdVersion, dockerdSocket, type ImageStore, startDockerd } from './dockerd.ts';
 
 /** The command has its own timeouts. */
 export const migrateTimeoutMs = 600_000;
@@ -16,16 +16,25 @@ export class MigratingSwarm implements AsyncDisposable {
     this.hosts = cluster.lab.hosts().map(({ name }) => name);
   }
 
-  /** The first hosts are the managers. */
-  static async start(name: string, nodes: number, managers: number, version: DockerdVersion): Promise<MigratingSwarm> {
+  /** The first hosts are the managers. @param imageStores of the hosts in turn, starting again after the last. */
+  static async start(
+    name: string,
+    nodes: number,
+    managers: number,
+    version: DockerdVersion,
+    imageStores: readonly ImageStore[] = ['classic'],
+  ): Promise<MigratingSwarm> {
     await using starting = new AsyncDisposableStack();
     const cluster = starting.use(await Cluster.start(name, nodes, { daemons: false }));
     // The command restarts the daemons, so the lab no longer knows them.
     cluster.skipFinalChecks();
     const swarm = new MigratingSwarm(cluster);
     await Promise.all(
-      swarm.hosts.map(async (host) => {
-        await startDockerd(cluster, host, { current: version === '26.1' });
+      swarm.hosts.map(async (host, index) => {
+        await startDockerd(cluster, host, {
+          version,
+          imageStore: imageStores[index % imageStores.length] ?? 'classic',
+        });
         await cluster.lab.startDaemon(host);
       }),
     );
