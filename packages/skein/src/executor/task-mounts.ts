@@ -42,12 +42,13 @@ function bindOptions({ bindOptions: options }: Mount): BindOptions {
 }
 
 function tmpfsOptions({ tmpfsOptions: options }: Mount): TmpfsOptions {
+  // swarmkit stores this list of lists as JSON text. dockerd writes `null` if there is none.
+  const flags = JSON.parse(options?.options || 'null') as string[][] | null;
   return {
     SizeBytes: Number(options?.sizeBytes ?? 0n),
     // Clients send 0 if the user only gave a size.
     Mode: options?.mode || 0o1777,
-    // swarmkit stores this list of lists as JSON text.
-    ...(options?.options && { Options: JSON.parse(options.options) as string[][] }),
+    ...(flags && { Options: flags }),
   };
 }
 

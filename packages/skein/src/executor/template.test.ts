@@ -143,6 +143,13 @@ test('a bind mount without its source is rejected, and the options of a volume a
   });
 });
 
+test('a tmpfs that dockerd 27 or later has stored without options has none', () => {
+  const spec = create(ContainerSpecSchema, {
+    mounts: [{ type: Mount_Type.TMPFS, target: '/x', tmpfsOptions: { mode: 0o700, options: 'null' } }],
+  });
+  assert.deepEqual(hostConfig(spec, context).Mounts[0]?.TmpfsOptions, { SizeBytes: 0, Mode: 0o700 });
+});
+
 test('a tmpfs without a mode has mode 1777, as in Docker', () => {
   const spec = create(ContainerSpecSchema, {
     mounts: [{ type: Mount_Type.TMPFS, target: '/x', tmpfsOptions: { sizeBytes: 1024n } }],

@@ -1,5 +1,6 @@
 /** Docker's ContainerSpec ↔ swarmkit's (moby daemon/cluster/convert/container.go). */
 import { create } from '@bufbuild/protobuf';
+import { type Duration, DurationSchema } from '@bufbuild/protobuf/wkt';
 import { SkeinError } from '../../common/index.ts';
 import {
   ContainerSpec_DNSConfigSchema,
@@ -24,16 +25,28 @@ import {
   SecretReferenceSchema,
 } from '../../swarm/gen/types_pb.js';
 import { isObject, type JsonObject, member, typeError } from '../json.ts';
-import { always, field, optional, table, unlessZero } from './codec.ts';
+import { always, type Field, field, optional, table, unlessZero } from './codec.ts';
 import { mount } from './mount.ts';
 import { bytes, duration, flag, int32, int64, list, map, strings, text, uint32, type Value, words } from './values.ts';
 
+/** Shown unless it is zero, but always stored, as in dockerd. After a move, dockerd compares the stored specs. */
+function healthDuration<K extends string>(name: string, key: K): Field<{ [P in K]?: Duration | undefined }> {
+  const { encode, decode } = unlessZero(name, key, duration);
+  return {
+    encode,
+    decode: (message, json, path) => {
+      decode(message, json, path);
+      message[key] ??= create(DurationSchema);
+    },
+  };
+}
+
 const health = table(HealthConfigSchema, [
   field('Test', 'test', strings),
-  unlessZero('Interval', 'interval', duration),
-  unlessZero('Timeout', 'timeout', duration),
-  unlessZero('StartPeriod', 'startPeriod', duration),
-  unlessZero('StartInterval', 'startInterval', duration),
+  healthDuration('Interval', 'interval'),
+  healthDuration('Timeout', 'timeout'),
+  healthDuration('StartPeriod', 'startPeriod'),
+  healthDuration('StartInterval', 'startInterval'),
   field('Retries', 'retries', int32),
 ]);
 

@@ -8,6 +8,7 @@ import type { Control } from '../../swarm/manager/types.ts';
 import { rejectUnsupportedFields } from '../compatibility/reject.ts';
 import { startIntervalSince } from '../convert/container-create.ts';
 import { service, serviceSpec } from '../convert/service.ts';
+import { duration } from '../convert/values.ts';
 import { invalid } from '../errors.ts';
 import { matches, matchesLabels, parseFilters } from '../filters.ts';
 import type { JsonObject } from '../json.ts';
@@ -134,7 +135,8 @@ function prepare(engine: Engine, control: Control, spec: ServiceSpec, call: Call
   const runtime = spec.task?.runtime;
   if (runtime?.case !== 'container') return;
   const { healthcheck } = runtime.value;
-  if (healthcheck !== undefined && call.apiVersion < startIntervalSince) delete healthcheck.startInterval;
+  if (healthcheck !== undefined && call.apiVersion < startIntervalSince)
+    healthcheck.startInterval = duration.decode(0, 'StartInterval');
   if (auth !== '') {
     runtime.value.pullOptions = { $typeName: 'docker.swarmkit.v1.ContainerSpec.PullOptions', registryAuth: auth };
   }

@@ -7,6 +7,7 @@ export { leaderTimeoutMs, noLeader } from '../replication/index.ts';
 export { NotLeader } from '../store/index.ts';
 export { defaultAddressPools } from './allocator/index.ts';
 export { checkedAuthority } from './ca/index.ts';
+export { healthDurations, isNoOptions } from './comparable-spec.ts';
 export { checkNetworkSettings, checkServiceSpec } from './control/index.ts';
 export { isNotPromoted, joinMetadata, managerPlugins } from './group/index.ts';
 export type { LocalRoute } from './loops.ts';

@@ -10,7 +10,13 @@ import {
   type TaskSpec,
   TaskSpecSchema,
 } from '../gen/specs_pb.js';
-import { NodeStatus_State, PlacementSchema, TaskState } from '../gen/types_pb.js';
+import {
+  type NetworkAttachmentConfig,
+  NetworkAttachmentConfigSchema,
+  NodeStatus_State,
+  PlacementSchema,
+  TaskState,
+} from '../gen/types_pb.js';
 import { parseConstraints, satisfiesConstraints } from '../spec/index.ts';
 import type { ReadTransaction, WriteTransaction } from '../store/index.ts';
 import { comparableSpec } from './comparable-spec.ts';
@@ -188,9 +194,19 @@ export function isOutdated(tx: ReadTransaction, service: Service, task: Task): b
     wanted.runtime.value.pullOptions = actual.runtime.value.pullOptions;
   // A manager of an earlier release drops the pin when it updates a service.
   if (!imagePinOf(wanted) && actual.runtime.case === 'container') actual.runtime.value.imagePin = undefined;
+  // dockerd keeps the networks of early clients outside the template. Their first update here moves them into it.
+  if (actual.networks.length === 0 && wanted.networks.length > 0) actual.networks = attachedNetworks(task);
   const noEndpoint = create(EndpointSpecSchema);
   return (
     !equals(TaskSpecSchema, wanted, actual) ||
     !equals(EndpointSpecSchema, service.spec?.endpoint ?? noEndpoint, task.endpoint?.spec ?? noEndpoint)
+  );
+}
+
+function attachedNetworks({ networks }: Task): NetworkAttachmentConfig[] {
+  return networks.flatMap(({ network, aliases, driverAttachmentOpts }) =>
+    network && !network.spec?.ingress
+      ? create(NetworkAttachmentConfigSchema, { target: network.id, aliases, driverAttachmentOpts })
+      : [],
   );
 }

@@ -21,6 +21,7 @@ import {
   virtualIpLabel,
   wantedVirtualIps,
 } from '../allocator/index.ts';
+import { keepStoredForm } from '../comparable-spec.ts';
 import { isJob } from '../tasks.ts';
 import type { Control } from '../types.ts';
 import { applyLabels } from './labels.ts';
@@ -76,6 +77,7 @@ function accept(tx: ReadTransaction, given: ServiceSpec, stored?: ServiceSpec): 
       );
     config.target = network.id;
   }
+  keepStoredForm(spec.task, stored?.task);
   applyLabels(spec, stored);
   checkHostNetwork(tx, spec);
   return spec;
