@@ -1,39 +1,17 @@
 /** Three managers of commit 6ed207d are upgraded one after the other, and one goes back. Connections stay open. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Cluster, eventually } from './support/cluster.ts';
+import { Cluster } from './support/cluster.ts';
 import { assertHealthy } from './support/health.ts';
-import { assertStoryPlays, changeVersion, commandOf, patienceMs, shell, type Version } from './support/upgrade.ts';
-import {
-  assertKeepsData,
-  assertServes,
-  assertServiceUpdates,
-  openConnections,
-  runningState,
-  startWorkload,
-} from './support/upgrade-workload.ts';
+import { assertStoryPlays, commandOf, shell } from './support/upgrade.ts';
+import { assertServiceUpdates, startWorkload, watchManagers } from './support/upgrade-workload.ts';
 
 const hosts = ['node1', 'node2', 'node3'];
 
 test('a swarm of 6ed207d is upgraded', async (context) => {
   await using cluster = await Cluster.start('upgrade-second', 3, { skein: commandOf('6ed207d'), managers: 3 });
   await startWorkload(cluster);
-  const assertConnected = await openConnections(cluster);
-  let writes = 0;
-
-  async function assertChanges(host: string, version: Version): Promise<void> {
-    const before = runningState(cluster, host);
-    await changeVersion(cluster, host, version);
-    const managers = "docker node ls --format '{{.ManagerStatus}}' | sort | xargs";
-    const isWhole = (): boolean => shell(cluster, host, managers) === 'Leader Reachable Reachable';
-    await eventually('all managers are back', isWhole, patienceMs);
-    shell(cluster, host, `echo text | docker config create write-${++writes} -`);
-    for (const reader of hosts) assert.equal(shell(cluster, reader, 'docker config ls | grep -c write-'), `${writes}`);
-    await assertServes(cluster, host);
-    await assertConnected();
-    assert.equal(runningState(cluster, host), before);
-    assertKeepsData(cluster, host);
-  }
+  const assertChanges = await watchManagers(cluster);
 
   for (const host of hosts) await context.test(`${host} is upgraded`, () => assertChanges(host, 'current'));
 

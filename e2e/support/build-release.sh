@@ -8,8 +8,10 @@ PATH="$root/node_modules/.bin:$PATH"
 # Node runs no TypeScript below node_modules, where TARGET is.
 tree=$(mktemp -d)
 trap 'rm -rf "$tree"' EXIT
-git -C "$root" archive "$commit" | tar -x -C "$tree"
+# A checkout, because a package's version comes from its commit.
+git clone --quiet --shared --no-checkout "$root" "$tree"
 cd "$tree"
+git checkout --quiet --detach "$commit"
 
 # The commit uses its own workspaces, and this checkout's copies of all other npm packages.
 mkdir -p node_modules/@skein

@@ -7,7 +7,7 @@ const root = resolve(import.meta.dirname, '../..');
 const cache = join(root, 'node_modules/.cache/releases');
 
 /** The commit of a release. */
-export type Release = '1eadc96' | '6ed207d';
+export type Release = '1eadc96' | '6ed207d' | 'd81713e';
 
 /** Builds a release, unless an earlier run did. @returns its directory. */
 function buildRelease(release: Release): string {

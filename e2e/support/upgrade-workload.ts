@@ -1,7 +1,7 @@
 /** Services and containers that use every kind of stored state. All releases can run them. */
 import assert from 'node:assert/strict';
 import { type Cluster, eventually } from './cluster.ts';
-import { EchoConnection, patienceMs, shell } from './upgrade.ts';
+import { changeVersion, EchoConnection, patienceMs, shell, type Version } from './upgrade.ts';
 
 const server = "--stop-signal KILL ubuntu sh -c 'echo started; exec nc -ll -p 7 -e cat'";
 /** Expands to the host's task. */
@@ -94,6 +94,29 @@ export async function openConnections(cluster: Cluster): Promise<() => Promise<v
   const assertOpen = async (): Promise<void> => void (await Promise.all(connections.map((each) => each.assertOpen())));
   await assertOpen();
   return assertOpen;
+}
+
+/**
+ * Opens connections in a swarm whose hosts are all managers.
+ * @returns a function that changes a host's version, and asserts that the managers, the workload and the connections stay.
+ */
+export async function watchManagers(cluster: Cluster): Promise<(host: string, version: Version) => Promise<void>> {
+  const hosts = cluster.lab.hosts().map(({ name }) => name);
+  const whole = hosts.map((_, index) => (index === 0 ? 'Leader' : 'Reachable')).join(' ');
+  const assertConnected = await openConnections(cluster);
+  let writes = 0;
+  return async (host, version) => {
+    const before = runningState(cluster, host);
+    await changeVersion(cluster, host, version);
+    const managers = "docker node ls --format '{{.ManagerStatus}}' | sort | xargs";
+    await eventually('all managers are back', () => shell(cluster, host, managers) === whole, patienceMs);
+    shell(cluster, host, `echo text | docker config create write-${++writes} -`);
+    for (const reader of hosts) assert.equal(shell(cluster, reader, 'docker config ls | grep -c write-'), `${writes}`);
+    await assertServes(cluster, host);
+    await assertConnected();
+    assert.equal(runningState(cluster, host), before);
+    assertKeepsData(cluster, host);
+  };
 }
 
 /** Replaces the service's tasks, which get the stored secret and config from the manager. */
