@@ -7,6 +7,10 @@ import { join, resolve } from 'node:path';
 import { test } from 'node:test';
 import { gunzipSync } from 'node:zlib';
 import { Cluster, eventually } from './support/cluster.ts';
+import { condaProgram } from './support/conda.ts';
+import { releasePackage } from './support/releases.ts';
+import { Ethernet } from './vm/ethernet.ts';
+import { buildServerFiles, liveOnServers } from './vm/servers.ts';
 
 const root = resolve(import.meta.dirname, '..');
 /** As in a user's shell: without the checkout's Node and the variables of `npm run`. */
@@ -76,8 +80,16 @@ test('the Debian package has all licences, passes lintian, and its command works
   await pingAcrossHosts(join(tree.path, 'usr/bin/skein'));
 });
 
-test('actionlint accepts the workflows', () => {
+test('two servers change between the packages of d81713e and of this version', async (context) => {
+  await using ethernet = new Ethernet();
+  const files = { ...(await buildServerFiles(ethernet.folder)), released: releasePackage('d81713e') };
+  const servers = [await ethernet.bootContainer(), await ethernet.bootContainer()] as const;
+  await liveOnServers(servers, files, (line) => context.diagnostic(line));
+});
+
+const actionlint = condaProgram('actionlint');
+test('actionlint accepts the workflows', { skip: actionlint.skip }, () => {
   const workflows = globSync('.github/workflows/*.yml', { cwd: root });
   assert.ok(workflows.length > 0);
-  assert.equal(run(root, 'node_modules/.cache/actionlint/bin/actionlint', ...workflows), '');
+  assert.equal(run(root, actionlint.path, ...workflows), '');
 });

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { existsSync, mkdtempDisposableSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { join, resolve } from 'node:path';
+import { join } from 'node:path';
 import { test } from 'node:test';
 import { writeStackImages } from './real-stack/images.ts';
 import {
@@ -15,9 +15,10 @@ import {
 } from './real-stack/policy.ts';
 import { updateApplication } from './real-stack/rolling-update.ts';
 import { Cluster, eventually } from './support/cluster.ts';
+import { condaProgram } from './support/conda.ts';
 import { answered, assertNoFailure, failed, summary, underLoad } from './support/under-load.ts';
 
-const traefik = resolve(import.meta.dirname, '../node_modules/.cache/traefik/bin/traefik');
+const { path: traefik, skip } = condaProgram('traefik');
 const stackFile = join(import.meta.dirname, 'real-stack/stack.yml');
 const hosts = { node1: '172.31.1.5', node2: '172.31.1.6', node3: '172.31.1.7' };
 const names = Object.keys(hosts);
@@ -88,6 +89,7 @@ const applicationLog = (cluster: Cluster): string =>
   cluster.run('node3', 'docker service logs --raw shop_application').stderr;
 
 test('a real stack loses no request while policy begins, daemons restart and the leader is killed', async (context) => {
+  if (skip) return context.skip(skip);
   assert.ok(existsSync(traefik), `${traefik} is missing: run "sh scripts/setup.sh --full"`);
   await using cluster = await Cluster.start('real-stack', 3, { image: false, managers: 3 });
   const { lab } = cluster;

@@ -1,9 +1,29 @@
 #!/bin/sh
 # Installs what this project needs and the machine lacks: Debian packages (apt) and npm packages, Node 24 among them.
-# Usage: scripts/setup.sh [--demo | --test | --full | --vm | --bench | --packages | --build]   Says what it installs; installs nothing that is there.
+# Usage: scripts/setup.sh [--demo | --test | --full | --vm | --bench | --packages | --fresh | --build]   Says what it installs; installs nothing that is there.
 set -eu
 cd "$(dirname "$0")/.."
 purpose="${1:---build}"
+case "$purpose" in
+  --demo | --test | --full | --vm | --bench | --packages | --fresh | --build) ;;
+  *) echo "skein setup: unknown option '$purpose'; use --demo, --test, --full, --vm, --bench, --packages, --fresh or --build" >&2 && exit 2 ;;
+esac
+
+# Debian lacks these programs, and micromamba, which installs them. Without it, e2e/support/conda.ts skips their tests.
+case "$purpose" in
+  --full) conda_package=traefik=3 ;;
+  --packages) conda_package=actionlint=1 ;;
+  *) conda_package="" ;;
+esac
+conda_program="${conda_package%=*}"
+conda_prefix="node_modules/.cache/$conda_program"
+if [ -n "$conda_package" ] && ! command -v micromamba >/dev/null 2>&1; then
+  if [ ! -x "$conda_prefix/bin/$conda_program" ]; then
+    echo "skein setup: micromamba is missing, so the one test that needs $conda_program will be skipped." >&2
+    echo "skein setup: to run it, put micromamba on the PATH, or $conda_program ${conda_package#*=} at $conda_prefix/bin/$conda_program." >&2
+  fi
+  conda_package=""
+fi
 
 # Compose v2: where Debian's package has it, and where this script unpacks it.
 compose=/usr/libexec/docker/cli-plugins/docker-compose
@@ -13,9 +33,15 @@ missing=""
 need_command() { command -v "$1" >/dev/null 2>&1 || missing="$missing $2"; }
 need_file() { for file in $1; do [ -e "$file" ] && return; done; missing="$missing $2"; }
 
-need_command clang clang
-need_file "/usr/include/linux/bpf.h" linux-libc-dev
-if [ "$purpose" != "--build" ]; then
+need_command git git
+if [ "$purpose" = "--fresh" ]; then
+  need_command debootstrap debootstrap
+  need_file /usr/share/keyrings/debian-archive-keyring.gpg debian-archive-keyring
+else
+  need_command clang clang
+  need_file "/usr/include/linux/bpf.h" linux-libc-dev
+fi
+if [ "$purpose" != "--build" ] && [ "$purpose" != "--fresh" ]; then
   need_command containerd containerd
   need_command runc runc
   need_command docker docker.io
@@ -35,7 +61,11 @@ if [ "$purpose" = "--bench" ]; then
   need_command wrk wrk
   need_command ethtool ethtool
 fi
-if [ "$purpose" = "--packages" ]; then need_command lintian lintian; fi
+if [ "$purpose" = "--packages" ]; then
+  need_command lintian lintian
+  # The packages are tried on the servers of the full tests.
+  purpose=--full
+fi
 if [ "$purpose" = "--vm" ]; then
   # They build the kernel and the disks of test machines, and run them.
   need_command gcc gcc
@@ -54,16 +84,20 @@ if [ "$purpose" = "--full" ]; then
   # For the test machine with Debian's kernel.
   need_command qemu-system-x86_64 qemu-system-x86
   need_command depmod kmod
-  need_command apparmor_parser apparmor
   need_file "/usr/lib/postgresql/*/bin/initdb" postgresql
   need_command keepalived keepalived
   need_command avahi-daemon avahi-daemon
   need_command redis-cli redis-tools
   need_file /usr/sbin/sshd openssh-server
+  need_command ssh openssh-client
+  need_command wget wget
   need_file /lib/systemd/systemd-journald systemd
 fi
 if [ "$purpose" = "--test" ] || [ "$purpose" = "--full" ]; then
   need_command dockerd docker.io
+  need_file /sbin/apparmor_parser apparmor
+  need_command pgrep procps
+  need_command python3 python3
   need_command tcpdump tcpdump
   need_command ip iproute2
   need_command iptables iptables
@@ -132,6 +166,8 @@ if [ -n "$missing" ]; then
     esac
   done
 fi
+# The rest is installed in the fresh system.
+[ "$purpose" != "--fresh" ] || exit 0
 
 lock="$(sha256sum package-lock.json | cut -d' ' -f1)"
 if [ ! -x node_modules/.bin/node ] || [ "$(cat node_modules/.skein-lock 2>/dev/null || true)" != "$lock" ]; then
@@ -156,22 +192,13 @@ if [ "$purpose" = "--test" ] || [ "$purpose" = "--full" ]; then
   # Debian 12's dockerd is too old to compare Skein with.
   unpack trixie dockerd docker.io containerd
 fi
-# Installs a program that Debian lacks below node_modules/.cache, once. Arguments: its name, and its major version.
-from_conda_forge() {
-  prefix="$PWD/node_modules/.cache/$1"
-  [ ! -x "$prefix/bin/$1" ] || return 0
-  if command -v micromamba >/dev/null 2>&1; then
-    echo "skein setup: installing conda-forge's $1 in node_modules/.cache/$1"
-    micromamba create --quiet --yes --prefix "$prefix" --override-channels --channel conda-forge "$1=$2" >/dev/null
-  else
-    echo "skein setup: a test needs $1; install micromamba, or put version $2 at $prefix/bin/$1" >&2
-  fi
-}
 if [ "$purpose" = "--full" ]; then
   # The newest dockerd that Debian has, for the tests of "skein migrate".
   unpack unstable dockerd-unstable docker.io containerd
   sh e2e/vm/stock-kernel.sh
-  from_conda_forge traefik 3
 fi
-if [ "$purpose" = "--packages" ]; then from_conda_forge actionlint 1; fi
+if [ -n "$conda_package" ] && [ ! -x "$conda_prefix/bin/$conda_program" ]; then
+  echo "skein setup: installing conda-forge's $conda_program in $conda_prefix"
+  micromamba create --quiet --yes --prefix "$PWD/$conda_prefix" --override-channels --channel conda-forge "$conda_package" >/dev/null
+fi
 echo "skein setup: ready (node $(node_modules/.bin/node --version))"

@@ -5,6 +5,8 @@ import { kernelFeatureTests } from '../../e2e/vm/kernel-features.ts';
 const otherSkips: Readonly<Record<string, RegExp>> = {
   // Weights need a disk with the I/O scheduler BFQ, and real-time budgets need cgroups of version 1.
   'e2e/options.test.ts': /: (block weight|block device weight|real time)$/,
+  // Debian has no Traefik. The test skips only on a machine that has neither it nor micromamba.
+  'e2e/real-stack.test.ts': /^a real stack loses no request/,
   // This test needs a kernel without WireGuard.
   'packages/skein/src/network/wireguard/underlay.test.ts': /^a kernel without WireGuard is refused/,
   // Debian 12's docker command is too old to compare with.
