@@ -189,6 +189,12 @@ unpack() {
 if [ "$purpose" = "--test" ] || [ "$purpose" = "--full" ]; then
   [ -x "$compose" ] || unpack trixie docker-compose docker-compose
   unpack trixie docker-buildx docker-buildx
+  # The tests expect the flags and messages of version 28. npm puts node_modules/.bin first on the PATH.
+  client="$(PATH="node_modules/.bin:$PATH" docker --version | sed -n 's/^Docker version \([0-9]*\).*/\1/p')"
+  if [ "${client:-0}" -lt 28 ]; then
+    unpack unstable docker-cli docker-cli
+    ln -sf ../.cache/docker-cli/usr/bin/docker node_modules/.bin/docker
+  fi
   # Debian 12's dockerd is too old to compare Skein with.
   unpack trixie dockerd docker.io containerd
 fi

@@ -9,8 +9,6 @@ const otherSkips: Readonly<Record<string, RegExp>> = {
   'e2e/real-stack.test.ts': /^a real stack loses no request/,
   // This test needs a kernel without WireGuard.
   'packages/skein/src/network/wireguard/underlay.test.ts': /^a kernel without WireGuard is refused/,
-  // Debian 12's docker command is too old to compare with.
-  'packages/skein/src/cli/commands/stack/deploy.test.ts': /^stack deploy sends the same requests as docker$/,
 };
 
 export function isListedSkip(file: string, name: string): boolean {
