@@ -24,6 +24,7 @@ jobs:
           - { name: checks, command: sh scripts/setup.sh && npm run check }
           - { name: quick tests, command: npm test }
           - { name: full tests, command: npm run test:full }
+          - { name: fresh machine, command: npm run test:fresh }
           - { name: packages, command: npm run test:packages && npm run package }
     steps:
       - uses: actions/checkout@v4
@@ -49,7 +50,7 @@ jobs:
             --volume /lib/modules:/lib/modules:ro --volume /tmp --volume /var/tmp --volume /var/lib/skein-lab \
             debian:12 sh -ec '
               apt-get update -qq
-              apt-get install -y -qq --no-install-recommends ca-certificates git procps
+              apt-get install -y -qq --no-install-recommends ca-certificates git
               git config --global --add safe.directory "*"
               PATH="/opt/node/bin:$PATH" sh -c "$COMMAND"'
       - uses: actions/upload-artifact@v4

@@ -1,0 +1,19 @@
+#!/bin/sh
+# What a new user does in a clone, and then the gate's setup. It installs globally, so only run.sh may start it.
+set -u
+failed=0 summary=""
+step() {
+  echo "test:fresh: $1"
+  start=$(date +%s) verdict=passed
+  sh -ec "$1" || verdict=FAILED failed=1
+  summary="$summary$verdict after $(($(date +%s) - start)) s: $1
+"
+}
+
+step 'npm run demo'
+step 'npm test'
+install=$(sed -n "s|^\(npm install .*git+file://\)/path/to/skein$|\1$PWD|p" docs/installation.md)
+step "cd /; ${install:?docs/installation.md has no installation from git}; skein lab up --nodes 1; skein lab down"
+step 'sh scripts/setup.sh --full'
+printf '\ntest:fresh: commit %s, npm %s\n%s' "$(git rev-parse --short HEAD)" "$(npm --version)" "$summary"
+exit "$failed"
