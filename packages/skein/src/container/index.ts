@@ -22,6 +22,7 @@ export { isDockerPath } from './docker-paths.ts';
 export { execInspect } from './exec-inspect.ts';
 export { defaultCgroupParent, unifiedCgroup } from './host.ts';
 export { decompressed } from './images/archive.ts';
+export { chainIds, hostPlatform, parseImageConfig, parseManifest } from './images/manifest.ts';
 export { bestPlatform, runsOnHost } from './images/platform.ts';
 export { isMountedOnItself, isMountPoint, mountsBelow, unmount } from './mounts.ts';
 export { defaultCapabilities, mayFilterPackets } from './oci/capabilities.ts';

@@ -11,7 +11,7 @@ import { findLayer, keepLayer, type LayerArchive } from './layers.ts';
 import { digestOf, maximumDocumentBytes, parseImageConfig } from './manifest.ts';
 import { platformText } from './platform.ts';
 import { portableImage } from './portable.ts';
-import { recordImageId, storeImage } from './record.ts';
+import { migratedLabel, recordImageId, storeImage } from './record.ts';
 
 const trailingDigest = /(?:^|^sha256:|@sha256:)([0-9a-f]{64})$/;
 
@@ -93,7 +93,8 @@ export class ContainerdImageExchange implements ImageExchange {
     const config = parseImageConfig(await readDocument(this.#containerd, id));
     const platform = config.architecture === '' ? '' : platformText(config);
     const content = digestOf(JSON.stringify([platform, config.rootfs.diff_ids, config.config ?? {}]));
-    return { id, content, platform, taggedMs: record.updatedAt ? timestampMs(record.updatedAt) : 0, isLocal };
+    const taggedMs = record.updatedAt && !record.labels[migratedLabel] ? timestampMs(record.updatedAt) : 0;
+    return { id, content, platform, taggedMs, isLocal };
   }
 }
 

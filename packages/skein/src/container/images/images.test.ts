@@ -3,9 +3,11 @@ import assert from 'node:assert/strict';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { buffer } from 'node:stream/consumers';
 import { after, before, describe, test } from 'node:test';
 import { gzipSync } from 'node:zlib';
 import { EventBus, silentLogger } from '../../common/index.ts';
+import { connectContainerd } from '../containerd/client.ts';
 import {
   type ContainerRuntime,
   type Images,
@@ -261,6 +263,75 @@ describe('images', { timeout: 60_000 }, () => {
     const unnamed = await layout(image.manifest, mediaTypes.dockerManifest);
     assert.equal(await load(unnamed), `Loaded image ID: ${image.config}\n`);
     assert.equal((await images.inspect('oci:v1')).Id, image.config);
+    await clear();
+  });
+
+  const imported = (layer: Buffer, reference: string) =>
+    images.import(streamOf(layer), { reference, changes: [], message: '' });
+  const saved = async (name: string, base?: string) =>
+    await buffer(await images.save([name], new AbortController().signal, base));
+  const archiveOf = (layers: Buffer[], entry: object, files: Record<string, Buffer>) =>
+    tarOf({
+      ...files,
+      'config.json': JSON.stringify({ rootfs: { type: 'layers', diff_ids: layers.map(digestOf) } }),
+      'manifest.json': JSON.stringify([{ Config: 'config.json', ...entry }]),
+    });
+
+  test('an ID never becomes a name', async () => {
+    const [id, other] = [await imported(bottom, 'one'), await imported(top, 'other')];
+    const refusal = { code: 'InvalidArgument', message: /refusing to create an ambiguous tag/ };
+    for (const name of [id, `docker.io/library/${id}`, 'sha256', id.slice(0, 19)]) {
+      await assert.rejects(images.tag(other, name), refusal);
+      await assert.rejects(imported(top, name), refusal);
+      await assert.rejects(pull(name), refusal);
+    }
+    for (const name of [id, id.slice(0, 19)]) assert.doesNotMatch((await saved(name)).toString(), /"RepoTags":\[/);
+    const named = (name: string) => archiveOf([top], { RepoTags: [name], Layers: ['top'] }, { top });
+    assert.match(await load(await named(id)), /^Loaded image ID: /);
+    await assert.rejects(load(await named(id.slice(0, 19))), refusal);
+    assert.equal(await images.find(id), id);
+    await clear();
+  });
+
+  test('an ID that an earlier release has stored as a name hides no image, and goes with its own', async () => {
+    const [id, other] = [await imported(bottom, 'one'), await imported(top, 'other')];
+    using containerd = connectContainerd(join(directory, 'c.sock'));
+    const { image } = await containerd.images.get({ name: other });
+    for (const name of [id, id.slice(0, 19)])
+      await containerd.images.create({ image: { ...(image ?? assert.fail()), name: `docker.io/library/${name}` } });
+    assert.deepEqual([await images.find(id), await images.find(id.slice(0, 19))], [id, id]);
+    await images.remove(id, { force: false, noPrune: false });
+    await assert.rejects(images.find(id), { code: 'NotFound' });
+    await clear();
+    assert.deepEqual((await containerd.images.list({})).images, []);
+  });
+
+  test('removing another platform of an image removes nothing', async () => {
+    const id = await imported(top, 'kept');
+    const remove = (platform: string, force = true) =>
+      images.remove('kept', { force, noPrune: false, platforms: [platform] });
+    await assert.rejects(remove('linux/s390x'), /does not provide the specified platform \(linux\/s390x\)/);
+    await assert.rejects(remove('linux', false), /--force/);
+    assert.deepEqual((await remove('linux'))[1], { Deleted: id });
+  });
+
+  test('an archive may lack only the layers that this host has', async () => {
+    const upper = await archiveOf([bottom, top], { RepoTags: ['upper:1'], Layers: ['bottom', 'top'] }, { top });
+    await assert.rejects(load(upper), /bottom is missing/);
+    await assert.rejects(load(await archiveOf([bottom, top], { Layers: ['bottom'] }, { bottom })), /length mismatch/);
+    await assert.rejects(load(await tarOf({ 'manifest.json': '[]' })), /it has no image/);
+    await imported(bottom, 'base');
+    assert.equal(await load(upper), 'Loaded image: upper:1\n');
+    assert.ok((await saved('upper:1')).length > bottom.length);
+    assert.ok((await saved('upper:1', 'base')).length < bottom.length);
+    await clear();
+  });
+
+  test('a migrated name has no time until it is given again', async () => {
+    await images.tag(await imported(top, 'first'), 'moved', { isMigrated: true });
+    assert.equal((await images.exchange.describe('moved'))?.taggedMs, 0);
+    await imported(bottom, 'moved');
+    assert.notEqual((await images.exchange.describe('moved'))?.taggedMs, 0);
     await clear();
   });
 

@@ -27,11 +27,12 @@ import { importImage } from './import.ts';
 import { loadImages } from './load.ts';
 import { chainIds, type Descriptor, type ImageConfig, parseImageConfig } from './manifest.ts';
 import { openMirror } from './mirror.ts';
-import { parsePlatform, platformText, suitsPlatform } from './platform.ts';
+import { isIdAsName, requireUnambiguous } from './names.ts';
+import { isPlatform, type Platform, parsePlatform, platformText, suitsPlatform } from './platform.ts';
 import { type PortableImage, portableImage } from './portable.ts';
 import { pullImage } from './pull.ts';
 import { pushImage } from './push.ts';
-import { lastTagLabel, putRecord, recordImageId } from './record.ts';
+import { lastTagLabel, migratedLabel, putRecord, recordImageId } from './record.ts';
 import { saveImages } from './save.ts';
 import { chainSizes } from './sizes.ts';
 import type { StoredImage } from './stored-image.ts';
@@ -74,7 +75,7 @@ export class ImageStore implements Images {
 
   async #records(): Promise<Image[]> {
     const { images } = await this.#containerd.images.list({});
-    return images.filter((image) => recordImageId(image) !== '');
+    return images.filter((image) => recordImageId(image) !== '' && !isIdAsName(image.name));
   }
 
   /** @returns the image ID for a tag, digest, ID or ID prefix. @throws SkeinError NotFound `No such image: X:latest`. */
@@ -82,15 +83,16 @@ export class ImageStore implements Images {
     const records = await this.#records();
     const prefix = idPrefix.exec(text)?.[1];
     const reference = tryParse(text);
-    if (reference) {
+    const matches = new Set(
+      records.map(recordImageId).filter((id) => prefix !== undefined && id.startsWith(`sha256:${prefix}`)),
+    );
+    const isId = text.startsWith('sha256:') && matches.size > 0;
+    if (reference && !isId) {
       const full = fullReference(withDefaultTag(reference));
       const byDigest = reference.digest && `${repositoryName(reference)}@${reference.digest}`;
       const named = records.find(({ name }) => name === full || name === byDigest);
       if (named) return recordImageId(named);
     }
-    const matches = new Set(
-      records.map(recordImageId).filter((id) => prefix !== undefined && id.startsWith(`sha256:${prefix}`)),
-    );
     const [match] = matches;
     if (match !== undefined && matches.size === 1) return match;
     const shown = reference ? familiarReference(withDefaultTag(reference)) : text;
@@ -176,13 +178,14 @@ export class ImageStore implements Images {
     return historyOf(await this.#load(id, await this.#records()));
   }
 
-  async tag(source: string, target: string): Promise<void> {
+  async tag(source: string, target: string, { isMigrated = false } = {}): Promise<void> {
     const id = await this.find(source);
     const reference = parseReference(target);
     if (reference.digest !== undefined) {
       throw new SkeinError('InvalidArgument', 'refusing to create a tag with a digest reference');
     }
-    await this.#setTag(id, withDefaultTag(reference));
+    requireUnambiguous(reference);
+    await this.#setTag(id, withDefaultTag(reference), isMigrated);
     await this.#publish('tag', id, familiarReference(withDefaultTag(reference)));
   }
 
@@ -196,18 +199,18 @@ export class ImageStore implements Images {
     for (const name of names) await this.#addName(id, name);
   }
 
-  async #setTag(id: string, reference: Reference): Promise<void> {
-    const target = await this.#addName(id, fullReference(reference));
+  async #setTag(id: string, reference: Reference, isMigrated = false): Promise<void> {
+    const target = await this.#addName(id, fullReference(reference), isMigrated ? { [migratedLabel]: 'true' } : {});
     await putRecord(this.#containerd, id, id, target, { [lastTagLabel]: nowText() });
   }
 
   /** @returns the image's manifest. */
-  async #addName(id: string, name: string): Promise<Descriptor> {
+  async #addName(id: string, name: string, labels: Record<string, string> = {}): Promise<Descriptor> {
     const record = (await this.#records()).find((each) => each.name === id);
     if (!record?.target) throw new SkeinError('NotFound', `No such image: ${id}`);
     const { mediaType, digest, size } = record.target;
     const target = { mediaType, digest, size: Number(size) };
-    await putRecord(this.#containerd, name, id, target);
+    await putRecord(this.#containerd, name, id, target, labels);
     return target;
   }
 
@@ -222,7 +225,7 @@ export class ImageStore implements Images {
     });
   }
 
-  async save(names: readonly string[], signal: AbortSignal): Promise<AsyncIterable<Uint8Array>> {
+  async save(names: readonly string[], signal: AbortSignal, base?: string): Promise<AsyncIterable<Uint8Array>> {
     const chosen = new Map<string, Set<string>>();
     for (const name of names) {
       for (const [id, tag] of await this.#named(name)) {
@@ -233,8 +236,9 @@ export class ImageStore implements Images {
     const images = await Promise.all(
       [...chosen].map(async ([id, tags]) => ({ image: await this.#portable(id), tags: [...tags] })),
     );
+    const known = base === undefined ? [] : (await this.#portable(await this.find(base))).layers;
     for (const id of chosen.keys()) await this.#publish('save', id, id);
-    return saveImages(this.#containerd, images, signal);
+    return saveImages(this.#containerd, images, signal, known);
   }
 
   async *push(text: string, options: { auth?: RegistryAuth; signal: AbortSignal }): AsyncGenerator<PullProgress> {
@@ -262,7 +266,9 @@ export class ImageStore implements Images {
     if (records.length > 0)
       return records.map((record) => [recordImageId(record), familiarReference(parseReference(record.name))]);
     const id = await this.find(name);
-    return reference?.tag === undefined ? [[id]] : [[id, familiarReference({ ...reference, tag: reference.tag })]];
+    // Beside a digest, a tag is only a comment, and may belong to another image.
+    const isTag = reference?.tag !== undefined && reference.digest === undefined && !id.startsWith(name);
+    return isTag ? [[id, familiarReference(reference)]] : [[id]];
   }
 
   async openMirror(): Promise<ImageMirror> {
@@ -288,6 +294,7 @@ export class ImageStore implements Images {
     if (reference && 'digest' in reference) {
       throw new SkeinError('InvalidArgument', 'cannot import digest reference');
     }
+    if (reference) requireUnambiguous(reference);
     const { platform, ...rest } = options;
     const { id } = await importImage(this.#containerd, archive, {
       ...rest,
@@ -300,6 +307,7 @@ export class ImageStore implements Images {
 
   async *pull(text: string, { platform, ...options }: Parameters<Images['pull']>[1]): AsyncGenerator<PullProgress> {
     const reference = parseReference(text);
+    requireUnambiguous(reference);
     const wanted = platform ? { platform: parsePlatform(platform) } : {};
     const registries = this.#registries();
     const isWhole = reference.tag === undefined && reference.digest === undefined;
@@ -323,9 +331,11 @@ export class ImageStore implements Images {
 
   async remove(
     text: string,
-    options: { force: boolean; noPrune: boolean },
+    options: Parameters<Images['remove']>[1],
   ): Promise<({ Untagged: string } | { Deleted: string })[]> {
     const id = await this.find(text);
+    const platforms = (options.platforms ?? []).map(parsePlatform);
+    if (platforms.length > 0) await this.#checkRemovalOfPlatforms(id, text, platforms, options.force);
     const records = (await this.#records()).filter((record) => recordImageId(record) === id);
     const names = records.map(({ name }) => name).filter((name) => name !== id);
     const reference = idPrefix.test(text) && !names.includes(fullOf(text)) ? undefined : tryParse(text);
@@ -333,7 +343,8 @@ export class ImageStore implements Images {
     const remaining = names.filter((name) => !chosen.includes(name));
     const keepsTag = remaining.some((name) => !name.includes('@'));
     if (!reference) this.#checkRemovalById(id, names, options.force);
-    if (!keepsTag) this.#checkUse(id, text, options.force && !this.#usersOf(id).some((user) => user.running));
+    const isForced = options.force && !options.unlessUsed;
+    if (!keepsTag) this.#checkUse(id, text, isForced && !this.#usersOf(id).some((user) => user.running));
     const result: ({ Untagged: string } | { Deleted: string })[] = [];
     const gone = keepsTag ? chosen : names;
     for (const name of gone) {
@@ -343,6 +354,22 @@ export class ImageStore implements Images {
     }
     if (!keepsTag && this.#usersOf(id).length === 0) result.push(...(await this.#delete(id)));
     return result;
+  }
+
+  /** An image has one platform here, so the whole image goes or nothing does. */
+  async #checkRemovalOfPlatforms(id: string, text: string, platforms: Platform[], force: boolean): Promise<void> {
+    if (!force)
+      throw new SkeinError(
+        'InvalidArgument',
+        'Content will be removed from all images referencing this variant. Use --force to force delete.',
+      );
+    const { config } = await this.get(id);
+    const missing = platforms.find((platform) => !isPlatform(config, platform));
+    if (missing === undefined) return;
+    throw new SkeinError(
+      'NotFound',
+      `image with reference ${text} was found but does not provide the specified platform (${platformText(missing)})`,
+    );
   }
 
   #chosenNames(reference: Reference, names: readonly string[]): string[] {
@@ -392,6 +419,9 @@ export class ImageStore implements Images {
   async #delete(id: string): Promise<{ Deleted: string }[]> {
     const config = parseImageConfig(await readDocument(this.#containerd, id));
     const chain = chainIds(config.rootfs.diff_ids);
+    for (const record of (await this.#containerd.images.list({})).images)
+      if (isIdAsName(record.name) && recordImageId(record) === id)
+        await unlessNotFound(this.#containerd.images.delete({ name: record.name }));
     await unlessNotFound(this.#containerd.images.delete({ name: id, sync: true }));
     await this.#publish('delete', id, id, {});
     const others = await loadExisting(new Set((await this.#records()).map(recordImageId)), (other) => this.get(other));

@@ -7,11 +7,21 @@ import * as z from 'zod';
 import { SkeinError } from '../../common/index.ts';
 import type { Containerd } from '../containerd/client.ts';
 import { goObject } from '../go-json.ts';
-import { familiarReference, fullReference, parseReference, withDefaultTag } from '../references.ts';
+import { familiarReference, fullReference, parseReference, type Reference, withDefaultTag } from '../references.ts';
 import { nowText } from '../time.ts';
 import { decompressed, layerMediaType } from './archive.ts';
 import { type Lease, openLease, readDocument, writeBlob } from './content.ts';
-import { type Descriptor, isIndex, parse, parseImageConfig, parseIndex, parseManifest } from './manifest.ts';
+import { findLayer, keepLayer } from './layers.ts';
+import {
+  type Descriptor,
+  type ImageConfig,
+  isIndex,
+  parse,
+  parseImageConfig,
+  parseIndex,
+  parseManifest,
+} from './manifest.ts';
+import { isIdAsName, requireUnambiguous } from './names.ts';
 import { acceptedPlatforms, type Platform, platformText, selectPlatform, suitsPlatform } from './platform.ts';
 import { lastTagLabel, putRecord, storeImage } from './record.ts';
 
@@ -29,6 +39,8 @@ const saveManifest = z
   .max(1024);
 
 type Blob = Omit<Descriptor, 'annotations' | 'platform'>;
+
+const missing = (path: string): SkeinError => new SkeinError('InvalidArgument', `invalid archive: ${path} is missing`);
 
 /** Archive path → blob in the content store. BOUNDED by `maximumEntries`. */
 class ArchiveIndex {
@@ -58,7 +70,7 @@ class ArchiveIndex {
 
   get(path: string): Blob {
     const blob = this.find(path);
-    if (!blob) throw new SkeinError('InvalidArgument', `invalid archive: ${path} is missing`);
+    if (!blob) throw missing(path);
     return blob;
   }
 
@@ -100,7 +112,8 @@ async function readArchive(
 /** An image found in an archive, ready to be stored. */
 interface Found {
   readonly config: Blob;
-  readonly layers: readonly Blob[];
+  /** The path of a layer that the archive lacks. */
+  readonly layers: readonly (Blob | string)[];
   readonly manifest?: Descriptor;
   readonly tags: readonly string[];
 }
@@ -109,7 +122,7 @@ async function imagesOfSave(containerd: Containerd, index: ArchiveIndex, manifes
   const bytes = await readDocument(containerd, manifest.digest);
   return parse(saveManifest, bytes, 'invalid archive: manifest.json').map((entry) => ({
     config: index.get(entry.Config),
-    layers: entry.Layers.map((path) => index.get(path)),
+    layers: entry.Layers.map((path) => index.find(path) ?? path),
     tags: entry.RepoTags ?? [],
   }));
 }
@@ -146,6 +159,34 @@ function notForPlatform(name: string, platform: Platform | undefined): SkeinErro
   return new SkeinError('NotFound', `the archive has no image ${name} for ${wanted}`);
 }
 
+/** As in dockerd, an archive may lack the layers that this host has. */
+async function layersOf(containerd: Containerd, lease: Lease, { layers }: Found, config: ImageConfig): Promise<Blob[]> {
+  const diffIds = config.rootfs.diff_ids;
+  if (layers.length !== diffIds.length)
+    throw new SkeinError(
+      'InvalidArgument',
+      `invalid manifest, layers length mismatch: expected ${layers.length}, got ${diffIds.length}`,
+    );
+  const own = async (path: string, diffId = ''): Promise<Blob> => {
+    const digest = await keepLayer(containerd, lease, diffId, diffId);
+    const found = digest === undefined ? undefined : await findLayer(containerd, diffId, digest);
+    if (found === undefined) throw missing(path);
+    return found;
+  };
+  const blobs: Blob[] = [];
+  for (const [position, layer] of layers.entries())
+    blobs.push(typeof layer === 'string' ? await own(layer, diffIds[position]) : layer);
+  return blobs;
+}
+
+function namesOf({ tags }: Found): Reference[] {
+  const names = tags
+    .map((tag) => withDefaultTag(parseReference(tag)))
+    .filter((name) => !isIdAsName(fullReference(name)));
+  for (const name of names) requireUnambiguous(name);
+  return names;
+}
+
 /** Loads every image of an archive. @yields Docker's lines. @throws SkeinError for an unknown kind of archive. */
 export async function* loadImages(
   containerd: Containerd,
@@ -163,7 +204,9 @@ export async function* loadImages(
     save && !(platform && layout)
       ? await imagesOfSave(containerd, index, save)
       : await imagesOfLayout(containerd, index, layout as Blob, platform);
+  if (images.length === 0) throw new SkeinError('InvalidArgument', 'invalid archive: it has no image');
   for (const image of images) {
+    const names = namesOf(image);
     const configBytes = await readDocument(containerd, image.config.digest);
     const manifest = image.manifest && {
       bytes: await readDocument(containerd, image.manifest.digest),
@@ -174,17 +217,16 @@ export async function* loadImages(
     const { id, target } = await storeImage(
       containerd,
       lease,
-      { config, configBytes, layers: image.layers, ...(manifest && { manifest }) },
+      { config, configBytes, layers: await layersOf(containerd, lease, image, config), ...(manifest && { manifest }) },
       signal ? { signal } : {},
     );
-    for (const tag of image.tags) {
-      const reference = withDefaultTag(parseReference(tag));
+    for (const reference of names) {
       await putRecord(containerd, fullReference(reference), id, target, {});
       await putRecord(containerd, id, id, target, { [lastTagLabel]: nowText() });
       await loaded(id, familiarReference(reference));
       yield { stream: `Loaded image: ${familiarReference(reference)}\n` };
     }
-    if (image.tags.length === 0) {
+    if (names.length === 0) {
       await loaded(id, id);
       yield { stream: `Loaded image ID: ${id}\n` };
     }

@@ -111,8 +111,9 @@ async function pull(containerd: Containerd, reference: Reference, options: PullO
   for (const layer of manifest.layers) {
     if (!existing.has(layer)) report({ status: 'Pull complete', id: shortId(layer.digest) });
   }
-  if (reference.digest === undefined) await putRecord(containerd, fullReference(reference), id, target);
+  // A tag without its digest would pass for a local build.
   await putRecord(containerd, `${repository}@${topDigest}`, id, target);
+  if (reference.digest === undefined) await putRecord(containerd, fullReference(reference), id, target);
   if (reference.digest === undefined) await putRecord(containerd, id, id, target, { [lastTagLabel]: nowText() });
   report({ status: `Digest: ${topDigest}` });
   const outcome = before === id ? 'Image is up to date for' : 'Downloaded newer image for';

@@ -5,6 +5,7 @@
  * The manifest protects the config and the layers' archives from garbage collection, and the config protects the unpacked
  * layers.
  */
+import { SkeinError } from '../../common/index.ts';
 import { type Containerd, isAlreadyExists, snapshotter } from '../containerd/client.ts';
 import type { Image } from '../gen/images_pb.js';
 import { type Lease, unpackLayer, writeDocument } from './content.ts';
@@ -15,6 +16,9 @@ import { chainIds, type Descriptor, digestOf, type ImageConfig, mediaTypes } fro
 export const imageIdLabel = 'skein.image-id';
 /** Label on an image's own record: RFC 3339 time of its last tag. */
 export const lastTagLabel = 'skein.last-tag-time';
+
+/** Label on a tag's record: `true` while it is the tag that a migration has brought along, so its time means nothing. */
+export const migratedLabel = 'skein.migrated';
 
 /** Layers, config and manifest of an image, ready to be stored. */
 export interface NewImage {
@@ -40,7 +44,11 @@ export async function storeImage(
     hooks.unpacking?.(position);
     const blob = image.layers[position];
     const diffId = diffIds[position];
-    if (blob === undefined || diffId === undefined) break;
+    if (blob === undefined || diffId === undefined)
+      throw new SkeinError(
+        'InvalidArgument',
+        `the image has ${diffIds.length} layers, but only ${position} were given`,
+      );
     await unpackLayer(containerd, lease, { blob, diffId, chainId, parent: chain[position - 1] ?? '' }, hooks.signal);
     const archive = await keepLayer(containerd, lease, blob.digest, diffId);
     if (archive !== undefined) labels[`containerd.io/gc.ref.content.l.${position}`] = archive;
@@ -103,7 +111,11 @@ export async function putRecord(
     await containerd.images.create({ image });
   } catch (error) {
     if (!isAlreadyExists(error)) throw error;
-    const paths = ['target', ...Object.keys(image.labels).map((label) => `labels.${label}`)];
+    // A label that is in the mask but not in the image is removed.
+    const paths = [
+      'target',
+      ...[...new Set([...Object.keys(image.labels), migratedLabel])].map((label) => `labels.${label}`),
+    ];
     await containerd.images.update({ image, updateMask: { paths } });
   }
 }

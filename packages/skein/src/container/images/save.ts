@@ -18,15 +18,24 @@ const pathOf = (digest: string): string => `blobs/${digest.replace(':', '/')}`;
 /** Docker's archives have no meaningful times. Equal images make equal archives. */
 const mtime = new Date(0);
 
-/** @yields the archive. Each layer is stored once. A reader who leaves ends the work. */
+/**
+ * @param known layers that the reader has. The archive names them, but lacks their files.
+ * @yields the archive. Each layer is stored once. A reader who leaves ends the work.
+ */
 export async function* saveImages(
   containerd: Containerd,
   images: readonly SavedImage[],
   signal: AbortSignal,
+  known: PortableImage['layers'] = [],
 ): AsyncGenerator<Uint8Array> {
   // The images stay complete even if somebody removes them meanwhile.
   await using lease = await openLease(containerd);
-  const blobs = new Map(images.flatMap(({ image }) => image.layers.map(({ digest, size }) => [digest, size] as const)));
+  // A layer is only known on top of the same layers.
+  const needed = images.flatMap(({ image: { layers } }) => {
+    const first = layers.findIndex(({ digest }, position) => digest !== known[position]?.digest);
+    return first < 0 ? [] : layers.slice(first);
+  });
+  const blobs = new Map(needed.map(({ digest, size }) => [digest, size] as const));
   for (const id of blobs.keys())
     await containerd.leases.addResource({ id: lease.id, resource: { id, type: 'content' } });
   const archive = pack();

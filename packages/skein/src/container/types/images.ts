@@ -121,9 +121,10 @@ export interface Images {
   load(archive: Readable, options: { platform?: string; signal?: AbortSignal }): AsyncIterable<{ stream: string }>;
   /**
    * `docker save`: the archive of images with their tags. A repository without a tag means all its tags.
+   * @param base an image whose layers the archive leaves out, because its reader has them.
    * @throws SkeinError NotFound before the archive begins.
    */
-  save(names: readonly string[], signal: AbortSignal): Promise<AsyncIterable<Uint8Array>>;
+  save(names: readonly string[], signal: AbortSignal, base?: string): Promise<AsyncIterable<Uint8Array>>;
   /** `docker push`. Yields progress, and ends when the registry has the image. A repository means all its tags. */
   push(reference: string, options: { auth?: RegistryAuth; signal: AbortSignal }): AsyncIterable<PullProgress>;
   /** Serves this host's images to other programs. The caller closes the mirror. */
@@ -141,13 +142,20 @@ export interface Images {
   /** @throws SkeinError NotFound `No such image: X:latest`. */
   inspect(reference: string): Promise<ImageInspect>;
   history(reference: string): Promise<Record<string, unknown>[]>;
-  tag(source: string, target: string): Promise<void>;
+  /** @param options.isMigrated the image had this name in another engine, so it is no new build of that name. */
+  tag(source: string, target: string, options?: { isMigrated?: boolean }): Promise<void>;
   /** Records under which `repository@sha256:…` another engine has pulled the image. Archives do not tell. */
   addDigests(image: string, digests: readonly string[]): Promise<void>;
-  /** @returns Docker's `[{"Untagged": …}, {"Deleted": …}]`. */
+  /** @returns Docker's `[{"Untagged": …}, {"Deleted": …}]`. @throws SkeinError NotFound if it lacks one of `platforms`. */
   remove(
     reference: string,
-    options: { force: boolean; noPrune: boolean },
+    options: {
+      force: boolean;
+      noPrune: boolean;
+      platforms?: readonly string[];
+      /** Even with `force`, a stopped container that runs or mounts the image is a conflict. */
+      unlessUsed?: boolean;
+    },
   ): Promise<({ Untagged: string } | { Deleted: string })[]>;
   /** Checks the credentials of `docker login`. @throws SkeinError Unauthenticated. */
   login(auth: RegistryAuth, signal: AbortSignal): Promise<void>;
