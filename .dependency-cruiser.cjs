@@ -76,7 +76,16 @@ const folders = {
     'sandbox',
   ],
   traffic: ['common', 'state', 'policy', 'network', 'discovery', 'diagnosis'],
-  'image-sharing': ['common', 'container', 'diagnosis', 'swarm/gen', 'swarm/identity', 'swarm/manager', 'swarm/node'],
+  'image-sharing': [
+    'common',
+    'container',
+    'diagnosis',
+    'swarm/gen',
+    'swarm/identity',
+    'swarm/manager',
+    'swarm/node',
+    'swarm/spec',
+  ],
   'task-exec': [
     'common',
     'container',

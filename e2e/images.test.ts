@@ -94,4 +94,29 @@ test('images with the docker command', async (context) => {
     assert.match(shell('$skein push 127.0.0.1:5999/idle:1').stderr, /127\.0\.0\.1:5999: connect: connection refused/);
     must('docker rm idle');
   });
+
+  await context.test('removing an image for another platform removes nothing', () => {
+    const platforms = encodeURIComponent(JSON.stringify({ os: 'linux', architecture: 's390x' }));
+    const url = `http://docker/v1.50/images/ubuntu?force=1&platforms=${platforms}`;
+    assert.match(
+      must(`curl -s -X DELETE --unix-socket /run/skein.sock '${url}'`),
+      /does not provide the specified platform/,
+    );
+    must('docker image inspect ubuntu');
+  });
+
+  await context.test('a manager that cannot read its services prunes none of their images', async () => {
+    must('tar -C /etc -c hostname | docker import - only-here; docker swarm init --advertise-addr eth0 --autolock');
+    must('docker service create -d --name app --replicas 0 only-here true');
+    const key = must('docker swarm unlock-key -q');
+    await cluster.lab.stopDaemon('node1', 'SIGTERM');
+    await cluster.lab.startDaemon('node1');
+    for (const command of ['image', 'system']) {
+      const { exitCode, stderr } = shell(`docker ${command} prune -af`);
+      assert.match(`${exitCode} ${stderr}`, /^1 .*cannot prune images.*docker swarm unlock/);
+    }
+    must(`echo ${key} | docker swarm unlock; docker image prune -af`);
+    assert.equal(must('docker images --format {{.Repository}}'), 'only-here');
+    must('docker swarm leave --force');
+  });
 });

@@ -78,11 +78,19 @@ test('a swarm without a registry', async (context) => {
     },
   );
 
-  await context.test("a client that resolves nothing gets the manager's image, not the node's own", async () => {
+  await context.test('a node runs its own build of a name until a manager builds that name again', async () => {
     must('node3', `docker tag ${first} other`);
     const other = build('other', 'three');
-    must('node1', `docker service create ${quick} --no-resolve-image --name other --mode global other`);
-    for (const host of ['node1', 'node2', 'node3']) await untilRuns(host, 'other', other);
+    const created = must(
+      'node1',
+      `docker service create ${quick} --no-resolve-image --name other --mode global other 2>&1`,
+    );
+    assert.match(created, /tasks on node3 run the node's own build of other/);
+    for (const host of ['node1', 'node2']) await untilRuns(host, 'other', other);
+    await untilRuns('node3', 'other', first);
+    const rebuilt = build('other', 'four');
+    update('node1', 'update --detach --update-parallelism 0 --image other other');
+    for (const host of ['node1', 'node2', 'node3']) await untilRuns(host, 'other', rebuilt);
   });
 
   await context.test('tasks say when no manager has their image, or when it is for another platform', async () => {

@@ -6,6 +6,7 @@ import { Attachments, ContainerExecutor, parseGenericResource } from '../executo
 import { ImageDownloads, serveImages } from '../image-sharing/index.ts';
 import { hostRoutes } from '../network/index.ts';
 import { ClusterNetwork, defaultDataPathPort } from '../sandbox/index.ts';
+import { managerRole } from '../swarm/identity/index.ts';
 import { managerPlugins } from '../swarm/manager/index.ts';
 import { type HostExecutorFactory, openSwarmNode } from '../swarm/node/index.ts';
 import { serveExecs, TaskExecs } from '../task-exec/index.ts';
@@ -73,6 +74,7 @@ export async function openSwarm(
       genericResources,
       runtime,
       downloadImage: (image, signal) => downloads.download(image, signal),
+      isManager: () => identity.credentials.role === managerRole,
       network,
       cluster,
       attachments,

@@ -105,7 +105,7 @@ export interface EngineOptions {
     readonly configs: Pick<NodeNetworks['configs'], 'list' | 'create' | 'remove'>;
   };
   readonly swarm: SwarmNode;
-  readonly imagePins: Pick<ImagePins, 'resolve' | 'pin' | 'pinned'>;
+  readonly imagePins: Pick<ImagePins, 'resolve' | 'pin' | 'requireCurrent' | 'wanted'>;
   readonly taskExecs: TaskExecs;
   readonly events: EventBus;
   readonly logger: Logger;

@@ -62,6 +62,7 @@ export interface ContainerExecutorOptions {
   readonly policy?: Pick<NodePolicy, 'receive' | 'admit' | 'leave'>;
   /** @returns this node's trust root and issuer. */
   readonly tlsInfo: () => NodeTLSInfo | undefined;
+  readonly isManager?: () => boolean;
   /** @returns whether the daemon is stopping in order to restart. */
   readonly isRestarting?: () => boolean;
   readonly logger: Logger;
@@ -78,7 +79,11 @@ export class ContainerExecutor implements Executor, AsyncDisposable {
   constructor(options: ContainerExecutorOptions) {
     this.#options = options;
     this.#pulls = new TaskPulls(options.runtime.images);
-    this.#pinned = new PinnedImages(options.runtime.images.exchange, options.downloadImage);
+    this.#pinned = new PinnedImages(
+      options.runtime.images.exchange,
+      options.downloadImage,
+      options.isManager ?? (() => false),
+    );
     this.#repeats = new RepeatedMessages(options.logger);
     this.#slots = new SlotGuard(options.runtime, options.logger);
   }

@@ -2,6 +2,7 @@ import { errorText, SkeinError } from '../common/index.ts';
 import { runsOnHost } from '../container/index.ts';
 import type { ImageExchange } from '../container/types.ts';
 import type { ImagePin } from '../swarm/gen/specs_pb.js';
+import { prefersOwnBuild } from '../swarm/spec/index.ts';
 import { TaskPulls } from './task-pulls.ts';
 
 /** Gets an image from the managers. @throws SkeinError that says why none of them gave it. */
@@ -11,8 +12,10 @@ export type DownloadImage = (id: string, signal: AbortSignal) => Promise<void>;
 export class PinnedImages {
   readonly #images: Pick<ImageExchange, 'describe'>;
   readonly #downloads: TaskPulls;
+  readonly #isManager: () => boolean;
 
-  constructor(images: Pick<ImageExchange, 'describe'>, download: DownloadImage) {
+  constructor(images: Pick<ImageExchange, 'describe'>, download: DownloadImage, isManager: () => boolean) {
+    this.#isManager = isManager;
     this.#images = images;
     this.#downloads = new TaskPulls({
       async *pull(id, { signal = new AbortController().signal }) {
@@ -24,8 +27,13 @@ export class PinnedImages {
 
   /** @param name the image as the service names it. @returns the ID of the local image that the task runs. */
   async provide(name: string, pin: ImagePin, signal: AbortSignal): Promise<string> {
-    if (await this.#images.describe(pin.id)) return pin.id;
+    const hasPinned = (await this.#images.describe(pin.id)) !== undefined;
+    const isManager = this.#isManager();
+    // Scaling and a rollback keep the image, although the manager has built the name again.
+    if (hasPinned && isManager) return pin.id;
     const own = name.includes('@') ? undefined : await this.#images.describe(name);
+    if (own?.isLocal && runsOnHost(own.platform) && prefersOwnBuild(pin, own, isManager)) return own.id;
+    if (hasPinned) return pin.id;
     if (own?.content === pin.content) return own.id;
     if (!runsOnHost(pin.platform)) {
       // In a swarm of several platforms, each one may have been given its own build under the same name.

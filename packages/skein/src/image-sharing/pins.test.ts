@@ -8,7 +8,7 @@ import { type ServiceSpec, ServiceSpecSchema } from '../swarm/gen/specs_pb.js';
 import { ManagerStatusSchema } from '../swarm/gen/types_pb.js';
 import { imagePinOf } from '../swarm/manager/index.ts';
 import { serviceSpec, setImage, TestCluster, withoutFeatures } from '../swarm/manager/testing/cluster.ts';
-import type { SwarmStatus } from '../swarm/node/types.ts';
+import type { ManagerGroup, SwarmStatus } from '../swarm/node/types.ts';
 import { ImagePins } from './pins.ts';
 
 const digest = (digit: number | string): string => `sha256:${String(digit).repeat(64)}`;
@@ -25,8 +25,13 @@ const build = (number: number): ImageFacts => ({
 class Swarm extends TestCluster {
   /** Node ID → what any name means there. */
   readonly images: Record<string, ImageFacts | 'silent' | undefined> = {};
+  current = async (): Promise<void> => {};
   readonly pins = new ImagePins({
-    swarm: { control: () => this.control, status: () => partOf<SwarmStatus>({ nodeId: 'n1', controlAvailable: true }) },
+    swarm: {
+      control: () => this.control,
+      status: () => partOf<SwarmStatus>({ nodeId: 'n1', controlAvailable: true, mayBeManager: true }),
+      managerGroup: () => partOf<ManagerGroup>({ current: () => this.current() }),
+    },
     queries: {
       nodes: () => [],
       ask: async (nodeId) => {
@@ -63,6 +68,10 @@ class Swarm extends TestCluster {
     return warnings;
   }
 
+  get yields(): boolean | undefined {
+    return imagePinOf(this.control.findService('app').spec?.task)?.yields;
+  }
+
   get pin(): string | undefined {
     return imagePinOf(this.control.findService('app').spec?.task)?.id;
   }
@@ -74,14 +83,17 @@ const resolved = (facts: ImageFacts) => (spec: ServiceSpec) => setImage(spec, `a
 test('a name means its latest image on any manager, and a service follows only when its tasks are replaced', async () => {
   await using swarm = new Swarm();
   Object.assign(swarm.images, { n1: build(1), n2: build(2) });
-  assert.deepEqual(await swarm.create(), []);
+  assert.match(
+    (await swarm.create()).join(),
+    /^tasks on host-n1 run the node's own build of app:latest\. .*@sha256:2+$/,
+  );
   assert.equal(swarm.pin, digest(2));
   swarm.images.n1 = build(3);
   await swarm.change(({ annotations }) => Object.assign(annotations?.labels ?? {}, { a: 'b' }));
   assert.equal(swarm.pin, digest(2));
   await swarm.change(force);
   assert.equal(swarm.pin, digest(3));
-  assert.deepEqual(swarm.pins.pinned(), new Set([digest(2), digest(3)]));
+  assert.deepEqual(swarm.pins.wanted(), new Set([digest(2), digest(3)]));
   swarm.images.n2 = build(4);
   assert.match((await swarm.change(resolved(build(4)))).join(), /^image app:latest was built or loaded on host-n2/);
   assert.deepEqual(
@@ -153,4 +165,41 @@ test('a client gets no local digest while a manager of an earlier release could 
   assert.equal((await swarm.pins.resolve('app:latest', async () => true))?.digest, build(1).content);
   swarm.changeNode('n2', withoutFeatures);
   assert.equal(await swarm.pins.resolve('app:latest', async () => true), undefined);
+});
+
+test("nodes' own builds come first until a manager builds the name again", async () => {
+  await using swarm = new Swarm();
+  swarm.images.n1 = build(1);
+  await swarm.create();
+  await swarm.change(force);
+  assert.equal(swarm.yields, true);
+  swarm.images.n1 = build(2);
+  await swarm.change(resolved(build(2)));
+  assert.deepEqual([swarm.pin, swarm.yields], [digest(2), false]);
+  await swarm.change((spec) => setImage(spec, `app:latest@${digest(2)}`));
+  assert.equal(swarm.yields, false);
+});
+
+test("a migrated name is no new build: it restarts nothing, and hides neither a node's build nor a registry's", async () => {
+  await using swarm = new Swarm();
+  await swarm.create();
+  swarm.images.n2 = { ...build(2), taggedMs: 0 };
+  assert.equal(await swarm.pins.resolve('app:latest', async () => true), undefined);
+  await swarm.change(resolved(build(2)));
+  assert.equal(swarm.pin, undefined);
+  assert.deepEqual(swarm.pins.wanted(), new Set(['app:latest']));
+  await swarm.change(force);
+  assert.deepEqual([swarm.pin, swarm.yields], [digest(2), true]);
+  swarm.images.n1 = { ...build(1), taggedMs: 0 };
+  await swarm.change(resolved(build(1)));
+  assert.equal(swarm.pin, digest(2));
+});
+
+test('a manager without a leader does not know which images services need', async () => {
+  await using swarm = new Swarm();
+  swarm.current = () => Promise.reject(new SkeinError('Unavailable', 'The swarm does not have a leader.'));
+  await assert.rejects(
+    swarm.pins.requireCurrent(new AbortController().signal),
+    /cannot prune .* not have a leader\. "/,
+  );
 });

@@ -8,13 +8,16 @@ import type { Node, Service } from '../swarm/gen/objects_pb.js';
 import { type ContainerSpec, type ImagePin, ImagePinSchema, type ServiceSpec } from '../swarm/gen/specs_pb.js';
 import { imagePinOf, isAlive, isSameTemplate } from '../swarm/manager/index.ts';
 import type { SwarmNode } from '../swarm/node/index.ts';
+import { prefersOwnBuild } from '../swarm/spec/index.ts';
 import { factsQuestion, factsShape } from './protocol.ts';
 
 const answerTimeoutMs = 5_000;
+/** The time of a name that came with a migration. */
+const migratedMs = 0;
 
 export interface ImagePinsOptions {
   readonly queries: Pick<NodeQueries, 'ask' | 'nodes'>;
-  readonly swarm: Pick<SwarmNode, 'control' | 'status'>;
+  readonly swarm: Pick<SwarmNode, 'control' | 'status' | 'managerGroup'>;
 }
 
 interface Lookup {
@@ -46,6 +49,8 @@ export class ImagePins {
     if (!this.#managers().every(sharesImages)) return undefined;
     const { found } = await this.#lookUp(name);
     if (!found?.isLocal) return undefined;
+    // dockerd took the registry's image for this name, and a migration must not change that.
+    if (found.taggedMs === migratedMs && (await isInRegistry())) return undefined;
     // Nodes that cannot get the image would pull the registry's. The ID keeps the service off them.
     const isAtRisk = this.#otherNodes().length > 0 && (await isInRegistry());
     return { id: found.id, digest: isAtRisk ? found.id : found.content };
@@ -69,19 +74,45 @@ export class ImagePins {
     // The first deployment after an upgrade must not restart a service whose image is the same.
     if (current && !held && found && isUnchanged() && found.taggedMs <= updatedMs(current)) return [];
     const isSameName = before?.runtime.case === 'container' && before.runtime.value.image === container.image;
-    container.imagePin = choosePin(container, { found, silent }, isSameName ? held : undefined);
+    const isRebuilt = current && isSameName && found && found.taggedMs > (held?.taggedMs ?? updatedMs(current));
+    const yields = !isRebuilt && !container.image.includes('@') && (!isSameName || (held?.yields ?? true));
+    container.imagePin = choosePin(container, { found, silent }, isSameName ? held : undefined, yields);
     const source = `image ${container.image} was built or loaded on ${found?.host}: nodes get it from the managers, not from a registry`;
     return [
       ...(isAsked ? [source] : []),
       ...silent.map((text) => `image ${container.image} may have been built or loaded on ${text}`),
       ...this.#aboutOtherNodes(container),
+      ...(await this.#aboutOwnBuilds(container)),
     ];
   }
 
-  /** @returns the IDs of images that services run, or would run after a rollback. None on a worker. */
-  pinned(): ReadonlySet<string> {
+  /**
+   * Brings this manager's list of services up to date.
+   * @throws SkeinError Unavailable if that fails, because `wanted` would then miss images.
+   */
+  async requireCurrent(signal: AbortSignal): Promise<void> {
     const { swarm } = this.#options;
-    if (!swarm.status().controlAvailable) return new Set();
+    if (!swarm.status().mayBeManager) return;
+    try {
+      swarm.control();
+      await swarm.managerGroup()?.current(signal);
+    } catch (error) {
+      const reason = (swarm.status().controlAvailable ? '' : swarm.status().error) || errorText(error);
+      throw new SkeinError(
+        'Unavailable',
+        `cannot prune images, because this manager may have the only copy of a service's image, and cannot read the services: ${reason.replace(/\.$/, '')}. "docker rmi" removes single images meanwhile`,
+        { cause: error },
+      );
+    }
+  }
+
+  /**
+   * @returns what services run, or would run after a rollback: image IDs, and the names of services without a pin. None on
+   * a worker. @throws SkeinError Unavailable on a manager that does not run.
+   */
+  wanted(): ReadonlySet<string> {
+    const { swarm } = this.#options;
+    if (!swarm.status().mayBeManager) return new Set();
     const specs = swarm.control().store.view((tx) => [
       ...tx.list('service').flatMap(({ spec, previousSpec }) => [spec?.task, previousSpec?.task]),
       ...tx
@@ -89,7 +120,8 @@ export class ImagePins {
         .filter(isAlive)
         .map(({ spec }) => spec),
     ]);
-    return new Set(specs.flatMap((spec) => imagePinOf(spec)?.id ?? []));
+    const containers = specs.flatMap((spec) => (spec?.runtime.case === 'container' ? spec.runtime.value : []));
+    return new Set(containers.map(({ image, imagePin }) => imagePin?.id ?? image));
   }
 
   #nodes(): Node[] {
@@ -137,9 +169,27 @@ export class ImagePins {
     if (imagePin === undefined || namesId(image, imagePin.id)) return [];
     const others = this.#otherNodes();
     if (others.length === 0) return [];
-    const hosts = others.slice(0, 5).map(hostOf).join(', ') + (others.length > 5 ? ' and others' : '');
     return [
-      `${hosts} cannot get images from managers, and will look for ${image} in a registry and then locally. To keep the service off such nodes, use the image ${image}@${imagePin.id}`,
+      `${listOf(others.map(hostOf))} cannot get images from managers, and will look for ${image} in a registry and then locally. To keep the service off such nodes, use the image ${image}@${imagePin.id}`,
+    ];
+  }
+
+  /** This only warns, so a node that does not answer is left out. */
+  async #aboutOwnBuilds({ image, imagePin: pin }: ContainerSpec): Promise<string[]> {
+    if (pin === undefined || image.includes('@') || namesId(image, pin.id)) return [];
+    const answers = await Promise.all(
+      this.#nodes()
+        .filter(sharesImages)
+        .map(async (node) => {
+          const { found } = await this.#ask(node.id, hostOf(node), image);
+          const differs = found?.isLocal && found.content !== pin.content;
+          return differs && prefersOwnBuild(pin, found, node.managerStatus !== undefined) ? found.host : [];
+        }),
+    );
+    const hosts = answers.flat();
+    if (hosts.length === 0) return [];
+    return [
+      `tasks on ${listOf(hosts)} run the node's own build of ${image}. To run the manager's on all nodes, use the image ${image}@${pin.id}`,
     ];
   }
 }
@@ -149,6 +199,7 @@ function choosePin(
   { image }: ContainerSpec,
   { found, silent }: Lookup,
   held: ImagePin | undefined,
+  yields: boolean,
 ): ImagePin | undefined {
   // A digest that is not an image ID is a registry's.
   if (found === undefined || (image.includes('@') && !namesId(image, found.id))) return held;
@@ -156,10 +207,14 @@ function choosePin(
   if (held && silent.length > 0 && found.taggedMs < held.taggedMs) return held;
   if (!found.isLocal) return undefined;
   const { id, content, platform, taggedMs } = found;
-  return id === held?.id ? held : create(ImagePinSchema, { id, content, platform, taggedMs });
+  // Migrated names have the same time on all managers, and the choice must not depend on who leads.
+  if (held && (id === held.id || (taggedMs === migratedMs && held.taggedMs === migratedMs))) return held;
+  return create(ImagePinSchema, { id, content, platform, taggedMs, yields });
 }
 
 const namesId = (text: string, id: string): boolean => text.endsWith(id.slice('sha256:'.length));
+const listOf = (hosts: readonly string[]): string =>
+  hosts.slice(0, 5).join(', ') + (hosts.length > 5 ? ' and others' : '');
 const sharesImages = (node: Node): boolean => hasFeature(node, 'shared-images');
 const hostOf = (node: Node): string => node.description?.hostname ?? node.id;
 const updatedMs = ({ meta }: Service): number => (meta?.updatedAt ? timestampMs(meta.updatedAt) : 0);

@@ -8,7 +8,7 @@ import { invalid, unsupportedError } from '../errors.ts';
 import { booleanFilter, parseFilters } from '../filters.ts';
 import { isObject } from '../json.ts';
 import { flagParameter, pathParameter } from '../parameters.ts';
-import { isPrunable, pruneFilters, pruneOne, publishPrune, untilOf } from '../prune.ts';
+import { isPrunable, pruneFilters, publishPrune, untilOf } from '../prune.ts';
 import { empty, get, json, post, remove, stream } from '../reply.ts';
 import { decodeBody, goStrings, goStruct } from '../schema.ts';
 import { jsonLine, write } from '../streams.ts';
@@ -47,6 +47,7 @@ export function imageRoutes(engine: Engine): Route[] {
         await images.remove(pathParameter(call, '*'), {
           force: flagParameter(call, 'force'),
           noPrune: flagParameter(call, 'noprune'),
+          platforms: platformParameters(call, 'platforms'),
         }),
       ),
     ),
@@ -160,7 +161,8 @@ function imageConfig(body: object): NonNullable<CommitOptions['config']> {
 async function saveImages({ runtime }: Pick<Engine, 'runtime'>, call: Call, names: readonly string[]): Promise<Reply> {
   for (const platform of platformParameters(call))
     for (const name of names) await runtime.images.requirePlatform(name, platform);
-  const archive = await runtime.images.save(names, call.signal);
+  // `base` is Skein's own, for the way back of a migration.
+  const archive = await runtime.images.save(names, call.signal, call.query.get('base') || undefined);
   return stream('application/x-tar', async (response, signal) => {
     for await (const chunk of archive) if (!(await write(response, chunk, signal))) break;
   });
@@ -172,9 +174,9 @@ export function platformParameter(call: Call): string {
 }
 
 /** Since API 1.52, load and save take several. */
-function platformParameters(call: Call): string[] {
+function platformParameters(call: Call, name = 'platform'): string[] {
   return call.query
-    .getAll('platform')
+    .getAll(name)
     .filter((text) => text !== '')
     .map(platformOf);
 }
@@ -196,7 +198,9 @@ async function writeImage(engine: Engine, call: Call): Promise<Reply> {
     case 'tag': {
       const repository = call.query.get('repo') ?? '';
       const tag = call.query.get('tag') ?? '';
-      await runtime.images.tag(name, tag === '' ? repository : `${repository}:${tag}`);
+      // `migrated` is Skein's own.
+      const options = { isMigrated: flagParameter(call, 'migrated') };
+      await runtime.images.tag(name, tag === '' ? repository : `${repository}:${tag}`, options);
       return empty(201);
     }
     case 'push':
@@ -208,26 +212,45 @@ async function writeImage(engine: Engine, call: Call): Promise<Reply> {
   }
 }
 
-/** Removes untagged images, or with `dangling=false` all images without a container. Services keep their pinned images. */
-async function pruneImages({ runtime, imagePins, logger, events }: Engine, call: Call): Promise<Reply> {
+/** Removes untagged images, or with `dangling=false` all images without a container. Services keep their local images. */
+async function pruneImages({ runtime, imagePins, events }: Engine, call: Call): Promise<Reply> {
   const filters = parseFilters(call.query.get('filters'), [...pruneFilters, 'dangling']);
   const until = untilOf(filters);
   const all = booleanFilter(filters, 'dangling') === false;
   const { images } = runtime;
-  const used = new Set([...(await runtime.list()).map(({ Image }) => Image), ...imagePins.pinned()]);
+  await imagePins.requireCurrent(call.signal);
+  const listed = await images.list(all ? {} : { dangling: ['true'] }, { all: false, digests: false });
+  const kept = new Set<string>();
+  for (const name of imagePins.wanted()) {
+    const facts = await images.exchange.describe(name).catch(unlessInvalid);
+    if (facts?.isLocal) kept.add(facts.id);
+  }
   const deleted: Awaited<ReturnType<typeof images.remove>> = [];
+  const failures: string[] = [];
   let space = 0;
-  for (const image of await images.list(all ? {} : { dangling: ['true'] }, { all: false, digests: false })) {
+  for (const image of listed) {
     const { Id, Size, Created } = image;
     const labels = isObject(image.Labels) ? (image.Labels as Record<string, string>) : {};
-    if (used.has(Id) || !isPrunable(filters, labels, Number(Created) * 1000, until)) continue;
-    await pruneOne(logger, Id, async () => {
-      deleted.push(...(await images.remove(Id, { force: true, noPrune: false })));
+    // A service may have been created meanwhile.
+    if (kept.has(Id) || imagePins.wanted().has(Id) || !isPrunable(filters, labels, Number(Created) * 1000, until))
+      continue;
+    try {
+      deleted.push(...(await images.remove(Id, { force: true, noPrune: false, unlessUsed: true })));
       space += Number(Size) || 0;
-    });
+    } catch (error) {
+      const isUsedOrGone = error instanceof SkeinError && ['Conflict', 'NotFound'].includes(error.code);
+      if (!isUsedOrGone) failures.push(`${Id}: ${errorText(error)}`);
+    }
   }
   publishPrune(events, 'image', space);
+  if (failures.length > 0) throw new SkeinError('Unknown', `could not remove image ${failures.join('; ')}`);
   return json({ ImagesDeleted: deleted.length > 0 ? deleted : null, SpaceReclaimed: space });
+}
+
+/** No image has an invalid name. */
+function unlessInvalid(error: unknown): undefined {
+  if (error instanceof SkeinError && error.code === 'InvalidArgument') return undefined;
+  throw error;
 }
 
 /** Without a tag or digest, Docker pulls all tags (`docker pull --all-tags`). */

@@ -77,7 +77,8 @@ export const fakeTraffic: EngineOptions['traffic'] = {
 export const noImagePins: EngineOptions['imagePins'] = {
   resolve: async () => undefined,
   pin: async () => [],
-  pinned: () => new Set(),
+  requireCurrent: async () => {},
+  wanted: () => new Set(),
 };
 
 const label = { kind: 'service', name: 'db', key: 'skein.policy.from', entry: 'web:5432' };

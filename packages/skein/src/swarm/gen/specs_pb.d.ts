@@ -651,6 +651,13 @@ export declare type ImagePin = Message<"docker.swarmkit.v1.ImagePin"> & {
    * @generated from field: double tagged_ms = 4;
    */
   taggedMs: number;
+
+  /**
+   * A node's own build of the name comes first, even if it is older. False once a manager has rebuilt the name.
+   *
+   * @generated from field: bool yields = 5;
+   */
+  yields: boolean;
 };
 
 /**

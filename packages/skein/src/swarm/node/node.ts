@@ -268,6 +268,9 @@ class Node implements SwarmNode {
       nodeAddress: this.#phase.state?.addresses.advertise.host ?? '',
       localNodeState: this.#localState(agent?.connected ?? false),
       controlAvailable: membership?.manager !== undefined,
+      mayBeManager: this.#phase.state
+        ? this.#phase.state.role === 'manager' || membership?.manager !== undefined
+        : this.#error !== '' && hasOrphanedFiles(this.#context.stateDirectory),
       error: this.#phase.kind === 'locked' ? swarmLocked().message : problem || this.#error || agent?.lastError || '',
       remoteManagers: agent?.managers.map(({ nodeId, address }) => ({ nodeId, address })) ?? [],
       description: agent?.node?.description,

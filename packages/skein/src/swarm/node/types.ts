@@ -54,6 +54,8 @@ export interface SwarmStatus {
   readonly nodeAddress: string;
   readonly localNodeState: LocalNodeState;
   readonly controlAvailable: boolean;
+  /** Also true for a manager that is locked, is starting or has failed, and if the node's role cannot be read. */
+  readonly mayBeManager?: boolean;
   readonly error: string;
   readonly remoteManagers: readonly { readonly nodeId: string; readonly address: string }[];
   readonly description: NodeDescription | undefined;

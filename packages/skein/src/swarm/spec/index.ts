@@ -4,6 +4,7 @@
  */
 export { type Balancing, balancingOf, isBalanceLabel } from './balancing.ts';
 export { parseConstraints, satisfiesConstraints, spreadValue } from './constraints.ts';
+export { prefersOwnBuild } from './image-pin.ts';
 export {
   hasBroadcast,
   ingressSourceLabel,
