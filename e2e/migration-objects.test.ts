@@ -1,10 +1,11 @@
 /** Images, volumes, networks and standalone containers move from a real dockerd to Skein and back, also after kill -9. */
 import assert from 'node:assert/strict';
-import { existsSync, readFileSync, writeFileSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
 import { Cluster, eventually } from './support/cluster.ts';
 import { chosenDockerd, dockerdSocket, startDockerd } from './support/dockerd.ts';
+import { writeUbuntuRootfs } from './support/ubuntu.ts';
 
 const host = 'node1';
 const version = chosenDockerd('26.1');
@@ -188,7 +189,8 @@ describe(`the objects of dockerd ${version}`, () => {
 
   it('arrive in Skein as they were', async () => {
     expected = facts(docker);
-    steps('copyImages stopContainers', 'saving the changed files of container db');
+    const printed = steps('copyImages stopContainers', 'saving the changed files of container db');
+    assert.match(printed, /copying the changed files of container db/);
     docker('swarm leave --force');
     await stop();
     deleteBridges();
@@ -234,5 +236,76 @@ describe(`the objects of dockerd ${version}`, () => {
     assert.equal(shell(docker, 'db', 'cat /later'), 'later');
     assert.equal(docker('inspect --format {{.Id}} stopped'), stoppedId);
     assert.equal(existsSync(join(data, 'objects')), false);
+  });
+});
+
+describe("the images of dockerd 28 with containerd's image store", () => {
+  const registry = '127.0.0.1:5000';
+  const run = (engine: Docker, name: string, image: string): void => {
+    engine(`run -d --name ${name} --network none --stop-signal KILL ${image} sleep infinity`);
+    shell(engine, name, `echo ${name} >/changed; rm /bin/nslookup`);
+  };
+  const layers = (engine: Docker, image: string): string => engine('image inspect --format {{.RootFS.Layers}}', image);
+
+  before(async () => {
+    cluster = await Cluster.start('store', 1, { image: false });
+    cluster.skipFinalChecks();
+    const { paths } = cluster.lab.host(host);
+    data = paths.data;
+    const settings = {
+      version: '0.1',
+      storage: { filesystem: { rootdirectory: join(data, 'registry') } },
+      http: { addr: registry },
+    };
+    writeFileSync(join(data, 'registry.yml'), JSON.stringify(settings));
+    await cluster.lab
+      .host(host)
+      .start(['docker-registry', 'serve', join(data, 'registry.yml')], join(data, 'registry.log'));
+    await eventually('the registry answers', () => cluster.run(host, `curl -f ${registry}/v2/`).exitCode === 0);
+    // Skein pushes the layer uncompressed. dockerd has unpacked it from another archive, so it does not download it.
+    const files = join(data, 'files.tar');
+    await writeUbuntuRootfs(files);
+    for (const name of ['pulled', 'gone']) {
+      skein('import -c', `ENV NAME=${name} PATH=/usr/bin:/bin`, files, `${registry}/${name}:1`);
+      skein(`push ${registry}/${name}:1`);
+    }
+    skein('image prune -af');
+    await cluster.lab.stopDaemon(host, 'SIGTERM');
+    cluster.must(host, 'rm -f /run/docker.sock');
+    dockerdPid = await startDockerd(cluster, host, { version: '28', imageStore: 'containerd' });
+    docker(`import ${files} ubuntu`);
+    for (const name of ['pulled', 'gone']) run(docker, name, `${registry}/${name}:1`);
+    rmSync(join(data, 'registry/docker/registry/v2/repositories/gone'), { recursive: true });
+    run(docker, 'whole', 'ubuntu');
+    await cluster.lab.startDaemon(host);
+  });
+  after(() => cluster[Symbol.asyncDispose]());
+
+  function assertFiles(engine: Docker, more = ''): void {
+    for (const name of ['pulled', 'gone', 'whole'])
+      assert.equal(shell(engine, name, 'test ! -e /bin/nslookup && cat /changed'), name + more);
+  }
+
+  it('arrive although dockerd cannot save them, and only changed files travel while containers are stopped', () => {
+    assert.match(steps('copyImages'), /copying the files of image \S+gone:1 as one layer: .*not found/);
+    assert.equal(layers(skein, `${registry}/pulled:1`), layers(docker, 'ubuntu'));
+    assert.equal(skein(`run --rm --network none ${registry}/gone:1 sh -c`, 'echo $NAME'), 'gone');
+    assert.doesNotMatch(steps('stopContainers'), /copying images/);
+    steps('moveVolumes createObjects startContainers');
+    assertFiles(skein);
+  });
+
+  it('return with their tags and the changed files of their containers', () => {
+    for (const name of ['pulled', 'gone', 'whole']) shell(skein, name, 'echo later >>/changed');
+    cluster.must(host, ['sh', '-c', 'tar -C /etc -c hostname | docker -H unix:///run/skein.sock import - fresh:1']);
+    const fresh = layers(skein, 'fresh:1');
+    steps('leaveSkein');
+    const archives = join(data, 'objects/images');
+    const large = readdirSync(archives).filter((name) => statSync(join(archives, name)).size > 500_000);
+    assert.equal(large.length, 1, 'only the image whose layers were merged travels whole');
+    steps('returnVolumes restoreObjects restartContainers');
+    assertFiles(docker, '\nlater');
+    assert.equal(layers(docker, 'fresh:1'), fresh);
+    assert.doesNotMatch(docker('images --format {{.Repository}}'), /sha256/);
   });
 });

@@ -1,5 +1,5 @@
 /** The steps from Skein back to dockerd, with the objects as Skein has them by then. */
-import { createReadStream, createWriteStream } from 'node:fs';
+import { createWriteStream } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { pipeline } from 'node:stream/promises';
@@ -11,16 +11,7 @@ import { dependenciesOf, fingerprint, inOrder } from './container-request.ts';
 import { depart, findContainer, removeHolders, restartsItself, setRestartPolicy } from './departure.ts';
 import { isPresent } from './directories.ts';
 import { refusal, unlessMissing } from './engine.ts';
-import {
-  findImage,
-  imageName,
-  loadImages,
-  nameImages,
-  returnTag,
-  saveImages,
-  shortId,
-  unnamedImage,
-} from './images.ts';
+import { imageName, loadFromFile, nameImages, returnTag, saveForDockerd, shortId, unnamedImage } from './images.ts';
 import { type Container, type Image, readInventory, readNetworks, type Volume, volumeShape } from './inventory.ts';
 import { deliverLog } from './logs.ts';
 import { back, type Move, openRecord, type Passage, reach } from './move.ts';
@@ -62,7 +53,8 @@ function imagesOf({ leg }: Passage): Image[] {
 
 const archiveOf = ({ directory }: Move, id: string): string => join(directory, 'images', `${id.replace(':', '-')}.tar`);
 
-async function saveToFiles({ move, from, leg, record }: Passage, images: readonly Image[]): Promise<void> {
+async function saveToFiles(passage: Passage, images: readonly Image[]): Promise<void> {
+  const { move, leg, record } = passage;
   const original = new Map(Object.entries(record.there.images).map(([old, id]) => [id, old]));
   makeDirectoryDurably(join(move.directory, 'images'));
   for (const image of images) {
@@ -72,7 +64,7 @@ async function saveToFiles({ move, from, leg, record }: Passage, images: readonl
     if (known !== undefined || isPresent(path)) continue;
     move.progress(`saving image ${imageName(image)}`);
     try {
-      const archive = await saveImages(from, [image]);
+      const archive = await saveForDockerd(passage, image);
       await pipeline(archive, createWriteStream(path + unfinishedSuffix, { mode: 0o600, flush: true }));
       renameDurably(path + unfinishedSuffix, path);
     } finally {
@@ -130,15 +122,10 @@ async function restoreVolume(move: Move, volume: Volume): Promise<void> {
 }
 
 async function loadFromFiles(passage: Passage): Promise<void> {
-  const { move, to, leg, record } = passage;
   const images = imagesOf(passage);
   for (const image of images) {
-    const path = archiveOf(move, image.Id);
-    if (leg.images[image.Id] === undefined) {
-      move.progress(`loading image ${imageName(image)}`);
-      leg.images[image.Id] = (await findImage(to, image.Id))?.Id ?? (await loadImages(to, createReadStream(path)));
-      record.save();
-    }
+    const path = archiveOf(passage.move, image.Id);
+    await loadFromFile(passage, image, path);
     await rm(path, { force: true });
   }
   await nameImages(passage, images);

@@ -6,7 +6,7 @@ import { inOrder } from './container-request.ts';
 import { depart } from './departure.ts';
 import { copiedSuffix, isPresent } from './directories.ts';
 import { refusal } from './engine.ts';
-import { nameImages, returnTag, streamImages, unnamedImage } from './images.ts';
+import { nameImages, returnTag, streamChanges, streamImages } from './images.ts';
 import { type Inventory, readInventory, readNetworks } from './inventory.ts';
 import { type Move, type Passage, reach, there } from './move.ts';
 import { createNetwork, subnetsOf, userNetworks } from './networks.ts';
@@ -35,10 +35,9 @@ async function requireFreeNames(passage: Passage, { volumes, containers, network
 /** Stops the standalone containers for good, and copies their changed files and any image that is new. */
 export async function stopContainers(move: Move): Promise<void> {
   const passage = there(move);
-  const { images, usesContainerdStore } = await depart(passage);
-  const commits = Object.values(passage.leg.commits).filter((id) => id !== '' && !images.some(({ Id }) => Id === id));
-  await streamImages(passage, [...images, ...commits.map(unnamedImage)], !usesContainerdStore);
-  await nameImages(passage, images);
+  const inventory = await depart(passage);
+  await streamChanges(passage, inventory);
+  await nameImages(passage, inventory.images);
 }
 
 function departed({ leg, move }: Passage): Inventory {
