@@ -3,6 +3,7 @@ import { existsSync, statSync, writeFileSync } from 'node:fs';
 import { request } from 'node:http';
 import { connect } from 'node:net';
 import { join } from 'node:path';
+import { PassThrough } from 'node:stream';
 import { describe, it } from 'node:test';
 import { setTimeout as delay } from 'node:timers/promises';
 import { EventBus, SkeinError, silentLogger } from '../common/index.ts';
@@ -439,6 +440,22 @@ describe('streams', () => {
         ],
       ],
     );
+  });
+
+  it('do not look complete when the engine stops', async () => {
+    const engine = await FakeEngine.start();
+    const archive = new PassThrough();
+    archive.write('the beginning');
+    engine.addContainer('a'.repeat(64), 'db', fakeOverlay());
+    const begun = Promise.withResolvers<void>();
+    engine.runtime.files.export = (_id, target) => {
+      begun.resolve();
+      return target(archive);
+    };
+    const refused = assert.rejects(engine.request('GET', '/containers/db/export'), { code: 'ECONNRESET' });
+    await begun.promise;
+    await engine[Symbol.asyncDispose]();
+    await refused;
   });
 
   it('end when the client hangs up', async () => {

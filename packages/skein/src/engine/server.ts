@@ -268,8 +268,8 @@ class Dispatcher {
     response.writeHead(200, { 'Content-Type': reply.contentType, ...reply.headers });
     response.flushHeaders();
     await this.#reportFailure(reply.write(response, signal), reply.failure, response, signal);
-    // An answer that was cut short must not look complete.
-    if (signal.aborted && response.req.socket.readableEnded) response.destroy();
+    // An answer that was cut short must not look complete, least of all an archive when the daemon stops.
+    if (signal.aborted) response.destroy();
     else response.end();
   }
 
@@ -318,7 +318,8 @@ class Dispatcher {
   /** Reports an error to the client, or closes the connection if the answer has already begun. */
   #sendError(request: IncomingMessage, response: ServerResponse, error: unknown): void {
     const status = httpStatus(error);
-    const level = error instanceof SkeinError ? 'debug' : 'error';
+    // A client whose answer has begun learns no reason.
+    const level = error instanceof SkeinError && !response.headersSent ? 'debug' : 'error';
     this.#engine.logger[level](
       { method: request.method, url: request.url, status, error: errorText(error) },
       'request failed',
