@@ -11,10 +11,11 @@ import {
 } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import type { Readable } from 'node:stream';
 import { test } from 'node:test';
 import { createGzip } from 'node:zlib';
 import { type Header, pack } from 'tar-stream';
-import { writeArchive } from './archive.ts';
+import { readArchive, writeArchive } from './archive.ts';
 import { RootDirectory } from './root-directory.ts';
 
 /** Unpacks entries into a root next to a file of the host, which must not change. */
@@ -91,4 +92,16 @@ test('a name that leads out of the destination is rejected', async () => {
     unpackBeside([{ name: '../up/', type: 'directory' }], () => undefined, '/inner'),
     { code: 'InvalidArgument', message: '"../up" is outside of "/inner"' },
   );
+});
+
+test('an archive that lacks a file is an error, and has no end marker', async (t) => {
+  const folder = mkdtempSync(join(tmpdir(), 'skein-archive-'));
+  t.after(() => rmSync(folder, { recursive: true }));
+  await using root = await RootDirectory.open(folder);
+  let length = 0;
+  const count = async (archive: Readable): Promise<void> => {
+    for await (const chunk of archive) length += (chunk as Buffer).length;
+  };
+  await assert.rejects(readArchive(root, '/vanished', count, t.signal), /could not read all files: .*vanished/);
+  assert.equal(length, 0);
 });

@@ -1,6 +1,4 @@
 /** `docker cp`: reads and writes a container's files as tar archives. */
-import { spawn } from 'node:child_process';
-import { once } from 'node:events';
 import { constants } from 'node:fs';
 import { chmod, type FileHandle, lchown, link, lstat, lutimes, mkdir, open, symlink } from 'node:fs/promises';
 import { posix } from 'node:path';
@@ -11,6 +9,7 @@ import { SkeinError } from '../common/index.ts';
 import { decompressed } from './images/archive.ts';
 import { mknod } from './libc.ts';
 import { at, holdAt, type RootDirectory, removeAt } from './root-directory.ts';
+import { sendTar } from './tar.ts';
 import type { PathStat, UnpackOptions } from './types.ts';
 
 /** Bits of Go's fs.FileMode, which Docker uses in JSON. */
@@ -86,7 +85,7 @@ export function notFound(container: string, path: string, error: unknown): unkno
   return new SkeinError('NotFound', `Could not find the file ${path} in container ${container}`, { cause: error });
 }
 
-/** Archives a path, including its last name, with the host's tar. Ends early when `signal` aborts. */
+/** Archives a path, including its last name, as `sendTar` does. */
 export async function readArchive(
   root: RootDirectory,
   path: string,
@@ -96,11 +95,10 @@ export async function readArchive(
   const { parent, name, shown } = await locate(root, path);
   try {
     const rename = name === '.' && shown !== '/' ? [`--transform=s,^\\.,${shown.replace(/[\\&,]/g, '\\$&')},S`] : [];
-    const words = ['--numeric-owner', '--no-unquote', ...rename, '-C', '/proc/self/fd/3', '-cf', '-', '--', name];
-    const child = spawn('tar', words, { stdio: ['ignore', 'pipe', 'ignore', parent.fd], signal });
-    const ended = once(child, 'close').catch(() => undefined);
-    if (child.stdout) await target(child.stdout);
-    await ended;
+    // As with dockerd, these are empty in a copy of the root. Many of their files cannot be read.
+    const isRoot = posix.resolve('/', path) === '/';
+    const skipped = isRoot ? ['--anchored', '--exclude=./proc/*', '--exclude=./sys/*'] : [];
+    await sendTar({ directory: parent, name, options: ['--no-unquote', ...rename, ...skipped] }, target, signal);
   } finally {
     await parent.close();
   }

@@ -117,7 +117,8 @@ describe('hostile images and containers', { timeout: 120_000 }, () => {
       `mkdir -p /swap/real; cd /swap; ln -s ${host} link; while :; do mv real now; mv now real; mv link now; mv now link; done`,
     );
     const seen: string[] = [];
-    const ignoreMissing = (error: { code?: string }): void => {
+    const ignoreMissing = (error: Error & { code?: string }): void => {
+      if (error.message.startsWith('could not read all files')) return;
       if (!['NotFound', 'InvalidArgument', 'ENOENT', 'ELOOP', 'ENOTDIR', 'EEXIST'].includes(String(error.code)))
         throw error;
     };
