@@ -21,6 +21,7 @@ const endless = ['sleep', '1000'];
 describe('mounts and volumes', { timeout: 120_000 }, () => {
   let directory: string;
   let runtime: ContainerRuntime;
+  const events = new EventBus();
   const managed = () => ({
     root: join(directory, 'containerd'),
     state: join(directory, 'run-containerd'),
@@ -32,7 +33,7 @@ describe('mounts and volumes', { timeout: 120_000 }, () => {
       runDirectory: join(directory, 'run'),
       containerd: { managed: managed() },
       cgroupParent: `/${basename(directory)}`,
-      events: new EventBus(),
+      events,
       logger: silentLogger(),
     });
 
@@ -282,6 +283,26 @@ describe('mounts and volumes', { timeout: 120_000 }, () => {
     assert.equal(readFileSync(file, 'utf8'), 'precious', 'after the removal of its owner');
     await runtime.remove(second, { force: true });
     assert.equal(existsSync(file), false, 'its last user takes it along');
+  });
+
+  test('a volume is in use as soon as a container with it is being created', async () => {
+    let removal: Promise<void> | undefined;
+    const stop = events.subscribe(({ type, action, actor }) => {
+      if (type !== 'volume' || action !== 'create') return;
+      removal = assert.rejects(runtime.volumes.remove(actor.id, { force: true }), /volume is in use/);
+    });
+    const id = await create(endless, { Mounts: [{ Type: 'volume', Target: '/data' }] }).finally(stop);
+    await (removal ?? assert.fail('no volume was created'));
+    await runtime.remove(id, { force: true });
+  });
+
+  test('the whole root of a running container can be copied, without the files of its kernel', async () => {
+    const id = await create(endless, {});
+    await runtime.start(id);
+    const archive = await copyOut(id, '/');
+    await runtime.remove(id, { force: true });
+    const has = (name: string): boolean => archive.includes(`${name}\0`);
+    assert.deepEqual(['./etc/hosts', './proc/', './proc/uptime'].map(has), [true, true, false]);
   });
 
   test('the next daemon finishes a removal, and keeps the volumes that the user wanted to keep', async () => {

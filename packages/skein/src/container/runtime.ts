@@ -67,6 +67,8 @@ export class Runtime implements ContainerRuntime {
   readonly #close: () => Promise<void>;
   readonly #managed: ManagedContainerd | undefined;
   readonly #register = new Register();
+  /** The mounts of containers that are being created, by ID. BOUNDED by the current calls. */
+  readonly #creating = new Map<string, readonly ContainerMount[]>();
   #beforeExit: (id: string, exitCode: number) => boolean = () => false;
 
   constructor(
@@ -93,10 +95,13 @@ export class Runtime implements ContainerRuntime {
 
   /** @returns the IDs of the containers that mount a volume, running or not. */
   volumeUsers(name: string): string[] {
-    const containers = this.#register.all();
-    return containers
-      .filter(({ record }) => record.mountPoints.some((mount) => mount.Type === 'volume' && mount.Name === name))
-      .map(({ id }) => id);
+    const existing = this.#register
+      .all()
+      .filter(({ record }) => record.mountPoints.some((mount) => mount.Type === 'volume' && mount.Name === name));
+    const coming = [...this.#creating].filter(([, mounts]) =>
+      mounts.some(({ Type, Source }) => Type === 'volume' && Source === name),
+    );
+    return [...new Set([...existing.map(({ id }) => id), ...coming.map(([id]) => id)])];
   }
 
   /** Loads the records and reconciles them with containerd. @param address containerd's socket. */
@@ -186,12 +191,15 @@ export class Runtime implements ContainerRuntime {
       const mounts = await Promise.all(
         requested.map((mount) => this.#withImage(withOwnPath(mount, this.#context.volumeDirectory))),
       );
+      this.#creating.set(spec.id, mounts);
       const layers = { id: imageId, topLayer: image.topLayer };
       const record = await createContainer(this.#context, { ...spec, hostConfig }, config, layers, mounts);
       this.#add(record).publish('create');
     } catch (error) {
       this.#register.freeName(spec.name);
       throw error;
+    } finally {
+      this.#creating.delete(spec.id);
     }
   }
 

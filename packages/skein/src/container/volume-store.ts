@@ -150,21 +150,25 @@ export class VolumeStore implements Volumes {
   }
 
   async remove(name: string, { force }: { force: boolean }): Promise<void> {
-    if (!(await this.#read(name))) {
-      if (force) return;
-      throw new SkeinError('NotFound', `get ${name}: no such volume`);
-    }
-    const users = this.#usersOf(name);
-    if (users.length > 0) {
-      throw new SkeinError('Conflict', `remove ${name}: volume is in use - [${users.join(', ')}]`);
-    }
-    await this.discard(name);
+    // In its turn, because a new container may take the volume while this call waits.
+    await this.#queue.run(name, async () => {
+      if (!(await this.#read(name))) {
+        if (force) return;
+        throw new SkeinError('NotFound', `get ${name}: no such volume`);
+      }
+      const users = this.#usersOf(name);
+      if (users.length > 0) {
+        throw new SkeinError('Conflict', `remove ${name}: volume is in use - [${users.join(', ')}]`);
+      }
+      await this.#delete(name);
+      this.#publish('destroy', name);
+    });
   }
 
-  /** Removes a volume that no container will use again. Safe to repeat. */
-  async discard(name: string): Promise<void> {
+  /** Removes a volume, unless another container than this one uses it. Safe to repeat. */
+  async discard(name: string, user: string): Promise<void> {
     await this.#queue.run(name, async () => {
-      if (!(await this.#read(name))) return;
+      if (!(await this.#read(name)) || this.#usersOf(name).some((id) => id !== user)) return;
       await this.#delete(name);
       this.#publish('destroy', name);
     });

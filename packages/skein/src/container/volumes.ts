@@ -68,8 +68,7 @@ async function copyFrom(root: RootDirectory, target: string, path: string): Prom
 /** Removes the container's anonymous volumes that no other container uses (`--volumes-from`). Safe to repeat. */
 export async function removeAnonymousVolumes({ volumes, logger }: Context, record: ContainerRecord): Promise<void> {
   for (const name of record.anonymousVolumes) {
-    if (volumes.users(name).some((id) => id !== record.id)) continue;
-    await volumes.discard(name).catch((error: unknown) => {
+    await volumes.discard(name, record.id).catch((error: unknown) => {
       logger.warn({ err: error, volume: name }, 'could not remove an anonymous volume');
     });
   }
