@@ -190,6 +190,9 @@ test('docker build makes images of this host', async (context) => {
     assert.match(build('-q', '-f', join(directory, 'Dockerfile.failing')).stderr, /^before$/m);
     assert.match(build('--cache-from', 'x').stderr, /does not support --cache-from/);
     assert.equal(docker('images', '-q'), before);
+    assert.match(docker('builder', 'prune', '-f', '--filter', 'until=24h'), /Total reclaimed space: 0B/);
+    assert.match(docker('builder', 'prune', '-f', '--keep-storage', '100GB'), /Total reclaimed space: 0B/);
+    assert.match(docker('builder', 'prune', '-f', '--filter', 'until=0s'), /Total reclaimed space: [1-9]/);
     assert.match(docker('builder', 'prune', '-f'), /Total reclaimed space: [1-9]/);
   });
 });

@@ -12,7 +12,7 @@ import { openStepNetwork } from './network.ts';
 import { dockerLine } from './output.ts';
 import { buildah, diskUsage, unpack } from './process.ts';
 import { writeRegistries } from './registries.ts';
-import type { Builder, BuildOutput, BuildRequest } from './types.ts';
+import type { Builder, BuildOutput, BuildRequest, KeptCache } from './types.ts';
 
 export interface BuilderOptions {
   /** buildah's storage, and contexts while they are built. */
@@ -145,21 +145,41 @@ export class ImageBuilder implements Builder {
   }
 
   /** A running build may need any cached image, also between its steps, when no container uses the image. */
-  async prune(): Promise<number> {
+  async prune(keep: KeptCache = {}): Promise<number> {
     if (this.#builds > 0) {
       this.#options.logger.info({ builds: this.#builds }, 'kept the build cache: builds are running');
       return 0;
     }
-    return await this.#prunes.run(() => this.#prune());
+    return await this.#prunes.run(() => this.#prune(keep));
   }
 
-  async #prune(): Promise<number> {
+  async #prune({ since, bytes = 0 }: KeptCache): Promise<number> {
     const { directory, logger } = this.#options;
     if (!(await this.#hasStorage())) return 0;
     const before = await diskUsage(directory);
-    for await (const line of buildah([...this.#storage, 'rmi', '--all', '--force'], never))
-      logger.debug({ line }, 'removed a cached image');
+    const fits = async (): Promise<boolean> => bytes > 0 && (await diskUsage(directory)) <= bytes;
+    const remove = async (...what: string[]): Promise<void> => {
+      for await (const line of buildah([...this.#storage, 'rmi', ...what], never))
+        logger.debug({ line }, 'removed a cached image');
+    };
+    for (const { id, createdMs } of since !== undefined || bytes > 0 ? await this.#results() : []) {
+      if ((since !== undefined && createdMs >= since) || (await fits())) break;
+      await remove('--force', id);
+    }
+    if (since === undefined && !(await fits())) await remove('--all', '--force');
     return Math.max(0, before - (await diskUsage(directory)));
+  }
+
+  /** @returns the last image of each build, the oldest first. Its removal takes the steps along that no other build shares. */
+  async #results(): Promise<{ id: string; createdMs: number }[]> {
+    const format = ['--no-trunc', '--format', 'result {{.ID}} {{.Name}} {{.CreatedAtRaw.UnixMilli}}'];
+    const results: { id: string; createdMs: number }[] = [];
+    for await (const line of buildah([...this.#storage, 'images', ...format], never)) {
+      // Images with a name are the bases of builds.
+      const [, id, created] = /^result +sha256:(\w+) +<none> +(\d+) *$/.exec(line) ?? [];
+      if (id !== undefined) results.push({ id, createdMs: Number(created) });
+    }
+    return results.sort((left, right) => left.createdMs - right.createdMs);
   }
 }
 

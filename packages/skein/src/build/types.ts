@@ -45,5 +45,13 @@ export interface Builder {
    */
   build(context: Readable, request: BuildRequest, signal: AbortSignal): AsyncIterable<BuildOutput>;
   /** Removes the cache, unless a build is running. @returns the number of freed bytes. */
-  prune(): Promise<number>;
+  prune(keep?: KeptCache): Promise<number>;
+}
+
+/** What a prune leaves of the cache. */
+export interface KeptCache {
+  /** Builds from this time on, in milliseconds since the epoch. */
+  readonly since?: number | undefined;
+  /** The newest builds that fit. */
+  readonly bytes?: number | undefined;
 }

@@ -4,6 +4,9 @@ import type { Filters } from '../container/types.ts';
 import { invalid } from './errors.ts';
 import { isObject, parse } from './json.ts';
 
+/** Filters that may add to what a prune removes. */
+const switches = ['all', 'dangling'];
+
 /**
  * @param encoded `{"name":{"x":true}}` or the older `{"name":["x"]}`.
  * @param accepted the filters that the endpoint supports.
@@ -29,13 +32,11 @@ function parseObject(encoded: string): Record<string, unknown> {
   throw invalid('invalid filter: not a JSON object');
 }
 
+/** A set's keys count whatever their values, as in dockerd. A dropped filter would make a prune remove more. */
 function valuesOf(name: string, values: unknown): string[] {
-  if (Array.isArray(values)) return values.map(String);
-  if (isObject(values)) {
-    return Object.entries(values)
-      .filter(([, wanted]) => wanted === true)
-      .map(([value]) => value);
-  }
+  if (Array.isArray(values) && !values.some(isObject)) return values.map(String);
+  const allowed: unknown[] = switches.includes(name) ? [true] : [true, false, null];
+  if (isObject(values) && Object.values(values).every((value) => allowed.includes(value))) return Object.keys(values);
   throw invalid(`invalid filter '${name}'`);
 }
 

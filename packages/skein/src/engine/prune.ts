@@ -1,15 +1,28 @@
 /** The filters of all prune endpoints: `label`, `label!` and `until`. */
-import { type EventBus, errorText, type Logger, parseDuration } from '../common/index.ts';
+import { type ErrorCode, type EventBus, errorText, type Logger, parseDuration, SkeinError } from '../common/index.ts';
 import type { Filters } from '../container/types.ts';
 import { invalid } from './errors.ts';
 import { matchesLabels } from './filters.ts';
 
 export const pruneFilters = ['label', 'label!', 'until'];
 
-/** Removes one object. If something uses it in the meantime, that is logged, and the others are still removed. */
-export async function pruneOne(logger: Logger, name: string, remove: () => Promise<void>): Promise<void> {
-  await remove().catch((error: unknown) => logger.info({ name, error: errorText(error) }, 'could not prune an object'));
+/** Errors for an object that has gone or has come into use meanwhile. */
+const notUnused: readonly ErrorCode[] = ['NotFound', 'Conflict', 'FailedPrecondition', 'PermissionDenied'];
+
+/** Removes one object. A failure is logged, so that the others are still removed. @returns it, for `failuresOf`. */
+export async function pruneOne(logger: Logger, name: string, remove: () => Promise<void>): Promise<string[]> {
+  try {
+    await remove();
+    return [];
+  } catch (error) {
+    const isFailure = !(error instanceof SkeinError && notUnused.includes(error.code));
+    logger[isFailure ? 'warn' : 'info']({ name, error: errorText(error) }, 'could not prune an object');
+    return isFailure ? [`could not remove ${name}: ${errorText(error)}`] : [];
+  }
 }
+
+/** Skein's addition to the answer. The status stays 200, because `docker system prune` would stop at an error. */
+export const failuresOf = (failures: readonly string[]) => (failures.length > 0 ? { Failures: failures } : {});
 
 /** Publishes the event that ends a prune. @param space in bytes. */
 export function publishPrune(events: EventBus, type: string, space: number): void {

@@ -1,14 +1,15 @@
-import { createReadStream, createWriteStream } from 'node:fs';
+import { createReadStream } from 'node:fs';
 import { stat } from 'node:fs/promises';
 import type { Writable } from 'node:stream';
-import { pipeline } from 'node:stream/promises';
-import { asList, asNumber, asObject, asText, asTexts, at, type JsonObject } from '../client/json.ts';
+import { copy } from '../client/demultiplex.ts';
+import { asList, asNumber, asObject, asText, asTexts, at, type Json, type JsonObject } from '../client/json.ts';
 import { type Context, command } from '../command/command.ts';
 import { CommandError } from '../command/errors.ts';
 import { ago, ellipsis, humanSize, inspectAll, type Listing, printList, shortId, unixTime } from '../output/index.ts';
 import { filterQuery } from './filters.ts';
 import { filterFlag, formatFlag, inspectFlag } from './flags.ts';
 import { showMessages } from './messages.ts';
+import { saveDownload } from './output-file.ts';
 import { printDeleted, pruneCommand } from './prune.ts';
 import { credentialHeaders, familiarImage } from './service/image.ts';
 
@@ -253,11 +254,10 @@ const save = command(
     if (!flags.text('output') && (context.out as NodeJS.WriteStream).isTTY) {
       throw new CommandError('cowardly refusing to save to a terminal. Use the -o flag or redirect');
     }
-    const { body } = await context.client.call('GET', '/images/get', {
-      query: { names, platform: flags.text('platform') },
-    });
-    if (flags.text('output')) await pipeline(body, createWriteStream(flags.text('output')));
-    else for await (const chunk of body) context.out.write(chunk);
+    const query = { names, platform: flags.text('platform') };
+    const download = async () => (await context.client.call('GET', '/images/get', { query })).body;
+    if (flags.text('output')) await saveDownload(flags.text('output'), download);
+    else await copy(await download(), context.out);
   },
 );
 
@@ -359,8 +359,8 @@ const prune = pruneCommand({
   remove: pruneImages,
 });
 
-/** Removes unused images and prints them. @returns the reclaimed bytes. */
-export async function pruneImages(context: Context, filters: readonly string[], all: boolean): Promise<number> {
+/** Removes unused images and prints them. @returns the daemon's answer. */
+export async function pruneImages(context: Context, filters: readonly string[], all: boolean): Promise<Json> {
   const query = { filters: filterQuery(filters, { dangling: [String(!all)] }) };
   const pruned = await context.client.json('POST', '/images/prune', { query });
   const lines = asList(at(pruned, 'ImagesDeleted')).map((item) => {
@@ -368,7 +368,7 @@ export async function pruneImages(context: Context, filters: readonly string[], 
     return Deleted ? `deleted: ${Deleted}` : `untagged: ${Untagged}`;
   });
   printDeleted(context, 'Images', lines);
-  return asNumber(at(pruned, 'SpaceReclaimed'));
+  return pruned;
 }
 
 /** `skein image …`. */

@@ -267,14 +267,15 @@ const prune = pruneCommand({
   summary: 'Remove all unused networks',
   filter: 'until=<timestamp>',
   what: () => 'all custom networks not used by at least one container',
-  remove: (context, filters) => pruneNetworks(context, filters).then(() => undefined),
+  remove: pruneNetworks,
 });
 
 /** Removes unused networks and prints them. */
-export async function pruneNetworks(context: Context, filters: readonly string[]): Promise<void> {
+export async function pruneNetworks(context: Context, filters: readonly string[]): Promise<Json> {
   const pruned = await context.client.json('POST', '/networks/prune', { query: { filters: filterQuery(filters) } });
   const names = asList(at(pruned, 'NetworksDeleted')).map(asText);
   printDeleted(context, 'Networks', names);
+  return pruned;
 }
 
 /** `skein network …`. */

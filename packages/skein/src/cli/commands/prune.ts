@@ -1,5 +1,8 @@
 /** The common part of all `prune` commands. */
+
+import { asList, asNumber, asText, at, type Json } from '../client/json.ts';
 import { type Command, type Context, command } from '../command/command.ts';
+import { CommandError } from '../command/errors.ts';
 import { humanSize } from '../output/index.ts';
 import { confirm } from './confirm.ts';
 
@@ -11,8 +14,8 @@ interface Pruning {
   readonly all?: string;
   /** Describes the objects to be removed, as the end of a sentence. */
   readonly what: (all: boolean) => string;
-  /** Removes the objects and prints them. @returns the reclaimed bytes, or undefined if the objects take no space. */
-  readonly remove: (context: Context, filters: readonly string[], all: boolean) => Promise<number | undefined>;
+  /** Removes the objects and prints them. @returns the daemon's answer. */
+  readonly remove: (context: Context, filters: readonly string[], all: boolean) => Promise<Json>;
 }
 
 export function pruneCommand({ summary, filter, all, what, remove }: Pruning): Command {
@@ -27,10 +30,17 @@ export function pruneCommand({ summary, filter, all, what, remove }: Pruning): C
     async (context, flags) => {
       const isAll = all !== undefined && flags.on('all');
       if (!flags.on('force') && !(await confirm(context, `WARNING! This will remove ${what(isAll)}.`))) return;
-      const space = await remove(context, flags.list('filter'), isAll);
-      if (space !== undefined) context.out.write(`Total reclaimed space: ${humanSize(space)}\n`);
+      finishPrune(context, [await remove(context, flags.list('filter'), isAll)]);
     },
   );
+}
+
+/** Prints the reclaimed space, if the objects take any. @throws CommandError that names what could not be removed. */
+export function finishPrune({ out }: Context, answers: readonly Json[]): void {
+  const sizes = answers.flatMap((answer) => at(answer, 'SpaceReclaimed') ?? []).map(asNumber);
+  if (sizes.length > 0) out.write(`Total reclaimed space: ${humanSize(sizes.reduce((sum, size) => sum + size))}\n`);
+  const failures = answers.flatMap((answer) => asList(at(answer, 'Failures')).map(asText));
+  if (failures.length > 0) throw new CommandError(failures.join('\n'));
 }
 
 /** @param kind `Volumes`. */

@@ -1,10 +1,10 @@
 import { command } from '../command/command.ts';
 import { CommandError } from '../command/errors.ts';
-import { humanSize } from '../output/index.ts';
 import { confirm } from './confirm.ts';
 import { pruneContainers } from './container/lifecycle.ts';
 import { pruneImages } from './image.ts';
 import { pruneNetworks } from './network.ts';
+import { finishPrune } from './prune.ts';
 import { pruneVolumes } from './volume.ts';
 
 /** Unlike docker's, the warning has no line for the build cache, which Skein does not have. */
@@ -24,11 +24,12 @@ export const prune = command(
       throw new CommandError('ERROR: The "until" filter is not supported with "--volumes"');
     }
     if (!flags.on('force') && !(await confirm(context, warningOf(all, volumes, filters)))) return;
-    let space = await pruneContainers(context, filters);
-    await pruneNetworks(context, filters);
-    if (volumes) space += await pruneVolumes(context, filters, false);
-    space += await pruneImages(context, filters, all);
-    context.out.write(`Total reclaimed space: ${humanSize(space)}\n`);
+    finishPrune(context, [
+      await pruneContainers(context, filters),
+      await pruneNetworks(context, filters),
+      volumes ? await pruneVolumes(context, filters, false) : null,
+      await pruneImages(context, filters, all),
+    ]);
   },
 );
 

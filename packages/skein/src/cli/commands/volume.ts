@@ -1,4 +1,4 @@
-import { asList, asNumber, asObject, asText, asTexts, at, type JsonObject } from '../client/json.ts';
+import { asList, asNumber, asObject, asText, asTexts, at, type Json, type JsonObject } from '../client/json.ts';
 import { type Context, command } from '../command/command.ts';
 import { CommandError } from '../command/errors.ts';
 import { humanSize, inspectAll, type Listing, printList } from '../output/index.ts';
@@ -109,13 +109,13 @@ const prune = pruneCommand({
   remove: pruneVolumes,
 });
 
-/** Removes unused volumes and prints them. @returns the reclaimed bytes. */
-export async function pruneVolumes(context: Context, filters: readonly string[], all: boolean): Promise<number> {
+/** Removes unused volumes and prints them. @returns the daemon's answer. */
+export async function pruneVolumes(context: Context, filters: readonly string[], all: boolean): Promise<Json> {
   const query = { filters: filterQuery(filters, all ? { all: ['true'] } : {}) };
   const pruned = await context.client.json('POST', '/volumes/prune', { query });
   const names = asList(at(pruned, 'VolumesDeleted')).map(asText);
   printDeleted(context, 'Volumes', names);
-  return asNumber(at(pruned, 'SpaceReclaimed'));
+  return pruned;
 }
 
 /** `skein volume …`. */

@@ -4,7 +4,9 @@ import type { BuildRequest } from '../../build/index.ts';
 import { decodeRegistryConfig, parseReference } from '../../container/index.ts';
 import { checkExtraHosts } from '../convert/container-checks.ts';
 import { invalid, unsupportedError } from '../errors.ts';
+import { parseFilters } from '../filters.ts';
 import { flagParameter, numberParameter } from '../parameters.ts';
+import { pruneFilters, untilOf } from '../prune.ts';
 import { json, post } from '../reply.ts';
 import { decodeBody, goInt, goString, goStruct } from '../schema.ts';
 import type { Call, Engine, Reply, Route } from '../types.ts';
@@ -22,8 +24,21 @@ const unsupported: Readonly<Record<string, string>> = {
 export function buildRoutes({ builder }: Engine): Route[] {
   return [
     post('/build', (call) => build(builder, call)),
-    post('/build/prune', async () => json({ CachesDeleted: null, SpaceReclaimed: await builder.prune() })),
+    post('/build/prune', async (call) => json({ CachesDeleted: null, SpaceReclaimed: await prune(builder, call) })),
   ];
+}
+
+/** They select BuildKit's records by properties that this cache does not have, so nothing matches. */
+const recordFilters = ['description', 'id', 'immutable', 'inuse', 'mutable', 'parent', 'private', 'shared', 'type'];
+
+/** @returns the freed bytes. */
+async function prune(builder: Engine['builder'], call: Call): Promise<number> {
+  // dockerd ignores the labels that `docker system prune` passes on.
+  const filters = parseFilters(call.query.get('filters'), [...pruneFilters, 'unused-for', ...recordFilters]);
+  const since = untilOf({ until: filters.until ?? filters['unused-for'] ?? [] });
+  const sizes = ['keep-storage', 'reserved-space', 'max-used-space'].map((name) => numberParameter(call, name) ?? 0);
+  if (recordFilters.some((name) => filters[name]?.length)) return 0;
+  return await builder.prune({ since, bytes: Math.max(...sizes) });
 }
 
 function build(builder: Engine['builder'], call: Call): Promise<Reply> {

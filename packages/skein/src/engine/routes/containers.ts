@@ -12,7 +12,7 @@ import { invalid, unclassified, unsupportedError, withPrefix } from '../errors.t
 import { parseFilters } from '../filters.ts';
 import { isObject } from '../json.ts';
 import { flagParameter, numberParameter, pathParameter } from '../parameters.ts';
-import { isPrunable, pruneFilters, pruneOne, publishPrune, untilOf } from '../prune.ts';
+import { failuresOf, isPrunable, pruneFilters, pruneOne, publishPrune, untilOf } from '../prune.ts';
 import { empty, get, json, post, remove, stream } from '../reply.ts';
 import { decodeBody, goInt, goString, goStruct } from '../schema.ts';
 import { frame, outputFailure, outputType, write } from '../streams.ts';
@@ -145,6 +145,7 @@ async function prune({ runtime, standalone, logger, events }: Engine, call: Call
   const filters = parseFilters(call.query.get('filters'), pruneFilters);
   const until = untilOf(filters);
   const deleted: string[] = [];
+  const failures: string[] = [];
   let space = 0;
   for (const { Id, State, Config, Created } of await runtime.list()) {
     const isStandalone = standalone.has(Id);
@@ -156,15 +157,20 @@ async function prune({ runtime, standalone, logger, events }: Engine, call: Call
       !isPrunable(filters, Config.Labels, Date.parse(Created), until)
     )
       continue;
-    await pruneOne(logger, Id, async () => {
+    const failed = await pruneOne(logger, Id, async () => {
       const { SizeRw = 0 } = await runtime.inspect(Id, { size: true });
       await (isStandalone ? standalone : runtime).remove(Id, { force: false, volumes: false });
       space += SizeRw;
       deleted.push(Id);
     });
+    failures.push(...failed);
   }
   publishPrune(events, 'container', space);
-  return json({ ContainersDeleted: deleted.length > 0 ? deleted : null, SpaceReclaimed: space });
+  return json({
+    ContainersDeleted: deleted.length > 0 ? deleted : null,
+    SpaceReclaimed: space,
+    ...failuresOf(failures),
+  });
 }
 
 /** @returns the error for an action that would bypass the container's service. */

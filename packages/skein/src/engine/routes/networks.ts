@@ -23,7 +23,7 @@ import { invalid, unclassified } from '../errors.ts';
 import { booleanFilter, matches, matchesLabels, nameMatcher, parseFilters } from '../filters.ts';
 import { askLeader } from '../leader.ts';
 import { flagParameter, pathParameter } from '../parameters.ts';
-import { isPrunable, pruneFilters, pruneOne, publishPrune, untilOf } from '../prune.ts';
+import { failuresOf, isPrunable, pruneFilters, pruneOne, publishPrune, untilOf } from '../prune.ts';
 import { empty, get, json, post, remove } from '../reply.ts';
 import { decodeBody, goBool, goString, goStruct } from '../schema.ts';
 import type { Call, Engine, Reply, Route } from '../types.ts';
@@ -152,19 +152,21 @@ async function prune(engine: Engine, call: Call): Promise<Reply> {
   const filters = parseFilters(call.query.get('filters'), pruneFilters);
   const until = untilOf(filters);
   const deleted: string[] = [];
+  const failures: string[] = [];
   await engine.standalone.released();
   for (const view of networkViews(engine)) {
     const isOurs = !view.predefined && !view.configOnly && view.id !== engine.networking.gatewayNetwork()?.id;
     if (!isOurs || view.inUse || view.ingress || !isPrunable(filters, view.labels, Date.parse(view.created), until))
       continue;
     if (view.scope === 'swarm' && !engine.swarm.status().controlAvailable) continue;
-    await pruneOne(engine.logger, view.name, async () => {
+    const failed = await pruneOne(engine.logger, view.name, async () => {
       await removeNetwork(engine, view.id).catch((error: unknown) => removeAtLeader(engine, call, view.id, error));
       deleted.push(view.name);
     });
+    failures.push(...failed);
   }
   publishPrune(engine.events, 'network', 0);
-  return json({ NetworksDeleted: deleted.length > 0 ? deleted : null });
+  return json({ NetworksDeleted: deleted.length > 0 ? deleted : null, ...failuresOf(failures) });
 }
 
 /** Removes a network of the swarm, if removing it here failed because another manager leads. */
@@ -175,7 +177,9 @@ async function removeAtLeader(engine: Engine, call: Call, id: string, error: unk
   const original = { url: `/networks/${id}`, body: { bytes: async () => Buffer.alloc(0) } };
   const response = await askLeader(group, removal, original, AbortSignal.timeout(leaderTimeoutMs));
   response?.resume();
-  if (response?.statusCode !== 204) throw new SkeinError('Conflict', `the leader did not remove network ${id}`);
+  const status = response?.statusCode ?? 503;
+  if (status === 204) return;
+  throw new SkeinError(status < 500 ? 'Conflict' : 'Unavailable', `the leader did not remove network ${id}`);
 }
 
 function networkMatches(view: NetworkView, filters: Filters): boolean {

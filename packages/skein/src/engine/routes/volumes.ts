@@ -4,7 +4,7 @@ import type { Filters, Volume } from '../../container/types.ts';
 import { unsupportedError } from '../errors.ts';
 import { booleanFilter, matches, matchesLabels, nameMatcher, parseFilters } from '../filters.ts';
 import { flagParameter, pathParameter } from '../parameters.ts';
-import { isPrunable, pruneOne, publishPrune } from '../prune.ts';
+import { failuresOf, isPrunable, pruneOne, publishPrune } from '../prune.ts';
 import { empty, get, json, post, remove } from '../reply.ts';
 import { decodeBody, goMap, goString, goStruct } from '../schema.ts';
 import type { Call, Engine, Reply, Route } from '../types.ts';
@@ -63,19 +63,21 @@ async function prune({ runtime, logger, events }: Engine, call: Call): Promise<R
   const filters = parseFilters(call.query.get('filters'), pruneFilters);
   const all = call.apiVersion < 42 || booleanFilter(filters, 'all') === true;
   const deleted: string[] = [];
+  const failures: string[] = [];
   let space = 0;
   for (const { Name, Labels, Status } of await volumes.list()) {
     if (Status?.Error) continue;
     const labels = Labels ?? {};
     if (volumes.users(Name).length > 0 || !(all || anonymousLabel in labels)) continue;
     if (!isPrunable(filters, labels, 0, undefined)) continue;
-    await pruneOne(logger, Name, async () => {
+    const failed = await pruneOne(logger, Name, async () => {
       const size = await volumes.size(Name);
       await volumes.remove(Name, { force: true });
       space += size;
       deleted.push(Name);
     });
+    failures.push(...failed);
   }
   publishPrune(events, 'volume', space);
-  return json({ VolumesDeleted: deleted.length > 0 ? deleted : null, SpaceReclaimed: space });
+  return json({ VolumesDeleted: deleted.length > 0 ? deleted : null, SpaceReclaimed: space, ...failuresOf(failures) });
 }

@@ -1,5 +1,5 @@
 import type { Query } from '../../client/client.ts';
-import { asList, asNumber, asText, at } from '../../client/json.ts';
+import { asList, asNumber, asText, at, type Json } from '../../client/json.ts';
 import { type Command, type Context, command } from '../../command/command.ts';
 import type { Flags } from '../../command/flags.ts';
 import { forEachName } from '../each.ts';
@@ -81,10 +81,10 @@ export const prune = pruneCommand({
   remove: pruneContainers,
 });
 
-/** Removes stopped containers and prints them. @returns the reclaimed bytes. */
-export async function pruneContainers(context: Context, filters: readonly string[]): Promise<number> {
+/** Removes stopped containers and prints them. @returns the daemon's answer. */
+export async function pruneContainers(context: Context, filters: readonly string[]): Promise<Json> {
   const pruned = await context.client.json('POST', '/containers/prune', { query: { filters: filterQuery(filters) } });
   const ids = asList(at(pruned, 'ContainersDeleted')).map(asText);
   printDeleted(context, 'Containers', ids);
-  return asNumber(at(pruned, 'SpaceReclaimed'));
+  return pruned;
 }
