@@ -1,25 +1,24 @@
 import assert from 'node:assert/strict';
-import { execFileSync } from 'node:child_process';
-import { existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { test } from 'node:test';
-import { removeDirectories } from './removal.ts';
+import { SkeinError } from '../common/index.ts';
+import { FakeRuntime, fakeContainer } from '../engine/testing/fake-runtime.ts';
+import { reference } from '../engine/testing/reference.ts';
+import { containerIdOf, taskLabel } from '../executor/index.ts';
+import { removeTaskContainers } from './removal.ts';
 
-test('only files of the daemon are removed, not those of a mounted volume or of others', async (t) => {
-  const directory = mkdtempSync(join(tmpdir(), 'skein-removal-'));
-  t.after(() => rmSync(directory, { recursive: true }));
-  const paths = { dataRoot: join(directory, 'srv'), execRoot: join(directory, 'run') };
-  const [server, volume] = [join(directory, 'server'), join(paths.dataRoot, 'volumes/nfs/_data')];
-  for (const path of [server, volume, paths.execRoot]) mkdirSync(path, { recursive: true });
-  for (const path of [server, paths.dataRoot]) writeFileSync(join(path, 'precious'), '');
-  writeFileSync(join(paths.dataRoot, 'engine-id'), '');
-  execFileSync('mount', ['--bind', server, volume]);
-  await removeDirectories(paths);
-  assert.ok(existsSync(join(server, 'precious')));
-  assert.deepEqual(readdirSync(directory).sort(), ['server', 'srv']);
-  assert.deepEqual(readdirSync(paths.dataRoot), ['precious']);
-  rmSync(join(paths.dataRoot, 'precious'));
-  await removeDirectories(paths);
-  assert.ok(!existsSync(paths.dataRoot));
+test('a node that has left removes the containers of tasks, and names those that stay', async () => {
+  const runtime = new FakeRuntime(reference.imageInspect, reference.imageSummary);
+  const ids = { slow: containerIdOf('slow'), stuck: containerIdOf('stuck'), standalone: 'a'.repeat(64) };
+  for (const [name, id] of Object.entries(ids)) {
+    const container = fakeContainer(reference.containerInspect, id, name);
+    container.Config.Labels = { [taskLabel.taskId]: name };
+    runtime.containers.set(id, container);
+  }
+  const stop = runtime.stop.bind(runtime);
+  runtime.stop = (id) => (id === ids.stuck ? Promise.reject(new SkeinError('Unavailable', 'no containerd')) : stop(id));
+  const disconnected: string[] = [];
+  const network = { down: async (id: string) => void disconnected.push(id) };
+  await assert.rejects(removeTaskContainers(runtime, network), /has left the swarm, but .*\nstuck: no containerd$/);
+  assert.deepEqual([...runtime.containers.keys()], [ids.stuck, ids.standalone]);
+  assert.deepEqual(disconnected, [ids.slow]);
 });

@@ -1,8 +1,9 @@
-/** Removes everything that Skein has made on this host, before it is uninstalled. */
+/** Removes what Skein has made on this host, when it leaves the swarm or is uninstalled. */
 import { readdirSync, rmdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import type { Logger } from '../common/index.ts';
+import { errorText, type Logger, SkeinError } from '../common/index.ts';
 import { type ContainerRuntime, isMountPoint, mountsBelow, unmount } from '../container/index.ts';
+import { containerIdOf, taskLabel } from '../executor/index.ts';
 import type { StandaloneContainers } from '../standalone/index.ts';
 import { dataNames } from '../state/index.ts';
 import type { SwarmNode } from '../swarm/node/index.ts';
@@ -31,6 +32,36 @@ export async function removeObjects(parts: Parts): Promise<void> {
   await overlay.leaveCluster({ removeGateway: true });
   await overlay.removeGateway();
   for (const each of nodeNetworks.list()) nodeNetworks.remove(each);
+}
+
+/** Outside a swarm, nothing else would ever stop a task's container. @throws SkeinError that names those that stay. */
+export async function removeTaskContainers(
+  runtime: Pick<ContainerRuntime, 'list' | 'stop' | 'remove'>,
+  network: Pick<Networking['network'], 'down'>,
+): Promise<void> {
+  // A standalone container inherits the label from an image that was made from a task, but has another ID.
+  const left = (await runtime.list()).filter(
+    ({ Id, Config }) => Id === containerIdOf(Config.Labels[taskLabel.taskId] ?? ''),
+  );
+  const unlessDone = (error: unknown): void => {
+    if (!(error instanceof SkeinError && ['NotFound', 'NotModified'].includes(error.code))) throw error;
+  };
+  const failures: string[] = [];
+  const removals = left.map(async ({ Id, Name }) => {
+    try {
+      // The task keeps its grace period, however long that is.
+      await runtime.stop(Id).catch(unlessDone);
+      await runtime.remove(Id, { force: true }).catch(unlessDone);
+      await network.down(Id);
+    } catch (error) {
+      failures.push(`${Name.slice(1)}: ${errorText(error)}`);
+    }
+  });
+  await Promise.all(removals);
+  if (failures.length === 0) return;
+  const what =
+    'this node has left the swarm, but these containers of its tasks remain: remove them with "docker rm -f"';
+  throw new SkeinError('Internal', [what, ...failures].join('\n'));
 }
 
 /** Removes the daemon's files after it has stopped. */

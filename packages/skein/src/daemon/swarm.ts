@@ -15,6 +15,7 @@ import { hostNameservers } from './nameservers.ts';
 import type { Networking } from './networking.ts';
 import { egressPlugins, openVerdicts, policyFacts } from './policy.ts';
 import type { DaemonProcess } from './process.ts';
+import { removeTaskContainers } from './removal.ts';
 import { labelsOf } from './translate.ts';
 import { productVersion } from './version.ts';
 
@@ -97,6 +98,7 @@ export async function openSwarm(
       stateDirectory: daemon.layout.swarm,
       logger: log('swarm'),
       createExecutor,
+      afterLeaving: () => removeTaskContainers(runtime, network),
       electionMs: settings['swarm-raft-election-tick'] * 1000,
       localRoutes: () => [...hostRoutes(), ...hostNameservers().map((destination) => ({ destination, device: '' }))],
       hostNetwork: (address) => overlay.hostNetwork(address),

@@ -79,6 +79,13 @@ test('a backup of a locked manager needs the unlock key', async (t) => {
   await other.node.init({ ...spec, forceNewCluster: true });
 });
 
+test('a manager that has lost a file makes no backup, because that could not be restored', async (t) => {
+  const { node, stateDirectory } = await openNode(t);
+  await node.init({ ...request, listenAddress: '127.0.0.1:23807' });
+  rmSync(join(stateDirectory, 'keys.json'));
+  await assert.rejects(node.backup(t.signal), /keys\.json is missing/);
+});
+
 test('only a manager can force a new cluster', async (t) => {
   const manager = await openNode(t);
   await manager.node.init({ ...request, listenAddress: '127.0.0.1:23805' });

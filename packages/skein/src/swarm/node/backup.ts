@@ -2,7 +2,11 @@ import { createReadStream, existsSync, mkdtempSync, readdirSync, readFileSync, r
 import { join } from 'node:path';
 import { pipeline } from 'node:stream/promises';
 import { type Pack, pack } from 'tar-stream';
-import { tunnelKeyFile } from './tunnel-key.ts';
+import { Audit, DamagedState } from '../../state/index.ts';
+import { auditIdentity } from '../identity/index.ts';
+import { isLocked } from '../keys/index.ts';
+import { certificateDirectory, readMembership } from './state.ts';
+import { readTunnelKey, tunnelKeyFile } from './tunnel-key.ts';
 
 /** Files of a manager besides its store, by their path in the state directory. */
 const files = ['node.json', 'keys.json', tunnelKeyFile];
@@ -38,6 +42,19 @@ export async function* backup(
     archive.destroy();
     await writing;
   }
+}
+
+/** A running manager does not notice a lost file, but its backup would not start. @throws DamagedState */
+export function checkBackupFiles(stateDirectory: string): void {
+  const audit = new Audit();
+  const loss = { remedy: 'make the backup on another manager', accept: () => {} };
+  const usesWireguard = audit.attempt(() => readMembership(stateDirectory), loss)?.usesWireguard;
+  for (const name of files)
+    if (name !== tunnelKeyFile || usesWireguard) audit.require(join(stateDirectory, name), loss);
+  audit.attempt(() => isLocked(stateDirectory), loss);
+  audit.attempt(() => readTunnelKey(stateDirectory), loss);
+  auditIdentity(audit, certificateDirectory(stateDirectory), loss);
+  if (audit.findings.length > 0) throw new DamagedState(audit.findings);
 }
 
 /** Deletes what a crash during a backup left behind. */

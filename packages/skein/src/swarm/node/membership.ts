@@ -32,6 +32,8 @@ export interface MembershipContext {
   readonly requireWireguard: (port: number) => Promise<void>;
   /** Silence of the leader after which a manager wants another one, in milliseconds. */
   readonly electionMs?: number | undefined;
+  /** Removes the containers of tasks that the agent could not remove in time, or did not know. */
+  readonly afterLeaving?: () => Promise<void>;
   /** They encrypt a manager's files. */
   readonly keys: KeyHolder;
   /** Aborts when the daemon stops. */

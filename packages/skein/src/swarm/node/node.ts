@@ -9,7 +9,7 @@ import type { ClusterLogs, Control } from '../manager/types.ts';
 import { killStrayEtcd } from '../replication/index.ts';
 import { AddressWatch } from './address-watch.ts';
 import { localAddress, managerAddress, type NodeAddresses, resolveAddresses, tunnelAddress } from './addresses.ts';
-import { backup, removeUnfinishedBackups } from './backup.ts';
+import { backup, checkBackupFiles, removeUnfinishedBackups } from './backup.ts';
 import { choosesAddress, withChangedAddress, withCurrentAddress, withLinks } from './current-address.ts';
 import { advertisedTo, checkDataPathPort, enrol, leavingIdentity, newCluster, sessionTimeoutMs } from './enrolment.ts';
 import {
@@ -200,11 +200,13 @@ class Node implements SwarmNode {
   leave(force: boolean): Promise<void> {
     if (force) this.#phase.membership?.cancel();
     return this.#changes.run(async () => {
-      if (force && hasOrphanedFiles(this.#context.stateDirectory)) return this.#forget();
-      if (!this.#phase.state) throw notInSwarm();
+      const isOrphan = force && hasOrphanedFiles(this.#context.stateDirectory);
+      if (!this.#phase.state && !isOrphan) throw notInSwarm();
       if (this.#phase.kind === 'locked' && !force) throw lockedManagerLeaves();
-      if (this.#phase.state.role === 'manager' && !force) throw managerLeaves(this.#phase.membership?.manager?.members);
+      if (this.#phase.state?.role === 'manager' && !force)
+        throw managerLeaves(this.#phase.membership?.manager?.members);
       await this.#forget();
+      await this.#context.afterLeaving?.();
     });
   }
 
@@ -235,6 +237,7 @@ class Node implements SwarmNode {
   async backup(signal: AbortSignal): Promise<AsyncIterable<Uint8Array>> {
     const manager = this.#manager();
     await manager.current(signal);
+    checkBackupFiles(this.#context.stateDirectory);
     return backup(this.#context.stateDirectory, (path) => manager.copyStore(path));
   }
 

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
@@ -233,6 +233,29 @@ test('a survivor continues alone, and the other manager, whose data is damaged, 
   await group.close('a');
   const again = await group.join(alone, 'a');
   assert.equal(names(again), 'n1 n2');
+});
+
+test('a survivor keeps the data of etcd if it cannot read it', async () => {
+  await using group = new TestGroup();
+  const a = await group.open('a');
+  const b = await group.join(a, 'b');
+  add(a, 'n1');
+  await a.store.settled();
+  await b.current(soon());
+  await group.close('b');
+  const path = process.env.PATH;
+  process.env.PATH = '/nonexistent';
+  try {
+    assert.equal(names(await group.open('b', { kind: 'force-new' })), 'n1');
+  } finally {
+    process.env.PATH = path;
+  }
+  assert.ok(existsSync(join(group.directory, 'b/etcd.damaged/data/member')));
+});
+
+test('a manager without a copy of the state cannot continue alone', async () => {
+  await using group = new TestGroup();
+  await assert.rejects(group.open('a', { kind: 'force-new' }), /has no copy of the swarm's state/);
 });
 
 test('without etcd, a second manager is refused with the remedy, and the first one goes on', async () => {

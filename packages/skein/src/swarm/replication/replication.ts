@@ -1,6 +1,6 @@
 import { join } from 'node:path';
 import { errorText, SerialQueue, SkeinError } from '../../common/index.ts';
-import { databaseFiles, makeDirectoryDurably, removeDurably } from '../../state/index.ts';
+import { damagedSuffix, databaseFiles, makeDirectoryDurably, removeDurably, renameDurably } from '../../state/index.ts';
 import { openStore, type ReplicaStore } from '../store/index.ts';
 import { killStray, removeEtcdData } from './etcd-process.ts';
 import { findEtcd } from './etcd-program.ts';
@@ -146,13 +146,27 @@ class StoreReplication implements Replication {
 
   /** Makes this the only manager of a new incarnation. */
   async forceNew(): Promise<void> {
-    const { nodeId } = this.#options;
-    if (this.#saved.mode !== 'alone' && findEtcd()) await recoverCommitted(this.#groupOptions());
+    const { nodeId, logger } = this.#options;
+    const { mode } = this.#saved;
+    const hasTakenPart = mode === 'replicated' || (mode === 'joining' && this.store.version > 0n);
+    const isRecovered = !hasTakenPart || (await recoverCommitted(this.#groupOptions()));
+    // The other managers would give way to the new incarnation, and delete the only copies.
+    if (this.store.version === 0n)
+      throw new SkeinError(
+        'FailedPrecondition',
+        "this manager has no copy of the swarm's state: force a new cluster on another manager, or restore a backup",
+      );
     this.store.sync();
     // With the time, two clusters that were restored from one backup differ, and the later one wins.
     const incarnation = Math.max(this.#saved.incarnation + 1, Math.floor(Date.now() / 1_000));
     this.#save({ mode: 'alone', incarnation, managers: [nodeId] });
-    await removeEtcdData(this.#etcdDirectory);
+    if (isRecovered) return await removeEtcdData(this.#etcdDirectory);
+    const keptAs = this.#etcdDirectory + damagedSuffix;
+    await removeEtcdData(keptAs);
+    await killStray(this.#etcdDirectory);
+    renameDurably(this.#etcdDirectory, keptAs);
+    const details = { version: String(this.store.version), keptAs };
+    logger.warn(details, 'continuing without etcd’s data: the last changes before the outage may be missing');
   }
 
   watch(listener: () => void): () => void {

@@ -4,6 +4,7 @@ import { campaign } from './campaign.ts';
 import { ContentDigest, encodeChanges, encodeHead, type Head, inParts, type KeyChange } from './entries.ts';
 import { EtcdClient, peerSocket } from './etcd-client.ts';
 import { clientSocket, EtcdProcess, hasEtcdData, removeEtcdData } from './etcd-process.ts';
+import { findEtcd } from './etcd-program.ts';
 import { Group, type GroupOptions } from './group.ts';
 import type { KeyValues } from './key-values.ts';
 import { LeaderJournal } from './leader-journal.ts';
@@ -96,12 +97,14 @@ async function repeat<T>(clock: Clock, signal: AbortSignal, call: () => Promise<
 
 /**
  * Brings the store up to what this manager's etcd knew to be committed, with that etcd as the only member. Without usable data, the
- * store stays as it is, and the log says so.
+ * store stays as it is.
+ * @returns whether etcd's data is no longer needed.
  */
-export async function recoverCommitted(options: GroupOptions): Promise<void> {
+export async function recoverCommitted(options: GroupOptions): Promise<boolean> {
   const { store, sealer, sockets, directory, nodeId, logger } = options;
   const signal = AbortSignal.timeout(recoverTimeoutMs + 2 * options.electionMs);
-  if (!hasEtcdData(directory)) return;
+  if (!hasEtcdData(directory)) return true;
+  if (!findEtcd()) return false;
   const beginning = { state: 'new', managers: [nodeId], force: true } as const;
   await using _etcd = new EtcdProcess({ ...options, onExit: () => {} }, beginning);
   using client = new EtcdClient(sockets.socket(clientSocket));
@@ -119,8 +122,9 @@ export async function recoverCommitted(options: GroupOptions): Promise<void> {
       return await replica.readAll(signal);
     });
     logger.info({ version: head.version }, 'the store has everything that this manager knew to be committed');
+    return true;
   } catch (error) {
-    const details = { error: errorText(error), version: String(store.version), directory };
-    logger.warn(details, 'etcd’s data cannot be read: the last changes before the outage may be missing');
+    logger.warn({ error: errorText(error), directory }, 'etcd’s data cannot be read');
+    return false;
   }
 }
