@@ -9,15 +9,20 @@ import {
   Interruption,
   run,
   type Streams,
+  standardOutput,
 } from './cli/index.ts';
 
 const interrupted = new AbortController();
+let running = '';
 const streams: Streams = {
   stdin: process.stdin,
-  out: process.stdout,
+  out: standardOutput(() => running),
   err: process.stderr,
   environment: process.env,
   signal: interrupted.signal,
+  onCommand: (name) => {
+    running = name;
+  },
 };
 
 const daemon: ExtraCommand = daemonCommand(streams, {
@@ -53,10 +58,4 @@ if (word === 'keeper-rebind' && rest.length >= 4) (await import('./keeper/rebind
 if (word === 'migrate-stand-in') await (await import('./migration/stand-in.ts')).runStandIn();
 // The daemon and the lab handle their signals themselves.
 if (!['daemon', 'lab'].includes(word)) process.on('SIGINT', interrupt).on('SIGTERM', interrupt);
-// Exit silently if the reader has gone away (`skein ps | head`).
-process.stdout.on('error', (error: NodeJS.ErrnoException) => {
-  if (error.code === 'EPIPE') process.exit(0);
-  throw error;
-});
-
 process.exitCode = await run(process.argv.slice(2), streams, [daemon, lab, migrate]);

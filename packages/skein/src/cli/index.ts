@@ -7,4 +7,5 @@ export { type InterruptingSignal, Interruption } from './command/interruption.ts
 export { type DaemonActions, daemonCommand } from './daemon-command.ts';
 export { program } from './program.ts';
 export { type ExtraCommand, run, type Streams } from './run.ts';
+export { standardOutput } from './standard-output.ts';
 export { clientVersion } from './version.ts';

@@ -20,6 +20,8 @@ export interface Streams {
   readonly environment: Readonly<Record<string, string | undefined>>;
   /** Aborted by an `Interruption` if the process is to end. */
   readonly signal: AbortSignal;
+  /** Hears the name of the command that begins, without its group. */
+  readonly onCommand?: (name: string) => void;
 }
 
 /** A command that Docker does not have: `daemon` or `lab`. Receives the arguments after its name. */
@@ -68,6 +70,10 @@ function report(error: unknown, { err, signal, environment }: Streams): number {
   if (signal.aborted) return interruptedExitCode(signal);
   if (error instanceof SkeinError) {
     err.write(`${program}: ${error.message}\n`);
+    return 1;
+  }
+  if (error instanceof Error && 'code' in error && error.code === 'ECONNRESET') {
+    err.write(`${program}: the daemon's answer is incomplete: it has stopped, or its log has the reason\n`);
     return 1;
   }
   const text = error instanceof Error ? (environment.SKEIN_DEBUG && error.stack) || error.message : String(error);
@@ -187,6 +193,7 @@ async function runCommand({ path, command, group, argv }: Target, globals: Flags
       { cause: error },
     );
   }
+  streams.onCommand?.(command.name);
   using client = clientOf(globals, streams);
   await command.run({ ...streams, client }, flags, args);
 }

@@ -69,6 +69,11 @@ export class Flags {
     return this.#values.has(this.#spec(name).name);
   }
 
+  /** @returns the names of the flags on the command line. */
+  given(): string[] {
+    return [...this.#values.keys()];
+  }
+
   /** @returns the flag's value, its default, or an empty string. */
   text(name: string): string {
     return this.#values.get(name)?.at(-1) ?? this.#spec(name).initial ?? '';

@@ -1,8 +1,8 @@
-import { createWriteStream } from 'node:fs';
-import { pipeline } from 'node:stream/promises';
+import { copy } from '../../client/demultiplex.ts';
 import { asText, at } from '../../client/json.ts';
 import { command } from '../../command/command.ts';
 import { CommandError } from '../../command/errors.ts';
+import { saveDownload } from '../output-file.ts';
 
 export const commit = command(
   'commit [OPTIONS] CONTAINER [REPOSITORY[:TAG]]',
@@ -38,7 +38,9 @@ export const exportFiles = command(
     const output = flags.text('output');
     if (!output && (context.out as NodeJS.WriteStream).isTTY)
       throw new CommandError('cowardly refusing to save to a terminal. Use the -o flag or redirect');
-    const { body } = await context.client.call('GET', `/containers/${encodeURIComponent(container)}/export`);
-    await pipeline(body, output ? createWriteStream(output) : context.out, { end: output !== '' });
+    const path = `/containers/${encodeURIComponent(container)}/export`;
+    const download = async () => (await context.client.call('GET', path)).body;
+    if (output) await saveDownload(output, download);
+    else await copy(await download(), context.out);
   },
 );

@@ -1,4 +1,4 @@
-import { asNumber, asText, at, type JsonObject } from '../../client/json.ts';
+import { asObject, asText, at, type JsonObject } from '../../client/json.ts';
 import { type Context, command } from '../../command/command.ts';
 import { CommandError, SilentExit } from '../../command/errors.ts';
 import type { Flags } from '../../command/flags.ts';
@@ -85,8 +85,10 @@ export async function attachExec(
     },
   });
   if (end === 'detached') throw new CommandError('read escape sequence');
-  const exitCode = asNumber(at(await context.client.json('GET', `/exec/${id}/json`), 'ExitCode'));
-  if (exitCode !== 0) throw new SilentExit(exitCode);
+  const { ExitCode, Running } = asObject(await context.client.json('GET', `/exec/${id}/json`));
+  if (Running === true || typeof ExitCode !== 'number')
+    throw new CommandError('lost the command: the connection ended before it did, and it may still run', 255);
+  if (ExitCode !== 0) throw new SilentExit(ExitCode);
 }
 
 function consoleSize(context: Context): [number, number] | undefined {

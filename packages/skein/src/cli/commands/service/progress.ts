@@ -16,7 +16,7 @@ const nanosPerMs = 1e6;
 /** Runs with each poll. It may add to the board, or throw to end the waiting. */
 export type Observer = (service: JsonObject, board: ProgressBoard) => Promise<void>;
 
-/** Shows progress until all tasks have been running for the monitoring period. Ctrl-C only stops the waiting. */
+/** Shows progress until all tasks have been running for the monitoring period. Ctrl-C ends the command, but not the change. */
 export async function waitForService(
   context: Context,
   service: string,
@@ -31,6 +31,7 @@ export async function waitForService(
     context.err.write(
       `Operation continuing in background.\nUse \`${program} service ps ${service}\` to check progress.\n`,
     );
+    throw context.signal.reason;
   }
 }
 

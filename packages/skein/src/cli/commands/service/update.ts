@@ -69,8 +69,10 @@ export const update = command(
 );
 
 function checkRollback(flags: Flags): void {
-  const other = ['image', 'replicas', 'args', 'force', 'env-add', 'label-add'].find((name) => flags.changed(name));
-  if (other) throw new CommandError(`other flags may not be combined with --rollback`);
+  // The others would change the spec, which a rollback discards.
+  const harmless = ['rollback', 'detach', 'quiet', 'with-registry-auth', 'no-resolve-image'];
+  if (flags.given().some((name) => !harmless.includes(name)))
+    throw new CommandError(`other flags may not be combined with --rollback`);
 }
 
 export const rollback = command(

@@ -40,7 +40,6 @@ export async function deployStack(context: Context, flags: Flags, name: string |
   // An invalid service or a failed build leaves the stack as it is.
   checkServices(stack);
   const built = await BuiltImages.build(context, stack, { isQuiet: flags.on('quiet'), isDryRun });
-  if (flags.on('prune')) await prune(target, stack);
   await deployNetworks(target, stack);
   const [secrets, configs] = [new Versions(target, 'secret', stack), new Versions(target, 'config', stack)];
   await secrets.deploy();
@@ -55,12 +54,13 @@ export async function deployStack(context: Context, flags: Flags, name: string |
     isCompose,
   });
   if (isCompose) await keepUnchanged(target, stack, plan);
+  // Only now, so that a missing network or secret removes nothing. New services may need the ports of the old ones.
+  if (flags.on('prune')) await prune(target, stack);
   if (isDryRun) {
     for (const line of plan.flatMap(describePlanned)) target.say(line);
     return;
   }
   await (isCompose ? deployInOrder(target, flags, stack, plan) : deployAtOnce(target, flags, plan));
-  if (context.signal.aborted) return;
   await secrets.removeUnused();
   await configs.removeUnused();
 }

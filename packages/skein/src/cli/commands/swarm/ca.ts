@@ -31,7 +31,8 @@ export const certificateAuthority = command(
       throw new CommandError(`\`--${needsRotate}\` flag requires the \`--rotate\` flag to update the CA`);
     if (flags.on('rotate')) {
       await rotate(context, flags);
-      if (flags.on('detach') || !(await waitForRotation(context, flags.on('quiet')))) return;
+      if (flags.on('detach')) return;
+      await waitForRotation(context, flags.on('quiet'));
     }
     const root = asText(at(await context.client.json('GET', '/swarm'), 'TLSInfo', 'TrustRoot'));
     if (root === '') throw new CommandError('No CA information available');
@@ -60,18 +61,17 @@ function readPem(path: string): string | undefined {
   }
 }
 
-/** Shows how many nodes have new certificates. @returns false after Ctrl-C, which only stops the waiting. */
-async function waitForRotation(context: Context, quiet: boolean): Promise<boolean> {
+/** Shows how many nodes have new certificates. Ctrl-C ends the command, but not the rotation. */
+async function waitForRotation(context: Context, quiet: boolean): Promise<void> {
   const board = new ProgressBoard(quiet ? undefined : context.out);
   try {
     while (!(await showRotation(context, board))) await sleep(pollMs, undefined, { signal: context.signal });
-    return true;
   } catch (error) {
     if (!context.signal.aborted) throw error;
     context.err.write(
       `Operation continuing in background.\nUse \`${program} swarm ca\` to check progress: it shows the new certificate at the end.\n`,
     );
-    return false;
+    throw context.signal.reason;
   }
 }
 
