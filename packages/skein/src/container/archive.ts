@@ -94,11 +94,13 @@ export async function readArchive(
 ): Promise<void> {
   const { parent, name, shown } = await locate(root, path);
   try {
-    const rename = name === '.' && shown !== '/' ? [`--transform=s,^\\.,${shown.replace(/[\\&,]/g, '\\$&')},S`] : [];
+    const options = ['--no-unquote'];
+    // Clients put the destination before the root's names, so these begin with a slash, as in dockerd's archives.
+    if (shown === '/') options.push('--absolute-names', '--transform=s,^,/,S');
+    else if (name === '.') options.push(`--transform=s,^\\.,${shown.replace(/[\\&,]/g, '\\$&')},S`);
     // As with dockerd, these are empty in a copy of the root. Many of their files cannot be read.
-    const isRoot = posix.resolve('/', path) === '/';
-    const skipped = isRoot ? ['--anchored', '--exclude=./proc/*', '--exclude=./sys/*'] : [];
-    await sendTar({ directory: parent, name, options: ['--no-unquote', ...rename, ...skipped] }, target, signal);
+    if (posix.resolve('/', path) === '/') options.push('--anchored', '--exclude=./proc/*', '--exclude=./sys/*');
+    await sendTar({ directory: parent, name, options }, target, signal);
   } finally {
     await parent.close();
   }

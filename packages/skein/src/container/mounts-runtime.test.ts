@@ -302,7 +302,7 @@ describe('mounts and volumes', { timeout: 120_000 }, () => {
     const archive = await copyOut(id, '/');
     await runtime.remove(id, { force: true });
     const has = (name: string): boolean => archive.includes(`${name}\0`);
-    assert.deepEqual(['./etc/hosts', './proc/', './proc/uptime'].map(has), [true, true, false]);
+    assert.deepEqual(['/./etc/hosts', '/./proc/', '/./proc/uptime'].map(has), [true, true, false]);
   });
 
   test('the next daemon finishes a removal, and keeps the volumes that the user wanted to keep', async () => {

@@ -39,8 +39,8 @@ export function placeOf(source: End, destination: End): Place {
   return { directory: posix.dirname(path), name: posix.basename(path) };
 }
 
-/** Replaces the top-level part of an entry's name; it is `.` for a directory's contents. */
+/** Replaces the top-level part of an entry's name; it is `.` for a directory's contents, and empty for the root. */
 export function renamed(entry: string, name: string): string {
-  const [, rest] = /^\/*[^/]*(\/.*)?$/.exec(entry) ?? [];
+  const [, rest] = /^[^/]*(\/.*)?$/s.exec(entry) ?? [];
   return `${name}${rest ?? ''}`;
 }

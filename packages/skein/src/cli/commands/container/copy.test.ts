@@ -58,6 +58,8 @@ test("the top-level name of an archive's entries is replaced", () => {
   assert.equal(renamed('./x/y', 'new'), 'new/x/y');
   assert.equal(renamed('./', '.'), './');
   assert.equal(renamed('./x', '.'), './x');
+  assert.equal(renamed('/bin/sh', 'new'), 'new/bin/sh');
+  assert.equal(renamed('d/two\nlines', 'new'), 'new/two\nlines');
 });
 
 test('a name before a colon is a container, unless the argument begins like a path', () => {
