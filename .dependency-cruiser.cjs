@@ -16,7 +16,7 @@ const folders = {
   container: ['common', 'state', 'template'],
   balancer: ['common', 'state', 'nftables', 'network', 'discovery'],
   sandbox: ['common', 'state', 'nftables', 'policy', 'network', 'discovery', 'balancer'],
-  keeper: ['common', 'state', 'container', 'discovery'],
+  keeper: ['common', 'state', 'container', 'discovery', 'network', 'sandbox', 'executor'],
   standalone: ['common', 'state', 'container', 'sandbox'],
   build: ['common', 'container', 'sandbox'],
   'swarm/gen': [],

@@ -51,8 +51,9 @@ const interrupt = (signal: InterruptingSignal): void => {
   interrupted.abort(new Interruption(signal));
 };
 const [word = '', ...rest] = process.argv.slice(2);
-// Only the daemon runs these two, so they have no help.
+// Only the daemon and its keeper run these, so they have no help.
 if (word === 'keeper' && rest.length >= 2) await (await import('./keeper/stand-in.ts')).runKeeper(rest);
+if (word === 'keeper-gossip' && rest.length >= 3) await (await import('./keeper/gossip.ts')).runKeeperGossip(rest);
 if (word === 'keeper-rebind' && rest.length >= 4) (await import('./keeper/rebind.ts')).rebind(rest);
 // Only `skein migrate` runs this one.
 if (word === 'migrate-stand-in') await (await import('./migration/stand-in.ts')).runStandIn();

@@ -45,7 +45,7 @@ export async function openPolicy(
   network: Pick<ContainerNetwork, 'setEgressRules'>,
 ) {
   const policy = new NodePolicy({
-    file: join(layout.swarm, 'agent/policy.json'),
+    file: layout.policy,
     enforce: async (rules) => {
       try {
         await overlay.setRules(rules);

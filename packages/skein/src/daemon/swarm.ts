@@ -4,6 +4,7 @@ import { allowancePlugins } from '../common/index.ts';
 import type { ContainerRuntime } from '../container/index.ts';
 import { Attachments, ContainerExecutor, parseGenericResource } from '../executor/index.ts';
 import { ImageDownloads, serveImages } from '../image-sharing/index.ts';
+import { leavePlace } from '../keeper/index.ts';
 import { hostRoutes } from '../network/index.ts';
 import { ClusterNetwork, defaultDataPathPort } from '../sandbox/index.ts';
 import { managerRole } from '../swarm/identity/index.ts';
@@ -50,6 +51,7 @@ export async function openSwarm(
   const downloads = new ImageDownloads({ ...sharing, managers: () => diagnosis.otherManagers(), logger });
   const genericResources = settings['node-generic-resources'].map(parseGenericResource);
   const egressFeature = egressPlugins(host, log('policy'));
+  const forKeeper = { execRoot: daemon.paths.execRoot, fastPath: settings['fast-path'], logger: log('keeper') };
 
   const createExecutor: HostExecutorFactory = ({ nodeId, addresses, tlsInfo, tunnelKey, identity }) => {
     const cluster = new ClusterNetwork({
@@ -59,6 +61,7 @@ export async function openSwarm(
       tunnelKey,
       logger: log('gossip'),
       announcement: diagnosis.announcement(identity),
+      placeChanged: (place) => leavePlace(forKeeper, place),
     });
     diagnosis.join({ identity, network: cluster });
     const executor = new ContainerExecutor({

@@ -232,7 +232,7 @@ class NameService implements Discovery {
     this.#confirm(endpoint.id);
     this.#foreign.delete(endpoint.id);
     this.#lost.delete(endpoint.id);
-    this.#remembered?.set(endpoint.id, endpoint.networkId, encodeRecord(record));
+    this.#remembered?.set(endpoint.id, endpoint.networkId, encodeRecord(record), { isOwn: true });
     this.#names.set(endpoint.networkId, endpoint.id, record);
     this.#write(endpoint, record);
   }

@@ -17,5 +17,6 @@ export {
   resolvConf,
   resolverAddress,
 } from './files.ts';
+export { isKeeperName } from './kept-records.ts';
 export { decodeRecord, endpointTable } from './records.ts';
 export type * from './types.ts';

@@ -6,6 +6,8 @@ import { writeCache } from '../state/index.ts';
 
 /** Changes are written together, in milliseconds. */
 const writeDelayMs = 500;
+/** The same for this host's own records: after a crash, its keeper publishes what the file has. */
+const ownDelayMs = 20;
 
 /** Endpoint ID, network ID, and the record as in gossip (base64). */
 const shape = z.array(z.tuple([z.string(), z.string(), z.string()]));
@@ -16,6 +18,7 @@ export class RememberedNames implements Disposable {
   readonly #logger: Logger;
   readonly #entries = new Map<string, Entry>();
   #timer: NodeJS.Timeout | undefined;
+  #ownTimer: NodeJS.Timeout | undefined;
 
   constructor(path: string, logger: Logger) {
     this.#path = path;
@@ -31,10 +34,11 @@ export class RememberedNames implements Disposable {
   }
 
   /** @param value undefined forgets the endpoint. */
-  set(endpointId: string, networkId: string, value: Uint8Array | undefined): void {
+  set(endpointId: string, networkId: string, value: Uint8Array | undefined, { isOwn = false } = {}): void {
     if (value === undefined) this.#entries.delete(endpointId);
     else this.#entries.set(endpointId, [endpointId, networkId, Buffer.from(value).toString('base64')]);
     this.#timer ??= setTimeout(() => this.#write(), writeDelayMs).unref();
+    if (isOwn) this.#ownTimer ??= setTimeout(() => this.#write(), ownDelayMs).unref();
   }
 
   [Symbol.dispose](): void {
@@ -52,8 +56,8 @@ export class RememberedNames implements Disposable {
   }
 
   #write(): void {
-    clearTimeout(this.#timer);
-    this.#timer = undefined;
+    for (const timer of [this.#timer, this.#ownTimer]) clearTimeout(timer);
+    [this.#timer, this.#ownTimer] = [undefined, undefined];
     try {
       writeCache(this.#path, JSON.stringify([...this.#entries.values()]));
     } catch (error) {

@@ -30,6 +30,8 @@ export const keeperFiles = (execRoot: string) => {
     record: join(directory, 'keeper.json'),
     control: join(directory, 'control'),
     dnsServers: join(directory, 'dns-servers'),
+    place: join(directory, 'gossip.json'),
+    overlayState: join(directory, 'overlay'),
     log: join(directory, 'keeper.log'),
   };
 };

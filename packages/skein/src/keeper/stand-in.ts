@@ -8,6 +8,7 @@ import { DnsStandIn } from '../discovery/stand-in.ts';
 import { layoutOf } from '../state/layout.ts';
 import { lockHolder } from '../state/lock.ts';
 import { descriptors, keeperFiles, noRestart, readRecord, removeSocket, type SocketFile } from './files.ts';
+import { GossipProcess } from './gossip-process.ts';
 import { Refusals } from './refusals.ts';
 
 /** Clients of the API wait this long after the daemon's end, and then only while another one starts. In milliseconds. */
@@ -41,6 +42,7 @@ class StandIn {
   readonly #logger: Logger;
   readonly #dns: DnsStandIn;
   readonly #output: OutputStandIn;
+  readonly #gossip: GossipProcess;
   readonly #refusals: Refusals;
   /** Starting daemons, and whether each has asked for the output. BOUNDED by the processes of root. */
   readonly #daemons = new Map<Socket, boolean>();
@@ -57,6 +59,7 @@ class StandIn {
     this.#logger = logger;
     this.#dns = new DnsStandIn({ namesFile: names, serversFile: keeperFiles(execRoot).dnsServers, logger });
     this.#output = new OutputStandIn({ stateDirectory: containers, runDirectory: `${execRoot}/containers`, logger });
+    this.#gossip = new GossipProcess(dataRoot, execRoot, logger);
     this.#refusals = new Refusals(descriptors.api, logger);
   }
 
@@ -68,7 +71,7 @@ class StandIn {
     for (;;) {
       const reason = await this.#check();
       if (reason !== undefined) {
-        await this.#step(() => this.#output.release());
+        await this.#step(() => this.#release());
         return reason;
       }
       await sleep(checkIntervalMs);
@@ -90,6 +93,7 @@ class StandIn {
     if (holder !== undefined && holder !== process.ppid) return this.#giveUp(record.socket, 'an earlier release runs');
     if (isOver && this.#output.isIdle()) return this.#giveUp(record.socket, 'no container runs');
     this.#refusals.set(isOver);
+    this.#gossip.startIfDue();
     return undefined;
   }
 
@@ -110,7 +114,7 @@ class StandIn {
     parent.once('close', () => {
       this.#leftMs = performance.now();
       this.#logger.info({ pid: process.pid }, 'the daemon is away: the keeper stands in');
-      void this.#settleOutput();
+      void this.#settle();
       // The daemon may have changed something while it stopped.
       void this.#step(() => this.#dns.load());
     });
@@ -122,21 +126,27 @@ class StandIn {
     daemon.on('error', () => daemon.destroy());
     daemon.once('data', () => {
       this.#daemons.set(daemon, true);
-      void this.#settleOutput().then(() => daemon.write('\n'));
+      void this.#settle().then(() => daemon.write('\n'));
     });
     daemon.once('close', () => {
       this.#daemons.delete(daemon);
-      void this.#settleOutput();
+      void this.#settle();
     });
   }
 
-  /** Only one process may read a pipe and write a log. */
-  #settleOutput(): Promise<void> {
+  /** Only one process may read a pipe, write a log or change the overlay networks. */
+  #settle(): Promise<void> {
     return this.#step(() => {
       const isTaken = this.#leftMs === undefined || [...this.#daemons.values()].includes(true);
       const isCurrent = this.#signal === undefined && readRecord(this.#execRoot)?.pid === process.pid;
-      return isCurrent && !isTaken ? this.#output.take() : this.#output.release();
+      if (!isCurrent || isTaken) return this.#release();
+      this.#gossip.take();
+      return this.#output.take();
     });
+  }
+
+  async #release(): Promise<void> {
+    await Promise.all([this.#gossip.release(), this.#output.release()]);
   }
 
   /** Runs the action after all earlier ones. */

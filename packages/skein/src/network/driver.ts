@@ -10,17 +10,15 @@ import { Gateway } from './bridge/gateway.ts';
 import { HostGuard } from './bridge/host-guard.ts';
 import { defaultGatewayOptions } from './bridge/prepared-gateway.ts';
 import { overlayContainer, placedEndpoints, withNetworks } from './container-plan.ts';
-import { Encryption } from './encryption/encryption.ts';
-import { type FastPathMode, openFastPath } from './fast-path/index.ts';
-import { Enforcement, enforceAll } from './guard/index.ts';
+import type { FastPathMode } from './fast-path/index.ts';
+import { enforceAll } from './guard/index.ts';
 import { foreignSubnets } from './host-routes.ts';
 import { hasIpv6 } from './ipv6.ts';
 import { type LoadBalancerAddresses, LocalNetworks } from './local-networks.ts';
-import { gatewayBridgeName, isNetworkNamespaceName } from './names.ts';
-import { NamespaceDirectory } from './namespaces.ts';
+import { gatewayBridgeName } from './names.ts';
 import type { AddressPool } from './node/pools.ts';
 import { OverlayContainers } from './overlay-containers.ts';
-import { type OverlayHost, orLog } from './overlay-host.ts';
+import { type OverlayHost, openOverlayHost, orLog, resyncIntervalMs } from './overlay-host.ts';
 import { OverlayState } from './state.ts';
 import { validateEndpoint } from './subnets.ts';
 import type {
@@ -41,7 +39,7 @@ import type {
   VerdictCount,
 } from './types.ts';
 import { linkMtu } from './underlay.ts';
-import { Underlay, wireguardMtu } from './wireguard/underlay.ts';
+import { wireguardMtu } from './wireguard/underlay.ts';
 
 export interface OverlayDriverOptions {
   /** Folder for state that the kernel does not hold. */
@@ -67,7 +65,6 @@ export interface OverlayDriverOptions {
 }
 
 const cannotGuard = "cannot update the rules of this host's forwarding";
-const defaultResyncIntervalMs = 10_000;
 /** Two bulk syncs of the gossip, which come every 30 s. Records that are still missing do not exist. */
 const defaultAdoptionGraceMs = 60_000;
 
@@ -96,17 +93,8 @@ class Driver implements OverlayDriver {
     this.#tables = new TableKeeper(logger);
     const namespace = options.hostNamespace ?? NetworkNamespace.current();
     const state = new OverlayState(stateDirectory, logger);
-    this.#host = {
-      namespace,
-      fastPath: openFastPath(namespace, options.fastPath ?? 'auto', logger),
-      enforcement: new Enforcement(options.fastPath === 'clsact' ? 'clsact' : undefined),
-      encryption: new Encryption(namespace, state, this.#tables, logger),
-      underlay: new Underlay(namespace, namespaceDirectory, logger),
-      namespaces: new NamespaceDirectory(namespaceDirectory, isNetworkNamespaceName),
-      state,
-      logger,
-      repairs: { isPaused: false },
-    };
+    const fastPath = options.fastPath ?? 'auto';
+    this.#host = openOverlayHost({ namespace, namespaceDirectory, state, fastPath, tables: this.#tables, logger });
     this.#ownsGuard = options.guard === undefined;
     this.#guard =
       options.guard ?? new HostGuard({ host: namespace, stateDirectory: join(stateDirectory, 'guard'), logger });
@@ -115,7 +103,7 @@ class Driver implements OverlayDriver {
     this.#tables.keep(this.#gateway.firewall, `of ${gatewayBridgeName}`);
     this.#networks = new LocalNetworks(this.#host, events, options.adoptionGraceMs ?? defaultAdoptionGraceMs);
     this.#containers = new OverlayContainers(this.#host, this.#networks, this.#gateway);
-    this.#resync = setInterval(() => this.#resynchronize(), options.resyncIntervalMs ?? defaultResyncIntervalMs);
+    this.#resync = setInterval(() => this.#resynchronize(), options.resyncIntervalMs ?? resyncIntervalMs);
     this.#resync.unref();
   }
 

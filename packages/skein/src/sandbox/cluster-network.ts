@@ -1,28 +1,27 @@
 import { randomBytes } from 'node:crypto';
 import type { Socket } from 'node:net';
-import {
-  type Logger as GossipLogger,
-  NetworkDB,
-  type NetworkDBOptions,
-  type NetworkDBStats,
-  type PeerInfo,
-  parseAddress,
-  type SocketFactory,
-} from '@skein/gossip';
-import { dialTcpIn, type NetworkNamespace, tcpServerIn, udpSocketIn } from '@skein/netlink';
+import { type NetworkDB, type NetworkDBStats, type PeerInfo, parseAddress } from '@skein/gossip';
+import { dialTcpIn } from '@skein/netlink';
 import type { LoadBalancer } from '../balancer/types.ts';
 import { errorText, type Logger, SkeinError } from '../common/index.ts';
+import { isKeeperName } from '../discovery/index.ts';
 import type { Discovery } from '../discovery/types.ts';
 import { plainAddress } from '../network/index.ts';
 import type { OverlayDriver } from '../network/types.ts';
 import { type ClusterKey, keysFor } from './cluster-keys.ts';
 import { ClusterTunnel, type TunnelNode } from './cluster-tunnel.ts';
+import {
+  type ClusterAddresses,
+  createGossip,
+  type GossipAnnouncement,
+  type GossipPlace,
+  gossipKeys,
+  gossipPort,
+} from './gossip.ts';
 import { IngressEntrance } from './ingress-entrance.ts';
 import type { ContainerNamespaces } from './namespaces.ts';
 import type { NodeAttachment } from './types.ts';
 
-/** TCP and UDP port of the gossip on every node (libnetwork networkdb). */
-export const gossipPort = 7946;
 /** UDP port of VXLAN unless the cluster sets another (RFC 7348). */
 export const defaultDataPathPort = 4789;
 
@@ -30,19 +29,6 @@ export const defaultDataPathPort = 4789;
 export interface ManagerPeer {
   readonly peer?: { readonly nodeId: string; readonly addr: string } | undefined;
 }
-
-/** The addresses of this host in the cluster. */
-export interface ClusterAddresses {
-  /** Gossip listens here. */
-  readonly bind: string;
-  /** Other nodes reach it here. */
-  readonly advertise: string;
-  /** VTEP address. */
-  readonly dataPath: string;
-}
-
-/** This host's offers to other nodes beside gossip, on the same port. */
-export type GossipAnnouncement = Pick<NetworkDBOptions, 'meta' | 'acceptTls'>;
 
 /** State and counters of this host's gossip, for diagnosis. */
 export interface GossipReport extends Pick<NetworkDBStats, 'drops' | 'localHealth' | 'entries'> {
@@ -71,7 +57,10 @@ export class ClusterNetwork implements AsyncDisposable {
   /** BOUNDED by the one manager of this host. */
   readonly #lossListeners = new Set<() => void>();
   #gossip: NetworkDB | undefined;
+  readonly #placeChanged: (place: GossipPlace | undefined) => void;
+  #keys: readonly ClusterKey[] = [];
   #keyTimes = '';
+  #isRestarting = false;
   #managers: readonly ManagerPeer[] = [];
   #joined = Promise.withResolvers<void>();
   #dataPathPort = defaultDataPathPort;
@@ -87,6 +76,8 @@ export class ClusterNetwork implements AsyncDisposable {
     namespaces: ContainerNamespaces;
     logger: Logger;
     announcement?: GossipAnnouncement;
+    /** Called with undefined when the host leaves the swarm. */
+    placeChanged?: (place: GossipPlace | undefined) => void;
   }) {
     this.#nodeId = options.nodeId;
     this.#hostAddresses = options.addresses;
@@ -98,6 +89,7 @@ export class ClusterNetwork implements AsyncDisposable {
     this.#balancer = options.balancer;
     this.#logger = options.logger;
     this.#announcement = options.announcement ?? {};
+    this.#placeChanged = options.placeChanged ?? (() => undefined);
     this.#entrance = new IngressEntrance({ ...options, joined: (signal) => this.joined(signal) });
   }
 
@@ -124,7 +116,10 @@ export class ClusterNetwork implements AsyncDisposable {
     const { tableEventsReceived: tableEvents, drops, localHealth, entries } = gossip.stats();
     return {
       nodeName: gossip.nodeName,
-      peers: gossip.peers().filter(({ address }) => this.#isMember(address)),
+      peers: gossip
+        .peers()
+        .filter(({ address }) => this.#isMember(address))
+        .map(asDaemon),
       networks: gossip.networks(),
       tableEvents,
       drops,
@@ -209,31 +204,39 @@ export class ClusterNetwork implements AsyncDisposable {
     const isConnected = this.#gossip
       ?.peers()
       .some(({ address, state }) => state === 'alive' && hosts.includes(parseAddress(address, gossipPort).host));
-    if (!isConnected || hosts.join() !== before.join()) void this.#bootstrap();
+    const hasChanged = hosts.join() !== before.join();
+    if (hasChanged) this.#tellPlace();
+    if (!isConnected || hasChanged) void this.#bootstrap();
   }
 
   /**
    * Sends the traffic between nodes through WireGuard, or follows changes of the nodes. An empty list removes the tunnel.
    * @throws SkeinError FailedPrecondition if this host cannot have the tunnel.
    */
-  setTunnel(nodes: readonly TunnelNode[]): Promise<void> {
-    return this.#tunnel.apply(nodes, this.#dataPathPort);
+  async setTunnel(nodes: readonly TunnelNode[]): Promise<void> {
+    const before = this.#managerHosts().join();
+    await this.#tunnel.apply(nodes, this.#dataPathPort);
+    if (this.#managerHosts().join() !== before) this.#tellPlace();
   }
 
   /** Takes new keys. The first ones start the gossip. @throws Error unless there are three keys for each subsystem. */
   async setKeys(keys: readonly ClusterKey[]): Promise<void> {
-    const [previous, current, next] = keysFor('networking:gossip', keys);
+    const times = keysFor('networking:gossip', keys)
+      .map((key) => key.lamportTime)
+      .join();
     await this.#overlay.setEncryptionKeys(keysFor('networking:ipsec', keys));
-    const times = [previous, current, next].map((key) => key.lamportTime).join();
     if (times === this.#keyTimes) return;
-    const all = [current.key, previous.key, next.key];
-    if (this.#gossip) this.#gossip.setKeys(all, current.key);
-    else await this.#start(all, current.key);
+    this.#keys = keys;
+    const { keys: all, primary } = gossipKeys(keys);
+    if (this.#gossip) this.#gossip.setKeys(all, primary);
+    else await this.#start();
     this.#keyTimes = times;
+    this.#tellPlace();
   }
 
   /** Leaves the swarm. Removes the entrance to the routing mesh, and docker_gwbridge unless containers use it. */
   async leave(): Promise<void> {
+    this.#placeChanged(undefined);
     await this.#entrance.remove();
     await using gossip = this.#gossip;
     this.#gossip = undefined;
@@ -251,6 +254,8 @@ export class ClusterNetwork implements AsyncDisposable {
 
   /** Asks the other hosts to keep this host's containers in their names and load balancers while the daemon restarts. */
   async announceRestart(): Promise<void> {
+    this.#isRestarting = true;
+    this.#tellPlace();
     await this.#gossip?.announceRestart();
   }
 
@@ -262,18 +267,29 @@ export class ClusterNetwork implements AsyncDisposable {
     await gossip?.[Symbol.asyncDispose]();
   }
 
-  async #start(keys: Uint8Array[], primary: Uint8Array): Promise<void> {
-    const { bind, advertise, dataPath } = this.addresses;
-    const gossip = new NetworkDB({
-      nodeName: randomBytes(6).toString('hex'),
-      bindAddress: bind,
-      advertiseAddress: advertise,
-      ...(this.#tunnel.isUsed && { sockets: socketsIn(this.#overlay.underlay) }),
-      port: gossipPort,
-      keys,
-      primary,
-      logger: gossipLogger(this.#logger),
+  #place(): GossipPlace {
+    return {
+      addresses: this.addresses,
+      dataPathPort: this.#dataPathPort,
+      usesTunnel: this.#tunnel.isUsed,
+      keys: this.#keys,
+      managers: this.#managerHosts(),
+      meta: this.#announcement.meta ?? '',
+      isRestarting: this.#isRestarting,
+    };
+  }
+
+  #tellPlace(): void {
+    if (this.#gossip) this.#placeChanged(this.#place());
+  }
+
+  async #start(): Promise<void> {
+    const { dataPath } = this.addresses;
+    const gossip = createGossip(this.#place(), {
       ...this.#announcement,
+      nodeName: randomBytes(6).toString('hex'),
+      underlay: this.#overlay.underlay,
+      logger: this.#logger,
     });
     gossip.onPeerLost(() => {
       for (const listener of this.#lossListeners) listener();
@@ -320,24 +336,10 @@ export class ClusterNetwork implements AsyncDisposable {
   }
 }
 
-/** Opens the gossip's sockets in another namespace. */
-const socketsIn = (namespace: NetworkNamespace): SocketFactory => ({
-  bindUdp: ({ host: address, port }) => udpSocketIn(namespace, { address, port }),
-  listenTcp: ({ host: address, port }) => tcpServerIn(namespace, { address, port }),
-  connectTcp: ({ host: address, port }) => dialTcpIn(namespace, { address, port }),
-});
+/** A keeper gossips, but answers no questions. For diagnosis, its host's daemon has failed. */
+const asDaemon = (peer: PeerInfo): PeerInfo =>
+  isKeeperName(peer.name) && peer.state !== 'left' ? { ...peer, state: 'failed' } : peer;
 
 function hostOf(address: string): string {
   return address.replace(/:\d+$/, '').replace(/^\[|\]$/g, '');
-}
-
-/** Adapts the argument order to pino's, and turns errors into text. */
-function gossipLogger(logger: Logger): GossipLogger {
-  const log =
-    (level: 'debug' | 'info' | 'warn') =>
-    (message: string, detail: { readonly error?: unknown } = {}): void => {
-      const { error, ...rest } = detail;
-      logger[level](error === undefined ? rest : { ...rest, error: errorText(error) }, message);
-    };
-  return { debug: log('debug'), info: log('info'), warn: log('warn') };
 }

@@ -7,14 +7,9 @@
  */
 
 export { defaultNetworkName, type HostNetwork, plainAddress } from '../network/index.ts';
-export {
-  type ClusterAddresses,
-  ClusterNetwork,
-  defaultDataPathPort,
-  type GossipAnnouncement,
-  type GossipReport,
-} from './cluster-network.ts';
+export { ClusterNetwork, defaultDataPathPort, type GossipReport } from './cluster-network.ts';
 export { ContainerNetwork } from './container-network.ts';
+export type { ClusterAddresses, GossipAnnouncement, GossipPlace } from './gossip.ts';
 export { ingressSandboxId } from './ingress-entrance.ts';
 export { presumedStack, projectLabel } from './member.ts';
 export { ContainerNamespaces, containerNamespaceName } from './namespaces.ts';

@@ -24,6 +24,7 @@ export function layoutOf(dataRoot: string) {
     nodeNetworks: at('network/bridges'),
     sandboxes: at('sandbox'),
     swarm: at('swarm'),
+    policy: at('swarm/agent/policy.json'),
   } as const;
 }
 

@@ -1,6 +1,7 @@
 /** The text with which a node tells others in gossip that it answers questions: `skein 1 <node ID> <host name>`. */
 import type { PeerInfo } from '@skein/gossip';
 import { parseAddress } from '@skein/gossip';
+import { isKeeperName } from '../../discovery/kept-records.ts';
 import type { QueriedNode } from './types.ts';
 
 const prefix = 'skein 1';
@@ -17,12 +18,13 @@ export const hostnameIn = (meta: string): string => announced.exec(meta)?.[2] ??
  */
 export function queriedNodes(peers: readonly PeerInfo[], port: number): QueriedNode[] {
   const nodes = new Map<string, QueriedNode>();
-  for (const { address, state, networks, meta, returned } of peers) {
+  for (const { name, address, state, networks, meta, returned } of peers) {
     const { host } = parseAddress(address, port);
     const alive = state === 'alive' || state === 'suspect';
     if (state === 'left' || (nodes.get(host)?.alive && !alive)) continue;
     const [, nodeId = '', hostname = ''] = announced.exec(meta) ?? [];
-    nodes.set(host, { nodeId, hostname, address: host, answers: nodeId !== '', alive, networks, returned });
+    const kept = isKeeperName(name) && { isKept: true as const };
+    nodes.set(host, { nodeId, hostname, address: host, answers: nodeId !== '', alive, ...kept, networks, returned });
   }
   const living = new Set([...nodes.values()].filter(({ alive }) => alive).map(({ nodeId }) => nodeId));
   return [...nodes.values()].filter(({ alive, answers, nodeId }) => alive || !answers || !living.has(nodeId));

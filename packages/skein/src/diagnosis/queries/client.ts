@@ -26,7 +26,7 @@ const channelTimeoutMs = 15_000;
 /** Nodes that try to relay a question. The first that reaches the target does it. */
 const maximumRelays = 2;
 
-type Address = Pick<QueriedNode, 'nodeId' | 'address'>;
+type Address = Pick<QueriedNode, 'nodeId' | 'address' | 'isKept'>;
 
 export interface Asker {
   /** Gossip port of every node. */
@@ -63,8 +63,7 @@ export async function askNode(node: Address, asker: Asker, question: Question, s
   } catch (error) {
     const cause = signal.aborted ? new Error('timed out', { cause: error }) : error;
     const isBusy = (signal.aborted && connection !== undefined) || isTimeout(error);
-    const text = `${node.address} does not answer on TCP ${asker.port}: ${errorText(cause)}`;
-    throw new SkeinError(isBusy ? 'DeadlineExceeded' : 'Unavailable', text, { cause });
+    throw new SkeinError(isBusy ? 'DeadlineExceeded' : 'Unavailable', silenceOf(node, asker, cause), { cause });
   } finally {
     signal.removeEventListener('abort', abort);
   }
@@ -89,12 +88,17 @@ export async function openChannel(
     line = await unlessAborted(readLine(socket, maximumBytes.question), limit);
   } catch (cause) {
     signal.throwIfAborted();
-    const text = `${node.address} does not answer on TCP ${asker.port}: ${errorText(cause)}`;
-    throw new SkeinError('Unavailable', text, { cause });
+    throw new SkeinError('Unavailable', silenceOf(node, asker, cause), { cause });
   }
   parseAnswer(line);
   opened.move();
   return new Channel(socket.setNoDelay()).closeOn(signal);
+}
+
+/** A keeper accepts the connection for its gossip, and then closes it. That error would mislead. */
+function silenceOf({ address, isKept }: Address, { port }: Asker, cause: unknown): string {
+  const reason = isKept ? 'skeind has stopped, and its keeper took over' : errorText(cause);
+  return `${address} does not answer on TCP ${port}: ${reason}`;
 }
 
 interface Connection {

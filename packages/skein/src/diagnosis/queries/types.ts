@@ -54,6 +54,8 @@ export interface QueriedNode {
   readonly answers: boolean;
   /** Whether gossip considers it alive. */
   readonly alive: boolean;
+  /** Its keeper has taken the place of its daemon in gossip. */
+  readonly isKept?: true;
   /** IDs of the overlay networks that it is on. */
   readonly networks: readonly string[];
   /** The last times when gossip had lost it and it came back; milliseconds since the epoch. */
