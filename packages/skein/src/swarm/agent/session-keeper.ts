@@ -19,10 +19,10 @@ const stableMs = 5_000;
 /** How often the node's description is compared (swarmkit agent/agent.go: nodeUpdatePeriod), and failed settings retried. */
 const checkPeriodMs = 20_000;
 
-/** A manager signs its own certificate when it starts. */
+/** A manager signs its own certificate. */
 const expired =
-  "this node's certificate has expired, so no manager accepts it: restart skeind on a manager; " +
-  'on a worker, run "docker swarm leave" and join again';
+  "this node's certificate has expired, so no manager accepts it: check this host's clock; " +
+  'if it is right, run "docker swarm leave" and join again on a worker, and wait a minute on a manager';
 
 /** The connection to the managers. */
 type Connection =

@@ -113,6 +113,19 @@ export async function signNodeCertificate(
 }
 
 /**
+ * A certificate that has not begun was signed with a clock that was ahead, or the clock is behind now. Nobody knows which, so
+ * its replacement must not end earlier.
+ * @returns the validity of a certificate that replaces `former`, from now on.
+ */
+export function replacementSeconds(
+  former: { readonly notBefore: number; readonly notAfter: number },
+  expirySeconds: number,
+  now: number,
+): number {
+  return now < former.notBefore ? Math.max(expirySeconds, Math.ceil((former.notAfter - now) / 1000)) : expirySeconds;
+}
+
+/**
  * Signs a new root with the current one, so that nodes which trust only the current root accept certificates of the new
  * one. Both roots may have the same name. The key identifiers tell them apart, which OpenSSL needs.
  * @returns the new root's certificate with another issuer.

@@ -15,6 +15,7 @@ export {
   managerRole,
   minNodeCertificateSeconds,
   type NodeCertificateSubject,
+  replacementSeconds,
   signNodeCertificate,
   workerRole,
 } from './certificates.ts';
@@ -30,6 +31,7 @@ export {
 } from './files.ts';
 export {
   type Credentials,
+  dateCheckMs,
   type IdentityContext,
   type JoinOptions,
   NodeIdentity,
@@ -42,6 +44,7 @@ export {
   type CertificateSubject,
   certificateRole,
   certificateSubject,
+  isEarlyNodeCertificate,
   parseBundle,
   verifyAuthority,
   verifyNodeCertificate,

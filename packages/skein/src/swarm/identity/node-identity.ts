@@ -17,6 +17,7 @@ import {
   createCertificateRequest,
   issuerInfo,
   type NodeCertificateSubject,
+  replacementSeconds,
   signNodeCertificate,
 } from './certificates.ts';
 import { downloadRootCa, type Proof, type RemoteOptions, requestCertificate } from './enrolment.ts';
@@ -40,7 +41,10 @@ const forcedRenewalPauseMs = 500;
 /** Pause after a renewal that still had the former role. */
 const roleRetryMs = 1_000;
 const renewalBackoffMs = { base: 1_000, cap: 5 * 60_000 } as const;
-const longestWaitMs = 24 * 3_600_000;
+/** Timers do not follow the date, so it is read again after this time. */
+export const dateCheckMs = 30_000;
+/** Pause if a new certificate is already due, because this host's clock is ahead of the leader's. */
+const stillDuePauseMs = 5 * 60_000;
 /** Time limit of one renewal, including polling. */
 const renewalTimeoutMs = 60_000;
 /** Prefix of the IDs of FIPS clusters (swarmkit ca/config.go). */
@@ -88,6 +92,8 @@ export class NodeIdentity implements Disposable {
   #timer: Timer | undefined;
   #renewing: Promise<void> | undefined;
   #failures = 0;
+  /** Chooses the point in `renewalWindow`. */
+  #random = Math.random();
   #expectedRole: CertificateRole | undefined;
 
   private constructor(context: IdentityContext, credentials: Credentials) {
@@ -142,6 +148,11 @@ export class NodeIdentity implements Disposable {
     return this.#context.clock.date() >= this.#credentials.notAfter;
   }
 
+  /** Whether the certificate has not begun: this host's clock is behind, or the signer's was ahead. */
+  get isEarly(): boolean {
+    return this.#context.clock.date() < this.#credentials.notBefore;
+  }
+
   /** Calls `listener` after each change of certificate or root. @returns a function that removes the listener. */
   onChange(listener: (credentials: Credentials) => void): () => void {
     this.#listeners.add(listener);
@@ -159,7 +170,7 @@ export class NodeIdentity implements Disposable {
   /** Schedules renewals. @param addresses returns the managers that are known when a renewal starts. */
   startRenewal(addresses: () => readonly string[]): void {
     this.#addresses = addresses;
-    this.#schedule(this.#regularDelay());
+    this.#awaitDue();
   }
 
   /** Renews until the certificate has this role, which the cluster wants the node to have. */
@@ -218,7 +229,8 @@ export class NodeIdentity implements Disposable {
 
   /** Signs a new certificate with the cluster's CA, whose key every manager has. @param rootCa the root that nodes trust. */
   async reissue(authority: CertificateAuthority, rootCa: string, expirySeconds: number): Promise<void> {
-    const issued = await issue(this.#context, authority, this.#credentials, expirySeconds);
+    const seconds = replacementSeconds(this.#credentials, expirySeconds, this.#context.clock.date());
+    const issued = await issue(this.#context, authority, this.#credentials, seconds);
     await this.#replace({ ...issued, rootCa });
   }
 
@@ -237,24 +249,27 @@ export class NodeIdentity implements Disposable {
 
   #regularDelay(): number {
     const { notBefore, notAfter } = this.#credentials;
-    return renewalDelay(notBefore, notAfter, this.#context.clock.date(), Math.random());
+    return this.isEarly ? 0 : renewalDelay(notBefore, notAfter, this.#context.clock.date(), this.#random);
   }
 
-  /** Waits in steps, because timers are limited to less than half of a certificate's validity. */
+  #awaitDue(): void {
+    const restMs = this.#regularDelay();
+    if (restMs === 0) this.#schedule(0);
+    else this.#after(Math.min(restMs, dateCheckMs), () => this.#awaitDue());
+  }
+
   #schedule(milliseconds: number): void {
-    const { clock } = this.#context;
-    clock.clearTimeout(this.#timer);
-    if (this.#closing.signal.aborted) return;
-    const rest = milliseconds - longestWaitMs;
-    if (rest > 0) {
-      this.#timer = clock.setTimeout(() => this.#schedule(rest), longestWaitMs);
-      return;
-    }
-    this.#timer = clock.setTimeout(() => {
+    this.#after(milliseconds, () => {
       this.#renewing ??= this.#renewScheduled().finally(() => {
         this.#renewing = undefined;
       });
-    }, milliseconds);
+    });
+  }
+
+  #after(milliseconds: number, action: () => void): void {
+    const { clock } = this.#context;
+    clock.clearTimeout(this.#timer);
+    if (!this.#closing.signal.aborted) this.#timer = clock.setTimeout(action, milliseconds);
   }
 
   async #renewScheduled(): Promise<void> {
@@ -267,9 +282,12 @@ export class NodeIdentity implements Disposable {
     try {
       await this.renew(AbortSignal.any([timeout.signal, this.#closing.signal]));
       this.#failures = 0;
+      this.#random = Math.random();
       logger.info({ notAfter: new Date(this.#credentials.notAfter) }, 'node certificate renewed');
       const hasRole = this.#expectedRole === undefined || this.#expectedRole === this.#credentials.role;
-      this.#schedule(hasRole ? this.#regularDelay() : roleRetryMs);
+      if (!hasRole) this.#schedule(roleRetryMs);
+      else if (this.#regularDelay() > 0) this.#awaitDue();
+      else this.#after(stillDuePauseMs, () => this.#awaitDue());
     } catch (error) {
       if (this.#closing.signal.aborted) return;
       logger.error({ error: errorText(error) }, 'node certificate renewal failed');

@@ -55,7 +55,7 @@ export function verifyNodeCertificate(
   now: number,
 ): X509Certificate {
   const chain = parseBundle(chainPem);
-  const leaf = verifyChain(chain, parseBundle(rootCaPem), now);
+  const leaf = verifyChain(chain, parseBundle(rootCaPem), (each) => checkValidity(each, now));
   if (key !== undefined && !samePublicKey(leaf, createPublicKey(createPrivateKey(key)))) {
     throw new SkeinError('InvalidArgument', 'certificate key mismatch');
   }
@@ -73,7 +73,7 @@ export function verifyServer(
   serverName: string,
   now: number,
 ): void {
-  const leaf = verifyChain(chain, parseBundle(rootCaPem), now);
+  const leaf = verifyChain(chain, parseBundle(rootCaPem), (each) => checkValidity(each, now));
   if (leaf.checkHost(serverName) === undefined) {
     throw new SkeinError(
       'PermissionDenied',
@@ -82,20 +82,33 @@ export function verifyServer(
   }
 }
 
+/** @returns whether a node's chain leads to one of the roots and has not expired, even if it has not begun. */
+export function isEarlyNodeCertificate(chain: readonly X509Certificate[], rootCaPem: string, now: number): boolean {
+  try {
+    verifyChain(chain, parseBundle(rootCaPem), (each) =>
+      checkValidity(each, Math.max(now, each.validFromDate.getTime())),
+    );
+    return true;
+  } catch (error) {
+    if (error instanceof SkeinError) return false;
+    throw error;
+  }
+}
+
 function verifyChain(
   [leaf, ...rest]: readonly X509Certificate[],
   roots: readonly X509Certificate[],
-  now: number,
+  checkDates: (certificate: X509Certificate) => void,
 ): X509Certificate {
   if (leaf === undefined) throw new SkeinError('InvalidArgument', 'no certificates to validate');
-  checkValidity(leaf, now);
+  checkDates(leaf);
   let current = leaf;
   for (const issuer of [...rest, undefined]) {
     if (roots.some((root) => isSignedBy(current, root))) break;
     if (issuer === undefined) {
       throw new SkeinError('PermissionDenied', 'x509: certificate signed by unknown authority');
     }
-    checkValidity(issuer, now);
+    checkDates(issuer);
     if (!issuer.ca || !isSignedBy(current, issuer)) {
       throw new SkeinError('InvalidArgument', 'certificates do not form a chain');
     }

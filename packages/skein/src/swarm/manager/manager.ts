@@ -1,6 +1,6 @@
 import type { Duplex } from 'node:stream';
 import { clone } from '@bufbuild/protobuf';
-import type { Logger } from '../../common/index.ts';
+import { type Logger, systemClock } from '../../common/index.ts';
 import { NodeSchema } from '../gen/objects_pb.js';
 import type { ClusterSpec, NodeSpec_Availability } from '../gen/specs_pb.js';
 import { NodeRole } from '../gen/types_pb.js';
@@ -14,7 +14,7 @@ import {
 } from '../replication/index.ts';
 import { NotLeader, type Store } from '../store/index.ts';
 import type { NetworkAllocationOptions } from './allocator/index.ts';
-import { replaceExpiredCertificate } from './ca/index.ts';
+import { OwnCertificate } from './ca/index.ts';
 import { type ControlOptions, createControl } from './control/index.ts';
 import { KeyExchange, LeaderWatch, Peers, requestInvitation, requestRemoval } from './group/index.ts';
 import { Leader } from './leader.ts';
@@ -171,7 +171,7 @@ export class Manager implements AsyncDisposable {
         logger,
       }),
     );
-    await replaceExpiredCertificate(store, identity, logger);
+    parts.use(await OwnCertificate.keep({ store, identity, clock: systemClock, logger }));
     parts.defer(() => port.refuse());
     return new Manager(options, replication, peers, leader, parts.move());
   }

@@ -73,3 +73,12 @@ test('public addresses share one entry, and a damaged file begins a new period',
   const { attempts, since } = record.about(['db'], start);
   assert.deepEqual([attempts.length, since], [3, { db: start }]);
 });
+
+test('after a clock that was ahead, the record does not claim the period that it forgot', () => {
+  using files = setUp();
+  const record = files.open();
+  record.add(rules, [], start);
+  record.add(rules, [toDb('weekly', 5432)], start + 3 * dayMs);
+  record.add(rules, [], start + 200 * dayMs);
+  assert.deepEqual(record.about(['db'], start + 4 * dayMs).since, { db: start + 3 * dayMs });
+});

@@ -65,6 +65,8 @@ export class AuditRecord {
     for (const [key, { last }] of this.#seen) {
       if (now - last <= keptMs) continue;
       this.#seen.delete(key);
+      // If the clock was only ahead, the record must not claim the period that it has forgotten.
+      for (const [audited, time] of since) since.set(audited, Math.max(time, last));
       this.#saveBy(now + saveDelayMs.times);
     }
     this.#insert(rules, attempts, now);

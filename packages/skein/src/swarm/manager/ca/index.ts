@@ -1,6 +1,7 @@
 /** ca: issues the nodes' certificates and rotates the root CA. It writes objects in the store and has no other state. */
 export { checkedAuthority, nextRootCa, withoutAuthority } from './authority.ts';
-export { replaceExpiredCertificate } from './expired-manager.ts';
+export { issuedDates } from './issued.ts';
+export { OwnCertificate } from './own-certificate.ts';
 export { RootRotation } from './root-rotation.ts';
 export { CertificateService, caService } from './service.ts';
 export { CertificateSigner, type SignerOptions } from './signer.ts';

@@ -119,7 +119,9 @@ export class CertificateService {
         throw new RpcError('NotFound', `node ${nodeId} not found when attempting to renew certificate`);
       }
       const status = create(IssuanceStatusSchema, { state: IssuanceStatus_State.RENEW });
-      const certificate = create(CertificateSchema, { csr, cn: nodeId, role: node.role, status });
+      // The signer needs the dates of the former certificate.
+      const former = node.certificate?.certificate ?? new Uint8Array();
+      const certificate = create(CertificateSchema, { csr, cn: nodeId, role: node.role, status, certificate: former });
       replaceNode(transaction, node, { certificate });
     });
     return nodeId;

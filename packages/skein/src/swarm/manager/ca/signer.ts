@@ -3,9 +3,10 @@ import { type Clock, errorText, type Logger } from '../../../common/index.ts';
 import { type Node, NodeSchema } from '../../gen/objects_pb.js';
 import { NodeSpec_Membership } from '../../gen/specs_pb.js';
 import { CertificateSchema, IssuanceStatus_State, IssuanceStatusSchema, NodeRole } from '../../gen/types_pb.js';
-import { managerRole, signNodeCertificate, Wakeup, workerRole } from '../../identity/index.ts';
+import { managerRole, replacementSeconds, signNodeCertificate, Wakeup, workerRole } from '../../identity/index.ts';
 import type { Store, WriteTransaction } from '../../store/types.ts';
 import { issuerOf } from './authority.ts';
+import { issuedDates } from './issued.ts';
 
 export interface SignerOptions {
   readonly store: Store;
@@ -64,8 +65,9 @@ export class CertificateSigner {
     const subject = { organization: clusterId, role, nodeId: node.id } as const;
     const issued = { state: IssuanceStatus_State.ISSUED, err: '' };
     try {
-      const { authority, seconds } = issuer;
-      const certificate = await signNodeCertificate(authority, request.csr, subject, seconds, clock.date());
+      const [former, now] = [issuedDates(node), clock.date()];
+      const seconds = former ? replacementSeconds(former, issuer.seconds, now) : issuer.seconds;
+      const certificate = await signNodeCertificate(issuer.authority, request.csr, subject, seconds, now);
       this.#record(node, issued, Buffer.from(certificate, 'latin1'));
     } catch (error) {
       this.#record(node, { state: IssuanceStatus_State.FAILED, err: errorText(error) }, new Uint8Array());

@@ -1,4 +1,3 @@
-import { X509Certificate } from 'node:crypto';
 import { clone, create } from '@bufbuild/protobuf';
 import { timestampFromMs, timestampMs } from '@bufbuild/protobuf/wkt';
 import { RpcError } from '../../../common/index.ts';
@@ -7,6 +6,7 @@ import { type NodeSpec, NodeSpec_Membership, NodeSpecSchema } from '../../gen/sp
 import { BlacklistedCertificateSchema, NodeRole, NodeStatus_State } from '../../gen/types_pb.js';
 import type { ReplicationMember } from '../../replication/index.ts';
 import type { ReadTransaction } from '../../store/index.ts';
+import { issuedDates } from '../ca/index.ts';
 import { canLoseManager, checkCanManage } from '../group/requirements.ts';
 import { orphanTasks } from '../orchestrator/index.ts';
 import type { Control } from '../types.ts';
@@ -79,20 +79,13 @@ function checkRoleChange(tx: ReadTransaction, node: Node, spec: NodeSpec, member
 
 /** A removed node's certificate is valid until it expires. Until then the node is listed here and refused. */
 function blacklist(cluster: Cluster, node: Node, now: number): void {
-  const entry = create(BlacklistedCertificateSchema);
-  const pem = node.certificate?.certificate ?? new Uint8Array();
-  if (pem.length > 0) entry.expiry = timestampFromMs(certificateExpiry(pem, now));
-  cluster.blacklistedCertificates[node.id] = entry;
+  const dates = issuedDates(node);
+  cluster.blacklistedCertificates[node.id] = create(BlacklistedCertificateSchema, {
+    ...(dates && { expiry: timestampFromMs(dates.notAfter) }),
+  });
+  if (dates === undefined) return;
+  // The clock may be ahead. So a date has only passed if it also had when this node's certificate was signed.
+  const passed = Math.min(now, dates.notBefore) - expiredCertificateGraceMs;
   for (const [id, { expiry }] of Object.entries(cluster.blacklistedCertificates))
-    if (expiry && timestampMs(expiry) < now - expiredCertificateGraceMs) delete cluster.blacklistedCertificates[id];
-}
-
-/** @returns when a certificate expires, in ms since the epoch. An unreadable one counts as long-lived. */
-function certificateExpiry(pem: Uint8Array, now: number): number {
-  const longestMs = 365 * 24 * 3_600_000;
-  try {
-    return new X509Certificate(pem).validToDate.getTime();
-  } catch {
-    return now + longestMs;
-  }
+    if (expiry && timestampMs(expiry) < passed) delete cluster.blacklistedCertificates[id];
 }

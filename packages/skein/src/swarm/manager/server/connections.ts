@@ -8,7 +8,14 @@ import type { Socket } from 'node:net';
 import type { TLSSocket } from 'node:tls';
 import { createContextValues } from '@connectrpc/connect';
 import type { Logger } from '../../../common/index.ts';
-import { type CertificateSubject, certificateSubject, managerRole } from '../../identity/index.ts';
+import {
+  type CertificateSubject,
+  certificateSubject,
+  isEarlyNodeCertificate,
+  managerRole,
+  type NodeIdentity,
+  presentedChain,
+} from '../../identity/index.ts';
 import { CallBudget } from './call-budget.ts';
 import { anyOne, ConnectionSet, oldest, partyOf } from './connection-set.ts';
 import type { CallHandler } from './grpc-calls.ts';
@@ -53,6 +60,7 @@ export const managerWindowBytes = 64 * 1024 * 1024;
 
 export interface ConnectionsOptions {
   readonly limits: ServerLimits;
+  readonly identity: Pick<NodeIdentity, 'credentials'>;
   readonly calls: CallHandler;
   readonly streams?: ManagerStreams | undefined;
   /** Whether a certificate from the cluster's root belongs to a current node. */
@@ -117,8 +125,9 @@ export class Connections {
       return;
     }
     endHandshake();
+    const isTrusted = socket.authorized || this.#isOnlyEarly(socket);
     const certificate = socket.getPeerX509Certificate();
-    if (certificate !== undefined && !socket.authorized) {
+    if (certificate !== undefined && !isTrusted) {
       const details = { peer: remoteAddressOf(socket), reason: socket.authorizationError };
       this.#options.refusals.warn(details, 'client certificate refused');
       socket.destroy();
@@ -130,6 +139,15 @@ export class Connections {
     if (handler !== undefined) this.#admitStream(socket, isMember ? subject : undefined, handler);
     else if (isMember) this.#admitNode(socket, subject);
     else this.#admitGuest(socket, subject);
+  }
+
+  /**
+   * A node whose certificate was signed with a wrong clock needs it to get another one. OpenSSL reports only its last error,
+   * so the chain is checked again.
+   */
+  #isOnlyEarly(socket: TLSSocket): boolean {
+    if (String(socket.authorizationError) !== 'CERT_NOT_YET_VALID') return false;
+    return isEarlyNodeCertificate(presentedChain(socket), this.#options.identity.credentials.rootCa, Date.now());
   }
 
   /** Closes the connections of a removed node, after its calls had time to end with the reason. */
