@@ -11,6 +11,7 @@ import {
   type LinkTarget,
   linkPrograms,
   NetworkNamespace,
+  TcpConnections,
   tcpServerIn,
   udpSocketIn,
 } from '@skein/netlink';
@@ -300,4 +301,28 @@ test('a host that cannot load the programs says why, and gives no container a po
   assert.deepEqual(host.driver.guards()[0]?.problems, ['BPF_PROG_LOAD: EPERM']);
   load.mock.restore();
   await eventually('the repair', () => host.driver.guards()[0]?.problems.length === 0);
+});
+
+test('a forbidden connection that could not be closed is reported, and closed by the next repair', async (t) => {
+  await using lab = await stage('guard-retry', 'off', noRules, 100);
+  const { two, shop, blog, setRules } = lab;
+  const fail = (): never => {
+    throw new Error('ENOMEM');
+  };
+  const faults = {
+    closing: () => t.mock.method(TcpConnections.prototype, 'end', fail),
+    loading: () => t.mock.method(BpfObject.prototype, 'loadProgram', fail),
+  };
+  for (const [step, inject] of Object.entries(faults)) {
+    await setRules(noRules);
+    const forbidden = await connect(shop, blog.ipv4);
+    forbidden.on('error', () => forbidden.destroy());
+    await echoes(forbidden);
+    const fault = inject();
+    await Promise.allSettled([lab.one, two].map(({ driver }) => driver.setRules(onlyProxy)));
+    assert.match(two.driver.guards()[0]?.problems.join() ?? '', /ENOMEM/, step);
+    fault.mock.restore();
+    await eventually(`the end of the connection after a failure in ${step}`, () => forbidden.destroyed);
+    await eventually('no problem is left', () => two.driver.guards()[0]?.problems.length === 0);
+  }
 });

@@ -61,6 +61,10 @@ export class NetworkGuard {
   #reviewed: unknown;
   /** Why the last attempt to enforce the rules failed. */
   #failure: string | undefined;
+  /** Why the last review left connections open. */
+  #reviewFailure: string | undefined;
+  /** A review failed, or the rules were not in force. It is `due` again with each repair. */
+  #review: 'done' | 'owed' | 'due' = 'done';
   #isClosed = false;
 
   constructor(host: GuardHost, isAdopted: boolean, source: GuardedNetwork) {
@@ -96,7 +100,7 @@ export class NetworkGuard {
     }
   }
 
-  /** Like `enforce`, but logs a new failure. The next repair tries again. */
+  /** Like `enforce`, but logs a new failure. The next repair tries again, and repeats an incomplete review. */
   enforceOrLog(): void {
     const before = this.#failure;
     try {
@@ -104,12 +108,14 @@ export class NetworkGuard {
     } catch (error) {
       if (this.#failure !== before) this.#host.logger.error({ error: errorText(error) }, 'cannot guard a network');
     }
+    if (this.#review === 'due' && this.#failure === undefined) void this.reviewConnections();
   }
 
   /** Makes the next `enforce` compare maps and programs with the kernel's. */
   distrust(): void {
     this.#programs?.distrust();
     this.#checked.clear();
+    if (this.#review === 'owed') this.#review = 'due';
   }
 
   /** From now on, members without a record are removed. */
@@ -118,13 +124,17 @@ export class NetworkGuard {
     this.#inherited = [];
   }
 
-  /** Closes the connections that changed rules forbid, and counts those that they audit. Failures are logged. */
+  /** Closes the connections that changed rules forbid, and counts those that they audit. `inspect` reports a failure. */
   async reviewConnections(): Promise<void> {
     const { enforcement, logger } = this.#host;
-    const { rules } = enforcement;
+    const { rules, isAdopting } = enforcement;
     const { id: networkId, name } = this.#source.network();
+    // Until the rules are in force, forbidden connections can still open.
+    const isInForce = this.#programs !== undefined && this.#failure === undefined && !isAdopting;
+    this.#review = this.isGuarded && !isInForce ? 'owed' : 'done';
     if (rules === undefined || this.#programs === undefined) {
       this.#reviewed = undefined;
+      this.#reviewFailure = undefined;
       return;
     }
     const endpoints = this.#source.endpoints();
@@ -133,19 +143,28 @@ export class NetworkGuard {
     const names = new Set(members.values().map((member) => member.name));
     const relevant = [rules.networks.get(networkId), new Map([...rules.services].filter(([each]) => names.has(each)))];
     if (isDeepStrictEqual(relevant, this.#reviewed)) return;
-    this.#reviewed = relevant;
+    this.#reviewed = undefined;
+    let failure: string | undefined;
     for (const { member, networkNamespace, ...endpoint } of endpoints) {
       if (member === undefined || networkNamespace === undefined) continue;
       try {
+        if (!NetworkNamespace.exists(networkNamespace)) continue;
         using container = NetworkNamespace.open(networkNamespace);
         const addresses = plainAddresses(endpoint);
         enforcement.count(reviewConnections(container, rules, { networkId, member, addresses, members }));
       } catch (error) {
-        logger.error({ network: name, member: member.name, error: errorText(error) }, 'cannot close connections');
+        failure ??= `cannot close the forbidden connections of ${member.name}: ${errorText(error)}`;
       }
       // Listing takes milliseconds: the kernel has one table of connections for all namespaces.
       await turn();
+      // Newer rules have their own review, and may allow what these forbid.
+      if (enforcement.rules !== rules || this.#isClosed) return;
     }
+    if (failure !== undefined && failure !== this.#reviewFailure)
+      logger.error({ network: name, error: failure }, 'cannot close connections');
+    this.#reviewFailure = failure;
+    if (failure !== undefined) this.#review = 'owed';
+    else if (isInForce) this.#reviewed = relevant;
   }
 
   /** Moves the kernel's counts to the host's. */
@@ -159,7 +178,7 @@ export class NetworkGuard {
     if (!this.isGuarded) return undefined;
     const { id: networkId } = this.#source.network();
     const programs = this.#programs;
-    const problems = this.#failure === undefined ? [] : [this.#failure];
+    const problems = [this.#failure, this.#reviewFailure].flatMap((each) => each ?? []);
     if (programs !== undefined) {
       using overlay = this.#host.namespaces.open(networkNamespaceName(networkId));
       for (const link of guardedLinks(overlay, listLinks(overlay))) {
