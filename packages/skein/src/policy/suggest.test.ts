@@ -70,8 +70,28 @@ test('present items stay, and random ports become one range', () => {
     toDb('shop_api', 5432),
     ...Array.from({ length: 20 }, (_, at) => toDb('shop_ftp', 30_000 + 7 * at)),
   ];
-  const { labels } = suggested({}, { ...audit, [fromLabel]: 'api, cron:1' }, attempts);
+  const { labels, notes } = suggested({}, { ...audit, [fromLabel]: 'api, cron:1' }, attempts);
   assert.deepEqual(labels, { [fromLabel]: 'api, cron:1, ftp:30000-30133', [modeLabel]: 'enforce' });
+  assert.match(notes.join(), /^ftp:30000-30133 allows more than the 20 ports that were seen/);
+});
+
+test('scattered ports stay apart, also beside random ones', () => {
+  const ports = [22, 25, 53, 80, 443, 587, 5432, 8443, 50_051];
+  const egressOf = (all: readonly number[]) =>
+    suggested(
+      {},
+      audit,
+      all.map((port) => fromDb('198.51.100.1', port)),
+    ).labels[egressLabel]?.split(', ');
+  assert.deepEqual(egressOf(ports), ports.map((port) => `internet:${port}`).sort());
+  const random = Array.from({ length: 9 }, (_, at) => 40_000 + 100 * at);
+  assert.deepEqual(egressOf([21, ...random]), ['internet:21', 'internet:40000-40800']);
+});
+
+test('a note says that a protocol without ports opens all ports, and that a label is too long', () => {
+  assert.match(suggested({}, audit, [toDb('shop_vpn', 0, 'other')]).notes.join(), /^vpn allows all ports/);
+  const scan = Array.from({ length: 1_001 }, (_, at) => toDb('shop_scan', 1 + 2 * at));
+  assert.match(suggested({}, audit, scan).notes.join(), /1001 items, and the limit is 1000/);
 });
 
 test("a network's label leaves out the server's own stack", () => {

@@ -1,6 +1,6 @@
 /** Turns audited connections into the labels that allow them. */
 import { decideAttempt, isInternet, matchesName } from './decide.ts';
-import { formatEgressEntry, formatFromEntry, formatList, portsOf } from './entries.ts';
+import { formatEgressEntry, formatFromEntry, formatList, maxEntries, portsOf } from './entries.ts';
 import { egressLabel, fromLabel, modeLabel } from './labels.ts';
 import {
   type AllowingLabel,
@@ -12,8 +12,8 @@ import {
   type Rules,
 } from './types.ts';
 
-/** A client that uses more ranges chooses its ports at random, as passive FTP does. It gets one range for all. */
-const maxRanges = 8;
+/** A client that uses more ranges of high ports chooses them at random, as passive FTP does. It gets one range for these. */
+const random = { firstPort: 30_000, maxRanges: 8 } as const;
 
 /** A service or network in audit mode. */
 export interface Audited {
@@ -28,7 +28,7 @@ export interface Suggestion {
   readonly name: string;
   readonly stack: string;
   readonly labels: Labels;
-  /** Observed connections that the labels do not allow. */
+  /** Where the labels allow less or more than was observed. */
   readonly notes: readonly string[];
 }
 
@@ -60,13 +60,25 @@ export function suggest(set: RuleSet, { kind, rules }: Audited, attempts: readon
 
   function listOf(rule: NonNullable<Rules['from']>, byTarget: ReadonlyMap<string, Attempt[]>, format: Format): string {
     const added = [...byTarget].flatMap(([target, all]) => {
-      if (all.some(({ protocol }) => protocol === 'other')) return [format(target, undefined)];
+      if (all.some(({ protocol }) => protocol === 'other')) {
+        const item = format(target, undefined);
+        notes.add(`${item} allows all ports, because a protocol without ports was seen`);
+        return [item];
+      }
       const ranges = rangesOf(all);
       if (ranges.length === 0 && !rule.entries.some((entry) => matchesName(entry.target, target)))
         notes.add(`only pings were seen with ${target}: add it with any port to allow them`);
-      return ranges.map((range) => format(target, range));
+      return ranges.map(({ seen, ...range }) => {
+        const item = format(target, range);
+        if (seen <= range.last - range.first)
+          notes.add(`${item} allows more than the ${seen} ports that were seen, because they look random`);
+        return item;
+      });
     });
-    return formatList([...rule.entries.map(({ text }) => text), ...added.sort()]);
+    const items = [...rule.entries.map(({ text }) => text), ...added.sort()];
+    if (items.length > maxEntries)
+      notes.add(`a label has ${items.length} items, and the limit is ${maxEntries}: remove some, or use ranges`);
+    return formatList(items);
   }
 
   const labels = {
@@ -81,17 +93,25 @@ export function suggest(set: RuleSet, { kind, rules }: Audited, attempts: readon
 
 type Format = (target: string, ports: PortRange | undefined) => string;
 
-function rangesOf(attempts: readonly Attempt[]): PortRange[] {
+/** @returns ranges, each with the number of its ports that were used. */
+function rangesOf(attempts: readonly Attempt[]): (PortRange & { readonly seen: number })[] {
   return portProtocols.flatMap((protocol) => {
     const used = attempts.flatMap((each) =>
       each.protocol === protocol && portsOf(protocol, each.port) ? each.port : [],
     );
     const ranges: { protocol: typeof protocol; first: number; last: number }[] = [];
-    for (const port of [...new Set(used)].sort((left, right) => left - right)) {
+    const ports = [...new Set(used)].sort((left, right) => left - right);
+    for (const port of ports) {
       const before = ranges.at(-1);
       if (before?.last === port - 1) before.last = port;
       else ranges.push({ protocol, first: port, last: port });
     }
-    return ranges.length > maxRanges ? [{ protocol, first: Math.min(...used), last: Math.max(...used) }] : ranges;
+    const high = ranges.filter(({ first }) => first >= random.firstPort);
+    if (high.length > random.maxRanges)
+      ranges.splice(-high.length, high.length, { protocol, first: high[0]?.first ?? 0, last: ports.at(-1) ?? 0 });
+    return ranges.map((range) => ({
+      ...range,
+      seen: ports.filter((port) => range.first <= port && port <= range.last).length,
+    }));
   });
 }

@@ -64,6 +64,7 @@ test('invalid labels that a release stored do not block updates', async () => {
   assert.equal(cluster.running(id).length, 1);
   assert.equal(compileRules(new PolicyFeed(cluster.store).current()).version, '');
   assert.throws(() => cluster.update(id, label({ [fromLabel]: 'still not!' })), /invalid label/);
+  assert.throws(() => cluster.update(id, label({ [modeLabel]: 'enforce' })), /invalid label skein.policy.from/);
   cluster.update(id, (spec) => delete spec.annotations?.labels[fromLabel]);
   const { meta, spec = assert.fail() } = cluster.service(id);
   cluster.control.updateService(id, meta?.version?.index ?? 0n, spec, { rollback: 'previous' });

@@ -60,10 +60,13 @@ function checkLabels(
   before: typeof object | undefined,
 ): boolean {
   const changed = changedKeys(labelsOf(object), labelsOf(before));
-  const problem = readLabels(kind, nameOf(object), labelsOf(object)).problems.find(({ key }) => changed.includes(key));
+  const [mode, formerMode] = [labelsOf(object)[modeLabel], labelsOf(before)[modeLabel]];
+  // An invalid rule has no effect, so the order to enforce it must not succeed.
+  const checked = mode !== formerMode && mode !== 'audit' ? [...changed, fromLabel, egressLabel] : changed;
+  const problem = readLabels(kind, nameOf(object), labelsOf(object)).problems.find(({ key }) => checked.includes(key));
   if (problem !== undefined) throw new RpcError('InvalidArgument', `${kind} ${nameOf(object)}: ${problem.message}`);
   // Removing `mode: audit` enforces the labels beside it.
-  return changed.length > 0 || labelsOf(object)[modeLabel] !== labelsOf(before)[modeLabel];
+  return changed.length > 0 || mode !== formerMode;
 }
 
 function changedKeys(labels: Labels, before: Labels): string[] {
