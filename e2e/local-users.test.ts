@@ -63,7 +63,7 @@ test('local users reach no secret, log, socket, key, volume or program of a cont
 
   await context.test('where an administrator opens both directories, what is in them is closed', () => {
     must('chmod', '755', ...roots);
-    const harmless = [`${data}/engine-id`, `${data}/skeind.pid`];
+    const harmless = [`${data}/engine-id`];
     assert.deepEqual(walk().open.sort(), harmless);
   });
 

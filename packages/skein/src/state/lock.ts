@@ -1,50 +1,87 @@
-import { readFileSync, rmSync, writeFileSync } from 'node:fs';
+/**
+ * The lock of the data root: flock on a file with the daemon's process ID. Earlier releases take no flock, and know only that
+ * number. An empty line after it, which they ignore, says that it counts only together with the flock.
+ */
+import { closeSync, ftruncateSync, readdirSync, readFileSync, rmSync, statSync, writeSync } from 'node:fs';
 import { join } from 'node:path';
 import { errorText, isDiskFull } from '../common/index.ts';
+import { openLocked } from './flock.ts';
 import { layoutOf } from './layout.ts';
 
+const flockMark = '\n\n';
+/** A killed daemon keeps its flock until its last thread has ended. */
+const exitWait = { attempts: 40, pauseMs: 50 } as const;
+
 /**
- * Prevents two daemons from using the same data root. The pid file counts only while its process is alive and is a skeind.
+ * Prevents two daemons from using the same data root.
  * @param execRoot gets the file if the data root is full, because users need the daemon to make room.
  * @returns an object that releases the lock. @throws Error that names the other daemon.
  */
 export function lockDataRoot(dataRoot: string, execRoot = dataRoot): Disposable {
-  const holder = lockHolder(dataRoot, execRoot);
-  if (holder !== undefined) {
-    throw new Error(`another skeind (pid ${holder}) uses ${dataRoot}: stop it, or choose another --data-root`);
-  }
+  using held = new DisposableStack();
+  const hold = (file: string): void => {
+    const descriptor = held.adopt(awaitLock(file, dataRoot, execRoot), closeSync);
+    held.defer(() => rmSync(file, { force: true }));
+    ftruncateSync(descriptor);
+    writeSync(descriptor, `${process.pid}${flockMark}`);
+  };
   const [usual, spare] = lockFiles(dataRoot, execRoot);
   try {
-    return hold(usual);
+    hold(usual);
   } catch (error) {
     if (!isDiskFull(errorText(error))) throw error;
-    return hold(spare);
+    hold(spare);
   }
+  return held.move();
 }
 
-/** @returns the process ID of another daemon that uses the data root. */
+/** Takes no lock, so it cannot get in the way of a daemon that starts. @returns the process ID of another daemon that uses the data root. */
 export function lockHolder(dataRoot: string, execRoot: string): number | undefined {
-  return lockFiles(dataRoot, execRoot)
-    .map((file) => Number(textOf(file)))
-    .find((pid) => pid > 0 && pid !== process.pid && isDaemon(pid));
+  for (const file of lockFiles(dataRoot, execRoot)) {
+    const text = textOf(file);
+    const pid = Number(text);
+    if (pid > 0 && pid !== process.pid && (text.endsWith(flockMark) ? hasFlock(pid, file) : isDaemon(pid))) return pid;
+  }
+  return undefined;
 }
 
 const lockFiles = (dataRoot: string, execRoot: string) =>
   [layoutOf(dataRoot).lock, join(execRoot, 'data-root.pid')] as const;
 
-function hold(file: string): Disposable {
-  writeFileSync(file, `${process.pid}\n`, { mode: 0o644 });
-  return { [Symbol.dispose]: () => rmSync(file, { force: true }) };
+function awaitLock(file: string, dataRoot: string, execRoot: string): number {
+  for (let attempt = 0; ; attempt++) {
+    const holder = lockHolder(dataRoot, execRoot);
+    const descriptor = holder === undefined ? openLocked(file) : undefined;
+    if (descriptor !== undefined) return descriptor;
+    if (holder !== undefined || attempt === exitWait.attempts) {
+      const name = holder === undefined ? 'skeind' : `skeind (pid ${holder})`;
+      throw new Error(`another ${name} uses ${dataRoot}: stop it, or choose another --data-root`);
+    }
+    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, exitWait.pauseMs);
+  }
 }
 
-const isDaemon = (pid: number): boolean => textOf(`/proc/${pid}/cmdline`).split('\0').includes('daemon');
+/** proc_pid_fdinfo(5) lists a descriptor's locks, each with `major:minor:inode`. */
+function hasFlock(pid: number, file: string): boolean {
+  const inode = statSync(file, { bigint: true, throwIfNoEntry: false })?.ino;
+  const lock = new RegExp(`^lock:.* FLOCK .*:${inode} `, 'm');
+  const directory = `/proc/${pid}/fdinfo`;
+  return unlessGone(() => readdirSync(directory), []).some((name) => lock.test(textOf(join(directory, name))));
+}
 
-/** @returns '' if the file is gone, or its process. */
-function textOf(file: string): string {
+/** /proc also answers for the ID of a thread. */
+const isDaemon = (pid: number): boolean =>
+  textOf(`/proc/${pid}/status`).includes(`\nTgid:\t${pid}\n`) &&
+  textOf(`/proc/${pid}/cmdline`).split('\0').includes('daemon');
+
+const textOf = (file: string): string => unlessGone(() => readFileSync(file, 'utf8'), '');
+
+/** @returns `otherwise` if the file is gone, or its process. */
+function unlessGone<T>(read: () => T, otherwise: T): T {
   try {
-    return readFileSync(file, 'utf8');
+    return read();
   } catch (error) {
-    if (['ENOENT', 'ESRCH'].includes((error as NodeJS.ErrnoException).code ?? '')) return '';
+    if (['ENOENT', 'ESRCH'].includes((error as NodeJS.ErrnoException).code ?? '')) return otherwise;
     throw error;
   }
 }
