@@ -12,6 +12,7 @@ import type { ProgressBoard } from '../service/progress-board.ts';
 import { isTerminal } from '../service/progress-state.ts';
 import { NameResolver } from '../tasks.ts';
 import { isJob, modeOf } from './changes.ts';
+import { FailingSlot } from './failing-slot.ts';
 import { labelled, nameOf } from './objects.ts';
 import type { Target } from './target.ts';
 
@@ -56,8 +57,8 @@ export class Failures {
   readonly #names: NameResolver;
   /** IDs of the ended tasks that are old or counted. BOUNDED by the time of waiting. */
   readonly #known: Set<string>;
-  /** The first failure of each slot, by service and slot. */
-  readonly #failingSince = new Map<string, number>();
+  /** By service and slot. */
+  readonly #slots = new Map<string, FailingSlot>();
   /** Services and their errors. */
   readonly #shown = new Set<string>();
   /** The latest failed task, by service ID. */
@@ -101,9 +102,9 @@ export class Failures {
       this.#latest.set(asText(service.ID), task);
       await this.#show(task, board);
       const slot = `${service.ID} ${slotOf(service, task)}`;
-      const since = this.#failingSince.get(slot) ?? performance.now();
-      this.#failingSince.set(slot, since);
-      if (performance.now() - since > this.#patienceMs) problem = `its tasks keep failing: ${errorOf(task)}`;
+      const failing = this.#slots.get(slot) ?? new FailingSlot();
+      this.#slots.set(slot, failing);
+      if (failing.fail(performance.now(), this.#patienceMs)) problem = `its tasks keep failing: ${errorOf(task)}`;
     }
     const latest = failed.find(({ ID }) => ID === this.#latest.get(asText(service.ID))?.ID);
     const isRollingBack = asText(at(service, 'UpdateStatus', 'State')).startsWith('rollback');
