@@ -54,3 +54,14 @@ export function unlessAborted<T>(promise: Promise<T>, signal: AbortSignal): Prom
     promise.then(resolve, reject).finally(() => signal.removeEventListener('abort', stop));
   });
 }
+
+/** Node 24.21 collects a timeout that only a combined signal refers to, and then loses its abort. */
+const timeouts = new WeakMap<AbortSignal, AbortSignal>();
+
+/** @returns a signal that aborts with `signal`, or after `milliseconds`. It may be polled. */
+export function withTimeout(signal: AbortSignal, milliseconds: number): AbortSignal {
+  const timeout = AbortSignal.timeout(milliseconds);
+  const combined = AbortSignal.any([signal, timeout]);
+  timeouts.set(combined, timeout);
+  return combined;
+}

@@ -3,7 +3,7 @@
  * folder.
  */
 
-export { type Clock, delay, longestTimeoutMs, systemClock, type Timer, unlessAborted } from './clock.ts';
+export { type Clock, delay, longestTimeoutMs, systemClock, type Timer, unlessAborted, withTimeout } from './clock.ts';
 export { closest, didYouMean } from './closest.ts';
 export { descriptorLimit } from './descriptor-limit.ts';
 export { type Device, type DeviceRequest, isCdiName, parseDevice, requestedCdiNames } from './devices.ts';

@@ -5,7 +5,7 @@
 import { type IncomingMessage, request as sendRequest } from 'node:http';
 import type { Duplex } from 'node:stream';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { RpcError, SkeinError } from '../common/index.ts';
+import { RpcError, SkeinError, withTimeout } from '../common/index.ts';
 import { leaderTimeoutMs, NotLeader, noLeader } from '../swarm/manager/index.ts';
 import type { ManagerGroup, SwarmNode } from '../swarm/node/types.ts';
 import type { RequestBody } from './body.ts';
@@ -64,7 +64,7 @@ export async function answerAsManager(
     if (reply !== undefined) return reply;
     if (call.isForwarded) throw new NotLeader();
     // It begins here, so that a slow read does not use it up.
-    patience ??= AbortSignal.any([call.signal, AbortSignal.timeout(leaderTimeoutMs)]);
+    patience ??= withTimeout(call.signal, leaderTimeoutMs);
     const response = await askLeader(group, call, original, patience);
     if (response !== undefined) return { kind: 'forwarded', response };
   }

@@ -1,4 +1,4 @@
-import { type Clock, delay, type Logger, unlessAborted } from '../../common/index.ts';
+import { type Clock, delay, type Logger, unlessAborted, withTimeout } from '../../common/index.ts';
 import type { Sealer } from '../keys/index.ts';
 import { type Journal, NotLeader, type ReplicaStore } from '../store/index.ts';
 import { decodeHead, type Head } from './entries.ts';
@@ -117,7 +117,7 @@ export class Leadership implements AsyncDisposable {
   async current(signal: AbortSignal): Promise<void> {
     for (;;) {
       // A full disk is reported early: waiting does not help.
-      const attempt = AbortSignal.any([signal, AbortSignal.timeout(failureMs)]);
+      const attempt = withTimeout(signal, failureMs);
       try {
         const entry = await unlessAborted(this.#latest.ask(), signal);
         const own = this.#journal?.ended.aborted === false ? this.#journal.head : undefined;
