@@ -3,7 +3,7 @@ import type { NetworkNamespace } from '@skein/netlink';
 import { type Logger, SkeinError } from '../../common/index.ts';
 import { TableKeeper } from '../../nftables/index.ts';
 import { ensureEndpoint } from '../endpoint-links.ts';
-import { linkAlias, macOfAddress } from '../names.ts';
+import { gatewayBridgeName, linkAlias, macOfAddress } from '../names.ts';
 import { gatewayOf } from '../node/gateways.ts';
 import type {
   EndpointPlace,
@@ -22,6 +22,7 @@ import {
   removeBridgeLink,
 } from './bridge-link.ts';
 import type { HostGuard } from './host-guard.ts';
+import { removeLeftovers } from './leftovers.ts';
 import { bridgeSettings, checkBridgeOptions, linkOption } from './options.ts';
 
 /** Longest name of a link, IFNAMSIZ - 1. */
@@ -41,12 +42,20 @@ export class BridgeDriver implements NodeDriver, Disposable {
     this.#tables.keep(this.#firewall, 'of bridge networks');
   }
 
-  check({ options, internal, ipv6 }: NodeNetworkCreate, id: string): string {
+  check({ options, internal, ipv6 }: NodeNetworkCreate, id: string, others: readonly NodeNetwork[]): string {
     const { link = `br-${id.slice(0, 12)}` } = bridgeSettings(options);
     if (link.length > maximumLinkName) throw new SkeinError('InvalidArgument', `bridge name ${link} is too long`);
     checkBridgeOptions(options, { internal, hasIpv6: ipv6 !== undefined });
+    const obstacle = this.removeLeftovers(others).get(link);
+    if (obstacle !== undefined) throw obstacle;
     refuseExistingLink(this.#host, link, `choose another name with --opt ${linkOption}`);
     return link;
+  }
+
+  /** Removes the unused bridges of networks that are not among these. @returns like `removeLeftovers`. */
+  removeLeftovers(networks: readonly NodeNetwork[]): ReadonlyMap<string, SkeinError> {
+    const own = new Set(networks.map(({ id }) => linkAlias(id, 'bridge')));
+    return removeLeftovers(this.#host, ({ name, alias = '' }) => name !== gatewayBridgeName && !own.has(alias));
   }
 
   /** @throws SkeinError FailedPrecondition if another program has a link of its name. */

@@ -4,6 +4,7 @@ import { SkeinError } from '../../common/index.ts';
 import { ensureIpv6Address, ignoreAdvertisements } from '../ipv6.ts';
 import { isMarked, plainAddress, randomMac } from '../names.ts';
 import { bridgeGroup } from './guard-rules.ts';
+import { isSkeinBridge, removeLeftover } from './leftovers.ts';
 
 /** Exists while br_netfilter is loaded. */
 const bridgeFilter = 'net.bridge.bridge-nf-call-iptables';
@@ -24,7 +25,7 @@ export interface BridgeLink {
  */
 export function ensureBridgeLink(host: NetworkNamespace, plan: BridgeLink): void {
   using route = RouteSocket.open(host);
-  const link = ensureLink(route, plan);
+  const link = ensureLink(host, route, plan);
   ignoreAdvertisements(host, link.name);
   if (plan.address !== undefined) ensureIpv4Address(route, link, plan.address);
   if (plan.ipv6Address !== undefined) ensureIpv6Address(host, route, link, plan.ipv6Address);
@@ -42,9 +43,11 @@ function ensureIpv4Address(route: RouteSocket, { index }: Link, cidr: string): v
 export const gatewayAddress = ({ subnet, gateway }: { subnet: string; gateway: string }): string =>
   `${gateway}/${Prefix.parse(subnet).length}`;
 
-function ensureLink(route: RouteSocket, { name, alias, mtu }: BridgeLink): Link {
+function ensureLink(host: NetworkNamespace, route: RouteSocket, { name, alias, mtu }: BridgeLink): Link {
   const present = route.links.get(name);
-  if (present === undefined) {
+  const isLeftover = present !== undefined && isSkeinBridge(present) && present.alias !== alias;
+  if (isLeftover) removeLeftover(host, name);
+  if (present === undefined || isLeftover) {
     const mac = randomMac();
     return route.links.create({ kind: 'bridge', name, mac, mtu, alias, deviceGroup: bridgeGroup, up: true });
   }

@@ -24,6 +24,7 @@ import {
   replaceUnusedBridge,
 } from './bridge-link.ts';
 import type { HostGuard } from './host-guard.ts';
+import { removeLeftover } from './leftovers.ts';
 import { bridgeSettings, mtuOf } from './options.ts';
 import { defaultGatewayOptions, preparedGateway, withSameGateway } from './prepared-gateway.ts';
 
@@ -93,6 +94,7 @@ export class Gateway implements Disposable {
   prepare(request: NodeNetworkCreate): StoredGateway {
     if (this.#stored !== undefined)
       throw new SkeinError('Conflict', `network with name ${gatewayBridgeName} already exists`);
+    removeLeftover(this.#host, gatewayBridgeName);
     const id = newHexId();
     this.#stored = preparedGateway(this.#host, id, this.#chooseSubnet(id, request.subnet), request);
     try {
@@ -105,6 +107,8 @@ export class Gateway implements Disposable {
 
   /** Makes the bridge with its addresses, rules and forwarding, or repairs them. */
   ensure(): StoredGateway {
+    // The record is written before the link and deleted after it, so a link without one is another data root's.
+    if (this.#stored === undefined) removeLeftover(this.#host, gatewayBridgeName);
     replaceUnusedBridge(this.#host, link);
     const stored = this.#withIpv6(this.#stored ?? this.#plan());
     this.#stored = stored;

@@ -195,6 +195,7 @@ export class NodeNetworks implements Disposable {
 
   /** Repairs rules, links and addresses of all networks. Failures are logged, because running containers use the networks. */
   ensureAll(): void {
+    for (const { message } of this.#bridges.removeLeftovers(this.list()).values()) this.#logger.warn(message);
     this.#protect();
     for (const network of this.list()) {
       try {
