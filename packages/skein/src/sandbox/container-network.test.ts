@@ -1,12 +1,14 @@
 import assert from 'node:assert/strict';
+import { once } from 'node:events';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
-import { NetworkNamespace, Nftables, RouteSocket, tcpServerIn } from '@skein/netlink';
+import { connectTcpIn, NetworkNamespace, Nftables, RouteSocket, tcpServerIn } from '@skein/netlink';
 import { createLoadBalancer } from '../balancer/index.ts';
 import { EventBus, silentLogger } from '../common/index.ts';
 import { createDiscovery } from '../discovery/index.ts';
-import { NodeNetworks } from '../network/index.ts';
+import { Egress, NodeNetworks, networkNamespaceName } from '../network/index.ts';
 import { type TestHost, TestUnderlay, testNetwork } from '../network/testing.ts';
+import { noRules } from '../policy/index.ts';
 import { ContainerNetwork } from './container-network.ts';
 import { ContainerNamespaces } from './namespaces.ts';
 import { SandboxRecords } from './records.ts';
@@ -47,6 +49,7 @@ async function daemonOn({ underlay, host }: Scene, running: string[] = []) {
   const nodeNetworks = parts.use(
     new NodeNetworks({ host: namespace, guard, stateDirectory, defaultId, events, logger }),
   );
+  const networkNamespace = (id: string) => join(host.namespaceDirectory, networkNamespaceName(id));
   const network = new ContainerNetwork({
     stateDirectory: join(host.stateDirectory, 'containers'),
     host: namespace,
@@ -55,11 +58,13 @@ async function daemonOn({ underlay, host }: Scene, running: string[] = []) {
     nodeNetworks,
     discovery: parts.use(createDiscovery({ logger })),
     balancer: parts.use(createLoadBalancer({ logger, hostNamespace: namespace })),
+    egress: parts.use(new Egress({ host: namespace, networkNamespace, logger })),
     hostResolver: () => ({ nameservers: [], search: [], options: [] }),
     logger,
   });
   parts.use(network);
   await network.adopt(new Set(running));
+  await network.setEgressRules(noRules);
   await underlay.join(host);
   return { network, [Symbol.asyncDispose]: () => parts.disposeAsync() };
 }
@@ -192,4 +197,43 @@ test('networks are ordered by priority, internal ones last, and by name; a runni
   assert.deepEqual(namesIn(daemon), ['proxy', 'internal', 'app', 'zoo']);
   assert.equal(daemon.network.inspect()[0]?.service?.hidesClients, false);
   await daemon.network.down(spec.containerId);
+});
+
+test('a task on an internal network answers at its port of mode host, and has no way out', async (context) => {
+  const place = await scene(context, 'inward');
+  const [own, other] = [place.host, await place.underlay.addHost()];
+  const networks = [{ ...onOverlay, network: testNetwork(91, { internal: true }) }];
+  const settings = { PortBindings: { '80/tcp': [{ HostIp: '', HostPort: '8312' }] } };
+  const spec = specOf('a', { networks, service, settings });
+  const clients: (string | undefined)[] = [];
+  const listen = async (namespace: NetworkNamespace): Promise<void> => {
+    const server = await tcpServerIn(namespace, { address: '0.0.0.0', port: 80 }, (socket) => {
+      socket.on('error', () => socket.destroy()).end(String(clients.push(socket.remoteAddress)));
+    });
+    context.after(() => server.close());
+  };
+  const check = async (task: NetworkNamespace): Promise<void> => {
+    const timeoutMs = 20_000;
+    const socket = await connectTcpIn(other.namespace, { address: own.vtep, port: 8312, timeoutMs });
+    await once(socket, 'data', { signal: AbortSignal.timeout(timeoutMs) });
+    socket.destroy();
+    assert.deepEqual(clients.splice(0), [other.vtep]);
+    for (const { vtep: address } of [own, other])
+      await assert.rejects(connectTcpIn(task, { address, port: 80, timeoutMs }), /ECONNREFUSED/);
+  };
+  for (const { namespace } of [own, other]) await listen(namespace);
+  await using first = await daemonOn(place);
+  using task = NetworkNamespace.open((await first.network.up(spec)).networkNamespace);
+  await listen(task);
+  await first.network.openPorts(spec.containerId);
+  await check(task);
+  await first[Symbol.asyncDispose]();
+  await using daemon = await daemonOn(place, [spec.containerId]);
+  await check(task);
+  await daemon.network.down(spec.containerId);
+  assert.ok(!tablesOf(own).includes('skein-egress'));
+  // As in Docker, a standalone container gets no ports there.
+  const { networkNamespace } = await daemon.network.up(specOf('b', { networks, settings }));
+  assert.deepEqual(interfacesIn(networkNamespace).sort(), ['eth0', 'lo']);
+  await daemon.network.down('b'.repeat(64));
 });

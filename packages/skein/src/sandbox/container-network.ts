@@ -60,7 +60,7 @@ export interface ContainerNetworkOptions {
   readonly nodeNetworks: NodeNetworks;
   readonly discovery: Discovery;
   readonly balancer: LoadBalancer;
-  /** Without it, no task has an egress rule. */
+  /** Without it, no task has an egress rule, and ports of mode `host` give a task on internal networks a way out. */
   readonly egress?: Egress;
   /** The host's resolver settings, read for each container because they may change. */
   readonly hostResolver: () => ResolvConf;
@@ -144,7 +144,7 @@ export class ContainerNetwork implements Disposable {
     this.#records.save(record);
     const networkNamespace = this.#options.namespaces.path(spec.containerId);
     const attached = await this.#interfaces.ensure(record);
-    this.#options.egress?.admit(spec.service?.name);
+    this.#options.egress?.admit(spec.service?.name, this.#topology.onlyAnswers(spec));
     if (isIsolated(spec)) await this.#stopServing(spec.containerId);
     else await this.#serve(record, attached);
     this.#ports.apply();
@@ -414,9 +414,13 @@ export class ContainerNetwork implements Disposable {
   }
 
   #egressTasks(): EgressTask[] {
-    return this.#records.all().flatMap(({ spec: { containerId, service } }) => {
+    return this.#records.all().flatMap(({ spec }) => {
+      const { containerId, service } = spec;
       const container = service && this.#options.overlay.container(containerId);
-      return service && container ? { service: service.name, container, meshPorts: service.ingressPorts } : [];
+      if (!service || !container) return [];
+      // A task that an earlier release started has no gateway.
+      const onlyAnswers = container.gateway !== undefined && this.#topology.onlyAnswers(spec);
+      return { service: service.name, container, meshPorts: service.ingressPorts, onlyAnswers };
     });
   }
 
@@ -442,7 +446,8 @@ export class ContainerNetwork implements Disposable {
         own.length > 0
           ? own.map((address) => ({ address, fromContainer: true }))
           : this.#options.hostResolver().nameservers.map((address) => ({ address, fromContainer: false })),
-      internalOnly: attached?.gateway === undefined && !this.#topology.isOpen(spec),
+      internalOnly:
+        this.#topology.onlyAnswers(spec) || (attached?.gateway === undefined && !this.#topology.isOpen(spec)),
       search: resolverOf(this.#filesOptions(spec.settings)).search,
       ndots: ndotsOf(spec.settings.DnsOptions),
     };

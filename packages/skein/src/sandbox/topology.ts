@@ -69,8 +69,21 @@ export class Topology {
     });
   }
 
-  /** @returns whether the container needs docker_gwbridge to reach the outside. Tasks without a network do. */
+  /** @returns whether the container needs docker_gwbridge. */
   needsGateway(spec: ContainerNetworkSpec): boolean {
+    return this.#leavesByGateway(spec) || this.onlyAnswers(spec);
+  }
+
+  /** @returns whether a task has no way out, and is on docker_gwbridge only for its ports of mode `host`. */
+  onlyAnswers(spec: ContainerNetworkSpec): boolean {
+    const { service, settings } = spec;
+    if (service === undefined) return false;
+    const hasPorts = Object.keys(settings.PortBindings ?? {}).length + (service.scopedHostPorts?.length ?? 0) > 0;
+    return hasPorts && !this.isOpen(spec) && !this.#leavesByGateway(spec);
+  }
+
+  /** @returns whether the container reaches the outside through docker_gwbridge. Tasks without a network do. */
+  #leavesByGateway(spec: ContainerNetworkSpec): boolean {
     if (this.wayOut(spec, 'ipv4') !== undefined) return false;
     const own = spec.networks.filter((place) => place.kind === 'bridge' || !place.network.ingress);
     if (own.length === 0) return spec.service !== undefined;

@@ -23,6 +23,8 @@ export interface EgressOptions {
 const defaultResyncIntervalMs = 10_000;
 /** Older counts are dropped if nobody takes them. */
 const mostCounts = 32_768;
+/** Replaces service and rule of the tasks that only answer. No real service has this name. */
+const internal = { service: '_internal', rule: { mode: 'enforce', entries: [], implied: false } } as const;
 const isEnforced = ({ rule }: RuledTask): boolean => rule.mode === 'enforce';
 const idOf = ({ container }: EgressTask): string => container.containerId;
 
@@ -76,8 +78,14 @@ export class Egress implements Disposable {
   }
 
   /** Call it between creating a task's network and starting it. @throws SkeinError FailedPrecondition if it must not start. */
-  admit(service: string | undefined): void {
+  admit(service: string | undefined, onlyAnswers = false): void {
     this.update();
+    const obstacle = this.#rules === undefined ? 'no manager has answered yet' : this.#failure;
+    if (onlyAnswers && obstacle !== undefined)
+      throw new SkeinError(
+        'FailedPrecondition',
+        `cannot open ports of mode host for service ${service} and keep its networks internal: ${obstacle}`,
+      );
     const rule = service === undefined ? undefined : this.#rules?.services.get(service)?.egress;
     if (rule?.mode === 'enforce' && this.#failure !== undefined)
       throw new SkeinError(
@@ -120,13 +128,13 @@ export class Egress implements Disposable {
   #update(isRepair: boolean): void {
     if (this.#rules === undefined || this.#tasks === undefined) return;
     const rules = this.#rules;
-    const isIdle = this.#ruled?.length === 0 && ![...rules.services.values()].some(({ egress }) => egress);
-    if (isIdle) return;
     const tasks = this.#tasks();
-    const ruled = tasks.flatMap((task) => {
+    const ruled = tasks.flatMap((task): RuledTask | [] => {
+      if (task.onlyAnswers) return { ...task, ...internal };
       const rule = rules.services.get(task.service)?.egress;
       return rule === undefined ? [] : { ...task, rule };
     });
+    if (ruled.length === 0 && this.#ruled?.length === 0) return;
     try {
       this.#applyTable(rules, ruled);
       if (isRepair || !isDeepStrictEqual(ruled, this.#ruled)) this.#closeDoors(tasks, ruled);
@@ -181,7 +189,7 @@ export class Egress implements Disposable {
   }
 
   #count(counts: readonly EgressCount[]): void {
-    this.#counts = this.#counts.concat(counts).slice(-mostCounts);
+    this.#counts = this.#counts.concat(counts.filter(({ service }) => service !== internal.service)).slice(-mostCounts);
   }
 
   /** The rules are in force without these steps. */

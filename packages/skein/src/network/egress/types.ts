@@ -7,6 +7,8 @@ export interface EgressTask {
   readonly container: OverlayContainer;
   /** Its ports in the routing mesh. */
   readonly meshPorts: readonly { readonly protocol: PortProtocol; readonly publishedPort: number }[];
+  /** It is on internal networks, and may connect to nothing outside, whatever its service's rule says. */
+  readonly onlyAnswers?: boolean;
 }
 
 export interface RuledTask extends EgressTask {
