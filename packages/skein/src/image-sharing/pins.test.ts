@@ -203,3 +203,11 @@ test('a manager without a leader does not know which images services need', asyn
     /cannot prune .* not have a leader\. "/,
   );
 });
+
+test('a registry that does not answer does not turn its service to a migrated image', async () => {
+  await using swarm = new Swarm();
+  swarm.images.n1 = { ...build(1), taggedMs: 0 };
+  await swarm.create(`app:latest@${digest(9)}`);
+  await swarm.change(resolved(build(1)));
+  assert.equal(swarm.pin, undefined);
+});

@@ -73,7 +73,10 @@ export class ImagePins {
     if (isAsked) container.image = container.image.slice(0, container.image.lastIndexOf('@'));
     // The first deployment after an upgrade must not restart a service whose image is the same.
     if (current && !held && found && isUnchanged() && found.taggedMs <= updatedMs(current)) return [];
-    const isSameName = before?.runtime.case === 'container' && before.runtime.value.image === container.image;
+    const earlier = before?.runtime.case === 'container' ? before.runtime.value.image : '';
+    // The registry did not answer this time. That does not make a migrated name the service's image.
+    if (found?.taggedMs === migratedMs && !held && earlier.startsWith(`${container.image}@`)) return [];
+    const isSameName = earlier === container.image;
     const isRebuilt = current && isSameName && found && found.taggedMs > (held?.taggedMs ?? updatedMs(current));
     const yields = !isRebuilt && !container.image.includes('@') && (!isSameName || (held?.yields ?? true));
     container.imagePin = choosePin(container, { found, silent }, isSameName ? held : undefined, yields);

@@ -220,7 +220,6 @@ export async function unpackLayer(
   signal?: AbortSignal,
 ): Promise<void> {
   const { blob, chainId, parent } = layer;
-  if (await keepSnapshot(containerd, lease, chainId)) return;
   const key = `unpack-${randomUUID()} ${chainId}`;
   try {
     const { mounts } = await containerd.snapshots.prepare({ snapshotter, key, parent }, lease.options);

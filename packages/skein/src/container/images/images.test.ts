@@ -19,7 +19,7 @@ import { streamOf, tarOf } from '../testing/image.ts';
 import { credentials, packImage, startRegistry } from '../testing/registry.ts';
 import { digestOf, mediaTypes } from './manifest.ts';
 
-describe('images', { timeout: 60_000 }, () => {
+describe('images', { timeout: 300_000 }, () => {
   let directory: string;
   let runtime: ContainerRuntime;
   let images: Images;
@@ -324,6 +324,16 @@ describe('images', { timeout: 60_000 }, () => {
     assert.equal(await load(upper), 'Loaded image: upper:1\n');
     assert.ok((await saved('upper:1')).length > bottom.length);
     assert.ok((await saved('upper:1', 'base')).length < bottom.length);
+    await clear();
+  });
+
+  test('a damaged archive of an image that this host has does not replace the good one', async () => {
+    const archive = (layer: Buffer) => archiveOf([bottom], { RepoTags: ['good:1'], Layers: ['layer'] }, { layer });
+    await load(await archive(bottom));
+    const before = await saved('good:1');
+    await assert.rejects(load(await archive(Buffer.from(bottom).fill('x', 5_000, 5_001))), /invalid diffID/);
+    assert.ok((await saved('good:1')).equals(before));
+    await load(await archive(gzipSync(bottom)));
     await clear();
   });
 

@@ -2,9 +2,12 @@
  * The archives from which layers were unpacked. They stay in the content store with their image, because an image that is
  * saved or pushed must have the same digests as before.
  */
+import { createHash } from 'node:crypto';
+import { Readable } from 'node:stream';
+import { SkeinError } from '../../common/index.ts';
 import { type Containerd, unlessNotFound } from '../containerd/client.ts';
-import { layerMediaType } from './archive.ts';
-import { hasBlob, type Lease, relabel } from './content.ts';
+import { decompressed, layerMediaType } from './archive.ts';
+import { hasBlob, type Lease, readBlob, relabel } from './content.ts';
 import type { Descriptor } from './manifest.ts';
 
 /** Enough to identify a compression. */
@@ -26,6 +29,21 @@ export async function keepLayer(
   const found = await findLayer(containerd, diffId, digest);
   if (found) await containerd.leases.addResource({ id: lease.id, resource: { id: found.digest, type: 'content' } });
   return found?.digest;
+}
+
+/**
+ * Checks an archive that need not be unpacked. Otherwise a damaged one would replace the good one of a stored image.
+ * @throws SkeinError InvalidArgument if it has other contents. One that is not in the content store passes.
+ */
+export async function verifyLayer(containerd: Containerd, digest: string, diffId: string): Promise<void> {
+  if (digest === diffId) return;
+  const info = (await unlessNotFound(containerd.content.info({ digest })))?.info;
+  if (info === undefined || info.labels[diffIdLabel] === diffId) return;
+  const hash = createHash('sha256');
+  for await (const chunk of decompressed(Readable.from(readBlob(containerd, digest)))) hash.update(chunk);
+  const found = `sha256:${hash.digest('hex')}`;
+  if (found !== diffId)
+    throw new SkeinError('InvalidArgument', `invalid diffID for a layer: expected "${diffId}", got "${found}"`);
 }
 
 /** @returns the archive of a layer, or undefined. @param preferred the digest to use if there are several. */

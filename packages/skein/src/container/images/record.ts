@@ -8,8 +8,8 @@
 import { SkeinError } from '../../common/index.ts';
 import { type Containerd, isAlreadyExists, snapshotter } from '../containerd/client.ts';
 import type { Image } from '../gen/images_pb.js';
-import { type Lease, unpackLayer, writeDocument } from './content.ts';
-import { keepLayer, type LayerArchive } from './layers.ts';
+import { keepSnapshot, type Lease, unpackLayer, writeDocument } from './content.ts';
+import { keepLayer, type LayerArchive, verifyLayer } from './layers.ts';
 import { chainIds, type Descriptor, digestOf, type ImageConfig, mediaTypes } from './manifest.ts';
 
 /** Label of every record: the image ID. */
@@ -49,7 +49,9 @@ export async function storeImage(
         'InvalidArgument',
         `the image has ${diffIds.length} layers, but only ${position} were given`,
       );
-    await unpackLayer(containerd, lease, { blob, diffId, chainId, parent: chain[position - 1] ?? '' }, hooks.signal);
+    if (await keepSnapshot(containerd, lease, chainId)) await verifyLayer(containerd, blob.digest, diffId);
+    else
+      await unpackLayer(containerd, lease, { blob, diffId, chainId, parent: chain[position - 1] ?? '' }, hooks.signal);
     const archive = await keepLayer(containerd, lease, blob.digest, diffId);
     if (archive !== undefined) labels[`containerd.io/gc.ref.content.l.${position}`] = archive;
   }
