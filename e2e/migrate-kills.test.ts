@@ -3,52 +3,19 @@
  * SKEIN_ALL_UNDOS=1 undoes after each step, instead of after two of them.
  */
 import assert from 'node:assert/strict';
-import { spawn } from 'node:child_process';
-import { once } from 'node:events';
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { eventually } from './support/cluster.ts';
 import { chosenDockerd, dockerdSocket } from './support/dockerd.ts';
-import { MigratingSwarm, migrateTimeoutMs } from './support/migration.ts';
+import { MigratingSwarm } from './support/migration.ts';
 
 const stepsThere = 8;
 const isLong = process.env.SKEIN_ALL_UNDOS === '1';
 const undoneSteps = isLong ? [1, 2, 3, 4, 5, 6, 7, 8] : [2, 4];
 const secret = 'correct horse battery staple';
 const portOf = (host: string): number => 8000 + Number(host.replace('node', ''));
-
-/**
- * Kills the command a moment after it has begun a step, or a later one.
- * @returns that step's number; undefined if the command ended first.
- */
-async function killAt(
-  swarm: MigratingSwarm,
-  { host, flags, input }: { host: string; flags: readonly string[]; input: string },
-  step: number,
-): Promise<number | undefined> {
-  const target = swarm.cluster.lab.host(host);
-  const { file, arguments: words } = target.enter(swarm.migrateCommand(host, flags));
-  const child = spawn(file, words, { env: target.environment, timeout: migrateTimeoutMs, killSignal: 'SIGKILL' });
-  child.stdin.end(input);
-  const ended = once(child, 'close');
-  let output = '';
-  let reached: number | undefined;
-  const read = (data: Buffer): void => {
-    output += data;
-    const latest = Number([...output.matchAll(/^\[(\d)\/\d\]/gm)].at(-1)?.[1]);
-    if (reached !== undefined || !(latest >= step)) return;
-    reached = latest;
-    void sleep(20 * step).then(() => child.kill('SIGKILL'));
-  };
-  child.stdout.on('data', read);
-  child.stderr.on('data', read);
-  const [code] = await ended;
-  assert.ok(code === 0 || (code === null && reached !== undefined), output);
-  assert.doesNotMatch(output, /WARNING/);
-  return code === 0 ? undefined : reached;
-}
 
 async function killInEachStep(
   swarm: MigratingSwarm,
@@ -58,7 +25,7 @@ async function killInEachStep(
 ): Promise<void> {
   const hasEnded = (): boolean => flags.includes('--undo') && !existsSync(join(swarm.directory(host), 'journal.json'));
   for (let step: number | undefined = 0; step !== undefined && !hasEnded(); )
-    step = await killAt(swarm, { host, flags, input }, step + 1);
+    step = await swarm.killAt(host, step + 1, { flags, input });
 }
 
 async function deploy(swarm: MigratingSwarm): Promise<void> {
@@ -154,7 +121,9 @@ test('skein migrate continues or undoes after kill -9 in any step', async (conte
   });
   for (const step of undoneSteps) {
     await context.test(`a worker returns after a kill in step ${step} of ${stepsThere}`, async () => {
-      await killAt(swarm, { host: 'node2', flags: [], input: '' }, step);
+      await swarm.killAt('node2', step);
+      if (step >= 4)
+        assert.match(readFileSync(join(swarm.directory('node2'), 'heartbeats.log'), 'utf8'), /takes the heartbeats/);
       // Without the stand-in, three missed heartbeats would move the task.
       if (isLong && step === 4) await sleep(45_000);
       swarm.migrate('node2', ['--undo']);

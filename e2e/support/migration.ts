@@ -1,6 +1,9 @@
 /** Hosts of a lab that have dockerd, and an idle skeind beside it, as after the package's installation. */
 import assert from 'node:assert/strict';
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
 import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { Cluster, eventually, skeinBinary } from './cluster.ts';
 import { type DockerdVersion, dockerdSocket, type ImageStore, startDockerd } from './dockerd.ts';
 
@@ -60,8 +63,8 @@ export class MigratingSwarm implements AsyncDisposable {
     return join(this.cluster.lab.paths.data, `${host}-migration`);
   }
 
-  migrateCommand(host: string, flags: readonly string[] = []): string[] {
-    return [skeinBinary, 'migrate', '--directory', this.directory(host), ...flags];
+  migrateCommand(host: string, flags: readonly string[] = [], program = skeinBinary): string[] {
+    return [program, 'migrate', '--directory', this.directory(host), ...flags];
   }
 
   /** Runs `skein migrate`, which has to succeed without a warning. */
@@ -69,6 +72,47 @@ export class MigratingSwarm implements AsyncDisposable {
     const output = this.cluster.must(host, this.migrateCommand(host, flags), { timeoutMs: migrateTimeoutMs, input });
     assert.doesNotMatch(output, /WARNING/);
     return output;
+  }
+
+  /** Runs `skein migrate`, which has to exit with 1. @returns all its output. */
+  refusal(host: string, flags: readonly string[] = []): string {
+    const { stdout, stderr, exitCode } = this.cluster.run(host, this.migrateCommand(host, flags), {
+      timeoutMs: migrateTimeoutMs,
+    });
+    assert.equal(exitCode, 1, stdout + stderr);
+    return stdout + stderr;
+  }
+
+  /**
+   * Kills the command a moment after it has begun a step, or a later one.
+   * @returns that step's number; undefined if the command ended first.
+   */
+  async killAt(
+    host: string,
+    step: number,
+    options: { flags?: readonly string[]; input?: string; program?: string; delayMs?: number } = {},
+  ): Promise<number | undefined> {
+    const { flags, input = '', program, delayMs = 20 * step } = options;
+    const target = this.cluster.lab.host(host);
+    const { file, arguments: words } = target.enter(this.migrateCommand(host, flags, program));
+    const child = spawn(file, words, { env: target.environment, timeout: migrateTimeoutMs, killSignal: 'SIGKILL' });
+    child.stdin.end(input);
+    const ended = once(child, 'close');
+    let output = '';
+    let reached: number | undefined;
+    const read = (data: Buffer): void => {
+      output += data;
+      const latest = Number([...output.matchAll(/^\[(\d)\/\d\]/gm)].at(-1)?.[1]);
+      if (reached !== undefined || !(latest >= step)) return;
+      reached = latest;
+      void sleep(delayMs).then(() => child.kill('SIGKILL'));
+    };
+    child.stdout.on('data', read);
+    child.stderr.on('data', read);
+    const [code] = await ended;
+    assert.ok(code === 0 || (code === null && reached !== undefined), output);
+    assert.doesNotMatch(output, /WARNING/);
+    return code === 0 ? undefined : reached;
   }
 
   /** @returns a line with the name and process ID of each running container. */

@@ -25,8 +25,14 @@ async function check(): Promise<void> {
   console.log(JSON.stringify({ findings, bytes, changed, ...objects.bridgeSettings(inventory) }));
 }
 
+/** The last step of the way back. */
+async function restartContainers(move: objects.Move): Promise<void> {
+  await objects.restartContainers(move);
+  await objects.closeRecord(move);
+}
+
 const { copyImages, stopContainers, moveVolumes, createObjects, startContainers } = objects;
-const { leaveSkein, returnVolumes, restoreObjects, restoreDigests, restartContainers } = objects;
+const { leaveSkein, returnVolumes, restoreObjects, restoreDigests } = objects;
 const steps: Record<string, (move: objects.Move) => Promise<void> | void> = {
   ...{ check, copyImages, stopContainers, moveVolumes, createObjects, startContainers },
   ...{ leaveSkein, returnVolumes, restoreObjects, restoreDigests, restartContainers },

@@ -5,10 +5,10 @@ import * as z from 'zod';
 import { SkeinError } from '../common/index.ts';
 import { certificateDirectory, readMembership } from '../swarm/node/index.ts';
 import { waitUntil } from './host/wait.ts';
-import type { Engine } from './objects/index.ts';
+import type { JournalRecord } from './journal.ts';
+import { bridgeNames, type Engine, taskLabel } from './objects/index.ts';
 import { nodeOf } from './swarm/state.ts';
 
-const taskLabel = 'com.docker.swarm.task.id';
 const sessionTimeoutMs = 120_000;
 const infoTimeoutMs = 30_000;
 
@@ -20,6 +20,7 @@ const infoShape = z.object({
   Swarm: z.object({
     LocalNodeState: z.string(),
     ControlAvailable: z.boolean().default(false),
+    NodeID: z.string().default(''),
     NodeAddr: z.string().default(''),
     Error: z.string().default(''),
   }),
@@ -51,8 +52,9 @@ export interface ListedContainer {
   /** Undefined for a standalone container. */
   readonly taskId: string | undefined;
   readonly isRunning: boolean;
-  /** Whether it runs, or is about to run for the first time. */
+  /** Whether it runs, or has not run yet. The container of a task that could not start stays like that. */
   readonly isAlive: boolean;
+  readonly hasVolume: boolean;
   readonly hasAnonymousVolume: boolean;
   /** The host's paths that it has mounted. */
   readonly binds: readonly string[];
@@ -70,6 +72,7 @@ export async function containersOf(engine: Engine): Promise<ListedContainer[]> {
       isRunning,
       isAlive: isRunning || State === 'created',
       binds: (Mounts ?? []).filter(({ Type }) => Type === 'bind').map(({ Source }) => Source),
+      hasVolume: Mounts?.some(({ Type }) => Type === 'volume') ?? false,
       hasAnonymousVolume: Mounts?.some(({ Type, Name }) => Type === 'volume' && /^[0-9a-f]{64}$/.test(Name)) ?? false,
     };
   });
@@ -80,6 +83,11 @@ export const tasksIn = (containers: readonly ListedContainer[]): ListedContainer
 
 export const aliveTaskIds = (containers: readonly ListedContainer[]): string[] =>
   containers.flatMap(({ taskId, isAlive }) => (isAlive && taskId) || []);
+
+export const runningTasksIn = (containers: readonly ListedContainer[]): NonNullable<JournalRecord['runningTasks']> =>
+  containers.flatMap(({ id: container, taskId: id, name, isRunning, hasVolume }) =>
+    isRunning && id ? { id, name, container, hasVolume } : [],
+  );
 
 /** Stops the containers of tasks within their grace periods, and removes them. Their volumes stay. */
 export async function removeTaskContainers(engine: Engine): Promise<void> {
@@ -96,9 +104,7 @@ export async function bridgesOf(dockerd: Engine): Promise<string[]> {
     '/networks',
     z.array(z.object({ Id: z.string(), Driver: z.string(), Options: labels })),
   );
-  return networks
-    .filter(({ Driver }) => Driver === 'bridge')
-    .map(({ Id, Options }) => Options?.['com.docker.network.bridge.name'] || `br-${Id.slice(0, 12)}`);
+  return bridgeNames(networks.map((network) => ({ ...network, Options: network.Options ?? {} })));
 }
 
 /** Unlocks the node if it asks for that, and waits until it has a manager. @throws SkeinError Unavailable */

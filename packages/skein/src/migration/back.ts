@@ -4,7 +4,15 @@ import { SkeinError } from '../common/index.ts';
 import { gatewayBridgeName } from '../network/index.ts';
 import { namesIn, removeDurably, renameDurably, unfinishedSuffix, writeDurablySync } from '../state/index.ts';
 import { readMembership } from '../swarm/node/index.ts';
-import { aliveTaskIds, containersOf, infoOf, isInSwarm, removeTaskContainers, untilActive } from './api.ts';
+import {
+  aliveTaskIds,
+  containersOf,
+  infoOf,
+  isInSwarm,
+  removeTaskContainers,
+  runningTasksIn,
+  untilActive,
+} from './api.ts';
 import { writeDockerTasks } from './docker-tasks.ts';
 import { removeDockerLeftovers, removeSkeinBridge } from './host/leftovers.ts';
 import { waitUntil } from './host/wait.ts';
@@ -20,6 +28,7 @@ import {
 } from './objects/index.ts';
 import { startStandIn, stopStandIn } from './stand-in.ts';
 import { holdBackAgent, writeDockerSwarm } from './swarm/index.ts';
+import { swarmObjectsOf } from './swarm-comparison.ts';
 import { stopDockerd } from './there.ts';
 
 const leaveTimeoutMs = 120_000;
@@ -87,11 +96,17 @@ async function handOver(migration: Migration): Promise<void> {
   const state = await migration.readSkeinSwarm();
   rmSync(swarm.returning, { recursive: true, force: true });
   await writeDockerSwarm(state, swarm.returning);
-  // Right after the way there, some tasks have no container yet.
-  const tasks = journal.isDone('start-containers') ? [] : journal.record.tasks;
-  journal.update({ tasks: [...new Set([...tasks, ...aliveTaskIds(await containersOf(engine))])] });
+  // The journal has the tasks that have no container yet, or none any more.
+  const { tasks, runningTasks = [] } = journal.record;
+  const containers = await containersOf(engine);
+  const running = runningTasksIn(containers);
+  journal.update({
+    tasks: [...new Set([...tasks, ...aliveTaskIds(containers)])],
+    runningTasks: [...runningTasks.filter(({ name }) => !running.some((each) => each.name === name)), ...running],
+    swarmObjects: swarmObjectsOf(state),
+  });
   // A manager needs the stand-in, too: it goes on scheduling while its own tasks stop.
-  await Promise.all([engine.send('POST', '/swarm/leave', { query: { force: true } }), startStandIn(state)]);
+  await Promise.all([engine.send('POST', '/swarm/leave', { query: { force: true } }), startStandIn(migration, state)]);
 }
 
 const moveVolumesBack: Step = {
@@ -129,7 +144,9 @@ const convertBack: Step = {
     // The old state is only right as long as Skein has not been this node.
     const isOutdated = journal.hasBegun('start-skeind') || existsSync(swarm.returning);
     const source = isOutdated ? swarm.returning : swarm.retired;
-    if (!existsSync(source) || namesIn(swarm.dockerd).length > 0) return;
+    if (!existsSync(source)) return;
+    if (namesIn(swarm.dockerd).length > 0)
+      throw new SkeinError('Conflict', `dockerd has another swarm in ${swarm.dockerd}: run "docker swarm leave"`);
     await dockerd.stop('SIGTERM');
     restoreDigests(move);
     writeDockerTasks(source, journal.record.tasks);
@@ -144,12 +161,8 @@ const startDockerd: Step = {
   async run(migration) {
     await migration.dockerd.start();
     const engine = migration.engine('dockerd');
-    const hasSwarm = isInSwarm(await infoOf(engine));
-    if (hasSwarm) await untilActive(engine, () => migration.terminal.unlockKey());
+    if (isInSwarm(await infoOf(engine))) await untilActive(engine, () => migration.terminal.unlockKey());
     stopStandIn();
-    // It has the secrets of an earlier time.
-    if (hasSwarm) rmSync(migration.swarm.retired, { recursive: true, force: true });
     await restartContainers(migration.move);
-    if (hasSwarm) await migration.untilTasksRun('dockerd');
   },
 };

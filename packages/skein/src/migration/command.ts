@@ -1,28 +1,34 @@
 /** `skein migrate`: chooses what to do from the flags and the journal. */
-import { existsSync } from 'node:fs';
+import { existsSync, rmSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { CommandError } from '../cli/command/errors.ts';
 import { type Flags, flagTable, parseLine } from '../cli/command/flags.ts';
 import { flagLines } from '../cli/command/help.ts';
-import { run, type Streams, withUsage } from '../cli/run.ts';
+import { type Streams, withUsage } from '../cli/run.ts';
 import { SkeinError } from '../common/index.ts';
 import { readMembership } from '../swarm/node/index.ts';
-import { containersOf, untilRoleIsSettled } from './api.ts';
+import { containersOf, infoOf, isInSwarm, untilRoleIsSettled } from './api.ts';
 import { stepsToDockerd } from './back.ts';
-import { type Finding, refusal } from './findings.ts';
+import { closeGaps, compare, findGaps } from './completion.ts';
+import { examine } from './examination.ts';
+import type { Finding } from './findings.ts';
 import { checkFinish, finishStep, pathsToDelete } from './finish.ts';
-import { defaultDirectory, Journal, lockHost } from './journal.ts';
+import { type Gap, keyOf, stillOpen } from './gaps.ts';
+import { defaultDirectory, Journal, type JournalRecord, lockHost } from './journal.ts';
 import { Migration } from './migration.ts';
+import { closeRecord, requireRecord, settleRecord } from './objects/index.ts';
 import { nodesWithDockerd } from './order.ts';
 import { makePlan } from './plan.ts';
 import { counted, printPlan, printWayBack } from './report.ts';
-import { checkChange } from './swarm-checks.ts';
+import { checkWayBack } from './return-plan.ts';
+import { checkChange, checkSwarm } from './swarm-checks.ts';
 import { Terminal } from './terminal.ts';
-import { stepsToSkein } from './there.ts';
+import { stepsToSkein, stopDockerd, stopStandalone } from './there.ts';
 
 const path = 'skein migrate';
 const usage = `${path} [OPTIONS]`;
 const table = flagTable(`
+  --abandon strings       Go on without this object that has not arrived or does not run, such as container/NAME
   --directory string=${defaultDirectory}  Directory of the journal
   --drop-setting strings  Go on without this key of dockerd's configuration
   --dry-run               Show what would happen, and change nothing
@@ -57,6 +63,7 @@ export async function runMigrate(argv: readonly string[], streams: Streams, summ
   const directory = resolve(flags.text('directory'));
   const request = { directory, isDryRun: flags.on('dry-run'), flags, terminal: new Terminal(streams, flags.on('yes')) };
   const journal = Journal.open(directory);
+  if (!journal && flags.changed('abandon')) throw cannot('no migration has begun, so there is nothing to abandon');
   if (!flags.on('undo') && !flags.on('finish')) await migrate(request, journal);
   else if (!journal) throw cannot(`this host has no migration to undo or finish: ${directory} has no journal`);
   else await (flags.on('undo') ? undo : finish)(request, new Migration(journal, request.terminal));
@@ -74,14 +81,45 @@ function requireNoObstacle(findings: readonly Finding[], afterwards = 'Nothing w
   if (count > 0) throw cannot(`this host cannot move yet: ${counted(count, 'obstacle')}. ${afterwards}`);
 }
 
-async function migrate({ directory, isDryRun, flags, terminal }: Request, found: Journal | undefined): Promise<void> {
+/** @returns the keys that `--abandon` names, in full or without their kind. @throws CommandError for any other word. */
+function abandonedOf({ flags }: Request, keys: readonly string[]): string[] {
+  return flags.list('abandon').flatMap((word) => {
+    const named = [...new Set(keys)].filter((key) => key === word || key.slice(key.indexOf('/') + 1) === word);
+    if (named.length === 1) return named;
+    const choices =
+      keys.length > 0 ? `choose from ${[...new Set(keys)].join(', ')}` : 'nothing is missing, so leave it out';
+    throw new CommandError(`skein: --abandon ${word} does not name one object: ${choices}`);
+  });
+}
+
+const keysOf = (gaps: readonly Gap[]): string[] => gaps.map(({ kind, name }) => keyOf(kind, name));
+
+/** @returns the user's earlier choices, and those of this run. @param keys of gaps that the journal may not know. */
+function allAbandoned(request: Request, { record }: Journal, keys: readonly string[] = []): string[] {
+  const { gaps = {}, abandoned = [] } = record;
+  return [...new Set([...abandoned, ...abandonedOf(request, [...Object.keys(gaps), ...abandoned, ...keys])])];
+}
+
+function requireNoGap(terminal: Terminal, gaps: readonly Gap[], remedy: string): void {
+  if (gaps.length === 0) return;
+  terminal.section(
+    'Missing',
+    gaps.map(({ kind, name, why }) => `${kind} ${name} ${why}`),
+  );
+  const flags = keysOf(gaps)
+    .map((key) => `--abandon ${key}`)
+    .join(' ');
+  throw cannot(`${remedy}\nTo do without ${gaps.length === 1 ? 'it' : 'them'}, add: ${flags}`);
+}
+
+async function migrate(request: Request, found: Journal | undefined): Promise<void> {
+  const { directory, isDryRun, flags, terminal } = request;
   const phase = found?.record.phase;
   if (phase === 'to-dockerd') throw cannot(`this host is on its way back: continue with "${path} --undo"`);
   if (phase === 'finishing') throw cannot(`this host runs Skein: continue with "${path} --finish"`);
-  if (phase === 'on-skein') return terminal.print('This host runs Skein already.', ...lastChoice);
   let journal = found;
-  if (journal) terminal.print('An earlier run was interrupted. This one continues it.');
-  else {
+  if (phase === 'to-skein') terminal.print('An earlier run was interrupted. This one continues it.');
+  if (!journal) {
     const plan = await makePlan(directory, flags.list('drop-setting'), terminal);
     printPlan(terminal, plan);
     requireNoObstacle(plan.findings);
@@ -90,21 +128,48 @@ async function migrate({ directory, isDryRun, flags, terminal }: Request, found:
       journal = Journal.create(directory, plan.record);
     }
   }
-  if (isDryRun || !journal) return terminal.print(`Nothing was changed. To go ahead, run "${path}".`);
+  if (!journal || (isDryRun && phase !== 'on-skein'))
+    return terminal.print(`Nothing was changed. To go ahead, run "${path}".`);
   const migration = new Migration(journal, terminal);
-  if (found) await checkAgain(migration);
-  await migration.run(stepsToSkein, `Correct that and run "${path}" again, or return with "${path} --undo".`);
-  journal.update({ phase: 'on-skein' });
-  await run(['--host', `unix://${journal.record.skeind.socket}`, 'doctor'], terminal.streams);
+  const remedy = `Correct that and run "${path}" again, or return with "${path} --undo".`;
+  const incomplete = `the move is incomplete. ${remedy}`;
+  if (phase === 'on-skein') {
+    if (!isDryRun) await migration.skeind.start();
+    const gaps = await findGaps(migration, 'skeind');
+    const abandoned = allAbandoned(request, journal, keysOf(gaps));
+    if (isDryRun) requireNoGap(terminal, stillOpen(gaps, undefined, abandoned), incomplete);
+    else journal.update({ abandoned, ...(gaps.length === 0 && { gaps: {} }) });
+    if (isDryRun || (gaps.length === 0 && !journal.record.needsDoctor))
+      return terminal.print('This host runs Skein already.', ...lastChoice);
+    settleRecord(migration.move);
+  } else {
+    journal.update({ abandoned: allAbandoned(request, journal) });
+    if (found) await checkAgain(migration);
+    await migration.run(stepsToSkein, remedy);
+  }
+  if (found) await closeGaps(migration, 'skeind');
+  requireNoGap(terminal, await compare(migration, 'skeind'), incomplete);
+  const exitCode = await examine(migration);
+  if (exitCode !== 0)
+    throw new CommandError(
+      `skein: everything has moved to Skein, but "skein doctor" does not pass. ${remedy}`,
+      exitCode,
+    );
+  journal.update({ needsDoctor: false });
   terminal.print('This host runs Skein.', ...(await nextSteps(migration)), ...lastChoice);
 }
 
-/** Much time may have passed since the first run. Once dockerd has stopped, nothing changes any more. */
+/** Much time may have passed since the first run. Once dockerd has stopped for good, nothing changes any more. */
 async function checkAgain(migration: Migration): Promise<void> {
   const { journal, swarm, terminal } = migration;
-  if (journal.record.nodeAddress === undefined || !migration.dockerd.isRunning || existsSync(swarm.retired)) return;
+  if (journal.isDone(stopDockerd.name) || existsSync(swarm.retired) || !(await migration.answers('dockerd'))) return;
+  // dockerd may have new containers, images and volumes by now.
+  journal.update({ done: journal.record.done.filter((name) => name !== stopStandalone.name) });
+  if (journal.record.nodeAddress === undefined) return;
   const state = await migration.readDockerSwarm(swarm.dockerd);
-  const findings = checkChange(state);
+  const findings = [...checkChange(state), ...(state.objects ? checkSwarm(state.objects) : [])].filter(
+    ({ blocks }) => blocks,
+  );
   terminal.section(
     'Obstacles',
     findings.map(({ text }) => text),
@@ -123,36 +188,81 @@ async function nextSteps(migration: Migration): Promise<string[]> {
   return ['Next: all nodes run Skein. Give former managers their role back with "docker node promote".'];
 }
 
-async function undo({ isDryRun, terminal }: Request, migration: Migration): Promise<void> {
+async function undo(request: Request, migration: Migration): Promise<void> {
+  const { isDryRun, terminal } = request;
   const { journal, skeind, swarm } = migration;
   const { phase } = journal.record;
   if (phase === 'finishing') throw cannot(`dockerd's files are being deleted: continue with "${path} --finish"`);
-  if (phase === 'to-dockerd') terminal.print('An earlier run was interrupted. This one continues it.');
-  else {
+  const steps = stepsToDockerd(journal);
+  // The record goes before the journal, in the last step or after it.
+  if (journal.isDone(stopStandalone.name) && !journal.hasBegun(steps.at(-1)?.name ?? '')) requireRecord(migration.move);
+  let abandoned: string[];
+  if (phase === 'to-dockerd') {
+    terminal.print('An earlier run was not completed. This one continues it.');
+    abandoned = allAbandoned(request, journal);
+  } else {
     const isAsked = phase === 'on-skein' && skeind.isRunning;
     if (isAsked) await untilRoleIsSettled(migration.engine('skeind'), swarm.skeind);
     const state = readMembership(swarm.skeind) && (await migration.readSkeinSwarm());
+    const ofObjects = await checkWayBack(migration, isAsked);
+    const chosen = abandonedOf(
+      request,
+      ofObjects.flatMap((each) => ('key' in each ? each.key : [])),
+    );
     const findings = [
       ...(state ? checkChange(state) : []),
-      ...(migration.dockerd.isInstalled ? [] : [refusal('dockerd is missing: install it again')]),
+      ...ofObjects.filter((each) => !('key' in each && chosen.includes(each.key))),
     ];
     printWayBack(terminal, state, isAsked ? await containersOf(migration.engine('skeind')) : [], findings);
     requireNoObstacle(findings);
     if (!isDryRun) await terminal.confirm('\nThe containers of this host will restart.');
+    abandoned = chosen;
   }
   if (isDryRun) return terminal.print(`Nothing was changed. To go ahead, run "${path} --undo".`);
-  journal.update({ phase: 'to-dockerd' });
-  await migration.run(stepsToDockerd(journal), `Correct that and run "${path} --undo" again.`);
+  if (phase === 'on-skein') settleRecord(migration.move);
+  journal.update({ phase: 'to-dockerd', abandoned, ...(phase !== 'to-dockerd' && turningBack(journal)) });
+  const remedy = `Correct that and run "${path} --undo" again.`;
+  await migration.run(steps, remedy);
+  if (phase === 'to-dockerd') await closeGaps(migration, 'dockerd');
+  requireNoGap(terminal, await compare(migration, 'dockerd'), `the way back is incomplete. ${remedy}`);
+  // It has the secrets of an earlier time.
+  if (isInSwarm(await infoOf(migration.engine('dockerd')))) rmSync(swarm.retired, { recursive: true, force: true });
+  await closeRecord(migration.move);
   journal.remove();
   terminal.print('This host runs dockerd.');
 }
 
-async function finish({ isDryRun, terminal }: Request, migration: Migration): Promise<void> {
+/** @returns the journal's fields for the start of the way back. Until Skein has arrived, dockerd's tasks still count. */
+function turningBack(journal: Journal): Partial<JournalRecord> {
+  const isLeftAlone = !journal.hasBegun(stopDockerd.name);
+  const hasArrived = journal.record.phase === 'on-skein';
+  return {
+    gaps: undefined,
+    swarmObjects: undefined,
+    ...((hasArrived || isLeftAlone) && { tasks: [], runningTasks: [] }),
+  };
+}
+
+async function finish(request: Request, migration: Migration): Promise<void> {
+  const { isDryRun, terminal } = request;
   const { journal } = migration;
   const { phase } = journal.record;
   if (phase === 'to-skein' || phase === 'to-dockerd')
-    throw cannot(`the last run was interrupted: continue with "${path}${phase === 'to-dockerd' ? ' --undo' : ''}"`);
+    throw cannot(`the last run was not completed: continue with "${path}${phase === 'to-dockerd' ? ' --undo' : ''}"`);
   await checkFinish(migration);
+  if (phase === 'on-skein') {
+    if (!(await migration.answers('skeind')))
+      throw cannot('skeind does not answer, so it is unknown what has arrived: start it first');
+    const gaps = await findGaps(migration, 'skeind');
+    const lost = stillOpen(gaps, undefined, allAbandoned(request, journal, keysOf(gaps))).filter(
+      ({ state }) => state === 'absent',
+    );
+    requireNoGap(
+      terminal,
+      lost,
+      `this would delete what never arrived. Run "${path}" to try again. Nothing was changed.`,
+    );
+  }
   terminal.section('Deletes', pathsToDelete(migration));
   if (isDryRun) return terminal.print(`Nothing was changed. To go ahead, run "${path} --finish".`);
   await terminal.confirm(`\nAfterwards, "${path} --undo" no longer works.`);

@@ -1,27 +1,59 @@
 /**
- * Writes the task database of dockerd's agent, a bbolt file with the buckets `v1/tasks/ID` (swarmkit agent/storage.go). If such a
+ * Reads and writes the task database of dockerd's agent, a bbolt file with the buckets `v1/tasks/ID` (swarmkit agent/storage.go). If such a
  * bucket has a status, the agent takes it instead of the manager's. So it starts a task that the manager believes to be running.
- * The buckets have no task, because the agent would start a stored one before it has the secrets.
+ * Written buckets have no task, because the agent would start a stored one before it has the secrets.
  */
+import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { create, toBinary } from '@bufbuild/protobuf';
+import { create, fromBinary, toBinary } from '@bufbuild/protobuf';
+import { durationMs } from '@bufbuild/protobuf/wkt';
+import { errorText, SkeinError } from '../common/index.ts';
 import { makeDirectoryDurably, writeDurablySync } from '../state/index.ts';
+import { TaskSchema } from '../swarm/gen/objects_pb.js';
 import { TaskState, TaskStatusSchema } from '../swarm/gen/types_pb.js';
+import { type Bucket, elementBytes, fnv1a, headerBytes, kinds, magic, readBolt } from './host/bolt.ts';
 
-/** Sizes and numbers of bbolt's page.go and db.go. */
 const pageBytes = 4096;
-const headerBytes = 16;
-const elementBytes = 16;
-const kinds = { leaf: 0x02, meta: 0x04, freelist: 0x10 } as const;
-const magic = 0xed0cdaed;
 const formatVersion = 2;
 /** Pages 0 and 1 are the two copies of the file's description. */
 const pages = { freelist: 2, root: 3, v1: 4, tasks: 5 } as const;
+const readAttempts = 5;
 
 interface Entry {
   readonly key: string;
   readonly value: Uint8Array;
   readonly isBucket: boolean;
+}
+
+/**
+ * A worker's API does not show them. dockerd must run, because it forgets its tasks when it stops.
+ * @returns the grace periods in milliseconds, by ID of the tasks that have one. @throws SkeinError FailedPrecondition
+ */
+export function readGracePeriods(swarmDirectory: string): Map<string, number> {
+  const path = join(swarmDirectory, 'worker/tasks.db');
+  // A file that dockerd changes meanwhile can look damaged. The same bytes twice show that it did not.
+  for (let attempt = 1; ; attempt++) {
+    try {
+      const file = readFileSync(path);
+      if (file.equals(readFileSync(path))) return gracePeriodsIn(readBolt(file));
+      if (attempt === readAttempts) throw new Error('it changes all the time');
+    } catch (cause) {
+      const text = `cannot read the grace periods of the tasks in ${path}: ${errorText(cause)}. Restart dockerd`;
+      throw new SkeinError('FailedPrecondition', text, { cause });
+    }
+  }
+}
+
+function gracePeriodsIn(root: Bucket): Map<string, number> {
+  const inner = (entry: Buffer | Bucket | undefined): Bucket => (entry instanceof Map ? entry : new Map());
+  const periods = new Map<string, number>();
+  for (const [id, task] of inner(inner(root.get('v1')).get('tasks'))) {
+    const data = inner(task).get('data');
+    const runtime = Buffer.isBuffer(data) ? fromBinary(TaskSchema, data).spec?.runtime : undefined;
+    if (runtime?.case === 'container' && runtime.value.stopGracePeriod)
+      periods.set(id, durationMs(runtime.value.stopGracePeriod));
+  }
+  return periods;
 }
 
 /** @param swarmDirectory dockerd's. It must not run in this swarm. */
@@ -90,6 +122,3 @@ function placed(id: number, content: Buffer): Buffer {
   bytes.writeUInt32LE(count - 1, 12);
   return bytes;
 }
-
-const fnv1a = (bytes: Uint8Array): bigint =>
-  bytes.reduce((hash, byte) => BigInt.asUintN(64, (hash ^ BigInt(byte)) * 0x100000001b3n), 0xcbf29ce484222325n);

@@ -1,4 +1,5 @@
 /** Results of the checks. */
+import { NetlinkError } from '@skein/netlink';
 import { errorText, SkeinError } from '../common/index.ts';
 
 export interface Finding {
@@ -18,7 +19,22 @@ export function refusalsOf(subject: string, check: () => void): Finding[] {
     check();
     return [];
   } catch (error) {
-    if (!(error instanceof SkeinError)) throw error;
-    return [refusal(`${subject}: ${errorText(error).replace(/^rpc error: code = \w+ desc = /, '')}`)];
+    return [refusal(`${subject}: ${reasonOf(error)}`)];
   }
+}
+
+/** Like `refusalsOf`, for an object of this host. */
+export async function objectRefusals(subject: string, check: () => Promise<void> | void): Promise<Finding[]> {
+  try {
+    await check();
+    return [];
+  } catch (error) {
+    return [refusal(`${subject}: ${reasonOf(error).replace(/\.$/, '')}. Correct that, or remove it`)];
+  }
+}
+
+/** The kernel refuses, too. */
+function reasonOf(error: unknown): string {
+  if (!(error instanceof SkeinError || error instanceof NetlinkError)) throw error;
+  return errorText(error).replace(/^rpc error: code = \w+ desc = /, '');
 }

@@ -10,7 +10,13 @@ import { launchShape } from './host/daemon.ts';
 /** The package's scripts look for the journal there, too. */
 export const defaultDirectory = '/var/lib/skein-migration';
 
-const engineShape = z.object({ launch: launchShape, socket: z.string(), dataRoot: z.string(), execRoot: z.string() });
+const engineShape = z.object({
+  launch: launchShape,
+  socket: z.string(),
+  dataRoot: z.string(),
+  execRoot: z.string(),
+  pidFile: z.string().optional(),
+});
 const shape = z.object({
   format: z.literal(1),
   phase: z.enum(['to-skein', 'on-skein', 'to-dockerd', 'finishing']),
@@ -27,6 +33,26 @@ const shape = z.object({
   bridges: z.array(z.string()),
   containers: z.array(z.string()),
   tasks: z.array(z.string()),
+  /** The journals of earlier versions lack the rest. These tasks must run in the new engine. */
+  runningTasks: z
+    .array(z.object({ id: z.string(), name: z.string(), container: z.string(), hasVolume: z.boolean() }))
+    .optional(),
+  /** On a manager: the objects that the new engine must show. */
+  swarmObjects: z
+    .array(
+      z.object({ kind: z.enum(['service', 'network', 'secret', 'config', 'node']), id: z.string(), name: z.string() }),
+    )
+    .optional(),
+  /** By container: the grace periods of dockerd's tasks. */
+  graceMs: z.record(z.string(), z.number()).optional(),
+  /** From just before dockerd is killed until it has cleaned up. */
+  isDockerdKilled: z.boolean().optional(),
+  /** What the last comparison has found. Absent before the first one of a direction. */
+  gaps: z.record(z.string(), z.enum(['absent', 'down'])).optional(),
+  /** The keys of the gaps that the user accepts. */
+  abandoned: z.array(z.string()).optional(),
+  /** From the end of the steps until `skein doctor` has passed. */
+  needsDoctor: z.boolean().optional(),
 });
 
 export type EngineRecord = z.infer<typeof engineShape>;
@@ -66,6 +92,10 @@ export class Journal {
     return join(this.directory, 'objects');
   }
 
+  get standInLog(): string {
+    return join(this.directory, 'heartbeats.log');
+  }
+
   /** The change is on the disk when this returns. */
   update(changes: Partial<JournalRecord>): void {
     const record = { ...this.#record, ...changes };
@@ -83,6 +113,7 @@ export class Journal {
 
   remove(): void {
     removeDurably(pathIn(this.directory));
+    rmSync(this.standInLog, { force: true });
     rmSync(this.objectsDirectory, { recursive: true, force: true });
   }
 }

@@ -3,9 +3,8 @@ import { addAbortListener } from 'node:events';
 import { join } from 'node:path';
 import { errorText, SkeinError } from '../common/index.ts';
 import { layoutOf } from '../state/index.ts';
-import { containersOf, infoOf } from './api.ts';
+import { infoOf } from './api.ts';
 import { Daemon, type DaemonName } from './host/daemon.ts';
-import { waitUntil } from './host/wait.ts';
 import type { Journal } from './journal.ts';
 import { Engine, type Move } from './objects/index.ts';
 import { readDockerSwarm, readSkeinSwarm, type SwarmState } from './swarm/index.ts';
@@ -17,8 +16,6 @@ export interface Step {
   readonly title: string;
   run(migration: Migration): Promise<void> | void;
 }
-
-const tasksTimeoutMs = 60_000;
 
 /** dockerd's `swarm` gets this name, so that dockerd cannot return as this node. */
 export const retiredName = 'swarm.before-skein';
@@ -76,18 +73,15 @@ export class Migration {
     return this.terminal.withKey((unlockKey) => readSkeinSwarm(this.swarm.skeind, { unlockKey }));
   }
 
-  /** Waits for the tasks that ran before. The managers may have ended some meanwhile, so this only warns. */
-  async untilTasksRun(name: DaemonName): Promise<void> {
-    let missing = this.journal.record.tasks;
-    const engine = this.engine(name);
-    const allRun = async (): Promise<boolean> => {
-      const running = (await containersOf(engine)).filter(({ isRunning }) => isRunning).map(({ taskId }) => taskId);
-      // A short task may end before the others have started.
-      missing = missing.filter((id) => !running.includes(id));
-      return missing.length === 0;
-    };
-    if (!(await waitUntil(allRun, tasksTimeoutMs)))
-      this.warn(`these tasks do not run here again: ${missing.join(', ')}. "docker service ps" on a manager says why`);
+  /** @returns whether the daemon runs, and is neither starting nor stopping. */
+  async answers(name: DaemonName): Promise<boolean> {
+    if (!this[name].isRunning) return false;
+    try {
+      return (await infoOf(this.engine(name))).DockerRootDir === this.journal.record[name].dataRoot;
+    } catch (error) {
+      if (error instanceof SkeinError && error.code === 'Unavailable') return false;
+      throw error;
+    }
   }
 
   /** Runs the steps that are not done. @param remedy is added to an error. */

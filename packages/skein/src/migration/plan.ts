@@ -2,31 +2,39 @@
 import { existsSync, mkdtempDisposableSync, readFileSync, statfsSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
-import * as z from 'zod';
 import { Flags, flagTable } from '../cli/command/flags.ts';
 import { humanSize } from '../cli/output/units.ts';
 import { daemonFlags, readSettings } from '../configuration/index.ts';
-import { checkLogConfig } from '../container/index.ts';
-import { checkSettings } from '../daemon/translate.ts';
+import { plainDefaults } from '../container/defaults.ts';
+import type { ContainerDefaults } from '../container/index.ts';
+import { checkSettings, containerDefaults } from '../daemon/translate.ts';
+import { defaultBridgeName } from '../network/index.ts';
 import { layoutOf, namesIn } from '../state/index.ts';
 import { findEtcd } from '../swarm/replication/index.ts';
 import { containersOf, isInSwarm, type ListedContainer, tasksIn, untilRoleIsSettled } from './api.ts';
-import { difference, type Finding, refusal, refusalsOf } from './findings.ts';
+import { readGracePeriods } from './docker-tasks.ts';
+import { difference, type Finding, objectRefusals, refusal, refusalsOf } from './findings.ts';
+import { findDaemon } from './host/daemon.ts';
+import { checkFirewalld } from './host/firewalld.ts';
 import { dropsInLegacyTables } from './host/leftovers.ts';
 import { unitProperty } from './host/systemd.ts';
 import type { JournalRecord } from './journal.ts';
 import { retiredName } from './migration.ts';
 import {
+  bridgeNames,
   bridgeSettings,
   checkInventory,
+  checkNames,
   deviceOf,
   Engine,
   existingPart,
+  findContainer,
   type Inventory,
   readInventory,
+  requireAcceptable,
   spaceNeeded,
 } from './objects/index.ts';
-import { cdiDirectoriesIn, mergeSettings, runtimesIn } from './settings.ts';
+import { mergeSettings } from './settings.ts';
 import { type FoundDockerd, type FoundEngine, findDockerd, findSkeind } from './survey.ts';
 import { readDockerSwarm, type SwarmState } from './swarm/index.ts';
 import { checkChange, checkSwarm } from './swarm-checks.ts';
@@ -73,13 +81,22 @@ export async function makePlan(directory: string, dropped: readonly string[], te
   });
   const { bavail, bsize } = statfsSync(existingPart(skeind.record.dataRoot));
   const space = { needed: (await spaceNeeded(inventory, skeind.record.dataRoot)) + reserveBytes, free: bavail * bsize };
+  const settings = checkMerged(merged.text, skeind.configFile);
+  const ofSkein =
+    findDaemon('skeind') === undefined
+      ? undefined
+      : await readInventory(new Engine(skeind.record.socket, 'skeind'), { sizes: false });
+  const tasks = tasksIn(containers).filter(({ isRunning }) => isRunning);
   const findings = [
     ...checkHost(dockerd, skeind, space),
     ...(swarm ? checkNode(swarm, dockerd) : []),
     ...merged.findings,
-    ...checkMerged(merged.text, skeind.configFile),
-    ...(await checkInventory(inventory, runtimesIn(merged.text), cdiDirectoriesIn(merged.text))),
-    ...(await checkTasks(engine, tasksIn(containers))),
+    ...settings.findings,
+    ...checkFirewalld(futureBridges(inventory)),
+    ...checkNames({ dockerRoot: dockerd.record.dataRoot, skeinRoot: skeind.record.dataRoot }, inventory, ofSkein),
+    ...(await checkInventory(inventory, settings.defaults, ofSkein?.networks)),
+    ...(await checkTasks(engine, tasks, inventory, settings.defaults)),
+    ...(tasks.length > 0 ? refusalsOf('tasks', () => readGracePeriods(swarmDirectory)) : []),
     ...checkBinds(containers, dockerd.record.dataRoot, skeind.record.dataRoot),
   ];
   const path = skeind.configFile;
@@ -172,30 +189,40 @@ function checkNode(swarm: SwarmState, { info }: FoundDockerd): Finding[] {
   ];
 }
 
-/** Runs the checks of `skein daemon --validate`. */
-function checkMerged(text: string, configFile: string): Finding[] {
+/** Runs the checks of `skein daemon --validate`. @returns also what containers get from the settings. */
+function checkMerged(text: string, configFile: string): { findings: Finding[]; defaults: ContainerDefaults } {
   using directory = mkdtempDisposableSync(join(tmpdir(), 'skein-settings-'));
   const path = join(directory.path, 'daemon.json');
   writeFileSync(path, text);
-  const flags = new Flags(flagTable(daemonFlags()));
-  return refusalsOf('settings', () => checkSettings(readSettings({ configFile: path, flags }))).map(
-    ({ text: problem }) =>
-      refusal(`${problem.replace(path, configFile)}. Set it in ${configFile}, or add --drop-setting KEY`),
+  let defaults = plainDefaults;
+  const findings = refusalsOf('settings', () => {
+    const settings = readSettings({ configFile: path, flags: new Flags(flagTable(daemonFlags())) });
+    defaults = containerDefaults(settings);
+    checkSettings(settings);
+  }).map(({ text: problem }) =>
+    refusal(`${problem.replace(path, configFile)}. Set it in ${configFile}, or add --drop-setting KEY`),
   );
+  return { findings, defaults };
 }
 
-const logShape = z.object({
-  HostConfig: z.object({
-    LogConfig: z.object({ Type: z.string(), Config: z.record(z.string(), z.string()).nullish() }),
-  }),
-});
+/** Networks get new IDs, and with them their bridges get new names. */
+function futureBridges({ networks }: Inventory): string[] {
+  const others = bridgeNames(networks.filter(({ Name }) => Name !== 'bridge'));
+  return [...new Set([defaultBridgeName, ...others.map((name) => name.replace(/^br-[0-9a-f]{12}$/, 'br-+'))])];
+}
 
 /** A worker does not know the services, but it knows their containers. */
-async function checkTasks(engine: Engine, tasks: readonly ListedContainer[]): Promise<Finding[]> {
+async function checkTasks(
+  engine: Engine,
+  tasks: readonly ListedContainer[],
+  inventory: Inventory,
+  defaults: ContainerDefaults,
+): Promise<Finding[]> {
   const findings: Finding[] = [];
-  for (const { id, name, hasAnonymousVolume } of tasks.filter(({ isAlive }) => isAlive)) {
-    const log = (await engine.find(`/containers/${id}/json`, logShape))?.HostConfig.LogConfig;
-    if (log) findings.push(...refusalsOf(`task ${name}`, () => checkLogConfig({ ...log, Config: log.Config ?? {} })));
+  for (const { id, name, hasAnonymousVolume } of tasks) {
+    const container = await findContainer(engine, id);
+    if (container)
+      findings.push(...(await objectRefusals(`task ${name}`, () => requireAcceptable(container, inventory, defaults))));
     if (hasAnonymousVolume)
       findings.push(difference(`task ${name} gets a new anonymous volume, as at every restart. The old one stays`));
   }

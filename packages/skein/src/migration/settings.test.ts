@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { commandLineValues } from '../configuration/index.ts';
 import { mergeSettings, type SettingsSources } from './settings.ts';
 
 function merge(sources: Partial<SettingsSources>) {
@@ -29,6 +30,13 @@ test("dockerd's settings and proxies move, and Skein's own values stay", () => {
     file: { mtu: 1300, 'data-root': '/srv/skein', labels: ['a=b'], proxies: { 'https-proxy': 'http://proxy:3128' } },
     findings: [[false, 'mtu']],
   });
+});
+
+test("dockerd's choice of an image store is no difference, in its file or on its command line", () => {
+  const { features } = commandLineValues(['--feature', 'containerd-snapshotter=true', '--feature=cdi']);
+  for (const given of [features, { 'containerd-snapshotter': false }])
+    assert.deepEqual(merge({ dockerd: { features: given } }), { file: {}, findings: [] });
+  assert.deepEqual(merge({ dockerd: { features: ['cdi=false'] } }).findings, [[false, 'features']]);
 });
 
 test('a lost setting is a difference, or an obstacle if it protects containers, until the user drops it', () => {

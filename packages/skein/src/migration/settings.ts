@@ -1,6 +1,6 @@
 /** Merges dockerd's settings into Skein's configuration file. */
 import * as z from 'zod';
-import { cdiDirectories, configurationText, convertDockerSettings } from '../configuration/index.ts';
+import { configurationText, convertDockerSettings } from '../configuration/index.ts';
 import { difference, type Finding, refusal } from './findings.ts';
 
 type Values = Readonly<Record<string, unknown>>;
@@ -38,7 +38,11 @@ export function mergeSettings(sources: SettingsSources): { text: string; moved: 
     const value = environment[name] || environment[name.toLowerCase()];
     return value ? [[key, value] as const] : [];
   });
-  const wanted = Object.entries({ ...Object.fromEntries(proxies), ...dockerd });
+  const wanted = Object.entries({
+    ...Object.fromEntries(proxies),
+    ...dockerd,
+    features: withoutImageStore(dockerd.features),
+  });
   const { kept, notes } = convertDockerSettings(
     Object.fromEntries(wanted.filter(([key, value]) => !dropped.includes(key) && value !== '')),
   );
@@ -57,13 +61,20 @@ export function mergeSettings(sources: SettingsSources): { text: string; moved: 
   };
 }
 
-/** @returns the names of the runtimes in the text of a configuration file. */
-export const runtimesIn = (text: string): string[] =>
-  Object.keys(z.object({ runtimes: z.looseObject({}).default({}) }).parse(JSON.parse(text)).runtimes);
+/** @returns the runtimes in the text of a configuration file. */
+export const runtimesIn = (text: string): object =>
+  z.object({ runtimes: z.looseObject({}).default({}) }).parse(JSON.parse(text)).runtimes;
 
-/** @returns the directories of CDI files that the text of a configuration file names. */
-export const cdiDirectoriesIn = (text: string): string[] =>
-  z.object({ 'cdi-spec-dirs': z.array(z.string()).catch(cdiDirectories) }).parse(JSON.parse(text))['cdi-spec-dirs'];
+/** Images move from either of dockerd's stores. On the command line, features are a list such as `cdi=true`. */
+function withoutImageStore(features: unknown): unknown {
+  const entries = Array.isArray(features)
+    ? features
+        .flatMap((list) => String(list).split(','))
+        .map((word) => word.split('='))
+        .map(([name = '', value = 'true']) => [name, /^(1|t|true)$/i.test(value)])
+    : Object.entries(features ?? {});
+  return Object.fromEntries(entries.filter(([name]) => name !== 'containerd-snapshotter'));
+}
 
 function findingOf(note: string): Finding[] {
   const [key = '', verdict = ''] = note.split(': ');

@@ -52,7 +52,14 @@ export async function findDockerd(directory: string): Promise<FoundDockerd> {
   const socket = socketOf(values, dockerSocket);
   const info = await infoOf(new Engine(socket, 'dockerd'));
   const execRoot = textOf(values['exec-root'], '/run/docker');
-  const record = { launch: launchOf('dockerd', pid, directory), socket, dataRoot: info.DockerRootDir, execRoot };
+  const pidFile = textOf(values.pidfile, '/run/docker.pid');
+  const record = {
+    launch: launchOf('dockerd', pid, directory),
+    socket,
+    dataRoot: info.DockerRootDir,
+    execRoot,
+    pidFile,
+  };
   return { ...settings, record, info, environment: environmentOf(pid) };
 }
 

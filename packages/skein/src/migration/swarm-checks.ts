@@ -1,6 +1,10 @@
 /** Runs Skein's validation over the objects of a Docker swarm. */
+import { silentLogger } from '../common/index.ts';
 import { checkLogConfig } from '../container/index.ts';
-import type { Cluster, Network, Service } from '../swarm/gen/objects_pb.js';
+import { rejectUnsupportedFields } from '../engine/compatibility/reject.ts';
+import { configSpec, secretSpec } from '../engine/convert/secret.ts';
+import { serviceSpec } from '../engine/convert/service.ts';
+import type { Cluster, Config, Network, Secret, Service } from '../swarm/gen/objects_pb.js';
 import {
   RestartPolicy_RestartCondition as Condition,
   type Mount,
@@ -9,23 +13,35 @@ import {
   UpdateStatus_UpdateState as UpdateState,
 } from '../swarm/gen/types_pb.js';
 import { predefinedLabel } from '../swarm/manager/allocator/index.ts';
-import { checkNetworkSettings, checkServiceSpec } from '../swarm/manager/index.ts';
+import { createControl } from '../swarm/manager/control/index.ts';
+import type { Control } from '../swarm/manager/index.ts';
+import { openStore, type Store } from '../swarm/store/index.ts';
 import { difference, type Finding, refusal, refusalsOf } from './findings.ts';
 import { otherManagers } from './order.ts';
 import type { SwarmObjects, SwarmState } from './swarm/index.ts';
+import { encodeObjects } from './swarm/objects.ts';
 
+/** @returns a store in memory that has these objects. */
+function storeWith(objects: SwarmObjects): Store & Disposable {
+  const store = openStore({ path: ':memory:', logger: silentLogger() });
+  store.apply({ version: 1n, revision: 0n, changes: encodeObjects(objects), notes: [] });
+  return store;
+}
+
+/** Lets a manager of Skein create each object again. */
 export function checkSwarm(objects: SwarmObjects): Finding[] {
-  const { clusters, services, networks, secrets, tasks } = objects;
+  const { clusters, services, networks, secrets, configs, tasks } = objects;
+  using bare = storeWith({ ...objects, services: [], tasks: [], networks: [], secrets: [], configs: [] });
+  // Services refer to the other objects by ID.
+  using furnished = storeWith({ ...objects, services: [], tasks: [] });
+  const controlOf = (store: Store): Control => createControl({ store, logger: silentLogger() });
   const running = new Set(tasks.filter(({ status }) => status?.state === TaskState.RUNNING).map((t) => t.serviceId));
   return [
     ...clusters.flatMap(checkCluster),
-    ...networks.flatMap(checkNetwork),
-    ...services.flatMap(checkService),
-    ...secrets
-      .filter(({ spec }) => spec?.driver?.name)
-      .map(({ spec }) =>
-        refusal(`secret ${spec?.annotations?.name}: Skein has no secret drivers: replace it with an ordinary secret`),
-      ),
+    ...networks.flatMap((network) => checkNetwork(controlOf(bare), network)),
+    ...services.flatMap((service) => checkService(controlOf(furnished), service)),
+    ...secrets.flatMap((secret) => checkSecret(controlOf(bare), secret)),
+    ...configs.flatMap((config) => checkConfig(controlOf(bare), config)),
     ...services
       .filter((service) => running.has(service.id) && runsOnce(service))
       .map(({ spec }) =>
@@ -64,18 +80,41 @@ function checkCluster({ spec, rootCa }: Cluster): Finding[] {
   return [refusal('Skein has no external CAs: give the swarm a CA of its own with "docker swarm ca --rotate"')];
 }
 
-function checkNetwork({ spec }: Network): Finding[] {
+/** It is removed again, because a subnet that is chosen here could be in the way of the next network. */
+function checkNetwork(control: Control, { spec }: Network): Finding[] {
   if (!spec || spec.annotations?.labels[predefinedLabel] !== undefined) return [];
-  return refusalsOf(`network ${spec.annotations?.name}`, () => checkNetworkSettings(spec));
+  return refusalsOf(`network ${spec.annotations?.name}`, () => control.removeNetwork(control.createNetwork(spec).id));
 }
 
-function checkService({ spec }: Service): Finding[] {
+function checkSecret(control: Control, { spec, internal }: Secret): Finding[] {
+  if (!spec || internal) return [];
+  const subject = `secret ${spec.annotations?.name}`;
+  if (spec.driver?.name)
+    return [refusal(`${subject}: Skein has no secret drivers: replace it with an ordinary secret`)];
+  return refusalsOf(subject, () => {
+    rejectUnsupportedFields('secret create', secretSpec.encode(spec));
+    control.createSecret(spec);
+  });
+}
+
+function checkConfig(control: Control, { spec }: Config): Finding[] {
+  if (!spec) return [];
+  return refusalsOf(`config ${spec.annotations?.name}`, () => {
+    rejectUnsupportedFields('config create', configSpec.encode(spec));
+    control.createConfig(spec);
+  });
+}
+
+function checkService(control: Control, { spec }: Service): Finding[] {
   if (!spec) return [];
   const subject = `service ${spec.annotations?.name}`;
   const { runtime, logDriver: log } = spec.task ?? {};
   if (runtime?.case !== 'container') return [refusal(`${subject} installs a plugin, and Skein has none: remove it`)];
   return [
-    ...refusalsOf(subject, () => checkServiceSpec(spec)),
+    ...refusalsOf(subject, () => {
+      rejectUnsupportedFields('service create', serviceSpec.encode(spec));
+      control.createService(spec);
+    }),
     ...(log?.name ? refusalsOf(subject, () => checkLogConfig({ Type: log.name, Config: log.options })) : []),
     ...runtime.value.mounts.flatMap((mount) => checkMount(subject, mount)),
   ];

@@ -1,19 +1,24 @@
 /** The steps from dockerd to Skein. */
-import { existsSync, rmSync } from 'node:fs';
+import { existsSync, readFileSync, rmSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { SkeinError } from '../common/index.ts';
+import { configurationText } from '../configuration/index.ts';
 import { makeDirectoryDurably, renameDurably, writeDurablySync } from '../state/index.ts';
-import { removeHandover, writeHandover } from '../swarm/agent/index.ts';
+import { writeHandover } from '../swarm/agent/index.ts';
 import { agentDirectory, readMembership } from '../swarm/node/index.ts';
-import { aliveTaskIds, bridgesOf, containersOf, untilActive } from './api.ts';
+import { aliveTaskIds, bridgesOf, containersOf, runningTasksIn, untilActive } from './api.ts';
+import { readGracePeriods } from './docker-tasks.ts';
 import { releaseDataRoot, removeDockerLeftovers } from './host/leftovers.ts';
 import { processesOf } from './host/processes.ts';
 import { waitUntil } from './host/wait.ts';
+import type { JournalRecord } from './journal.ts';
 import type { Migration, Step } from './migration.ts';
 import { copyImages, createObjects, moveVolumes, startContainers, stopContainers } from './objects/index.ts';
 import { runtimesIn } from './settings.ts';
 import { startStandIn, stopStandIn } from './stand-in.ts';
 import { writeSkeinSwarm } from './swarm/index.ts';
+import { swarmObjectsOf } from './swarm-comparison.ts';
+import { dockerdGraceMs, killDockerdBeforeTasks, outwaitTasks } from './task-stop.ts';
 
 const containersTimeoutMs = 30_000;
 
@@ -28,8 +33,28 @@ async function recordContainers(migration: Migration): Promise<void> {
   const engine = migration.engine('dockerd');
   const containers = await containersOf(engine);
   const bridges = await bridgesOf(engine);
-  migration.journal.update({ bridges, containers: containers.map(({ id }) => id), tasks: aliveTaskIds(containers) });
+  const runningTasks = runningTasksIn(containers);
+  const periods = runningTasks.length > 0 ? readGracePeriods(migration.swarm.dockerd) : undefined;
+  migration.journal.update({
+    bridges,
+    containers: containers.map(({ id }) => id),
+    tasks: aliveTaskIds(containers),
+    runningTasks,
+    graceMs: Object.fromEntries(
+      runningTasks.map(({ id, container }) => [container, periods?.get(id) ?? dockerdGraceMs]),
+    ),
+  });
 }
+
+export const stopStandalone: Step = {
+  name: 'stop-containers',
+  title: 'Stopping standalone containers',
+  async run(migration) {
+    await startBoth(migration);
+    await stopContainers(migration.move);
+    await recordContainers(migration);
+  },
+};
 
 export const stopDockerd: Step = {
   name: 'stop-dockerd',
@@ -45,9 +70,16 @@ export const stopDockerd: Step = {
       await recordContainers(migration).catch((error: unknown) => {
         if (!(error instanceof SkeinError && error.code === 'Unavailable')) throw error;
       });
-    await dockerd.stop('SIGTERM', async () => (state?.role === 'worker' ? startStandIn(state) : undefined));
-    dockerd.configure('mask');
+    const signalledAt = performance.now();
+    await dockerd.stop('SIGTERM', async () => {
+      await Promise.all([
+        state?.role === 'worker' && startStandIn(migration, state),
+        killDockerdBeforeTasks(migration),
+      ]);
+    });
     if (state && !isRetired) renameDurably(swarm.dockerd, swarm.retired);
+    await outwaitTasks(migration, signalledAt);
+    dockerd.configure('mask');
     const left = (): number[] => processesOf(journal.record.containers);
     if (!(await waitUntil(() => left().length === 0, containersTimeoutMs)))
       throw new SkeinError('FailedPrecondition', `containers of dockerd still run: end processes ${left().join(', ')}`);
@@ -63,15 +95,7 @@ export const stepsToSkein: readonly Step[] = [
       await copyImages(migration.move);
     },
   },
-  {
-    name: 'stop-containers',
-    title: 'Stopping standalone containers',
-    async run(migration) {
-      await startBoth(migration);
-      await stopContainers(migration.move);
-      await recordContainers(migration);
-    },
-  },
+  stopStandalone,
   stopDockerd,
   {
     name: 'move-volumes',
@@ -89,10 +113,9 @@ export const stepsToSkein: readonly Step[] = [
     async run(migration) {
       const { dockerd, bridges, settings } = migration.journal.record;
       await removeDockerLeftovers(dockerd.execRoot, bridges);
-      makeDirectoryDurably(dirname(settings.path), 0o755);
-      writeDurablySync(settings.path, settings.after);
+      writeSettings(settings);
       // A container can only be created with a runtime that the daemon knows.
-      if (runtimesIn(settings.after).length > 0) await migration.skeind.stop('SIGTERM');
+      if (Object.keys(runtimesIn(settings.after)).length > 0) await migration.skeind.stop('SIGTERM');
       await migration.skeind.start();
       await createObjects(migration.move);
     },
@@ -105,6 +128,7 @@ export const stepsToSkein: readonly Step[] = [
       const isNeeded = hasSwarm(migration) && readMembership(swarm.skeind) === undefined;
       const [state] = await Promise.all([isNeeded && migration.readDockerSwarm(swarm.retired), skeind.stop('SIGTERM')]);
       if (!state) return;
+      journal.update({ swarmObjects: swarmObjectsOf(state) });
       rmSync(swarm.arriving, { recursive: true, force: true });
       await writeSkeinSwarm(state, swarm.arriving);
       writeHandover(agentDirectory(swarm.arriving), journal.record.tasks);
@@ -125,11 +149,17 @@ export const stepsToSkein: readonly Step[] = [
     async run(migration) {
       await startNode(migration);
       await startContainers(migration.move);
-      await migration.untilTasksRun('skeind');
-      removeHandover(agentDirectory(migration.swarm.skeind));
     },
   },
 ];
+
+/** What the user has written to the file since the plan was made stays. It may be the remedy for an error of this step. */
+function writeSettings({ path, before, after }: JournalRecord['settings']): void {
+  const current = existsSync(path) ? readFileSync(path, 'utf8') : undefined;
+  const isEdited = current !== undefined && current !== before && current !== after;
+  makeDirectoryDurably(dirname(path), 0o755);
+  writeDurablySync(path, isEdited ? configurationText({ ...JSON.parse(after), ...JSON.parse(current) }) : after);
+}
 
 async function startNode(migration: Migration): Promise<void> {
   await migration.skeind.start();

@@ -85,12 +85,19 @@ export class Daemon {
     return findDaemon(this.#name) !== undefined;
   }
 
-  get isInstalled(): boolean {
+  /** The directories in which the daemon looks for programs. */
+  get path(): string {
+    return (this.#launch.by === 'command' && this.#launch.environment.PATH) || systemPath;
+  }
+
+  /** Undefined if it is not installed. */
+  get program(): string | undefined {
     const launch = this.#launch;
-    const [program = ''] = launch.by === 'command' ? launch.words : [];
-    if (program.includes('/')) return existsSync(resolve(launch.by === 'command' ? launch.directory : '/', program));
-    const path = (launch.by === 'command' && launch.environment.PATH) || systemPath;
-    return path.split(':').some((directory) => existsSync(join(directory, this.#name)));
+    const [first = ''] = launch.by === 'command' ? launch.words : [];
+    const places = first.includes('/')
+      ? [resolve(launch.by === 'command' ? launch.directory : '/', first)]
+      : this.path.split(':').map((directory) => join(directory, this.#name));
+    return places.find((place) => existsSync(place));
   }
 
   /** Returns when the daemon answers. */

@@ -35,13 +35,19 @@ function removeVxlanDevices(): void {
 }
 
 /** A network may use a bridge of the user's, perhaps the one with the host's own address. That bridge has a port that is no veth. */
-function removeBridges(names: readonly string[]): void {
+export function removableBridges(names: readonly string[]): string[] {
   using route = RouteSocket.open();
   const links = route.links.list();
-  for (const { name, index, kind, alias } of links) {
-    if (kind !== 'bridge' || !names.includes(name) || isOurAlias(alias)) continue;
-    if (links.every((port) => port.master !== index || port.kind === 'veth')) route.links.delete(index);
-  }
+  return links
+    .filter(({ name, kind, alias }) => kind === 'bridge' && names.includes(name) && !isOurAlias(alias))
+    .filter(({ index }) => links.every((port) => port.master !== index || port.kind === 'veth'))
+    .map(({ name }) => name);
+}
+
+function removeBridges(names: readonly string[]): void {
+  using route = RouteSocket.open();
+  const removable = removableBridges(names);
+  for (const { name, index } of route.links.list()) if (removable.includes(name)) route.links.delete(index);
 }
 
 /** Both engines mark their IPsec state with the same number. */

@@ -1,12 +1,11 @@
 /** Creates and starts containers that come from the other engine. */
-import { SkeinError } from '../../common/index.ts';
 import { containerRequest, dependenciesOf, fingerprint, inOrder } from './container-request.ts';
 import { created, findContainer } from './departure.ts';
 import { refusal } from './engine.ts';
 import { withImageName } from './images.ts';
 import type { Container } from './inventory.ts';
 import { deliverLog } from './logs.ts';
-import type { Passage } from './move.ts';
+import { noteRefusal, type Passage } from './move.ts';
 
 /** @returns the container with this name. The API would also find one whose ID begins with it. */
 export async function findNamed({ to }: Passage, name: string): Promise<Container | undefined> {
@@ -15,7 +14,7 @@ export async function findNamed({ to }: Passage, name: string): Promise<Containe
 }
 
 /**
- * Creates a container, unless that is done. If the engine refuses it, the user is warned and the record has no ID for it.
+ * Creates a container, unless that is done. If the engine refuses it, the record has the reason and no ID for it.
  * @param image its ID in the engine that creates the container.
  */
 export async function createContainer(
@@ -28,8 +27,9 @@ export async function createContainer(
   const { Id, Name } = container;
   if (leg.containers[Id]) return;
   const namesake = await findNamed(passage, Name);
+  // Only what an interrupted attempt has left may be removed.
   if (namesake && (leg.containers[Id] === undefined || namesake.State.Running))
-    throw new SkeinError('Conflict', `${to.name} has another container named ${Name}: rename or remove it`);
+    return noteRefusal(passage, 'container', Name, 'another container has this name: rename or remove it');
   if (namesake) await to.remove(`/containers/${namesake.Id}`);
   leg.containers[Id] = '';
   record.save();
@@ -52,9 +52,13 @@ export async function createContainer(
     const arrived = await findContainer(to, successor);
     leg.fingerprints[Id] = arrived ? fingerprint(arrived) : '';
     leg.containers[Id] = successor;
-    record.save();
+    noteRefusal(passage, 'container', Name);
   } catch (error) {
-    move.warn(`${to.name} could not create container ${Name}: ${refusal(error)}`);
+    const reason = refusal(error);
+    const incomplete = await findNamed(passage, Name);
+    if (incomplete) await to.remove(`/containers/${incomplete.Id}`);
+    delete leg.containers[Id];
+    noteRefusal(passage, 'container', Name, reason);
   }
 }
 
@@ -72,18 +76,21 @@ export async function startSuccessors(passage: Passage, containers: readonly Con
     if (outcome.status === 'rejected') throw outcome.reason;
 }
 
-async function start({ move, to, leg, record }: Passage, { Id, Name, State }: Container): Promise<void> {
+async function start(passage: Passage, { Id, Name, State }: Container): Promise<void> {
+  const { move, to, leg } = passage;
   const successor = leg.containers[Id];
   if (!State.Running || !successor || leg.started.includes(Id)) return;
+  const now = await findContainer(to, successor);
+  if (now === undefined) return;
   move.progress(`starting container ${Name}`);
   try {
-    if (!(await findContainer(to, successor))?.State.Paused) {
+    if (!now.State.Paused) {
       await to.send('POST', `/containers/${successor}/start`);
       if (State.Paused) await to.send('POST', `/containers/${successor}/pause`);
     }
     leg.started.push(Id);
-    record.save();
+    noteRefusal(passage, 'container', Name);
   } catch (error) {
-    move.warn(`container ${Name} did not start: ${refusal(error)}. Fix that, and run "docker start ${Name}"`);
+    noteRefusal(passage, 'container', Name, refusal(error));
   }
 }

@@ -20,10 +20,32 @@
  * | `restartContainers` | runs, and its node is up | stopped                      |
  */
 export { checkInventory, spaceNeeded } from './check.ts';
+export { requireAcceptable } from './check-container.ts';
+export { checkNames } from './check-names.ts';
+export { checkReturn, type ReturnFinding } from './check-return.ts';
+export { type Down, gapsInDockerd, gapsInSkein, reopenInDockerd, reopenInSkein, whyDown } from './comparison.ts';
+export { findContainer } from './departure.ts';
 export { restoreDigests } from './digests.ts';
 export { deviceOf, existingPart } from './directories.ts';
 export { Engine } from './engine.ts';
-export { bridgeSettings, type Inventory, inventoryShape, readInventory } from './inventory.ts';
+export { bridgeSettings, type Inventory, inventoryShape, readInventory, taskLabel } from './inventory.ts';
 export type { Move } from './move.ts';
-export { leaveSkein, needsSkeinToLeave, restartContainers, restoreObjects, returnVolumes } from './to-dockerd.ts';
-export { copyImages, createObjects, finishObjects, moveVolumes, startContainers, stopContainers } from './to-skein.ts';
+export { bridgeNames } from './networks.ts';
+export {
+  closeRecord,
+  leaveSkein,
+  needsSkeinToLeave,
+  restartContainers,
+  restoreObjects,
+  returnVolumes,
+} from './to-dockerd.ts';
+export {
+  copyImages,
+  createObjects,
+  finishObjects,
+  moveVolumes,
+  requireRecord,
+  settleRecord,
+  startContainers,
+  stopContainers,
+} from './to-skein.ts';

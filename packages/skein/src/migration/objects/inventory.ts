@@ -1,5 +1,6 @@
 /** The objects of an engine, in the API's own words. Reading them changes nothing. */
 import * as z from 'zod';
+import { SkeinError } from '../../common/index.ts';
 import type { Engine } from './engine.ts';
 
 const list = <T>(item: z.ZodType<T>) =>
@@ -64,7 +65,7 @@ export const containerShape = z.object({
   Name: z.string().transform((name) => name.replace(/^\//, '')),
   Created: z.string(),
   Image: z.string(),
-  State: z.object({ Running: z.boolean(), Paused: flag }),
+  State: z.object({ Running: z.boolean(), Paused: flag, Restarting: flag }),
   Config: z.looseObject({ Image: z.string(), Hostname: text, MacAddress: text, Labels: map(z.string()) }),
   HostConfig: z.looseObject({
     NetworkMode: text,
@@ -111,7 +112,7 @@ export type Volume = z.infer<typeof volumeShape>;
 export type Network = z.infer<typeof networkShape>;
 export type Container = z.infer<typeof containerShape>;
 
-const taskLabel = 'com.docker.swarm.task.id';
+export const taskLabel = 'com.docker.swarm.task.id';
 /** Label of the containers that keep the anonymous volumes of a `--rm` container while it stops. */
 export const holderLabel = 'skein.migration.holder';
 
@@ -121,23 +122,33 @@ export const infoShape = z.object({
   Swarm: z.object({ LocalNodeState: text }),
 });
 
+/** Docker 29 leaves out a size of 0. */
+const usageShape = z.object({ LayersSize: z.number().default(0) });
+
 /** @param options.sizes false leaves the sizes at 0, because measuring them can take minutes. */
 export async function readInventory(engine: Engine, { sizes = true } = {}): Promise<Inventory> {
   const info = await engine.get('/info', infoShape);
   const isDockerd = engine.name === 'dockerd';
   const plugins = isDockerd ? await engine.get('/plugins', list(z.object({ Name: text, Enabled: flag }))) : [];
   const containers = await readContainers(engine, sizes);
-  const usage = sizes ? await engine.get('/system/df', z.object({ LayersSize: z.number() }), { type: 'image' }) : null;
+  const usage = sizes ? await engine.get('/system/df', usageShape, { type: 'image' }) : null;
   return {
     dataRoot: info.DockerRootDir,
     usesContainerdStore: isDockerd && info.DriverStatus.some(([, type]) => type === 'io.containerd.snapshotter.v1'),
     plugins: plugins.filter(({ Enabled }) => Enabled).map(({ Name }) => Name),
     images: await readImages(engine, containers),
-    volumes: (await engine.get('/volumes', z.object({ Volumes: list(volumeShape) }))).Volumes,
+    volumes: await readVolumes(engine),
     networks: await readNetworks(engine),
     containers,
     layerBytes: usage?.LayersSize ?? 0,
   };
+}
+
+/** @throws SkeinError Unavailable if the list is incomplete, because a driver does not answer. */
+export async function readVolumes(engine: Engine): Promise<Volume[]> {
+  const { Volumes, Warnings } = await engine.get('/volumes', z.object({ Volumes: list(volumeShape), Warnings: texts }));
+  if (Warnings.length === 0) return Volumes;
+  throw new SkeinError('Unavailable', `${engine.name} cannot list all volumes: ${Warnings.join('; ')}`);
 }
 
 export async function readNetworks(engine: Engine): Promise<Network[]> {

@@ -2,6 +2,7 @@
 import { join } from 'node:path';
 import * as z from 'zod';
 import { json, makeDirectoryDurably, readStored, writeDurablySync } from '../../state/index.ts';
+import { type GapKind, keyOf } from '../gaps.ts';
 import type { Engine } from './engine.ts';
 import { inventoryShape, volumeShape } from './inventory.ts';
 
@@ -13,7 +14,7 @@ export interface Move {
   /** For the record, logs and saved images. The steps create it, and it must stay until the move has ended. */
   readonly directory: string;
   readonly progress: (text: string) => void;
-  /** Reports an object that did not arrive as it was. The step continues with the others. */
+  /** The step continues. If an object is missing for this reason, the comparison at the end fails. */
   readonly warn: (text: string) => void;
 }
 
@@ -32,6 +33,8 @@ const legShape = z.object({
   containers: ids,
   /** By container: its settings when it arrived. */
   fingerprints: ids,
+  /** By kind and name, such as `container/db`: why the engine has refused to create or start it. */
+  refusals: ids,
   started: z.array(z.string()).default(() => []),
   /** A tag that names another image for a moment, and the image that it must name again. */
   borrowedTag: z.object({ tag: z.string(), image: z.string() }).optional(),
@@ -65,6 +68,16 @@ export function openRecord({ directory }: Move): MoveRecord {
 
 export function reach(record: MoveRecord, step: MoveRecord['reached'][number]): void {
   if (!record.reached.includes(step)) record.reached.push(step);
+  record.save();
+}
+
+/** Notes why the engine has refused an object, and warns. Without a reason, it takes the note back. */
+export function noteRefusal({ move, to, leg, record }: Passage, kind: GapKind, name: string, reason?: string): void {
+  if (reason === undefined) delete leg.refusals[keyOf(kind, name)];
+  else {
+    leg.refusals[keyOf(kind, name)] = reason;
+    move.warn(`${to.name} refuses ${kind} ${name}: ${reason}`);
+  }
   record.save();
 }
 

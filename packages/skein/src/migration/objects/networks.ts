@@ -10,6 +10,12 @@ export const predefinedNetworks: readonly string[] = ['bridge', 'host', 'none'];
 export const userNetworks = (networks: readonly Network[]): Network[] =>
   networks.filter(({ Name }) => Name !== 'bridge').sort((a, b) => Number(b.ConfigOnly) - Number(a.ConfigOnly));
 
+/** @returns the names of the networks' bridges in the host's namespace. */
+export const bridgeNames = (networks: readonly Pick<Network, 'Id' | 'Driver' | 'Options'>[]): string[] =>
+  networks
+    .filter(({ Driver }) => Driver === 'bridge')
+    .map(({ Id, Options }) => Options['com.docker.network.bridge.name'] || `br-${Id.slice(0, 12)}`);
+
 export const subnetsOf = ({ IPAM }: Network): string => IPAM.Config.map(({ Subnet }) => Subnet).join(', ');
 
 /** @returns the body of POST /networks/create. It names the subnets, so that addresses stay. */

@@ -12,9 +12,17 @@ import { depart, findContainer, removeHolders, restartsItself, setRestartPolicy 
 import { isPresent } from './directories.ts';
 import { refusal, unlessMissing } from './engine.ts';
 import { imageName, loadFromFile, nameImages, returnTag, saveForDockerd, shortId, unnamedImage } from './images.ts';
-import { type Container, type Image, readInventory, readNetworks, type Volume, volumeShape } from './inventory.ts';
+import {
+  type Container,
+  type Image,
+  type Network,
+  readInventory,
+  readNetworks,
+  type Volume,
+  volumeShape,
+} from './inventory.ts';
 import { deliverLog } from './logs.ts';
-import { back, type Move, openRecord, type Passage, reach } from './move.ts';
+import { back, type Move, noteRefusal, openRecord, type Passage, reach } from './move.ts';
 import { createNetwork, gatewayName, predefinedNetworks, userNetworks } from './networks.ts';
 import { dockerVolumes, dropLink, isEmpty, placesOf, returnVolume, skeinVolumes } from './volumes.ts';
 
@@ -95,14 +103,17 @@ export async function returnVolumes(move: Move): Promise<void> {
   for (const { Name } of old) await dropLink(move, Name);
 }
 
-/** Gives dockerd the new volumes, images, networks and containers that Skein had. */
-export async function restoreObjects(move: Move): Promise<void> {
+/**
+ * Gives dockerd the new volumes, images, networks and containers that Skein had.
+ * @param options.images false once they have arrived, because the user may remove or rename them from then on.
+ */
+export async function restoreObjects(move: Move, { images = true } = {}): Promise<void> {
   const passage = back(move);
   const { to, record } = passage;
   await returnTag(passage);
   for (const volume of record.returnedVolumes ?? []) await restoreVolume(move, volume);
   if (record.reached.includes('saved')) {
-    await loadFromFiles(passage);
+    if (images) await loadFromFiles(passage);
     await restoreNetworks(passage);
   }
   await restoreContainers(passage);
@@ -113,7 +124,9 @@ export async function restoreObjects(move: Move): Promise<void> {
 async function restoreVolume(move: Move, volume: Volume): Promise<void> {
   const { Name, Labels, Options } = volume;
   const body = { Name, Labels, DriverOpts: Options };
-  const shown = volumeShape.parse(await move.dockerd.send('POST', '/volumes/create', { body }));
+  await move.dockerd.send('POST', '/volumes/create', { body });
+  // For a volume that exists, the answer to that request lacks labels and options.
+  const shown = await move.dockerd.get(`/volumes/${Name}`, volumeShape);
   if (!isDeepStrictEqual([shown.Labels, shown.Options], [Labels, Options]))
     move.warn(
       `dockerd shows the labels and options of its earlier volume named ${Name}, not those that it had in Skein`,
@@ -131,24 +144,39 @@ async function loadFromFiles(passage: Passage): Promise<void> {
   await nameImages(passage, images);
 }
 
-async function restoreNetworks({ move, to, leg, record }: Passage): Promise<void> {
+async function restoreNetworks(passage: Passage): Promise<void> {
+  const { move, to, leg, record } = passage;
   const wanted = userNetworks(leg.inventory?.networks ?? []).filter(({ Name }) => Name !== gatewayName);
-  const added = wanted.filter(({ Name, Id }) => record.there.networks[Name] !== Id && leg.networks[Name] === undefined);
-  const isOutdated = (name: string): boolean =>
-    added.some(({ Name }) => Name === name) ||
-    (name !== gatewayName && Object.hasOwn(record.there.networks, name) && !wanted.some(({ Name }) => Name === name));
-  const warn = (action: string) => (error: unknown) => move.warn(`dockerd could not ${action}: ${refusal(error)}`);
-  for (const { Name, Id } of userNetworks(await readNetworks(to)).reverse())
-    if (isOutdated(Name)) await to.remove(`/networks/${Id}`).catch(warn(`remove network ${Name}`));
-  for (const network of added) {
+  const isOriginal = (id: string): boolean => record.there.inventory?.networks.some(({ Id }) => Id === id) ?? false;
+  const isNew = ({ Name, Id }: Network): boolean => record.there.networks[Name] !== Id;
+  const isOutdated = (name: string): boolean => {
+    const successor = wanted.find(({ Name }) => Name === name);
+    return successor ? isNew(successor) : name !== gatewayName && Object.hasOwn(record.there.networks, name);
+  };
+  for (const { Name, Id } of userNetworks(await readNetworks(to)).reverse()) {
+    if (!isOriginal(Id) || !isOutdated(Name)) continue;
+    await to
+      .remove(`/networks/${Id}`)
+      .catch((error: unknown) => move.warn(`dockerd could not remove network ${Name}: ${refusal(error)}`));
+  }
+  const present = await readNetworks(to);
+  for (const network of wanted.filter(({ Name }) => !leg.networks[Name])) {
+    const known = present.find(({ Name }) => Name === network.Name);
+    if (known && !isNew(network)) continue;
     move.progress(`creating network ${network.Name}`);
-    leg.networks[network.Name] = (await createNetwork(to, network).catch(warn(`create network ${network.Name}`))) ?? '';
-    record.save();
+    try {
+      // An interrupted attempt or the user may have created it.
+      leg.networks[network.Name] = known && !isOriginal(known.Id) ? known.Id : await createNetwork(to, network);
+      noteRefusal(passage, 'network', network.Name);
+    } catch (error) {
+      leg.networks[network.Name] = '';
+      noteRefusal(passage, 'network', network.Name, refusal(error));
+    }
   }
 }
 
 /** @returns the containers that dockerd must have: Skein's, and its own that never got there. */
-function returningContainers({ leg, record }: Passage): Container[] {
+export function returningContainers({ leg, record }: Passage): Container[] {
   const { inventory, containers: successors } = record.there;
   const old = inventory?.containers ?? [];
   if (!record.reached.includes('saved')) return old;
@@ -162,9 +190,11 @@ function returningContainers({ leg, record }: Passage): Container[] {
   return [...old.filter(({ Id, Name }) => !successors[Id] && !ofSkein.some((each) => each.Name === Name)), ...ofSkein];
 }
 
+const formerName = (name: string, id: string): string => `${name}-before-skein-${shortId(id)}`;
+
 /** dockerd's own container is used again if nothing about it has changed. Otherwise a new one replaces it. */
 async function restoreContainers(passage: Passage): Promise<void> {
-  const { to, leg, record } = passage;
+  const { move, to, leg, record } = passage;
   const old = record.there.inventory?.containers ?? [];
   const containers = inOrder(returningContainers(passage));
   const isOld = (id: string | undefined): boolean => old.some(({ Id }) => Id === id);
@@ -179,12 +209,16 @@ async function restoreContainers(passage: Passage): Promise<void> {
   const replaced = old.filter(({ Id }) => !Object.values(leg.containers).includes(Id));
   for (const { Id, Name } of replaced) {
     if ((await findNamed(passage, Name))?.Id !== Id) continue;
-    await to.send('POST', `/containers/${Id}/rename`, { query: { name: `${Name}-before-skein-${shortId(Id)}` } });
+    await to.send('POST', `/containers/${Id}/rename`, { query: { name: formerName(Name, Id) } });
   }
   for (const container of containers) await createInDockerd(passage, container, containers);
   // The old containers stay if one of the new ones is missing.
-  if (containers.every(({ Id }) => leg.containers[Id]))
-    for (const { Id } of inOrder(replaced).reverse()) await to.remove(`/containers/${Id}`);
+  if (!containers.every(({ Id }) => leg.containers[Id])) return;
+  for (const { Id, Name } of inOrder(replaced).reverse()) {
+    if (record.there.containers[Id]) await to.remove(`/containers/${Id}`);
+    else if (await findContainer(to, Id))
+      move.warn(`container ${Name} never moved, and another has its name now: it stays as ${formerName(Name, Id)}`);
+  }
 }
 
 async function createInDockerd(passage: Passage, container: Container, all: readonly Container[]): Promise<void> {
@@ -219,7 +253,7 @@ async function removeVolumes({ move, to, record }: Passage): Promise<void> {
   }
 }
 
-/** Gives the containers their restart policies, starts those that were running, and removes the record. */
+/** Gives the containers their restart policies, and starts those that were running. */
 export async function restartContainers(move: Move): Promise<void> {
   const passage = back(move);
   const { to, leg } = passage;
@@ -237,10 +271,15 @@ export async function restartContainers(move: Move): Promise<void> {
     if (id) await setRestartPolicy(to, id, HostConfig.RestartPolicy).catch(unlessMissing);
   }
   await startSuccessors(passage, containers);
+}
+
+/** Removes the record. It gets another name instead if it has all that is left of a container. */
+export async function closeRecord(move: Move): Promise<void> {
   if (!isPresent(move.directory)) return;
+  const passage = back(move);
+  const missing = returningContainers(passage).filter(({ Id }) => !passage.leg.containers[Id]);
   const kept = `${move.directory}-${Date.now()}`;
   renameDurably(move.directory, kept);
-  const missing = containers.filter(({ Id }) => !leg.containers[Id]).map(({ Name }) => Name);
-  if (missing.length > 0) move.warn(`the settings and logs of ${missing.join(', ')} are in ${kept}`);
-  else await rm(kept, { recursive: true });
+  if (missing.length === 0) await rm(kept, { recursive: true });
+  else move.progress(`the settings and logs of ${missing.map(({ Name }) => Name).join(', ')} are in ${kept}`);
 }
