@@ -34,13 +34,15 @@ async function growthDuring(work: AsyncIterable<unknown>): Promise<number> {
   };
   const before = used();
   let most = before;
-  const sampling = setInterval(() => {
+  // On a busy machine, a sample outlasts the pause. An interval would then leave no time for the work.
+  const sampling: NodeJS.Timeout = setTimeout(() => {
     most = Math.max(most, used());
+    setImmediate(() => sampling.refresh());
   }, 500);
   try {
     for await (const _ of work);
   } finally {
-    clearInterval(sampling);
+    clearTimeout(sampling);
   }
   return most - before;
 }
