@@ -160,9 +160,18 @@ test(`random services and containers move there and back unchanged (SKEIN_SEED=$
     containers: JSON.parse(docker('inspect', ...containers.map(({ name }) => name))).map(containerFacts),
     worker: swarm.processes('node2'),
   });
-  const original = facts();
+  /** dockerd has never seen this one, so it gets Skein's form of the spec. */
+  const addOnSkein = async (): Promise<void> => {
+    const mount = '--mount type=tmpfs,dst=/scratch,tmpfs-size=1m';
+    const flags = `--replicas 2 --stop-signal SIGKILL --health-cmd true --health-interval 2s ${mount}`;
+    docker(`service create --detach --no-resolve-image --name late ${flags} ubuntu sleep infinity`);
+    names.push('late');
+    await untilAllRun();
+  };
 
   for (const flags of [[], ['--undo']]) {
+    if (flags.length > 0) await addOnSkein();
+    const original = facts();
     await context.test(
       `"${['migrate', ...flags].join(' ')}" changes nothing, and neither does a deployment or scaling after it`,
       async () => {

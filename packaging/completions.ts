@@ -20,7 +20,7 @@ export async function commandTable(): Promise<CommandTable> {
     'daemon',
     flagsOf(flagTable(daemonFlags())).concat('--config-file', '--validate', '--import', '--remove-everything'),
   );
-  table.set('migrate', ['--dry-run', '--undo', '--finish', '--drop-setting', '--directory', '--yes']);
+  table.set('migrate', ['--dry-run', '--undo', '--finish', '--abandon', '--drop-setting', '--directory', '--yes']);
   table.set('lab', ['up', 'down', 'ls', 'shell', 'exec']);
   const first = [...table.keys()].filter((words) => !words.includes(' '));
   return new Map([['', first.sort()], ...table]);

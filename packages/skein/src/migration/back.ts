@@ -27,7 +27,7 @@ import {
   returnVolumes,
 } from './objects/index.ts';
 import { startStandIn, stopStandIn } from './stand-in.ts';
-import { holdBackAgent, writeDockerSwarm } from './swarm/index.ts';
+import { holdBackAgent, withDockerSpecs, writeDockerSwarm } from './swarm/index.ts';
 import { swarmObjectsOf } from './swarm-comparison.ts';
 import { stopDockerd } from './there.ts';
 
@@ -95,7 +95,8 @@ async function handOver(migration: Migration): Promise<void> {
   const engine = migration.engine('skeind');
   const state = await migration.readSkeinSwarm();
   rmSync(swarm.returning, { recursive: true, force: true });
-  await writeDockerSwarm(state, swarm.returning);
+  const objects = state.objects && withDockerSpecs(state.objects, migration.dockerd.majorVersion());
+  await writeDockerSwarm({ ...state, objects }, swarm.returning);
   // The journal has the tasks that have no container yet, or none any more.
   const { tasks, runningTasks = [] } = journal.record;
   const containers = await containersOf(engine);

@@ -14,6 +14,7 @@ import {
   processLink,
   signalProcess,
 } from './processes.ts';
+import { runProgram } from './programs.ts';
 import { hasFailed, serviceOf, startUnits, systemctl, unitProperty } from './systemd.ts';
 import { waitUntil } from './wait.ts';
 
@@ -98,6 +99,18 @@ export class Daemon {
       ? [resolve(launch.by === 'command' ? launch.directory : '/', first)]
       : this.path.split(':').map((directory) => join(directory, this.#name));
     return places.find((place) => existsSync(place));
+  }
+
+  /** Asks the installed program, which may have been upgraded since the move. @throws SkeinError */
+  majorVersion(): number {
+    const program = this.program ?? this.#name;
+    const text = runProgram(program, ['--version']).trim();
+    const [, major] = /version v?(\d+)\./.exec(text) ?? [];
+    if (major !== undefined) return Number(major);
+    throw new SkeinError(
+      'FailedPrecondition',
+      `"${program} --version" prints "${text}", and no version: install it again`,
+    );
   }
 
   /** Returns when the daemon answers. */

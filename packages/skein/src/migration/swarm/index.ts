@@ -3,5 +3,6 @@
  * this includes all objects of the swarm. Nothing here starts or stops a daemon.
  */
 export { holdBackAgent, readDockerSwarm, writeDockerSwarm } from './docker.ts';
+export { withDockerSpecs } from './docker-specs.ts';
 export { readSkeinSwarm, writeSkeinSwarm } from './skein.ts';
 export type { SwarmMember, SwarmObjects, SwarmState } from './state.ts';
