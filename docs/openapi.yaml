@@ -2421,7 +2421,7 @@ components:
           additionalProperties:
             type: string
         notes:
-          description: Observed connections that the labels do not allow.
+          description: Where the labels allow less or more than was observed.
           type: array
           items:
             type: string
