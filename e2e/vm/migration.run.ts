@@ -48,7 +48,12 @@ test('the package takes over from docker.service, survives a reboot, and gives t
   await migrate('--undo');
   await assertOn(...onDockerd);
 
+  // This task needs longer than the 10 s that a stopping dockerd allows.
+  const slowStop = 'trap "sleep 15; echo flushed >/data/log; exit" TERM; while sleep 1; do :; done';
+  await run(`docker service create --no-resolve-image --name store --stop-grace-period 90s \\
+    --mount source=store,target=/data ubuntu sh -c '${slowStop}'`);
   await migrate();
+  assert.equal(await run('cat /var/lib/skein/volumes/store/_data/log'), 'flushed');
   await migrate('--finish');
   await assertOn(...onSkein);
   assert.equal(await run('ls /var/lib/docker'), 'volumes');

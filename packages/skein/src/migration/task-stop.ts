@@ -34,7 +34,7 @@ export async function killDockerdBeforeTasks({ journal }: Migration): Promise<vo
 
 /** Waits for the tasks of a killed dockerd, which then cleans up after them. It must be in no swarm by now. */
 export async function outwaitTasks(migration: Migration, signalledAt: number): Promise<void> {
-  const { journal, dockerd, move } = migration;
+  const { journal, dockerd, move, swarm } = migration;
   const { graceMs = {}, isDockerdKilled } = journal.record;
   if (!isDockerdKilled) return;
   const waits = Object.entries(graceMs).map(async ([id, grace]) => {
@@ -50,6 +50,8 @@ export async function outwaitTasks(migration: Migration, signalledAt: number): P
   // It unmounts their files, volumes and secrets.
   await dockerd.start();
   await dockerd.stop('SIGTERM');
+  // That start has left an empty directory.
+  if (namesIn(swarm.dockerd).length === 0) rmSync(swarm.dockerd, { recursive: true, force: true });
   journal.update({ isDockerdKilled: false });
 }
 
