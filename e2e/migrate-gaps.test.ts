@@ -133,6 +133,11 @@ test('skein migrate names what is missing, and completes the work when it is rep
     await cluster.lab.startDaemon(host);
   });
 
+  // It does not restart after a power cut, which the doctor would report, and the release would wait for its task.
+  docker('service rm failed');
+  // Otherwise, a power cut before the command has stopped it ends it for good, as on any host.
+  if (isLong) docker('update --restart always ledger');
+
   for (const step of isLong ? [2, 3, 4, 5, 6, 7, 8] : []) {
     await context.test(`a power cut before step ${step} of either direction loses nothing`, async () => {
       for (const flags of [[], ['--undo']]) {
@@ -156,8 +161,6 @@ test('skein migrate names what is missing, and completes the work when it is rep
   }
 
   await context.test('--finish keeps what a release has left behind, but not what the user has removed', () => {
-    // The release would wait for its task.
-    docker('service rm failed');
     const record = join(data, 'docker/containers', docker('inspect --format {{.Id}} backup'));
     rmSync(disk, { recursive: true });
     cluster.must(host, swarm.migrateCommand(host, [], release), { timeoutMs: migrateTimeoutMs });
