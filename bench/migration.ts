@@ -2,7 +2,7 @@
 import { loadavg } from 'node:os';
 import { bootDockerServer, untilClocksRun } from '../e2e/vm/docker-server.ts';
 import { Ethernet } from '../e2e/vm/ethernet.ts';
-import { eventually } from '../packages/skein/src/common/testing.ts';
+import { eventually } from '../packages/skein/src/base/testing.ts';
 
 const replicas = 5;
 const rounds = 3;

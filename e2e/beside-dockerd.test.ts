@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { eventually } from '../packages/skein/src/common/testing.ts';
+import { eventually } from '../packages/skein/src/base/testing.ts';
 import { chosenDockerd, unpacked } from './support/dockerd.ts';
 import { buildPackage } from './support/package.ts';
 import { writeUbuntuRootfs } from './support/ubuntu.ts';

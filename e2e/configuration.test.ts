@@ -1,6 +1,6 @@
 /**
  * Every key of daemon.json has an effect that this test observes, with the real docker command and Debian's
- * docker-registry. The keys are in packages/skein/src/configuration, the probes in e2e/configuration.
+ * docker-registry. The keys are in packages/skein/src/daemon/configuration, the probes in e2e/configuration.
  */
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';

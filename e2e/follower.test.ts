@@ -5,10 +5,10 @@
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { test } from 'node:test';
+import { createRouter, parseTarget } from '../packages/skein/src/api/router.ts';
+import { allRoutes } from '../packages/skein/src/api/routes/index.ts';
+import type { Engine, Route } from '../packages/skein/src/api/types.ts';
 import { asList, asObject, asText, at, type Json } from '../packages/skein/src/cli/client/json.ts';
-import { createRouter, parseTarget } from '../packages/skein/src/engine/router.ts';
-import { allRoutes } from '../packages/skein/src/engine/routes/index.ts';
-import type { Engine, Route } from '../packages/skein/src/engine/types.ts';
 import { isLocked } from '../packages/skein/src/swarm/keys/index.ts';
 import { type Answer, callApi } from './support/api.ts';
 import { Cluster, eventually } from './support/cluster.ts';

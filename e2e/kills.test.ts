@@ -4,7 +4,7 @@
  * other values.
  */
 import { test } from 'node:test';
-import { testSeed } from '../packages/skein/src/common/testing.ts';
+import { testSeed } from '../packages/skein/src/base/testing.ts';
 import { Cluster } from './support/cluster.ts';
 import { playKills } from './support/kills.ts';
 

@@ -7,7 +7,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { seededRandom } from '../packages/gossip/src/simulation/seeded-random.ts';
-import { testSeed } from '../packages/skein/src/common/testing.ts';
+import { testSeed } from '../packages/skein/src/base/testing.ts';
 import { Cluster, eventually } from './support/cluster.ts';
 import { ManagerClients } from './support/manager-clients.ts';
 import { etcdCommand, faults } from './support/manager-faults.ts';

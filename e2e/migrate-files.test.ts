@@ -8,7 +8,7 @@ import {
   readSkeinSwarm,
   writeDockerSwarm,
   writeSkeinSwarm,
-} from '../packages/skein/src/migration/swarm/index.ts';
+} from '../packages/skein/src/from-docker/swarm/index.ts';
 import { Cluster, eventually } from './support/cluster.ts';
 import { dockerdSocket, startDockerd } from './support/dockerd.ts';
 

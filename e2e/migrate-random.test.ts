@@ -7,7 +7,7 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { testSeed } from '../packages/skein/src/common/testing.ts';
+import { testSeed } from '../packages/skein/src/base/testing.ts';
 import { eventually } from './support/cluster.ts';
 import { chosenDockerd, chosenImageStore, dockerdSocket } from './support/dockerd.ts';
 import { MigratingSwarm } from './support/migration.ts';

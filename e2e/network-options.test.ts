@@ -1,7 +1,7 @@
 /** Every field of the requests for networks that docs/compatibility.md calls supported has an effect in the kernel. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { withField } from '../packages/skein/src/engine/compatibility/body.ts';
+import { withField } from '../packages/skein/src/api/compatibility/body.ts';
 import {
   connectedNetwork,
   networkConnectProbes,

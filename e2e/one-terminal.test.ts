@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
-import { eventually } from '../packages/skein/src/common/testing.ts';
+import { eventually } from '../packages/skein/src/base/testing.ts';
 import { Cluster, type Outcome, skeinBinary } from './support/cluster.ts';
 
 const quick = '--detach --stop-grace-period 0s --restart-delay 1s --update-monitor 1s --rollback-monitor 1s';

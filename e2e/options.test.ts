@@ -1,6 +1,6 @@
 /**
  * Every field that docs/compatibility.md calls supported has an effect that a test observes: in a container, on its host or
- * on the wire. The list of fields is in packages/skein/src/engine/compatibility, the probes are in e2e/options. This test
+ * on the wire. The list of fields is in packages/skein/src/api/compatibility, the probes are in e2e/options. This test
  * runs those for standalone containers and commits, `service-options.test.ts` runs all others.
  */
 import assert from 'node:assert/strict';
@@ -8,8 +8,8 @@ import { readFileSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { test } from 'node:test';
 import { isDeepStrictEqual } from 'node:util';
-import { withField } from '../packages/skein/src/engine/compatibility/body.ts';
-import { requests } from '../packages/skein/src/engine/compatibility/index.ts';
+import { withField } from '../packages/skein/src/api/compatibility/body.ts';
+import { requests } from '../packages/skein/src/api/compatibility/index.ts';
 import { commitProbes, updateProbes } from './options/derived.ts';
 import { probedNetwork } from './options/endpoint.ts';
 import { execCreateProbes, execStartProbes, runExecProbe } from './options/exec.ts';

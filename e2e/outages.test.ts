@@ -10,7 +10,7 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { seededRandom } from '../packages/gossip/src/simulation/seeded-random.ts';
-import { testSeed } from '../packages/skein/src/common/testing.ts';
+import { testSeed } from '../packages/skein/src/base/testing.ts';
 import { Cluster, eventually } from './support/cluster.ts';
 import { layerOf, programFiles, writeImages, writeLayer } from './support/images.ts';
 import { writeUbuntuRootfs } from './support/ubuntu.ts';

@@ -7,7 +7,7 @@ import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { withField } from '../packages/skein/src/engine/compatibility/body.ts';
+import { withField } from '../packages/skein/src/api/compatibility/body.ts';
 import { probes } from './options/index.ts';
 import { groupsOf, isMatch, ownProbes, type Probe, type Probes, type Story } from './options/probe.ts';
 import { serviceProbes } from './options/service.ts';

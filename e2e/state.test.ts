@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { existsSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { damage, damages, filesIn } from '../packages/skein/src/state/testing.ts';
+import { damage, damages, filesIn } from '../packages/skein/src/base/state/testing.ts';
 import { Cluster, eventually } from './support/cluster.ts';
 
 /** Files of containerd and of users, and the lock, which each start replaces. */

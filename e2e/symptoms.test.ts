@@ -9,8 +9,8 @@ import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { seededRandom } from '../packages/gossip/src/simulation/seeded-random.ts';
-import { testSeed } from '../packages/skein/src/common/testing.ts';
-import { type DoctorReport, isProblem } from '../packages/skein/src/diagnosis/doctor/index.ts';
+import { testSeed } from '../packages/skein/src/base/testing.ts';
+import { type DoctorReport, isProblem } from '../packages/skein/src/observe/doctor/index.ts';
 import { Cluster, eventually } from './support/cluster.ts';
 import { databaseHost, outageFaults } from './support/outage-faults.ts';
 

@@ -5,8 +5,8 @@
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
 import { test } from 'node:test';
-import type { Hop, TraceReport } from '../packages/skein/src/diagnosis/trace/types.ts';
 import { injectFault, removeFault } from '../packages/skein/src/lab/index.ts';
+import type { Hop, TraceReport } from '../packages/skein/src/observe/trace/types.ts';
 import { callApi } from './support/api.ts';
 import { Cluster, eventually, skeinBinary } from './support/cluster.ts';
 import { dockerd, dockerdSocket, startDockerd } from './support/dockerd.ts';

@@ -2,7 +2,7 @@
 
 import { flagTable } from '../packages/skein/src/cli/command/flags.ts';
 import { groups, shortcuts } from '../packages/skein/src/cli/tree.ts';
-import { daemonFlags } from '../packages/skein/src/configuration/index.ts';
+import { daemonFlags } from '../packages/skein/src/daemon/configuration/index.ts';
 
 /** Words so far (`service create`) → words that can follow. */
 export type CommandTable = ReadonlyMap<string, readonly string[]>;

@@ -2,7 +2,7 @@
 
 import { flagTable } from '../packages/skein/src/cli/command/flags.ts';
 import { groups } from '../packages/skein/src/cli/tree.ts';
-import { daemonFlags } from '../packages/skein/src/configuration/index.ts';
+import { daemonFlags } from '../packages/skein/src/daemon/configuration/index.ts';
 
 /** Escapes what roff would read as a request or a hyphen. */
 const plain = (text: string): string =>

@@ -7,20 +7,20 @@ import { execFileSync } from 'node:child_process';
 import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
-import { configurationTables } from '../packages/skein/src/configuration/page.ts';
-import { compatibilityTables } from '../packages/skein/src/engine/compatibility/page.ts';
+import { compatibilityTables } from '../packages/skein/src/api/compatibility/page.ts';
+import { configurationTables } from '../packages/skein/src/daemon/configuration/page.ts';
 import { commandTables } from './command-page.ts';
 import { openApiDocument, routeTable } from './openapi/document.ts';
 
 /** Directory of `.proto` files → directory of the generated modules. */
 const modules: ReadonlyArray<readonly [string, string]> = [
   ['packages/gossip/proto', 'packages/gossip/src/networkdb/gen'],
-  ['packages/skein/proto/swarmkit', 'packages/skein/src/swarm/gen'],
+  ['packages/skein/proto/swarmkit', 'packages/skein/src/base/swarmkit/gen'],
   ['packages/skein/proto/etcd', 'packages/skein/src/swarm/replication/gen'],
-  ['packages/skein/proto/raft', 'packages/skein/src/migration/swarm/gen'],
-  ['packages/skein/proto/containerd', 'packages/skein/src/container/gen'],
-  ['packages/skein/proto/overlay', 'packages/skein/src/network/gen'],
-  ['packages/skein/proto/discovery', 'packages/skein/src/discovery/gen'],
+  ['packages/skein/proto/raft', 'packages/skein/src/from-docker/swarm/gen'],
+  ['packages/skein/proto/containerd', 'packages/skein/src/runtime/container/gen'],
+  ['packages/skein/proto/overlay', 'packages/skein/src/net/overlay/gen'],
+  ['packages/skein/proto/discovery', 'packages/skein/src/net/discovery/gen'],
 ];
 
 const root = resolve(import.meta.dirname, '..');

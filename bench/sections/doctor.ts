@@ -5,17 +5,15 @@
 import { readFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { NetTransport, type PeerInfo } from '@skein/gossip';
-import { newObjectId, silentLogger } from '../../packages/skein/src/common/index.ts';
+import { newObjectId, silentLogger } from '../../packages/skein/src/base/index.ts';
 import type {
   ClusterFacts,
   HostFacts,
   NetworkRecord,
   Snapshot,
-} from '../../packages/skein/src/diagnosis/doctor/index.ts';
-import { selectChecks } from '../../packages/skein/src/diagnosis/doctor/index.ts';
-import { Doctor } from '../../packages/skein/src/diagnosis/examine.ts';
-import { announcementOf } from '../../packages/skein/src/diagnosis/queries/announcement.ts';
-import { Queries } from '../../packages/skein/src/diagnosis/queries/queries.ts';
+} from '../../packages/skein/src/observe/doctor/index.ts';
+import { selectChecks } from '../../packages/skein/src/observe/doctor/index.ts';
+import { Doctor } from '../../packages/skein/src/observe/examine.ts';
 import {
   type CertificateAuthority,
   type CertificateRole,
@@ -24,13 +22,15 @@ import {
   managerRole,
   signNodeCertificate,
 } from '../../packages/skein/src/swarm/identity/index.ts';
+import { announcementOf } from '../../packages/skein/src/swarm/rpc/announcement.ts';
+import { Queries } from '../../packages/skein/src/swarm/rpc/queries.ts';
 import type { Bench, Section } from '../types.ts';
 
 const [networks, services, tasks] = [10, 200, 2_000];
 /** Probes are repeated for 750 ms, and then with smaller packets. */
 const lostProbesMs = 1_500;
 const certificateSeconds = 3_600;
-const fixture = '../../packages/skein/src/diagnosis/doctor/fixtures/two-nodes.json';
+const fixture = '../../packages/skein/src/observe/doctor/fixtures/two-nodes.json';
 
 export const doctor: Section = {
   name: 'doctor',

@@ -7,12 +7,12 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { create, toBinary } from '@bufbuild/protobuf';
 import { NetworkNamespace, RouteSocket } from '@skein/netlink';
 import { SimulatedCluster, type SimulatedNode } from '../../packages/gossip/src/simulation/index.ts';
-import { EndpointRecordSchema } from '../../packages/skein/src/discovery/gen/agent_pb.js';
-import { NameTable } from '../../packages/skein/src/discovery/names.ts';
-import { PeerRecordSchema } from '../../packages/skein/src/network/gen/overlay_pb.js';
-import { networkNamespaceName } from '../../packages/skein/src/network/names.ts';
-import { TestUnderlay, testContainer, testNetwork } from '../../packages/skein/src/network/testing.ts';
-import { TaskState } from '../../packages/skein/src/swarm/gen/types_pb.js';
+import { TaskState } from '../../packages/skein/src/base/swarmkit/gen/types_pb.js';
+import { EndpointRecordSchema } from '../../packages/skein/src/net/discovery/gen/agent_pb.js';
+import { NameTable } from '../../packages/skein/src/net/discovery/names.ts';
+import { PeerRecordSchema } from '../../packages/skein/src/net/overlay/gen/overlay_pb.js';
+import { networkNamespaceName } from '../../packages/skein/src/net/overlay/names.ts';
+import { TestUnderlay, testContainer, testNetwork } from '../../packages/skein/src/net/overlay/testing.ts';
 import { serviceSpec, TestCluster } from '../../packages/skein/src/swarm/manager/testing/cluster.ts';
 import type { Bench, Measure, Section } from '../types.ts';
 

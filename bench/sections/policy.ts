@@ -2,7 +2,7 @@
 import { once } from 'node:events';
 import type { Socket } from 'node:net';
 import { connectTcpIn, NetworkNamespace, tcpServerIn } from '@skein/netlink';
-import { fromLabel } from '../../packages/skein/src/policy/index.ts';
+import { fromLabel } from '../../packages/skein/src/base/policy/index.ts';
 import { trafficCpu, turns } from '../probe.ts';
 import type { Member, Swarm } from '../stage/swarm.ts';
 import type { Bench, Measure, Section } from '../types.ts';

@@ -5,9 +5,9 @@
  * our measurements lacks.
  */
 import { RouteSocket } from '@skein/netlink';
-import { createLoadBalancer } from '../../packages/skein/src/balancer/index.ts';
-import { networkId, TestCgroup, TestSegment, ToldGossip } from '../../packages/skein/src/balancer/testing.ts';
-import { silentLogger } from '../../packages/skein/src/common/index.ts';
+import { silentLogger } from '../../packages/skein/src/base/index.ts';
+import { createLoadBalancer } from '../../packages/skein/src/net/balancer/index.ts';
+import { networkId, TestCgroup, TestSegment, ToldGossip } from '../../packages/skein/src/net/balancer/testing.ts';
 import type { Contestant } from '../contestants.ts';
 import { type Place, trafficCpu, turns } from '../probe.ts';
 import type { Bench, Measure, Section } from '../types.ts';

@@ -6,11 +6,11 @@
  */
 import { join } from 'node:path';
 import { create } from '@bufbuild/protobuf';
-import { builtInFeaturePlugins, createLogger, systemClock } from '../../packages/skein/src/common/index.ts';
+import { builtInFeaturePlugins, createLogger, systemClock } from '../../packages/skein/src/base/index.ts';
+import { NodeSpec_Availability } from '../../packages/skein/src/base/swarmkit/gen/specs_pb.js';
+import { NodeDescriptionSchema } from '../../packages/skein/src/base/swarmkit/gen/types_pb.js';
 import { Agent } from '../../packages/skein/src/swarm/agent/index.ts';
 import { FakeExecutor } from '../../packages/skein/src/swarm/agent/testing.ts';
-import { NodeSpec_Availability } from '../../packages/skein/src/swarm/gen/specs_pb.js';
-import { NodeDescriptionSchema } from '../../packages/skein/src/swarm/gen/types_pb.js';
 import { NodeIdentity } from '../../packages/skein/src/swarm/identity/index.ts';
 
 export interface AgentCounts {

@@ -1,5 +1,5 @@
 /** For each key of daemon.json: a value, and where a user sees its effect. */
-import type { Settings } from '../../packages/skein/src/configuration/index.ts';
+import type { Settings } from '../../packages/skein/src/daemon/configuration/index.ts';
 
 export interface Probe {
   /** Its value in the file, of the first or second run of the daemon. */

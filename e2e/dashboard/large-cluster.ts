@@ -1,7 +1,7 @@
 /** A generated cluster of the size that the dashboard is made for: 20 hosts, 200 services, 2,000 tasks. */
-import type { Finding, FindingsUpdate } from '../../packages/skein/src/diagnosis/doctor/types.ts';
-import type { TraceReport } from '../../packages/skein/src/diagnosis/trace/types.ts';
-import type { ClusterState, Flow, FlowsUpdate } from '../../packages/skein/src/traffic/types.ts';
+import type { Finding, FindingsUpdate } from '../../packages/skein/src/observe/doctor/types.ts';
+import type { TraceReport } from '../../packages/skein/src/observe/trace/types.ts';
+import type { ClusterState, Flow, FlowsUpdate } from '../../packages/skein/src/observe/traffic/types.ts';
 
 const size = { hosts: 20, stacks: 24, tasksPerService: 10 } as const;
 const seconds = 60;

@@ -1,5 +1,5 @@
 /** Probes for `POST /containers/ID/update` and `POST /commit`, which take fields that `POST /containers/create` takes too. */
-import { requests } from '../../packages/skein/src/engine/compatibility/index.ts';
+import { requests } from '../../packages/skein/src/api/compatibility/index.ts';
 import { containerProbes } from './container.ts';
 import type { Probe, Probes } from './probe.ts';
 

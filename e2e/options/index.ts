@@ -1,6 +1,6 @@
 /**
  * Where tests observe each supported field of each request. `options.test.ts` fails if a field of
- * `packages/skein/src/engine/compatibility` is missing here, and other tests run the probes.
+ * `packages/skein/src/api/compatibility` is missing here, and other tests run the probes.
  */
 import { containerProbes } from './container.ts';
 import { commitProbes, updateProbes } from './derived.ts';

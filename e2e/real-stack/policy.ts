@@ -1,6 +1,6 @@
 /** The steps that take the real stack from an audit to enforced policy. */
 import assert from 'node:assert/strict';
-import type { PolicyStatus } from '../../packages/skein/src/policy/index.ts';
+import type { PolicyStatus } from '../../packages/skein/src/base/policy/index.ts';
 import { type Cluster, eventually } from '../support/cluster.ts';
 
 const patienceMs = 120_000;

@@ -3,9 +3,9 @@ import { spawn, spawnSync } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
-import { eventually } from '../../packages/skein/src/common/testing.ts';
-import type { CheckName } from '../../packages/skein/src/diagnosis/doctor/index.ts';
+import { eventually } from '../../packages/skein/src/base/testing.ts';
 import { Lab, type ProfileName, type UnderlayKind } from '../../packages/skein/src/lab/index.ts';
+import type { CheckName } from '../../packages/skein/src/observe/doctor/index.ts';
 import { assertHealthy } from './health.ts';
 import { importArguments, writeUbuntuRootfs } from './ubuntu.ts';
 

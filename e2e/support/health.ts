@@ -5,9 +5,9 @@
 import assert from 'node:assert/strict';
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
-import { eventually } from '../../packages/skein/src/common/testing.ts';
-import { type CheckName, type DoctorReport, symptomChecks } from '../../packages/skein/src/diagnosis/doctor/index.ts';
+import { eventually } from '../../packages/skein/src/base/testing.ts';
 import type { Lab } from '../../packages/skein/src/lab/index.ts';
+import { type CheckName, type DoctorReport, symptomChecks } from '../../packages/skein/src/observe/doctor/index.ts';
 import { callApi } from './api.ts';
 
 /** The option of `skein doctor` that leaves out the symptoms. */

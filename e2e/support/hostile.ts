@@ -14,10 +14,10 @@ import { create, toBinary } from '@bufbuild/protobuf';
 import * as grpc from '@grpc/grpc-js';
 import { systemRandom } from '../../packages/gossip/src/runtime/index.ts';
 import { encodeFrame, encodePacket, Keyring, toPart } from '../../packages/gossip/src/wire/index.ts';
-import { silentLogger, systemClock } from '../../packages/skein/src/common/index.ts';
-import { IssueNodeCertificateRequestSchema } from '../../packages/skein/src/swarm/gen/ca_pb.js';
-import { HeartbeatRequestSchema } from '../../packages/skein/src/swarm/gen/dispatcher_pb.js';
-import { NodeSpec_Availability } from '../../packages/skein/src/swarm/gen/specs_pb.js';
+import { silentLogger, systemClock } from '../../packages/skein/src/base/index.ts';
+import { IssueNodeCertificateRequestSchema } from '../../packages/skein/src/base/swarmkit/gen/ca_pb.js';
+import { HeartbeatRequestSchema } from '../../packages/skein/src/base/swarmkit/gen/dispatcher_pb.js';
+import { NodeSpec_Availability } from '../../packages/skein/src/base/swarmkit/gen/specs_pb.js';
 import {
   type CertificateAuthority,
   createCertificateRequest,

@@ -8,7 +8,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { DoctorReport } from '../../packages/skein/src/diagnosis/doctor/index.ts';
+import type { DoctorReport } from '../../packages/skein/src/observe/doctor/index.ts';
 import { eventually, pingResult } from './cluster.ts';
 import type { DockerdVersion } from './dockerd.ts';
 import { rotateKeysAndCertificates } from './edit-store.ts';

@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict';
 import { readdirSync, readFileSync, readlinkSync } from 'node:fs';
 import { join } from 'node:path';
+import { signalProcess } from '../../packages/skein/src/from-docker/host/processes.ts';
 import { labCgroups } from '../../packages/skein/src/lab/processes.ts';
-import { signalProcess } from '../../packages/skein/src/migration/host/processes.ts';
 import type { Cluster } from './cluster.ts';
 
 const timeoutMs = 60_000;

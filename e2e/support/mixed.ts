@@ -4,7 +4,7 @@ import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fromBinary } from '@bufbuild/protobuf';
-import { SessionMessageSchema } from '../../packages/skein/src/swarm/gen/dispatcher_pb.js';
+import { SessionMessageSchema } from '../../packages/skein/src/base/swarmkit/gen/dispatcher_pb.js';
 import { Cluster, eventually } from './cluster.ts';
 import { type DockerdVersion, dockerdLog } from './dockerd.ts';
 import { type Engine, Engines } from './engines.ts';

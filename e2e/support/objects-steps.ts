@@ -1,6 +1,6 @@
 /** Runs steps of migration/objects on a lab host: `objects-steps.ts DATA STEP…`. Prints progress and warnings. */
 import { join } from 'node:path';
-import * as objects from '../../packages/skein/src/migration/objects/index.ts';
+import * as objects from '../../packages/skein/src/from-docker/objects/index.ts';
 
 const [data = '', ...names] = process.argv.slice(2);
 /** The process kills itself when it reports this text. */

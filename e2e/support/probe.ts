@@ -6,14 +6,14 @@
  */
 import { create, fromBinary, toBinary } from '@bufbuild/protobuf';
 import * as grpc from '@grpc/grpc-js';
-import { silentLogger, systemClock } from '../../packages/skein/src/common/index.ts';
+import { silentLogger, systemClock } from '../../packages/skein/src/base/index.ts';
 import {
   AssignmentsRequestSchema,
   HeartbeatRequestSchema,
   SessionMessageSchema,
   SessionRequestSchema,
-} from '../../packages/skein/src/swarm/gen/dispatcher_pb.js';
-import { NodeSpec_Availability } from '../../packages/skein/src/swarm/gen/specs_pb.js';
+} from '../../packages/skein/src/base/swarmkit/gen/dispatcher_pb.js';
+import { NodeSpec_Availability } from '../../packages/skein/src/base/swarmkit/gen/specs_pb.js';
 import { NodeIdentity } from '../../packages/skein/src/swarm/identity/index.ts';
 
 const [address = '', token = '', directory = '', wanted = 'drain', duration = '1000'] = process.argv.slice(2);

@@ -7,7 +7,7 @@ import { once } from 'node:events';
 import { copyFileSync, existsSync, globSync, mkdirSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { promisify } from 'node:util';
-import { eventually } from '../../packages/skein/src/common/testing.ts';
+import { eventually } from '../../packages/skein/src/base/testing.ts';
 import type { Server } from './servers.ts';
 
 const execute = promisify(execFile);

@@ -1,7 +1,7 @@
 /** Whole daemons on Debian's own kernel, with cgroup v2 alone. The tests share two machines, because each start is slow. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { eventually } from '../../packages/skein/src/common/testing.ts';
+import { eventually } from '../../packages/skein/src/base/testing.ts';
 import { checkAppArmor } from './apparmor.ts';
 import { Ethernet } from './ethernet.ts';
 import { besideWireguard, capture, convergenceMs, formSwarm, inWeb, serveEverywhere, startEngine } from './swarm.ts';

@@ -1,6 +1,6 @@
 /** A server with systemd, on which Debian's docker.service manages a swarm, and Skein's package is installed afterwards. */
 import { join } from 'node:path';
-import { eventually } from '../../packages/skein/src/common/testing.ts';
+import { eventually } from '../../packages/skein/src/base/testing.ts';
 import { buildPackage } from '../support/package.ts';
 import { writeUbuntuRootfs } from '../support/ubuntu.ts';
 import type { Container } from './container.ts';

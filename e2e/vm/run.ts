@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict';
 import { resolve } from 'node:path';
 import { test } from 'node:test';
-import { eventually } from '../../packages/skein/src/common/testing.ts';
+import { eventually } from '../../packages/skein/src/base/testing.ts';
 import { Ethernet } from './ethernet.ts';
 import type { Machine } from './machine.ts';
 import { besideWireguard, capture, convergenceMs, formSwarm, inWeb, serveEverywhere, startEngine } from './swarm.ts';
@@ -94,6 +94,6 @@ test("the fast path works on the machine's kernel", async () => {
   await using ethernet = new Ethernet();
   const machine = await ethernet.boot();
   const program = 'node_modules/.bin/node --conditions=source --test --test-name-pattern=bypass';
-  const report = await machine.run(`cd ${root}; ${program} packages/skein/src/network/fast-path/fast-path.test.ts`);
+  const report = await machine.run(`cd ${root}; ${program} packages/skein/src/net/overlay/fast-path/fast-path.test.ts`);
   assert.match(report, /^ℹ pass 3$/m);
 });

@@ -1,7 +1,7 @@
 /** The life of Skein's package on two fresh servers: installation, a swarm, upgrade, reboot and removal. */
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
-import { eventually } from '../../packages/skein/src/common/testing.ts';
+import { eventually } from '../../packages/skein/src/base/testing.ts';
 import { buildPackage } from '../support/package.ts';
 import { releasePackage } from '../support/releases.ts';
 import { writeUbuntuRootfs } from '../support/ubuntu.ts';

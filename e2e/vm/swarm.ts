@@ -1,5 +1,5 @@
 /** Engines, a swarm and a web service on test machines that share this machine's files. */
-import { eventually } from '../../packages/skein/src/common/testing.ts';
+import { eventually } from '../../packages/skein/src/base/testing.ts';
 import type { Machine } from './machine.ts';
 
 const commands = { skeind: 'skein daemon', dockerd: 'dockerd --host unix:///run/docker.sock' };

@@ -5,7 +5,7 @@ import { join, resolve } from 'node:path';
 import { test } from 'node:test';
 import { layoutProblems, type Sample } from './layouts.ts';
 
-const header = resolve(import.meta.dirname, '../../packages/skein/src/common/bpf.h');
+const header = resolve(import.meta.dirname, '../../packages/skein/src/base/bpf.h');
 
 test('swapped, wider and added fields, and structs without a sample, are reported', (t) => {
   const directory = mkdtempSync(join(tmpdir(), 'skein-layouts-'));

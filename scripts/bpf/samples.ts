@@ -1,10 +1,10 @@
 /** A value of each struct in a BPF map, in C and in TypeScript. Give fields different values, so that a swap shows. */
 import { Prefix } from '@skein/netlink';
-import * as balancer from '../../packages/skein/src/balancer/connect-time/records.ts';
-import * as trace from '../../packages/skein/src/diagnosis/trace/drops.ts';
-import * as fast from '../../packages/skein/src/network/fast-path/records.ts';
-import * as guard from '../../packages/skein/src/network/guard/entries.ts';
-import * as traffic from '../../packages/skein/src/traffic/kernel/records.ts';
+import * as balancer from '../../packages/skein/src/net/balancer/connect-time/records.ts';
+import * as fast from '../../packages/skein/src/net/overlay/fast-path/records.ts';
+import * as guard from '../../packages/skein/src/net/overlay/guard/entries.ts';
+import * as trace from '../../packages/skein/src/observe/trace/drops.ts';
+import * as traffic from '../../packages/skein/src/observe/traffic/kernel/records.ts';
 import type { Layouts, Sample } from './layouts.ts';
 
 const written = (struct: string, fields: string, encoded: Uint8Array | string): Sample => ({ struct, fields, encoded });

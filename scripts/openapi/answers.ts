@@ -1,13 +1,13 @@
 /** The JSON that the `/skein` routes answer. Each export becomes a schema of that name, with its comments as descriptions. */
-import type { DoctorReport } from '../../packages/skein/src/diagnosis/doctor/types.ts';
-import type { Doctor } from '../../packages/skein/src/diagnosis/index.ts';
+import type { DoctorReport } from '../../packages/skein/src/observe/doctor/types.ts';
+import type { Doctor } from '../../packages/skein/src/observe/index.ts';
 
-export type { FindingsUpdate } from '../../packages/skein/src/diagnosis/doctor/types.ts';
-export type { HostFacts } from '../../packages/skein/src/diagnosis/index.ts';
-export type { TraceReport } from '../../packages/skein/src/diagnosis/trace/types.ts';
-export type { PolicyCheck, PolicyStatus, PolicySuggestions } from '../../packages/skein/src/policy/api.ts';
-export type { GossipReport } from '../../packages/skein/src/sandbox/index.ts';
-export type { ClusterState, FlowsReport, FlowsUpdate } from '../../packages/skein/src/traffic/types.ts';
+export type { PolicyCheck, PolicyStatus, PolicySuggestions } from '../../packages/skein/src/base/policy/api.ts';
+export type { GossipReport } from '../../packages/skein/src/net/sandbox/index.ts';
+export type { FindingsUpdate } from '../../packages/skein/src/observe/doctor/types.ts';
+export type { HostFacts } from '../../packages/skein/src/observe/index.ts';
+export type { TraceReport } from '../../packages/skein/src/observe/trace/types.ts';
+export type { ClusterState, FlowsReport, FlowsUpdate } from '../../packages/skein/src/observe/traffic/types.ts';
 
 export type DoctorAnswer = DoctorReport & {
   /** The facts that the checks saw. Only with `Facts`. Their fields may change with each release. */

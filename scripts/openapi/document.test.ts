@@ -5,8 +5,8 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { Validator } from '@seriousme/openapi-schema-validator';
 import { parse } from 'yaml';
-import { allRoutes } from '../../packages/skein/src/engine/routes/index.ts';
-import type { Engine } from '../../packages/skein/src/engine/types.ts';
+import { allRoutes } from '../../packages/skein/src/api/routes/index.ts';
+import type { Engine } from '../../packages/skein/src/api/types.ts';
 
 const document = parse(readFileSync(join(import.meta.dirname, '../../docs/openapi.yaml'), 'utf8'));
 

@@ -1,12 +1,12 @@
 /** The public `/skein` routes. Requests are the handlers' own schemas, and answers name the types of answers.ts. */
 import type * as z from 'zod';
-import { requestShape } from '../../packages/skein/src/diagnosis/trace/questions.ts';
-import { doctorRequest } from '../../packages/skein/src/engine/routes/diagnosis.ts';
-import { createBody } from '../../packages/skein/src/engine/routes/exec.ts';
-import { digestsBody } from '../../packages/skein/src/engine/routes/images.ts';
-import { growBody, labelsBody } from '../../packages/skein/src/engine/routes/network-growth.ts';
-import { addressBody } from '../../packages/skein/src/engine/routes/swarm.ts';
-import { window } from '../../packages/skein/src/engine/routes/traffic.ts';
+import { doctorRequest } from '../../packages/skein/src/api/routes/diagnosis.ts';
+import { createBody } from '../../packages/skein/src/api/routes/exec.ts';
+import { digestsBody } from '../../packages/skein/src/api/routes/images.ts';
+import { growBody, labelsBody } from '../../packages/skein/src/api/routes/network-growth.ts';
+import { addressBody } from '../../packages/skein/src/api/routes/swarm.ts';
+import { window } from '../../packages/skein/src/api/routes/traffic.ts';
+import { requestShape } from '../../packages/skein/src/observe/trace/questions.ts';
 import { reference, type Schema } from './type-schemas.ts';
 
 export interface Operation {

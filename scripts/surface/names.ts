@@ -1,9 +1,8 @@
 /** Lists the commands, flags, keys of daemon.json and routes of a source tree, from the tables that it runs on. */
 import { execFileSync } from 'node:child_process';
-import { existsSync } from 'node:fs';
 import { join } from 'node:path';
+import type { Route } from '../../packages/skein/src/api/types.ts';
 import type { FlagSpec } from '../../packages/skein/src/cli/command/flags.ts';
-import type { Route } from '../../packages/skein/src/engine/types.ts';
 
 export async function namesOf(root: string): Promise<string[]> {
   const source = join(root, 'packages/skein/src');
@@ -55,9 +54,7 @@ async function labCommands(source: string): Promise<string[]> {
 }
 
 async function keys(source: string): Promise<string[]> {
-  const folder = join(source, 'configuration');
-  // The first release has no daemon.json.
-  if (!existsSync(folder)) return [];
+  const folder = join(source, 'daemon/configuration');
   const own: { keys: object } = await import(join(folder, 'keys.ts'));
   const docker: { dockerKeys: Record<string, { state: string }> } = await import(join(folder, 'docker-keys.ts'));
   const accepted = Object.entries(docker.dockerKeys).filter(([, { state }]) => state !== 'rejected');
@@ -65,14 +62,12 @@ async function keys(source: string): Promise<string[]> {
 }
 
 async function routes(source: string): Promise<string[]> {
-  const folder = join(source, 'engine/routes');
+  const folder = join(source, 'api/routes');
   const { allRoutes }: { allRoutes(engine: object): Route[] } = await import(join(folder, 'index.ts'));
   // No handler runs. The engine only has to have every part, so that optional routes are listed.
   const engine: object = new Proxy(() => engine, { get: () => engine });
   const nameOf = ({ method, path }: Route): string => `${method} ${path.replace(/:\w+/g, ':id')}`;
-  // The first release has another name for this list.
-  const list = existsSync(join(folder, 'absent.ts')) ? 'absent' : 'unsupported';
-  const unsupported: Route[] = (await import(join(folder, `${list}.ts`)))[`${list}Routes`]();
+  const unsupported: Route[] = (await import(join(folder, 'unsupported.ts'))).unsupportedRoutes();
   const stubs = new Set(unsupported.map(nameOf));
   return allRoutes(engine)
     .map(nameOf)

@@ -29,8 +29,8 @@ const daemon: ExtraCommand = daemonCommand(streams, {
   start: async (source) => (await import('./daemon/index.ts')).runDaemon(source),
   validate: async (source) => (await import('./daemon/index.ts')).checkConfiguration(source),
   remove: async (source) => (await import('./daemon/index.ts')).removeEverything(source),
-  convert: async (path) => (await import('./configuration/index.ts')).importDockerConfiguration(path),
-  flags: async () => (await import('./configuration/index.ts')).daemonFlags(),
+  convert: async (path) => (await import('./daemon/configuration/index.ts')).importDockerConfiguration(path),
+  flags: async () => (await import('./daemon/configuration/index.ts')).daemonFlags(),
 });
 
 const lab: ExtraCommand = {
@@ -42,7 +42,7 @@ const lab: ExtraCommand = {
 const migrate: ExtraCommand = {
   name: 'migrate',
   summary: "Replace this host's dockerd with Skein, as the same node of the same swarm",
-  run: async (argv) => (await import('./migration/index.ts')).runMigrate(argv, streams, migrate.summary),
+  run: async (argv) => (await import('./from-docker/index.ts')).runMigrate(argv, streams, migrate.summary),
 };
 
 /** Stops the waiting. The next signal ends the process. */
@@ -52,11 +52,12 @@ const interrupt = (signal: InterruptingSignal): void => {
 };
 const [word = '', ...rest] = process.argv.slice(2);
 // Only the daemon and its keeper run these, so they have no help.
-if (word === 'keeper' && rest.length >= 2) await (await import('./keeper/stand-in.ts')).runKeeper(rest);
-if (word === 'keeper-gossip' && rest.length >= 3) await (await import('./keeper/gossip.ts')).runKeeperGossip(rest);
-if (word === 'keeper-rebind' && rest.length >= 4) (await import('./keeper/rebind.ts')).rebind(rest);
+if (word === 'keeper' && rest.length >= 2) await (await import('./daemon/keeper/stand-in.ts')).runKeeper(rest);
+if (word === 'keeper-gossip' && rest.length >= 3)
+  await (await import('./daemon/keeper/gossip.ts')).runKeeperGossip(rest);
+if (word === 'keeper-rebind' && rest.length >= 4) (await import('./daemon/keeper/rebind.ts')).rebind(rest);
 // Only `skein migrate` runs this one.
-if (word === 'migrate-stand-in') await (await import('./migration/stand-in.ts')).runStandIn();
+if (word === 'migrate-stand-in') await (await import('./from-docker/stand-in.ts')).runStandIn();
 // The daemon and the lab handle their signals themselves.
 if (!['daemon', 'lab'].includes(word)) process.on('SIGINT', interrupt).on('SIGTERM', interrupt);
 process.exitCode = await run(process.argv.slice(2), streams, [daemon, lab, migrate]);

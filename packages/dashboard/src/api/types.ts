@@ -1,6 +1,6 @@
 /** The API that the page knows. These files contain types only. */
-export type { DoctorReport, Finding, FindingsUpdate, Verdict } from '../../../skein/src/diagnosis/doctor/types.ts';
-export type { Cause, Hop, TracedTask, TraceReport, TraceRequest } from '../../../skein/src/diagnosis/trace/types.ts';
+export type { DoctorReport, Finding, FindingsUpdate, Verdict } from '../../../skein/src/observe/doctor/types.ts';
+export type { Cause, Hop, TracedTask, TraceReport, TraceRequest } from '../../../skein/src/observe/trace/types.ts';
 export type {
   ClusterState,
   Denial,
@@ -8,4 +8,4 @@ export type {
   FlowState,
   FlowsReport,
   FlowsUpdate,
-} from '../../../skein/src/traffic/types.ts';
+} from '../../../skein/src/observe/traffic/types.ts';

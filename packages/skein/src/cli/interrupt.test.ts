@@ -5,7 +5,7 @@ import type { AddressInfo } from 'node:net';
 import { type Duplex, PassThrough } from 'node:stream';
 import { type TestContext, test } from 'node:test';
 import { promisify } from 'node:util';
-import { eventually } from '../common/testing.ts';
+import { eventually } from '../base/testing.ts';
 import { Interruption, run } from './index.ts';
 
 const running = { State: { Running: true }, Config: { OpenStdin: false, Tty: false } };

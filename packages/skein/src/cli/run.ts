@@ -1,5 +1,5 @@
 import type { Readable, Writable } from 'node:stream';
-import { SkeinError } from '../common/errors.ts';
+import { SkeinError } from '../base/errors.ts';
 import { Client } from './client/client.ts';
 import { resolveHost, targetFlags, targetVariables } from './client/target.ts';
 import { type Command, checkArity } from './command/command.ts';

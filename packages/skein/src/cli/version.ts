@@ -1,4 +1,4 @@
-import { productVersion } from '../common/version.ts';
+import { productVersion } from '../base/version.ts';
 
 export const clientVersion = productVersion.version;
 /** The newest version of the Docker Engine API that the CLI supports. */

@@ -1,11 +1,11 @@
 /** Opens the Engine API, and starts the keeper that holds its socket while the daemon is away. */
 import { hostname } from 'node:os';
-import { ImageBuilder } from '../build/index.ts';
-import { defaultCgroupParent } from '../container/index.ts';
-import { claimSocket, type EngineOptions, type LabControls, startEngine } from '../engine/index.ts';
-import { ImagePins } from '../image-sharing/index.ts';
-import { renewSocketMounts } from '../keeper/index.ts';
+import { claimSocket, type EngineOptions, type LabControls, startEngine } from '../api/index.ts';
+import { ImageBuilder } from '../runtime/build/index.ts';
+import { defaultCgroupParent } from '../runtime/container/index.ts';
+import { ImagePins } from '../tasks/image-sharing/index.ts';
 import { dockerSocketPath, linkDockerSocket } from './docker-socket.ts';
+import { renewSocketMounts } from './keeper/index.ts';
 import { defaultSocketPath, listenAddresses, metricsAddress } from './listen.ts';
 import type { Networking } from './networking.ts';
 import type { DaemonProcess } from './process.ts';

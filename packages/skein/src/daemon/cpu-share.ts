@@ -5,8 +5,8 @@ import { mkdir, readFile, writeFile } from 'node:fs/promises';
 import { getPriority, setPriority } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { errorText, type Logger } from '../common/index.ts';
-import { defaultCgroupParent } from '../container/index.ts';
+import { errorText, type Logger } from '../base/index.ts';
+import { defaultCgroupParent } from '../runtime/container/index.ts';
 
 /** About nine times the share of an ordinary process in the same cgroup. */
 const niceness = -10;

@@ -1,9 +1,10 @@
 /** The order in which the daemon's parts start and recover. They stop in the reverse order. */
-import { releasePrograms } from '../balancer/index.ts';
-import { createLogger } from '../common/index.ts';
-import { type ConfigurationSource, readSettings } from '../configuration/index.ts';
-import { stopManagedContainerd, unifiedCgroup } from '../container/index.ts';
+
+import { createLogger } from '../base/index.ts';
+import { releasePrograms } from '../net/balancer/index.ts';
+import { stopManagedContainerd, unifiedCgroup } from '../runtime/container/index.ts';
 import { openApi } from './api.ts';
+import { type ConfigurationSource, readSettings } from './configuration/index.ts';
 import { drainWithHost, mayRestart } from './host-shutdown.ts';
 import { adoptNetworks, openNetworking } from './networking.ts';
 import { managedContainerd, pathsOf } from './paths.ts';

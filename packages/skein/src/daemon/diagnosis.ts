@@ -1,7 +1,8 @@
 /** Connects the diagnosis with the daemon's components and with the host's membership in a swarm. */
-import type { Logger } from '../common/index.ts';
-import type { ContainerRuntime } from '../container/index.ts';
-import { hostAppArmor, missingProtections } from '../container/index.ts';
+
+import type { Diagnosis } from '../api/index.ts';
+import type { Logger } from '../base/index.ts';
+import type { ClusterNetwork, GossipAnnouncement, GossipReport } from '../net/sandbox/index.ts';
 import {
   announcementOf,
   BackgroundDoctor,
@@ -21,9 +22,9 @@ import {
   type ReadRecords,
   type RunningContainer,
   recordsOf,
-} from '../diagnosis/index.ts';
-import type { Diagnosis } from '../engine/index.ts';
-import type { ClusterNetwork, GossipAnnouncement, GossipReport } from '../sandbox/index.ts';
+} from '../observe/index.ts';
+import type { ContainerRuntime } from '../runtime/container/index.ts';
+import { hostAppArmor, missingProtections } from '../runtime/container/index.ts';
 import type { NodeIdentity } from '../swarm/identity/index.ts';
 import { currentRules, policyWarnings } from '../swarm/manager/index.ts';
 import type { SwarmNode } from '../swarm/node/index.ts';

@@ -4,7 +4,7 @@ import { connect, createServer, type Server } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { silentLogger } from '../common/index.ts';
+import { silentLogger } from '../base/index.ts';
 import { linkDockerSocket } from './docker-socket.ts';
 
 const logger = silentLogger();

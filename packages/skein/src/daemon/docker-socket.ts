@@ -1,7 +1,7 @@
 /** Offers the API on the path that Docker's clients use by default and that many stacks bind. */
 import { linkSync, lstatSync, readFileSync } from 'node:fs';
-import { errorText, type Logger } from '../common/index.ts';
-import { claimSocket } from '../engine/index.ts';
+import { claimSocket } from '../api/index.ts';
+import { errorText, type Logger } from '../base/index.ts';
 
 export const dockerSocketPath = '/run/docker.sock';
 

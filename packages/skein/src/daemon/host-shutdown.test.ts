@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { delimiter, join } from 'node:path';
 import { test } from 'node:test';
-import { silentLogger } from '../common/index.ts';
+import { silentLogger } from '../base/index.ts';
 import { drainWithHost } from './host-shutdown.ts';
 
 test('containers that take traffic are drained when the host shuts down, and not when only the daemon stops', async (t) => {

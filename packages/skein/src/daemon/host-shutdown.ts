@@ -5,9 +5,9 @@
 import { execFile } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { promisify } from 'node:util';
-import { errorText, type Logger } from '../common/index.ts';
-import type { ContainerRuntime } from '../container/index.ts';
-import type { ContainerNetwork } from '../sandbox/index.ts';
+import { errorText, type Logger } from '../base/index.ts';
+import type { ContainerNetwork } from '../net/sandbox/index.ts';
+import type { ContainerRuntime } from '../runtime/container/index.ts';
 
 const run = promisify(execFile);
 

@@ -1,8 +1,8 @@
 /** Reads `hosts` and the TLS keys: where the API listens, and for whom. */
 import { readFileSync } from 'node:fs';
-import { errorText, SkeinError } from '../common/index.ts';
-import type { Settings } from '../configuration/index.ts';
-import type { TcpListener } from '../engine/index.ts';
+import type { TcpListener } from '../api/index.ts';
+import { errorText, SkeinError } from '../base/index.ts';
+import type { Settings } from './configuration/index.ts';
 
 /** Where the API listens. */
 export interface ListenAddresses {

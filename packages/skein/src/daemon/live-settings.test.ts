@@ -3,8 +3,8 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { EventBus, silentLogger } from '../common/index.ts';
-import { readSettings } from '../configuration/index.ts';
+import { EventBus, silentLogger } from '../base/index.ts';
+import { readSettings } from './configuration/index.ts';
 import { LiveSettings } from './live-settings.ts';
 
 test('a seccomp profile whose file disappears stays in use, also after a reload', (t) => {

@@ -1,7 +1,7 @@
 /** The settings of a running daemon. SIGHUP reads the configuration file again, as with dockerd. */
-import { type EventBus, errorText, type Logger } from '../common/index.ts';
-import { type ConfigurationSource, reloadSettings, type Settings } from '../configuration/index.ts';
-import type { ContainerDefaults } from '../container/index.ts';
+import { type EventBus, errorText, type Logger } from '../base/index.ts';
+import type { ContainerDefaults } from '../runtime/container/index.ts';
+import { type ConfigurationSource, reloadSettings, type Settings } from './configuration/index.ts';
 import { checkSettings, containerDefaults } from './translate.ts';
 
 export interface LiveSettingsOptions {

@@ -1,5 +1,5 @@
 /** Warns if the event loop was blocked. Everything in the daemon shares it. */
-import { everyTick, type Logger } from '../common/index.ts';
+import { everyTick, type Logger } from '../base/index.ts';
 
 /** Clients and other nodes notice longer delays, in milliseconds: gossip expects the answer to a probe within 500 ms. */
 const limitMs = 250;

@@ -1,7 +1,7 @@
 /** The host's DNS settings. */
 import { existsSync, readFileSync } from 'node:fs';
-import type { Settings } from '../configuration/index.ts';
-import { parseResolvConf, type ResolvConf } from '../discovery/index.ts';
+import { parseResolvConf, type ResolvConf } from '../net/discovery/index.ts';
+import type { Settings } from './configuration/index.ts';
 
 /** With systemd-resolved, the first file only names a stub on loopback. */
 const resolverFiles = ['/etc/resolv.conf', '/run/systemd/resolve/resolv.conf'];

@@ -1,13 +1,13 @@
 /** Opens the parts that make up containers' networks, and adopts the networks of an earlier daemon. */
 import { relative } from 'node:path';
 import { NetworkNamespace } from '@skein/netlink';
-import { createLoadBalancer } from '../balancer/index.ts';
-import { type ContainerInspect, type ContainerRuntime, unifiedCgroup } from '../container/index.ts';
-import { createDiscovery } from '../discovery/index.ts';
-import { predefinedId } from '../engine/index.ts';
-import { keeperFiles } from '../keeper/index.ts';
-import { createOverlayDriver, HostGuard, NodeNetworks } from '../network/index.ts';
-import { ContainerNamespaces, ContainerNetwork, ingressSandboxId } from '../sandbox/index.ts';
+import { predefinedId } from '../api/index.ts';
+import { createLoadBalancer } from '../net/balancer/index.ts';
+import { createDiscovery } from '../net/discovery/index.ts';
+import { createOverlayDriver, HostGuard, NodeNetworks } from '../net/overlay/index.ts';
+import { ContainerNamespaces, ContainerNetwork, ingressSandboxId } from '../net/sandbox/index.ts';
+import { type ContainerInspect, type ContainerRuntime, unifiedCgroup } from '../runtime/container/index.ts';
+import { keeperFiles } from './keeper/index.ts';
 import { hostNameservers, resolverOf } from './nameservers.ts';
 import { openEgress, openPolicy } from './policy.ts';
 import type { DaemonProcess } from './process.ts';

@@ -3,8 +3,8 @@ import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'no
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { silentLogger } from '../common/index.ts';
-import { eventually } from '../common/testing.ts';
+import { silentLogger } from '../base/index.ts';
+import { eventually } from '../base/testing.ts';
 import { systemdNotifier } from './notify.ts';
 
 test("only the report itself gets systemd's socket", async (t) => {

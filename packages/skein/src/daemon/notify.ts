@@ -1,6 +1,6 @@
 /** Tells systemd that the daemon answers requests (sd_notify(3)). Node has no datagram sockets of the unix domain. */
 import { execFile } from 'node:child_process';
-import { errorText, type Logger } from '../common/index.ts';
+import { errorText, type Logger } from '../base/index.ts';
 
 /**
  * Takes the socket out of the environment. Otherwise containerd would report itself as the service, and its end as the

@@ -1,10 +1,10 @@
 /** The daemon's directories. */
 import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
-import { makePrivateDirectory } from '../common/index.ts';
-import type { Settings } from '../configuration/index.ts';
-import type { ManagedContainerd } from '../container/index.ts';
-import { dataNames, layoutOf } from '../state/index.ts';
+import { makePrivateDirectory } from '../base/index.ts';
+import { dataNames, layoutOf } from '../base/state/index.ts';
+import type { ManagedContainerd } from '../runtime/container/index.ts';
+import type { Settings } from './configuration/index.ts';
 
 /** As dockerd's data root since 2021 (moby, CVE-2021-41091): containers can put setuid programs into volumes. */
 const dataRootMode = 0o710;

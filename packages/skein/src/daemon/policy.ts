@@ -2,12 +2,12 @@
 import { hostname } from 'node:os';
 import { join } from 'node:path';
 import type { NetworkNamespace } from '@skein/netlink';
-import { featurePlugin, type Logger } from '../common/index.ts';
-import type { HostFacts, NodeQueries } from '../diagnosis/index.ts';
-import { NodePolicy } from '../executor/index.ts';
-import { Egress, egressObstacle, networkNamespaceName, type OverlayDriver } from '../network/index.ts';
-import type { ContainerNetwork } from '../sandbox/index.ts';
-import { Verdicts } from '../traffic/index.ts';
+import { featurePlugin, type Logger } from '../base/index.ts';
+import { Egress, egressObstacle, networkNamespaceName, type OverlayDriver } from '../net/overlay/index.ts';
+import type { ContainerNetwork } from '../net/sandbox/index.ts';
+import type { HostFacts, NodeQueries } from '../observe/index.ts';
+import { Verdicts } from '../observe/traffic/index.ts';
+import { NodePolicy } from '../tasks/executor/index.ts';
 import type { DaemonProcess } from './process.ts';
 
 type Parts = Readonly<{ overlay: OverlayDriver; egress: Egress; policy: NodePolicy }>;

@@ -2,13 +2,13 @@
 import { rmSync, writeFileSync } from 'node:fs';
 import { hostname } from 'node:os';
 import { join } from 'node:path';
-import { createAdjustableLogger, EventBus, explainFullDisks } from '../common/index.ts';
-import { type ConfigurationSource, readSettings } from '../configuration/index.ts';
-import { Keeper } from '../keeper/index.ts';
-import { layoutOf, lockDataRoot } from '../state/index.ts';
+import { createAdjustableLogger, EventBus, explainFullDisks } from '../base/index.ts';
+import { layoutOf, lockDataRoot } from '../base/state/index.ts';
+import { type ConfigurationSource, readSettings } from './configuration/index.ts';
 import { preferDaemon } from './cpu-share.ts';
 import { dockerSocketPath } from './docker-socket.ts';
 import { IdleCollector } from './idle-collector.ts';
+import { Keeper } from './keeper/index.ts';
 import { listenAddresses } from './listen.ts';
 import { LiveSettings } from './live-settings.ts';
 import { LoopMonitor } from './loop-monitor.ts';

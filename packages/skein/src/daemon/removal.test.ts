@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { SkeinError } from '../common/index.ts';
-import { FakeRuntime, fakeContainer } from '../engine/testing/fake-runtime.ts';
-import { reference } from '../engine/testing/reference.ts';
-import { containerIdOf, taskLabel } from '../executor/index.ts';
+import { FakeRuntime, fakeContainer } from '../api/testing/fake-runtime.ts';
+import { reference } from '../api/testing/reference.ts';
+import { SkeinError } from '../base/index.ts';
+import { containerIdOf, taskLabel } from '../tasks/executor/index.ts';
 import { removeTaskContainers } from './removal.ts';
 
 test('a node that has left removes the containers of tasks, and names those that stay', async () => {

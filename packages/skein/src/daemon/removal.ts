@@ -1,12 +1,12 @@
 /** Removes what Skein has made on this host, when it leaves the swarm or is uninstalled. */
 import { readdirSync, rmdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { errorText, type Logger, SkeinError } from '../common/index.ts';
-import { type ContainerRuntime, isMountPoint, mountsBelow, unmount } from '../container/index.ts';
-import { containerIdOf, taskLabel } from '../executor/index.ts';
-import type { StandaloneContainers } from '../standalone/index.ts';
-import { dataNames } from '../state/index.ts';
+import { errorText, type Logger, SkeinError } from '../base/index.ts';
+import { dataNames } from '../base/state/index.ts';
+import { type ContainerRuntime, isMountPoint, mountsBelow, unmount } from '../runtime/container/index.ts';
+import type { StandaloneContainers } from '../runtime/standalone/index.ts';
 import type { SwarmNode } from '../swarm/node/index.ts';
+import { containerIdOf, taskLabel } from '../tasks/executor/index.ts';
 import type { Networking } from './networking.ts';
 
 interface Parts extends Networking {

@@ -2,9 +2,9 @@
 import { hostname } from 'node:os';
 import { join } from 'node:path';
 import { UnixDatagramClient } from '@skein/netlink';
-import { type ContainerRuntime, openContainerRuntime } from '../container/index.ts';
-import { predefinedId } from '../engine/index.ts';
-import { openStandalone, type StandaloneContainers } from '../standalone/index.ts';
+import { predefinedId } from '../api/index.ts';
+import { type ContainerRuntime, openContainerRuntime } from '../runtime/container/index.ts';
+import { openStandalone, type StandaloneContainers } from '../runtime/standalone/index.ts';
 import { stopWithHost } from './host-shutdown.ts';
 import type { Networking } from './networking.ts';
 import { managedContainerd } from './paths.ts';

@@ -1,17 +1,17 @@
 /** Opens the swarm node with its executor, and the parts that talk to other nodes. */
 import { hostname } from 'node:os';
-import { allowancePlugins } from '../common/index.ts';
-import type { ContainerRuntime } from '../container/index.ts';
-import { Attachments, ContainerExecutor, parseGenericResource } from '../executor/index.ts';
-import { ImageDownloads, serveImages } from '../image-sharing/index.ts';
-import { leavePlace } from '../keeper/index.ts';
-import { hostRoutes } from '../network/index.ts';
-import { ClusterNetwork, defaultDataPathPort } from '../sandbox/index.ts';
+import { allowancePlugins } from '../base/index.ts';
+import { hostRoutes } from '../net/overlay/index.ts';
+import { ClusterNetwork, defaultDataPathPort } from '../net/sandbox/index.ts';
+import type { ContainerRuntime } from '../runtime/container/index.ts';
 import { managerRole } from '../swarm/identity/index.ts';
 import { managerPlugins } from '../swarm/manager/index.ts';
 import { type HostExecutorFactory, openSwarmNode } from '../swarm/node/index.ts';
-import { serveExecs, TaskExecs } from '../task-exec/index.ts';
+import { serveExecs, TaskExecs } from '../tasks/exec/index.ts';
+import { Attachments, ContainerExecutor, parseGenericResource } from '../tasks/executor/index.ts';
+import { ImageDownloads, serveImages } from '../tasks/image-sharing/index.ts';
 import { DaemonDiagnosis } from './diagnosis.ts';
+import { leavePlace } from './keeper/index.ts';
 import { hostNameservers } from './nameservers.ts';
 import type { Networking } from './networking.ts';
 import { egressPlugins, openVerdicts, policyFacts } from './policy.ts';

@@ -2,8 +2,8 @@
 import { hostname } from 'node:os';
 import { join } from 'node:path';
 import { GOSSIP_PORT, parseAddress } from '@skein/gossip';
-import { type QueriedNode, readCatalog, type TracedNode, Tracer } from '../diagnosis/index.ts';
-import { networkNamespaceName } from '../network/names.ts';
+import { networkNamespaceName } from '../net/overlay/names.ts';
+import { type QueriedNode, readCatalog, type TracedNode, Tracer } from '../observe/index.ts';
 import type { Networking } from './networking.ts';
 import type { DaemonProcess } from './process.ts';
 import type { SwarmParts } from './swarm.ts';

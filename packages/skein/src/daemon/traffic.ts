@@ -1,9 +1,9 @@
 /** Connects the counters of traffic with the daemon's components. */
 import { hostname } from 'node:os';
 import { parseAddress } from '@skein/gossip';
-import { hostnameIn } from '../diagnosis/index.ts';
-import type { EngineOptions } from '../engine/index.ts';
-import { LocalTraffic, type Party, Traffic } from '../traffic/index.ts';
+import type { EngineOptions } from '../api/index.ts';
+import { hostnameIn } from '../observe/index.ts';
+import { LocalTraffic, type Party, Traffic } from '../observe/traffic/index.ts';
 import type { DaemonDiagnosis } from './diagnosis.ts';
 import type { Networking } from './networking.ts';
 import type { DaemonProcess } from './process.ts';

@@ -1,10 +1,10 @@
 /** Translates the settings of daemon.json for the components. */
 import { accessSync, constants, readFileSync } from 'node:fs';
-import { errorText, SkeinError } from '../common/index.ts';
-import type { Settings } from '../configuration/index.ts';
-import { type ContainerDefaults, checkLogConfig, type RegistrySettings } from '../container/index.ts';
-import type { EngineSettings } from '../engine/index.ts';
-import { parseGenericResource } from '../executor/index.ts';
+import type { EngineSettings } from '../api/index.ts';
+import { errorText, SkeinError } from '../base/index.ts';
+import { type ContainerDefaults, checkLogConfig, type RegistrySettings } from '../runtime/container/index.ts';
+import { parseGenericResource } from '../tasks/executor/index.ts';
+import type { Settings } from './configuration/index.ts';
 import { listenAddresses } from './listen.ts';
 
 /** The profile that containers have anyway. */

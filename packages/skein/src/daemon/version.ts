@@ -1,1 +1,1 @@
-export { productVersion } from '../common/version.ts';
+export { productVersion } from '../base/version.ts';

@@ -3,7 +3,7 @@ import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
 import { closeSync, existsSync, mkdirSync, openSync, readFileSync, readlinkSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { SkeinError } from '../common/errors.ts';
+import { SkeinError } from '../base/errors.ts';
 import { hostPaths, type LabPaths } from './paths.ts';
 import { isRunning, labMark } from './processes.ts';
 

@@ -2,8 +2,8 @@ import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync
 import { get } from 'node:http';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { SkeinError } from '../common/errors.ts';
-import { plainAddress } from '../network/index.ts';
+import { SkeinError } from '../base/errors.ts';
+import { plainAddress } from '../net/overlay/index.ts';
 import { Host } from './host.ts';
 import { type LabPaths, labPaths } from './paths.ts';
 import { endProcesses, hasEnded, isRunning, removeCgroups, removeEmptyCgroup } from './processes.ts';

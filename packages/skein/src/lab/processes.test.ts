@@ -3,7 +3,7 @@ import { spawn } from 'node:child_process';
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { eventually } from '../common/testing.ts';
+import { eventually } from '../base/testing.ts';
 import { endProcesses, isRunning, removeCgroups } from './processes.ts';
 
 const freezer = existsSync('/sys/fs/cgroup/freezer')

@@ -1,5 +1,5 @@
-import { jsonText } from '../../common/index.ts';
-import { parseExactJson } from '../../common/json-text.ts';
+import { jsonText } from '../../base/index.ts';
+import { parseExactJson } from '../../base/json-text.ts';
 
 /**
  * JSON from the daemon. Integers beyond 2^53 (nanoseconds, counters) are bigints, so that the CLI never rounds them.

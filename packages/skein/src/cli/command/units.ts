@@ -1,4 +1,4 @@
-import { errorText, parseDuration as parseGoDuration, sizeOf } from '../../common/index.ts';
+import { errorText, parseDuration as parseGoDuration, sizeOf } from '../../base/index.ts';
 import { CommandError } from './errors.ts';
 
 /** Parses a Go duration such as `1m30s`. @returns nanoseconds. @throws CommandError. */

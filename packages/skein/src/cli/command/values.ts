@@ -1,4 +1,4 @@
-import { parseSubnet } from '../../common/subnet.ts';
+import { parseSubnet } from '../../base/subnet.ts';
 import { CommandError } from './errors.ts';
 import { parseBytes, parseDecimal, parseDuration } from './units.ts';
 

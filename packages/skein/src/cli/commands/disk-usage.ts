@@ -1,4 +1,4 @@
-import type { Value } from '../../template/index.ts';
+import type { Value } from '../../base/template/index.ts';
 import { asList, asNumber, asObject, asText, at, type Json, type JsonObject, parseJson } from '../client/json.ts';
 import { command } from '../command/command.ts';
 import {

@@ -1,6 +1,7 @@
 /** `doctor`: checks all hosts, and prints what is wrong, who notices it, why, and what to do. */
 import { readFileSync, writeFileSync } from 'node:fs';
-import { errorText, jsonText, SkeinError } from '../../common/index.ts';
+import { errorText, jsonText, SkeinError } from '../../base/index.ts';
+import type { Value } from '../../base/template/index.ts';
 import {
   type DoctorReport,
   type Finding,
@@ -11,8 +12,7 @@ import {
   type Snapshot,
   selectChecks,
   verdictOf,
-} from '../../diagnosis/doctor/index.ts';
-import type { Value } from '../../template/index.ts';
+} from '../../observe/doctor/index.ts';
 import { type Context, command } from '../command/command.ts';
 import { CommandError, SilentExit } from '../command/errors.ts';
 import type { Flags } from '../command/flags.ts';

@@ -1,7 +1,7 @@
 /** `skein flows`: who talks to whom, worst first. */
 import { createInterface } from 'node:readline';
-import { jsonText } from '../../common/index.ts';
-import type { Denial, Flow, FlowsReport } from '../../traffic/types.ts';
+import { jsonText } from '../../base/index.ts';
+import type { Denial, Flow, FlowsReport } from '../../observe/traffic/types.ts';
 import { parseJson } from '../client/json.ts';
 import { type Context, command } from '../command/command.ts';
 import { CommandError } from '../command/errors.ts';

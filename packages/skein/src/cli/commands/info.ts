@@ -1,4 +1,4 @@
-import { humanDuration } from '../../common/index.ts';
+import { humanDuration } from '../../base/index.ts';
 import { asList, asNumber, asObject, asText, at, type Json, type JsonObject } from '../client/json.ts';
 import { bytesSize } from '../output/index.ts';
 

@@ -1,6 +1,6 @@
 import { createInterface } from 'node:readline';
 import type { Readable, Writable } from 'node:stream';
-import { printable } from '../../common/index.ts';
+import { printable } from '../../base/index.ts';
 import { asNumber, asObject, asText, at, type JsonObject, parseJson } from '../client/json.ts';
 import { CommandError } from '../command/errors.ts';
 import { verbatim } from '../output/terminal.ts';

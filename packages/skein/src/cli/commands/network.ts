@@ -1,4 +1,4 @@
-import { overlapsText, parseSubnet } from '../../common/subnet.ts';
+import { overlapsText, parseSubnet } from '../../base/subnet.ts';
 import { EngineError } from '../client/client.ts';
 import { asList, asText, asTexts, at, type Json, type JsonObject } from '../client/json.ts';
 import { type Context, command } from '../command/command.ts';

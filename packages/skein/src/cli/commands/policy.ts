@@ -1,12 +1,12 @@
 /** `skein policy`: explains the `skein.policy.*` labels. Its commands change nothing. */
-import { humanDuration, jsonText } from '../../common/index.ts';
+import { humanDuration, jsonText } from '../../base/index.ts';
 import {
   commandToSet,
   type PolicyCheck,
   type PolicyStatus,
   type PolicySuggestions,
   type Suggestion,
-} from '../../policy/index.ts';
+} from '../../base/policy/index.ts';
 import { type Context, command } from '../command/command.ts';
 import { CommandError, SilentExit } from '../command/errors.ts';
 import type { Flags } from '../command/flags.ts';

@@ -1,6 +1,6 @@
 import { createInterface } from 'node:readline';
-import { jsonText, printable } from '../../common/index.ts';
-import type { Value } from '../../template/index.ts';
+import { jsonText, printable } from '../../base/index.ts';
+import type { Value } from '../../base/template/index.ts';
 import { EngineError } from '../client/client.ts';
 import { asNumber, asObject, asText, asTexts, at, type Json, type JsonObject, parseJson } from '../client/json.ts';
 import { currentContext } from '../client/target.ts';

@@ -1,7 +1,7 @@
 /** Reads the text files that users write: stack files and env files. */
 import { readFileSync } from 'node:fs';
 import { getSystemErrorMessage } from 'node:util';
-import { decodeText, SkeinError } from '../../common/index.ts';
+import { decodeText, SkeinError } from '../../base/index.ts';
 import type { Context } from '../command/command.ts';
 import { CommandError } from '../command/errors.ts';
 

@@ -1,5 +1,5 @@
 /** `skein trace`: finds out why a container cannot reach another one. */
-import { jsonText } from '../../common/index.ts';
+import { jsonText } from '../../base/index.ts';
 import { asList, asNumber, asObject, asText, type Json, type JsonObject } from '../client/json.ts';
 import { command } from '../command/command.ts';
 import { CommandError, SilentExit } from '../command/errors.ts';

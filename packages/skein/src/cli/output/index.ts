@@ -1,6 +1,6 @@
 /** output: tables, lists by template, inspected objects, sizes and times. */
 
-export { goTime } from '../../template/index.ts';
+export { goTime } from '../../base/template/index.ts';
 export { applyTemplate, inspectAll, printTemplate } from './inspect.ts';
 export { type Column, type Listing, printList, readTemplate, renderList } from './listing.ts';
 export { alignTabs } from './tab-writer.ts';

@@ -1,5 +1,5 @@
 import type { Writable } from 'node:stream';
-import { GoTime, mapPolicy, type Template, TemplateError, type Value } from '../../template/index.ts';
+import { GoTime, mapPolicy, type Template, TemplateError, type Value } from '../../base/template/index.ts';
 import { EngineError } from '../client/client.ts';
 import { indentJson, type Json, parseJson } from '../client/json.ts';
 import type { Context } from '../command/command.ts';

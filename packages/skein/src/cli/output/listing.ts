@@ -1,5 +1,5 @@
 import type { Writable } from 'node:stream';
-import { printable } from '../../common/index.ts';
+import { printable } from '../../base/index.ts';
 import {
   allFunctions,
   headerFunctions,
@@ -8,7 +8,7 @@ import {
   TemplateError,
   type Value,
   type ValueObject,
-} from '../../template/index.ts';
+} from '../../base/template/index.ts';
 import { CommandError } from '../command/errors.ts';
 import { alignTabs } from './tab-writer.ts';
 import { valueFilter, verbatim } from './terminal.ts';

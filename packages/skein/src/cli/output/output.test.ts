@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { humanDuration, jsonText } from '../../common/index.ts';
+import { humanDuration, jsonText } from '../../base/index.ts';
 import { indentJson, parseJson } from '../client/json.ts';
 import { alignTabs, bytesSize, goDuration, goTime, humanSize, type Listing, renderList, timestampOf } from './index.ts';
 

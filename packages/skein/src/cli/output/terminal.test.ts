@@ -6,7 +6,7 @@ import { PassThrough } from 'node:stream';
 import { text as readText } from 'node:stream/consumers';
 import { after, test } from 'node:test';
 import fc from 'fast-check';
-import { printable } from '../../common/index.ts';
+import { printable } from '../../base/index.ts';
 import { run } from '../index.ts';
 
 /** Sets the window's title, clears the screen with a C1 code, and begins a line of its own. */

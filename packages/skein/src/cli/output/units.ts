@@ -1,4 +1,4 @@
-import { humanDuration } from '../../common/index.ts';
+import { humanDuration } from '../../base/index.ts';
 import { parseDuration } from '../command/units.ts';
 
 const secondMs = 1000;

@@ -1,9 +1,9 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
-import { type ContainerRecord, ContainerStore } from '../../container/state.ts';
-import { taskLabel } from '../../executor/index.ts';
-import { standaloneRecords } from '../../standalone/index.ts';
-import { keysIn, type Loss } from '../../state/index.ts';
+import { keysIn, type Loss } from '../../base/state/index.ts';
+import { type ContainerRecord, ContainerStore } from '../../runtime/container/state.ts';
+import { standaloneRecords } from '../../runtime/standalone/index.ts';
+import { taskLabel } from '../../tasks/executor/index.ts';
 import type { AuditContext } from './context.ts';
 
 /** Checks the records of all containers. @returns the valid ones, and those of them that belong to the swarm's tasks. */

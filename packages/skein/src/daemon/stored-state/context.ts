@@ -1,5 +1,5 @@
-import type { Logger } from '../../common/index.ts';
-import type { Audit, Layout } from '../../state/index.ts';
+import type { Logger } from '../../base/index.ts';
+import type { Audit, Layout } from '../../base/state/index.ts';
 
 export interface AuditContext {
   readonly audit: Audit;

@@ -1,9 +1,9 @@
 /** The engine's ID is generated once. The ID of the default network is derived from it. */
 import { randomUUID } from 'node:crypto';
 import { existsSync, readFileSync } from 'node:fs';
-import { predefinedId } from '../../engine/index.ts';
-import { defaultNetworkName } from '../../network/index.ts';
-import { writeDurablySync } from '../../state/index.ts';
+import { predefinedId } from '../../api/index.ts';
+import { writeDurablySync } from '../../base/state/index.ts';
+import { defaultNetworkName } from '../../net/overlay/index.ts';
 import type { AuditContext } from './context.ts';
 import type { NetworkFindings } from './networks.ts';
 

@@ -4,8 +4,8 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { silentLogger } from '../../common/index.ts';
-import { lockDataRoot } from '../../state/lock.ts';
+import { silentLogger } from '../../base/index.ts';
+import { lockDataRoot } from '../../base/state/lock.ts';
 import { openNode, request } from '../../swarm/node/testing.ts';
 import { openStoredState } from './index.ts';
 

@@ -1,8 +1,7 @@
 /** Migrates and checks the data root, before the daemon changes anything in containerd or the kernel. */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
-import { type Logger, SkeinError } from '../../common/index.ts';
-import { ContainerStore } from '../../container/state.ts';
+import { type Logger, SkeinError } from '../../base/index.ts';
 import {
   Audit,
   DamagedState,
@@ -13,7 +12,8 @@ import {
   namesIn,
   removeDurably,
   setAsideIn,
-} from '../../state/index.ts';
+} from '../../base/state/index.ts';
+import { ContainerStore } from '../../runtime/container/state.ts';
 import { auditSwarm } from '../../swarm/node/index.ts';
 import type { Paths } from '../paths.ts';
 import { auditContainers } from './containers.ts';

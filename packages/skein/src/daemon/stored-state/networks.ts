@@ -5,11 +5,11 @@
 import { statSync } from 'node:fs';
 import { join } from 'node:path';
 import { NetworkNamespace, RouteSocket } from '@skein/netlink';
-import type { ContainerRecord } from '../../container/state.ts';
-import { defaultNetworkName, linkAlias, nodeNetworkRecords, overlayRecords } from '../../network/index.ts';
-import { containerNamespaceName, gatewayKey, ingressSandboxId, sandboxRecords } from '../../sandbox/index.ts';
-import { standaloneRecords } from '../../standalone/index.ts';
-import { type Loss, recordPath } from '../../state/index.ts';
+import { type Loss, recordPath } from '../../base/state/index.ts';
+import { defaultNetworkName, linkAlias, nodeNetworkRecords, overlayRecords } from '../../net/overlay/index.ts';
+import { containerNamespaceName, gatewayKey, ingressSandboxId, sandboxRecords } from '../../net/sandbox/index.ts';
+import type { ContainerRecord } from '../../runtime/container/state.ts';
+import { standaloneRecords } from '../../runtime/standalone/index.ts';
 import type { AuditContext } from './context.ts';
 
 export interface NetworkFindings {

@@ -1,5 +1,5 @@
 import { request } from 'node:http';
-import { SkeinError } from '../../common/errors.ts';
+import { SkeinError } from '../../base/errors.ts';
 import type { Host } from '../host.ts';
 
 const timeoutMs = 60_000;

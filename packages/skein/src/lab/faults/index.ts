@@ -6,7 +6,7 @@
  */
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { SkeinError } from '../../common/errors.ts';
+import { SkeinError } from '../../base/errors.ts';
 import type { Lab } from '../lab.ts';
 import { callHost } from './api.ts';
 import { findWay, type Way } from './places.ts';

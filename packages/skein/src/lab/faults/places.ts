@@ -1,8 +1,8 @@
 /** Finds the two containers between which a fault is injected. */
 import { join } from 'node:path';
 import { NetworkNamespace, RouteSocket } from '@skein/netlink';
-import { SkeinError } from '../../common/errors.ts';
-import { linkAlias, networkNamespaceName, vxlanName } from '../../network/names.ts';
+import { SkeinError } from '../../base/errors.ts';
+import { linkAlias, networkNamespaceName, vxlanName } from '../../net/overlay/names.ts';
 import type { Host } from '../host.ts';
 import type { Lab } from '../lab.ts';
 import { callHost } from './api.ts';

@@ -2,10 +2,10 @@
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type BpfMap, cgroupPrograms } from '@skein/netlink';
-import { addressValue, taskKey } from '../../balancer/connect-time/records.ts';
-import { SkeinError } from '../../common/errors.ts';
-import { newHexId, newObjectId } from '../../common/identifiers.ts';
-import { encodeRecord, endpointTable, recordOf } from '../../discovery/records.ts';
+import { SkeinError } from '../../base/errors.ts';
+import { newHexId, newObjectId } from '../../base/identifiers.ts';
+import { addressValue, taskKey } from '../../net/balancer/connect-time/records.ts';
+import { encodeRecord, endpointTable, recordOf } from '../../net/discovery/records.ts';
 import { labCgroups } from '../processes.ts';
 import { callHost } from './api.ts';
 import { inside, type Place, type Way } from './places.ts';

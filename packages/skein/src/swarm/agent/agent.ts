@@ -1,7 +1,7 @@
 import { mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
-import { type Clock, delay, errorText, type Logger } from '../../common/index.ts';
-import type { Node } from '../gen/objects_pb.js';
+import { type Clock, delay, errorText, type Logger } from '../../base/index.ts';
+import type { Node } from '../../base/swarmkit/gen/objects_pb.js';
 import type { NodeIdentity } from '../identity/index.ts';
 import { readHandover } from './handover.ts';
 import { type KnownManager, KnownManagers, knownManagersPath } from './managers.ts';

@@ -5,8 +5,12 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { fromBinary, toBinary } from '@bufbuild/protobuf';
 import fc from 'fast-check';
-import { AssignmentsMessage_Type, AssignmentsMessageSchema, SessionMessageSchema } from '../gen/dispatcher_pb.js';
-import { IssuanceStatus_State } from '../gen/types_pb.js';
+import {
+  AssignmentsMessage_Type,
+  AssignmentsMessageSchema,
+  SessionMessageSchema,
+} from '../../base/swarmkit/gen/dispatcher_pb.js';
+import { IssuanceStatus_State } from '../../base/swarmkit/gen/types_pb.js';
 
 const fixture = JSON.parse(readFileSync(join(import.meta.dirname, 'fixtures/dockerd-20.10.json'), 'utf8')) as {
   messages: { method: 'Session' | 'Assignments'; bytes: string }[];

@@ -1,8 +1,8 @@
 /** Tasks that ran on this host under another engine. They start here again, with their IDs, addresses and volumes. */
 import { join } from 'node:path';
 import * as z from 'zod';
-import { errorText, type Logger } from '../../common/index.ts';
-import { json, makeDirectoryDurably, readStored, removeDurably, writeDurablySync } from '../../state/index.ts';
+import { errorText, type Logger } from '../../base/index.ts';
+import { json, makeDirectoryDurably, readStored, removeDurably, writeDurablySync } from '../../base/state/index.ts';
 
 const pathIn = (directory: string): string => join(directory, 'handover.json');
 

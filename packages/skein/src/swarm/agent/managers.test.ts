@@ -4,8 +4,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { create } from '@bufbuild/protobuf';
-import { silentLogger } from '../../common/index.ts';
-import { WeightedPeerSchema } from '../gen/types_pb.js';
+import { silentLogger } from '../../base/index.ts';
+import { WeightedPeerSchema } from '../../base/swarmkit/gen/types_pb.js';
 import { KnownManagers } from './managers.ts';
 
 async function open(t: TestContext, ...addresses: string[]): Promise<KnownManagers> {

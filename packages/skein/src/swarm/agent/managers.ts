@@ -1,8 +1,8 @@
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { errorText, type Logger } from '../../common/index.ts';
-import { writeDurably } from '../../state/index.ts';
-import type { WeightedPeer } from '../gen/types_pb.js';
+import { errorText, type Logger } from '../../base/index.ts';
+import { writeDurably } from '../../base/state/index.ts';
+import type { WeightedPeer } from '../../base/swarmkit/gen/types_pb.js';
 
 /** A manager that this node may connect to. */
 export interface KnownManager {

@@ -1,6 +1,6 @@
 import { clone, equals } from '@bufbuild/protobuf';
-import { type Clock, delay, errorText, type Logger, RepeatedMessages, SkeinError } from '../../common/index.ts';
-import { type NodeDescription, NodeDescriptionSchema } from '../gen/types_pb.js';
+import { type Clock, delay, errorText, type Logger, RepeatedMessages, SkeinError } from '../../base/index.ts';
+import { type NodeDescription, NodeDescriptionSchema } from '../../base/swarmkit/gen/types_pb.js';
 import type { NodeIdentity } from '../identity/index.ts';
 import type { KnownManagers } from './managers.ts';
 import { Session } from './session.ts';

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { create } from '@bufbuild/protobuf';
-import { silentLogger } from '../../common/index.ts';
-import { partOf } from '../../common/testing.ts';
-import { SessionMessageSchema } from '../gen/dispatcher_pb.js';
+import { silentLogger } from '../../base/index.ts';
+import { SessionMessageSchema } from '../../base/swarmkit/gen/dispatcher_pb.js';
+import { partOf } from '../../base/testing.ts';
 import type { Credentials, NodeIdentity } from '../identity/index.ts';
 import type { KnownManagers } from './managers.ts';
 import { SessionSettings } from './session-settings.ts';

@@ -1,8 +1,8 @@
 import { clone, equals, toJson } from '@bufbuild/protobuf';
-import { type Logger, SerialQueue } from '../../common/index.ts';
-import { type SessionMessage, type TunnelNode, TunnelNodeSchema } from '../gen/dispatcher_pb.js';
-import { type Node, NodeSchema } from '../gen/objects_pb.js';
-import { type EncryptionKey, IssuanceStatus_State, NodeRole } from '../gen/types_pb.js';
+import { type Logger, SerialQueue } from '../../base/index.ts';
+import { type SessionMessage, type TunnelNode, TunnelNodeSchema } from '../../base/swarmkit/gen/dispatcher_pb.js';
+import { type Node, NodeSchema } from '../../base/swarmkit/gen/objects_pb.js';
+import { type EncryptionKey, IssuanceStatus_State, NodeRole } from '../../base/swarmkit/gen/types_pb.js';
 import { type CertificateRole, managerRole, type NodeIdentity, workerRole } from '../identity/index.ts';
 import type { KnownManagers } from './managers.ts';
 import type { Executor } from './types.ts';

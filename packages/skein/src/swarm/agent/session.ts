@@ -1,15 +1,15 @@
 import { durationMs } from '@bufbuild/protobuf/wkt';
 import { type Client, Code, ConnectError, createClient } from '@connectrpc/connect';
-import { type Clock, delay, errorText, type Logger, SkeinError } from '../../common/index.ts';
+import { type Clock, delay, errorText, type Logger, SkeinError } from '../../base/index.ts';
 import {
   AssignmentsMessage_Type,
   Dispatcher,
   type HeartbeatResponse,
   type SessionMessage,
-} from '../gen/dispatcher_pb.js';
-import { LogBroker, type SubscriptionMessage } from '../gen/logbroker_pb.js';
-import { ResourceAllocator } from '../gen/resource_pb.js';
-import type { NodeDescription } from '../gen/types_pb.js';
+} from '../../base/swarmkit/gen/dispatcher_pb.js';
+import { LogBroker, type SubscriptionMessage } from '../../base/swarmkit/gen/logbroker_pb.js';
+import { ResourceAllocator } from '../../base/swarmkit/gen/resource_pb.js';
+import type { NodeDescription } from '../../base/swarmkit/gen/types_pb.js';
 import {
   type ConnectionSecurity,
   type Credentials,

@@ -1,4 +1,4 @@
-import type { TaskStatus } from '../gen/types_pb.js';
+import type { TaskStatus } from '../../base/swarmkit/gen/types_pb.js';
 import { Wakeup } from '../identity/index.ts';
 
 /** Statuses per call. The rest follows in the next one. */

@@ -1,10 +1,10 @@
 import { existsSync } from 'node:fs';
 import { DatabaseSync } from 'node:sqlite';
 import { fromBinary, toBinary } from '@bufbuild/protobuf';
-import { type Logger, SkeinError } from '../../common/index.ts';
-import { DamagedState, damagedSuffix, databaseFiles, readDatabase, renameDurably } from '../../state/index.ts';
-import { type Task, TaskSchema } from '../gen/objects_pb.js';
-import { type TaskStatus, TaskStatusSchema } from '../gen/types_pb.js';
+import { type Logger, SkeinError } from '../../base/index.ts';
+import { DamagedState, damagedSuffix, databaseFiles, readDatabase, renameDurably } from '../../base/state/index.ts';
+import { type Task, TaskSchema } from '../../base/swarmkit/gen/objects_pb.js';
+import { type TaskStatus, TaskStatusSchema } from '../../base/swarmkit/gen/types_pb.js';
 
 const schema = `
   CREATE TABLE IF NOT EXISTS task (

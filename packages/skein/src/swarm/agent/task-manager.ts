@@ -1,7 +1,7 @@
 import { clone } from '@bufbuild/protobuf';
-import { type Clock, delay, errorText, type Logger, type RepeatedMessages } from '../../common/index.ts';
-import { type Task, TaskSchema } from '../gen/objects_pb.js';
-import { TaskState, type TaskStatus } from '../gen/types_pb.js';
+import { type Clock, delay, errorText, type Logger, type RepeatedMessages } from '../../base/index.ts';
+import { type Task, TaskSchema } from '../../base/swarmkit/gen/objects_pb.js';
+import { TaskState, type TaskStatus } from '../../base/swarmkit/gen/types_pb.js';
 import { Wakeup } from '../identity/index.ts';
 import { step } from './task-step.ts';
 import type { TaskController } from './types.ts';

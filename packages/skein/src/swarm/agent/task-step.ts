@@ -1,8 +1,13 @@
 import { clone, create, equals } from '@bufbuild/protobuf';
 import { timestampFromMs } from '@bufbuild/protobuf/wkt';
-import { errorText } from '../../common/index.ts';
-import type { Task } from '../gen/objects_pb.js';
-import { ContainerStatusSchema, TaskState, type TaskStatus, TaskStatusSchema } from '../gen/types_pb.js';
+import { errorText } from '../../base/index.ts';
+import type { Task } from '../../base/swarmkit/gen/objects_pb.js';
+import {
+  ContainerStatusSchema,
+  TaskState,
+  type TaskStatus,
+  TaskStatusSchema,
+} from '../../base/swarmkit/gen/types_pb.js';
 import { type TaskController, TemporaryError } from './types.ts';
 
 /** The result of one step. */

@@ -1,8 +1,13 @@
 /** Shared by the agent's tests: an executor that runs nothing and records its calls. */
 import { create } from '@bufbuild/protobuf';
-import type { TunnelNode } from '../gen/dispatcher_pb.js';
-import type { Node, Task } from '../gen/objects_pb.js';
-import { type EncryptionKey, type NodeDescription, NodeDescriptionSchema, type WeightedPeer } from '../gen/types_pb.js';
+import type { TunnelNode } from '../../base/swarmkit/gen/dispatcher_pb.js';
+import type { Node, Task } from '../../base/swarmkit/gen/objects_pb.js';
+import {
+  type EncryptionKey,
+  type NodeDescription,
+  NodeDescriptionSchema,
+  type WeightedPeer,
+} from '../../base/swarmkit/gen/types_pb.js';
 import type { ContainerFacts, Dependencies, Executor, TaskController, TaskLogEntry, TaskLogOptions } from './types.ts';
 
 /** A controller whose "container" exits when a test asks for it. */

@@ -2,9 +2,9 @@
  * The contract between agent and executor. The agent owns the session with the manager, the assignments and the task
  * state machine. The executor owns containers and networks.
  */
-import type { PolicyRules, TunnelNode } from '../gen/dispatcher_pb.js';
-import type { Config, Node, Secret, Task } from '../gen/objects_pb.js';
-import type { EncryptionKey, NodeDescription, PortStatus, WeightedPeer } from '../gen/types_pb.js';
+import type { PolicyRules, TunnelNode } from '../../base/swarmkit/gen/dispatcher_pb.js';
+import type { Config, Node, Secret, Task } from '../../base/swarmkit/gen/objects_pb.js';
+import type { EncryptionKey, NodeDescription, PortStatus, WeightedPeer } from '../../base/swarmkit/gen/types_pb.js';
 
 /**
  * Thrown by a controller if the same step may succeed later. The step is repeated, and the task's status shows the

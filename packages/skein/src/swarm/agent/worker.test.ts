@@ -4,16 +4,16 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { create } from '@bufbuild/protobuf';
-import { silentLogger } from '../../common/index.ts';
-import { TestClock } from '../../common/test-clock.ts';
+import { silentLogger } from '../../base/index.ts';
 import {
   type AssignmentChange,
   AssignmentChange_AssignmentAction,
   AssignmentChangeSchema,
-} from '../gen/dispatcher_pb.js';
-import { ConfigSchema, type Task, TaskSchema } from '../gen/objects_pb.js';
-import { TaskSpecSchema } from '../gen/specs_pb.js';
-import { TaskState, TaskStatusSchema } from '../gen/types_pb.js';
+} from '../../base/swarmkit/gen/dispatcher_pb.js';
+import { ConfigSchema, type Task, TaskSchema } from '../../base/swarmkit/gen/objects_pb.js';
+import { TaskSpecSchema } from '../../base/swarmkit/gen/specs_pb.js';
+import { TaskState, TaskStatusSchema } from '../../base/swarmkit/gen/types_pb.js';
+import { TestClock } from '../../base/test-clock.ts';
 import { TaskDatabase } from './task-database.ts';
 import { aborted, FakeExecutor } from './testing.ts';
 import { TemporaryError } from './types.ts';

@@ -1,9 +1,13 @@
 import { clone, create } from '@bufbuild/protobuf';
 import { timestampFromMs } from '@bufbuild/protobuf/wkt';
-import { type Clock, delay, errorText, type Logger, RepeatedMessages } from '../../common/index.ts';
-import { type AssignmentChange, AssignmentChange_AssignmentAction, type PolicyRules } from '../gen/dispatcher_pb.js';
-import { type Config, type Secret, type Task, TaskSchema } from '../gen/objects_pb.js';
-import { TaskState, type TaskStatus, TaskStatusSchema } from '../gen/types_pb.js';
+import { type Clock, delay, errorText, type Logger, RepeatedMessages } from '../../base/index.ts';
+import {
+  type AssignmentChange,
+  AssignmentChange_AssignmentAction,
+  type PolicyRules,
+} from '../../base/swarmkit/gen/dispatcher_pb.js';
+import { type Config, type Secret, type Task, TaskSchema } from '../../base/swarmkit/gen/objects_pb.js';
+import { TaskState, type TaskStatus, TaskStatusSchema } from '../../base/swarmkit/gen/types_pb.js';
 import type { TaskDatabase } from './task-database.ts';
 import { TaskManager } from './task-manager.ts';
 import type { Dependencies, Executor, TaskController } from './types.ts';

@@ -1,5 +1,5 @@
 import { create } from '@bufbuild/protobuf';
-import { type RootCA, RootCASchema } from '../gen/types_pb.js';
+import { type RootCA, RootCASchema } from '../../base/swarmkit/gen/types_pb.js';
 import type { CertificateAuthority } from './certificates.ts';
 import { generateJoinToken, rootDigest } from './tokens.ts';
 

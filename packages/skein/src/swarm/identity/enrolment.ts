@@ -1,8 +1,8 @@
 import { type Client, createClient } from '@connectrpc/connect';
-import { type Clock, delay, RpcError, SkeinError } from '../../common/index.ts';
-import { CA, NodeCA } from '../gen/ca_pb.js';
-import type { NodeSpec_Availability } from '../gen/specs_pb.js';
-import { IssuanceStatus_State } from '../gen/types_pb.js';
+import { type Clock, delay, RpcError, SkeinError } from '../../base/index.ts';
+import { CA, NodeCA } from '../../base/swarmkit/gen/ca_pb.js';
+import type { NodeSpec_Availability } from '../../base/swarmkit/gen/specs_pb.js';
+import { IssuanceStatus_State } from '../../base/swarmkit/gen/types_pb.js';
 import { caServerName, managerRole } from './certificates.ts';
 import { rootDigest } from './tokens.ts';
 import { connectManager, type ManagerConnection } from './transport.ts';

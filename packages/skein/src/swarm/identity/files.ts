@@ -2,7 +2,7 @@ import { createPrivateKey, createPublicKey } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { type Audit, type Loss, makeDirectoryDurably, renameDurably, writeDurably } from '../../state/index.ts';
+import { type Audit, type Loss, makeDirectoryDurably, renameDurably, writeDurably } from '../../base/state/index.ts';
 import type { Sealer } from '../keys/index.ts';
 import { isSealedKey, openKey, sealKey } from './sealed-key.ts';
 import { parseBundle } from './verification.ts';

@@ -1,15 +1,7 @@
 import { create } from '@bufbuild/protobuf';
-import {
-  type Clock,
-  errorText,
-  type Logger,
-  RpcError,
-  SerialQueue,
-  SkeinError,
-  type Timer,
-} from '../../common/index.ts';
-import type { NodeSpec_Availability } from '../gen/specs_pb.js';
-import { type NodeTLSInfo, NodeTLSInfoSchema } from '../gen/types_pb.js';
+import { type Clock, errorText, type Logger, RpcError, SerialQueue, SkeinError, type Timer } from '../../base/index.ts';
+import type { NodeSpec_Availability } from '../../base/swarmkit/gen/specs_pb.js';
+import { type NodeTLSInfo, NodeTLSInfoSchema } from '../../base/swarmkit/gen/types_pb.js';
 import type { Sealer } from '../keys/index.ts';
 import {
   type CertificateAuthority,

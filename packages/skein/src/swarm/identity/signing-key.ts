@@ -1,5 +1,5 @@
 import { createPrivateKey, type KeyObject, webcrypto } from 'node:crypto';
-import { SkeinError } from '../../common/index.ts';
+import { SkeinError } from '../../base/index.ts';
 
 /** A CA's private key, with the algorithm that it signs with. */
 export interface SigningKey {

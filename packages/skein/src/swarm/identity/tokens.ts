@@ -1,5 +1,5 @@
 import { createHash, randomBytes, timingSafeEqual } from 'node:crypto';
-import { SkeinError } from '../../common/index.ts';
+import { SkeinError } from '../../base/index.ts';
 
 /** Prefix of every join token (swarmkit ca/config.go). */
 const tokenPrefix = 'SWMTKN';

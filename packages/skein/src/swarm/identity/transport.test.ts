@@ -8,10 +8,10 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { createServer } from 'node:tls';
 import { createClient } from '@connectrpc/connect';
-import { silentLogger, systemClock } from '../../common/index.ts';
-import { TestClock } from '../../common/test-clock.ts';
-import { eventually } from '../../common/testing.ts';
-import { CA } from '../gen/ca_pb.js';
+import { silentLogger, systemClock } from '../../base/index.ts';
+import { CA } from '../../base/swarmkit/gen/ca_pb.js';
+import { TestClock } from '../../base/test-clock.ts';
+import { eventually } from '../../base/testing.ts';
 import { connectManager, createRootCa, managerRole, NodeIdentity } from './index.ts';
 import { connectTls } from './verified-session.ts';
 

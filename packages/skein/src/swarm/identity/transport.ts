@@ -1,6 +1,6 @@
 import { Code, ConnectError, type Transport } from '@connectrpc/connect';
 import { createGrpcTransport } from '@connectrpc/connect-node';
-import { type ErrorCode, errorText, RpcError, SkeinError } from '../../common/index.ts';
+import { type ErrorCode, errorText, RpcError, SkeinError } from '../../base/index.ts';
 import { type ConnectionSecurity, VerifiedSessionManager } from './verified-session.ts';
 
 /** An HTTP/2 connection to a manager, opened by the first call. */

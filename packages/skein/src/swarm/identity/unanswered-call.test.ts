@@ -5,8 +5,8 @@ import type { AddressInfo } from 'node:net';
 import { test } from 'node:test';
 import { Code, createClient } from '@connectrpc/connect';
 import { createGrpcTransport } from '@connectrpc/connect-node';
-import { SessionManager } from '../../common/session-manager.ts';
-import { Managers } from '../gen/managers_pb.js';
+import { SessionManager } from '../../base/session-manager.ts';
+import { Managers } from '../../base/swarmkit/gen/managers_pb.js';
 
 test('a call fails at once if the server closes it without an answer or an error', async (t) => {
   const server = createServer().on('stream', (stream) => stream.resume().once('end', () => stream.close()));

@@ -1,5 +1,5 @@
 import { createPrivateKey, createPublicKey, type KeyObject, X509Certificate } from 'node:crypto';
-import { SkeinError } from '../../common/index.ts';
+import { SkeinError } from '../../base/index.ts';
 import { type CertificateRole, managerRole, workerRole } from './certificates.ts';
 
 /** Maximum number of certificates in a bundle. */

@@ -1,5 +1,5 @@
 import { createCipheriv, createDecipheriv, createHmac, randomBytes } from 'node:crypto';
-import { SkeinError } from '../../common/index.ts';
+import { SkeinError } from '../../base/index.ts';
 
 /** Encrypts values that are stored outside memory. */
 export interface Sealer {

@@ -1,8 +1,8 @@
 import { randomBytes } from 'node:crypto';
 import { join } from 'node:path';
 import * as z from 'zod';
-import { SkeinError } from '../../common/index.ts';
-import { json, makeDirectoryDurably, readStored, removeDurably, writeDurablySync } from '../../state/index.ts';
+import { SkeinError } from '../../base/index.ts';
+import { json, makeDirectoryDurably, readStored, removeDurably, writeDurablySync } from '../../base/state/index.ts';
 import { DataKeys, dataKeyId, keyBytes, MissingKey, type Sealer } from './data-keys.ts';
 
 const fileName = 'keys.json';

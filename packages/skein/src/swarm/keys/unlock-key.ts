@@ -1,5 +1,5 @@
 import { randomBytes } from 'node:crypto';
-import { SkeinError } from '../../common/index.ts';
+import { SkeinError } from '../../base/index.ts';
 import { keyBytes } from './data-keys.ts';
 
 /** Prefix of Docker's unlock keys (swarmkit manager/encryption: HumanReadableKey). */

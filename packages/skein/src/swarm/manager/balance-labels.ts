@@ -1,8 +1,8 @@
 /** Copies a service's `skein.balance.*` labels into its tasks, so that a change reaches their nodes and restarts no task. */
 import { isDeepStrictEqual } from 'node:util';
 import { clone } from '@bufbuild/protobuf';
-import { type Service, TaskSchema } from '../gen/objects_pb.js';
-import type { Annotations } from '../gen/types_pb.js';
+import { type Service, TaskSchema } from '../../base/swarmkit/gen/objects_pb.js';
+import type { Annotations } from '../../base/swarmkit/gen/types_pb.js';
 import { isBalanceLabel } from '../spec/index.ts';
 import type { StoreEvent, WriteTransaction } from '../store/index.ts';
 import type { LoopContext, LoopTask } from './loop.ts';

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { create, type MessageInitShape } from '@bufbuild/protobuf';
-import { type ContainerSpecSchema, TaskSpecSchema } from '../gen/specs_pb.js';
-import { Mount_Consistency, Mount_Type, NetworkAttachmentConfigSchema } from '../gen/types_pb.js';
+import { type ContainerSpecSchema, TaskSpecSchema } from '../../base/swarmkit/gen/specs_pb.js';
+import { Mount_Consistency, Mount_Type, NetworkAttachmentConfigSchema } from '../../base/swarmkit/gen/types_pb.js';
 import { serviceSpec, TestCluster } from './testing/cluster.ts';
 
 type Container = MessageInitShape<typeof ContainerSpecSchema>;

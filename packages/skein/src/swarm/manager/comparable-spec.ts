@@ -1,6 +1,6 @@
 import { clone, create, type DescMessage, equals, type MessageShape } from '@bufbuild/protobuf';
 import { DurationSchema } from '@bufbuild/protobuf/wkt';
-import { ContainerSpec_DNSConfigSchema, type TaskSpec, TaskSpecSchema } from '../gen/specs_pb.js';
+import { ContainerSpec_DNSConfigSchema, type TaskSpec, TaskSpecSchema } from '../../base/swarmkit/gen/specs_pb.js';
 import {
   type HealthConfig,
   HealthConfigSchema,
@@ -11,7 +11,7 @@ import {
   PrivilegesSchema,
   ResourceRequirementsSchema,
   ResourcesSchema,
-} from '../gen/types_pb.js';
+} from '../../base/swarmkit/gen/types_pb.js';
 
 /** dockerd stores each of these, even if it is zero. Earlier releases of Skein left out the zeros. */
 export const healthDurations = ['interval', 'timeout', 'startPeriod', 'startInterval'] as const;

@@ -1,4 +1,4 @@
-import { errorText, type Logger } from '../../common/index.ts';
+import { errorText, type Logger } from '../../base/index.ts';
 import { Wakeup } from '../identity/index.ts';
 import type { ManagerKeys } from '../keys/index.ts';
 import type { ReplicationMember } from '../replication/index.ts';

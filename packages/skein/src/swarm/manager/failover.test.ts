@@ -2,8 +2,14 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { create } from '@bufbuild/protobuf';
 import { durationFromMs } from '@bufbuild/protobuf/wkt';
-import { NodeSpec_Availability, type ServiceSpec } from '../gen/specs_pb.js';
-import { Mount_Type, MountSchema, NodeStatus_State, PlacementSchema, TaskState } from '../gen/types_pb.js';
+import { NodeSpec_Availability, type ServiceSpec } from '../../base/swarmkit/gen/specs_pb.js';
+import {
+  Mount_Type,
+  MountSchema,
+  NodeStatus_State,
+  PlacementSchema,
+  TaskState,
+} from '../../base/swarmkit/gen/types_pb.js';
 import { stateOf } from './tasks.ts';
 import { serviceSpec, setImage, TestCluster } from './testing/cluster.ts';
 

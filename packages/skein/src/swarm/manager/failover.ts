@@ -2,10 +2,10 @@
  * Decides about tasks on nodes that the manager cannot reach. Their containers are probably still running, so a
  * replacement is a risk: a second copy may write to the same data, or start without it (ADR 0011).
  */
-import { RpcError } from '../../common/index.ts';
-import type { Node, Service, Task } from '../gen/objects_pb.js';
-import { NodeSpec_Availability, type ServiceSpec, type TaskSpec } from '../gen/specs_pb.js';
-import { type Mount, Mount_Type, NodeStatus_State, TaskState } from '../gen/types_pb.js';
+import { RpcError } from '../../base/index.ts';
+import type { Node, Service, Task } from '../../base/swarmkit/gen/objects_pb.js';
+import { NodeSpec_Availability, type ServiceSpec, type TaskSpec } from '../../base/swarmkit/gen/specs_pb.js';
+import { type Mount, Mount_Type, NodeStatus_State, TaskState } from '../../base/swarmkit/gen/types_pb.js';
 import type { ReadTransaction } from '../store/index.ts';
 import { messages } from './dispatcher/index.ts';
 import { unmetNeed } from './needs.ts';

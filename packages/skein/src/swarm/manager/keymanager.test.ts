@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { create } from '@bufbuild/protobuf';
-import { newObjectId, silentLogger } from '../../common/index.ts';
-import { NodeSchema } from '../gen/objects_pb.js';
-import { NodeDescriptionSchema, NodeStatus_State, NodeStatusSchema } from '../gen/types_pb.js';
+import { newObjectId, silentLogger } from '../../base/index.ts';
+import { NodeSchema } from '../../base/swarmkit/gen/objects_pb.js';
+import { NodeDescriptionSchema, NodeStatus_State, NodeStatusSchema } from '../../base/swarmkit/gen/types_pb.js';
 import { replaceNode } from './ca/signer.ts';
 import { nodeControl } from './control/nodes.ts';
 import { TestCluster } from './testing/cluster.ts';

@@ -1,7 +1,12 @@
 import { randomBytes, randomInt } from 'node:crypto';
 import { clone, create } from '@bufbuild/protobuf';
-import { type Cluster, ClusterSchema, type Node } from '../gen/objects_pb.js';
-import { type EncryptionKey, EncryptionKey_Algorithm, EncryptionKeySchema, NodeStatus_State } from '../gen/types_pb.js';
+import { type Cluster, ClusterSchema, type Node } from '../../base/swarmkit/gen/objects_pb.js';
+import {
+  type EncryptionKey,
+  EncryptionKey_Algorithm,
+  EncryptionKeySchema,
+  NodeStatus_State,
+} from '../../base/swarmkit/gen/types_pb.js';
 import type { StoreEvent } from '../store/index.ts';
 import { runsSkein } from './group/requirements.ts';
 import type { LoopContext, LoopTask } from './loop.ts';

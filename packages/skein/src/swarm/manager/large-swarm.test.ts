@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { create } from '@bufbuild/protobuf';
-import { NodeStatus_State, ResourceRequirementsSchema, TaskState } from '../gen/types_pb.js';
+import { NodeStatus_State, ResourceRequirementsSchema, TaskState } from '../../base/swarmkit/gen/types_pb.js';
 import { MemoryTables } from '../store/tables.ts';
 import { filters } from './scheduler/filters.ts';
 import { serviceSpec, TestCluster } from './testing/cluster.ts';

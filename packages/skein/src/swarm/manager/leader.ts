@@ -1,7 +1,7 @@
 import type { ServiceImpl } from '@connectrpc/connect';
-import type { Logger } from '../../common/index.ts';
-import { systemClock } from '../../common/index.ts';
-import type { Managers } from '../gen/managers_pb.js';
+import type { Logger } from '../../base/index.ts';
+import { systemClock } from '../../base/index.ts';
+import type { Managers } from '../../base/swarmkit/gen/managers_pb.js';
 import type { ManagerKeys } from '../keys/index.ts';
 import type { Replication } from '../replication/index.ts';
 import { Quarantine } from './allocator/index.ts';

@@ -1,5 +1,5 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { type Logger, SkeinError, unlessAborted } from '../../common/index.ts';
+import { type Logger, SkeinError, unlessAborted } from '../../base/index.ts';
 import { type NodeIdentity, Wakeup } from '../identity/index.ts';
 import type { ManagerKeys } from '../keys/index.ts';
 import type { Store } from '../store/index.ts';

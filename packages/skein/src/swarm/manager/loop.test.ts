@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { create } from '@bufbuild/protobuf';
-import { type Clock, silentLogger } from '../../common/index.ts';
-import { TestClock } from '../../common/test-clock.ts';
-import { NodeSchema } from '../gen/objects_pb.js';
+import { type Clock, silentLogger } from '../../base/index.ts';
+import { NodeSchema } from '../../base/swarmkit/gen/objects_pb.js';
+import { TestClock } from '../../base/test-clock.ts';
 import { openStore } from '../store/index.ts';
 import { Loop } from './loop.ts';
 

@@ -1,4 +1,4 @@
-import type { Clock, Logger, Timer } from '../../common/index.ts';
+import type { Clock, Logger, Timer } from '../../base/index.ts';
 import type { Store, StoreEvent } from '../store/index.ts';
 
 /** Pause after a failed run. It doubles up to the maximum. */

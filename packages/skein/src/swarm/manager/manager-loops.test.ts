@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { TaskState } from '../gen/types_pb.js';
+import { TaskState } from '../../base/swarmkit/gen/types_pb.js';
 import { addressesOf, serviceSpec, TestCluster } from './testing/cluster.ts';
 
 test('a service on a network becomes running tasks with addresses', async () => {

@@ -1,9 +1,9 @@
 import type { Duplex } from 'node:stream';
 import { clone } from '@bufbuild/protobuf';
-import { type Logger, systemClock } from '../../common/index.ts';
-import { NodeSchema } from '../gen/objects_pb.js';
-import type { ClusterSpec, NodeSpec_Availability } from '../gen/specs_pb.js';
-import { NodeRole } from '../gen/types_pb.js';
+import { type Logger, systemClock } from '../../base/index.ts';
+import { NodeSchema } from '../../base/swarmkit/gen/objects_pb.js';
+import type { ClusterSpec, NodeSpec_Availability } from '../../base/swarmkit/gen/specs_pb.js';
+import { NodeRole } from '../../base/swarmkit/gen/types_pb.js';
 import { type CertificateAuthority, clusterRootCa, type NodeIdentity } from '../identity/index.ts';
 import type { ManagerKeys } from '../keys/index.ts';
 import {

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { create } from '@bufbuild/protobuf';
-import { featurePlugin } from '../../common/index.ts';
-import type { Node } from '../gen/objects_pb.js';
-import { NetworkSpecSchema, ServiceSpecSchema } from '../gen/specs_pb.js';
-import { NetworkAttachmentConfigSchema, PluginDescriptionSchema, TaskState } from '../gen/types_pb.js';
+import { featurePlugin } from '../../base/index.ts';
+import type { Node } from '../../base/swarmkit/gen/objects_pb.js';
+import { NetworkSpecSchema, ServiceSpecSchema } from '../../base/swarmkit/gen/specs_pb.js';
+import { NetworkAttachmentConfigSchema, PluginDescriptionSchema, TaskState } from '../../base/swarmkit/gen/types_pb.js';
 import { serviceSpec, TestCluster } from './testing/cluster.ts';
 
 const reason =

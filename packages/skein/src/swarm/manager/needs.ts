@@ -1,7 +1,7 @@
 /** The features that a task needs from its node. A node without them would ignore a setting, or fail the task. */
-import { type Feature, hasFeature } from '../../common/index.ts';
-import { egressLabel, fromLabel } from '../../policy/index.ts';
-import type { Network, Node, Task } from '../gen/objects_pb.js';
+import { type Feature, hasFeature } from '../../base/index.ts';
+import { egressLabel, fromLabel } from '../../base/policy/index.ts';
+import type { Network, Node, Task } from '../../base/swarmkit/gen/objects_pb.js';
 import { hasBroadcast, readScopes } from '../spec/index.ts';
 import type { ReadTransaction } from '../store/index.ts';
 import { enforcesEgress, isEnforced } from './policy.ts';

@@ -1,5 +1,5 @@
 /** A manager's reports about the swarm's policy. */
-import { compileRules, fromLabel, matchesName, type RuleSet, readLabels } from '../../policy/index.ts';
+import { compileRules, fromLabel, matchesName, type RuleSet, readLabels } from '../../base/policy/index.ts';
 import type { ReadTransaction, Store } from '../store/index.ts';
 import { PolicyFeed } from './dispatcher/policy-feed.ts';
 import { labelsOf, nameOf, rulesOf } from './policy.ts';

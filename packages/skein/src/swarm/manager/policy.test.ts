@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { clone, create } from '@bufbuild/protobuf';
-import { featurePlugin } from '../../common/index.ts';
-import { compileRules, egressLabel, fromLabel, type Labels, modeLabel } from '../../policy/index.ts';
-import { NetworkSchema, type Node, ServiceSchema } from '../gen/objects_pb.js';
-import { NetworkSpecSchema, type ServiceSpec } from '../gen/specs_pb.js';
-import { PluginDescriptionSchema } from '../gen/types_pb.js';
+import { featurePlugin } from '../../base/index.ts';
+import { compileRules, egressLabel, fromLabel, type Labels, modeLabel } from '../../base/policy/index.ts';
+import { NetworkSchema, type Node, ServiceSchema } from '../../base/swarmkit/gen/objects_pb.js';
+import { NetworkSpecSchema, type ServiceSpec } from '../../base/swarmkit/gen/specs_pb.js';
+import { PluginDescriptionSchema } from '../../base/swarmkit/gen/types_pb.js';
 import { PolicyFeed } from './dispatcher/policy-feed.ts';
 import { serviceSpec, setImage, TestCluster } from './testing/cluster.ts';
 

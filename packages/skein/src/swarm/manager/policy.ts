@@ -1,6 +1,6 @@
 /** The policy rules of the objects in the store. */
-import { type Labels, type Rules, readLabels } from '../../policy/index.ts';
-import type { Network, Service } from '../gen/objects_pb.js';
+import { type Labels, type Rules, readLabels } from '../../base/policy/index.ts';
+import type { Network, Service } from '../../base/swarmkit/gen/objects_pb.js';
 import type { ReadTransaction } from '../store/index.ts';
 import { attachmentConfigs, isOverlay } from './allocator/index.ts';
 

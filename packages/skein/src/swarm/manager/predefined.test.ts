@@ -2,9 +2,9 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { create } from '@bufbuild/protobuf';
 import { durationMs } from '@bufbuild/protobuf/wkt';
-import { silentLogger } from '../../common/index.ts';
-import { NodeSpec_Availability, NodeSpec_Membership } from '../gen/specs_pb.js';
-import { IssuanceStatus_State, NodeRole, RootCASchema } from '../gen/types_pb.js';
+import { silentLogger } from '../../base/index.ts';
+import { NodeSpec_Availability, NodeSpec_Membership } from '../../base/swarmkit/gen/specs_pb.js';
+import { IssuanceStatus_State, NodeRole, RootCASchema } from '../../base/swarmkit/gen/types_pb.js';
 import { openStore } from '../store/index.ts';
 import { createClusterObjects, type NewCluster } from './predefined.ts';
 

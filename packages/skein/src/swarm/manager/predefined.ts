@@ -1,13 +1,13 @@
 import { create } from '@bufbuild/protobuf';
 import { durationFromMs } from '@bufbuild/protobuf/wkt';
-import { newObjectId } from '../../common/index.ts';
-import { type Cluster, ClusterSchema, NetworkSchema, NodeSchema } from '../gen/objects_pb.js';
+import { newObjectId } from '../../base/index.ts';
+import { type Cluster, ClusterSchema, NetworkSchema, NodeSchema } from '../../base/swarmkit/gen/objects_pb.js';
 import {
   type ClusterSpec,
   ClusterSpecSchema,
   type NodeSpec_Availability,
   NodeSpec_Membership,
-} from '../gen/specs_pb.js';
+} from '../../base/swarmkit/gen/specs_pb.js';
 import {
   AnnotationsSchema,
   CAConfigSchema,
@@ -20,7 +20,7 @@ import {
   RaftConfigSchema,
   type RootCA,
   TaskDefaultsSchema,
-} from '../gen/types_pb.js';
+} from '../../base/swarmkit/gen/types_pb.js';
 import type { Store, WriteTransaction } from '../store/index.ts';
 import {
   allocateNetwork,

@@ -1,14 +1,14 @@
 /** Checks of what nodes report. A node may lie, and what it says reaches everyone who asks for tasks or logs. */
 import { toBinary } from '@bufbuild/protobuf';
 import { type Timestamp, timestampFromMs } from '@bufbuild/protobuf/wkt';
-import { RpcError } from '../../common/index.ts';
+import { RpcError } from '../../base/index.ts';
 import {
   type NodeDescription,
   NodeDescriptionSchema,
   TaskState,
   type TaskStatus,
   TaskStatusSchema,
-} from '../gen/types_pb.js';
+} from '../../base/swarmkit/gen/types_pb.js';
 
 /** The years 1 to 9999 in seconds since 1970 (protobuf's timestamp.proto). No other time has an RFC 3339 form. */
 const earliestSecond = -62_135_596_800n;

@@ -1,7 +1,7 @@
 import { clone, create, equals } from '@bufbuild/protobuf';
 import { timestampFromMs, timestampMs } from '@bufbuild/protobuf/wkt';
-import { newObjectId } from '../../common/index.ts';
-import { type Cluster, type Node, type Service, type Task, TaskSchema } from '../gen/objects_pb.js';
+import { newObjectId } from '../../base/index.ts';
+import { type Cluster, type Node, type Service, type Task, TaskSchema } from '../../base/swarmkit/gen/objects_pb.js';
 import {
   EndpointSpecSchema,
   type ImagePin,
@@ -9,14 +9,14 @@ import {
   ServiceSpecSchema,
   type TaskSpec,
   TaskSpecSchema,
-} from '../gen/specs_pb.js';
+} from '../../base/swarmkit/gen/specs_pb.js';
 import {
   type NetworkAttachmentConfig,
   NetworkAttachmentConfigSchema,
   NodeStatus_State,
   PlacementSchema,
   TaskState,
-} from '../gen/types_pb.js';
+} from '../../base/swarmkit/gen/types_pb.js';
 import { parseConstraints, satisfiesConstraints } from '../spec/index.ts';
 import type { ReadTransaction, WriteTransaction } from '../store/index.ts';
 import { comparableSpec } from './comparable-spec.ts';

@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { isIPv6 } from 'node:net';
 import { test } from 'node:test';
 import { create } from '@bufbuild/protobuf';
-import { newObjectId } from '../../common/index.ts';
-import { NodeSchema } from '../gen/objects_pb.js';
+import { newObjectId } from '../../base/index.ts';
+import { NodeSchema } from '../../base/swarmkit/gen/objects_pb.js';
 import { TestCluster } from './testing/cluster.ts';
 import { tunnelAddress, tunnelMetadata, tunnelNodes, tunnelOffer } from './tunnel.ts';
 

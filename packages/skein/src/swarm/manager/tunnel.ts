@@ -2,9 +2,9 @@
 import { createHash } from 'node:crypto';
 import { isIP, SocketAddress } from 'node:net';
 import { create } from '@bufbuild/protobuf';
-import { SkeinError } from '../../common/index.ts';
-import { type TunnelNode, TunnelNodeSchema } from '../gen/dispatcher_pb.js';
-import type { Node } from '../gen/objects_pb.js';
+import { SkeinError } from '../../base/index.ts';
+import { type TunnelNode, TunnelNodeSchema } from '../../base/swarmkit/gen/dispatcher_pb.js';
+import type { Node } from '../../base/swarmkit/gen/objects_pb.js';
 import type { ReadTransaction, StoreEvent } from '../store/types.ts';
 
 /** Metadata with which a node requests its first certificate. */

@@ -1,7 +1,14 @@
 /** The manager's interface for the engine: swarmkit's Control service with swarmkit's messages. */
-import type { Cluster, Config, Network, Node, Secret, Service, Task } from '../gen/objects_pb.js';
-import type { ClusterSpec, ConfigSpec, NetworkSpec, NodeSpec, SecretSpec, ServiceSpec } from '../gen/specs_pb.js';
-import type { IPAMConfig } from '../gen/types_pb.js';
+import type { Cluster, Config, Network, Node, Secret, Service, Task } from '../../base/swarmkit/gen/objects_pb.js';
+import type {
+  ClusterSpec,
+  ConfigSpec,
+  NetworkSpec,
+  NodeSpec,
+  SecretSpec,
+  ServiceSpec,
+} from '../../base/swarmkit/gen/specs_pb.js';
+import type { IPAMConfig } from '../../base/swarmkit/gen/types_pb.js';
 import type { Store } from '../store/types.ts';
 
 /** How the manager's host sees the hosts of other nodes. */

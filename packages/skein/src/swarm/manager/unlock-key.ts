@@ -1,6 +1,6 @@
 import { clone, create } from '@bufbuild/protobuf';
-import { type Cluster, ClusterSchema } from '../gen/objects_pb.js';
-import { type EncryptionKey, EncryptionKeySchema } from '../gen/types_pb.js';
+import { type Cluster, ClusterSchema } from '../../base/swarmkit/gen/objects_pb.js';
+import { type EncryptionKey, EncryptionKeySchema } from '../../base/swarmkit/gen/types_pb.js';
 import { managerRole } from '../identity/index.ts';
 import { newUnlockKey } from '../keys/index.ts';
 

@@ -6,8 +6,8 @@ import { lookup } from 'node:dns/promises';
 import { once } from 'node:events';
 import { BlockList, isIP, isIPv6, SocketAddress } from 'node:net';
 import { type NetworkInterfaceInfo, networkInterfaces } from 'node:os';
-import { errorText, SkeinError } from '../../common/index.ts';
-import { unmapped } from '../../common/subnet.ts';
+import { errorText, SkeinError } from '../../base/index.ts';
+import { unmapped } from '../../base/subnet.ts';
 
 /** Default port of the swarm's gRPC server. */
 export const defaultSwarmPort = 2377;

@@ -1,6 +1,6 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
-import type { Audit, Loss } from '../../state/index.ts';
+import type { Audit, Loss } from '../../base/state/index.ts';
 import { auditIdentity, hasCertificate } from '../identity/index.ts';
 import { isLocked, keysPath } from '../keys/index.ts';
 import { auditReplication, killStrayEtcd } from '../replication/index.ts';

@@ -2,7 +2,7 @@ import { createReadStream, existsSync, mkdtempSync, readdirSync, readFileSync, r
 import { join } from 'node:path';
 import { pipeline } from 'node:stream/promises';
 import { type Pack, pack } from 'tar-stream';
-import { Audit, DamagedState } from '../../state/index.ts';
+import { Audit, DamagedState } from '../../base/state/index.ts';
 import { auditIdentity } from '../identity/index.ts';
 import { isLocked } from '../keys/index.ts';
 import { certificateDirectory, readMembership } from './state.ts';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import type { NetworkInterfaceInfo } from 'node:os';
 import { test } from 'node:test';
-import { partOf } from '../../common/testing.ts';
+import { partOf } from '../../base/testing.ts';
 import { addressProblem, withChangedAddress, withLinks } from './current-address.ts';
 import type { MembershipState } from './state.ts';
 

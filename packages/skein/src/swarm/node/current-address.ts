@@ -2,7 +2,7 @@ import { isIP } from 'node:net';
 import { networkInterfaces } from 'node:os';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { isDeepStrictEqual } from 'node:util';
-import { errorText, type Logger, SkeinError } from '../../common/index.ts';
+import { errorText, type Logger, SkeinError } from '../../base/index.ts';
 import {
   addressTowards,
   defaultSwarmPort,

@@ -1,5 +1,5 @@
-import { newObjectId, SkeinError } from '../../common/index.ts';
-import { type ClusterSpec, NodeSpec_Availability } from '../gen/specs_pb.js';
+import { newObjectId, SkeinError } from '../../base/index.ts';
+import { type ClusterSpec, NodeSpec_Availability } from '../../base/swarmkit/gen/specs_pb.js';
 import {
   type CertificateAuthority,
   createRootCa,

@@ -1,5 +1,5 @@
 /** Docker's errors about a node's membership (moby daemon/cluster/errors.go). */
-import { SkeinError } from '../../common/index.ts';
+import { SkeinError } from '../../base/index.ts';
 
 export const alreadyInSwarm = () =>
   new SkeinError(

@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { clone, create } from '@bufbuild/protobuf';
-import { eventually } from '../../common/testing.ts';
-import { ClusterSpecSchema } from '../gen/specs_pb.js';
-import { CAConfigSchema } from '../gen/types_pb.js';
+import { ClusterSpecSchema } from '../../base/swarmkit/gen/specs_pb.js';
+import { CAConfigSchema } from '../../base/swarmkit/gen/types_pb.js';
+import { eventually } from '../../base/testing.ts';
 import { isLocked, ManagerKeys, parseUnlockKey } from '../keys/index.ts';
 import { openNode, request, setAutolock } from './testing.ts';
 

@@ -1,8 +1,8 @@
 import { existsSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import type { Duplex } from 'node:stream';
-import { type Logger, SkeinError, systemClock } from '../../common/index.ts';
-import { makeDirectoryDurably } from '../../state/index.ts';
+import { type Logger, SkeinError, systemClock } from '../../base/index.ts';
+import { makeDirectoryDurably } from '../../base/state/index.ts';
 import { Agent } from '../agent/index.ts';
 import { managerRole, type NodeIdentity } from '../identity/index.ts';
 import { type LocalRoute, Manager, type NewClusterOptions } from '../manager/index.ts';

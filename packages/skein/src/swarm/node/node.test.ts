@@ -4,8 +4,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { eventually } from '../../common/testing.ts';
-import { NodeStatus_State } from '../gen/types_pb.js';
+import { NodeStatus_State } from '../../base/swarmkit/gen/types_pb.js';
+import { eventually } from '../../base/testing.ts';
 import { openNode, request, stopUntilExpired } from './testing.ts';
 
 test('init fails if the manager cannot reach itself, and can be repeated', async (t) => {

@@ -1,7 +1,7 @@
 import { rm } from 'node:fs/promises';
 import type { Duplex } from 'node:stream';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { errorText, SerialQueue, SkeinError, systemClock } from '../../common/index.ts';
+import { errorText, SerialQueue, SkeinError, systemClock } from '../../base/index.ts';
 import type { AttachmentRequest } from '../agent/types.ts';
 import { managerRole, NodeIdentity } from '../identity/index.ts';
 import { isNotPromoted, type TunnelOffer } from '../manager/index.ts';

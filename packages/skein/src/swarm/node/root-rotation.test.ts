@@ -4,10 +4,10 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { clone, create } from '@bufbuild/protobuf';
-import { eventually } from '../../common/testing.ts';
-import type { Cluster } from '../gen/objects_pb.js';
-import { type ClusterSpec, ClusterSpecSchema } from '../gen/specs_pb.js';
-import { CAConfigSchema, NodeStatus_State } from '../gen/types_pb.js';
+import type { Cluster } from '../../base/swarmkit/gen/objects_pb.js';
+import { type ClusterSpec, ClusterSpecSchema } from '../../base/swarmkit/gen/specs_pb.js';
+import { CAConfigSchema, NodeStatus_State } from '../../base/swarmkit/gen/types_pb.js';
+import { eventually } from '../../base/testing.ts';
 import type { SwarmNode } from './index.ts';
 import { openNode, request } from './testing.ts';
 

@@ -13,7 +13,7 @@ import {
   unfinishedSuffix,
   writeDurably,
   writeDurablySync,
-} from '../../state/index.ts';
+} from '../../base/state/index.ts';
 import { killStrayEtcd } from '../replication/index.ts';
 import { tunnelKeyFile } from './tunnel-key.ts';
 

@@ -1,7 +1,7 @@
 /** The node's key pair for WireGuard (X25519). */
 import { createPrivateKey, createPublicKey, generateKeyPairSync, type KeyObject } from 'node:crypto';
 import { join } from 'node:path';
-import { makeDirectoryDurably, readStored, writeDurably } from '../../state/index.ts';
+import { makeDirectoryDurably, readStored, writeDurably } from '../../base/state/index.ts';
 
 /** In the node's state directory. */
 export const tunnelKeyFile = 'wireguard.key';

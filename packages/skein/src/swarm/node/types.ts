@@ -1,9 +1,9 @@
 /** The contract of the swarm node: init, join, leave, and the state for `docker info`. */
 
 import type { Duplex } from 'node:stream';
+import type { ClusterSpec } from '../../base/swarmkit/gen/specs_pb.js';
+import type { NodeDescription, NodeTLSInfo } from '../../base/swarmkit/gen/types_pb.js';
 import type { AttachmentRequest, Executor } from '../agent/types.ts';
-import type { ClusterSpec } from '../gen/specs_pb.js';
-import type { NodeDescription, NodeTLSInfo } from '../gen/types_pb.js';
 import type { NodeIdentity } from '../identity/index.ts';
 import type { ClusterLogs, Control, HostWitness } from '../manager/types.ts';
 import type { CurrentOptions } from '../replication/index.ts';

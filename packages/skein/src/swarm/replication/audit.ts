@@ -1,6 +1,6 @@
 import { existsSync } from 'node:fs';
 import type { DatabaseSync } from 'node:sqlite';
-import { type Audit, type Loss, readDatabase, removeDurably, unfinishedSuffix } from '../../state/index.ts';
+import { type Audit, type Loss, readDatabase, removeDurably, unfinishedSuffix } from '../../base/state/index.ts';
 import { hasEtcdData } from './etcd-process.ts';
 import { etcdDirectory, storePath } from './replication.ts';
 import { readSavedState, savedStatePath } from './saved-state.ts';

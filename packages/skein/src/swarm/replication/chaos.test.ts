@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { eventually, testSeed } from '../../common/testing.ts';
+import { eventually, testSeed } from '../../base/testing.ts';
 import { ChaosGroup, type History, listNames, longestPause, runClients, violations } from './testing/chaos.ts';
 import type { MemberState } from './testing/member.ts';
 

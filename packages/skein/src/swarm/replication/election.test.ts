@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { eventually } from '../../common/testing.ts';
+import { eventually } from '../../base/testing.ts';
 import { ChaosGroup } from './testing/chaos.ts';
 import type { MemberState } from './testing/member.ts';
 

@@ -1,4 +1,4 @@
-import { delay, errorText, type Logger, systemClock } from '../../common/index.ts';
+import { delay, errorText, type Logger, systemClock } from '../../base/index.ts';
 import { campaign } from './campaign.ts';
 import { type EtcdMember, peerSocket } from './etcd-client.ts';
 import type { StatusResponse } from './gen/rpc_pb.js';

@@ -1,4 +1,4 @@
-import { RpcError } from '../../common/index.ts';
+import { RpcError } from '../../base/index.ts';
 import { leaderTimeoutMs } from './timing.ts';
 
 /** Docker's message (swarmkit raft.go: lostQuorumMessage). */

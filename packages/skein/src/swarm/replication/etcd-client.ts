@@ -2,8 +2,8 @@ import { connect } from 'node:net';
 import { create, type MessageInitShape } from '@bufbuild/protobuf';
 import { type Client, createClient } from '@connectrpc/connect';
 import { createGrpcTransport } from '@connectrpc/connect-node';
-import { errorText } from '../../common/index.ts';
-import { SessionManager } from '../../common/session-manager.ts';
+import { errorText } from '../../base/index.ts';
+import { SessionManager } from '../../base/session-manager.ts';
 import { headKey, type KeyChange } from './entries.ts';
 import {
   Cluster,

@@ -5,7 +5,7 @@ import { getPriority } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { errorText, type Logger } from '../../common/index.ts';
+import { errorText, type Logger } from '../../base/index.ts';
 import { peerSocket, peerUrl } from './etcd-client.ts';
 import { environment, findEtcd } from './etcd-program.ts';
 import type { SocketDirectory } from './sockets.ts';

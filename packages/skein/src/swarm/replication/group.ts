@@ -1,4 +1,4 @@
-import { delay, errorText, SerialQueue, SkeinError, systemClock, unlessAborted } from '../../common/index.ts';
+import { delay, errorText, SerialQueue, SkeinError, systemClock, unlessAborted } from '../../base/index.ts';
 import type { Sealer } from '../keys/index.ts';
 import { NotLeader } from '../store/index.ts';
 import { Election } from './election.ts';

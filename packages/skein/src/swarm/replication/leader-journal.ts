@@ -1,4 +1,4 @@
-import { type Clock, delay, errorText, type Logger, RpcError } from '../../common/index.ts';
+import { type Clock, delay, errorText, type Logger, RpcError } from '../../base/index.ts';
 import type { Sealer } from '../keys/index.ts';
 import { type Commit, type Journal, NotLeader, type ReplicaStore } from '../store/index.ts';
 import {

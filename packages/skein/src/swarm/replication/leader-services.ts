@@ -1,4 +1,4 @@
-import { errorText, type Logger } from '../../common/index.ts';
+import { errorText, type Logger } from '../../base/index.ts';
 
 /** Longest time for what only the leader runs to end, in milliseconds. Its writes fail anyway by then. */
 const closeTimeoutMs = 5_000;

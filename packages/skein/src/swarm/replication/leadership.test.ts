@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { partOf } from '../../common/testing.ts';
+import { partOf } from '../../base/testing.ts';
 import type { KeyEntry, KeyValues } from './key-values.ts';
 import { Leadership, type LeadershipOptions } from './leadership.ts';
 

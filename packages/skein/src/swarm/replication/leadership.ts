@@ -1,4 +1,4 @@
-import { type Clock, delay, type Logger, unlessAborted, withTimeout } from '../../common/index.ts';
+import { type Clock, delay, type Logger, unlessAborted, withTimeout } from '../../base/index.ts';
 import type { Sealer } from '../keys/index.ts';
 import { type Journal, NotLeader, type ReplicaStore } from '../store/index.ts';
 import { decodeHead, type Head } from './entries.ts';

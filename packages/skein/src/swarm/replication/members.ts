@@ -1,4 +1,4 @@
-import { errorText, type Logger, RpcError, SkeinError } from '../../common/index.ts';
+import { errorText, type Logger, RpcError, SkeinError } from '../../base/index.ts';
 import type { ReplicaStore } from '../store/index.ts';
 import { NotLeader } from '../store/index.ts';
 import type { EtcdClient, EtcdMember } from './etcd-client.ts';

@@ -1,4 +1,4 @@
-import { delay, errorText, type Logger, SkeinError, systemClock } from '../../common/index.ts';
+import { delay, errorText, type Logger, SkeinError, systemClock } from '../../base/index.ts';
 import type { ReplicaStore } from '../store/index.ts';
 import type { Head } from './entries.ts';
 import { type EtcdBeginning, EtcdProcess, removeEtcdData } from './etcd-process.ts';

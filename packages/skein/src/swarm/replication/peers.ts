@@ -2,7 +2,7 @@ import { rmSync } from 'node:fs';
 import { connect, createServer, type Server } from 'node:net';
 import { join } from 'node:path';
 import type { Duplex } from 'node:stream';
-import { errorText, type Logger, SkeinError } from '../../common/index.ts';
+import { errorText, type Logger, SkeinError } from '../../base/index.ts';
 import { peerSocket } from './etcd-client.ts';
 import { readLine } from './read-line.ts';
 import type { SocketDirectory } from './sockets.ts';

@@ -1,4 +1,4 @@
-import { type Clock, delay, errorText, type Logger, RepeatedMessages } from '../../common/index.ts';
+import { type Clock, delay, errorText, type Logger, RepeatedMessages } from '../../base/index.ts';
 import type { Sealer } from '../keys/index.ts';
 import type { ReplicaChanges, ReplicaStore } from '../store/index.ts';
 import { type Changes, ContentDigest, decodeChanges, decodeHead, type Head, type KeyChange } from './entries.ts';

@@ -1,6 +1,12 @@
 import { join } from 'node:path';
-import { errorText, SerialQueue, SkeinError } from '../../common/index.ts';
-import { damagedSuffix, databaseFiles, makeDirectoryDurably, removeDurably, renameDurably } from '../../state/index.ts';
+import { errorText, SerialQueue, SkeinError } from '../../base/index.ts';
+import {
+  damagedSuffix,
+  databaseFiles,
+  makeDirectoryDurably,
+  removeDurably,
+  renameDurably,
+} from '../../base/state/index.ts';
 import { openStore, type ReplicaStore } from '../store/index.ts';
 import { killStray, removeEtcdData } from './etcd-process.ts';
 import { findEtcd } from './etcd-program.ts';

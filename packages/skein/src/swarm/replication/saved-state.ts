@@ -1,6 +1,6 @@
 import { join } from 'node:path';
 import * as z from 'zod';
-import { json, readStored, writeDurablySync } from '../../state/index.ts';
+import { json, readStored, writeDurablySync } from '../../base/state/index.ts';
 
 /**
  * What a manager does after a restart. `alone`: its own file has everything. `joining`: its etcd does not vote yet. `replicated`:

@@ -4,7 +4,7 @@
  */
 import { join } from 'node:path';
 import * as z from 'zod';
-import { DamagedState, json, readStored, writeCache } from '../../state/index.ts';
+import { DamagedState, json, readStored, writeCache } from '../../base/state/index.ts';
 
 export const storeVersionPath = (directory: string): string => join(directory, 'store-version.json');
 

@@ -1,4 +1,4 @@
-import { silentLogger, systemClock } from '../../common/index.ts';
+import { silentLogger, systemClock } from '../../base/index.ts';
 import { DataKeys } from '../keys/index.ts';
 import { openStore, type ReplicaStore, type StoreOptions } from '../store/index.ts';
 import { testStore } from '../store/testing.ts';

@@ -1,5 +1,5 @@
 /** From one manager to several, and from what is left of several to one. */
-import { type Clock, delay, errorText, systemClock } from '../../common/index.ts';
+import { type Clock, delay, errorText, systemClock } from '../../base/index.ts';
 import { campaign } from './campaign.ts';
 import { ContentDigest, encodeChanges, encodeHead, type Head, inParts, type KeyChange } from './entries.ts';
 import { EtcdClient, peerSocket } from './etcd-client.ts';

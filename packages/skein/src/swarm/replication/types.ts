@@ -1,6 +1,6 @@
 /** The contract between a manager and the replication of its store. */
 import type { Duplex } from 'node:stream';
-import type { Logger } from '../../common/index.ts';
+import type { Logger } from '../../base/index.ts';
 import type { Sealer, Store } from '../store/index.ts';
 
 /** Byte streams between managers. Whoever provides it checks that the other side is a manager of this cluster. */

@@ -1,5 +1,5 @@
 /** The labels `skein.balance.*` of a service. */
-import { didYouMean } from '../../common/index.ts';
+import { didYouMean } from '../../base/index.ts';
 import { choiceProblems, invalidLabel, type Labels, quoted } from './problems.ts';
 
 const preferLabel = 'skein.balance.prefer';

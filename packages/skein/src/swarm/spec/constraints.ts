@@ -1,7 +1,7 @@
-import { RpcError } from '../../common/index.ts';
-import { overlapsText, parseAddressOrSubnet } from '../../common/subnet.ts';
-import type { Node } from '../gen/objects_pb.js';
-import { NodeRole } from '../gen/types_pb.js';
+import { RpcError } from '../../base/index.ts';
+import { overlapsText, parseAddressOrSubnet } from '../../base/subnet.ts';
+import type { Node } from '../../base/swarmkit/gen/objects_pb.js';
+import { NodeRole } from '../../base/swarmkit/gen/types_pb.js';
 
 /** A placement constraint: `node.labels.zone == eu`. */
 export interface Constraint {

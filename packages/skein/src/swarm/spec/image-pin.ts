@@ -1,4 +1,4 @@
-import type { ImagePin } from '../gen/specs_pb.js';
+import type { ImagePin } from '../../base/swarmkit/gen/specs_pb.js';
 
 /**
  * @param own a node's own build of the name that the pin stands for.

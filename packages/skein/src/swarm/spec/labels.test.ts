@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { create } from '@bufbuild/protobuf';
 import fc from 'fast-check';
-import { EndpointSpec_ResolutionMode, NetworkSpecSchema, ServiceSpecSchema } from '../gen/specs_pb.js';
-import { PortConfig_Protocol, PortConfigSchema } from '../gen/types_pb.js';
+import { EndpointSpec_ResolutionMode, NetworkSpecSchema, ServiceSpecSchema } from '../../base/swarmkit/gen/specs_pb.js';
+import { PortConfig_Protocol, PortConfigSchema } from '../../base/swarmkit/gen/types_pb.js';
 import { balancingOf, networkLabelProblems, readScopes, serviceLabelProblems } from './index.ts';
 
 const ports = [

@@ -1,6 +1,6 @@
 /** Finds the mistakes in the labels for publishing, balancing and broadcast. */
-import { closest, devicesLabel, didYouMean, privilegedLabel } from '../../common/index.ts';
-import { EndpointSpec_ResolutionMode, type NetworkSpec, type ServiceSpec } from '../gen/specs_pb.js';
+import { closest, devicesLabel, didYouMean, privilegedLabel } from '../../base/index.ts';
+import { EndpointSpec_ResolutionMode, type NetworkSpec, type ServiceSpec } from '../../base/swarmkit/gen/specs_pb.js';
 import { balanceLabels, balancingProblems } from './balancing.ts';
 import { allPorts, isPublishLabel, publishLabelsLike, readScopes } from './port-scopes.ts';
 import { choiceProblems, invalidLabel, type Labels, quoted } from './problems.ts';

@@ -5,9 +5,9 @@
  * those do not know, instead of `ports`.
  */
 import { create } from '@bufbuild/protobuf';
-import { closest, didYouMean, RpcError } from '../../common/index.ts';
-import { contains, familyOf, formatSubnet, parseAddress, parseSubnet, subnetAt } from '../../common/subnet.ts';
-import { type PortConfig, PortConfig_Protocol, PortScopeSchema } from '../gen/types_pb.js';
+import { closest, didYouMean, RpcError } from '../../base/index.ts';
+import { contains, familyOf, formatSubnet, parseAddress, parseSubnet, subnetAt } from '../../base/subnet.ts';
+import { type PortConfig, PortConfig_Protocol, PortScopeSchema } from '../../base/swarmkit/gen/types_pb.js';
 import { parseConstraints } from './constraints.ts';
 import { invalidLabel, type Labels, quoted } from './problems.ts';
 

@@ -1,5 +1,5 @@
 /** Messages for mistakes in labels. */
-import { didYouMean, printable } from '../../common/index.ts';
+import { didYouMean, printable } from '../../base/index.ts';
 
 export type Labels = Readonly<Record<string, string>>;
 

@@ -1,5 +1,5 @@
 import { clone, create } from '@bufbuild/protobuf';
-import { NetworkAttachmentSchema, type Node } from '../gen/objects_pb.js';
+import { NetworkAttachmentSchema, type Node } from '../../base/swarmkit/gen/objects_pb.js';
 import { schemaOf } from './tables.ts';
 import type { TableName, Tables } from './types.ts';
 

@@ -1,6 +1,6 @@
 import { create, fromBinary, toBinary } from '@bufbuild/protobuf';
-import { errorText, SkeinError } from '../../common/index.ts';
-import { type NetworkAttachment, type Node, NodeSchema } from '../gen/objects_pb.js';
+import { errorText, SkeinError } from '../../base/index.ts';
+import { type NetworkAttachment, type Node, NodeSchema } from '../../base/swarmkit/gen/objects_pb.js';
 import { schemaOf } from './tables.ts';
 import type { TableName, Tables } from './types.ts';
 

@@ -1,4 +1,4 @@
-import { SkeinError } from '../../common/index.ts';
+import { SkeinError } from '../../base/index.ts';
 
 /** This manager does not lead, so it cannot change the cluster's objects. Nothing was changed: ask the leader. */
 export class NotLeader extends SkeinError {

@@ -1,8 +1,8 @@
 import { closeSync, openSync } from 'node:fs';
 import { DatabaseSync, type StatementSync } from 'node:sqlite';
 import { crc32 } from 'node:zlib';
-import { errorText, SkeinError } from '../../common/index.ts';
-import { writeDurablySync } from '../../state/index.ts';
+import { errorText, SkeinError } from '../../base/index.ts';
+import { writeDurablySync } from '../../base/state/index.ts';
 import type { Sealer } from '../keys/index.ts';
 import type { Note, TableName } from './types.ts';
 

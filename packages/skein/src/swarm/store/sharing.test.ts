@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { create, equals } from '@bufbuild/protobuf';
-import { silentLogger } from '../../common/index.ts';
-import { NetworkAttachmentSchema, NodeSchema, TaskSchema } from '../gen/objects_pb.js';
-import { TaskState, TaskStatusSchema } from '../gen/types_pb.js';
+import { silentLogger } from '../../base/index.ts';
+import { NetworkAttachmentSchema, NodeSchema, TaskSchema } from '../../base/swarmkit/gen/objects_pb.js';
+import { TaskState, TaskStatusSchema } from '../../base/swarmkit/gen/types_pb.js';
 import { decode } from './encoding.ts';
 import { openStore } from './store.ts';
 

@@ -1,4 +1,4 @@
-import { errorText, type Logger, RpcError, SkeinError } from '../../common/index.ts';
+import { errorText, type Logger, RpcError, SkeinError } from '../../base/index.ts';
 import type { Sealer } from '../keys/index.ts';
 import { decode, encode } from './encoding.ts';
 import { type StoredChange, StoreFile } from './file.ts';

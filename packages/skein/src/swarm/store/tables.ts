@@ -12,8 +12,8 @@ import {
   ServiceSchema,
   type Task,
   TaskSchema,
-} from '../gen/objects_pb.js';
-import { TaskState } from '../gen/types_pb.js';
+} from '../../base/swarmkit/gen/objects_pb.js';
+import { TaskState } from '../../base/swarmkit/gen/types_pb.js';
 import type { AttachedTable, ReadTransaction, TableName, Tables } from './types.ts';
 
 /** The message type of each table. The keys are the tables' names on disk. */

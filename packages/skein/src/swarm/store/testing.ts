@@ -8,8 +8,8 @@ import { test } from 'node:test';
 import { crc32 } from 'node:zlib';
 import { clone, create, toBinary, toJsonString } from '@bufbuild/protobuf';
 import fc from 'fast-check';
-import { RpcError, silentLogger } from '../../common/index.ts';
-import { NetworkSchema, TaskSchema } from '../gen/objects_pb.js';
+import { RpcError, silentLogger } from '../../base/index.ts';
+import { NetworkSchema, TaskSchema } from '../../base/swarmkit/gen/objects_pb.js';
 import { DataKeys } from '../keys/index.ts';
 import type { ReplicaStore, Store, StoreEvent, StoreOptions } from './index.ts';
 

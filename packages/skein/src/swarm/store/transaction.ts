@@ -1,7 +1,7 @@
 import { create } from '@bufbuild/protobuf';
 import { timestampFromMs } from '@bufbuild/protobuf/wkt';
-import { RpcError } from '../../common/index.ts';
-import { type Meta, MetaSchema } from '../gen/objects_pb.js';
+import { RpcError } from '../../base/index.ts';
+import { type Meta, MetaSchema } from '../../base/swarmkit/gen/objects_pb.js';
 import { copyOf } from './copy.ts';
 import { encode } from './encoding.ts';
 import type { StoredChange } from './file.ts';

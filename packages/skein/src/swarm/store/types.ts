@@ -1,5 +1,5 @@
 /** The contract of the store: the cluster's objects with transactions, versions and events, crash-safe on disk. */
-import type { Cluster, Config, Network, Node, Secret, Service, Task } from '../gen/objects_pb.js';
+import type { Cluster, Config, Network, Node, Secret, Service, Task } from '../../base/swarmkit/gen/objects_pb.js';
 
 /** The tables and their objects (swarmkit objects.proto). */
 export interface Tables {

@@ -1,4 +1,4 @@
-import type { Limits } from '../../template/index.ts';
+import type { Limits } from '../../base/template/index.ts';
 
 const mebi = 1024 * 1024;
 /** Managers and nodes expand templates of every user, so these must stay small, each and together. */

@@ -1,9 +1,9 @@
 import { create } from '@bufbuild/protobuf';
-import { objectIdLength, requirePrintable } from '../../common/index.ts';
-import { Template } from '../../template/index.ts';
-import { TaskSchema } from '../gen/objects_pb.js';
-import type { ContainerSpec, ServiceSpec } from '../gen/specs_pb.js';
-import { NodeDescriptionSchema } from '../gen/types_pb.js';
+import { objectIdLength, requirePrintable } from '../../base/index.ts';
+import { TaskSchema } from '../../base/swarmkit/gen/objects_pb.js';
+import type { ContainerSpec, ServiceSpec } from '../../base/swarmkit/gen/specs_pb.js';
+import { NodeDescriptionSchema } from '../../base/swarmkit/gen/types_pb.js';
+import { Template } from '../../base/template/index.ts';
 import { TemplateBudget } from './budget.ts';
 import { expandTemplate, payloadFunctions, type TemplateContext } from './expand.ts';
 

@@ -1,4 +1,6 @@
-import { errorText, SkeinError } from '../../common/index.ts';
+import { errorText, SkeinError } from '../../base/index.ts';
+import type { Task } from '../../base/swarmkit/gen/objects_pb.js';
+import type { NodeDescription } from '../../base/swarmkit/gen/types_pb.js';
 import {
   type FieldPolicy,
   type FunctionTable,
@@ -8,9 +10,7 @@ import {
   structPolicy,
   Template,
   type Value,
-} from '../../template/index.ts';
-import type { Task } from '../gen/objects_pb.js';
-import type { NodeDescription } from '../gen/types_pb.js';
+} from '../../base/template/index.ts';
 import { TemplateBudget } from './budget.ts';
 import { taskNameOf } from './task-name.ts';
 

@@ -1,4 +1,4 @@
-import type { Task } from '../gen/objects_pb.js';
+import type { Task } from '../../base/swarmkit/gen/objects_pb.js';
 
 /**
  * @returns the name of a task and its container: `<service>.<slot>.<task id>`, or `<service>.<node id>.<task id>` for a

@@ -1,7 +1,7 @@
 /** The flags of `run` and `create`, and their conversion to the API's request. */
 import { readFileSync } from 'node:fs';
 import { resolve } from 'node:path';
-import { errorText, parseDevice as readDevice } from '../../../common/index.ts';
+import { errorText, parseDevice as readDevice } from '../../../base/index.ts';
 import { type JsonObject, parseJson } from '../../client/json.ts';
 import type { Context } from '../../command/command.ts';
 import { CommandError } from '../../command/errors.ts';

@@ -9,7 +9,7 @@ import { once } from 'node:events';
 import type { IncomingMessage, Server, ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { pipeline } from 'node:stream/promises';
-import { errorText } from '../../../common/index.ts';
+import { errorText } from '../../../base/index.ts';
 import { type Client, EngineError } from '../../client/client.ts';
 import { CommandError } from '../../command/errors.ts';
 import type { PageFile } from './page.ts';

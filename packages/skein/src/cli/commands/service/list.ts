@@ -1,4 +1,4 @@
-import { printable } from '../../../common/index.ts';
+import { printable } from '../../../base/index.ts';
 import { asList, asNumber, asObject, asText, asTexts, at, type JsonObject } from '../../client/json.ts';
 import { type Context, command } from '../../command/command.ts';
 import { CommandError } from '../../command/errors.ts';

@@ -1,4 +1,4 @@
-import { printable } from '../../../common/index.ts';
+import { printable } from '../../../base/index.ts';
 import { EngineError } from '../../client/client.ts';
 import { copy, demultiplex, writeTo } from '../../client/demultiplex.ts';
 import { asNumber, asObject, asText, at, type Json } from '../../client/json.ts';

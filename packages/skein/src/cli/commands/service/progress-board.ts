@@ -1,5 +1,5 @@
 import type { Writable } from 'node:stream';
-import { printable } from '../../../common/index.ts';
+import { printable } from '../../../base/index.ts';
 import { ellipsis } from '../../output/index.ts';
 import { verbatim } from '../../output/terminal.ts';
 import { type ServiceProgress, stateNumber, type TaskProgress } from './progress-state.ts';

@@ -3,7 +3,7 @@ import type { Stats } from 'node:fs';
 import { lstat, readdir, readFile } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import type { Readable } from 'node:stream';
-import { IgnoreRules } from '../../../common/ignore-rules.ts';
+import { IgnoreRules } from '../../../base/ignore-rules.ts';
 import { addFile, headerOf, packWith } from '../container/copy-archive.ts';
 
 /** The Dockerfile travels under this name, because it may be ignored, outside the directory, or in the Compose file. */

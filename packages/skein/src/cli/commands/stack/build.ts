@@ -1,6 +1,6 @@
 /** Builds the images of a stack's services on the daemon. */
 import { type Readable, Writable } from 'node:stream';
-import { errorText } from '../../../common/index.ts';
+import { errorText } from '../../../base/index.ts';
 import { asObject, asText, type JsonObject, parseJson } from '../../client/json.ts';
 import type { Context } from '../../command/command.ts';
 import { CommandError } from '../../command/errors.ts';

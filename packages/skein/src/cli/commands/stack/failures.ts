@@ -1,6 +1,6 @@
 /** Reports the tasks that fail while a command waits, with their last log lines. */
 import { text as readText } from 'node:stream/consumers';
-import { errorText, printable } from '../../../common/index.ts';
+import { errorText, printable } from '../../../base/index.ts';
 import { demultiplex } from '../../client/demultiplex.ts';
 import { asNumber, asText, at, type Json, type JsonObject } from '../../client/json.ts';
 import type { Context } from '../../command/command.ts';

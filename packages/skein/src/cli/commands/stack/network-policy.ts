@@ -1,4 +1,4 @@
-import { isPolicyLabel } from '../../../policy/index.ts';
+import { isPolicyLabel } from '../../../base/policy/index.ts';
 import { asTexts, type JsonObject } from '../../client/json.ts';
 
 /**

@@ -1,4 +1,4 @@
-import { featurePlugin } from '../../../common/index.ts';
+import { featurePlugin } from '../../../base/index.ts';
 import { EngineError } from '../../client/client.ts';
 import { asList, asText, at, type Json } from '../../client/json.ts';
 import type { Context } from '../../command/command.ts';

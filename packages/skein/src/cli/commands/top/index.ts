@@ -1,9 +1,9 @@
 /** `skein top` without a container: the traffic of the cluster, as a page that follows it. */
 import { createInterface } from 'node:readline';
 import type { Readable, Writable } from 'node:stream';
-import { errorText } from '../../../common/index.ts';
-import type { DoctorReport } from '../../../diagnosis/doctor/index.ts';
-import type { FlowsUpdate } from '../../../traffic/types.ts';
+import { errorText } from '../../../base/index.ts';
+import type { DoctorReport } from '../../../observe/doctor/index.ts';
+import type { FlowsUpdate } from '../../../observe/traffic/types.ts';
 import { asObject, parseJson } from '../../client/json.ts';
 import type { Context } from '../../command/command.ts';
 import { CommandError } from '../../command/errors.ts';

@@ -1,6 +1,6 @@
 /** The state of `skein top`, and how keys change it. Pure. */
-import type { Finding } from '../../../diagnosis/doctor/index.ts';
-import type { ClusterState, Denial, Flow, FlowsUpdate } from '../../../traffic/types.ts';
+import type { Finding } from '../../../observe/doctor/index.ts';
+import type { ClusterState, Denial, Flow, FlowsUpdate } from '../../../observe/traffic/types.ts';
 
 export const views = ['services', 'pairs', 'nodes', 'networks', 'denials'] as const;
 export type View = (typeof views)[number];

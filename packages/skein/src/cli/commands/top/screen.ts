@@ -1,6 +1,6 @@
 /** Draws `skein top` as lines of text. Pure. */
-import { badnessOf } from '../../../traffic/flows.ts';
-import type { Flow } from '../../../traffic/types.ts';
+import { badnessOf } from '../../../observe/traffic/flows.ts';
+import type { Flow } from '../../../observe/traffic/types.ts';
 import { alignColumns, denialCells, denialHeaders, numberColumns, rate, serverOf, share } from '../flows.ts';
 import { type Data, type Model, type Selected, type View, views } from './model.ts';
 

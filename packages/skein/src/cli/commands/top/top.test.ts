@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Flow } from '../../../traffic/types.ts';
+import type { Flow } from '../../../observe/traffic/types.ts';
 import { type Action, type Data, type Model, press, start, updateFlows } from './model.ts';
 import { draw, selectedOf } from './screen.ts';
 

@@ -11,8 +11,8 @@ import {
   parseAddress,
   parseSubnet,
   type Subnet,
-} from '../../../common/subnet.ts';
-import type { Network, NetworkAttachment } from '../../gen/objects_pb.js';
+} from '../../../base/subnet.ts';
+import type { Network, NetworkAttachment } from '../../../base/swarmkit/gen/objects_pb.js';
 import type { ReadTransaction } from '../../store/index.ts';
 import { isAlive } from '../tasks.ts';
 import { networkName } from './networks.ts';

@@ -1,8 +1,14 @@
 import { clone } from '@bufbuild/protobuf';
 import { timestampFromMs } from '@bufbuild/protobuf/wkt';
-import { RpcError } from '../../../common/index.ts';
-import { type Network, NetworkSchema, type Node, type Task, TaskSchema } from '../../gen/objects_pb.js';
-import { TaskState } from '../../gen/types_pb.js';
+import { RpcError } from '../../../base/index.ts';
+import {
+  type Network,
+  NetworkSchema,
+  type Node,
+  type Task,
+  TaskSchema,
+} from '../../../base/swarmkit/gen/objects_pb.js';
+import { TaskState } from '../../../base/swarmkit/gen/types_pb.js';
 import type { Store, StoreEvent, Tables, WriteTransaction } from '../../store/index.ts';
 import type { LoopContext, LoopTask } from '../loop.ts';
 import { isAlive, isWanted, stateOf } from '../tasks.ts';

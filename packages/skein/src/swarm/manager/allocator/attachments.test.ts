@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { create } from '@bufbuild/protobuf';
-import { newObjectId } from '../../../common/index.ts';
-import { TaskSchema } from '../../gen/objects_pb.js';
-import { NetworkSpecSchema } from '../../gen/specs_pb.js';
-import { NodeStatus_State, TaskState } from '../../gen/types_pb.js';
+import { newObjectId } from '../../../base/index.ts';
+import { TaskSchema } from '../../../base/swarmkit/gen/objects_pb.js';
+import { NetworkSpecSchema } from '../../../base/swarmkit/gen/specs_pb.js';
+import { NodeStatus_State, TaskState } from '../../../base/swarmkit/gen/types_pb.js';
 import { addressesOf, TestCluster } from '../testing/cluster.ts';
 import { permanentObstacle } from './holder.ts';
 

@@ -1,5 +1,5 @@
 import { clone, create } from '@bufbuild/protobuf';
-import { RpcError } from '../../../common/index.ts';
+import { RpcError } from '../../../base/index.ts';
 import {
   EndpointSchema,
   type Network,
@@ -7,8 +7,8 @@ import {
   NetworkAttachmentSchema,
   type Node,
   type Task,
-} from '../../gen/objects_pb.js';
-import { type NetworkAttachmentConfig, TaskState } from '../../gen/types_pb.js';
+} from '../../../base/swarmkit/gen/objects_pb.js';
+import { type NetworkAttachmentConfig, TaskState } from '../../../base/swarmkit/gen/types_pb.js';
 import { allPorts } from '../../spec/index.ts';
 import type { ReadTransaction, WriteTransaction } from '../../store/index.ts';
 import { isAlive, isWanted, setStatus, stateOf } from '../tasks.ts';

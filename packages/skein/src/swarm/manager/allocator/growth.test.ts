@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { create } from '@bufbuild/protobuf';
-import { NetworkSpecSchema } from '../../gen/specs_pb.js';
-import { IPAMConfigSchema, PlacementSchema, TaskState } from '../../gen/types_pb.js';
+import { NetworkSpecSchema } from '../../../base/swarmkit/gen/specs_pb.js';
+import { IPAMConfigSchema, PlacementSchema, TaskState } from '../../../base/swarmkit/gen/types_pb.js';
 import { addressesOf, serviceSpec, TestCluster } from '../testing/cluster.ts';
 import type { LocalRoute } from './hosts.ts';
 import { vxlanIdsOption } from './vxlan.ts';

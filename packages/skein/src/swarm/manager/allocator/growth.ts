@@ -1,8 +1,8 @@
 import { clone, create } from '@bufbuild/protobuf';
-import { hasFeature, RpcError } from '../../../common/index.ts';
-import { type Network, NetworkSchema, type Node, NodeSchema } from '../../gen/objects_pb.js';
-import { type NetworkSpec, NetworkSpecSchema } from '../../gen/specs_pb.js';
-import { DriverSchema, type IPAMConfig, IPAMOptionsSchema } from '../../gen/types_pb.js';
+import { hasFeature, RpcError } from '../../../base/index.ts';
+import { type Network, NetworkSchema, type Node, NodeSchema } from '../../../base/swarmkit/gen/objects_pb.js';
+import { type NetworkSpec, NetworkSpecSchema } from '../../../base/swarmkit/gen/specs_pb.js';
+import { DriverSchema, type IPAMConfig, IPAMOptionsSchema } from '../../../base/swarmkit/gen/types_pb.js';
 import type { WriteTransaction } from '../../store/index.ts';
 import { attachedNetworks } from './attachments.ts';
 import { allocateNetwork, isAddressOf, isOverlay, type NetworkAllocationOptions, networkName } from './networks.ts';

@@ -1,5 +1,5 @@
-import { parseAddress } from '../../../common/subnet.ts';
-import type { Network } from '../../gen/objects_pb.js';
+import { parseAddress } from '../../../base/subnet.ts';
+import type { Network } from '../../../base/swarmkit/gen/objects_pb.js';
 import type { ReadTransaction } from '../../store/index.ts';
 import { isAddressOf } from './networks.ts';
 

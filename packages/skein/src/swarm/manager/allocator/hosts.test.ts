@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { create, type MessageInitShape } from '@bufbuild/protobuf';
-import { NetworkSpecSchema } from '../../gen/specs_pb.js';
-import { HostNetworkSchema } from '../../gen/types_pb.js';
+import { NetworkSpecSchema } from '../../../base/swarmkit/gen/specs_pb.js';
+import { HostNetworkSchema } from '../../../base/swarmkit/gen/types_pb.js';
 import { TestCluster } from '../testing/cluster.ts';
 import { mtuOption } from './hosts.ts';
 

@@ -1,7 +1,7 @@
 /** Derives the subnets that overlay networks must avoid, and their MTU, from the hosts' own networks. */
 
-import { parseSubnet, type Subnet } from '../../../common/subnet.ts';
-import type { HostNetwork } from '../../gen/types_pb.js';
+import { parseSubnet, type Subnet } from '../../../base/subnet.ts';
+import type { HostNetwork } from '../../../base/swarmkit/gen/types_pb.js';
 import type { ReadTransaction } from '../../store/index.ts';
 
 /** Option of a network with the MTU between the hosts (libnetwork netlabel). Nodes subtract the tunnel's headers. */

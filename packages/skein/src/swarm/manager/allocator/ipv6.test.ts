@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { clone, create } from '@bufbuild/protobuf';
-import { formatSubnet } from '../../../common/subnet.ts';
-import { NetworkSchema } from '../../gen/objects_pb.js';
-import { type NetworkSpec, NetworkSpecSchema } from '../../gen/specs_pb.js';
-import { IPAMConfig_AddressFamily, IPAMConfigSchema, TaskState } from '../../gen/types_pb.js';
+import { formatSubnet } from '../../../base/subnet.ts';
+import { NetworkSchema } from '../../../base/swarmkit/gen/objects_pb.js';
+import { type NetworkSpec, NetworkSpecSchema } from '../../../base/swarmkit/gen/specs_pb.js';
+import { IPAMConfig_AddressFamily, IPAMConfigSchema, TaskState } from '../../../base/swarmkit/gen/types_pb.js';
 import { serviceSpec, TestCluster } from '../testing/cluster.ts';
 import { AddressBook } from './addresses.ts';
 import { allocateNetwork } from './networks.ts';

@@ -1,5 +1,5 @@
 import { clone, create } from '@bufbuild/protobuf';
-import { RpcError } from '../../../common/index.ts';
+import { RpcError } from '../../../base/index.ts';
 import {
   contains,
   type Family,
@@ -10,8 +10,8 @@ import {
   parseAddress,
   parseSubnet,
   type Subnet,
-} from '../../../common/subnet.ts';
-import type { Cluster, Network, NetworkAttachment } from '../../gen/objects_pb.js';
+} from '../../../base/subnet.ts';
+import type { Cluster, Network, NetworkAttachment } from '../../../base/swarmkit/gen/objects_pb.js';
 import {
   DriverSchema,
   type HostNetwork,
@@ -19,7 +19,7 @@ import {
   IPAMConfig_AddressFamily,
   IPAMConfigSchema,
   IPAMOptionsSchema,
-} from '../../gen/types_pb.js';
+} from '../../../base/swarmkit/gen/types_pb.js';
 import type { ReadTransaction } from '../../store/index.ts';
 import { isAlive } from '../tasks.ts';
 import { type HostSubnet, hostSubnets, type LocalRoute, mtuOption, underlayMtu } from './hosts.ts';

@@ -1,4 +1,4 @@
-import { SkeinError } from '../../../common/index.ts';
+import { SkeinError } from '../../../base/index.ts';
 import {
   type Address,
   contains,
@@ -10,8 +10,8 @@ import {
   parseSubnet,
   type Subnet,
   subnetAt,
-} from '../../../common/subnet.ts';
-import type { Cluster } from '../../gen/objects_pb.js';
+} from '../../../base/subnet.ts';
+import type { Cluster } from '../../../base/swarmkit/gen/objects_pb.js';
 
 /** Default address pool (swarmkit api/defaults, libnetwork ipamutils). */
 export const defaultAddressPools: readonly string[] = ['10.0.0.0/8'];

@@ -1,12 +1,12 @@
 import { clone } from '@bufbuild/protobuf';
-import { RpcError } from '../../../common/index.ts';
-import type { Service } from '../../gen/objects_pb.js';
+import { RpcError } from '../../../base/index.ts';
+import type { Service } from '../../../base/swarmkit/gen/objects_pb.js';
 import {
   type PortConfig,
   type PortConfig_Protocol,
   PortConfig_PublishMode,
   PortConfigSchema,
-} from '../../gen/types_pb.js';
+} from '../../../base/swarmkit/gen/types_pb.js';
 import { allPorts } from '../../spec/index.ts';
 import type { ReadTransaction } from '../../store/index.ts';
 

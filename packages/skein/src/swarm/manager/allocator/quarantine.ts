@@ -1,6 +1,6 @@
-import type { Clock } from '../../../common/index.ts';
-import { formatSubnet, parseSubnet } from '../../../common/subnet.ts';
-import type { Network, NetworkAttachment, Node, Service, Task } from '../../gen/objects_pb.js';
+import type { Clock } from '../../../base/index.ts';
+import { formatSubnet, parseSubnet } from '../../../base/subnet.ts';
+import type { Network, NetworkAttachment, Node, Service, Task } from '../../../base/swarmkit/gen/objects_pb.js';
 import type { Note, ReadTransaction, Store, StoreEvent, TableName, Tables } from '../../store/index.ts';
 import { createdMs, isAlive } from '../tasks.ts';
 import { parseVxlanIds, vxlanIdsOption } from './vxlan.ts';

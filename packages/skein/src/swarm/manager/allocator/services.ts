@@ -1,5 +1,5 @@
 import { clone, create, equals } from '@bufbuild/protobuf';
-import { RpcError } from '../../../common/index.ts';
+import { RpcError } from '../../../base/index.ts';
 import {
   type Endpoint,
   type Endpoint_VirtualIP,
@@ -8,9 +8,13 @@ import {
   type Network,
   type Service,
   ServiceSchema,
-} from '../../gen/objects_pb.js';
-import { EndpointSpec_ResolutionMode, EndpointSpecSchema, type ServiceSpec } from '../../gen/specs_pb.js';
-import type { NetworkAttachmentConfig } from '../../gen/types_pb.js';
+} from '../../../base/swarmkit/gen/objects_pb.js';
+import {
+  EndpointSpec_ResolutionMode,
+  EndpointSpecSchema,
+  type ServiceSpec,
+} from '../../../base/swarmkit/gen/specs_pb.js';
+import type { NetworkAttachmentConfig } from '../../../base/swarmkit/gen/types_pb.js';
 import { separatePorts } from '../../spec/index.ts';
 import type { ReadTransaction, WriteTransaction } from '../../store/index.ts';
 import type { AddressBook } from './addresses.ts';

@@ -2,8 +2,8 @@
  * IPv6 subnets for networks whose user chose none. Swarms have no IPv6 address pools, so the subnets are derived from
  * the IDs of swarm and network.
  */
-import { uniqueLocalSubnets } from '../../../common/index.ts';
-import { overlaps, parseSubnet, type Subnet } from '../../../common/subnet.ts';
+import { uniqueLocalSubnets } from '../../../base/index.ts';
+import { overlaps, parseSubnet, type Subnet } from '../../../base/subnet.ts';
 
 /**
  * @returns a free /64 for the network: the one derived from its ID, or the next free one. undefined if all are taken.

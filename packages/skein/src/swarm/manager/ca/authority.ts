@@ -1,8 +1,8 @@
 import { clone, create } from '@bufbuild/protobuf';
-import { RpcError, SkeinError } from '../../../common/index.ts';
-import type { Cluster } from '../../gen/objects_pb.js';
-import { type ClusterSpec, ClusterSpecSchema } from '../../gen/specs_pb.js';
-import { type RootCA, RootCASchema, RootRotationSchema } from '../../gen/types_pb.js';
+import { RpcError, SkeinError } from '../../../base/index.ts';
+import type { Cluster } from '../../../base/swarmkit/gen/objects_pb.js';
+import { type ClusterSpec, ClusterSpecSchema } from '../../../base/swarmkit/gen/specs_pb.js';
+import { type RootCA, RootCASchema, RootRotationSchema } from '../../../base/swarmkit/gen/types_pb.js';
 import {
   type CertificateAuthority,
   createRootCa,

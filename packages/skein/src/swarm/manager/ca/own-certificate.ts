@@ -1,4 +1,4 @@
-import { delay, errorText } from '../../../common/index.ts';
+import { delay, errorText } from '../../../base/index.ts';
 import { dateCheckMs, type NodeIdentity } from '../../identity/index.ts';
 import type { LoopContext } from '../loop.ts';
 import { issuerOf } from './authority.ts';

@@ -1,6 +1,11 @@
 import { clone, create } from '@bufbuild/protobuf';
-import { type Cluster, ClusterSchema, type Node } from '../../gen/objects_pb.js';
-import { CertificateSchema, IssuanceStatus_State, IssuanceStatusSchema, RootCASchema } from '../../gen/types_pb.js';
+import { type Cluster, ClusterSchema, type Node } from '../../../base/swarmkit/gen/objects_pb.js';
+import {
+  CertificateSchema,
+  IssuanceStatus_State,
+  IssuanceStatusSchema,
+  RootCASchema,
+} from '../../../base/swarmkit/gen/types_pb.js';
 import { clusterRootCa, issuerInfo } from '../../identity/index.ts';
 import type { StoreEvent } from '../../store/index.ts';
 import type { LoopContext, LoopTask } from '../loop.ts';

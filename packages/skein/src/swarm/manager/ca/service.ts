@@ -1,10 +1,20 @@
 import { create } from '@bufbuild/protobuf';
 import type { ServiceImpl } from '@connectrpc/connect';
-import { newObjectId, RpcError } from '../../../common/index.ts';
-import type { CA, IssueNodeCertificateRequest, NodeCA, NodeCertificateStatusResponse } from '../../gen/ca_pb.js';
-import { type Cluster, type Node, NodeSchema } from '../../gen/objects_pb.js';
-import { NodeSpec_Membership } from '../../gen/specs_pb.js';
-import { CertificateSchema, IssuanceStatus_State, IssuanceStatusSchema, NodeRole } from '../../gen/types_pb.js';
+import { newObjectId, RpcError } from '../../../base/index.ts';
+import type {
+  CA,
+  IssueNodeCertificateRequest,
+  NodeCA,
+  NodeCertificateStatusResponse,
+} from '../../../base/swarmkit/gen/ca_pb.js';
+import { type Cluster, type Node, NodeSchema } from '../../../base/swarmkit/gen/objects_pb.js';
+import { NodeSpec_Membership } from '../../../base/swarmkit/gen/specs_pb.js';
+import {
+  CertificateSchema,
+  IssuanceStatus_State,
+  IssuanceStatusSchema,
+  NodeRole,
+} from '../../../base/swarmkit/gen/types_pb.js';
 import { managerRole, sameToken, Wakeup } from '../../identity/index.ts';
 import type { Store } from '../../store/types.ts';
 import { checkJoinMetadata } from '../group/requirements.ts';

@@ -1,8 +1,13 @@
 import { clone, create } from '@bufbuild/protobuf';
-import { type Clock, errorText, type Logger } from '../../../common/index.ts';
-import { type Node, NodeSchema } from '../../gen/objects_pb.js';
-import { NodeSpec_Membership } from '../../gen/specs_pb.js';
-import { CertificateSchema, IssuanceStatus_State, IssuanceStatusSchema, NodeRole } from '../../gen/types_pb.js';
+import { type Clock, errorText, type Logger } from '../../../base/index.ts';
+import { type Node, NodeSchema } from '../../../base/swarmkit/gen/objects_pb.js';
+import { NodeSpec_Membership } from '../../../base/swarmkit/gen/specs_pb.js';
+import {
+  CertificateSchema,
+  IssuanceStatus_State,
+  IssuanceStatusSchema,
+  NodeRole,
+} from '../../../base/swarmkit/gen/types_pb.js';
 import { managerRole, replacementSeconds, signNodeCertificate, Wakeup, workerRole } from '../../identity/index.ts';
 import type { Store, WriteTransaction } from '../../store/types.ts';
 import { issuerOf } from './authority.ts';

@@ -1,9 +1,9 @@
 import { clone, create } from '@bufbuild/protobuf';
 import { durationMs } from '@bufbuild/protobuf/wkt';
-import { RpcError } from '../../../common/index.ts';
-import { type Cluster, ClusterSchema } from '../../gen/objects_pb.js';
-import type { ClusterSpec } from '../../gen/specs_pb.js';
-import { JoinTokensSchema, type RootCA, RootCASchema } from '../../gen/types_pb.js';
+import { RpcError } from '../../../base/index.ts';
+import { type Cluster, ClusterSchema } from '../../../base/swarmkit/gen/objects_pb.js';
+import type { ClusterSpec } from '../../../base/swarmkit/gen/specs_pb.js';
+import { JoinTokensSchema, type RootCA, RootCASchema } from '../../../base/swarmkit/gen/types_pb.js';
 import { generateJoinToken } from '../../identity/index.ts';
 import { formatUnlockKey, parseUnlockKey } from '../../keys/index.ts';
 import type { ReadTransaction } from '../../store/index.ts';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { clone, create } from '@bufbuild/protobuf';
-import { RpcError, SkeinError } from '../../../common/index.ts';
+import { RpcError, SkeinError } from '../../../base/index.ts';
 import {
   ClusterSpecSchema,
   ConfigSpecSchema,
@@ -12,7 +12,7 @@ import {
   ReplicatedJobSchema,
   SecretSpecSchema,
   type ServiceSpec,
-} from '../../gen/specs_pb.js';
+} from '../../../base/swarmkit/gen/specs_pb.js';
 import {
   NodeDescriptionSchema,
   NodeRole,
@@ -20,7 +20,7 @@ import {
   PortConfig_PublishMode,
   PortConfigSchema,
   UpdateConfigSchema,
-} from '../../gen/types_pb.js';
+} from '../../../base/swarmkit/gen/types_pb.js';
 import { serviceSpec, setImage, TestCluster } from '../testing/cluster.ts';
 import { isImageReference } from './image.ts';
 

@@ -1,9 +1,13 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { clone, create } from '@bufbuild/protobuf';
-import { ServiceSchema } from '../../gen/objects_pb.js';
-import { EndpointSpecSchema, type ServiceSpec, ServiceSpecSchema } from '../../gen/specs_pb.js';
-import { UpdateConfig_UpdateOrder, UpdateConfigSchema, UpdateStatus_UpdateState } from '../../gen/types_pb.js';
+import { ServiceSchema } from '../../../base/swarmkit/gen/objects_pb.js';
+import { EndpointSpecSchema, type ServiceSpec, ServiceSpecSchema } from '../../../base/swarmkit/gen/specs_pb.js';
+import {
+  UpdateConfig_UpdateOrder,
+  UpdateConfigSchema,
+  UpdateStatus_UpdateState,
+} from '../../../base/swarmkit/gen/types_pb.js';
 import { serviceSpec, TestCluster } from '../testing/cluster.ts';
 
 const local = { 'skein.publish.8080.address': '127.0.0.1' };

@@ -1,6 +1,6 @@
 /** Checks and applies a service's labels for publishing and balancing. */
-import { RpcError } from '../../../common/index.ts';
-import type { ServiceSpec } from '../../gen/specs_pb.js';
+import { RpcError } from '../../../base/index.ts';
+import type { ServiceSpec } from '../../../base/swarmkit/gen/specs_pb.js';
 import { allPorts, readScopes, separatePorts, serviceLabelProblems } from '../../spec/index.ts';
 
 /**

@@ -1,7 +1,7 @@
 import { create } from '@bufbuild/protobuf';
-import { RpcError, SkeinError } from '../../../common/index.ts';
-import type { Node } from '../../gen/objects_pb.js';
-import { VersionSchema } from '../../gen/types_pb.js';
+import { RpcError, SkeinError } from '../../../base/index.ts';
+import type { Node } from '../../../base/swarmkit/gen/objects_pb.js';
+import { VersionSchema } from '../../../base/swarmkit/gen/types_pb.js';
 import type { ReadTransaction, TableName, Tables } from '../../store/index.ts';
 
 /**

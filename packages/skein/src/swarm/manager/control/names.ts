@@ -1,5 +1,5 @@
-import { RpcError } from '../../../common/index.ts';
-import type { Annotations } from '../../gen/types_pb.js';
+import { RpcError } from '../../../base/index.ts';
+import type { Annotations } from '../../../base/swarmkit/gen/types_pb.js';
 
 /** Names of services and networks are DNS labels (swarmkit manager/controlapi/common.go). */
 const dnsName = /^[a-zA-Z0-9](?:[\w-]*[a-zA-Z0-9])?$/;

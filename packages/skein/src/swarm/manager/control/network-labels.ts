@@ -1,6 +1,6 @@
 import { clone } from '@bufbuild/protobuf';
-import { printable, RpcError } from '../../../common/index.ts';
-import { type Network, NetworkSchema } from '../../gen/objects_pb.js';
+import { printable, RpcError } from '../../../base/index.ts';
+import { type Network, NetworkSchema } from '../../../base/swarmkit/gen/objects_pb.js';
 import { networkLabelProblems } from '../../spec/index.ts';
 import { isOverlay, networkName, predefinedLabel } from '../allocator/index.ts';
 import { enforcesFrom } from '../policy.ts';

@@ -1,8 +1,8 @@
 import { create } from '@bufbuild/protobuf';
-import { RpcError, SkeinError } from '../../../common/index.ts';
-import { NetworkSchema } from '../../gen/objects_pb.js';
-import type { NetworkSpec } from '../../gen/specs_pb.js';
-import type { IPAMConfig } from '../../gen/types_pb.js';
+import { RpcError, SkeinError } from '../../../base/index.ts';
+import { NetworkSchema } from '../../../base/swarmkit/gen/objects_pb.js';
+import type { NetworkSpec } from '../../../base/swarmkit/gen/specs_pb.js';
+import type { IPAMConfig } from '../../../base/swarmkit/gen/types_pb.js';
 import { contains, mtuOption, parseAddress, parseSubnet } from '../allocator/index.ts';
 import { checkNetworkPolicy } from './policy.ts';
 

@@ -1,8 +1,8 @@
 import { clone, create } from '@bufbuild/protobuf';
-import { newObjectId, RpcError, SkeinError } from '../../../common/index.ts';
-import { type Network, NetworkSchema, type Task } from '../../gen/objects_pb.js';
-import { type NetworkSpec, NetworkSpecSchema } from '../../gen/specs_pb.js';
-import type { IPAMConfig } from '../../gen/types_pb.js';
+import { newObjectId, RpcError, SkeinError } from '../../../base/index.ts';
+import { type Network, NetworkSchema, type Task } from '../../../base/swarmkit/gen/objects_pb.js';
+import { type NetworkSpec, NetworkSpecSchema } from '../../../base/swarmkit/gen/specs_pb.js';
+import type { IPAMConfig } from '../../../base/swarmkit/gen/types_pb.js';
 import { networkLabelProblems } from '../../spec/index.ts';
 import type { ReadTransaction } from '../../store/index.ts';
 import {

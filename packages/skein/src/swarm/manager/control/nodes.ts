@@ -1,9 +1,9 @@
 import { clone, create } from '@bufbuild/protobuf';
 import { timestampFromMs, timestampMs } from '@bufbuild/protobuf/wkt';
-import { RpcError } from '../../../common/index.ts';
-import { type Cluster, ClusterSchema, type Node, NodeSchema } from '../../gen/objects_pb.js';
-import { type NodeSpec, NodeSpec_Membership, NodeSpecSchema } from '../../gen/specs_pb.js';
-import { BlacklistedCertificateSchema, NodeRole, NodeStatus_State } from '../../gen/types_pb.js';
+import { RpcError } from '../../../base/index.ts';
+import { type Cluster, ClusterSchema, type Node, NodeSchema } from '../../../base/swarmkit/gen/objects_pb.js';
+import { type NodeSpec, NodeSpec_Membership, NodeSpecSchema } from '../../../base/swarmkit/gen/specs_pb.js';
+import { BlacklistedCertificateSchema, NodeRole, NodeStatus_State } from '../../../base/swarmkit/gen/types_pb.js';
 import type { ReplicationMember } from '../../replication/index.ts';
 import type { ReadTransaction } from '../../store/index.ts';
 import { issuedDates } from '../ca/index.ts';

@@ -1,4 +1,4 @@
-import type { Logger } from '../../../common/index.ts';
+import type { Logger } from '../../../base/index.ts';
 import type { ReplicationMember } from '../../replication/index.ts';
 import type { Store } from '../../store/index.ts';
 import type { LocalRoute, Quarantine } from '../allocator/index.ts';

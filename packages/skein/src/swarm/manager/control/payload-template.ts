@@ -1,5 +1,5 @@
-import { errorText, RpcError } from '../../../common/index.ts';
-import type { ConfigSpec, SecretSpec } from '../../gen/specs_pb.js';
+import { errorText, RpcError } from '../../../base/index.ts';
+import type { ConfigSpec, SecretSpec } from '../../../base/swarmkit/gen/specs_pb.js';
 import { checkPayloadTemplate } from '../../template/index.ts';
 
 /** Differs from dockerd, which accepts any template. Its agents then reject the tasks. @throws RpcError InvalidArgument */

@@ -1,8 +1,15 @@
 /** Checks the policy labels of services and networks. Only changes are checked: earlier releases stored any label. */
-import { type Feature, hasFeature, printable, RpcError } from '../../../common/index.ts';
-import { egressLabel, fromLabel, isPolicyLabel, type Labels, modeLabel, readLabels } from '../../../policy/index.ts';
-import type { Network, Service, Task } from '../../gen/objects_pb.js';
-import { NodeStatus_State, TaskState } from '../../gen/types_pb.js';
+import { type Feature, hasFeature, printable, RpcError } from '../../../base/index.ts';
+import {
+  egressLabel,
+  fromLabel,
+  isPolicyLabel,
+  type Labels,
+  modeLabel,
+  readLabels,
+} from '../../../base/policy/index.ts';
+import type { Network, Service, Task } from '../../../base/swarmkit/gen/objects_pb.js';
+import { NodeStatus_State, TaskState } from '../../../base/swarmkit/gen/types_pb.js';
 import type { ReadTransaction } from '../../store/index.ts';
 import { enforcesEgress, enforcesFrom, isEnforced, labelsOf, nameOf, networkIdsOf, rulesOf } from '../policy.ts';
 import { isAlive, isWanted, stateOf } from '../tasks.ts';

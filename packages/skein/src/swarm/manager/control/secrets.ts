@@ -1,7 +1,7 @@
 import { clone, create } from '@bufbuild/protobuf';
-import { newObjectId, RpcError } from '../../../common/index.ts';
-import { type Secret, SecretSchema } from '../../gen/objects_pb.js';
-import { type SecretSpec, SecretSpecSchema } from '../../gen/specs_pb.js';
+import { newObjectId, RpcError } from '../../../base/index.ts';
+import { type Secret, SecretSchema } from '../../../base/swarmkit/gen/objects_pb.js';
+import { type SecretSpec, SecretSpecSchema } from '../../../base/swarmkit/gen/specs_pb.js';
 import type { ReadTransaction } from '../../store/index.ts';
 import type { Control } from '../types.ts';
 import { find, get, startFrom } from './lookup.ts';

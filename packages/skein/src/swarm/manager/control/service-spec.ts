@@ -1,6 +1,6 @@
 import type { Duration } from '@bufbuild/protobuf/wkt';
 import { durationMs } from '@bufbuild/protobuf/wkt';
-import { errorText, hostAccessOf, parseUserId, RpcError, requirePrintable } from '../../../common/index.ts';
+import { errorText, hostAccessOf, parseUserId, RpcError, requirePrintable } from '../../../base/index.ts';
 import {
   type ContainerSpec,
   ContainerSpec_Isolation,
@@ -8,7 +8,7 @@ import {
   EndpointSpec_ResolutionMode,
   type ServiceSpec,
   type TaskSpec,
-} from '../../gen/specs_pb.js';
+} from '../../../base/swarmkit/gen/specs_pb.js';
 import type {
   FileTarget,
   HealthConfig,
@@ -16,7 +16,7 @@ import type {
   Resources,
   RestartPolicy,
   UpdateConfig,
-} from '../../gen/types_pb.js';
+} from '../../../base/swarmkit/gen/types_pb.js';
 import { allPorts, parseConstraints } from '../../spec/index.ts';
 import { checkContainerTemplates } from '../../template/index.ts';
 import { isIngressPort } from '../allocator/index.ts';

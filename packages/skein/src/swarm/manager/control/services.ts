@@ -1,15 +1,15 @@
 import { clone, create, equals } from '@bufbuild/protobuf';
 import { timestampFromMs } from '@bufbuild/protobuf/wkt';
-import { newObjectId, RpcError, SkeinError } from '../../../common/index.ts';
-import { type Service, ServiceSchema } from '../../gen/objects_pb.js';
-import { EndpointSpecSchema, type ServiceSpec, ServiceSpecSchema } from '../../gen/specs_pb.js';
+import { newObjectId, RpcError, SkeinError } from '../../../base/index.ts';
+import { type Service, ServiceSchema } from '../../../base/swarmkit/gen/objects_pb.js';
+import { EndpointSpecSchema, type ServiceSpec, ServiceSpecSchema } from '../../../base/swarmkit/gen/specs_pb.js';
 import {
   JobStatusSchema,
   type PortConfig,
   UpdateStatus_UpdateState,
   UpdateStatusSchema,
   VersionSchema,
-} from '../../gen/types_pb.js';
+} from '../../../base/swarmkit/gen/types_pb.js';
 import { allPorts } from '../../spec/index.ts';
 import type { ReadTransaction } from '../../store/index.ts';
 import {

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { clone, create } from '@bufbuild/protobuf';
-import { silentLogger } from '../../../common/index.ts';
-import { type AssignmentChange, AssignmentChange_AssignmentAction } from '../../gen/dispatcher_pb.js';
-import { ConfigSchema, SecretSchema, type Task, TaskSchema } from '../../gen/objects_pb.js';
-import { TaskState } from '../../gen/types_pb.js';
+import { silentLogger } from '../../../base/index.ts';
+import { type AssignmentChange, AssignmentChange_AssignmentAction } from '../../../base/swarmkit/gen/dispatcher_pb.js';
+import { ConfigSchema, SecretSchema, type Task, TaskSchema } from '../../../base/swarmkit/gen/objects_pb.js';
+import { TaskState } from '../../../base/swarmkit/gen/types_pb.js';
 import { openStore } from '../../store/index.ts';
 import { AssignmentSet } from './assignments.ts';
 

@@ -4,9 +4,9 @@ import {
   type AssignmentChange,
   AssignmentChange_AssignmentAction,
   AssignmentChangeSchema,
-} from '../../gen/dispatcher_pb.js';
-import { ConfigSchema, SecretSchema, type Task, TaskSchema } from '../../gen/objects_pb.js';
-import { ResourceType, TaskState } from '../../gen/types_pb.js';
+} from '../../../base/swarmkit/gen/dispatcher_pb.js';
+import { ConfigSchema, SecretSchema, type Task, TaskSchema } from '../../../base/swarmkit/gen/objects_pb.js';
+import { ResourceType, TaskState } from '../../../base/swarmkit/gen/types_pb.js';
 import type { ReadTransaction } from '../../store/types.ts';
 
 type Item = NonNullable<Assignment['item']>;

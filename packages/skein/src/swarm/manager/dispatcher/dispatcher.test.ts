@@ -6,16 +6,14 @@ import { test } from 'node:test';
 import { clone, create } from '@bufbuild/protobuf';
 import { durationMs } from '@bufbuild/protobuf/wkt';
 import { createClient } from '@connectrpc/connect';
-import { featurePlugin, silentLogger } from '../../../common/index.ts';
-import { setBack, TestClock } from '../../../common/test-clock.ts';
-import { eventually } from '../../../common/testing.ts';
+import { featurePlugin, silentLogger } from '../../../base/index.ts';
 import {
   AssignmentsMessage_Type,
   Dispatcher as DispatcherService,
   type SessionRequest,
-} from '../../gen/dispatcher_pb.js';
-import { NodeSchema, ServiceSchema, TaskSchema } from '../../gen/objects_pb.js';
-import { NodeSpec_Availability } from '../../gen/specs_pb.js';
+} from '../../../base/swarmkit/gen/dispatcher_pb.js';
+import { NodeSchema, ServiceSchema, TaskSchema } from '../../../base/swarmkit/gen/objects_pb.js';
+import { NodeSpec_Availability } from '../../../base/swarmkit/gen/specs_pb.js';
 import {
   CertificateSchema,
   IssuanceStatus_State,
@@ -23,7 +21,9 @@ import {
   NodeDescriptionSchema,
   NodeStatus_State,
   TaskState,
-} from '../../gen/types_pb.js';
+} from '../../../base/swarmkit/gen/types_pb.js';
+import { setBack, TestClock } from '../../../base/test-clock.ts';
+import { eventually } from '../../../base/testing.ts';
 import { connectManager, managerRole, NodeIdentity } from '../../identity/index.ts';
 import { NotLeader, openStore } from '../../store/index.ts';
 import { startTestCluster } from '../server/testing.ts';

@@ -1,7 +1,7 @@
 import { create, equals } from '@bufbuild/protobuf';
 import { durationFromMs, durationMs } from '@bufbuild/protobuf/wkt';
 import type { HandlerContext, ServiceImpl } from '@connectrpc/connect';
-import { type Clock, delay, type Logger, RpcError } from '../../../common/index.ts';
+import { type Clock, delay, type Logger, RpcError } from '../../../base/index.ts';
 import {
   type AssignmentChange,
   type AssignmentsMessage,
@@ -13,9 +13,9 @@ import {
   SessionMessageSchema,
   type SessionRequest,
   type UpdateTaskStatusRequest,
-} from '../../gen/dispatcher_pb.js';
-import type { Cluster } from '../../gen/objects_pb.js';
-import { type WeightedPeer, WeightedPeerSchema } from '../../gen/types_pb.js';
+} from '../../../base/swarmkit/gen/dispatcher_pb.js';
+import type { Cluster } from '../../../base/swarmkit/gen/objects_pb.js';
+import { type WeightedPeer, WeightedPeerSchema } from '../../../base/swarmkit/gen/types_pb.js';
 import { Wakeup } from '../../identity/index.ts';
 import { NotLeader } from '../../store/index.ts';
 import type { ReadTransaction, Store, StoreEvent } from '../../store/types.ts';

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
-import { silentLogger } from '../../../common/index.ts';
-import { TestClock } from '../../../common/test-clock.ts';
+import { silentLogger } from '../../../base/index.ts';
+import { TestClock } from '../../../base/test-clock.ts';
 import type { HostWitness } from '../types.ts';
 import { HostWatch } from './host-watch.ts';
 import type { RegisteredNode } from './sessions.ts';

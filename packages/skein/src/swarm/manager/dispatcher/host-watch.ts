@@ -1,4 +1,4 @@
-import { type Clock, delay, type Logger } from '../../../common/index.ts';
+import { type Clock, delay, type Logger } from '../../../base/index.ts';
 import type { HostWitness } from '../types.ts';
 import { hostAuditMs, hostPollMs } from './constants.ts';
 import type { RegisteredNode } from './sessions.ts';

@@ -1,6 +1,6 @@
 import { clone, create, equals } from '@bufbuild/protobuf';
-import { type Clock, errorText, type Logger, RepeatedMessages, type Timer } from '../../../common/index.ts';
-import { type Node, type Task, TaskSchema } from '../../gen/objects_pb.js';
+import { type Clock, errorText, type Logger, RepeatedMessages, type Timer } from '../../../base/index.ts';
+import { type Node, type Task, TaskSchema } from '../../../base/swarmkit/gen/objects_pb.js';
 import {
   type NodeDescription,
   NodeDescriptionSchema,
@@ -9,7 +9,7 @@ import {
   NodeStatusSchema,
   TaskState,
   TaskStatusSchema,
-} from '../../gen/types_pb.js';
+} from '../../../base/swarmkit/gen/types_pb.js';
 import type { Store } from '../../store/types.ts';
 import { gossipAddress } from '../tunnel.ts';
 import {

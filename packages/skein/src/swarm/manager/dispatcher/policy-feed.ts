@@ -1,8 +1,13 @@
 import { create, equals } from '@bufbuild/protobuf';
-import { isPolicyLabel, stackLabel } from '../../../policy/index.ts';
-import { type PolicyObject, PolicyObjectSchema, type PolicyRules, PolicyRulesSchema } from '../../gen/dispatcher_pb.js';
-import type { Network, Node, Service, Task } from '../../gen/objects_pb.js';
-import { NodeStatus_State, TaskState } from '../../gen/types_pb.js';
+import { isPolicyLabel, stackLabel } from '../../../base/policy/index.ts';
+import {
+  type PolicyObject,
+  PolicyObjectSchema,
+  type PolicyRules,
+  PolicyRulesSchema,
+} from '../../../base/swarmkit/gen/dispatcher_pb.js';
+import type { Network, Node, Service, Task } from '../../../base/swarmkit/gen/objects_pb.js';
+import { NodeStatus_State, TaskState } from '../../../base/swarmkit/gen/types_pb.js';
 import type { ReadTransaction, Store, StoreEvent } from '../../store/types.ts';
 import { canBeGuarded, labelsOf, nameOf, networkIdsOf, rulesOf } from '../policy.ts';
 import { isAlive, stateOf } from '../tasks.ts';

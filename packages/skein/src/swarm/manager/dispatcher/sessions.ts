@@ -1,4 +1,4 @@
-import { type Clock, newObjectId, RpcError, type Timer } from '../../../common/index.ts';
+import { type Clock, newObjectId, RpcError, type Timer } from '../../../base/index.ts';
 import { gracePeriods, heartbeatEpsilonMs, registrationLimit, restartGracePeriods, stallMs } from './constants.ts';
 
 /** A node's connection to the manager. */

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { create } from '@bufbuild/protobuf';
-import { silentLogger } from '../../../common/index.ts';
-import { setBack, TestClock } from '../../../common/test-clock.ts';
-import { TaskSchema } from '../../gen/objects_pb.js';
-import { TaskState, TaskStatusSchema } from '../../gen/types_pb.js';
+import { silentLogger } from '../../../base/index.ts';
+import { TaskSchema } from '../../../base/swarmkit/gen/objects_pb.js';
+import { TaskState, TaskStatusSchema } from '../../../base/swarmkit/gen/types_pb.js';
+import { setBack, TestClock } from '../../../base/test-clock.ts';
 import { openStore, type ReplicaStore } from '../../store/index.ts';
 import { StatusBatch } from './status-batch.ts';
 

@@ -1,7 +1,7 @@
 import { clone, equals } from '@bufbuild/protobuf';
 import { timestampFromMs } from '@bufbuild/protobuf/wkt';
-import type { Clock, Logger, Timer } from '../../../common/index.ts';
-import { TaskState, type TaskStatus, TaskStatusSchema } from '../../gen/types_pb.js';
+import type { Clock, Logger, Timer } from '../../../base/index.ts';
+import { TaskState, type TaskStatus, TaskStatusSchema } from '../../../base/swarmkit/gen/types_pb.js';
 import type { Store } from '../../store/types.ts';
 import { fewerNodes } from '../tasks.ts';
 import { statusBatchMs } from './constants.ts';

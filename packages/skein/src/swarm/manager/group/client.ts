@@ -1,8 +1,8 @@
 /** The calls with which a manager joins and leaves. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Client, createClient } from '@connectrpc/connect';
-import { RpcError } from '../../../common/index.ts';
-import { Managers } from '../../gen/managers_pb.js';
+import { RpcError } from '../../../base/index.ts';
+import { Managers } from '../../../base/swarmkit/gen/managers_pb.js';
 import { connectManager, managerRole, type NodeIdentity } from '../../identity/index.ts';
 import type { Invitation } from '../../replication/index.ts';
 

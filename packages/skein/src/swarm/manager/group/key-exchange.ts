@@ -1,6 +1,6 @@
 import type { Duplex } from 'node:stream';
 import * as z from 'zod';
-import { errorText, type Logger } from '../../../common/index.ts';
+import { errorText, type Logger } from '../../../base/index.ts';
 import { dataKeyId, type ManagerKeys } from '../../keys/index.ts';
 import { readLine } from '../../replication/index.ts';
 

@@ -1,7 +1,11 @@
 import { clone, create, equals } from '@bufbuild/protobuf';
-import { everyTick, type Logger, SkeinError } from '../../../common/index.ts';
-import { NodeSchema } from '../../gen/objects_pb.js';
-import { type ManagerStatus, ManagerStatus_Reachability, ManagerStatusSchema } from '../../gen/types_pb.js';
+import { everyTick, type Logger, SkeinError } from '../../../base/index.ts';
+import { NodeSchema } from '../../../base/swarmkit/gen/objects_pb.js';
+import {
+  type ManagerStatus,
+  ManagerStatus_Reachability,
+  ManagerStatusSchema,
+} from '../../../base/swarmkit/gen/types_pb.js';
 import type { Replication } from '../../replication/index.ts';
 import type { Store } from '../../store/index.ts';
 import type { Peers } from './peers.ts';

@@ -1,9 +1,9 @@
 import { clone } from '@bufbuild/protobuf';
 import type { ServiceImpl } from '@connectrpc/connect';
-import { errorText, type Logger, RpcError, SkeinError } from '../../../common/index.ts';
-import type { Managers } from '../../gen/managers_pb.js';
-import { NodeSchema } from '../../gen/objects_pb.js';
-import { NodeRole } from '../../gen/types_pb.js';
+import { errorText, type Logger, RpcError, SkeinError } from '../../../base/index.ts';
+import type { Managers } from '../../../base/swarmkit/gen/managers_pb.js';
+import { NodeSchema } from '../../../base/swarmkit/gen/objects_pb.js';
+import { NodeRole } from '../../../base/swarmkit/gen/types_pb.js';
 import type { ManagerKeys } from '../../keys/index.ts';
 import type { Replication } from '../../replication/index.ts';
 import { callerOf } from '../server/peer.ts';

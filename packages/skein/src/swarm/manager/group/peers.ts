@@ -1,7 +1,7 @@
 import { once } from 'node:events';
 import type { Duplex } from 'node:stream';
 import type { TLSSocket } from 'node:tls';
-import { errorText, type Logger, SkeinError } from '../../../common/index.ts';
+import { errorText, type Logger, SkeinError } from '../../../base/index.ts';
 import { connectTls, type NodeIdentity } from '../../identity/index.ts';
 import type { PeerNetwork } from '../../replication/index.ts';
 import type { Store } from '../../store/index.ts';

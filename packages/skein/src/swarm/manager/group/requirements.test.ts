@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { test } from 'node:test';
 import { create } from '@bufbuild/protobuf';
-import { NodeSchema } from '../../gen/objects_pb.js';
-import { NodeRole } from '../../gen/types_pb.js';
+import { NodeSchema } from '../../../base/swarmkit/gen/objects_pb.js';
+import { NodeRole } from '../../../base/swarmkit/gen/types_pb.js';
 import { checkCanManage, checkJoinMetadata, joinMetadata, managerPlugins } from './requirements.ts';
 
 /** @param version '' for a node of an earlier release. */

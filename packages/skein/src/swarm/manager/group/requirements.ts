@@ -1,8 +1,8 @@
 /** The conditions for becoming a manager, and for ceasing to be one. */
 import { hostname } from 'node:os';
-import { featurePlugin, hasFeature, RpcError, SkeinError } from '../../../common/index.ts';
-import type { Node } from '../../gen/objects_pb.js';
-import { NodeRole } from '../../gen/types_pb.js';
+import { featurePlugin, hasFeature, RpcError, SkeinError } from '../../../base/index.ts';
+import type { Node } from '../../../base/swarmkit/gen/objects_pb.js';
+import { NodeRole } from '../../../base/swarmkit/gen/types_pb.js';
 import { etcdVersion, findEtcd, type ReplicationMember } from '../../replication/index.ts';
 
 /** Skein's nodes list these among their engine plugins. The second one says that etcd is installed, and a third one names its version. */

@@ -2,9 +2,9 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { clone, create } from '@bufbuild/protobuf';
 import { createClient } from '@connectrpc/connect';
-import { LogBroker as LogBrokerService, LogStream } from '../../gen/logbroker_pb.js';
-import { NodeSchema, TaskSchema } from '../../gen/objects_pb.js';
-import { NodeStatus_State, NodeStatusSchema, TaskState } from '../../gen/types_pb.js';
+import { LogBroker as LogBrokerService, LogStream } from '../../../base/swarmkit/gen/logbroker_pb.js';
+import { NodeSchema, TaskSchema } from '../../../base/swarmkit/gen/objects_pb.js';
+import { NodeStatus_State, NodeStatusSchema, TaskState } from '../../../base/swarmkit/gen/types_pb.js';
 import { connectManager, managerRole } from '../../identity/index.ts';
 import { startTestCluster } from '../server/testing.ts';
 

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { getEventListeners } from 'node:events';
 import { test } from 'node:test';
 import { create } from '@bufbuild/protobuf';
-import { LogSelectorSchema, LogSubscriptionOptionsSchema } from '../../gen/logbroker_pb.js';
+import { LogSelectorSchema, LogSubscriptionOptionsSchema } from '../../../base/swarmkit/gen/logbroker_pb.js';
 import { Subscription } from './subscription.ts';
 
 test('repeatedly waiting for a slow reader leaves no event listeners behind', async () => {

@@ -1,14 +1,14 @@
 import { create } from '@bufbuild/protobuf';
-import { newObjectId, RpcError } from '../../../common/index.ts';
+import { newObjectId, RpcError } from '../../../base/index.ts';
 import {
   type LogMessage,
   type LogSelector,
   type LogSubscriptionOptions,
   type SubscriptionMessage,
   SubscriptionMessageSchema,
-} from '../../gen/logbroker_pb.js';
-import type { Task } from '../../gen/objects_pb.js';
-import { TaskState } from '../../gen/types_pb.js';
+} from '../../../base/swarmkit/gen/logbroker_pb.js';
+import type { Task } from '../../../base/swarmkit/gen/objects_pb.js';
+import { TaskState } from '../../../base/swarmkit/gen/types_pb.js';
 import { Wakeup } from '../../identity/index.ts';
 import type { ReadTransaction } from '../../store/types.ts';
 

@@ -3,14 +3,19 @@ import { test } from 'node:test';
 import { create } from '@bufbuild/protobuf';
 import { durationFromMs } from '@bufbuild/protobuf/wkt';
 import fc from 'fast-check';
-import type { Task } from '../../gen/objects_pb.js';
-import { GlobalJobSchema, NodeSpec_Availability, ReplicatedJobSchema, type ServiceSpec } from '../../gen/specs_pb.js';
+import type { Task } from '../../../base/swarmkit/gen/objects_pb.js';
+import {
+  GlobalJobSchema,
+  NodeSpec_Availability,
+  ReplicatedJobSchema,
+  type ServiceSpec,
+} from '../../../base/swarmkit/gen/specs_pb.js';
 import {
   RestartPolicy_RestartCondition as Condition,
   NodeStatus_State,
   RestartPolicySchema,
   TaskState,
-} from '../../gen/types_pb.js';
+} from '../../../base/swarmkit/gen/types_pb.js';
 import { isAlive, isWanted, stateOf } from '../tasks.ts';
 import { serviceSpec, TestCluster } from '../testing/cluster.ts';
 

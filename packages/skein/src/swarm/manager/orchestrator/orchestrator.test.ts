@@ -3,8 +3,8 @@ import { test } from 'node:test';
 import { create } from '@bufbuild/protobuf';
 import { durationFromMs } from '@bufbuild/protobuf/wkt';
 import fc from 'fast-check';
-import type { Task } from '../../gen/objects_pb.js';
-import { NodeSpec_Availability } from '../../gen/specs_pb.js';
+import type { Task } from '../../../base/swarmkit/gen/objects_pb.js';
+import { NodeSpec_Availability } from '../../../base/swarmkit/gen/specs_pb.js';
 import {
   NodeStatus_State,
   PlacementSchema,
@@ -14,7 +14,7 @@ import {
   UpdateConfig_FailureAction,
   UpdateConfigSchema,
   UpdateStatus_UpdateState,
-} from '../../gen/types_pb.js';
+} from '../../../base/swarmkit/gen/types_pb.js';
 import { isAlive, isWanted, stateOf } from '../tasks.ts';
 import { serviceSpec, setImage, TestCluster } from '../testing/cluster.ts';
 

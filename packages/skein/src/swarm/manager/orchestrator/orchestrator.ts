@@ -1,8 +1,8 @@
 import { equals } from '@bufbuild/protobuf';
-import { errorText } from '../../../common/index.ts';
-import type { Node, Service, Task } from '../../gen/objects_pb.js';
-import { NodeSpecSchema } from '../../gen/specs_pb.js';
-import { NodeDescriptionSchema, NodeStatus_State } from '../../gen/types_pb.js';
+import { errorText } from '../../../base/index.ts';
+import type { Node, Service, Task } from '../../../base/swarmkit/gen/objects_pb.js';
+import { NodeSpecSchema } from '../../../base/swarmkit/gen/specs_pb.js';
+import { NodeDescriptionSchema, NodeStatus_State } from '../../../base/swarmkit/gen/types_pb.js';
 import type { StoreEvent, WriteTransaction } from '../../store/index.ts';
 import { isUnreachable } from '../failover.ts';
 import { Earliest, type LoopContext, type LoopTask } from '../loop.ts';

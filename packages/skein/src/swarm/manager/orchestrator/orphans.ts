@@ -1,6 +1,6 @@
 import { clone } from '@bufbuild/protobuf';
-import { type Node, TaskSchema } from '../../gen/objects_pb.js';
-import { NodeStatus_State, TaskState } from '../../gen/types_pb.js';
+import { type Node, TaskSchema } from '../../../base/swarmkit/gen/objects_pb.js';
+import { NodeStatus_State, TaskState } from '../../../base/swarmkit/gen/types_pb.js';
 import type { StoreEvent, WriteTransaction } from '../../store/index.ts';
 import { Earliest, type LoopContext, type LoopTask } from '../loop.ts';
 import { isAlive, setStatus, stateOf } from '../tasks.ts';

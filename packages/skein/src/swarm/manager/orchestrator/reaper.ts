@@ -1,5 +1,5 @@
-import type { Cluster, Service, Task } from '../../gen/objects_pb.js';
-import { TaskState } from '../../gen/types_pb.js';
+import type { Cluster, Service, Task } from '../../../base/swarmkit/gen/objects_pb.js';
+import { TaskState } from '../../../base/swarmkit/gen/types_pb.js';
 import type { ReadTransaction, StoreEvent } from '../../store/index.ts';
 import type { LoopContext, LoopTask } from '../loop.ts';
 import { isAlive, isWanted, stateOf } from '../tasks.ts';

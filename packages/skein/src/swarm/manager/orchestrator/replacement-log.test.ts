@@ -2,9 +2,9 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { clone, create } from '@bufbuild/protobuf';
 import { pino } from 'pino';
-import { systemClock } from '../../../common/index.ts';
-import { NodeSchema, TaskSchema } from '../../gen/objects_pb.js';
-import { NodeStatus_State, TaskState } from '../../gen/types_pb.js';
+import { systemClock } from '../../../base/index.ts';
+import { NodeSchema, TaskSchema } from '../../../base/swarmkit/gen/objects_pb.js';
+import { NodeStatus_State, TaskState } from '../../../base/swarmkit/gen/types_pb.js';
 import { openStore } from '../../store/index.ts';
 import { ReplacementLog } from './replacement-log.ts';
 

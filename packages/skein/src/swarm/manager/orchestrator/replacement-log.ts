@@ -1,5 +1,5 @@
-import type { Node, Task } from '../../gen/objects_pb.js';
-import { NodeStatus_State } from '../../gen/types_pb.js';
+import type { Node, Task } from '../../../base/swarmkit/gen/objects_pb.js';
+import { NodeStatus_State } from '../../../base/swarmkit/gen/types_pb.js';
 import { type StoreEvent, taskName } from '../../store/index.ts';
 import type { LoopContext, LoopTask } from '../loop.ts';
 import { isAlive, isUsable, isWanted } from '../tasks.ts';

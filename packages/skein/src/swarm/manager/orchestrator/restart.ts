@@ -1,6 +1,6 @@
 import { durationMs } from '@bufbuild/protobuf/wkt';
-import type { Service, Task } from '../../gen/objects_pb.js';
-import { RestartPolicy_RestartCondition as Condition, TaskState } from '../../gen/types_pb.js';
+import type { Service, Task } from '../../../base/swarmkit/gen/objects_pb.js';
+import { RestartPolicy_RestartCondition as Condition, TaskState } from '../../../base/swarmkit/gen/types_pb.js';
 import type { ReadTransaction, WriteTransaction } from '../../store/index.ts';
 import { isGivenUp, isUnreachable, mayFailOver } from '../failover.ts';
 import {

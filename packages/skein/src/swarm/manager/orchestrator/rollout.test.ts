@@ -2,9 +2,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { create } from '@bufbuild/protobuf';
 import { durationFromMs } from '@bufbuild/protobuf/wkt';
-import { setBack } from '../../../common/test-clock.ts';
-import type { Task } from '../../gen/objects_pb.js';
-import type { ServiceSpec } from '../../gen/specs_pb.js';
+import type { Task } from '../../../base/swarmkit/gen/objects_pb.js';
+import type { ServiceSpec } from '../../../base/swarmkit/gen/specs_pb.js';
 import {
   UpdateConfig_FailureAction as FailureAction,
   NodeStatus_State,
@@ -14,7 +13,8 @@ import {
   TaskState,
   type UpdateConfig,
   UpdateConfigSchema,
-} from '../../gen/types_pb.js';
+} from '../../../base/swarmkit/gen/types_pb.js';
+import { setBack } from '../../../base/test-clock.ts';
 import { isWanted } from '../tasks.ts';
 import { serviceSpec, setImage, TestCluster } from '../testing/cluster.ts';
 

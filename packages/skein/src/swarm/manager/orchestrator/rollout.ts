@@ -1,13 +1,13 @@
 import { create } from '@bufbuild/protobuf';
 import { durationMs, timestampMs } from '@bufbuild/protobuf/wkt';
-import type { Service, Task } from '../../gen/objects_pb.js';
+import type { Service, Task } from '../../../base/swarmkit/gen/objects_pb.js';
 import {
   UpdateStatus_UpdateState as State,
   TaskState,
   type UpdateConfig,
   UpdateConfig_UpdateOrder,
   UpdateConfigSchema,
-} from '../../gen/types_pb.js';
+} from '../../../base/swarmkit/gen/types_pb.js';
 import type { WriteTransaction } from '../../store/index.ts';
 import { unmetNeed } from '../needs.ts';
 import { createdMs, isAlive, isOutdated, isWanted, newTask, setDesiredState, stateOf } from '../tasks.ts';

@@ -1,6 +1,6 @@
-import type { Service, Task } from '../../gen/objects_pb.js';
-import { NodeSpec_Availability, type ReplicatedJob } from '../../gen/specs_pb.js';
-import { TaskState, UpdateStatus_UpdateState } from '../../gen/types_pb.js';
+import type { Service, Task } from '../../../base/swarmkit/gen/objects_pb.js';
+import { NodeSpec_Availability, type ReplicatedJob } from '../../../base/swarmkit/gen/specs_pb.js';
+import { TaskState, UpdateStatus_UpdateState } from '../../../base/swarmkit/gen/types_pb.js';
 import type { WriteTransaction } from '../../store/index.ts';
 import { isUnreachable } from '../failover.ts';
 import { isDone, isUsable, isWanted, newTask, satisfiesPlacement, setDesiredState, stateOf } from '../tasks.ts';

@@ -1,5 +1,5 @@
-import type { Service, Task } from '../../gen/objects_pb.js';
-import { TaskState } from '../../gen/types_pb.js';
+import type { Service, Task } from '../../../base/swarmkit/gen/objects_pb.js';
+import { TaskState } from '../../../base/swarmkit/gen/types_pb.js';
 import type { ReadTransaction } from '../../store/index.ts';
 import { isUnreachable } from '../failover.ts';
 import { createdMs, isAlive, isJob, isWanted } from '../tasks.ts';

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { create } from '@bufbuild/protobuf';
-import type { Task } from '../../gen/objects_pb.js';
-import { EndpointSpecSchema, type ServiceSpec } from '../../gen/specs_pb.js';
+import type { Task } from '../../../base/swarmkit/gen/objects_pb.js';
+import { EndpointSpecSchema, type ServiceSpec } from '../../../base/swarmkit/gen/specs_pb.js';
 import {
   UpdateConfig_UpdateOrder as Order,
   PlacementSchema,
@@ -10,7 +10,7 @@ import {
   UpdateStatus_UpdateState as State,
   TaskState,
   UpdateConfigSchema,
-} from '../../gen/types_pb.js';
+} from '../../../base/swarmkit/gen/types_pb.js';
 import { serviceSpec, setImage, TestCluster } from '../testing/cluster.ts';
 
 const imageOf = ({ spec }: Task) => (spec?.runtime.case === 'container' ? spec.runtime.value.image : '');

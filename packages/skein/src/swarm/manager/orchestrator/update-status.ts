@@ -1,12 +1,12 @@
 import { clone, create } from '@bufbuild/protobuf';
 import { timestampFromMs } from '@bufbuild/protobuf/wkt';
-import { type Service, ServiceSchema, type Task } from '../../gen/objects_pb.js';
+import { type Service, ServiceSchema, type Task } from '../../../base/swarmkit/gen/objects_pb.js';
 import {
   UpdateConfig_FailureAction as FailureAction,
   UpdateStatus_UpdateState as State,
   type UpdateConfig,
   UpdateStatusSchema,
-} from '../../gen/types_pb.js';
+} from '../../../base/swarmkit/gen/types_pb.js';
 import type { WriteTransaction } from '../../store/index.ts';
 
 /** Pauses or rolls back an update after a failed task, as configured. @returns whether the update ended. */

@@ -1,4 +1,4 @@
-import type { Task } from '../../gen/objects_pb.js';
+import type { Task } from '../../../base/swarmkit/gen/objects_pb.js';
 import { spreadValue } from '../../spec/index.ts';
 import { fewerNodes } from '../tasks.ts';
 import { addressFilter, type Filter, type FilterContext, filters, fullNetwork } from './filters.ts';

@@ -7,10 +7,16 @@ import {
   hostAccessOf,
   privilegedLabel,
   refusedDevice,
-} from '../../../common/index.ts';
-import type { Network, Task } from '../../gen/objects_pb.js';
-import { NodeSpec_Availability } from '../../gen/specs_pb.js';
-import { type Mount, Mount_Type, NodeStatus_State, type Platform, type PluginDescription } from '../../gen/types_pb.js';
+} from '../../../base/index.ts';
+import type { Network, Task } from '../../../base/swarmkit/gen/objects_pb.js';
+import { NodeSpec_Availability } from '../../../base/swarmkit/gen/specs_pb.js';
+import {
+  type Mount,
+  Mount_Type,
+  NodeStatus_State,
+  type Platform,
+  type PluginDescription,
+} from '../../../base/swarmkit/gen/types_pb.js';
 import type { ReadTransaction } from '../../store/index.ts';
 import { type AddressBook, attachedNetworks, knowsSubnet, overlayNetworks } from '../allocator/index.ts';
 import { isRestarting } from '../dispatcher/index.ts';

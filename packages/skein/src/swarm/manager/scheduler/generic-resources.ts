@@ -1,6 +1,6 @@
 import { create } from '@bufbuild/protobuf';
-import type { Node, Task } from '../../gen/objects_pb.js';
-import { type GenericResource, GenericResourceSchema } from '../../gen/types_pb.js';
+import type { Node, Task } from '../../../base/swarmkit/gen/objects_pb.js';
+import { type GenericResource, GenericResourceSchema } from '../../../base/swarmkit/gen/types_pb.js';
 import type { ReadTransaction } from '../../store/index.ts';
 import { isAlive } from '../tasks.ts';
 import { genericAmounts } from './node-load.ts';

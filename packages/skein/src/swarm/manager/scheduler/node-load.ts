@@ -1,6 +1,11 @@
 import { timestampMs } from '@bufbuild/protobuf/wkt';
-import type { Node, Task } from '../../gen/objects_pb.js';
-import { type GenericResource, PortConfig_PublishMode, type Resources, TaskState } from '../../gen/types_pb.js';
+import type { Node, Task } from '../../../base/swarmkit/gen/objects_pb.js';
+import {
+  type GenericResource,
+  PortConfig_PublishMode,
+  type Resources,
+  TaskState,
+} from '../../../base/swarmkit/gen/types_pb.js';
 import { allPorts } from '../../spec/index.ts';
 import type { ReadTransaction } from '../../store/index.ts';
 import { isAlive, isWanted, stateOf } from '../tasks.ts';

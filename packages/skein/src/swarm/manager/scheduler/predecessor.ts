@@ -1,6 +1,6 @@
 /** An update with `start-first` needs room for a new task beside the old one of its slot, its predecessor. */
-import type { Task } from '../../gen/objects_pb.js';
-import { TaskState, UpdateStatus_UpdateState as UpdateState } from '../../gen/types_pb.js';
+import type { Task } from '../../../base/swarmkit/gen/objects_pb.js';
+import { TaskState, UpdateStatus_UpdateState as UpdateState } from '../../../base/swarmkit/gen/types_pb.js';
 import { isAlive, isOutdated, isWanted, stateOf } from '../tasks.ts';
 import { type FilterContext, filters, hostPortFilter } from './filters.ts';
 import { hostPortsOf, type NodeLoad } from './node-load.ts';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { create } from '@bufbuild/protobuf';
-import { EndpointSpecSchema, NodeSpec_Availability, type ServiceSpec } from '../../gen/specs_pb.js';
+import { EndpointSpecSchema, NodeSpec_Availability, type ServiceSpec } from '../../../base/swarmkit/gen/specs_pb.js';
 import {
   AnnotationsSchema,
   NodeStatus_State,
@@ -10,7 +10,7 @@ import {
   PortConfigSchema,
   ResourceRequirementsSchema,
   TaskState,
-} from '../../gen/types_pb.js';
+} from '../../../base/swarmkit/gen/types_pb.js';
 import { serviceSpec, TestCluster } from '../testing/cluster.ts';
 
 /** Creates a service and lets it settle. @returns its ID. */

@@ -1,7 +1,7 @@
 import { clone } from '@bufbuild/protobuf';
 import { timestampFromMs } from '@bufbuild/protobuf/wkt';
-import { type Node, type Task, TaskSchema } from '../../gen/objects_pb.js';
-import { TaskState } from '../../gen/types_pb.js';
+import { type Node, type Task, TaskSchema } from '../../../base/swarmkit/gen/objects_pb.js';
+import { TaskState } from '../../../base/swarmkit/gen/types_pb.js';
 import type { StoreEvent, WriteTransaction } from '../../store/index.ts';
 import { AddressBook, allocateNodeFor, type Quarantine } from '../allocator/index.ts';
 import type { LoopContext, LoopTask } from '../loop.ts';

@@ -1,6 +1,6 @@
 import type { Interceptor } from '@connectrpc/connect';
-import { RpcError } from '../../../common/index.ts';
-import { NodeRole } from '../../gen/types_pb.js';
+import { RpcError } from '../../../base/index.ts';
+import { NodeRole } from '../../../base/swarmkit/gen/types_pb.js';
 import { type CertificateSubject, managerRole, workerRole } from '../../identity/index.ts';
 import type { Store } from '../../store/types.ts';
 import { type CallingNode, callerKey, hostOf, type Peer, peerKey } from './peer.ts';

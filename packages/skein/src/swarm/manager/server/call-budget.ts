@@ -1,4 +1,4 @@
-import { RpcError } from '../../../common/index.ts';
+import { RpcError } from '../../../base/index.ts';
 import type { CallLimits } from './limits.ts';
 
 /** Limits the rate of events: `burst` at once, then `perSecond`. */

@@ -1,7 +1,7 @@
 import type { IncomingHttpHeaders, ServerHttp2Stream } from 'node:http2';
-import type { Logger } from '../../../common/index.ts';
-import { CA } from '../../gen/ca_pb.js';
-import { Health } from '../../gen/health_pb.js';
+import type { Logger } from '../../../base/index.ts';
+import { CA } from '../../../base/swarmkit/gen/ca_pb.js';
+import { Health } from '../../../base/swarmkit/gen/health_pb.js';
 import type { Store } from '../../store/index.ts';
 import { caService } from '../ca/index.ts';
 import { authorization } from './authorization.ts';

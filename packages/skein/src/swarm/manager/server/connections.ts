@@ -7,7 +7,7 @@ import {
 import type { Socket } from 'node:net';
 import type { TLSSocket } from 'node:tls';
 import { createContextValues } from '@connectrpc/connect';
-import type { Logger } from '../../../common/index.ts';
+import type { Logger } from '../../../base/index.ts';
 import {
   type CertificateSubject,
   certificateSubject,

@@ -1,5 +1,5 @@
 import { ConnectError, type Interceptor } from '@connectrpc/connect';
-import { type ErrorCode, errorText, type Logger, RpcError, SkeinError } from '../../../common/index.ts';
+import { type ErrorCode, errorText, type Logger, RpcError, SkeinError } from '../../../base/index.ts';
 import { connectCode } from '../../identity/index.ts';
 import { peerKey } from './peer.ts';
 import type { RefusalLog } from './refusal-log.ts';

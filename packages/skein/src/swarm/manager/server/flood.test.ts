@@ -9,8 +9,8 @@ import { type TestContext, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { connect as connectTls } from 'node:tls';
 import { createClient } from '@connectrpc/connect';
-import { newObjectId } from '../../../common/index.ts';
-import { Dispatcher } from '../../gen/dispatcher_pb.js';
+import { newObjectId } from '../../../base/index.ts';
+import { Dispatcher } from '../../../base/swarmkit/gen/dispatcher_pb.js';
 import {
   connectManager,
   createCertificateRequest,

@@ -5,11 +5,11 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { create } from '@bufbuild/protobuf';
 import { createClient } from '@connectrpc/connect';
-import { newObjectId, silentLogger, systemClock } from '../../../common/index.ts';
-import { NodeCA } from '../../gen/ca_pb.js';
-import { Dispatcher } from '../../gen/dispatcher_pb.js';
-import { NodeSchema } from '../../gen/objects_pb.js';
-import { NodeRole } from '../../gen/types_pb.js';
+import { newObjectId, silentLogger, systemClock } from '../../../base/index.ts';
+import { NodeCA } from '../../../base/swarmkit/gen/ca_pb.js';
+import { Dispatcher } from '../../../base/swarmkit/gen/dispatcher_pb.js';
+import { NodeSchema } from '../../../base/swarmkit/gen/objects_pb.js';
+import { NodeRole } from '../../../base/swarmkit/gen/types_pb.js';
 import {
   connectManager,
   connectTls,

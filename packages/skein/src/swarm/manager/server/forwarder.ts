@@ -9,7 +9,7 @@ import {
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { TLSSocket } from 'node:tls';
 import { Code } from '@connectrpc/connect';
-import { errorText, type Logger, SkeinError } from '../../../common/index.ts';
+import { errorText, type Logger, SkeinError } from '../../../base/index.ts';
 import { managerRole } from '../../identity/index.ts';
 import { leaderTimeoutMs } from '../../replication/index.ts';
 import { forwardedIdentity, isForwarded } from './authorization.ts';

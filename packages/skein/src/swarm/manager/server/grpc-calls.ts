@@ -10,7 +10,7 @@ import {
   type Interceptor,
 } from '@connectrpc/connect';
 import type { UniversalHandler, UniversalServerResponse } from '@connectrpc/connect/protocol';
-import { errorText, type Logger } from '../../../common/index.ts';
+import { errorText, type Logger } from '../../../base/index.ts';
 import { connectCode, managerRole } from '../../identity/index.ts';
 import type { CallBudget, CallShare } from './call-budget.ts';
 import { MessageMeter } from './message-meter.ts';

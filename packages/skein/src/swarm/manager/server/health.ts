@@ -1,6 +1,6 @@
 import type { ServiceImpl } from '@connectrpc/connect';
-import { RpcError } from '../../../common/index.ts';
-import { type Health, HealthCheckResponse_ServingStatus } from '../../gen/health_pb.js';
+import { RpcError } from '../../../base/index.ts';
+import { type Health, HealthCheckResponse_ServingStatus } from '../../../base/swarmkit/gen/health_pb.js';
 
 /** Services that raft peers ask for (swarmkit manager/health). */
 const servingServices = ['', 'Raft'];

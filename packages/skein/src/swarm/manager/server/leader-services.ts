@@ -1,10 +1,10 @@
 import type { ServiceImpl } from '@connectrpc/connect';
-import type { Clock, Logger } from '../../../common/index.ts';
-import { NodeCA } from '../../gen/ca_pb.js';
-import { Dispatcher as DispatcherService } from '../../gen/dispatcher_pb.js';
-import { LogBroker as LogBrokerService } from '../../gen/logbroker_pb.js';
-import { Managers } from '../../gen/managers_pb.js';
-import { ResourceAllocator } from '../../gen/resource_pb.js';
+import type { Clock, Logger } from '../../../base/index.ts';
+import { NodeCA } from '../../../base/swarmkit/gen/ca_pb.js';
+import { Dispatcher as DispatcherService } from '../../../base/swarmkit/gen/dispatcher_pb.js';
+import { LogBroker as LogBrokerService } from '../../../base/swarmkit/gen/logbroker_pb.js';
+import { Managers } from '../../../base/swarmkit/gen/managers_pb.js';
+import { ResourceAllocator } from '../../../base/swarmkit/gen/resource_pb.js';
 import type { Store } from '../../store/index.ts';
 import { CertificateService, CertificateSigner } from '../ca/index.ts';
 import { Dispatcher } from '../dispatcher/index.ts';

@@ -1,4 +1,4 @@
-import { descriptorLimit } from '../../../common/index.ts';
+import { descriptorLimit } from '../../../base/index.ts';
 
 /** Limits for a set of connections that share a stage, for example "in the TLS handshake". */
 export interface ConnectionLimits {

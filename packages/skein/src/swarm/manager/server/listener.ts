@@ -1,6 +1,6 @@
 import type { AddressInfo } from 'node:net';
 import { createServer, type Server } from 'node:tls';
-import type { Logger } from '../../../common/index.ts';
+import type { Logger } from '../../../base/index.ts';
 import type { CertificateSubject, NodeIdentity } from '../../identity/index.ts';
 import { Connections, type ManagerStreams } from './connections.ts';
 import type { CallHandler } from './grpc-calls.ts';

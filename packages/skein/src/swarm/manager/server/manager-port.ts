@@ -1,6 +1,6 @@
 import type { IncomingHttpHeaders, ServerHttp2Stream } from 'node:http2';
 import { constants } from 'node:http2';
-import type { Logger } from '../../../common/index.ts';
+import type { Logger } from '../../../base/index.ts';
 import type { NodeIdentity } from '../../identity/index.ts';
 import type { Store } from '../../store/index.ts';
 import { isMember } from './authorization.ts';

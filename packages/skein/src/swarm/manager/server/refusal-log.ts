@@ -1,4 +1,4 @@
-import type { Logger } from '../../../common/index.ts';
+import type { Logger } from '../../../base/index.ts';
 import { Pace } from './call-budget.ts';
 
 /** Limits of the log, because anyone who reaches the port can cause lines. */

@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { createClient } from '@connectrpc/connect';
-import { eventually } from '../../../common/testing.ts';
-import { CA } from '../../gen/ca_pb.js';
+import { CA } from '../../../base/swarmkit/gen/ca_pb.js';
+import { eventually } from '../../../base/testing.ts';
 import type { Commit } from '../../store/index.ts';
 import { connectNode, joinTestCluster, startTestCluster } from './testing.ts';
 

@@ -1,10 +1,10 @@
 import { create } from '@bufbuild/protobuf';
 import { timestampFromMs } from '@bufbuild/protobuf/wkt';
 import type { ServiceImpl } from '@connectrpc/connect';
-import { type Clock, hasFeature, newObjectId, RpcError } from '../../../common/index.ts';
-import { type Network, TaskSchema } from '../../gen/objects_pb.js';
-import type { ResourceAllocator } from '../../gen/resource_pb.js';
-import { TaskState } from '../../gen/types_pb.js';
+import { type Clock, hasFeature, newObjectId, RpcError } from '../../../base/index.ts';
+import { type Network, TaskSchema } from '../../../base/swarmkit/gen/objects_pb.js';
+import type { ResourceAllocator } from '../../../base/swarmkit/gen/resource_pb.js';
+import { TaskState } from '../../../base/swarmkit/gen/types_pb.js';
 import type { ReadTransaction, Store } from '../../store/types.ts';
 import { networkName, permanentObstacle } from '../allocator/index.ts';
 import { isEnforced } from '../policy.ts';

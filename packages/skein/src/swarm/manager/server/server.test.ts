@@ -9,14 +9,19 @@ import { connect as tlsConnect } from 'node:tls';
 import { clone, create, fromBinary, toBinary } from '@bufbuild/protobuf';
 import { createClient } from '@connectrpc/connect';
 import * as grpc from '@grpc/grpc-js';
-import { newObjectId, silentLogger, systemClock } from '../../../common/index.ts';
-import { CA, GetRootCACertificateRequestSchema, GetRootCACertificateResponseSchema, NodeCA } from '../../gen/ca_pb.js';
-import { Dispatcher, SessionMessageSchema, SessionRequestSchema } from '../../gen/dispatcher_pb.js';
-import { Health } from '../../gen/health_pb.js';
-import { ClusterSchema, NetworkSchema, TaskSchema } from '../../gen/objects_pb.js';
-import { ResourceAllocator } from '../../gen/resource_pb.js';
-import { NodeSpec_Availability } from '../../gen/specs_pb.js';
-import { IssuanceStatus_State, NodeRole } from '../../gen/types_pb.js';
+import { newObjectId, silentLogger, systemClock } from '../../../base/index.ts';
+import {
+  CA,
+  GetRootCACertificateRequestSchema,
+  GetRootCACertificateResponseSchema,
+  NodeCA,
+} from '../../../base/swarmkit/gen/ca_pb.js';
+import { Dispatcher, SessionMessageSchema, SessionRequestSchema } from '../../../base/swarmkit/gen/dispatcher_pb.js';
+import { Health } from '../../../base/swarmkit/gen/health_pb.js';
+import { ClusterSchema, NetworkSchema, TaskSchema } from '../../../base/swarmkit/gen/objects_pb.js';
+import { ResourceAllocator } from '../../../base/swarmkit/gen/resource_pb.js';
+import { NodeSpec_Availability } from '../../../base/swarmkit/gen/specs_pb.js';
+import { IssuanceStatus_State, NodeRole } from '../../../base/swarmkit/gen/types_pb.js';
 import {
   caServerName,
   connectManager,

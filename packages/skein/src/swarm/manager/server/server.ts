@@ -1,4 +1,4 @@
-import type { Clock, Logger } from '../../../common/index.ts';
+import type { Clock, Logger } from '../../../base/index.ts';
 import type { NodeIdentity } from '../../identity/index.ts';
 import type { Store } from '../../store/types.ts';
 import type { ClusterLogs, HostWitness } from '../types.ts';

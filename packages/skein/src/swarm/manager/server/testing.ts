@@ -3,10 +3,10 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { create } from '@bufbuild/protobuf';
-import { type Clock, newObjectId, silentLogger, systemClock } from '../../../common/index.ts';
-import { ClusterSchema, NodeSchema } from '../../gen/objects_pb.js';
-import { NodeSpec_Availability, NodeSpec_Membership } from '../../gen/specs_pb.js';
-import { IssuanceStatus_State, ManagerStatus_Reachability, NodeRole } from '../../gen/types_pb.js';
+import { type Clock, newObjectId, silentLogger, systemClock } from '../../../base/index.ts';
+import { ClusterSchema, NodeSchema } from '../../../base/swarmkit/gen/objects_pb.js';
+import { NodeSpec_Availability, NodeSpec_Membership } from '../../../base/swarmkit/gen/specs_pb.js';
+import { IssuanceStatus_State, ManagerStatus_Reachability, NodeRole } from '../../../base/swarmkit/gen/types_pb.js';
 import {
   clusterRootCa,
   connectManager,

@@ -1,10 +1,15 @@
 import assert from 'node:assert/strict';
 import { clone, create } from '@bufbuild/protobuf';
-import { builtInFeaturePlugins, silentLogger } from '../../../common/index.ts';
-import { TestClock } from '../../../common/test-clock.ts';
-import { type Node, NodeSchema, type Service, type Task, TaskSchema } from '../../gen/objects_pb.js';
-import { NetworkSpecSchema, NodeSpec_Availability, type ServiceSpec, ServiceSpecSchema } from '../../gen/specs_pb.js';
-import { NodeStatus_State, RootCASchema, TaskState } from '../../gen/types_pb.js';
+import { builtInFeaturePlugins, silentLogger } from '../../../base/index.ts';
+import { type Node, NodeSchema, type Service, type Task, TaskSchema } from '../../../base/swarmkit/gen/objects_pb.js';
+import {
+  NetworkSpecSchema,
+  NodeSpec_Availability,
+  type ServiceSpec,
+  ServiceSpecSchema,
+} from '../../../base/swarmkit/gen/specs_pb.js';
+import { NodeStatus_State, RootCASchema, TaskState } from '../../../base/swarmkit/gen/types_pb.js';
+import { TestClock } from '../../../base/test-clock.ts';
 import { openStore, type Store } from '../../store/index.ts';
 import { type LocalRoute, Quarantine } from '../allocator/index.ts';
 import { createControl } from '../control/index.ts';

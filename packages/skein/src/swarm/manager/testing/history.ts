@@ -3,14 +3,14 @@ import assert from 'node:assert/strict';
 import { clone, create } from '@bufbuild/protobuf';
 import { durationFromMs } from '@bufbuild/protobuf/wkt';
 import fc from 'fast-check';
-import { SkeinError } from '../../../common/index.ts';
+import { SkeinError } from '../../../base/index.ts';
 import {
   EndpointSpec_ResolutionMode,
   EndpointSpecSchema,
   NodeSpec_Availability,
   type ServiceSpec,
   ServiceSpecSchema,
-} from '../../gen/specs_pb.js';
+} from '../../../base/swarmkit/gen/specs_pb.js';
 import {
   IPAMConfigSchema,
   Mount_Type,
@@ -22,7 +22,7 @@ import {
   TaskState,
   UpdateConfig_FailureAction,
   UpdateConfigSchema,
-} from '../../gen/types_pb.js';
+} from '../../../base/swarmkit/gen/types_pb.js';
 import { serviceSpec, TestCluster } from './cluster.ts';
 
 /** Settings of a service. Each has few values, so that services often conflict. */

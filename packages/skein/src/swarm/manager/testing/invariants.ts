@@ -1,8 +1,13 @@
 /** For tests: what is always true of a cluster, written independently of the code that ensures it. */
 import assert from 'node:assert/strict';
-import type { Network, Node, Service, Task } from '../../gen/objects_pb.js';
-import { NodeSpec_Availability } from '../../gen/specs_pb.js';
-import { NodeStatus_State, PortConfig_PublishMode, TaskState, UpdateStatus_UpdateState } from '../../gen/types_pb.js';
+import type { Network, Node, Service, Task } from '../../../base/swarmkit/gen/objects_pb.js';
+import { NodeSpec_Availability } from '../../../base/swarmkit/gen/specs_pb.js';
+import {
+  NodeStatus_State,
+  PortConfig_PublishMode,
+  TaskState,
+  UpdateStatus_UpdateState,
+} from '../../../base/swarmkit/gen/types_pb.js';
 import type { ReadTransaction } from '../../store/index.ts';
 import { contains, isOverlay, overlaps, parseAddress, parseSubnet, vxlanIdsOption } from '../allocator/index.ts';
 import { isAlive, isWanted, stateOf } from '../tasks.ts';

@@ -5,7 +5,7 @@ import { connect } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { eventually } from '../../../common/testing.ts';
+import { eventually } from '../../../base/testing.ts';
 import { readLine } from '../read-line.ts';
 import { defaultElectionMs } from '../timing.ts';
 import type { Invitation } from '../types.ts';

@@ -1,6 +1,6 @@
 /** Converts a service's access to its node: devices, GPUs, `privileged` and `security_opt`. */
 import { readFileSync } from 'node:fs';
-import { devicesLabel, errorText, privilegedLabel, requestedCdiNames } from '../../../../common/index.ts';
+import { devicesLabel, errorText, privilegedLabel, requestedCdiNames } from '../../../../base/index.ts';
 import type { JsonObject } from '../../../client/json.ts';
 import { CommandError } from '../../../command/errors.ts';
 import { parseBoolean } from '../../../command/flags.ts';

@@ -1,0 +1,102 @@
+/** A service's endpoint: resolution mode, published ports, virtual IPs. */
+
+import { SkeinError } from '../../base/index.ts';
+import {
+  type Endpoint_VirtualIP,
+  Endpoint_VirtualIPSchema,
+  EndpointSchema,
+} from '../../base/swarmkit/gen/objects_pb.js';
+import {
+  type EndpointSpec,
+  EndpointSpecSchema,
+  EndpointSpec_ResolutionMode as ResolutionMode,
+} from '../../base/swarmkit/gen/specs_pb.js';
+import {
+  PortConfigSchema,
+  PortConfig_Protocol as Protocol,
+  PortConfig_PublishMode as PublishMode,
+} from '../../base/swarmkit/gen/types_pb.js';
+import { allPorts } from '../../swarm/spec/index.ts';
+
+import { type Field, field, struct, table } from './codec.ts';
+import { list, text, uint32, type Value, words } from './values.ts';
+
+/** The highest port number. dockerd accepts larger ones, but the port never works. */
+const highestPort = 65_535;
+
+function port(name: string): Value<number> {
+  return {
+    ...uint32,
+    decode: (json, path) => {
+      const number = uint32.decode(json, path);
+      if (number > highestPort) {
+        throw new SkeinError('InvalidArgument', `invalid ${name} port ${number}: valid ports are 0 to ${highestPort}`);
+      }
+      return number;
+    },
+  };
+}
+
+export const portConfig = table(PortConfigSchema, [
+  field('Name', 'name', text),
+  field(
+    'Protocol',
+    'protocol',
+    words({ tcp: Protocol.TCP, udp: Protocol.UDP, sctp: Protocol.SCTP }, (word) => `invalid protocol: "${word}"`),
+  ),
+  field('TargetPort', 'targetPort', port('target')),
+  field('PublishedPort', 'publishedPort', port('published')),
+  field(
+    'PublishMode',
+    'publishMode',
+    words({ ingress: PublishMode.INGRESS, host: PublishMode.HOST }, (word) => `invalid publish mode: "${word}"`),
+  ),
+]);
+
+const plainPorts = field('Ports', 'ports', list(portConfig));
+/** Docker's API has one list. The service's labels show the scopes, and the manager derives them again from there. */
+const ports: Field<Pick<EndpointSpec, 'ports' | 'scopedPorts'>> = {
+  encode: (message, json) => plainPorts.encode({ ports: allPorts(message) }, json),
+  decode: plainPorts.decode,
+};
+
+export const endpointSpec = table(EndpointSpecSchema, [
+  field(
+    'Mode',
+    'mode',
+    words({ vip: ResolutionMode.VIP, dnsrr: ResolutionMode.DNSRR }, (word) => `invalid resolution mode: "${word}"`),
+  ),
+  ports,
+]);
+
+const virtualIp = table(Endpoint_VirtualIPSchema, [field('NetworkID', 'networkId', text), field('Addr', 'addr', text)]);
+
+/** Traefik takes the last virtual IP of a network, and many servers listen on IPv4 only. So IPv6 comes first. */
+const virtualIps: Value<Endpoint_VirtualIP[]> = {
+  ...list(virtualIp),
+  encode: (all) =>
+    list(virtualIp).encode(all.toSorted((a, b) => Number(b.addr.includes(':')) - Number(a.addr.includes(':')))),
+};
+
+/** Docker prints an endpoint without a spec as `"Spec": {}`. */
+const optionalSpec = {
+  encode: (
+    message: { spec?: Parameters<typeof endpointSpec.encode>[0] | undefined },
+    json: Record<string, unknown>,
+  ) => {
+    json.Spec = message.spec === undefined ? {} : endpointSpec.encode(message.spec);
+  },
+  decode: struct('Spec', 'spec', EndpointSpecSchema, endpointSpec).decode,
+};
+
+const endpointTable = table(EndpointSchema, [optionalSpec, ports, field('VirtualIPs', 'virtualIps', virtualIps)]);
+
+export const endpoint = {
+  encode: (
+    message: { endpoint?: Parameters<typeof endpointTable.encode>[0] | undefined },
+    json: Record<string, unknown>,
+  ) => {
+    json.Endpoint = message.endpoint === undefined ? { Spec: {} } : endpointTable.encode(message.endpoint);
+  },
+  decode: struct('Endpoint', 'endpoint', EndpointSchema, endpointTable).decode,
+};

@@ -1,0 +1,324 @@
+/** /images and /distribution. */
+import { errorText, SkeinError } from '../../base/index.ts';
+import { bestPlatform, decodeRegistryAuth } from '../../runtime/container/index.ts';
+import type { CommitOptions, ImageSummary, RegistryAuth } from '../../runtime/container/types.ts';
+import { containerCreateBody } from '../convert/container-body.ts';
+import { containerConfig } from '../convert/container-create.ts';
+import { invalid, unsupportedError } from '../errors.ts';
+import { booleanFilter, parseFilters } from '../filters.ts';
+import { isObject } from '../json.ts';
+import { flagParameter, pathParameter } from '../parameters.ts';
+import { isPrunable, pruneFilters, publishPrune, untilOf } from '../prune.ts';
+import { empty, get, json, post, remove, stream } from '../reply.ts';
+import { decodeBody, goStrings, goStruct } from '../schema.ts';
+import { jsonLine, write } from '../streams.ts';
+import type { Call, Engine, Reply, Route } from '../types.ts';
+
+const imageFilters = ['before', 'dangling', 'label', 'reference', 'since', 'until'];
+
+export const digestsBody = goStruct({ Digests: goStrings });
+
+export function imageRoutes(engine: Engine): Route[] {
+  const { images } = engine.runtime;
+  return [
+    get('/images/json', async (call) => {
+      const { until = [], ...filters } = parseFilters(call.query.get('filters'), imageFilters);
+      const end = untilOf({ until }) ?? Number.POSITIVE_INFINITY;
+      const found = await images.list(filters, {
+        all: flagParameter(call, 'all'),
+        digests: flagParameter(call, 'digests'),
+      });
+      const shown = found.filter(({ Created }) => Number(Created) * 1000 < end);
+      return json(shown.map((image) => namesFor(call.apiVersion, image)));
+    }),
+    post('/images/create', (call) =>
+      call.query.has('fromSrc') && !call.query.get('fromImage') ? importImage(engine, call) : pullImage(engine, call),
+    ),
+    post('/images/load', async (call) => {
+      const options = { platform: bestPlatform(platformParameters(call)), signal: call.signal };
+      return await progressAtEnd(images.load(call.body(), options));
+    }),
+    post('/commit', (call) => commit(engine, call)),
+    get('/images/get', (call) => saveImages(engine, call, call.query.getAll('names'))),
+    get('/images/*', (call) => readImage(engine, call)),
+    post('/images/*', (call) => writeImage(engine, call)),
+    remove('/images/*', async (call) =>
+      json(
+        await images.remove(pathParameter(call, '*'), {
+          force: flagParameter(call, 'force'),
+          noPrune: flagParameter(call, 'noprune'),
+          platforms: platformParameters(call, 'platforms'),
+        }),
+      ),
+    ),
+    post('/skein/images/:id/digests', async (call) => {
+      const { Digests } = decodeBody(digestsBody, await call.json(), 'ImageDigests');
+      await images.addDigests(pathParameter(call, 'id'), Digests);
+      return empty(204);
+    }),
+    get('/distribution/*', async (call) => {
+      const [name, action] = splitAction(call);
+      if (action !== 'json') throw new SkeinError('NotFound', 'page not found');
+      const askRegistry = () => images.resolve(name, registryAuth(call));
+      const isInRegistry = () =>
+        askRegistry().then(
+          () => true,
+          () => false,
+        );
+      const local = resolvesForService(call) ? await engine.imagePins.resolve(name, isInRegistry) : undefined;
+      if (local) {
+        const annotations = { 'skein.image-id': local.id };
+        return json({ Descriptor: { mediaType: localImageType, digest: local.digest, annotations }, Platforms: [] });
+      }
+      const { descriptor, platforms } = await askRegistry();
+      return json({ Descriptor: descriptor, Platforms: platforms });
+    }),
+  ];
+}
+
+const localImageType = 'application/vnd.skein.local-image';
+
+/** The docker command asks only to pin a service's image. Other programs may want to know what the registry has. */
+function resolvesForService(call: Call): boolean {
+  return flagParameter(call, 'local') || (call.headers['user-agent'] ?? '').startsWith('Docker-Client/');
+}
+
+/** Until this API version, an image without names has placeholders, without which Docker's client does not list it. */
+const emptyNamesSince = 43;
+
+function namesFor(apiVersion: number, image: ImageSummary): ImageSummary {
+  const { RepoTags, RepoDigests } = image;
+  if (apiVersion >= emptyNamesSince) return image;
+  const isUnnamed = !RepoTags?.length && !RepoDigests?.length;
+  return {
+    ...image,
+    RepoTags: isUnnamed ? ['<none>:<none>'] : RepoTags?.length ? RepoTags : null,
+    RepoDigests: isUnnamed ? ['<none>@<none>'] : RepoDigests?.length ? RepoDigests : null,
+  };
+}
+
+/** Image names contain slashes, so the action is the last part of the path. */
+function splitAction(call: Call): [name: string, action: string] {
+  const rest = pathParameter(call, '*');
+  const at = rest.lastIndexOf('/');
+  return at < 0 ? ['', rest] : [rest.slice(0, at), rest.slice(at + 1)];
+}
+
+async function readImage({ runtime }: Engine, call: Call): Promise<Reply> {
+  const [name, action] = splitAction(call);
+  const platform = platformParameter(call);
+  if (platform !== '' && ['json', 'history'].includes(action)) await runtime.images.requirePlatform(name, platform);
+  switch (action) {
+    case 'json':
+      try {
+        return json(await runtime.images.inspect(name));
+      } catch (error) {
+        if (!(error instanceof SkeinError) || error.code !== 'NotFound') throw error;
+        throw new SkeinError('NotFound', `no such image: ${name}: ${error.message}`, { cause: error });
+      }
+    case 'history':
+      return json(await runtime.images.history(name));
+    case 'get':
+      return await saveImages({ runtime }, call, [name]);
+    case 'search':
+      throw unsupportedError('Skein does not support searching registries.');
+    default:
+      throw new SkeinError('NotFound', 'page not found');
+  }
+}
+
+async function pushImage(runtime: Engine['runtime'], name: string, call: Call): Promise<Reply> {
+  const platform = platformParameter(call);
+  const tag = call.query.get('tag') ?? '';
+  const reference = tag === '' ? name : `${name}:${tag}`;
+  if (platform !== '') await runtime.images.requirePlatform(reference, platform);
+  const auth = registryAuth(call);
+  return await progress(runtime.images.push(reference, { signal: call.signal, ...(auth && { auth }) }));
+}
+
+async function commit({ runtime }: Engine, call: Call): Promise<Reply> {
+  const body = await call.json();
+  const text = (name: string): string => call.query.get(name) ?? '';
+  const Id = await runtime.commit(runtime.find(text('container')), {
+    ...(isObject(body) && Object.keys(body).length > 0 && { config: imageConfig(body) }),
+    changes: call.query
+      .getAll('changes')
+      .flatMap((changes) => changes.split('\n').filter((line) => line.trim() !== '')),
+    author: text('author'),
+    message: text('comment'),
+    pause: flagParameter(call, 'pause', true),
+    reference: text('tag') === '' ? text('repo') : `${text('repo')}:${text('tag')}`,
+  });
+  return json({ Id }, 201);
+}
+
+/** Parses the body of a commit, which has the fields of a container's config. @throws SkeinError InvalidArgument. */
+function imageConfig(body: object): NonNullable<CommitOptions['config']> {
+  const { OnBuild } = decodeBody(goStruct({ OnBuild: goStrings }), body, 'Config');
+  return { ...containerConfig(decodeBody(containerCreateBody, body, 'Config')), OnBuild };
+}
+
+async function saveImages({ runtime }: Pick<Engine, 'runtime'>, call: Call, names: readonly string[]): Promise<Reply> {
+  for (const platform of platformParameters(call))
+    for (const name of names) await runtime.images.requirePlatform(name, platform);
+  // `base` is Skein's own, for the way back of a migration.
+  const archive = await runtime.images.save(names, call.signal, call.query.get('base') || undefined);
+  return stream('application/x-tar', async (response, signal) => {
+    for await (const chunk of archive) if (!(await write(response, chunk, signal))) break;
+  });
+}
+
+/** @returns the platform, which newer clients send as JSON; '' if absent. @throws SkeinError InvalidArgument. */
+export function platformParameter(call: Call): string {
+  return platformParameters(call)[0] ?? '';
+}
+
+/** Since API 1.52, load and save take several. */
+function platformParameters(call: Call, name = 'platform'): string[] {
+  return call.query
+    .getAll(name)
+    .filter((text) => text !== '')
+    .map(platformOf);
+}
+
+function platformOf(text: string): string {
+  if (!text.startsWith('{')) return text;
+  try {
+    const { os, architecture, variant } = JSON.parse(text) as Record<string, unknown>;
+    return [os, architecture, variant].filter(Boolean).join('/');
+  } catch (error) {
+    throw invalid(`invalid platform: ${text}`, error);
+  }
+}
+
+async function writeImage(engine: Engine, call: Call): Promise<Reply> {
+  const { runtime } = engine;
+  const [name, action] = splitAction(call);
+  switch (action) {
+    case 'tag': {
+      const repository = call.query.get('repo') ?? '';
+      const tag = call.query.get('tag') ?? '';
+      // `migrated` is Skein's own.
+      const options = { isMigrated: flagParameter(call, 'migrated') };
+      await runtime.images.tag(name, tag === '' ? repository : `${repository}:${tag}`, options);
+      return empty(201);
+    }
+    case 'push':
+      return await pushImage(runtime, name, call);
+    case 'prune':
+      return await pruneImages(engine, call);
+    default:
+      throw new SkeinError('NotFound', 'page not found');
+  }
+}
+
+/** Removes untagged images, or with `dangling=false` all images without a container. Services keep their local images. */
+async function pruneImages({ runtime, imagePins, events }: Engine, call: Call): Promise<Reply> {
+  const filters = parseFilters(call.query.get('filters'), [...pruneFilters, 'dangling']);
+  const until = untilOf(filters);
+  const all = booleanFilter(filters, 'dangling') === false;
+  const { images } = runtime;
+  await imagePins.requireCurrent(call.signal);
+  const listed = await images.list(all ? {} : { dangling: ['true'] }, { all: false, digests: false });
+  const kept = new Set<string>();
+  for (const name of imagePins.wanted()) {
+    const facts = await images.exchange.describe(name).catch(unlessInvalid);
+    if (facts?.isLocal) kept.add(facts.id);
+  }
+  const deleted: Awaited<ReturnType<typeof images.remove>> = [];
+  const failures: string[] = [];
+  let space = 0;
+  for (const image of listed) {
+    const { Id, Size, Created } = image;
+    const labels = isObject(image.Labels) ? (image.Labels as Record<string, string>) : {};
+    // A service may have been created meanwhile.
+    if (kept.has(Id) || imagePins.wanted().has(Id) || !isPrunable(filters, labels, Number(Created) * 1000, until))
+      continue;
+    try {
+      deleted.push(...(await images.remove(Id, { force: true, noPrune: false, unlessUsed: true })));
+      space += Number(Size) || 0;
+    } catch (error) {
+      const isUsedOrGone = error instanceof SkeinError && ['Conflict', 'NotFound'].includes(error.code);
+      if (!isUsedOrGone) failures.push(`${Id}: ${errorText(error)}`);
+    }
+  }
+  publishPrune(events, 'image', space);
+  if (failures.length > 0) throw new SkeinError('Unknown', `could not remove image ${failures.join('; ')}`);
+  return json({ ImagesDeleted: deleted.length > 0 ? deleted : null, SpaceReclaimed: space });
+}
+
+/** No image has an invalid name. */
+function unlessInvalid(error: unknown): undefined {
+  if (error instanceof SkeinError && error.code === 'InvalidArgument') return undefined;
+  throw error;
+}
+
+/** Without a tag or digest, Docker pulls all tags (`docker pull --all-tags`). */
+function pullImage({ runtime }: Engine, call: Call): Promise<Reply> {
+  const image = call.query.get('fromImage') ?? '';
+  if (image === '') throw invalid('invalid reference format');
+  const tag = call.query.get('tag') ?? '';
+  const reference = tag === '' ? image : `${image}${tag.includes(':') ? '@' : ':'}${tag}`;
+  const auth = registryAuth(call);
+  const platform = platformParameter(call);
+  const options = { signal: call.signal, platform, ...(auth === undefined ? {} : { auth }) };
+  return progress(runtime.images.pull(reference, options));
+}
+
+async function importImage({ runtime }: Engine, call: Call): Promise<Reply> {
+  if (call.query.get('fromSrc') !== '-')
+    throw unsupportedError(
+      'Skein does not support importing from a URL: download the archive, then run docker import FILE.',
+    );
+  const repository = call.query.get('repo') ?? '';
+  const tag = call.query.get('tag') ?? '';
+  const id = await runtime.images.import(call.body(), {
+    changes: call.query.getAll('changes'),
+    message: call.query.get('message') ?? '',
+    platform: platformParameter(call),
+    ...(repository === '' ? {} : { reference: tag === '' ? repository : `${repository}:${tag}` }),
+  });
+  return stream('application/json', async (response) => {
+    response.write(jsonLine({ status: id }));
+  });
+}
+
+/** Streams progress as JSON lines. An error before the first line has an HTTP status, a later one is a line itself. */
+export async function progress(source: AsyncIterable<unknown>): Promise<Reply> {
+  const iterator = source[Symbol.asyncIterator]();
+  return progressLines(iterator, await iterator.next());
+}
+
+/** Answers when the work is done, because some clients leave once they have the status. An error is the last line. */
+async function progressAtEnd(source: AsyncIterable<unknown>): Promise<Reply> {
+  const lines: unknown[] = [];
+  try {
+    for await (const line of source) lines.push(line);
+  } catch (error) {
+    lines.push(errorLine(error));
+  }
+  return stream('application/json', async (response) => void response.write(lines.map(jsonLine).join('')));
+}
+
+function errorLine(error: unknown): object {
+  const message = errorText(error);
+  return { errorDetail: { message }, error: message };
+}
+
+/** Streams progress as JSON lines, and any error as the last one. @param first what was already read. */
+function progressLines<T>(iterator: AsyncIterator<T>, first: IteratorResult<T>): Reply {
+  return stream('application/json', async (response, signal) => {
+    try {
+      for (let step = first; step.done !== true; step = await iterator.next()) {
+        if (!(await write(response, jsonLine(step.value), signal))) break;
+      }
+    } catch (error) {
+      if (signal.aborted) return;
+      await write(response, jsonLine(errorLine(error)), signal);
+    } finally {
+      await iterator.return?.();
+    }
+  });
+}
+
+const registryAuth = (call: Call): RegistryAuth | undefined => decodeRegistryAuth(call.headers['x-registry-auth']);

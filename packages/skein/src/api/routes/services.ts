@@ -1,0 +1,159 @@
+/** /services, except for their logs. */
+
+import { generateName, SkeinError } from '../../base/index.ts';
+import type { Service } from '../../base/swarmkit/gen/objects_pb.js';
+import type { ServiceSpec } from '../../base/swarmkit/gen/specs_pb.js';
+import type { Filters } from '../../runtime/container/types.ts';
+import type { Control } from '../../swarm/manager/types.ts';
+import { rejectUnsupportedFields } from '../compatibility/reject.ts';
+import { startIntervalSince } from '../convert/container-create.ts';
+import { service, serviceSpec } from '../convert/service.ts';
+import { duration } from '../convert/values.ts';
+import { invalid } from '../errors.ts';
+import { matches, matchesLabels, parseFilters } from '../filters.ts';
+import type { JsonObject } from '../json.ts';
+import { flagParameter, pathParameter, versionParameter } from '../parameters.ts';
+import { empty, get, json, post, remove } from '../reply.ts';
+import type { Call, Engine, Reply, Route } from '../types.ts';
+import { networkViews } from '../views/network.ts';
+import { withDefaults } from '../views/service-defaults.ts';
+import { serviceStatus } from '../views/service-status.ts';
+
+const serviceFilters = ['id', 'name', 'label', 'mode', 'runtime'];
+
+/** swarmkit's names for the modes → Docker's. */
+const modeWords = {
+  replicated: 'replicated',
+  global: 'global',
+  replicatedJob: 'replicated-job',
+  globalJob: 'global-job',
+} as const;
+
+export function serviceRoutes(engine: Engine): Route[] {
+  return [
+    get('/services', (call) => listServices(engine, call)),
+    post('/services/create', async (call) => {
+      const body = await call.json();
+      const control = engine.swarm.control();
+      rejectUnsupportedFields('service create', body);
+      const spec = serviceSpec.decode(body, 'ServiceSpec');
+      prepare(engine, control, spec, call, registryAuth(call));
+      const warnings = await engine.imagePins.pin(spec);
+      ensureName(control, spec);
+      return json({ ID: control.createService(spec).id, Warnings: warnings.length > 0 ? warnings : null }, 201);
+    }),
+    get('/services/:id', (call) => {
+      const control = engine.swarm.control();
+      const found = control.findService(pathParameter(call, 'id'));
+      return json(service.encode(flagParameter(call, 'insertDefaults') ? withDefaults(found) : found));
+    }),
+    post('/services/:id/update', (call) => updateService(engine, call)),
+    remove('/services/:id', (call) => {
+      const control = engine.swarm.control();
+      control.removeService(control.findService(pathParameter(call, 'id')).id);
+      return empty(200);
+    }),
+  ];
+}
+
+function listServices({ swarm }: Engine, call: Call): Reply {
+  const filters = parseFilters(call.query.get('filters'), serviceFilters);
+  const withStatus = flagParameter(call, 'status');
+  const list = swarm.control().store.view((transaction) =>
+    transaction
+      .list('service')
+      .filter((each) => serviceMatches(each, filters))
+      .map((each) => {
+        const shown = service.encode(each) as JsonObject;
+        return withStatus
+          ? { ...shown, ServiceStatus: serviceStatus(each, transaction.tasksByService(each.id)) }
+          : shown;
+      }),
+  );
+  return json(list);
+}
+
+function serviceMatches({ id, spec }: Service, filters: Filters): boolean {
+  const mode = spec?.mode.case;
+  const runtime = spec?.task?.runtime.case === 'generic' ? spec.task.runtime.value.kind : 'container';
+  return (
+    matches(filters, 'id', (value) => id.startsWith(value)) &&
+    matches(filters, 'name', (value) => (spec?.annotations?.name ?? '').startsWith(value)) &&
+    matches(filters, 'mode', (value) => mode !== undefined && modeWords[mode] === value) &&
+    matches(filters, 'runtime', (value) => runtime === value) &&
+    matchesLabels(filters, spec?.annotations?.labels ?? {})
+  );
+}
+
+async function updateService({ swarm, ...engine }: Engine, call: Call): Promise<Reply> {
+  const body = await call.json();
+  const version = versionParameter(call);
+  const control = swarm.control();
+  const current = control.findService(pathParameter(call, 'id'));
+  const rollback = call.query.get('rollback') ?? '';
+  if (rollback !== '' && rollback !== 'previous') {
+    throw invalid(`unrecognized rollback option ${rollback}`);
+  }
+  rejectUnsupportedFields('service create', body);
+  const spec = serviceSpec.decode(body, 'ServiceSpec');
+  prepare({ swarm, ...engine }, control, spec, call, registryAuth(call) || inheritedAuth(call, current));
+  const warnings = rollback === 'previous' ? [] : await engine.imagePins.pin(spec, current);
+  control.updateService(current.id, version, spec, { rollback: rollback === 'previous' ? 'previous' : 'none' });
+  return json({ Warnings: warnings.length > 0 ? warnings : null });
+}
+
+const registryAuth = (call: Call): string => {
+  const header = call.headers['x-registry-auth'];
+  return typeof header === 'string' ? header : '';
+};
+
+/** @returns the credentials of an update without the header: those of the spec that `registryAuthFrom` names. */
+function inheritedAuth(call: Call, current: Service): string {
+  const source = call.query.get('registryAuthFrom') ?? '';
+  if (source !== '' && source !== 'spec' && source !== 'previous-spec') {
+    throw invalid(`unsupported registryAuthFrom ${source}`);
+  }
+  const spec = source === 'previous-spec' ? current.previousSpec : current.spec;
+  if (source === 'previous-spec' && spec === undefined) throw invalid('there is no previous spec');
+  const runtime = spec?.task?.runtime;
+  return runtime?.case === 'container' ? (runtime.value.pullOptions?.registryAuth ?? '') : '';
+}
+
+/** Generates a name for a service that has none, as dockerd does. */
+function ensureName({ store }: Control, { annotations }: ServiceSpec): void {
+  if (annotations === undefined || annotations.name !== '') return;
+  const services = store.view((transaction) => transaction.list('service'));
+  annotations.name = generateName((name) => services.some(({ spec }) => spec?.annotations?.name === name));
+}
+
+/**
+ * Completes a spec: replaces network names by IDs, adds registry credentials, and drops fields newer than the client's
+ * API version.
+ */
+function prepare(engine: Engine, control: Control, spec: ServiceSpec, call: Call, auth: string): void {
+  for (const network of spec.task?.networks ?? []) network.target = resolveNetwork(engine, control, network.target);
+  const runtime = spec.task?.runtime;
+  if (runtime?.case !== 'container') return;
+  const { healthcheck } = runtime.value;
+  if (healthcheck !== undefined && call.apiVersion < startIntervalSince)
+    healthcheck.startInterval = duration.decode(0, 'StartInterval');
+  if (auth !== '') {
+    runtime.value.pullOptions = { $typeName: 'docker.swarmkit.v1.ContainerSpec.PullOptions', registryAuth: auth };
+  }
+}
+
+/** @throws SkeinError in dockerd's words. In dockerd an unknown network is a plain error, hence status 500. */
+function resolveNetwork(engine: Engine, control: Control, target: string): string {
+  try {
+    return control.findNetwork(target).id;
+  } catch (error) {
+    if (!(error instanceof SkeinError) || error.code !== 'NotFound') throw error;
+    if (networkViews(engine).some(({ id, name, scope }) => scope === 'local' && [id, name].includes(target))) {
+      throw new SkeinError(
+        'PermissionDenied',
+        `The network ${target} cannot be used with services. Only networks scoped to the swarm can be used, such as those created with the overlay driver.`,
+      );
+    }
+    throw new SkeinError('Unknown', `network ${target} not found`, { cause: error });
+  }
+}

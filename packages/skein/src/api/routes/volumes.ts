@@ -1,0 +1,83 @@
+/** /volumes: list, inspect, create, remove and prune. */
+import * as z from 'zod';
+import type { Filters, Volume } from '../../runtime/container/types.ts';
+import { unsupportedError } from '../errors.ts';
+import { booleanFilter, matches, matchesLabels, nameMatcher, parseFilters } from '../filters.ts';
+import { flagParameter, pathParameter } from '../parameters.ts';
+import { failuresOf, isPrunable, pruneOne, publishPrune } from '../prune.ts';
+import { empty, get, json, post, remove } from '../reply.ts';
+import { decodeBody, goMap, goString, goStruct } from '../schema.ts';
+import type { Call, Engine, Reply, Route } from '../types.ts';
+
+const createBody = goStruct({
+  Name: goString,
+  Driver: goString,
+  DriverOpts: goMap.nullish().transform((options) => options ?? {}),
+  Labels: goMap.nullish().transform((labels) => labels ?? {}),
+  ClusterVolumeSpec: z.unknown().optional(),
+});
+
+const volumeFilters = ['dangling', 'driver', 'label', 'name'];
+/** Volumes have no `until`, as in dockerd: their age does not show whether their data is still needed. */
+const pruneFilters = ['all', 'label', 'label!'];
+const anonymousLabel = 'com.docker.volume.anonymous';
+
+export function volumeRoutes(engine: Engine): Route[] {
+  const { volumes } = engine.runtime;
+  return [
+    get('/volumes', async (call) => {
+      const filters = parseFilters(call.query.get('filters'), volumeFilters);
+      const isNamed = await nameMatcher(filters, 'name');
+      const shown = (await volumes.list()).filter(
+        (volume) => isNamed(volume.Name) && volumeMatches(engine, volume, filters),
+      );
+      return json({ Volumes: shown, Warnings: null });
+    }),
+    post('/volumes/create', async (call) => {
+      const body = decodeBody(createBody, await call.json(), 'VolumeCreateBody');
+      const { Name, Driver, DriverOpts, Labels, ClusterVolumeSpec } = body;
+      if (ClusterVolumeSpec) throw unsupportedError('Skein does not support cluster volumes: use the driver "local".');
+      return json(await volumes.create({ name: Name, driver: Driver, options: DriverOpts, labels: Labels }), 201);
+    }),
+    post('/volumes/prune', (call) => prune(engine, call)),
+    get('/volumes/:name', async (call) => json(await volumes.inspect(pathParameter(call, 'name')))),
+    remove('/volumes/:name', async (call) => {
+      await volumes.remove(pathParameter(call, 'name'), { force: flagParameter(call, 'force') });
+      return empty(204);
+    }),
+  ];
+}
+
+function volumeMatches({ runtime }: Engine, volume: Volume, filters: Filters): boolean {
+  const dangling = booleanFilter(filters, 'dangling');
+  return (
+    matches(filters, 'driver', (value) => volume.Driver === value) &&
+    matchesLabels(filters, volume.Labels ?? {}) &&
+    (dangling === undefined || dangling === (runtime.volumes.users(volume.Name).length === 0))
+  );
+}
+
+/** Since API 1.42 only anonymous volumes are pruned, unless `all` is set. */
+async function prune({ runtime, logger, events }: Engine, call: Call): Promise<Reply> {
+  const { volumes } = runtime;
+  const filters = parseFilters(call.query.get('filters'), pruneFilters);
+  const all = call.apiVersion < 42 || booleanFilter(filters, 'all') === true;
+  const deleted: string[] = [];
+  const failures: string[] = [];
+  let space = 0;
+  for (const { Name, Labels, Status } of await volumes.list()) {
+    if (Status?.Error) continue;
+    const labels = Labels ?? {};
+    if (volumes.users(Name).length > 0 || !(all || anonymousLabel in labels)) continue;
+    if (!isPrunable(filters, labels, 0, undefined)) continue;
+    const failed = await pruneOne(logger, Name, async () => {
+      const size = await volumes.size(Name);
+      await volumes.remove(Name, { force: true });
+      space += size;
+      deleted.push(Name);
+    });
+    failures.push(...failed);
+  }
+  publishPrune(events, 'volume', space);
+  return json({ VolumesDeleted: deleted.length > 0 ? deleted : null, SpaceReclaimed: space, ...failuresOf(failures) });
+}

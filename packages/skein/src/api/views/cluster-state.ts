@@ -1,0 +1,184 @@
+/** The event `cluster` of /skein/live: what exists, in a few words each. */
+
+import type { Node, Service, Task } from '../../base/swarmkit/gen/objects_pb.js';
+import { NodeSpec_Availability } from '../../base/swarmkit/gen/specs_pb.js';
+import {
+  type ManagerStatus,
+  ManagerStatus_Reachability,
+  type NodeDescription,
+  NodeRole,
+  NodeStatus_State,
+  type PortConfig,
+  PortConfig_PublishMode,
+  TaskState,
+} from '../../base/swarmkit/gen/types_pb.js';
+import type { ClusterState } from '../../observe/traffic/types.ts';
+import { allPorts } from '../../swarm/spec/index.ts';
+import type { Engine } from '../types.ts';
+import { serviceStatus } from './service-status.ts';
+
+const stackLabel = 'com.docker.stack.namespace';
+const containerLabels = { service: 'com.docker.swarm.service.name', task: 'com.docker.swarm.task.id' } as const;
+
+const hostIsDown = 'its host is down';
+
+export async function clusterState(engine: Engine): Promise<ClusterState> {
+  return engine.swarm.status().controlAvailable ? ofCluster(engine) : await ofHost(engine);
+}
+
+function ofCluster({ swarm }: Engine): ClusterState {
+  return swarm.control().store.view((transaction) => {
+    const hosts = new Map(transaction.list('node').map((node) => [node.id, node.description?.hostname ?? node.id]));
+    const networks = new Map(
+      transaction.list('network').map((network) => [network.id, network.spec?.annotations?.name ?? network.id]),
+    );
+    const nodes = transaction.list('node');
+    const down = new Set(nodes.filter(isDown).map(({ id }) => id));
+    const present = new Set(nodes.filter(({ id }) => !down.has(id)).map(({ id }) => hosts.get(id)));
+    // A host that has left the swarm and joined again has ended the tasks of its former node.
+    const isFormer = (nodeId: string): boolean => down.has(nodeId) && present.has(hosts.get(nodeId));
+    const tasks = transaction
+      .list('task')
+      .filter(({ serviceId, nodeId }) => serviceId !== '' && !isFormer(nodeId))
+      .map((task) => (down.has(task.nodeId) ? lost(task) : task));
+    const byService = Map.groupBy(tasks, ({ serviceId }) => serviceId);
+    return {
+      manager: true,
+      nodes: transaction.list('node').map(({ id, description, role, status, spec, managerStatus }) => ({
+        id,
+        hostname: description?.hostname ?? '',
+        manager: role === NodeRole.MANAGER,
+        state: (NodeStatus_State[status?.state ?? 0] ?? 'unknown').toLowerCase(),
+        availability: (NodeSpec_Availability[spec?.availability ?? 0] ?? 'active').toLowerCase(),
+        address: status?.addr ?? '',
+        ...(managerStatus && { managerStatus: managerText(managerStatus) }),
+        ...sizeOf(description),
+      })),
+      services: transaction.list('service').map((service) => {
+        const own = byService.get(service.id) ?? [];
+        const { RunningTasks: running, DesiredTasks: wanted } = serviceStatus(service, own);
+        const job = service.spec?.mode.case?.endsWith('Job') === true;
+        const problem = running < wanted && !job ? lastError(own) : '';
+        return {
+          id: service.id,
+          ...namesOf(service, networks),
+          running,
+          wanted,
+          ...(job && { job }),
+          ...(problem && { problem }),
+        };
+      }),
+      tasks: tasks.filter(isCurrent).map((task) => ({
+        id: task.id,
+        name: `${task.serviceAnnotations?.name}.${task.slot > 0n ? task.slot : task.nodeId}`,
+        service: task.serviceAnnotations?.name ?? '',
+        node: hosts.get(task.nodeId) ?? '',
+        state: stateOf(task),
+        message: task.status?.err || (stateOf(task) === 'running' ? '' : (task.status?.message ?? '')),
+      })),
+      networks: transaction.list('network').map(({ id, spec, ipam }) => ({
+        id,
+        name: spec?.annotations?.name ?? '',
+        subnets: (ipam?.configs ?? []).map(({ subnet }) => subnet),
+      })),
+    };
+  });
+}
+
+const nanoCpusPerCpu = 1e9;
+
+function sizeOf(description: NodeDescription | undefined): { cpus?: number; memoryBytes?: number } {
+  const { resources } = description ?? {};
+  return resources
+    ? { cpus: Number(resources.nanoCpus) / nanoCpusPerCpu, memoryBytes: Number(resources.memoryBytes) }
+    : {};
+}
+
+function managerText({ leader, reachability }: ManagerStatus): string {
+  if (leader) return 'leader';
+  return reachability === ManagerStatus_Reachability.REACHABLE ? 'reachable' : 'unreachable';
+}
+
+function namesOf({ spec, endpoint }: Service, networks: ReadonlyMap<string, string>) {
+  const ports = allPorts(endpoint);
+  const attached = (spec?.task?.networks ?? []).map(({ target }) => networks.get(target) ?? target);
+  return {
+    name: spec?.annotations?.name ?? '',
+    stack: spec?.annotations?.labels[stackLabel] ?? '',
+    networks: [...new Set(attached)],
+    ports: ports.map(portText),
+    // Those that every node opens.
+    meshPorts: (endpoint?.ports ?? [])
+      .filter(({ publishMode }) => publishMode === PortConfig_PublishMode.INGRESS)
+      .map(portText),
+  };
+}
+
+const portText = ({ publishedPort, protocol }: PortConfig): string =>
+  `${publishedPort}/${['tcp', 'udp', 'sctp'][protocol] ?? 'tcp'}`;
+
+const isDown = ({ status }: Node): boolean => status?.state === NodeStatus_State.DOWN;
+
+/** A task keeps its last state when its host dies. @returns it as a failed one, unless it had ended before. */
+function lost(task: Task): Task {
+  const { status } = task;
+  if (status === undefined || status.state > TaskState.RUNNING) return task;
+  return { ...task, status: { ...status, state: TaskState.FAILED, err: hostIsDown } };
+}
+
+/** @returns the error of the task that was created last, of those with an error. */
+function lastError(tasks: readonly Task[]): string {
+  // Its replacement may have no suitable node, which is only a consequence.
+  if (tasks.some(({ status, desiredState }) => status?.err === hostIsDown && desiredState <= TaskState.RUNNING))
+    return hostIsDown;
+  const created = ({ meta }: Task): bigint => meta?.createdAt?.seconds ?? 0n;
+  const failed = tasks.filter(({ status }) => status?.err);
+  return failed.toSorted((left, right) => Number(created(right) - created(left)))[0]?.status?.err ?? '';
+}
+
+/** Tasks that run or should run. The history of a slot is left out. */
+const isCurrent = ({ desiredState, status }: Task): boolean =>
+  desiredState <= TaskState.RUNNING || (status?.state ?? 0) <= TaskState.RUNNING;
+
+function stateOf({ status, desiredState }: Task): ClusterState['tasks'][number]['state'] {
+  const state = status?.state ?? TaskState.NEW;
+  if (state > TaskState.RUNNING) return 'failed';
+  // The tasks of a job should complete.
+  if (desiredState > TaskState.COMPLETE) return 'stopping';
+  return state === TaskState.RUNNING ? 'running' : 'starting';
+}
+
+/** A worker knows its own tasks only. */
+async function ofHost({ host, runtime, networking, swarm }: Engine): Promise<ClusterState> {
+  const running = (await runtime.list()).filter(({ State }) => State.Running);
+  const tasks = running.flatMap(({ Config, Name }) => {
+    const service = Config.Labels?.[containerLabels.service];
+    const id = Config.Labels?.[containerLabels.task] ?? '';
+    if (service === undefined) return [];
+    const name = Name.replace(/^\//, '').replace(/\.[0-9a-z]{25}$/, '');
+    return [{ id, name, service, node: host.hostname, state: 'running' as const, message: '' }];
+  });
+  const groups = Map.groupBy(tasks, ({ service }) => service);
+  const { nodeId, nodeAddress, description } = swarm.status();
+  return {
+    manager: false,
+    nodes: [
+      {
+        id: nodeId,
+        hostname: host.hostname,
+        manager: false,
+        state: 'ready',
+        availability: 'active',
+        address: nodeAddress,
+        ...sizeOf(description),
+      },
+    ],
+    services: [...groups].map(([name, { length }]) => {
+      return { id: name, name, stack: '', running: length, wanted: length, networks: [], ports: [] };
+    }),
+    tasks,
+    networks: networking.networks().map(({ network: { id, name, subnets } }) => {
+      return { id, name, subnets: subnets.map(({ subnet }) => subnet) };
+    }),
+  };
+}

@@ -1,0 +1,182 @@
+/** GET /info and GET /version. */
+import { readdirSync } from 'node:fs';
+import { errorText } from '../../base/index.ts';
+import { NodeRole } from '../../base/swarmkit/gen/types_pb.js';
+import { logDrivers } from '../../runtime/container/index.ts';
+import { unlockKeyOf } from '../../swarm/manager/index.ts';
+import { clusterInfo } from '../convert/cluster.ts';
+import type { JsonObject } from '../json.ts';
+import { apiVersion, minApiVersion } from '../router.ts';
+import type { Engine, EngineSettings } from '../types.ts';
+import { encryptionOptions } from './encryption.ts';
+import { readLimits, readMachine } from './host.ts';
+
+/** Skein is not written in Go, so this field names its runtime. */
+const goVersion = `none (Node.js ${process.version})`;
+/** Docker Hub's index, the default registry of image references. */
+const indexServer = 'https://index.docker.io/v1/';
+
+export async function systemInfo(engine: Engine, eventListeners: number): Promise<JsonObject> {
+  const { host, runtime, version } = engine;
+  const { settings } = host;
+  const facts = await runtime.info();
+  const machine = readMachine();
+  const warnings = [...engine.diagnosis.warnings(), ...lockWarnings(engine)];
+  const commit = (id: string): JsonObject => ({ ID: id, Expected: id });
+  return {
+    ID: host.id,
+    Containers: facts.containers.total,
+    ContainersRunning: facts.containers.running,
+    ContainersPaused: facts.containers.paused,
+    ContainersStopped: facts.containers.stopped,
+    Images: facts.images,
+    Driver: facts.snapshotter,
+    DriverStatus: [['driver-type', 'io.containerd.snapshotter.v1']],
+    Plugins: {
+      Volume: ['local'],
+      Network: ['bridge', 'host', 'ipvlan', 'macvlan', 'null', 'overlay'],
+      Authorization: null,
+      Log: logDrivers,
+    },
+    ...readLimits(facts.cgroupVersion),
+    Debug: host.debug,
+    NFd: readdirSync('/proc/self/fd').length,
+    NGoroutines: 0,
+    SystemTime: new Date().toISOString(),
+    LoggingDriver: settings.logDriver,
+    CgroupDriver: facts.cgroupDriver,
+    CgroupVersion: facts.cgroupVersion,
+    NEventsListener: eventListeners,
+    KernelVersion: machine.kernelVersion,
+    OperatingSystem: machine.operatingSystem,
+    OSVersion: machine.osVersion,
+    OSType: 'linux',
+    Architecture: machine.architecture,
+    IndexServerAddress: indexServer,
+    RegistryConfig: registryConfig(settings),
+    NCPU: machine.processors,
+    MemTotal: machine.memory,
+    GenericResources: null,
+    DockerRootDir: host.dataRoot,
+    HttpProxy: settings.httpProxy,
+    HttpsProxy: settings.httpsProxy,
+    NoProxy: settings.noProxy,
+    Name: host.hostname,
+    Labels: host.labels,
+    ExperimentalBuild: false,
+    ServerVersion: version.version,
+    Runtimes: {
+      runc: { path: 'runc' },
+      'io.containerd.runc.v2': { path: 'runc' },
+      ...Object.fromEntries(Object.entries(settings.runtimes).map(([name, path]) => [name, { path }])),
+    },
+    DefaultRuntime: settings.defaultRuntime,
+    Swarm: await swarmInfo(engine),
+    // Containers keep running while the daemon is down.
+    LiveRestoreEnabled: true,
+    Isolation: '',
+    InitBinary: '',
+    ContainerdCommit: commit(facts.containerdCommit),
+    RuncCommit: commit(facts.runcVersion),
+    InitCommit: commit(''),
+    SecurityOptions: [...facts.securityOptions, ...encryptionOptions(engine)],
+    FirewallBackend: { Driver: 'nftables', Info: [['Fast Path', engine.networking.fastPath]] },
+    CDISpecDirs: settings.cdiDirectories ?? [],
+    Warnings: warnings.length > 0 ? warnings : null,
+  };
+}
+
+/** The swarm's spec says that autolock is on even while its key is not in use. */
+function lockWarnings({ swarm }: Engine): string[] {
+  if (!swarm.status().controlAvailable) return [];
+  const [lock] = swarm.control().store.view((transaction) => transaction.list('cluster').map(unlockKeyOf));
+  return lock?.isKnown === false
+    ? ['WARNING: the managers are not locked with the current unlock key: run "docker swarm unlock-key", and save it']
+    : [];
+}
+
+/** Registries on loopback may do without TLS. */
+function registryConfig({ mirrors, insecureRegistries }: EngineSettings): JsonObject {
+  const hosts = insecureRegistries.filter((entry) => !entry.includes('/'));
+  const insecure = hosts.map((Name) => [Name, { Name, Mirrors: [], Secure: false, Official: false }]);
+  return {
+    AllowNondistributableArtifactsCIDRs: [],
+    AllowNondistributableArtifactsHostnames: [],
+    InsecureRegistryCIDRs: ['::1/128', '127.0.0.0/8', ...insecureRegistries.filter((entry) => entry.includes('/'))],
+    IndexConfigs: {
+      'docker.io': { Name: 'docker.io', Mirrors: mirrors, Secure: true, Official: true },
+      ...Object.fromEntries(insecure),
+    },
+    Mirrors: mirrors,
+  };
+}
+
+/** The `Swarm` member of /info: this node's state, and on a manager the cluster. */
+export async function swarmInfo(engine: Engine): Promise<JsonObject> {
+  const group = engine.swarm.managerGroup();
+  const failure = await group?.current(new AbortController().signal, { isOptional: true }).catch(errorText);
+  // The role may have changed meanwhile, so everything is read from here on.
+  if (engine.swarm.managerGroup() !== group) return swarmInfo(engine);
+  const status = engine.swarm.status();
+  const info: JsonObject = {
+    NodeID: status.nodeId,
+    NodeAddr: status.nodeAddress,
+    LocalNodeState: status.localNodeState,
+    ControlAvailable: status.controlAvailable,
+    Error: status.error,
+    RemoteManagers:
+      status.remoteManagers.length === 0
+        ? null
+        : status.remoteManagers.map(({ nodeId, address }) => ({ NodeID: nodeId, Addr: address })),
+  };
+  if (!status.controlAvailable) return info;
+  if (failure) return { ...info, Error: failure };
+  const control = engine.swarm.control();
+  const nodes = control.store.view((transaction) => transaction.list('node'));
+  const managers = nodes.filter((node) => node.managerStatus !== undefined || node.role === NodeRole.MANAGER);
+  return { ...info, Nodes: nodes.length, Managers: managers.length, Cluster: clusterInfo(control.cluster()) };
+}
+
+/** The value of the `Swarm` header of /_ping: `inactive`, `active/manager`, … */
+export function swarmHeader(engine: Engine): string {
+  const { localNodeState, controlAvailable } = engine.swarm.status();
+  return localNodeState === 'active' ? `active/${controlAvailable ? 'manager' : 'worker'}` : localNodeState;
+}
+
+export async function systemVersion(engine: Engine): Promise<JsonObject> {
+  const { version, gitCommit, buildTime } = engine.version;
+  const facts = await engine.runtime.info();
+  const machine = readMachine();
+  return {
+    Platform: { Name: `Skein ${version}` },
+    Components: [
+      {
+        // The CLI looks for the server's component under this name.
+        Name: 'Engine',
+        Version: version,
+        Details: {
+          ApiVersion: apiVersion,
+          Arch: machine.goArchitecture,
+          BuildTime: buildTime,
+          Experimental: 'false',
+          GitCommit: gitCommit,
+          GoVersion: goVersion,
+          KernelVersion: machine.kernelVersion,
+          MinAPIVersion: minApiVersion,
+          Os: 'linux',
+        },
+      },
+      { Name: 'containerd', Version: facts.containerdVersion, Details: { GitCommit: facts.containerdCommit } },
+      { Name: 'runc', Version: facts.runcVersion, Details: { GitCommit: '' } },
+    ],
+    Version: version,
+    ApiVersion: apiVersion,
+    MinAPIVersion: minApiVersion,
+    GitCommit: gitCommit,
+    GoVersion: goVersion,
+    Os: 'linux',
+    Arch: machine.goArchitecture,
+    KernelVersion: machine.kernelVersion,
+    BuildTime: buildTime,
+  };
+}

@@ -1,0 +1,328 @@
+/**
+ * The networks that this node shows: on a manager all of the swarm's, on a worker those that its containers use, its own,
+ * docker_gwbridge, and Docker's predefined `bridge`, `host` and `none`.
+ */
+import { createHash } from 'node:crypto';
+import type { Network } from '../../base/swarmkit/gen/objects_pb.js';
+import type { GatewayNetwork, LocalNetwork } from '../../net/overlay/types.ts';
+import type { ConfigNetwork, NodeNetwork, NodeSubnet } from '../../net/sandbox/types.ts';
+import { formatTime } from '../convert/values.ts';
+import type { JsonObject } from '../json.ts';
+import type { Engine } from '../types.ts';
+
+type Texts = Readonly<Record<string, string>>;
+
+/** A network of the swarm or of this host. */
+export interface NetworkView {
+  readonly id: string;
+  readonly name: string;
+  readonly created: string;
+  readonly scope: 'swarm' | 'local';
+  readonly driver: string;
+  readonly ipv6: boolean;
+  readonly ipam: JsonObject;
+  readonly internal: boolean;
+  readonly attachable: boolean;
+  readonly ingress: boolean;
+  readonly options: Texts | null;
+  readonly labels: Texts;
+  /** The endpoints on this host, by container ID. */
+  readonly containers: JsonObject;
+  /** The other hosts on an overlay network that this host has joined. */
+  readonly peers?: readonly JsonObject[];
+  /** One of Docker's built-in networks, which cannot be created or removed. */
+  readonly predefined: boolean;
+  /** Whether a container of this node or a service uses it. */
+  readonly inUse: boolean;
+  /**
+   * Whether it comes from the manager's store. dockerd lists such a network without containers, and empty maps as null.
+   */
+  readonly fromStore: boolean;
+  /** Name of the config-only network that it was created from; '' = none. */
+  readonly configFrom: string;
+  /** It only holds settings for other networks. */
+  readonly configOnly: boolean;
+}
+
+/** Values of most networks. */
+const defaults = {
+  scope: 'local',
+  driver: 'bridge',
+  ipv6: false,
+  ipam: { Driver: 'default', Options: null, Config: [] },
+  internal: false,
+  attachable: false,
+  ingress: false,
+  options: {},
+  labels: {},
+  containers: {},
+  predefined: false,
+  fromStore: false,
+  configFrom: '',
+  configOnly: false,
+} as const;
+
+/** @returns the answer of GET /networks/{id}. */
+export function networkDetails(network: NetworkView): JsonObject {
+  return {
+    Name: network.name,
+    Id: network.id,
+    Created: network.created,
+    Scope: network.scope,
+    Driver: network.driver,
+    EnableIPv4: true,
+    EnableIPv6: network.ipv6,
+    IPAM: network.ipam,
+    Internal: network.internal,
+    Attachable: network.attachable,
+    Ingress: network.ingress,
+    ConfigFrom: { Network: network.configFrom },
+    ConfigOnly: network.configOnly,
+    Containers: network.containers,
+    Options: network.options,
+    Labels: network.labels,
+    ...(network.peers && { Peers: network.peers }),
+  };
+}
+
+/** @returns an element of GET /networks. */
+export function networkSummary(network: NetworkView): JsonObject {
+  const { Peers: _peers, ...members } = networkDetails(network);
+  return network.fromStore
+    ? { ...members, Containers: null, Labels: emptyAsNull(network.labels) }
+    : { ...members, Containers: {} };
+}
+
+export function networkViews(engine: Engine): NetworkView[] {
+  const overlays = new Map(engine.networking.networks().map((each) => [each.network.id, each]));
+  const isManager = engine.swarm.status().controlAvailable;
+  const own = engine.nodeNetworks
+    .list()
+    // A manager lists the networks of the swarm from its store.
+    .filter(({ isOfSwarm }) => !(isOfSwarm && isManager))
+    .map((network) => nodeNetworkView(engine, network));
+  const gateway = engine.networking.gatewayNetwork();
+  return [
+    // This host keeps a removed overlay until its last container has stopped. A manager does not list it.
+    ...(isManager ? storedNetworks(engine, overlays) : [...overlays.values()].map(overlayView)),
+    // The default bridge is created with its first container, but always listed.
+    ...(own.some(({ name }) => name === 'bridge') ? [] : [predefinedView(engine, 'bridge', 'bridge')]),
+    ...own,
+    ...engine.nodeNetworks.configs.list().map(configView),
+    predefinedView(engine, 'none', 'null'),
+    predefinedView(engine, 'host', 'host'),
+    ...(gateway === undefined ? [] : [gatewayView(gateway)]),
+  ];
+}
+
+/** Label of the networks that stand for `host` and `bridge` of every node (moby: predefined networks). */
+const predefinedLabel = 'com.docker.swarm.predefined';
+const isOverlay = ({ driverState }: Network): boolean => driverState?.name === 'overlay';
+const isPredefined = ({ spec }: Network): boolean => spec?.annotations?.labels[predefinedLabel] === 'true';
+
+/** @returns the swarm's networks. Only managers have a store. */
+function storedNetworks(engine: Engine, overlays: ReadonlyMap<string, LocalNetwork>): NetworkView[] {
+  return engine.swarm.control().store.view((transaction) => {
+    const targets = transaction.list('service').flatMap(({ spec }) => spec?.task?.networks ?? []);
+    const used = new Set(targets.map(({ target }) => target));
+    return transaction
+      .list('network')
+      .filter((network) => !isPredefined(network))
+      .map((network) => ({
+        ...storedView(network, overlays.get(network.id), used.has(network.id)),
+        ...(!isOverlay(network) && { containers: nodeContainers(engine, network.id) }),
+      }));
+  });
+}
+
+/**
+ * @returns the swarm's placeholder for the network `host` of every node. Clients look it up by scope; it is never
+ * listed.
+ */
+export function swarmHostNetwork(engine: Engine, term: string): NetworkView | undefined {
+  if (!engine.swarm.status().controlAvailable) return undefined;
+  const found = engine.swarm
+    .control()
+    .store.view((transaction) => transaction.list('network'))
+    .find((each) => isPredefined(each) && [each.spec?.annotations?.name, each.id].includes(term));
+  return found && storedView(found, undefined, false);
+}
+
+function storedView(network: Network, local: LocalNetwork | undefined, usedByService: boolean): NetworkView {
+  const { id, spec, ipam, driverState, meta } = network;
+  return {
+    ...defaults,
+    ...(local && endpointsAndPeers(local)),
+    id,
+    name: spec?.annotations?.name ?? '',
+    created: formatTime(meta?.createdAt),
+    scope: 'swarm',
+    driver: driverState?.name || spec?.driverConfig?.name || '',
+    ipv6: spec?.ipv6Enabled ?? false,
+    ipam: {
+      Driver: ipam?.driver?.name ?? '',
+      Options: emptyAsNull(ipam?.driver?.options ?? {}),
+      Config:
+        ipam?.configs.map(({ subnet, range, gateway, reserved }) => ({
+          Subnet: subnet,
+          ...(range && { IPRange: range }),
+          ...(gateway && { Gateway: gateway }),
+          ...(Object.keys(reserved).length > 0 && { AuxiliaryAddresses: reserved }),
+        })) ?? null,
+    },
+    internal: spec?.internal ?? false,
+    attachable: spec?.attachable ?? false,
+    ingress: spec?.ingress ?? false,
+    options: emptyAsNull({ ...spec?.driverConfig?.options, ...withoutDefaultMtu(driverState?.options ?? {}) }),
+    labels: spec?.annotations?.labels ?? {},
+    inUse: usedByService || (local?.endpoints.length ?? 0) > 0,
+    fromStore: true,
+    configFrom: spec?.configFrom.case === 'network' ? spec.configFrom.value : '',
+  };
+}
+
+/** An overlay network as a worker knows it. */
+function overlayView(local: LocalNetwork): NetworkView {
+  const { network, created } = local;
+  // Nodes agree on the ingress network's IPv6 among themselves; the swarm's spec does not have it (ADR 0010).
+  const ipv6 = network.ingress ? [] : network.subnets.flatMap((subnet) => subnet.ipv6 ?? []);
+  return {
+    ...defaults,
+    ...endpointsAndPeers(local),
+    id: network.id,
+    name: network.name,
+    created: created.toISOString(),
+    scope: 'swarm',
+    driver: 'overlay',
+    ipv6: ipv6.length > 0,
+    ipam: ipamOf([...network.subnets, ...ipv6]),
+    internal: network.internal,
+    attachable: network.attachable,
+    ingress: network.ingress,
+    options: {
+      ...withoutDefaultMtu(network.options),
+      'com.docker.network.driver.overlay.vxlanid_list': network.subnets.map(({ vni }) => vni).join(','),
+    },
+    labels: network.labels,
+    inUse: local.endpoints.length > 0,
+  };
+}
+
+function endpointsAndPeers(local: LocalNetwork): Pick<NetworkView, 'containers' | 'peers'> {
+  const { endpoints, loadBalancer, network, peers } = local;
+  const containers = endpoints.map(({ containerId, containerName, endpoint }) =>
+    containerEntry(containerId, containerName, endpoint),
+  );
+  // Docker lists the endpoint of the node's load balancer among the containers.
+  if (loadBalancer) containers.push(containerEntry(`lb-${network.name}`, `${network.name}-endpoint`, loadBalancer));
+  return {
+    containers: Object.fromEntries(containers),
+    peers: peers.map(({ name, address }) => ({ Name: name, IP: address })),
+  };
+}
+
+function nodeNetworkView(engine: Engine, network: NodeNetwork): NetworkView {
+  const endpoints = engine.containerNetwork.nodeEndpoints(network.id);
+  return {
+    ...defaults,
+    ...(network.isOfSwarm && { scope: 'swarm' }),
+    id: network.id,
+    name: network.name,
+    created: network.created,
+    driver: network.driver,
+    ipv6: network.ipv6 !== undefined,
+    ipam: ipamOf(network.ipv6 ? [network, network.ipv6] : [network]),
+    internal: network.internal,
+    attachable: network.attachable,
+    options: network.options,
+    labels: network.labels,
+    containers: nodeContainers(engine, network.id),
+    predefined: network.name === 'bridge',
+    inUse: endpoints.length > 0,
+    configFrom: network.configFrom ?? '',
+  };
+}
+
+function nodeContainers({ containerNetwork }: Engine, networkId: string): JsonObject {
+  const endpoints = containerNetwork.nodeEndpoints(networkId);
+  return Object.fromEntries(
+    endpoints.map(({ containerId, name, endpoint }) => containerEntry(containerId, name, endpoint)),
+  );
+}
+
+/** As in Docker, its driver is `null`. */
+function configView({ id, name, created, labels, options, ipv6, ...ipv4 }: ConfigNetwork): NetworkView {
+  const given = [ipv4, ...(ipv6 ? [ipv6] : [])].filter(({ subnet, gateway, ipRange }) => subnet || gateway || ipRange);
+  const common = { ...defaults, id, name, created, labels, options, driver: 'null', configOnly: true };
+  return { ...common, ipv6: ipv6 !== undefined, ipam: ipamOf(given), inUse: false };
+}
+
+const shortIdLength = 12;
+
+function gatewayView(gateway: GatewayNetwork): NetworkView {
+  return {
+    ...defaults,
+    id: gateway.id,
+    name: gateway.name,
+    created: gateway.created.toISOString(),
+    ipv6: gateway.ipv6 !== undefined,
+    ipam: ipamOf(gateway.ipv6 ? [gateway, gateway.ipv6] : [gateway]),
+    options: gateway.options,
+    labels: gateway.labels,
+    containers: Object.fromEntries(
+      gateway.endpoints.map(({ containerId, endpoint }) =>
+        containerEntry(containerId, `gateway_${containerId.slice(0, shortIdLength)}`, endpoint),
+      ),
+    ),
+    inUse: gateway.endpoints.length > 0,
+  };
+}
+
+function predefinedView(engine: Engine, name: 'bridge' | 'host' | 'none', driver: string): NetworkView {
+  const created = engine.host.started.toISOString();
+  return { ...defaults, id: predefinedId(engine, name), name, created, driver, predefined: true, inUse: true };
+}
+
+/** @returns the ID of a predefined network: the same for the life of this engine. */
+export function predefinedId({ host }: { readonly host: Pick<Engine['host'], 'id'> }, name: string): string {
+  return createHash('sha256').update(`${host.id}/${name}`).digest('hex');
+}
+
+const ipamOf = (subnets: readonly Partial<NodeSubnet>[]): JsonObject => ({
+  Driver: 'default',
+  Options: null,
+  Config: subnets.map(({ subnet, gateway, ipRange, reserved }) => ({
+    ...(subnet && { Subnet: subnet }),
+    ...(ipRange && { IPRange: ipRange }),
+    ...(gateway && { Gateway: gateway }),
+    ...(reserved && { AuxiliaryAddresses: reserved }),
+  })),
+});
+
+/** @returns a member of `Containers`, by its key. */
+function containerEntry(
+  id: string,
+  name: string,
+  endpoint: { id: string; mac: string; address: string; ipv6Address?: string | undefined },
+): [string, JsonObject] {
+  return [
+    id,
+    {
+      Name: name,
+      EndpointID: endpoint.id,
+      MacAddress: endpoint.mac,
+      IPv4Address: endpoint.address,
+      IPv6Address: endpoint.ipv6Address ?? '',
+    },
+  ];
+}
+
+/** The manager gives every overlay network an MTU option. dockerd has none for its default, so the API does not show that one. */
+function withoutDefaultMtu(options: Texts): Texts {
+  const { 'com.docker.network.driver.mtu': mtu, ...others } = options;
+  return mtu === '1500' ? others : options;
+}
+
+function emptyAsNull(map: Texts): Texts | null {
+  return Object.keys(map).length === 0 ? null : map;
+}

@@ -1,0 +1,112 @@
+/** The keeper that an earlier daemon has left, as a starting daemon sees it. */
+import { existsSync, lstatSync, readdirSync, readlinkSync, realpathSync, statSync } from 'node:fs';
+import { connect, type Socket } from 'node:net';
+import { dirname } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { copyDescriptor } from '@skein/netlink';
+import { lockHolder } from '../../base/state/index.ts';
+import { descriptors, type KeeperRecord, keeperFiles, leadsTo, readRecord, type SocketFile } from './files.ts';
+
+/** Time for a keeper to start and to answer, or to exit, also on a busy host. In milliseconds. */
+const answerTimeoutMs = 20_000;
+const pollMs = 10;
+
+/** Sends a request to a keeper. @returns whether it has answered in time. */
+export function ask(link: Socket, request: string, timeoutMs: number): Promise<boolean> {
+  if (link.destroyed) return Promise.resolve(false);
+  const { promise, resolve } = Promise.withResolvers<boolean>();
+  const timer = setTimeout(resolve, timeoutMs, false);
+  link.once('data', () => resolve(true)).once('close', () => resolve(false));
+  link.write(request);
+  return promise.finally(() => clearTimeout(timer));
+}
+
+export class FormerKeeper implements Disposable {
+  readonly socket: SocketFile;
+  readonly #pid: number;
+  readonly #execRoot: string;
+  readonly #control: Socket;
+
+  private constructor({ pid, socket }: KeeperRecord, execRoot: string, control: Socket) {
+    this.socket = socket;
+    this.#pid = pid;
+    this.#execRoot = execRoot;
+    this.#control = control;
+  }
+
+  /** Tells the keeper that a daemon is starting, until disposal. @returns undefined if no keeper runs. */
+  static async contact(own: { execRoot: string; socketPath: string }): Promise<FormerKeeper | undefined> {
+    const execRoot = runningKeeper(own.execRoot) ? own.execRoot : otherExecRoot(own.socketPath);
+    const record = execRoot && runningKeeper(execRoot);
+    if (!record) return undefined;
+    const control = connect(keeperFiles(execRoot).control);
+    // After an error, the keeper counts as one that does not answer.
+    await new Promise((resolve) => control.once('connect', resolve).on('error', resolve));
+    return new FormerKeeper(record, execRoot, control);
+  }
+
+  /** @returns a descriptor of the API's socket. @throws SystemError. */
+  copySocket(): number {
+    return copyDescriptor(descriptors.api, this.#pid);
+  }
+
+  /** @returns whether the keeper has closed the containers' pipes and logs. */
+  releaseOutput(): Promise<boolean> {
+    return ask(this.#control, '\n', answerTimeoutMs);
+  }
+
+  /** Ends the keeper, and leaves the socket's files. @throws Error if it does not exit. */
+  async end(signal: 'SIGTERM' | 'SIGKILL' = 'SIGTERM'): Promise<void> {
+    if (!isKeeper(this.#pid, this.#execRoot)) return;
+    try {
+      process.kill(this.#pid, signal);
+    } catch (error) {
+      if ((error as NodeJS.ErrnoException).code !== 'ESRCH') throw error;
+    }
+    const deadline = performance.now() + answerTimeoutMs;
+    while (isKeeper(this.#pid, this.#execRoot)) {
+      if (performance.now() < deadline) await sleep(pollMs);
+      else if (signal === 'SIGTERM') return this.end('SIGKILL');
+      else throw new Error(`the keeper (pid ${this.#pid}) does not exit`);
+    }
+  }
+
+  [Symbol.dispose](): void {
+    this.#control.destroy();
+  }
+}
+
+function runningKeeper(execRoot: string): KeeperRecord | undefined {
+  const record = readRecord(execRoot);
+  return record && isKeeper(record.pid, execRoot) ? record : undefined;
+}
+
+/** @returns the former exec root, if that setting has changed and its keeper holds the socket without a daemon. */
+function otherExecRoot(socketPath: string): string | undefined {
+  if (!existsSync(socketPath)) return undefined;
+  const directories = readdirSync('/proc').map((pid) => directoryOf(Number(pid)));
+  return directories
+    .filter((directory) => directory === keeperFiles(dirname(directory)).directory)
+    .map(dirname)
+    .find((execRoot) => {
+      // Any user can make a directory that looks like a keeper's.
+      const file = lstatSync(keeperFiles(execRoot).record, { throwIfNoEntry: false });
+      const record = file?.uid === 0 ? runningKeeper(execRoot) : undefined;
+      return record && leadsTo(socketPath, record.socket) && lockHolder(record.dataRoot, execRoot) === undefined;
+    });
+}
+
+/** @returns the working directory of a process of root; '' for any other, and for one that has exited. */
+function directoryOf(pid: number): string {
+  try {
+    return statSync(`/proc/${pid}`).uid === 0 ? readlinkSync(`/proc/${pid}/cwd`) : '';
+  } catch {
+    return '';
+  }
+}
+
+/** The process ID may have been reused. A command line would not do: it is empty while the shell becomes Node. */
+function isKeeper(pid: number, execRoot: string): boolean {
+  const { directory } = keeperFiles(execRoot);
+  return existsSync(directory) && directoryOf(pid) === realpathSync(directory);
+}

@@ -1,0 +1,195 @@
+/** The daemon's side: it takes the API's socket from the former keeper, and keeps one of its own ready. */
+import { spawn } from 'node:child_process';
+import { closeSync, lstatSync, openSync, rmSync, statSync } from 'node:fs';
+import type { Socket } from 'node:net';
+import { resolve } from 'node:path';
+import { copyDescriptor, unixListener } from '@skein/netlink';
+import { errorText, type Logger, makePrivateDirectory } from '../../base/index.ts';
+import { writeCache } from '../../base/state/index.ts';
+import {
+  backlog,
+  descriptors,
+  type KeeperRecord,
+  keeperFiles,
+  leadsTo,
+  noRestart,
+  ownCommand,
+  removeSocket,
+  type SocketFile,
+} from './files.ts';
+import { ask, FormerKeeper } from './former.ts';
+
+/** A shell needs a fiftieth of Node's memory. `read` also returns when the daemon has died. */
+const standby = `read -r line <&${descriptors.parent}; exec "$@"`;
+/** A stopping daemon waits this long until its keeper answers lookups, in milliseconds. */
+const wakeTimeoutMs = 5_000;
+/** Pause before a keeper is started again, in milliseconds. It doubles while that fails. */
+const minimumBackoffMs = 200;
+const maximumBackoffMs = 60_000;
+/** A new keeper empties a larger log. */
+const maximumLogBytes = 1024 * 1024;
+
+export interface KeeperOptions {
+  readonly dataRoot: string;
+  readonly execRoot: string;
+  readonly socketPath: string;
+  /** Further names that the socket may get. The last keeper removes them. */
+  readonly links: readonly string[];
+  readonly logger: Logger;
+}
+
+/** The daemon calls `contact`, `takeOver`, `openSocket`, `start` and `wake`, in this order. */
+export class Keeper implements Disposable {
+  readonly #options: KeeperOptions;
+  readonly #former: FormerKeeper | undefined;
+  #socket: { readonly fd: number; readonly file: SocketFile } | undefined;
+  /** Whether the socket's file has no keeper yet that would remove it. */
+  #isSocketNew = false;
+  #link: Socket | undefined;
+  #restart: NodeJS.Timeout | undefined;
+  #backoffMs = minimumBackoffMs;
+  #isLeaving = false;
+
+  private constructor(options: KeeperOptions, former: FormerKeeper | undefined) {
+    this.#options = options;
+    this.#former = former;
+  }
+
+  /** Call it before the data root is locked: a keeper makes way for any daemon that has not contacted it. */
+  static async contact(options: KeeperOptions): Promise<Keeper> {
+    makePrivateDirectory(keeperFiles(options.execRoot).directory);
+    return new Keeper(options, await FormerKeeper.contact(options));
+  }
+
+  /** Takes the socket and the containers' output from the former keeper. It still answers lookups until `start`. */
+  async takeOver(): Promise<void> {
+    const former = this.#former;
+    if (former === undefined) return;
+    const { logger } = this.#options;
+    try {
+      this.#socket = { fd: former.copySocket(), file: former.socket };
+    } catch (error) {
+      logger.warn({ error: errorText(error) }, "cannot take the API's socket from the keeper");
+    }
+    if (await former.releaseOutput()) return;
+    logger.warn('the keeper does not answer: ending it');
+    await former.end('SIGKILL');
+  }
+
+  /** Ends the former keeper and removes its socket. */
+  async dismiss(): Promise<void> {
+    if (this.#former === undefined) return;
+    await this.#former.end();
+    removeSocket(this.#former.socket);
+  }
+
+  /**
+   * @param claim makes way for a new socket at the path.
+   * @returns a descriptor of the API's socket, owned by the caller.
+   */
+  async openSocket(claim: (path: string) => Promise<void>): Promise<number> {
+    const { socketPath, links } = this.#options;
+    if (this.#socket === undefined || !leadsTo(socketPath, this.#socket.file)) {
+      await this.dismiss();
+      this.#closeSocket();
+      await claim(socketPath);
+      const fd = unixListener(socketPath, backlog);
+      const { ino, dev } = lstatSync(socketPath);
+      this.#socket = { fd, file: { paths: [socketPath, ...links], ino, dev } };
+      this.#isSocketNew = true;
+    }
+    return copyDescriptor(this.#socket.fd);
+  }
+
+  /** Replaces the former keeper, which may be of another build. Call it when the daemon answers lookups itself. */
+  async start(): Promise<void> {
+    this.#keepRunning();
+    await this.#former?.end();
+    this.#former?.[Symbol.dispose]();
+  }
+
+  /**
+   * Lets the keeper answer lookups before the daemon stops to. It takes the output at disposal.
+   * @param isRestart whether clients of the API should wait for the next daemon.
+   */
+  async wake({ isRestart }: { isRestart: boolean }): Promise<void> {
+    if (this.#link === undefined) this.#keepRunning();
+    this.#isLeaving = true;
+    clearTimeout(this.#restart);
+    const isAwake = this.#link && (await ask(this.#link, `\n${isRestart ? '' : noRestart}`, wakeTimeoutMs));
+    if (!isAwake) this.#options.logger.warn('the keeper is not ready: lookups wait until it is');
+  }
+
+  [Symbol.dispose](): void {
+    this.#isLeaving = true;
+    clearTimeout(this.#restart);
+    this.#link?.destroy();
+    this.#former?.[Symbol.dispose]();
+    if (this.#isSocketNew && this.#socket) removeSocket(this.#socket.file);
+    this.#closeSocket();
+  }
+
+  #closeSocket(): void {
+    if (this.#socket !== undefined) closeSync(this.#socket.fd);
+    this.#socket = undefined;
+  }
+
+  /** The daemon works without a keeper, so a failure only leads to another attempt. */
+  #keepRunning(): void {
+    const startedMs = performance.now();
+    const again = (reason: string): void => {
+      this.#link?.destroy();
+      this.#link = undefined;
+      if (this.#isLeaving) return;
+      this.#options.logger.warn({ reason }, 'the keeper does not run: starting it again');
+      if (performance.now() - startedMs > this.#backoffMs) this.#backoffMs = minimumBackoffMs;
+      clearTimeout(this.#restart);
+      this.#restart = setTimeout(() => this.#keepRunning(), this.#backoffMs).unref();
+      this.#backoffMs = Math.min(this.#backoffMs * 2, maximumBackoffMs);
+    };
+    try {
+      this.#spawn(again);
+    } catch (error) {
+      again(errorText(error));
+    }
+  }
+
+  #spawn(ended: (reason: string) => void): void {
+    if (this.#socket === undefined) throw new Error("the API's socket is not open");
+    const [dataRoot, execRoot] = [resolve(this.#options.dataRoot), resolve(this.#options.execRoot)];
+    const files = keeperFiles(this.#options.execRoot);
+    using opened = new DisposableStack();
+    const isLogFull = (statSync(files.log, { throwIfNoEntry: false })?.size ?? 0) > maximumLogBytes;
+    if (isLogFull) rmSync(files.log);
+    const log = opened.adopt(openSync(files.log, 'a', 0o600), closeSync);
+    rmSync(files.control, { force: true });
+    const control = opened.adopt(unixListener(files.control, backlog), closeSync);
+    // The daemon's young generation is larger than the keeper needs. The last flag counts.
+    const words = ownCommand('keeper', dataRoot, execRoot).toSpliced(
+      process.execArgv.length,
+      0,
+      '--max-semi-space-size=1',
+    );
+    const command = [process.execPath, ...words];
+    const child = spawn('/bin/sh', ['-c', standby, 'skein-keeper', ...command], {
+      cwd: files.directory,
+      detached: true,
+      stdio: ['ignore', log, log, this.#socket.fd, control, 'pipe'],
+    });
+    child.once('error', (error) => ended(errorText(error))).unref();
+    if (child.pid === undefined) return;
+    try {
+      writeCache(
+        files.record,
+        JSON.stringify({ pid: child.pid, dataRoot, socket: this.#socket.file } satisfies KeeperRecord),
+      );
+    } catch (error) {
+      child.kill('SIGKILL');
+      throw error;
+    }
+    child.once('exit', (code, signal) => ended(`it exited with ${signal ?? code}`));
+    // The exit reports a broken link.
+    this.#link = (child.stdio.at(descriptors.parent) as Socket).on('error', () => undefined).unref();
+    this.#isSocketNew = false;
+  }
+}

@@ -1,0 +1,169 @@
+/** The steps from Skein back to dockerd. They can follow any step of the way there, complete or not. */
+import { existsSync, readFileSync, rmSync } from 'node:fs';
+import { SkeinError } from '../base/index.ts';
+import { namesIn, removeDurably, renameDurably, unfinishedSuffix, writeDurablySync } from '../base/state/index.ts';
+import { gatewayBridgeName } from '../net/overlay/index.ts';
+import { readMembership } from '../swarm/node/index.ts';
+import {
+  aliveTaskIds,
+  containersOf,
+  infoOf,
+  isInSwarm,
+  removeTaskContainers,
+  runningTasksIn,
+  untilActive,
+} from './api.ts';
+import { writeDockerTasks } from './docker-tasks.ts';
+import { removeDockerLeftovers, removeSkeinBridge } from './host/leftovers.ts';
+import { waitUntil } from './host/wait.ts';
+import type { Journal } from './journal.ts';
+import type { Migration, Step } from './migration.ts';
+import {
+  leaveSkein,
+  needsSkeinToLeave,
+  restartContainers,
+  restoreDigests,
+  restoreObjects,
+  returnVolumes,
+} from './objects/index.ts';
+import { startStandIn, stopStandIn } from './stand-in.ts';
+import { holdBackAgent, withDockerSpecs, writeDockerSwarm } from './swarm/index.ts';
+import { swarmObjectsOf } from './swarm-comparison.ts';
+import { stopDockerd } from './there.ts';
+
+const leaveTimeoutMs = 120_000;
+
+/** @returns the steps that undo what the journal lists. */
+export function stepsToDockerd(journal: Journal): Step[] {
+  if (!journal.hasBegun(stopDockerd.name)) return [restoreContainers];
+  return [leaveContainers, leaveSwarm, moveVolumesBack, prepareDockerd, convertBack, startDockerd];
+}
+
+/** dockerd has run all the time, and so have its tasks. */
+const restoreContainers: Step = {
+  name: 'restore-containers',
+  title: "Restoring dockerd's standalone containers",
+  async run(migration) {
+    await migration.dockerd.start();
+    await restoreObjects(migration.move);
+    await restartContainers(migration.move);
+  },
+};
+
+const leaveContainers: Step = {
+  name: 'leave-containers',
+  title: 'Saving new images, and stopping standalone containers',
+  async run(migration) {
+    if (!migration.journal.isDone(stopDockerd.name)) await stopDockerd.run(migration);
+    restoreSettings(migration);
+    if (!needsSkeinToLeave(migration.move)) return;
+    await migration.skeind.start();
+    await leaveSkein(migration.move);
+  },
+};
+
+/** With dockerd's addresses and ports, skeind cannot run beside it. They may also be the reason why it does not start now. */
+function restoreSettings(migration: Migration): void {
+  const { path, before, after } = migration.journal.record.settings;
+  const current = existsSync(path) ? readFileSync(path, 'utf8') : undefined;
+  if (current === before) return;
+  if (current !== after) migration.warn(`${path} was edited, so it keeps the settings that came from dockerd`);
+  else if (before === undefined) removeDurably(path);
+  else writeDurablySync(path, before);
+}
+
+const leaveSwarm: Step = {
+  name: 'leave-swarm',
+  title: "Converting the node's state, and stopping tasks",
+  async run(migration) {
+    const { journal, skeind, swarm } = migration;
+    if (!journal.hasBegun('convert') && !skeind.isRunning) return;
+    await skeind.start();
+    const engine = migration.engine('skeind');
+    // A daemon that is leaving says so at once, and then takes its time.
+    if (isInSwarm(await infoOf(engine))) await handOver(migration);
+    if (!(await waitUntil(() => readMembership(swarm.skeind) === undefined, leaveTimeoutMs)))
+      throw new SkeinError('Unavailable', 'skeind has not left the swarm');
+    await removeTaskContainers(engine);
+    await engine.remove(`/networks/${gatewayBridgeName}`);
+  },
+};
+
+/** A node that leaves tells the managers nothing, so to them its tasks still run. */
+async function handOver(migration: Migration): Promise<void> {
+  const { journal, swarm } = migration;
+  const engine = migration.engine('skeind');
+  const state = await migration.readSkeinSwarm();
+  rmSync(swarm.returning, { recursive: true, force: true });
+  const objects = state.objects && withDockerSpecs(state.objects, migration.dockerd.majorVersion());
+  await writeDockerSwarm({ ...state, objects }, swarm.returning);
+  // The journal has the tasks that have no container yet, or none any more.
+  const { tasks, runningTasks = [] } = journal.record;
+  const containers = await containersOf(engine);
+  const running = runningTasksIn(containers);
+  journal.update({
+    tasks: [...new Set([...tasks, ...aliveTaskIds(containers)])],
+    runningTasks: [...runningTasks.filter(({ name }) => !running.some((each) => each.name === name)), ...running],
+    swarmObjects: swarmObjectsOf(state),
+  });
+  // A manager needs the stand-in, too: it goes on scheduling while its own tasks stop.
+  await Promise.all([engine.send('POST', '/swarm/leave', { query: { force: true } }), startStandIn(migration, state)]);
+}
+
+const moveVolumesBack: Step = {
+  name: 'return-volumes',
+  title: 'Stopping skeind, and moving volumes back',
+  async run(migration) {
+    const { journal, skeind, swarm, move } = migration;
+    const { dockerd, bridges } = journal.record;
+    await migration.dockerd.stop('SIGTERM');
+    await skeind.stop('SIGINT');
+    skeind.configure('disable');
+    for (const suffix of ['', unfinishedSuffix]) rmSync(swarm.arriving + suffix, { recursive: true, force: true });
+    removeSkeinBridge();
+    await removeDockerLeftovers(dockerd.execRoot, bridges);
+    await returnVolumes(move);
+  },
+};
+
+const prepareDockerd: Step = {
+  name: 'restore-objects',
+  title: 'Restoring images, networks and containers in dockerd',
+  async run(migration) {
+    migration.dockerd.configure('unmask');
+    await migration.dockerd.start();
+    // A task that starts again needs the name of its old container.
+    await removeTaskContainers(migration.engine('dockerd'));
+    await restoreObjects(migration.move);
+  },
+};
+
+const convertBack: Step = {
+  name: 'convert-back',
+  title: "Giving dockerd the node's state",
+  async run({ journal, dockerd, swarm, move }) {
+    // The old state is only right as long as Skein has not been this node.
+    const isOutdated = journal.hasBegun('start-skeind') || existsSync(swarm.returning);
+    const source = isOutdated ? swarm.returning : swarm.retired;
+    if (!existsSync(source)) return;
+    if (namesIn(swarm.dockerd).length > 0)
+      throw new SkeinError('Conflict', `dockerd has another swarm in ${swarm.dockerd}: run "docker swarm leave"`);
+    await dockerd.stop('SIGTERM');
+    restoreDigests(move);
+    writeDockerTasks(source, journal.record.tasks);
+    holdBackAgent(source);
+    renameDurably(source, swarm.dockerd);
+  },
+};
+
+const startDockerd: Step = {
+  name: 'start-dockerd',
+  title: 'Starting dockerd and containers',
+  async run(migration) {
+    await migration.dockerd.start();
+    const engine = migration.engine('dockerd');
+    if (isInSwarm(await infoOf(engine))) await untilActive(engine, () => migration.terminal.unlockKey());
+    stopStandIn();
+    await restartContainers(migration.move);
+  },
+};

@@ -1,0 +1,62 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { create, type MessageInitShape } from '@bufbuild/protobuf';
+import { ClusterSchema, NetworkSchema, SecretSchema, ServiceSchema } from '../base/swarmkit/gen/objects_pb.js';
+import type { ContainerSpecSchema } from '../base/swarmkit/gen/specs_pb.js';
+import { Mount_Type, UpdateStatus_UpdateState } from '../base/swarmkit/gen/types_pb.js';
+import type { SwarmObjects } from './swarm/index.ts';
+import { checkSwarm, checkUpdates } from './swarm-checks.ts';
+
+const empty: SwarmObjects = {
+  clusters: [],
+  nodes: [],
+  services: [],
+  tasks: [],
+  networks: [],
+  secrets: [],
+  configs: [],
+};
+const ownCa = { spec: { caConfig: {} }, rootCa: { caKey: Buffer.from('key') } };
+
+const service = (name: string, container: MessageInitShape<typeof ContainerSpecSchema>, logDriver = '') =>
+  create(ServiceSchema, {
+    spec: {
+      annotations: { name },
+      mode: { case: 'global', value: {} },
+      task: { runtime: { case: 'container', value: container }, logDriver: { name: logDriver } },
+    },
+  });
+
+test('each object that Skein would refuse is an obstacle with its name', () => {
+  const volume = { type: Mount_Type.VOLUME, source: 'data', target: '/data' };
+  const findings = checkSwarm({
+    ...empty,
+    clusters: [create(ClusterSchema, ownCa), create(ClusterSchema, { spec: { caConfig: { externalCas: [{}] } } })],
+    networks: ['overlay', 'weave'].map((name) =>
+      create(NetworkSchema, { spec: { annotations: { name }, driverConfig: { name } } }),
+    ),
+    services: [
+      service('fine', { image: 'a', mounts: [volume] }, 'json-file'),
+      service('twice', { image: 'a', mounts: [volume, volume] }),
+      service('cloud', { image: 'a' }, 'awslogs'),
+      service('plugin', { image: 'a', mounts: [{ ...volume, volumeOptions: { driverConfig: { name: 'rexray' } } }] }),
+    ],
+    secrets: [create(SecretSchema, { spec: { annotations: { name: 'vault' }, driver: { name: 'vault' } } })],
+  });
+  assert.ok(findings.every(({ blocks }) => blocks));
+  assert.deepEqual(
+    findings.map(({ text }) => text.split(':')[0]),
+    ['Skein has no external CAs', 'network weave', 'service twice', 'service cloud', 'service plugin', 'secret vault'],
+  );
+});
+
+test('an update or a rotation in progress is an obstacle, and a paused update is none', () => {
+  const services = [UpdateStatus_UpdateState.UPDATING, UpdateStatus_UpdateState.PAUSED].map((state) =>
+    create(ServiceSchema, { spec: { annotations: { name: `s${state}` } }, updateStatus: { state } }),
+  );
+  const clusters = [create(ClusterSchema, { rootCa: { rootRotation: {} } })];
+  assert.deepEqual(
+    checkUpdates({ ...empty, services, clusters }).map(({ text }) => text.split(':')[0]),
+    ['service s1 is being updated', 'the root CA is being rotated'],
+  );
+});

@@ -1,0 +1,183 @@
+/**
+ * The load balancer of this host. It connects its parts: what is known of the cluster's services, the containers whose
+ * connections are balanced, the routing mesh's entrance, and the published ports.
+ */
+
+import type { NetworkDB } from '@skein/gossip';
+import { NetworkNamespace } from '@skein/netlink';
+import { everyTick, type Logger } from '../../base/index.ts';
+import { TableKeeper } from '../nftables/index.ts';
+import { AddressWatch } from './address-watch.ts';
+import { Clients, isSctpLoaded } from './clients.ts';
+import { ClusterServices } from './cluster-services.ts';
+import { type ConnectTime, type ConnectTimeOptions, openConnectTime } from './connect-time/index.ts';
+import { MeshEntrance } from './mesh-entrance.ts';
+import { MeshPorts } from './mesh-ports.ts';
+import { Passes } from './passes.ts';
+import { PortScopes } from './port-scopes.ts';
+import { createReport, type Report } from './problems.ts';
+import { Reservations } from './reservations.ts';
+import type { BalancedClient, BalancerReport, IngressEntrance, LoadBalancer, ThisNode } from './types.ts';
+
+export interface LoadBalancerOptions {
+  readonly logger: Logger;
+  /** Where ports are published; by default the namespace of this process. */
+  readonly hostNamespace?: NetworkNamespace;
+  /** Balances connections of some processes at connect(); by default nftables balances all. */
+  readonly connectTime?: ConnectTimeOptions;
+  /** How often records are checked, and tables instead of waiting for the kernel's notifications; milliseconds. */
+  readonly auditIntervalMs?: number;
+  /** How often tasks are checked for servers that listen on IPv6; milliseconds. */
+  readonly listenersIntervalMs?: number;
+  /** How long rules of an earlier daemon, and records of lost nodes, stay valid; milliseconds. */
+  readonly lostGraceMs?: number;
+}
+
+/** Records expire after ten seconds or more. */
+const defaultAuditIntervalMs = 1_000;
+/** Until a server is found to listen on IPv6, a relay serves its IPv6 clients. */
+const defaultListenersIntervalMs = 1_000;
+/** Gossip's bulk syncs run every 30 s: a record that is missing after two of them no longer exists. */
+const defaultLostGraceMs = 60_000;
+
+/** @returns the load balancer of this host; it does nothing before its methods are called. */
+export function createLoadBalancer(options: LoadBalancerOptions): LoadBalancer {
+  return new Balancer(options);
+}
+
+class Balancer implements LoadBalancer {
+  readonly reservations: Reservations;
+  readonly scopes: PortScopes;
+  readonly #host: NetworkNamespace;
+  readonly #ownsHost: boolean;
+  readonly #report: Report;
+  readonly #tables: TableKeeper;
+  readonly #connectTime: ConnectTime;
+  readonly #services: ClusterServices;
+  readonly #meshPorts: MeshPorts;
+  readonly #clients: Clients;
+  readonly #entrance: MeshEntrance;
+  readonly #passes: Passes;
+  readonly #addresses: AddressWatch;
+  readonly #audit: Disposable;
+  readonly #listeners: Disposable;
+
+  constructor({ logger, hostNamespace, auditIntervalMs, ...options }: LoadBalancerOptions) {
+    this.#ownsHost = hostNamespace === undefined;
+    this.#host = hostNamespace ?? NetworkNamespace.current();
+    this.#report = createReport(logger);
+    this.#tables = new TableKeeper(logger, auditIntervalMs);
+    this.#connectTime = openConnectTime(options.connectTime ?? { mode: 'off', cgroup: undefined }, logger);
+    this.#passes = new Passes((networks) => this.#program(networks));
+    const graceMs = options.lostGraceMs ?? defaultLostGraceMs;
+    this.#services = new ClusterServices(graceMs, (networkId) => this.#passes.schedule(networkId));
+    this.reservations = new Reservations(this.#host, { logger });
+    this.scopes = new PortScopes(this.#host);
+    this.#meshPorts = new MeshPorts(this.#host, this.reservations, this.scopes, logger);
+    this.#tables.keep(this.#meshPorts, 'of published ports');
+    const shared = { tables: this.#tables, scopes: this.scopes, logger, report: this.#report };
+    const context = {
+      ...shared,
+      services: this.#services.table,
+      connectTime: this.#connectTime,
+      canLeaveUntracked: true,
+      hasSctp: isSctpLoaded(),
+    };
+    this.#clients = new Clients({ services: this.#services, context });
+    this.#entrance = new MeshEntrance({ services: this.#services, meshPorts: this.#meshPorts, ...shared });
+    this.#addresses = new AddressWatch(
+      this.#host,
+      () => this.#checkAddresses(),
+      (error) => this.#report("cannot follow the host's addresses, so they are polled", error),
+    );
+    this.#audit = everyTick(auditIntervalMs ?? defaultAuditIntervalMs, () => this.#forgetOld());
+    this.#listeners = everyTick(options.listenersIntervalMs ?? defaultListenersIntervalMs, () => {
+      this.#clients.findListeners();
+      this.#clients.noticeSctp();
+    });
+  }
+
+  setNode(node: ThisNode): void {
+    this.scopes.setNode(node);
+    for (const networkId of this.#services.table.steeredNetworks()) this.#passes.schedule(networkId);
+  }
+
+  joinCluster(gossip: NetworkDB): void {
+    this.#services.joinCluster(gossip);
+  }
+
+  leaveCluster(): void {
+    this.#services.leaveCluster();
+    void this.#meshPorts.forgetAdopted().catch((error) => this.#report('cannot close ports', error));
+  }
+
+  retainMeshPorts(entrance: string | undefined): Promise<void> {
+    return this.#meshPorts
+      .forgetAdopted(entrance)
+      .catch((error) => this.#report('cannot close ports of an earlier daemon', error));
+  }
+
+  attach(spec: BalancedClient): void {
+    this.#clients.attach(spec);
+  }
+
+  detach(containerId: string): void {
+    this.#clients.detach(containerId);
+  }
+
+  returnsToEntrance(containerId: string): boolean {
+    return this.#clients.returnsToEntrance(containerId);
+  }
+
+  takesIpv6(containerId: string): boolean {
+    return this.#clients.takesIpv6(containerId);
+  }
+
+  setEntrance(spec: IngressEntrance | undefined): void {
+    this.#entrance.set(spec);
+  }
+
+  inspect(): BalancerReport {
+    const { published, blocked } = this.#meshPorts.inspect();
+    const withoutReturnPath = this.#clients.withoutReturnPath();
+    return { wrong: this.#clients.wrong(), withoutReturnPath, published, blocked, repairs: this.#tables.repairs() };
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    this.#addresses[Symbol.dispose]();
+    this.#audit[Symbol.dispose]();
+    this.#listeners[Symbol.dispose]();
+    this.#tables[Symbol.dispose]();
+    this.#services[Symbol.dispose]();
+    await this.#passes[Symbol.asyncDispose]();
+    await this.#meshPorts.settled();
+    this.#clients[Symbol.dispose]();
+    this.#connectTime[Symbol.dispose]();
+    this.#entrance[Symbol.dispose]();
+    this.#meshPorts[Symbol.dispose]();
+    this.reservations[Symbol.dispose]();
+    if (this.#ownsHost) this.#host[Symbol.dispose]();
+  }
+
+  async #program(networks: ReadonlySet<string>): Promise<number> {
+    const gone = new Map([...networks].map((networkId) => [networkId, this.#services.takeGone(networkId)]));
+    const busyMs = await this.#clients.program(gone, () => this.#passes.isClosed);
+    if (!this.#passes.isClosed) this.#entrance.program(gone);
+    return busyMs;
+  }
+
+  #checkAddresses(): void {
+    try {
+      this.scopes.checkAddresses();
+    } catch (error) {
+      this.#report("cannot list the host's addresses for published ports", error);
+    }
+  }
+
+  #forgetOld(): void {
+    for (const networkId of this.#services.table.expire(performance.now())) this.#passes.schedule(networkId);
+    if (this.#services.isAdopting) return;
+    this.#connectTime.forgetInherited();
+    this.#meshPorts.forgetAdopted().catch((error) => this.#report('cannot close ports of an earlier daemon', error));
+  }
+}

@@ -1,0 +1,122 @@
+/** The bridge driver: containers on a bridge of this host, with the rules between the bridge and the outside. */
+import type { NetworkNamespace } from '@skein/netlink';
+import { type Logger, SkeinError } from '../../../base/index.ts';
+import { TableKeeper } from '../../nftables/index.ts';
+import { ensureEndpoint } from '../../overlay/endpoint-links.ts';
+import { gatewayBridgeName, linkAlias, macOfAddress } from '../../overlay/names.ts';
+import { gatewayOf } from '../node/gateways.ts';
+import type {
+  EndpointPlace,
+  NodeDriver,
+  NodeEndpoint,
+  NodeNetwork,
+  NodeNetworkCreate,
+  OpenPort,
+} from '../node/types.ts';
+import { BridgeFirewall } from './bridge-firewall.ts';
+import {
+  ensureBridgeLink,
+  gatewayAddress,
+  isBridgeFiltered,
+  refuseExistingLink,
+  removeBridgeLink,
+} from './bridge-link.ts';
+import type { HostGuard } from './host-guard.ts';
+import { removeLeftovers } from './leftovers.ts';
+import { bridgeSettings, checkBridgeOptions, linkOption } from './options.ts';
+
+/** Longest name of a link, IFNAMSIZ - 1. */
+const maximumLinkName = 15;
+
+export class BridgeDriver implements NodeDriver, Disposable {
+  readonly #host: NetworkNamespace;
+  readonly #guard: Pick<HostGuard, 'forward' | 'release'>;
+  readonly #firewall: BridgeFirewall;
+  readonly #tables: TableKeeper;
+
+  constructor(host: NetworkNamespace, guard: Pick<HostGuard, 'forward' | 'release'>, logger: Logger) {
+    this.#host = host;
+    this.#guard = guard;
+    this.#firewall = BridgeFirewall.open(host);
+    this.#tables = new TableKeeper(logger);
+    this.#tables.keep(this.#firewall, 'of bridge networks');
+  }
+
+  check({ options, internal, ipv6 }: NodeNetworkCreate, id: string, others: readonly NodeNetwork[]): string {
+    const { link = `br-${id.slice(0, 12)}` } = bridgeSettings(options);
+    if (link.length > maximumLinkName) throw new SkeinError('InvalidArgument', `bridge name ${link} is too long`);
+    checkBridgeOptions(options, { internal, hasIpv6: ipv6 !== undefined });
+    const obstacle = this.removeLeftovers(others).get(link);
+    if (obstacle !== undefined) throw obstacle;
+    refuseExistingLink(this.#host, link, `choose another name with --opt ${linkOption}`);
+    return link;
+  }
+
+  /** Removes the unused bridges of networks that are not among these. @returns like `removeLeftovers`. */
+  removeLeftovers(networks: readonly NodeNetwork[]): ReadonlyMap<string, SkeinError> {
+    const own = new Set(networks.map(({ id }) => linkAlias(id, 'bridge')));
+    return removeLeftovers(this.#host, ({ name, alias = '' }) => name !== gatewayBridgeName && !own.has(alias));
+  }
+
+  /** @throws SkeinError FailedPrecondition if another program has a link of its name. */
+  ensure(network: NodeNetwork): void {
+    const { id, link, ipv6, internal } = network;
+    const { mtu, modes, noHostAddress } = bridgeSettings(network.options);
+    const hasAddress = !noHostAddress && modes.ipv4 !== 'isolated';
+    ensureBridgeLink(this.#host, {
+      name: link,
+      alias: linkAlias(id, 'bridge'),
+      mtu,
+      address: hasAddress ? gatewayAddress(network) : undefined,
+      ipv6Address: ipv6 && modes.ipv6 !== 'isolated' ? gatewayAddress(ipv6) : undefined,
+    });
+    if (internal) return;
+    this.#guard.forward('ipv4');
+    if (ipv6 !== undefined) this.#guard.forward('ipv6');
+  }
+
+  remove({ id, link }: NodeNetwork): void {
+    removeBridgeLink(this.#host, { name: link, alias: linkAlias(id, 'bridge') });
+    this.#guard.release();
+  }
+
+  macOf(_network: NodeNetwork, address: string, wanted: string): string {
+    return wanted || macOfAddress(address);
+  }
+
+  attach(container: NetworkNamespace, network: NodeNetwork, endpoint: NodeEndpoint, place: EndpointPlace): void {
+    const { mtu, isolated } = bridgeSettings(network.options);
+    const { isWayOut, interfaceName, owner } = place;
+    ensureEndpoint(container, this.#host, {
+      interfaceName,
+      portName: endpoint.portName,
+      bridge: network.link,
+      address: endpoint.address,
+      ipv6Address: endpoint.ipv6Address,
+      mac: endpoint.mac,
+      mtu,
+      alias: linkAlias(network.id, owner),
+      port: { hairpin: true, isolated: isolated && !isBridgeFiltered(this.#host) },
+      gateway: isWayOut.ipv4 ? gatewayOf(network, 'ipv4') : undefined,
+      ipv6Gateway: isWayOut.ipv6 ? gatewayOf(network, 'ipv6') : undefined,
+    });
+  }
+
+  /** Makes the rules for exactly these bridges. @param ports published ports at containers' own addresses. */
+  protect(networks: readonly NodeNetwork[], ports: readonly OpenPort[]): void {
+    this.#firewall.apply(
+      networks.map((network) => ({
+        ...network,
+        ...bridgeSettings(network.options),
+        bridge: network.link,
+        ports: ports.filter(({ link }) => link === network.link),
+      })),
+    );
+  }
+
+  /** Links and rules stay. */
+  [Symbol.dispose](): void {
+    this.#tables[Symbol.dispose]();
+    this.#firewall[Symbol.dispose]();
+  }
+}

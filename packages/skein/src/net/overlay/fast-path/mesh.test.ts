@@ -1,0 +1,89 @@
+import assert from 'node:assert/strict';
+import { execFileSync } from 'node:child_process';
+import { test } from 'node:test';
+import { decodeFrame, linkPrograms, NetworkNamespace, PacketSocket, RouteSocket } from '@skein/netlink';
+import { eventually } from '../../../base/testing.ts';
+import { networkNamespaceName } from '../names.ts';
+import { reaches, TestUnderlay, testContainer, testNetwork } from '../testing.ts';
+import { openPortMaps } from './inspect.ts';
+import { indexKey } from './records.ts';
+import { echoes } from './testing.ts';
+
+const client = '198.51.100.7';
+const [syn, rst] = [2, 4];
+const ip = (namespace: string, words: string) =>
+  execFileSync('nsenter', [`--net=${namespace}`, 'ip', ...words.split(' ')]);
+
+/** @returns the kinds of frames that the bridge sends to a link, and of those that come from it. */
+async function framesAt(overlay: NetworkNamespace, link: string, action: () => Promise<boolean>): Promise<string> {
+  using socket = PacketSocket.open(overlay, link);
+  assert.ok(await action(), 'all data returned');
+  const kinds = socket.drain(100_000).flatMap(({ data, direction }) =>
+    decodeFrame(data).flatMap((layer) => {
+      if (layer.type === 'tcp') return `${direction} ${layer.flags & (syn | rst) ? 'handshake' : 'segments'}`;
+      return layer.type === 'udp' ? `${direction} datagrams` : [];
+    }),
+  );
+  return [...new Set(kinds)].sort().join(', ');
+}
+
+for (const mode of ['auto', 'clsact'] as const)
+  test(`on the ingress network, segments skip the bridge after their handshake, while a daemon runs (${mode})`, async () => {
+    await using underlay = new TestUnderlay(`mesh-${mode}`, 1500, mode);
+    const [left, right] = [await underlay.addHost(), await underlay.addHost()];
+    const network = testNetwork(62, { ingress: true });
+    const entrance = (await left.driver.attach(testContainer('ee', 2, [network]))).networkNamespace;
+    const near = (await left.driver.attach(testContainer('aa', 3, [network]))).networkNamespace;
+    const far = (await right.driver.attach(testContainer('bb', 4, [network]))).networkNamespace;
+    ip(entrance, `address add ${client} dev lo`);
+    for (const task of [near, far]) ip(task, `route add ${client} via 10.77.62.2`);
+    const open = ({ namespaceDirectory }: { namespaceDirectory: string }) =>
+      NetworkNamespace.open(`${namespaceDirectory}/${networkNamespaceName(network.id)}`);
+    using here = open(left);
+    using there = open(right);
+    using route = RouteSocket.open(here);
+    const ports = route.links.list().filter(({ kind, master }) => kind === 'veth' && master);
+    assert.equal(ports.length, 2);
+    const toFar = () => echoes(entrance, far, '10.77.62.4', 20_000, client);
+    const toNear = () => echoes(entrance, near, '10.77.62.3', 20_000, client);
+    assert.ok(await reaches(entrance, far, '10.77.62.4'));
+
+    const fast = 'in handshake, in segments, out handshake';
+    for (const [overlay, link, action] of [
+      [here, 'vxlan0', toFar],
+      [there, 'vxlan0', toFar],
+      ...ports.map(({ name }) => [here, name, toNear] as const),
+    ] as const) {
+      await eventually(`only handshakes leave the bridge for ${link}`, async () => {
+        assert.equal(await framesAt(overlay, link, action), fast);
+        return true;
+      });
+    }
+    assert.ok(await echoes(entrance, far, '10.77.62.4', 4_000_000, client));
+    const datagrams = await framesAt(here, 'vxlan0', () => reaches(entrance, far, '10.77.62.4'));
+    assert.match(datagrams, /in datagrams.*out datagrams/);
+    using hostRoute = RouteSocket.open(left.namespace);
+    const index = hostRoute.links.get('eth0')?.index ?? 0;
+    assert.deepEqual(linkPrograms({ namespace: left.namespace, index, direction: 'ingress' }), []);
+
+    // A killed daemon cannot end the lease.
+    using maps = openPortMaps(here, ports[0]?.index ?? 0);
+    const sandbox = maps?.maps.get('sandbox') ?? assert.fail('the port has no maps');
+    const value = Buffer.from(sandbox.get(indexKey(0)) ?? []);
+    const until = value.readBigUInt64LE(8);
+    assert.ok(until > 1n && until <= process.hrtime.bigint() + 15_000_000_000n, `the lease ends at ${until}`);
+
+    await left.driver[Symbol.asyncDispose]();
+    assert.equal(await framesAt(here, 'vxlan0', toFar), `${fast}, out segments`);
+    // Without a daemon, the kernel ends the lease on its own.
+    for (const [remainingNs, frames] of [
+      [600_000_000_000n, fast],
+      [0n, `${fast}, out segments`],
+    ] as const) {
+      value.writeBigUInt64LE(process.hrtime.bigint() + remainingNs, 8);
+      sandbox.set(indexKey(0), value);
+      assert.equal(await framesAt(here, 'vxlan0', toFar), frames);
+    }
+    left.driver = underlay.driverFor(left);
+    await left.driver.adopt(new Set(['ee', 'aa'].map((id) => id.padEnd(64, '0'))));
+  });

@@ -1,0 +1,277 @@
+/**
+ * One overlay network while it exists on this host: its namespace with bridges and tunnels, this host's endpoints, and the
+ * load balancer's address. Callers must not run two methods at once.
+ */
+import { isDeepStrictEqual } from 'node:util';
+import { familyOf, type NetworkNamespace } from '@skein/netlink';
+import { errorText } from '../../base/index.ts';
+import type { Member } from '../../base/policy/index.ts';
+import { carriesBroadcast } from './broadcast/index.ts';
+import { newEndpoint, renewEndpoint } from './container-plan.ts';
+import { ensureEndpoint, removeEndpoint } from './endpoint-links.ts';
+import { defaultLargestSegment, usesLargeSegments } from './fast-path/index.ts';
+import { ForwardingTables } from './forwarding-tables.ts';
+import { type GuardedEndpoint, NetworkGuard } from './guard/index.ts';
+import {
+  bridgeName,
+  containerInterfaceName,
+  linkAlias,
+  loadBalancerNamespaceName,
+  networkNamespaceName,
+} from './names.ts';
+import type { OverlayHost } from './overlay-host.ts';
+import { ensureOverlayNamespace, removeTunnels, type TunnelEnd } from './overlay-namespace.ts';
+import { RecentCheck } from './recent-check.ts';
+import type { StoredEndpoint, StoredNetwork } from './state.ts';
+import { hasGrown, subnetOf, subnetRoutes } from './subnets.ts';
+import type { EndpointState, OverlayNetwork } from './types.ts';
+import { hasAddress, overlayMtu } from './underlay.ts';
+
+/** An endpoint of this host. */
+export interface LocalEndpoint {
+  readonly containerId: string;
+  readonly containerName: string;
+  readonly endpoint: EndpointState;
+  readonly member: Member | undefined;
+  /** nsfs file of the container. */
+  readonly networkNamespace: string;
+}
+
+/** Stands for a container ID in the aliases of the load balancer's links. */
+const loadBalancerOwner = 'load-balancer';
+/** The port learns MACs that the container makes up, but gets no frames for unknown MACs. */
+const containerPort = { learning: true, unicastFlood: false } as const;
+
+export class LocalOverlay {
+  readonly created: Date;
+  readonly tables: ForwardingTables;
+  readonly guard: NetworkGuard;
+  /** By endpoint ID. BOUNDED by the containers of this host. */
+  readonly endpoints = new Map<string, LocalEndpoint>();
+  /** Endpoint ID → name of its port on the bridge. BOUNDED by the containers of this host. */
+  readonly #ports = new Map<string, string>();
+  readonly #host: OverlayHost;
+  readonly #namespaceName: string;
+  #network: OverlayNetwork;
+  #tunnel: TunnelEnd;
+  /** 0 = not known yet. */
+  #mtu = 0;
+  #routeMtu: number | undefined;
+  #largestSegment: number = defaultLargestSegment;
+  readonly #check = new RecentCheck();
+  #loadBalancer: StoredEndpoint | undefined;
+  #isClosed = false;
+
+  private constructor(host: OverlayHost, stored: StoredNetwork, adopted: boolean) {
+    this.#host = host;
+    this.#network = stored.network;
+    this.created = new Date(stored.created);
+    this.#tunnel = { vtep: stored.vtep, dataPathPort: stored.dataPathPort };
+    this.#loadBalancer = stored.loadBalancer;
+    this.#namespaceName = networkNamespaceName(stored.network.id);
+    this.tables = new ForwardingTables(host, adopted, () => ({
+      network: this.#network,
+      tunnel: this.#tunnel,
+      mtu: this.#mtu,
+      endpoints: [...this.endpoints.values()].map(({ endpoint }) => endpoint),
+      ports: this.#ports,
+      loadBalancer: this.#loadBalancer,
+      guard: this.guard,
+    }));
+    this.guard = new NetworkGuard(host, adopted, {
+      network: () => this.#network,
+      endpoints: () => this.#guardedEndpoints(),
+      peers: () => this.tables.members(),
+    });
+  }
+
+  /** Creates a network that is not on this host yet. @throws SkeinError FailedPrecondition if it cannot be encrypted. */
+  static async build(host: OverlayHost, network: OverlayNetwork, tunnel: TunnelEnd): Promise<LocalOverlay> {
+    if (network.encrypted) {
+      host.encryption.requireKernel(network, familyOf(tunnel.vtep));
+      host.encryption.requireKeys(network);
+    }
+    const { vtep, dataPathPort } = tunnel;
+    const stored = { network, created: new Date().toISOString(), vtep, dataPathPort, loadBalancer: undefined };
+    const overlay = new LocalOverlay(host, stored, false);
+    try {
+      await overlay.ensure(tunnel);
+      return overlay;
+    } catch (error) {
+      overlay.remove();
+      throw error;
+    }
+  }
+
+  /** Takes over a network of an earlier daemon. Its peer rows stay until `tables.confirmPeers`. */
+  static async adopt(host: OverlayHost, stored: StoredNetwork): Promise<LocalOverlay> {
+    const loadBalancer = stored.loadBalancer && renewEndpoint(stored.loadBalancer);
+    const overlay = new LocalOverlay(host, { ...stored, loadBalancer }, true);
+    try {
+      await overlay.ensure(overlay.#tunnel);
+      if (overlay.#loadBalancer !== undefined) overlay.#ensureLoadBalancer(overlay.#loadBalancer);
+    } catch (error) {
+      // Its containers are running, so what still works stays. Joining the cluster tries again.
+      host.logger.error({ network: stored.network.name, error: errorText(error) }, 'cannot repair an adopted network');
+    }
+    return overlay;
+  }
+
+  get network(): OverlayNetwork {
+    return this.#network;
+  }
+
+  /** Adds subnets that the manager has given the network. `attach` then adds the endpoints' routes to them. */
+  async grow(grown: OverlayNetwork): Promise<void> {
+    if (!hasGrown(this.#network, grown)) return;
+    const network = { ...grown, mtu: this.#network.mtu };
+    await this.#make(network);
+    this.#network = network;
+    this.#store();
+    this.tables.rebuild();
+    for (const [id, local] of this.endpoints)
+      this.endpoints.set(id, { ...local, endpoint: { ...local.endpoint, network } });
+    if (this.#loadBalancer !== undefined) this.#ensureLoadBalancer(this.#loadBalancer);
+  }
+
+  get isClosed(): boolean {
+    return this.#isClosed;
+  }
+
+  get loadBalancer(): StoredEndpoint | undefined {
+    return this.#loadBalancer;
+  }
+
+  /** @returns whether `ensure` has found everything complete a moment ago. */
+  isCompleteFor({ vtep, dataPathPort }: TunnelEnd): boolean {
+    return this.#check.isValid && this.#tunnel.vtep === vtep && this.#tunnel.dataPathPort === dataPathPort;
+  }
+
+  /** Makes namespace, bridges and tunnels, or repairs them. */
+  async ensure({ vtep, dataPathPort }: TunnelEnd): Promise<void> {
+    const before = { mtu: this.#mtu, ...this.#tunnel };
+    this.#tunnel = { vtep, dataPathPort };
+    ({ link: this.#mtu, route: this.#routeMtu } = overlayMtu(this.#host.underlay.namespace, this.network, vtep));
+    if (usesLargeSegments(this.network)) this.#largestSegment = this.#host.fastPath.largestSegment(vtep);
+    this.#store();
+    const hasNewTunnel = await this.#make(this.network);
+    if (hasNewTunnel || !isDeepStrictEqual(before, { mtu: this.#mtu, ...this.#tunnel })) this.tables.rebuild();
+    this.#check.passed();
+  }
+
+  /** Makes the endpoint's link into the container's namespace. */
+  attach(container: NetworkNamespace, endpoint: StoredEndpoint, interfaceName: string, owner: string): void {
+    using overlay = this.#host.namespaces.open(this.#namespaceName);
+    this.#ports.set(endpoint.id, endpoint.portName);
+    ensureEndpoint(container, overlay, {
+      interfaceName,
+      portName: endpoint.portName,
+      bridge: bridgeName(subnetOf(this.network, endpoint.address)),
+      address: endpoint.address,
+      ipv6Address: endpoint.ipv6Address,
+      mac: endpoint.mac,
+      mtu: this.#mtu || undefined,
+      routeMtu: this.#routeMtu,
+      largestSegment: this.#largestSegment,
+      alias: linkAlias(this.network.id, owner),
+      port: containerPort,
+      routes: subnetRoutes(this.network, endpoint),
+      takesMulticast: carriesBroadcast(this.network),
+      beforeUp: () => this.guard.enforce(),
+    });
+    this.tables.touch(endpoint);
+  }
+
+  /** Removes the endpoint's link. */
+  detach(endpoint: StoredEndpoint): void {
+    this.#ports.delete(endpoint.id);
+    this.tables.touch(endpoint);
+    if (!this.#host.namespaces.has(this.#namespaceName)) return;
+    using overlay = this.#host.namespaces.open(this.#namespaceName);
+    removeEndpoint(overlay, endpoint.portName);
+  }
+
+  /** Gives the load balancer this address (CIDR) in a namespace of its own. undefined removes it. */
+  setLoadBalancer(address: string | undefined): void {
+    if (address === this.#loadBalancer?.address) {
+      if (this.#loadBalancer !== undefined) this.#ensureLoadBalancer(this.#loadBalancer);
+      return;
+    }
+    if (this.#loadBalancer !== undefined) this.#removeLoadBalancer();
+    if (address !== undefined) {
+      this.#loadBalancer = newEndpoint({ address });
+      this.#store();
+      this.#ensureLoadBalancer(this.#loadBalancer);
+    }
+    this.tables.rebuild();
+  }
+
+  /** Removes everything of this network from the host. Safe to repeat. */
+  remove(): void {
+    this.guard.collect();
+    this.close();
+    this.#host.fastPath.forget(this.network.id);
+    this.#removeLoadBalancer();
+    if (this.#host.namespaces.has(this.#namespaceName)) {
+      using overlay = this.#host.namespaces.open(this.#namespaceName);
+      removeTunnels(overlay);
+    }
+    this.#host.namespaces.delete(this.#namespaceName);
+    this.#host.encryption.forget(this.network.id);
+    this.#host.state.networks.delete(this.network.id);
+  }
+
+  /** Stops working on the network, which stays as it is. */
+  close(): void {
+    this.#isClosed = true;
+    this.tables.close();
+    this.guard.close();
+  }
+
+  #guardedEndpoints(): GuardedEndpoint[] {
+    const containers = [...this.endpoints.values()].flatMap(({ endpoint, member, networkNamespace }) => {
+      const portName = this.#ports.get(endpoint.id);
+      return portName === undefined ? [] : [{ ...endpoint, portName, member, networkNamespace }];
+    });
+    return this.#loadBalancer === undefined ? containers : [...containers, this.#loadBalancer];
+  }
+
+  /** @returns whether a tunnel was created. */
+  async #make(network: OverlayNetwork): Promise<boolean> {
+    if (network.encrypted) this.#host.encryption.protect(network, this.#tunnel);
+    using overlay = this.#host.namespaces.ensure(this.#namespaceName);
+    const { namespace: underlay } = this.#host.underlay;
+    // The security associations are those of the VTEP's address.
+    const isTranslated = !network.encrypted && !hasAddress(underlay, this.#tunnel.vtep);
+    const hasNewTunnel = await ensureOverlayNamespace(underlay, overlay, {
+      network,
+      mtu: this.#mtu,
+      isTranslated,
+      ...this.#tunnel,
+    });
+    if (hasNewTunnel) this.guard.enforce();
+    return hasNewTunnel;
+  }
+
+  #ensureLoadBalancer(endpoint: StoredEndpoint): void {
+    using namespace = this.#host.namespaces.ensure(loadBalancerNamespaceName(this.network.id));
+    this.attach(namespace, endpoint, containerInterfaceName(0), loadBalancerOwner);
+  }
+
+  #removeLoadBalancer(): void {
+    if (this.#loadBalancer !== undefined) this.detach(this.#loadBalancer);
+    this.#host.namespaces.delete(loadBalancerNamespaceName(this.network.id));
+    if (this.#loadBalancer === undefined) return;
+    this.#loadBalancer = undefined;
+    this.#store();
+  }
+
+  #store(): void {
+    this.#host.state.networks.put(this.network.id, {
+      network: this.network,
+      created: this.created.toISOString(),
+      ...this.#tunnel,
+      loadBalancer: this.#loadBalancer,
+    });
+  }
+}

@@ -1,0 +1,54 @@
+import type { NetworkNamespace } from '@skein/netlink';
+import { errorText, type Logger } from '../../base/index.ts';
+import type { TableKeeper } from '../nftables/index.ts';
+import { Encryption } from './encryption/encryption.ts';
+import { type FastPath, type FastPathMode, openFastPath } from './fast-path/index.ts';
+import { Enforcement } from './guard/index.ts';
+import { isNetworkNamespaceName } from './names.ts';
+import { NamespaceDirectory } from './namespaces.ts';
+import type { OverlayState } from './state.ts';
+import { Underlay } from './wireguard/underlay.ts';
+
+/** Time between two comparisons of the kernel with the records. */
+export const resyncIntervalMs = 10_000;
+
+/** Shared by all overlay networks of this host. */
+export interface OverlayHost {
+  readonly namespace: NetworkNamespace;
+  readonly namespaces: NamespaceDirectory;
+  readonly state: OverlayState;
+  readonly logger: Logger;
+  readonly fastPath: FastPath;
+  readonly enforcement: Enforcement;
+  readonly encryption: Encryption;
+  readonly underlay: Underlay;
+  /** Repairs of rows that other programs changed. Labs pause them, so that a fault stays. */
+  readonly repairs: { isPaused: boolean };
+}
+
+export function openOverlayHost(
+  parts: Pick<OverlayHost, 'namespace' | 'state' | 'logger'> &
+    Readonly<{ namespaceDirectory: string; fastPath: FastPathMode; tables: TableKeeper }>,
+): OverlayHost {
+  const { namespace, namespaceDirectory, state, fastPath, tables, logger } = parts;
+  return {
+    namespace,
+    fastPath: openFastPath(namespace, fastPath, logger),
+    enforcement: new Enforcement(fastPath === 'clsact' ? 'clsact' : undefined),
+    encryption: new Encryption(namespace, state, tables, logger),
+    underlay: new Underlay(namespace, namespaceDirectory, logger),
+    namespaces: new NamespaceDirectory(namespaceDirectory, isNetworkNamespaceName),
+    state,
+    logger,
+    repairs: { isPaused: false },
+  };
+}
+
+/** Logs a failure that must not stop the daemon. A later run or the next start tries again. */
+export function orLog({ logger }: OverlayHost, subject: object, message: string, action: () => void): void {
+  try {
+    action();
+  } catch (error) {
+    logger.error({ ...subject, error: errorText(error) }, message);
+  }
+}

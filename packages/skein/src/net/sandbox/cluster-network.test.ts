@@ -1,0 +1,61 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import type { NetworkNamespace } from '@skein/netlink';
+import { silentLogger } from '../../base/index.ts';
+import { partOf } from '../../base/testing.ts';
+import type { LoadBalancer } from '../balancer/types.ts';
+import type { Discovery } from '../discovery/types.ts';
+import type { OverlayDriver } from '../overlay/types.ts';
+import { ClusterNetwork } from './cluster-network.ts';
+import type { ContainerNamespaces } from './namespaces.ts';
+
+const address = '127.46.0.1';
+const keys = ['networking:gossip', 'networking:ipsec'].flatMap((subsystem) =>
+  [1n, 2n, 3n].map((lamportTime) => ({ subsystem, key: Buffer.alloc(16, Number(lamportTime)), lamportTime })),
+);
+
+function clusterWith(overlay: Partial<OverlayDriver>): ClusterNetwork {
+  return new ClusterNetwork({
+    nodeId: 'node',
+    addresses: { bind: address, advertise: address, dataPath: address },
+    tunnelKey: new Uint8Array(32),
+    overlay: partOf<OverlayDriver>(overlay),
+    discovery: partOf<Discovery>({ joinCluster: () => undefined, leaveCluster: () => undefined }),
+    balancer: partOf<LoadBalancer>({ joinCluster: () => undefined, leaveCluster: () => undefined }),
+    namespaces: partOf<ContainerNamespaces>({
+      ensure: () => partOf<NetworkNamespace>({ [Symbol.dispose]: () => undefined }),
+      path: () => '',
+    }),
+    logger: silentLogger(),
+  });
+}
+
+test('leaving stops the gossip even if docker_gwbridge cannot be removed, so that the node can join again', async () => {
+  const failure = new Error('cannot remove docker_gwbridge');
+  await using cluster = clusterWith({
+    setEncryptionKeys: async () => undefined,
+    joinCluster: async () => undefined,
+    setTunnel: async () => undefined,
+    leaveCluster: async () => {
+      throw failure;
+    },
+  });
+  await cluster.setKeys(keys);
+  await assert.rejects(cluster.leave(), failure);
+  await cluster.setKeys(keys);
+  await cluster.joined(AbortSignal.timeout(5_000));
+});
+
+test('a task that waits for the gossip learns that the tunnel cannot be created', async () => {
+  const failure = new Error('WireGuard cannot use UDP 4789');
+  await using cluster = clusterWith({
+    setTunnel: async () => {
+      throw failure;
+    },
+  });
+  const node = { nodeId: 'node', publicKey: new Uint8Array(32), address: 'fd73::1', endpoint: address };
+  await assert.rejects(cluster.setTunnel([node]), failure);
+  await assert.rejects(cluster.joined(AbortSignal.abort()), {
+    message: "the node is not in the cluster's gossip: WireGuard cannot use UDP 4789",
+  });
+});

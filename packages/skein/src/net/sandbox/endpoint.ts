@@ -1,0 +1,75 @@
+/** Descriptions of containers for DNS, gossip and the load balancer. */
+import type { BalancedClient, ReturnPathSpec, ThisNode } from '../balancer/types.ts';
+import type { PublishedEndpoint } from '../discovery/types.ts';
+import { plainAddress, subnetsOf } from '../overlay/index.ts';
+import type { OverlayContainer } from '../overlay/types.ts';
+import type { ContainerNetworkSpec, EndpointView } from './types.ts';
+
+/** libnetwork's value for a service without a virtual IP. */
+const noVirtualIp = '<nil>';
+const shortIdLength = 12;
+
+/** An endpoint on any network. */
+export interface Endpoint extends EndpointView {
+  /** The network exists on this host only. */
+  readonly isLocal: boolean;
+  readonly isIngress: boolean;
+  readonly aliases: readonly string[];
+}
+
+/** @returns the names and addresses by which other containers find the endpoint. */
+export function publishedEndpoint(spec: ContainerNetworkSpec, endpoint: Endpoint, node?: ThisNode): PublishedEndpoint {
+  const { containerId, containerName, hostname, service } = spec;
+  const virtualIps = (service?.virtualIps ?? [])
+    .filter(({ networkId }) => networkId === endpoint.networkId)
+    .map(({ address }) => plainAddress(address));
+  const isIpv6 = (address: string): boolean => address.includes(':');
+  return {
+    id: endpoint.id,
+    networkId: endpoint.networkId,
+    name: containerName,
+    serviceName: service?.name ?? '',
+    serviceId: service?.id ?? '',
+    virtualIp: virtualIps.find((address) => !isIpv6(address)) ?? (service ? noVirtualIp : ''),
+    endpointIp: plainAddress(endpoint.address),
+    virtualIpv6: endpoint.ipv6Address && virtualIps.find(isIpv6),
+    endpointIpv6: endpoint.ipv6Address && plainAddress(endpoint.ipv6Address),
+    ingressPorts: endpoint.isIngress ? (service?.ingressPorts ?? []) : [],
+    balancing: service?.balancing && { ...service.balancing, place: node?.property(service.balancing.prefer) ?? '' },
+    aliases: endpoint.aliases,
+    taskAliases: [...new Set([containerId.slice(0, shortIdLength), hostname])],
+    local: endpoint.isLocal,
+  };
+}
+
+/** @returns undefined if the container is not on a network with services. */
+export function balancedClient(spec: ContainerNetworkSpec, attached: OverlayContainer): BalancedClient | undefined {
+  const ingress = attached.endpoints.find(({ network }) => network.ingress);
+  const networks = attached.endpoints
+    .filter((endpoint) => endpoint !== ingress)
+    .map(({ network }) => ({ id: network.id, subnets: subnetsOf(network) }));
+  if (networks.length === 0 && ingress === undefined) return undefined;
+  return {
+    containerId: spec.containerId,
+    networkNamespace: attached.networkNamespace,
+    networks,
+    filtersPackets: spec.filtersPackets,
+    ingress: ingress && {
+      address: plainAddress(ingress.address),
+      ipv6Address: ingress.ipv6Address && attached.gateway?.ipv6Address && plainAddress(ingress.ipv6Address),
+      ports: spec.service?.ingressPorts ?? [],
+      returnPath: spec.service?.hidesClients ? undefined : returnPath(attached, ingress),
+    },
+  };
+}
+
+/** @returns undefined if the task cannot reach the outside. */
+function returnPath(
+  { gateway }: OverlayContainer,
+  { address, ipv6Address, interfaceName }: OverlayContainer['endpoints'][number],
+): ReturnPathSpec | undefined {
+  if (gateway === undefined) return undefined;
+  const path = { interfaceName, subnet: address, gatewayAddress: plainAddress(gateway.address) };
+  if (ipv6Address === undefined || gateway.ipv6Address === undefined) return path;
+  return { ...path, ipv6: { subnet: ipv6Address, gatewayAddress: plainAddress(gateway.ipv6Address) } };
+}

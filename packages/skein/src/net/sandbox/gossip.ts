@@ -1,0 +1,77 @@
+/** Opens this host's end of the cluster's gossip, for the daemon or for its keeper. */
+import { type Logger as GossipLogger, NetworkDB, type NetworkDBOptions, type SocketFactory } from '@skein/gossip';
+import { dialTcpIn, type NetworkNamespace, tcpServerIn, udpSocketIn } from '@skein/netlink';
+import { errorText, type Logger } from '../../base/index.ts';
+import { type ClusterKey, keysFor } from './cluster-keys.ts';
+
+/** TCP and UDP port of the gossip on every node (libnetwork networkdb). */
+export const gossipPort = 7946;
+
+/** The addresses of this host in the cluster. */
+export interface ClusterAddresses {
+  /** Gossip listens here. */
+  readonly bind: string;
+  /** Other nodes reach it here. */
+  readonly advertise: string;
+  /** VTEP address. */
+  readonly dataPath: string;
+}
+
+/** This host's offers to other nodes beside gossip, on the same port. */
+export type GossipAnnouncement = Pick<NetworkDBOptions, 'meta' | 'acceptTls'>;
+
+/** Everything that another process needs to take this host's place in the gossip. */
+export interface GossipPlace {
+  readonly addresses: ClusterAddresses;
+  readonly dataPathPort: number;
+  readonly usesTunnel: boolean;
+  readonly keys: readonly ClusterKey[];
+  /** Hosts of the other managers. */
+  readonly managers: readonly string[];
+  readonly meta: string;
+  /** The daemon has announced its restart. */
+  readonly isRestarting: boolean;
+}
+
+/** @returns all keys of the gossip, and the one that encrypts. */
+export function gossipKeys(keys: readonly ClusterKey[]): { keys: Uint8Array[]; primary: Uint8Array } {
+  const [previous, current, next] = keysFor('networking:gossip', keys);
+  return { keys: [current.key, previous.key, next.key], primary: current.key };
+}
+
+/** @returns a gossip that is not started yet. @param options.underlay has the addresses, if WireGuard is used. */
+export function createGossip(
+  { addresses, usesTunnel, keys, meta }: GossipPlace,
+  options: Pick<GossipAnnouncement, 'acceptTls'> & { nodeName: string; underlay: NetworkNamespace; logger: Logger },
+): NetworkDB {
+  const { nodeName, underlay, acceptTls, logger } = options;
+  return new NetworkDB({
+    nodeName,
+    bindAddress: addresses.bind,
+    advertiseAddress: addresses.advertise,
+    ...(usesTunnel && { sockets: socketsIn(underlay) }),
+    port: gossipPort,
+    ...gossipKeys(keys),
+    logger: gossipLogger(logger),
+    meta,
+    ...(acceptTls && { acceptTls }),
+  });
+}
+
+/** Opens the gossip's sockets in another namespace. */
+const socketsIn = (namespace: NetworkNamespace): SocketFactory => ({
+  bindUdp: ({ host: address, port }) => udpSocketIn(namespace, { address, port }),
+  listenTcp: ({ host: address, port }) => tcpServerIn(namespace, { address, port }),
+  connectTcp: ({ host: address, port }) => dialTcpIn(namespace, { address, port }),
+});
+
+/** Adapts the argument order to pino's, and turns errors into text. */
+function gossipLogger(logger: Logger): GossipLogger {
+  const log =
+    (level: 'debug' | 'info' | 'warn') =>
+    (message: string, detail: { readonly error?: unknown } = {}): void => {
+      const { error, ...rest } = detail;
+      logger[level](error === undefined ? rest : { ...rest, error: errorText(error) }, message);
+    };
+  return { debug: log('debug'), info: log('info'), warn: log('warn') };
+}

@@ -1,0 +1,17 @@
+/**
+ * sandbox: the network of each container on this host.
+ *
+ * It puts a container's network together from the overlay networks and bridges (`network/`), DNS (`discovery/`), virtual
+ * IPs and published ports (`balancer/`). It also runs this host's membership in the cluster's gossip and its entrance to
+ * the routing mesh. It knows neither tasks nor containerd: `executor/` and `standalone/` say what a container needs.
+ */
+
+export { defaultNetworkName, type HostNetwork, plainAddress } from '../overlay/index.ts';
+export { ClusterNetwork, defaultDataPathPort, type GossipReport } from './cluster-network.ts';
+export { ContainerNetwork } from './container-network.ts';
+export type { ClusterAddresses, GossipAnnouncement, GossipPlace } from './gossip.ts';
+export { ingressSandboxId } from './ingress-entrance.ts';
+export { presumedStack, projectLabel } from './member.ts';
+export { ContainerNamespaces, containerNamespaceName } from './namespaces.ts';
+export { gatewayKey, sandboxRecords } from './records.ts';
+export type * from './types.ts';

@@ -1,0 +1,157 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { type NetworkNamespace, Nftables, RouteSocket, udpSocketIn, writeSysctl } from '@skein/netlink';
+import { silentLogger } from '../../base/index.ts';
+import { Reservations } from '../balancer/index.ts';
+import { PortScopes } from '../balancer/port-scopes.ts';
+import { greeting, TestSegment } from '../balancer/testing.ts';
+import { PublishedPorts } from './published-ports.ts';
+import type { SandboxRecord } from './records.ts';
+
+const [targetPort, publishedPort] = [8000, 8888];
+const addresses = {
+  ipv4: {
+    client: '192.0.2.9',
+    host: '192.0.2.1',
+    bridge: '172.28.0.1',
+    container: '172.28.0.7',
+    neighbour: '172.28.0.8',
+  },
+  ipv6: {
+    client: 'fd00:6::9',
+    host: 'fd00:6::1',
+    bridge: 'fd00:28::1',
+    container: 'fd00:28::7',
+    neighbour: 'fd00:28::8',
+  },
+} as const;
+
+/** A client outside, a host, and a container on its docker_gwbridge. */
+function scene(name: string, protocol: 'tcp' | 'udp') {
+  const { ipv4, ipv6 } = addresses;
+  const segment = new TestSegment(name);
+  const host = segment.alone('host');
+  for (const [link, address, ipv6Address] of [
+    ['docker_gwbridge', ipv4.bridge, ipv6.bridge],
+    ['lan', ipv4.host, ipv6.host],
+  ] as const) {
+    using route = RouteSocket.open(host);
+    const { index } = route.links.create({ kind: 'bridge', name: link, up: true });
+    route.addresses.add({ index, address, prefixLength: 24 });
+    addIpv6(host, link, ipv6Address);
+  }
+  writeSysctl(host, 'net.ipv4.ip_forward', 1);
+  writeSysctl(host, 'net.ipv6.conf.all.forwarding', 1);
+  for (const [namespace, side, bridge, gateway] of [
+    ['outside', 'client', 'lan', 'host'],
+    ['container', 'container', 'docker_gwbridge', 'bridge'],
+    ['neighbour', 'neighbour', 'docker_gwbridge', 'bridge'],
+  ] as const) {
+    const inside = segment.add(namespace, ipv4[side], 'host', 'eth0', bridge);
+    addIpv6(inside, 'eth0', ipv6[side]);
+    using route = RouteSocket.open(inside);
+    route.routes.add({ destination: '0.0.0.0/0', gateway: ipv4[gateway] });
+    route.routes.add({ destination: '::/0', gateway: ipv6[gateway] });
+  }
+  const settings = {
+    PortBindings: { [`${targetPort}/${protocol}`]: [{ HostIp: '', HostPort: String(publishedPort) }] },
+  };
+  const names = { containerId: 'c', containerName: 'c', hostname: 'c' };
+  const spec = { ...names, networks: [], settings, exposedPorts: [], filtersPackets: false };
+  let record: SandboxRecord = { spec, positions: {}, bridgeEndpoints: {}, ports: [] };
+  const reservations = new Reservations(host, { logger: silentLogger() });
+  const published = new PublishedPorts({
+    host,
+    reservations,
+    scopes: new PortScopes(host),
+    logger: silentLogger(),
+    records: () => [record],
+    openPorts: () => undefined,
+    portTarget: (_record, family) => ({
+      address: addresses[family].container,
+      bridge: 'docker_gwbridge',
+      checkListenersIn: family === 'ipv6' ? segment.path('container') : undefined,
+    }),
+  });
+  const open = async (): Promise<void> => {
+    record = { ...record, ports: await published.open(record) };
+    published.apply();
+  };
+  const close = (): void => {
+    published.close(record.ports);
+    record = { ...record, ports: [] };
+    published.apply();
+  };
+  const dispose = async (): Promise<void> => {
+    published[Symbol.dispose]();
+    reservations[Symbol.dispose]();
+    await segment[Symbol.asyncDispose]();
+  };
+  return { segment, host, open, close, [Symbol.asyncDispose]: dispose };
+}
+
+function addIpv6(namespace: NetworkNamespace, link: string, address: string): void {
+  using route = RouteSocket.open(namespace);
+  const index = route.links.get(link)?.index ?? 0;
+  route.addresses.add({ index, address, prefixLength: 64, skipDuplicateDetection: true });
+}
+
+test('IPv6 clients reach a container on docker_gwbridge, with their own address once it listens on IPv6', async () => {
+  await using all = scene('published6', 'tcp');
+  const { segment, host } = all;
+  const { ipv4, ipv6 } = addresses;
+  const neighbour = segment.get('neighbour');
+  await all.open();
+  const hears = async (wanted: string): Promise<void> => {
+    let heard = '';
+    for (const deadline = Date.now() + 10_000; heard !== wanted && Date.now() < deadline; await sleep(20)) {
+      heard = await greeting(segment.get('outside'), addresses.ipv6.host, publishedPort);
+    }
+    assert.equal(heard, wanted);
+  };
+  {
+    await using _ipv4 = await segment.serveAt('container', '0.0.0.0', targetPort);
+    await hears(`container ${ipv4.bridge}`);
+    assert.match(await greeting(neighbour, ipv4.host, publishedPort), /^container /, 'from another container');
+  }
+  await using _ipv6 = await segment.serveAt('container', '::', targetPort);
+  await hears(`container ${ipv6.client}`);
+  assert.match(await greeting(neighbour, ipv6.host, publishedPort), /^container /, 'from another container');
+  all.close();
+  await hears('ECONNREFUSED');
+  using nft = Nftables.open(host);
+  assert.deepEqual(nft.tables(), [], 'no table remains');
+});
+
+test('a UDP client that never pauses reaches the container as soon as the port is published', async () => {
+  await using all = scene('published-udp', 'udp');
+  const { segment } = all;
+  const server = await udpSocketIn(segment.get('container'), { address: '0.0.0.0', port: targetPort });
+  server.on('message', (message, sender) => server.send(message, sender.port, sender.address));
+  const client = await udpSocketIn(segment.get('outside'), { address: addresses.ipv4.client, port: 5002 });
+  let answers = 0;
+  client.on('message', () => answers++);
+  client.on('error', () => undefined);
+  const sender = setInterval(() => client.send('who?', publishedPort, addresses.ipv4.host), 5);
+  try {
+    // Connection tracking remembers where the flow went before.
+    const firewall = { family: 'ip', name: 'tracking' } as const;
+    using nft = Nftables.open(all.host);
+    const inTable = { family: 'ip', table: 'tracking' } as const;
+    const isKnown = { match: { op: 'in', left: { ct: { key: 'state' } }, right: 'established' } };
+    nft.replaceTable(firewall, [
+      { chain: { ...inTable, name: 'input', type: 'filter', hook: 'input', prio: 0, policy: 'accept' } },
+      { rule: { ...inTable, chain: 'input', expr: [isKnown, { accept: null }] } },
+    ]);
+    await sleep(100);
+    assert.equal(answers, 0);
+    await all.open();
+    for (const deadline = Date.now() + 5_000; answers === 0 && Date.now() < deadline; ) await sleep(20);
+    assert.ok(answers > 0, 'no answer');
+  } finally {
+    clearInterval(sender);
+    client.close();
+    server.close();
+  }
+});

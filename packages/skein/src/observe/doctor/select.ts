@@ -1,0 +1,16 @@
+import { SkeinError } from '../../base/errors.ts';
+import { availableChecks } from './diagnose.ts';
+import type { CheckName } from './types.ts';
+
+/**
+ * @param only names of the checks to run. By default, all.
+ * @throws SkeinError InvalidArgument for an unknown name.
+ */
+export function selectChecks(only: readonly string[], skip: readonly string[]): readonly CheckName[] {
+  for (const name of [...only, ...skip]) {
+    if (availableChecks.some((known) => known === name)) continue;
+    throw new SkeinError('InvalidArgument', `unknown check "${name}": use ${availableChecks.join(', ')}`);
+  }
+  const wanted = only.length > 0 ? only : availableChecks;
+  return availableChecks.filter((name) => wanted.includes(name) && !skip.includes(name));
+}

@@ -1,0 +1,108 @@
+/** Names for the things in a snapshot. */
+
+import { overlapsText } from '../../base/subnet.ts';
+import type { ClusterFacts, ContainerFacts, HostFacts, Snapshot } from './facts.ts';
+import type { CheckName } from './types.ts';
+
+/** `web.1.x3k…` → `web.1`. */
+export function shortName({ name, service }: Pick<ContainerFacts, 'name' | 'service'>): string {
+  return service !== '' && name.startsWith(`${service}.`) ? name.split('.').slice(0, -1).join('.') : name;
+}
+
+export class View {
+  readonly snapshot: Snapshot;
+  /** `<network ID> <address>` → container. */
+  readonly #containers = new Map<string, string>();
+  readonly #hosts = new Map<string, string>();
+  /** Container ID → name. */
+  readonly #names = new Map<string, string>();
+  /** By name. */
+  readonly #services: ReadonlyMap<string, ClusterFacts['services'][number]>;
+
+  constructor(snapshot: Snapshot) {
+    this.snapshot = snapshot;
+    this.#services = new Map(snapshot.cluster?.services.map((service) => [service.name, service]));
+    for (const { endpoints, name } of snapshot.cluster?.tasks ?? [])
+      for (const { networkId, address } of endpoints) this.#containers.set(`${networkId} ${address}`, name);
+    for (const { containers, node, peers } of snapshot.hosts) {
+      for (const container of containers) this.#names.set(container.id, shortName(container));
+      for (const container of containers)
+        for (const { networkId, address } of container.endpoints)
+          this.#containers.set(`${networkId} ${address}`, shortName(container));
+      for (const { address, hostname } of peers) if (hostname !== '') this.#hosts.set(address, hostname);
+      for (const address of [node.address, node.dataPath]) this.#hosts.set(address, node.hostname);
+    }
+    for (const { address, hostname } of snapshot.cluster?.nodes ?? []) this.#hosts.set(address, hostname);
+  }
+
+  get hosts(): readonly HostFacts[] {
+    return this.snapshot.hosts;
+  }
+
+  /** @returns the container's name with its address, or the address alone. */
+  container(networkId: string, address: string): string {
+    const name = this.#containers.get(`${networkId} ${address}`);
+    return name === undefined ? address : `${name} (${address})`;
+  }
+
+  service(name: string): ClusterFacts['services'][number] | undefined {
+    return this.#services.get(name);
+  }
+
+  /** @returns whether the label `skein.doctor.skip` of a service names this check. */
+  skips(service: string, check: CheckName): boolean {
+    return this.service(service)?.skipped?.includes(check) ?? false;
+  }
+
+  /** Replaces container IDs by names. */
+  readable(text: string): string {
+    return text.replace(/[0-9a-f]{64}/g, (id) => this.#names.get(id) ?? id.slice(0, 12));
+  }
+
+  /** @returns whether an address belongs to a network. */
+  isOn(networkId: string, address: string): boolean {
+    const networks = [
+      ...this.snapshot.hosts.flatMap((host) => host.networks),
+      ...(this.snapshot.cluster?.networks ?? []),
+    ];
+    return networks.some(
+      ({ id, subnets }) => id === networkId && subnets.some((subnet) => overlapsText(subnet, address)),
+    );
+  }
+
+  /** @returns the host's name, or its address. */
+  host(address: string): string {
+    return this.#hosts.get(address) || address;
+  }
+
+  /** @returns whether a host says that WireGuard does not reach the one with this address. */
+  lacksWireguard(address: string): boolean {
+    return this.hosts.some(({ wireguard = [] }) => wireguard.some((each) => each.address === address && !each.works));
+  }
+
+  /** The port of the tunnels, as `UDP 4789`. */
+  get tunnelPort(): string {
+    return `UDP ${this.snapshot.node.dataPathPort ?? 4789}`;
+  }
+
+  /** @returns the rule that drops a port of the swarm on one of two hosts, with the name of the host. */
+  swarmDrop(port: string, addresses: readonly string[]): { hostname: string; rule: string } | undefined {
+    for (const { node, swarmDrops = [] } of this.hosts) {
+      const drop = swarmDrops.find((each) => each.port === port);
+      if (drop && addresses.some((address) => address === node.address || address === node.dataPath))
+        return { hostname: node.hostname, rule: drop.rule };
+    }
+    return undefined;
+  }
+
+  /** @returns the command that gives a container a new network. */
+  renew({ service, name }: Pick<ContainerFacts, 'service' | 'name'>): string {
+    return service === '' ? `docker restart ${name}` : `docker service update --force ${service}`;
+  }
+}
+
+/** @returns the same text for both directions. */
+export const between = (one: string, other: string): string => [one, other].sort().join(' <-> ');
+
+/** @returns `3 rows`, `1 row`. */
+export const plural = (count: number, noun: string): string => `${count} ${noun}${count === 1 ? '' : 's'}`;

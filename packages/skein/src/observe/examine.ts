@@ -1,0 +1,202 @@
+/** Asks all nodes for their facts, and reports what is wrong. */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { errorText, SkeinError } from '../base/index.ts';
+import type { Queries } from '../swarm/rpc/queries.ts';
+import type { JsonValue, QueriedNode } from '../swarm/rpc/types.ts';
+import {
+  type CheckName,
+  type ClusterFacts,
+  type DoctorReport,
+  factsVersion,
+  type HostFacts,
+  type HostRecords,
+  isProblem,
+  type NetworkRecord,
+  type NodeFacts,
+  preventsPass,
+  reportOn,
+  type Snapshot,
+} from './doctor/index.ts';
+
+const questions = { facts: 'facts', records: 'records' } as const;
+/** Networks whose records are compared one by one. */
+const maximumNetworks = 16;
+/**
+ * A finding counts only if a second look confirms it: tasks may just be starting, or moving. The second look begins this
+ * long after the first has begun, and this long after it has ended. Lost packets let a look take up to two seconds.
+ */
+const confirmation = { afterBegin: 2_000, afterEnd: 700 } as const;
+/** A further look decides about a finding that only the second one has. */
+const maximumLooks = 3;
+const answerTimeoutMs = 4_000;
+/** This host collects the same facts as the others, but may take longer before it counts as hanging. */
+const ownTimeoutMs = 30_000;
+const leaderTimeoutMs = 4_000;
+
+export type CountedTraffic = Required<Pick<Snapshot, 'traffic' | 'uncounted'>>;
+
+export interface DoctorOptions {
+  readonly queries: Queries;
+  /** Collects the facts of this host. @param reached addresses of nodes that it should try to reach. */
+  readonly facts: (reached: readonly string[]) => Promise<HostFacts>;
+  /** The gossip records of a network. */
+  readonly records: (networkId: string) => readonly NetworkRecord[];
+  readonly node: () => NodeFacts;
+  /** Undefined on a worker. */
+  readonly cluster: () => ClusterFacts | undefined;
+  /** The traffic that is not healthy. */
+  readonly traffic: (signal: AbortSignal) => Promise<CountedTraffic>;
+  /** Resolves when this manager has everything that the leader has. Resolves at once on a worker. */
+  readonly current: (signal: AbortSignal) => Promise<void>;
+}
+
+export interface Examination {
+  readonly report: DoctorReport;
+  readonly snapshots: readonly Snapshot[];
+}
+
+export class Doctor {
+  readonly #options: DoctorOptions;
+
+  constructor(options: DoctorOptions) {
+    this.#options = options;
+    options.queries.answer(questions.records, async (request, caller) => {
+      // A daemon of an earlier version asks for one network. An empty answer would look like lost records to it.
+      if (!Array.isArray(request)) throw new SkeinError('InvalidArgument', 'name a list of networks');
+      const networkIds = request.map(String);
+      if (!networkIds.every((id) => caller.mayAskAbout(id)))
+        throw new SkeinError('PermissionDenied', 'only nodes of a network may ask for its records');
+      return networkIds.map((id) => options.records(id)) satisfies JsonValue;
+    });
+    options.queries.answer(questions.facts, async (request, caller) => {
+      if (!caller.manager) throw new SkeinError('PermissionDenied', 'only managers may ask for the facts of a host');
+      return (await options.facts(Array.isArray(request) ? request.map(String) : [])) satisfies JsonValue;
+    });
+  }
+
+  async examine(checks: readonly CheckName[], signal: AbortSignal): Promise<Examination> {
+    const begin = performance.now();
+    const snapshots: Snapshot[] = [];
+    for (;;) {
+      const lookBegin = performance.now();
+      const snapshot = await this.#lookAt(checks, signal);
+      snapshots.push(snapshot);
+      const report = reportOn(snapshots, checks, Math.round(performance.now() - begin));
+      const { findings } = reportOn([snapshot], checks);
+      const isSettled =
+        snapshots.length === 1
+          ? !findings.some(preventsPass)
+          : report.findings.some(isProblem) || !findings.some(isProblem);
+      if (isSettled || snapshots.length === maximumLooks) return { report, snapshots };
+      const pause = Math.max(lookBegin + confirmation.afterBegin - performance.now(), confirmation.afterEnd);
+      await sleep(pause, undefined, { signal });
+    }
+  }
+
+  async #lookAt(checks: readonly CheckName[], signal: AbortSignal): Promise<Snapshot> {
+    const [snapshot, noLeader, traffic] = await Promise.all([
+      this.#look(signal),
+      checks.includes('nodes') || checks.includes('services') ? this.#noLeader(signal) : undefined,
+      checks.includes('traffic') ? this.#options.traffic(signal) : undefined,
+    ]);
+    return { ...snapshot, noLeader, ...traffic };
+  }
+
+  async #noLeader(signal: AbortSignal): Promise<string | undefined> {
+    try {
+      await this.#options.current(AbortSignal.any([signal, AbortSignal.timeout(leaderTimeoutMs)]));
+      return undefined;
+    } catch (error) {
+      signal.throwIfAborted();
+      return errorText(error);
+    }
+  }
+
+  /** @throws SkeinError DeadlineExceeded if something hangs, such as containerd. */
+  async #ownFacts(reached: readonly string[]): Promise<HostFacts> {
+    const late = Promise.withResolvers<never>();
+    const message = `this host has not collected its facts in ${ownTimeoutMs / 1000} s: check that containerd answers`;
+    const timer = setTimeout(() => late.reject(new SkeinError('DeadlineExceeded', message)), ownTimeoutMs).unref();
+    try {
+      return await Promise.race([this.#options.facts(reached), late.promise]);
+    } finally {
+      clearTimeout(timer);
+    }
+  }
+
+  async #look(signal: AbortSignal): Promise<Snapshot> {
+    const { queries, cluster } = this.#options;
+    const known = cluster();
+    const others = queries.nodes();
+    const living = others.filter(({ alive }) => alive).map(({ address }) => address);
+    const everywhere = [this.#options.node().address, ...living];
+    // The facts of other hosts are only for managers.
+    const asked = known === undefined ? [] : others;
+    const [facts, ...answers] = await Promise.all([
+      this.#ownFacts(living),
+      ...asked.map((node) => this.#ask(node, everywhere, signal)),
+    ]);
+    const hosts = answers.flatMap((answer) => answer.facts ?? []);
+    const silent = answers.flatMap((answer) => answer.silent ?? []);
+    const all = [facts, ...hosts];
+    const records = await this.#differentRecords(all, signal);
+    return { version: factsVersion, node: facts.node, hosts: all, silent, cluster: known, records };
+  }
+
+  /** Asks for the records of networks whose digests differ. */
+  async #differentRecords(hosts: readonly HostFacts[], signal: AbortSignal): Promise<HostRecords[]> {
+    const digests = new Map<string, Set<string>>();
+    for (const { id, digest } of hosts.flatMap(({ networks }) => networks))
+      digests.set(id, (digests.get(id) ?? new Set()).add(digest));
+    const different = [...digests].filter(([, { size }]) => size > 1).map(([id]) => id);
+    const compared = new Set(different.slice(0, maximumNetworks));
+    const keyOf = ({ id, digest }: HostFacts['networks'][number]): string => `${id} ${digest}`;
+    const asked = new Set<string>();
+    const answers = new Map<string, readonly NetworkRecord[]>();
+    await Promise.all(
+      hosts.map(async ({ node, networks }) => {
+        // Hosts with the same digest have the same records, so one of them is enough.
+        const own = networks.filter((network) => compared.has(network.id) && !asked.has(keyOf(network)));
+        for (const network of own) asked.add(keyOf(network));
+        if (own.length === 0) return;
+        const networkIds = own.map(({ id }) => id);
+        try {
+          const limited = AbortSignal.any([signal, AbortSignal.timeout(answerTimeoutMs)]);
+          const records = await this.#options.queries.ask(node.id, questions.records, networkIds, limited);
+          for (const [index, each] of (records as NetworkRecord[][]).entries())
+            if (own[index] !== undefined) answers.set(keyOf(own[index]), each);
+        } catch {
+          signal.throwIfAborted();
+          // The host has just answered. The next run tries again.
+        }
+      }),
+    );
+    return hosts.flatMap(({ node: { hostname }, networks }) =>
+      networks.flatMap((network): HostRecords[] => {
+        const records = answers.get(keyOf(network));
+        return records === undefined ? [] : [{ networkId: network.id, hostname, records }];
+      }),
+    );
+  }
+
+  async #ask(
+    node: QueriedNode,
+    addresses: readonly string[],
+    signal: AbortSignal,
+  ): Promise<{ facts?: HostFacts; silent?: Snapshot['silent'][number] }> {
+    const { nodeId, address, answers, alive } = node;
+    const { networks: _, ...silent } = node;
+    if (!answers) return { silent: { ...silent, reason: alive ? 'it runs dockerd' : 'gossip has lost it' } };
+    const others = addresses.filter((each) => each !== address);
+    try {
+      const limited = AbortSignal.any([signal, AbortSignal.timeout(answerTimeoutMs)]);
+      const facts = (await this.#options.queries.ask(nodeId, questions.facts, others, limited)) as HostFacts;
+      const relay = this.#options.queries.relayOf(nodeId);
+      return { facts: { ...facts, clockOffsetMs: facts.time - Date.now(), ...(relay !== undefined && { relay }) } };
+    } catch (error) {
+      signal.throwIfAborted();
+      const busy = error instanceof SkeinError && error.code === 'DeadlineExceeded';
+      return { silent: { ...silent, reason: errorText(error), busy } };
+    }
+  }
+}

@@ -1,0 +1,108 @@
+/** Compares the namespaces of this host's containers with their settings. */
+import {
+  hasCode,
+  type Link,
+  type Listener,
+  listListeners,
+  NetworkNamespace,
+  normalizeAddress,
+  RouteSocket,
+} from '@skein/netlink';
+import { plainAddress } from '../../net/overlay/index.ts';
+import type { ContainerReport } from '../../net/sandbox/index.ts';
+import type { ContainerFacts, PublicationFacts } from '../doctor/facts.ts';
+import { dropRule, foreignTables } from './firewall.ts';
+
+type Endpoint = ContainerReport['endpoints'][number];
+type Inspected = Pick<ContainerFacts, 'endpoints' | 'publishes' | 'firewall' | 'fullQueues'>;
+
+/**
+ * @param gateways network ID → a plain address of each subnet, to look up routes.
+ * @param canReturn whether it can answer clients of the routing mesh.
+ */
+export function inspectContainer(
+  container: ContainerReport,
+  gateways: ReadonlyMap<string, readonly string[]>,
+  canReturn: boolean,
+): Inspected {
+  try {
+    using namespace = NetworkNamespace.open(container.networkNamespace);
+    using route = RouteSocket.open(namespace);
+    const listeners = (['tcp', 'udp'] as const).flatMap((protocol) => listListeners(namespace, protocol));
+    const links = new Map(route.links.list().map((link) => [link.name, link]));
+    return {
+      endpoints: container.endpoints.map((endpoint) =>
+        factsOf(endpoint, [
+          ...faultsOf(route, links.get(endpoint.interfaceName), endpoint, gateways),
+          ...(endpoint.isIngress && !canReturn
+            ? ['the route for answers to clients of published ports is missing']
+            : []),
+        ]),
+      ),
+      publishes: publicationsOf(container, listeners),
+      fullQueues: listeners
+        .filter(({ protocol, waiting, limit }) => protocol === 'tcp' && waiting > limit)
+        .map(({ port, waiting }) => ({ port, waiting })),
+      firewall: container.filtersPackets ? [] : foreignTables(namespace).flatMap(dropRule),
+    };
+  } catch (error) {
+    // The container is being removed.
+    if (!hasCode(error, 'ENOENT', 'EINVAL')) throw error;
+    return { endpoints: container.endpoints.map((endpoint) => factsOf(endpoint, [])), publishes: [] };
+  }
+}
+
+const factsOf = ({ networkId, networkName: network, address, mac }: Endpoint, faults: readonly string[]) => ({
+  networkId,
+  network,
+  address: plainAddress(address),
+  mac,
+  faults,
+});
+
+function faultsOf(
+  route: RouteSocket,
+  link: Link | undefined,
+  { interfaceName: name, address, mac, networkId, isLocal }: Endpoint,
+  gateways: ReadonlyMap<string, readonly string[]>,
+): string[] {
+  // Networks of this host may have other drivers, whose links share MAC addresses or get their addresses by DHCP.
+  if (isLocal) return [];
+  if (link === undefined) return [`interface ${name} is missing`];
+  if (!link.up) return [`interface ${name} is down`];
+  const faults: string[] = [];
+  if (link.mac !== mac) faults.push(`${name} has the MAC address ${link.mac} instead of ${mac}`);
+  const addresses = route.addresses.list({ index: link.index }).map((entry) => entry.address);
+  if (!addresses.includes(normalizeAddress(plainAddress(address))))
+    faults.push(`${name} has lost its address ${address}`);
+  for (const gateway of gateways.get(networkId) ?? []) {
+    if (!leadsTo(route, gateway, link.index)) faults.push(`the route to ${gateway} does not lead over ${name}`);
+  }
+  return faults;
+}
+
+function leadsTo(route: RouteSocket, address: string, index: number): boolean {
+  try {
+    return route.routes.get(address).index === index;
+  } catch (error) {
+    if (hasCode(error, 'ENETUNREACH', 'EHOSTUNREACH', 'EACCES', 'EINVAL')) return false;
+    throw error;
+  }
+}
+
+function publicationsOf({ service, ports }: ContainerReport, listeners: readonly Listener[]): PublicationFacts[] {
+  const published = [
+    ...(service?.ingressPorts ?? []),
+    ...ports.map(({ protocol, hostPort, containerPort }) => {
+      return { protocol, publishedPort: hostPort, targetPort: containerPort };
+    }),
+  ];
+  return published.map(({ protocol, publishedPort, targetPort }) => ({
+    protocol,
+    publishedPort,
+    targetPort,
+    listeners: listeners
+      .filter((listener) => listener.protocol === protocol && listener.port === targetPort)
+      .map(({ address, waiting, limit }) => ({ address, waiting, limit })),
+  }));
+}

@@ -1,0 +1,85 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { create, type MessageInitShape } from '@bufbuild/protobuf';
+import { timestampFromMs } from '@bufbuild/protobuf/wkt';
+import { ServiceSchema, type Task, TaskSchema } from '../../base/swarmkit/gen/objects_pb.js';
+import type { ServiceSpecSchema } from '../../base/swarmkit/gen/specs_pb.js';
+import { RestartPolicy_RestartCondition, TaskState } from '../../base/swarmkit/gen/types_pb.js';
+import { checkServices } from '../doctor/checks/services.ts';
+import type { Snapshot } from '../doctor/facts.ts';
+import { View } from '../doctor/view.ts';
+import { replicasOf } from './replicas.ts';
+
+const { READY, RUNNING, SHUTDOWN, FAILED, COMPLETE, PENDING, PREPARING } = TaskState;
+const now = 1_000_000_000;
+type Spec = Exclude<MessageInitShape<typeof ServiceSpecSchema>, { $typeName: string }>;
+
+function task(ageSeconds: number, state: TaskState, desiredState: TaskState, err = '', version = 1n, slot = 1n): Task {
+  const createdAt = timestampFromMs(now - ageSeconds * 1000);
+  const status = { state, err, appliedAt: createdAt };
+  return create(TaskSchema, {
+    slot,
+    nodeId: 'a',
+    desiredState,
+    status,
+    meta: { createdAt },
+    specVersion: { index: version },
+  });
+}
+const crash = (ageSeconds: number): Task => task(ageSeconds, FAILED, SHUTDOWN, 'exit 1');
+
+/** @returns what the doctor says about a service with these tasks. */
+function said(tasks: readonly Task[], spec: Spec = {}, down: readonly string[] = []): string[] {
+  const service = create(ServiceSchema, { spec: { mode: { case: 'replicated', value: { replicas: 1n } }, ...spec } });
+  const services = [{ name: 'db', replicas: replicasOf(service, tasks, new Set(down), now) }];
+  const snapshot = { hosts: [], cluster: { services, tasks: [], nodes: [] } } as unknown as Snapshot;
+  return checkServices(new View(snapshot)).map(({ severity, subject, cause }) =>
+    [severity, subject, cause].filter(Boolean).join(': '),
+  );
+}
+
+test('a loop of crashes fails in each of its phases, and ends when a task lasts or the service is updated', () => {
+  const loop = ['fail: tasks of db fail again and again: exit 1'];
+  assert.deepEqual(said([crash(16), crash(9), task(2, READY, READY)]), loop);
+  assert.deepEqual(said([crash(20), crash(13), task(6, RUNNING, RUNNING)]), loop);
+  assert.deepEqual(said([crash(400), crash(250), task(100, RUNNING, RUNNING)]), loop);
+  assert.deepEqual(said([crash(54), crash(47), task(40, RUNNING, RUNNING)]), []);
+  assert.deepEqual(said([crash(20), crash(13), task(6, RUNNING, RUNNING, '', 2n)]), []);
+  assert.deepEqual(said([crash(9000), crash(5000), task(6, RUNNING, RUNNING)]), []);
+});
+
+test('a replica that fails, cannot be placed, or is on a dead node is missing at once', () => {
+  assert.deepEqual(said([crash(900), task(1, READY, READY)]), ['fail: db lacks replicas: exit 1']);
+  assert.deepEqual(said([task(1, PENDING, RUNNING, 'no suitable node')]), [
+    'fail: db lacks replicas: no suitable node',
+  ]);
+  assert.deepEqual(said([task(900, RUNNING, RUNNING)], {}, ['a']), ['fail: db lacks replicas: its node is down']);
+  const two: Spec = { mode: { case: 'replicated', value: { replicas: 2n } } };
+  assert.deepEqual(said([task(900, RUNNING, RUNNING), task(1, PENDING, RUNNING, 'full', 1n, 2n)], two), [
+    'warn: db lacks replicas: full',
+  ]);
+});
+
+test('tasks have two minutes to start, also while they wait for the task that they replace', () => {
+  assert.deepEqual(said([task(100, PREPARING, RUNNING)]), ['note: db is starting']);
+  assert.match(said([task(130, PREPARING, RUNNING)]).join(), /^fail: db lacks replicas: its tasks have not started/);
+  assert.deepEqual(said([task(900, RUNNING, SHUTDOWN), task(5, PENDING, READY, 'port in use', 2n)]), [
+    'note: db is starting',
+  ]);
+});
+
+test('work that has completed is not missing, unless the program should keep running', () => {
+  const done = (ageSeconds: number): Task => task(ageSeconds, COMPLETE, SHUTDOWN);
+  const periodic = [done(130), done(70), task(10, READY, READY)];
+  const { NONE, ANY } = RestartPolicy_RestartCondition;
+  assert.deepEqual(said([done(900)], { task: { restart: { condition: NONE } } }), []);
+  assert.deepEqual(said(periodic, { task: { restart: { condition: ANY, delay: { seconds: 60n } } } }), []);
+  assert.deepEqual(said(periodic), ['fail: tasks of db fail again and again: its program ended with exit code 0']);
+  assert.deepEqual(said([], { mode: { case: 'replicatedJob', value: {} } }), []);
+  assert.deepEqual(said([], { mode: { case: 'replicated', value: { replicas: 0n } } }), []);
+});
+
+test('a global service without a node is a warning', () => {
+  assert.match(said([], { mode: { case: 'global', value: {} } }).join(), /^warn: db runs on no node/);
+  assert.deepEqual(said([task(900, RUNNING, RUNNING)], { mode: { case: 'global', value: {} } }), []);
+});

@@ -1,0 +1,120 @@
+/** Whether a service has its tasks, from the manager's store. Pure. */
+import { type Timestamp, timestampMs } from '@bufbuild/protobuf/wkt';
+import type { Service, Task } from '../../base/swarmkit/gen/objects_pb.js';
+import {
+  RestartPolicy_RestartCondition,
+  TaskState,
+  UpdateStatus_UpdateState,
+} from '../../base/swarmkit/gen/types_pb.js';
+import type { ReplicaFacts } from '../doctor/facts.ts';
+
+/** Time to pull an image and to pass the first health check, after the start period of that check. */
+const startMs = 120_000;
+/** A task that has run for less may not listen yet. */
+const youngMs = 30_000;
+/** A loop of crashes has ended when a task has run twice as long as its predecessor, and this much longer. */
+const calmMs = 10_000;
+/** Failures that are further apart are no loop. */
+const longestLoopMs = 600_000;
+/** A service that is restarted this late after exit code 0 does periodic work. */
+const periodicSeconds = 10n;
+
+/** One replica. `done`: it has completed, and its service wants no restart now. */
+interface Slot {
+  readonly state: 'running' | 'starting' | 'done' | 'missing';
+  readonly error: string;
+  /** Failures in a row, if they go on. */
+  readonly crashes: number;
+  readonly isYoung: boolean;
+}
+
+const msOf = (time: Timestamp | undefined): number => (time === undefined ? 0 : timestampMs(time));
+const createdAt = ({ meta }: Task): number => msOf(meta?.createdAt);
+const stateOf = ({ status }: Task): TaskState => status?.state ?? TaskState.NEW;
+const isWanted = ({ desiredState }: Task): boolean => desiredState <= TaskState.RUNNING;
+const hasFailed = (task: Task): boolean => [TaskState.FAILED, TaskState.REJECTED].includes(stateOf(task));
+
+/** @param down IDs of nodes that are down. @returns undefined for a job, whose tasks should end. */
+export function replicasOf(
+  service: Service,
+  tasks: readonly Task[],
+  down: ReadonlySet<string>,
+  now: number,
+): ReplicaFacts | undefined {
+  const { mode } = service.spec ?? {};
+  if (mode?.case !== 'replicated' && mode?.case !== 'global') return undefined;
+  const present = tasks.filter(({ desiredState }) => desiredState !== TaskState.REMOVE);
+  const histories = [...Map.groupBy(present, ({ slot, nodeId }) => (mode.case === 'global' ? nodeId : slot)).values()]
+    .map((history) => history.toSorted((left, right) => createdAt(right) - createdAt(left)))
+    // A node that is drained or down has no slot of a global service.
+    .filter(([latest]) => latest !== undefined && (isWanted(latest) || hasEndedItself(latest)))
+    .filter(([latest]) => mode.case !== 'global' || !down.has(latest?.nodeId ?? ''));
+  const slots = histories.map((history) => slotOf(service, history, down, now));
+  const count = (state: Slot['state']): number => slots.filter((slot) => slot.state === state).length;
+  const all = mode.case === 'global' ? slots.length : Number(mode.value.replicas);
+  // The orchestrator creates tasks a moment after the service has changed.
+  const isNew = now - msOf(service.meta?.updatedAt) < calmMs;
+  const worst = slots.find(({ crashes }) => crashes > 0) ?? slots.find(({ state }) => state === 'missing');
+  const { state, message = '' } = service.updateStatus ?? {};
+  const isPaused = state === UpdateStatus_UpdateState.PAUSED || state === UpdateStatus_UpdateState.ROLLBACK_PAUSED;
+  return {
+    wanted: Math.max(0, all - count('done')),
+    running: count('running'),
+    starting: count('starting') + (isNew ? Math.max(0, all - slots.length) : 0),
+    crashes: worst?.crashes ?? 0,
+    error: worst?.error ?? '',
+    ...(mode.case === 'global' && all === 0 && !isNew && { hasNoNode: true }),
+    ...(isPaused && { pausedUpdate: message }),
+    hasNewTasks: slots.some(({ isYoung }) => isYoung),
+  };
+}
+
+const hasEndedItself = (task: Task): boolean => hasFailed(task) || stateOf(task) === TaskState.COMPLETE;
+
+/** @param history the tasks of a slot, latest first. */
+function slotOf(service: Service, history: readonly Task[], down: ReadonlySet<string>, now: number): Slot {
+  const [latest, previous] = history as readonly [Task, ...Task[]];
+  const { restart, runtime } = service.spec?.task ?? {};
+  const mayComplete =
+    (restart !== undefined && restart.condition !== RestartPolicy_RestartCondition.ANY) ||
+    (restart?.delay?.seconds ?? 0n) >= periodicSeconds;
+  const isCrash = (task: Task): boolean => hasFailed(task) || (stateOf(task) === TaskState.COMPLETE && !mayComplete);
+  const runs = (task: Task): boolean => stateOf(task) === TaskState.RUNNING && !down.has(task.nodeId);
+  const crashed = [latest, previous].find((task) => task !== undefined && isCrash(task));
+  const isOnLostNode = down.has(latest.nodeId) && stateOf(latest) <= TaskState.RUNNING;
+  const error =
+    (isOnLostNode ? 'its node is down' : latest.status?.err) ||
+    (crashed && (crashed.status?.err || 'its program ended with exit code 0')) ||
+    '';
+  const isYoung = isWanted(latest) && (!runs(latest) || now - msOf(latest.status?.appliedAt) < youngMs);
+  const slot = (state: Slot['state']): Slot => ({
+    state,
+    error,
+    crashes: crashesOf(history, isCrash, now),
+    isYoung,
+  });
+  if (history.some((task) => isWanted(task) && runs(task))) return slot('running');
+  const ended = latest.desiredState === TaskState.READY ? previous : latest;
+  if (mayComplete && ended !== undefined && stateOf(ended) === TaskState.COMPLETE) return slot('done');
+  // During an update, the new task may have to wait for the port or the place of the old one.
+  const isReplacing = previous !== undefined && runs(previous);
+  const startPeriod = runtime?.case === 'container' ? runtime.value.healthcheck?.startPeriod?.seconds : undefined;
+  const isInTime = now - createdAt(latest) < startMs + Number(startPeriod ?? 0n) * 1000;
+  const isUpdate = crashed !== undefined && crashed !== latest && !hasSameSpec(crashed, latest);
+  return slot(isInTime && (error === '' || isReplacing || (isUpdate && !latest.status?.err)) ? 'starting' : 'missing');
+}
+
+const hasSameSpec = (one: Task, other: Task): boolean => one.specVersion?.index === other.specVersion?.index;
+
+/** @returns 0 unless the last tasks have all crashed, and the latest one has not outlived them by far. */
+function crashesOf(history: readonly Task[], isCrash: (task: Task) => boolean, now: number): number {
+  const [latest, previous, ...older] = history;
+  if (latest === undefined || previous === undefined || !isWanted(latest)) return 0;
+  // A restart keeps the version. An update may have fixed the cause.
+  const row = [previous, ...older];
+  const end = row.findIndex((task) => !isCrash(task) || !hasSameSpec(task, latest));
+  const crashes = end < 0 ? row.length : end;
+  const periodMs = createdAt(latest) - createdAt(previous);
+  const goesOn = periodMs < longestLoopMs && now - createdAt(latest) < 2 * periodMs + calmMs;
+  return crashes >= 2 && goesOn ? crashes : 0;
+}

@@ -1,0 +1,36 @@
+/**
+ * diagnosis: finds out why packets do not arrive.
+ *
+ * `queries/` lets nodes ask each other. `facts/` describes this host: what the daemon knows, and what the kernel
+ * contains. `doctor/` compares the facts of all hosts and reports findings; it is a set of pure functions. `trace/` follows
+ * packets between two containers.
+ */
+
+export { announcementOf, hostnameIn } from '../swarm/rpc/announcement.ts';
+export { Channel } from '../swarm/rpc/channel.ts';
+export { type QueriedCluster, Queries } from '../swarm/rpc/queries.ts';
+export type * from '../swarm/rpc/types.ts';
+export { BackgroundDoctor } from './background.ts';
+export type {
+  ClusterFacts,
+  DoctorReport,
+  Finding,
+  HostFacts,
+  NodeFacts,
+  Snapshot,
+  TrafficFacts,
+} from './doctor/index.ts';
+export { selectChecks } from './doctor/index.ts';
+export { type CountedTraffic, Doctor, type Examination } from './examine.ts';
+export { clusterFacts, clusterNodes, type NetworkUsage } from './facts/cluster.ts';
+export { collectFacts, type FactSources, type RunningContainer } from './facts/collect.ts';
+export { membershipOf } from './facts/reach.ts';
+export { recordsOf } from './facts/records.ts';
+export {
+  type ReadRecords,
+  readCatalog,
+  type TracedHost,
+  type TracedNode,
+  type TraceReport,
+  Tracer,
+} from './trace/index.ts';

@@ -1,0 +1,108 @@
+/** Finds out why a task does not answer: both hosts watch while the probe is repeated. */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { errorText } from '../../base/index.ts';
+import { type Destination, peersOn, shortName } from './directory.ts';
+import type { TracedHost } from './host.ts';
+import { observe } from './observe.ts';
+import { anyPort, type Prober, type Question } from './prober.ts';
+import { watchQuestion } from './questions.ts';
+import type { Cause, Evidence, Family, Protocol, Side } from './types.ts';
+import { explain } from './verdict.ts';
+
+/** The other host watches for this long. It needs some of the time to begin. */
+export const watchMs = 900;
+/** When the probe is repeated, counted from the question to the other host. */
+const repeatAfterMs = [150, 350, 600];
+const repeatTimeoutMs = 20;
+/** Time for the last packets to arrive. */
+const settleMs = 100;
+const maximumNeighbours = 4;
+const neighbourTimeoutMs = 1_000;
+const questionTimeoutMs = 2_500;
+
+export interface Failure {
+  readonly source: { readonly name: string; readonly address: string };
+  readonly task: Destination;
+  readonly family: Family;
+  readonly port: number;
+  readonly protocol: Protocol;
+  readonly problem: Evidence['problem'];
+  readonly largest: number;
+  /** The probe that is not answered. */
+  readonly question: Question;
+  /** False if the tables are enough. */
+  readonly watches: boolean;
+}
+
+export async function diagnose(
+  host: TracedHost,
+  prober: Prober,
+  failure: Failure,
+  signal: AbortSignal,
+): Promise<Cause> {
+  const { source, task, family, port, protocol, problem, largest, question, watches } = failure;
+  const node = host.nodeOf(task.owner);
+  const target = { name: shortName(task.name), address: task.addresses[family], node: node.hostname };
+  const common = {
+    networkId: task.networkId,
+    target: target.address,
+    port,
+    protocol,
+    marks: prober.marks.base,
+    milliseconds: watches ? watchMs : 0,
+  };
+  const asked = askOtherEnd(host, node.nodeId, { ...common, own: target.address, other: source.address }, signal);
+  const near = await observe(host, { ...common, own: source.address, other: target.address }, target.address, () =>
+    repeat(prober, [question], signal),
+  );
+  const { far, farProblem } = await asked;
+  const neighboursReply =
+    far === null && problem !== 'no listener'
+      ? await askNeighbours(host, prober, task.networkId, target.address)
+      : undefined;
+  return explain({ protocol, port, source, target, problem, largest, near, far, farProblem, neighboursReply });
+}
+
+/** Finds out whether other endpoints behind the same VTEP answer, such as the load balancer of a dockerd. */
+async function askNeighbours(
+  host: TracedHost,
+  prober: Prober,
+  networkId: string,
+  address: string,
+): Promise<boolean | undefined> {
+  const peers = peersOn(host.records, networkId);
+  const vtep = peers.find(({ addresses }) => addresses.includes(address))?.vtep;
+  const others = peers.filter((peer) => peer.vtep === vtep && !peer.addresses.includes(address));
+  const questions = others.slice(0, maximumNeighbours).map(({ addresses: [to = ''] }): Question => {
+    return { kind: 'ack', address: to, port: anyPort };
+  });
+  if (questions.length === 0) return undefined;
+  return (await prober.ask(questions, neighbourTimeoutMs)).some(({ kind }) => kind === 'reset');
+}
+
+/** Repeats the questions while both hosts watch. */
+export async function repeat(prober: Prober, questions: readonly Question[], signal: AbortSignal): Promise<void> {
+  const begin = performance.now();
+  for (const after of repeatAfterMs) {
+    await sleep(Math.max(0, begin + after - performance.now()), undefined, { signal });
+    await prober.ask(questions, repeatTimeoutMs);
+  }
+  await sleep(settleMs, undefined, { signal });
+}
+
+/** Asks the host of the other end what it sees. Never rejects, so that the caller can wait for something else first. */
+export async function askOtherEnd(
+  host: TracedHost,
+  nodeId: string | undefined,
+  request: Record<string, string | number>,
+  signal: AbortSignal,
+): Promise<{ far: Side | null; farProblem: string }> {
+  if (nodeId === undefined)
+    return { far: null, farProblem: 'it runs dockerd or an older Skein, which cannot be asked' };
+  try {
+    const limit = AbortSignal.any([signal, AbortSignal.timeout(questionTimeoutMs)]);
+    return { far: (await host.queries.ask(nodeId, watchQuestion, request, limit)) as unknown as Side, farProblem: '' };
+  } catch (error) {
+    return { far: null, farProblem: errorText(error) };
+  }
+}

@@ -1,0 +1,47 @@
+import type { NetworkNamespace } from '@skein/netlink';
+import type { Logger } from '../../base/index.ts';
+import type { RuleSet } from '../../base/policy/index.ts';
+import type { OverlayDriver } from '../../net/overlay/types.ts';
+import type { NodeQueries } from '../../swarm/rpc/types.ts';
+import type { ReadRecords } from './directory.ts';
+
+/** The parts of this host that a trace needs. */
+export interface TracedHost {
+  readonly hostname: string;
+  /** The host's own namespace. */
+  readonly host: NetworkNamespace;
+  /** @returns the nsfs file of an overlay network on this host. */
+  networkNamespace(networkId: string): string;
+  readonly overlay: Pick<OverlayDriver, 'containers' | 'networks' | 'underlay'>;
+  /** Containers of this host that are on no overlay network, with the names of their networks. */
+  standaloneContainers(): readonly { readonly name: string; readonly networks: readonly string[] }[];
+  /** The cluster's records in gossip. */
+  readonly records: ReadRecords;
+  /** The policy rules in force on this host. */
+  readonly rules?: () => RuleSet | undefined;
+  /** @returns a node by its name in gossip. */
+  nodeOf(owner: string): TracedNode;
+  /** All nodes that gossip considers alive, with this one first. */
+  nodes(): readonly TracedNode[];
+  /** @returns virtual IPs whose connections lead to other tasks than they should. */
+  wrongBalances(containerId: string): readonly WrongBalance[];
+  readonly queries: NodeQueries;
+  readonly logger: Logger;
+}
+
+export interface WrongBalance {
+  readonly virtualIp: string;
+  /** Addresses of tasks. */
+  readonly expected: readonly string[];
+  readonly actual: readonly string[];
+}
+
+export interface TracedNode {
+  /** Undefined if it does not answer questions, such as a dockerd. */
+  readonly nodeId: string | undefined;
+  /** Its address, if the host name is unknown. */
+  readonly hostname: string;
+  /** For hosts outside of the swarm. */
+  readonly address: string;
+  readonly isThis: boolean;
+}

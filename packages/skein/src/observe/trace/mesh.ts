@@ -1,0 +1,197 @@
+/** Traces from clients outside of the cluster, through the routing mesh: another node plays the client of each node. */
+import { hasCode, Prefix, RouteSocket } from '@skein/netlink';
+import { SkeinError } from '../../base/index.ts';
+import { askOtherEnd, repeat, watchMs } from './diagnose.ts';
+import { type Destination, destinationsOn, peersOn, shortName } from './directory.ts';
+import type { TracedHost, TracedNode } from './host.ts';
+import { Prober, type Question } from './prober.ts';
+import type { Cause, Side, TracedTask } from './types.ts';
+import { explain } from './verdict.ts';
+import { here } from './wording.ts';
+
+/** Two connections for each task, so that the round robin of the mesh reaches all. */
+const connectionsPerTask = 2;
+const [fewestConnections, mostConnections] = [4, 64];
+/** Distant hosts need up to a second. The second look is only at connections that have failed. */
+const replyTimeoutMs = { first: 1_000, second: 500 } as const;
+const maximumDiagnoses = 4;
+
+/** The tasks behind a published port, as this host knows them. */
+interface Publication {
+  readonly networkId: string;
+  readonly port: number;
+  readonly tasks: readonly Destination[];
+}
+
+export function publicationOf(host: TracedHost, port: number): Publication {
+  const network = host.overlay.networks().find((each) => each.network.ingress)?.network;
+  if (network === undefined) throw new SkeinError('FailedPrecondition', 'this node has no routing mesh');
+  const isMeant = (task: Destination): boolean => task.publishedPorts.some(({ published }) => published === port);
+  return { networkId: network.id, port, tasks: destinationsOn(host.records, network.id).filter(isMeant) };
+}
+
+/** The trace connects to each node's own address, and would call a closed port a fault. @throws SkeinError FailedPrecondition */
+export function requirePublic(host: TracedHost, port: number): void {
+  const tasks = destinationsOn(host.records, publicationOf(host, port).networkId);
+  const service = tasks.find(({ scopedPorts }) => scopedPorts?.includes(port))?.service;
+  if (service === undefined) return;
+  throw new SkeinError(
+    'FailedPrecondition',
+    `port ${port} is open on some addresses or nodes only, so it cannot be traced from outside: see the labels skein.publish in "docker service inspect ${service}"`,
+  );
+}
+
+export interface Entrance {
+  readonly node: TracedNode;
+  readonly port: number;
+  /** Whether to find out why connections fail. */
+  readonly explains: boolean;
+}
+
+/** Connects from this host to the published port of a node, as a client outside of the cluster would. */
+export async function traceEntrance(
+  host: TracedHost,
+  { node, port, explains }: Entrance,
+  signal: AbortSignal,
+): Promise<TracedTask> {
+  const publication = publicationOf(host, port);
+  const origin = originFor(host, node.address);
+  using prober = new Prober(origin);
+  const wanted = connectionsPerTask * publication.tasks.length;
+  const count = Math.min(Math.max(wanted, fewestConnections), mostConnections);
+  const questions = Array.from({ length: count }, (): Question => ({ kind: 'syn', address: node.address, port }));
+  const answers = await prober.ask(questions, explains ? replyTimeoutMs.second : replyTimeoutMs.first);
+  const accepted = answers.filter(({ kind }) => kind === 'accepted');
+  const traced = {
+    name: `${node.hostname}:${port}`,
+    node: node.hostname,
+    address: node.address,
+    path: 'outside',
+    replyUs: accepted[0]?.microseconds ?? null,
+    fullSizeUs: null,
+  } as const;
+  if (accepted.length === count) return { ...traced, state: 'ok', problem: '' };
+  const refused = answers.filter(({ kind }) => kind === 'reset').length;
+  const problem =
+    refused > 0
+      ? `${refused} of ${count} connections refused`
+      : `${count - accepted.length} of ${count} connections get no reply`;
+  if (!explains) return { ...traced, state: 'failed', problem };
+  const cause = await causeOf(host, node, publication, { prober, origin, questions, isRefused: refused > 0 }, signal);
+  return { ...traced, state: 'failed', problem, cause };
+}
+
+interface Attempt {
+  readonly prober: Prober;
+  readonly origin: { readonly address: string };
+  readonly questions: readonly Question[];
+  readonly isRefused: boolean;
+}
+
+async function causeOf(
+  host: TracedHost,
+  node: TracedNode,
+  { networkId, port, tasks }: Publication,
+  { prober, origin, questions, isRefused }: Attempt,
+  signal: AbortSignal,
+): Promise<Cause> {
+  if (tasks.length === 0) {
+    return {
+      hops: [here(node.hostname, 'mesh', `no running task publishes port ${port}`)],
+      fix: 'docker service ls shows the published ports',
+    };
+  }
+  const entrance = entranceOf(host, networkId, node);
+  const watched = tasks.slice(0, maximumDiagnoses).map(async (task) => {
+    const address = task.addresses.ipv4;
+    const target = task.publishedPorts.find(({ published }) => published === port)?.target ?? port;
+    const seesClient = task.masqueradedSubnets?.every((subnet) => !Prefix.parse(subnet).contains(origin.address));
+    const client = seesClient ? origin.address : entrance;
+    const common = {
+      networkId,
+      target: address,
+      client,
+      port: target,
+      protocol: 'tcp',
+      marks: prober.marks.base,
+      milliseconds: watchMs,
+    };
+    const owner = host.nodeOf(task.owner);
+    const [near, far] = await Promise.all([
+      askOtherEnd(host, node.nodeId, { ...common, own: entrance, other: address }, signal),
+      askOtherEnd(host, owner.nodeId, { ...common, own: address, other: entrance }, signal),
+    ]);
+    return { task, owner, client, port: target, near, far };
+  });
+  await repeat(prober, questions, signal);
+  const sides = await Promise.all(watched);
+  const causes = sides.flatMap(({ task, owner, client, port: target, near, far }): Cause[] => {
+    if (near.far === null) return [{ hops: [], because: `${node.hostname} was not asked: ${near.farProblem}` }];
+    const evidence = {
+      protocol: 'tcp',
+      port: target,
+      source: { name: 'the entrance', address: entrance },
+      target: { name: shortName(task.name), address: task.addresses.ipv4, node: owner.hostname },
+      client,
+      problem: isRefused ? 'refused' : 'no reply',
+      largest: 0,
+      near: near.far,
+      ...far,
+    } as const;
+    return near.far.seen.length > 0 ? [explain(evidence)] : [];
+  });
+  const failing = causes.find(({ hops }) => hops.some(({ state }) => state === 'here'));
+  return (
+    failing ??
+    causes.find(({ hops }) => hops.length === 0) ??
+    beforeEntrance(node, sides[0]?.near.far ?? null, origin.address)
+  );
+}
+
+/** The packets reached no task. */
+function beforeEntrance(node: TracedNode, side: Side | null, client: string): Cause {
+  const drop = side?.drops.find(({ where, rule }) => where === 'host' && rule !== '');
+  if (drop !== undefined) {
+    return {
+      hops: [here(node.hostname, 'firewall', 'dropped before the routing mesh by', [drop.rule, drop.text])],
+      fix: `allow the published port in this rule; Skein did not create it`,
+    };
+  }
+  return {
+    hops: [here(node.hostname, 'mesh', `packets from ${client} do not arrive at the entrance of the mesh`)],
+    because: 'a firewall between the hosts probably drops them, or another program has changed the rules of Skein',
+    fix: `skein doctor --only ports`,
+  };
+}
+
+/** @returns the address of a node's entrance on the ingress network. It has a peer record, but no name. */
+function entranceOf(host: TracedHost, networkId: string, node: TracedNode): string {
+  const tasks = new Set(destinationsOn(host.records, networkId).map(({ addresses }) => addresses.ipv4));
+  const isEntrance = ({
+    owner,
+    addresses: [address = ''],
+  }: {
+    owner: string;
+    addresses: readonly string[];
+  }): boolean => {
+    const { nodeId, address: outer } = host.nodeOf(owner);
+    return !tasks.has(address) && (node.nodeId === undefined ? outer === node.address : nodeId === node.nodeId);
+  };
+  return peersOn(host.records, networkId).find(isEntrance)?.addresses[0] ?? '';
+}
+
+/** @returns this host's own end of the way to an address. */
+function originFor(
+  host: TracedHost,
+  address: string,
+): { networkNamespace: string; interfaceName: string; address: string } {
+  using routes = RouteSocket.open(host.host);
+  try {
+    const { index, preferredSource = '' } = routes.routes.get(address);
+    const interfaceName = routes.links.list().find((link) => link.index === index)?.name ?? '';
+    return { networkNamespace: `/proc/self/fd/${host.host.fd}`, interfaceName, address: preferredSource };
+  } catch (error) {
+    if (!hasCode(error, 'ENETUNREACH', 'EHOSTUNREACH')) throw error;
+    throw new SkeinError('Unavailable', `${host.hostname} has no route to ${address}`, { cause: error });
+  }
+}

@@ -1,0 +1,188 @@
+/** Probes the tasks on one network, from the source's own address there. */
+import { errorText, SkeinError } from '../../base/index.ts';
+import { plainAddresses } from '../../net/overlay/index.ts';
+import type { OverlayContainer } from '../../net/overlay/types.ts';
+import { diagnose, type Failure } from './diagnose.ts';
+import { type Destination, membersOn, shortName } from './directory.ts';
+import type { TracedHost } from './host.ts';
+import { ruleOnNetwork } from './policy.ts';
+import { Prober, type Question, type Reply } from './prober.ts';
+import { pathTo, readMtu } from './side.ts';
+import { largestSize } from './sizes.ts';
+import type { TracedTask, TraceRequest } from './types.ts';
+
+/** Probes without an answer are repeated once, because any packet may get lost. Distant hosts answer the second one, too. */
+const replyTimeoutMs = { first: 300, second: 700 } as const;
+/** Failing tasks whose way is followed. The others usually fail for the same reason. */
+const maximumDiagnoses = 4;
+
+const wording = {
+  none: '',
+  'no reply': 'no reply',
+  refused: 'refused the connection',
+  'full size': 'small packets arrive, full-size packets do not',
+  'no listener': 'no program listens',
+} as const;
+
+/** The source, on one of its networks. */
+export interface NetworkSource {
+  readonly container: OverlayContainer;
+  readonly endpoint: OverlayContainer['endpoints'][number];
+  readonly request: TraceRequest;
+}
+
+/** The probes to a task, and what came back. */
+interface Attempt {
+  readonly task: Destination;
+  readonly small: Question;
+  readonly full: Question;
+  readonly smallReply: Reply;
+  readonly fullReply: Reply;
+}
+
+/** A task, and the port for the probes that ask no program. */
+interface Probed {
+  readonly task: Destination;
+  readonly probedPort: number;
+}
+
+const noReply: Reply = { kind: 'none', microseconds: null };
+
+export async function traceNetwork(
+  host: TracedHost,
+  source: NetworkSource,
+  tasks: readonly Destination[],
+  signal: AbortSignal,
+): Promise<TracedTask[]> {
+  const { container, endpoint, request } = source;
+  const networkId = endpoint.network.id;
+  const members = membersOn(host.records, networkId);
+  const ruled = tasks.map((task) => {
+    const ends = { networkId, client: container.member, server: members.get(task.addresses.ipv4) };
+    return { task, ...ruleOnNetwork(host.rules?.(), host.hostname, ends, request) };
+  });
+  const probed = ruled.flatMap(({ task, denied, probedPort }) => (denied || !probedPort ? [] : { task, probedPort }));
+  const results = await probeTasks(host, source, probed, signal);
+  return ruled.map(({ task, denied, note }): TracedTask => {
+    const result = results[probed.findIndex((each) => each.task === task)];
+    if (result !== undefined) return { ...result, problem: result.problem || (result.state === 'ok' ? note : '') };
+    return { ...describe(host, source, task), replyUs: null, fullSizeUs: null, state: 'ok', problem: note, ...denied };
+  });
+}
+
+function describe(host: TracedHost, { container, endpoint, request }: NetworkSource, task: Destination) {
+  const node = host.nodeOf(task.owner);
+  const address = task.addresses[request.family];
+  const path: TracedTask['path'] = node.isThis ? 'same host' : pathTo(host, container.containerId, endpoint, address);
+  return { name: shortName(task.name), node: node.hostname, address, path };
+}
+
+async function probeTasks(
+  host: TracedHost,
+  source: NetworkSource,
+  tasks: readonly Probed[],
+  signal: AbortSignal,
+): Promise<TracedTask[]> {
+  using prober = openProber(source);
+  const attempts = await attempt(prober, source, tasks);
+  let diagnoses = 0;
+  const mayDiagnose = (): boolean => diagnoses++ < maximumDiagnoses;
+  // The prober closes at the end of this function. So all have to be finished, also if one fails.
+  const judged = await Promise.allSettled(
+    attempts.map((each) => judge(host, prober, source, each, mayDiagnose, signal)),
+  );
+  return judged.map((each) => {
+    if (each.status === 'rejected') throw each.reason;
+    return each.value;
+  });
+}
+
+function addressOf({ container, endpoint, request }: NetworkSource): string {
+  const address = plainAddresses(endpoint)[request.family === 'ipv4' ? 0 : 1];
+  if (address !== undefined) return address;
+  const text = `${shortName(container.containerName)} has no IPv6 address on network ${endpoint.network.name}`;
+  throw new SkeinError('InvalidArgument', text);
+}
+
+function openProber(source: NetworkSource): Prober {
+  const { containerName, networkNamespace } = source.container;
+  const { interfaceName } = source.endpoint;
+  const address = addressOf(source);
+  try {
+    return new Prober({ networkNamespace, interfaceName, address });
+  } catch (cause) {
+    const text = `${shortName(containerName)} has lost ${interfaceName} or its address ${address}: ${errorText(cause)}`;
+    throw new SkeinError('FailedPrecondition', text, { cause });
+  }
+}
+
+/** Sends two probes to each task. */
+async function attempt(prober: Prober, source: NetworkSource, tasks: readonly Probed[]): Promise<Attempt[]> {
+  const { port, protocol, family } = source.request;
+  const size = readMtu(source.container, source.endpoint.interfaceName);
+  const questions = tasks.flatMap(({ task, probedPort }): Question[] => {
+    const address = task.addresses[family];
+    const asksProgram = protocol === 'tcp' && port !== 0;
+    const small: Question = asksProgram ? { kind: 'syn', address, port } : { kind: 'ack', address, port: probedPort };
+    return [small, { kind: 'ack', address, port: probedPort, size }];
+  });
+  const replies = await prober.ask(questions, replyTimeoutMs.first);
+  const silent = questions.filter((_, place) => replies[place]?.kind === 'none');
+  const second = silent.length === 0 ? [] : await prober.ask(silent, replyTimeoutMs.second);
+  const replyTo = (question: Question): Reply =>
+    second[silent.indexOf(question)] ?? replies[questions.indexOf(question)] ?? noReply;
+  return tasks.flatMap(({ task }, place): Attempt[] => {
+    const [small, full] = questions.slice(2 * place);
+    if (small === undefined || full === undefined) return [];
+    return [{ task, small, full, smallReply: replyTo(small), fullReply: replyTo(full) }];
+  });
+}
+
+function problemOf({ smallReply, fullReply, small }: Attempt, { port, protocol }: TraceRequest): Failure['problem'] {
+  if (smallReply.kind === 'none' || smallReply.kind === 'unsent') return 'no reply';
+  if (small.kind === 'syn' && smallReply.kind === 'reset') return 'refused';
+  if (fullReply.kind !== 'reset') return 'full size';
+  return protocol === 'udp' && port !== 0 ? 'no listener' : 'none';
+}
+
+/** Describes the result, and finds out why something fails. */
+async function judge(
+  host: TracedHost,
+  prober: Prober,
+  source: NetworkSource,
+  tried: Attempt,
+  mayDiagnose: () => boolean,
+  signal: AbortSignal,
+): Promise<TracedTask> {
+  const { container, request } = source;
+  const { family, port, protocol, hops } = request;
+  const { task, small, full } = tried;
+  const problem = problemOf(tried, request);
+  const traced: Omit<TracedTask, 'state' | 'problem'> = {
+    ...describe(host, source, task),
+    replyUs: tried.smallReply.microseconds,
+    fullSizeUs: tried.fullReply.microseconds,
+  };
+  // For UDP, the path works, but the other host has to say whether a program listens.
+  const isReached = problem === 'none' || problem === 'no listener';
+  if ((problem === 'none' && !hops) || !mayDiagnose())
+    return { ...traced, state: isReached ? 'ok' : 'failed', problem: isReached ? '' : wording[problem] };
+  const isTooLarge = problem === 'full size';
+  const failure: Failure = {
+    source: { name: shortName(container.containerName), address: addressOf(source) },
+    task,
+    family,
+    port,
+    protocol,
+    problem,
+    largest: isTooLarge ? await largestSize(prober, full, full.size ?? 0, tried.smallReply.microseconds ?? 0) : 0,
+    question: isTooLarge ? full : small,
+    watches: problem !== 'no listener' || hops,
+  };
+  const cause = await diagnose(host, prober, failure, signal);
+  if (!isReached || cause.hops.some(({ state }) => state === 'here'))
+    return { ...traced, state: 'failed', problem: wording[problem], cause };
+  const isUnknown = problem === 'no listener' && cause.because !== undefined;
+  const note = isUnknown ? `cannot tell whether a program listens on UDP port ${port}` : '';
+  return { ...traced, state: 'ok', problem: note, ...((hops || isUnknown) && { cause }) };
+}

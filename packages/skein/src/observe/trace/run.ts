@@ -1,0 +1,169 @@
+/** Traces from a container of this host. */
+import { isIP } from 'node:net';
+import { normalizeAddress, Prefix } from '@skein/netlink';
+import { plainAddresses, subnetsOf } from '../../net/overlay/index.ts';
+import type { OverlayContainer } from '../../net/overlay/types.ts';
+import { addressesOf } from '../facts/host.ts';
+import { destinationsOn, shortName } from './directory.ts';
+import type { TracedHost, WrongBalance } from './host.ts';
+import { lookUp } from './lookup.ts';
+import { traceNetwork } from './network-trace.ts';
+import { ruleOnLookup, ruleOnOutside } from './policy.ts';
+import { Prober, type Question } from './prober.ts';
+import { directTarget, type Resolution, resolve } from './resolve.ts';
+import type { Cause, KnownName, TracedTask, TraceReport, TraceRequest } from './types.ts';
+import { here } from './wording.ts';
+
+/** A service may have more tasks. Then the first ones are probed. */
+const maximumTasks = 32;
+
+export interface LocalTrace {
+  readonly container: OverlayContainer;
+  readonly request: TraceRequest;
+  readonly known: KnownName | undefined;
+  readonly names: readonly string[];
+}
+
+type Endpoint = OverlayContainer['endpoints'][number];
+
+export async function traceFrom(host: TracedHost, trace: LocalTrace, signal: AbortSignal): Promise<TraceReport> {
+  const begin = performance.now();
+  const { container, request } = trace;
+  const endpoints = container.endpoints.filter(({ network }) => !network.ingress);
+  const resolution = await resolveTarget(host, trace, endpoints, signal);
+  const balance = wrongBalance(host, container, resolution);
+  const tasks = await traceTasks(host, trace, endpoints, resolution, signal);
+  const outside = resolution.others.length > 0 ? await traceOutside(host, trace, resolution.others) : [];
+  const cause = resolution.cause ?? balance;
+  const all = [...tasks, ...outside];
+  return {
+    version: 1,
+    source: { name: shortName(container.containerName), node: host.hostname },
+    target: request.target,
+    port: request.port,
+    protocol: request.protocol,
+    resolution: resolution.text,
+    tasks: all,
+    ...(cause && { cause }),
+    state: cause !== undefined || all.some(({ state }) => state === 'failed') ? 'failed' : 'ok',
+    milliseconds: Math.round(performance.now() - begin),
+  };
+}
+
+async function resolveTarget(
+  host: TracedHost,
+  { container, request, known, names }: LocalTrace,
+  endpoints: readonly Endpoint[],
+  signal: AbortSignal,
+): Promise<Resolution> {
+  const { target, family } = request;
+  const context = {
+    node: host.hostname,
+    source: shortName(container.containerName),
+    networks: endpoints.map(({ network }) => network),
+    family,
+    destinations: endpoints.flatMap(({ network }) => destinationsOn(host.records, network.id)),
+    known,
+    names,
+  };
+  const direct = directTarget(target, context);
+  if (direct !== undefined) return direct;
+  if (isIP(target) !== 0) return { text: `${target} is no task on these networks.`, tasks: [], others: [target] };
+  const answer = await lookUp(container.networkNamespace, target, family, signal);
+  const isOutside =
+    answer.outcome !== 'answered' && known === undefined && target.replace(/^tasks\./, '').includes('.');
+  const cause = isOutside ? ruleOnLookup(host.rules?.(), host.hostname, container.member, request) : undefined;
+  return cause === undefined ? resolve(target, answer, context) : { text: '', tasks: [], others: [], cause };
+}
+
+/** @returns a cause if the kernel distributes the source's connections to other tasks than it should. */
+function wrongBalance(host: TracedHost, container: OverlayContainer, { tasks }: Resolution): Cause | undefined {
+  const virtualIps = new Set(tasks.flatMap((task) => Object.values(task.virtualIps)));
+  const isMeant = ({ virtualIp }: WrongBalance): boolean => virtualIps.has(virtualIp);
+  const wrong = host.wrongBalances(container.containerId).find(isMeant);
+  if (wrong === undefined) return undefined;
+  const { virtualIp, expected, actual } = wrong;
+  const surplus = actual.filter((address) => !expected.includes(address));
+  const share = surplus.length > 0 ? `: ${surplus.length} of ${actual.length} connections fail` : '';
+  return {
+    hops: [
+      here(host.hostname, 'balance', `${virtualIp} leads to ${actual.join(', ') || 'no task'}${share}`, [
+        `should lead to ${expected.join(', ') || 'no task'}`,
+      ]),
+    ],
+    because: surplus.length > 0 ? `${surplus.join(', ')} is no task of this service any more` : 'tasks are missing',
+    fix: `restart skeind on ${host.hostname}; its containers keep running`,
+  };
+}
+
+async function traceTasks(
+  host: TracedHost,
+  trace: LocalTrace,
+  endpoints: readonly Endpoint[],
+  { tasks }: Resolution,
+  signal: AbortSignal,
+): Promise<TracedTask[]> {
+  const groups = endpoints.map((endpoint) => {
+    const own = tasks.filter(({ networkId }) => networkId === endpoint.network.id).slice(0, maximumTasks);
+    return own.length === 0 ? [] : traceNetwork(host, { ...trace, endpoint }, own, signal);
+  });
+  const byName = new Intl.Collator('en', { numeric: true });
+  return (await Promise.all(groups)).flat().toSorted((left, right) => byName.compare(left.name, right.name));
+}
+
+async function traceOutside(host: TracedHost, trace: LocalTrace, addresses: readonly string[]): Promise<TracedTask[]> {
+  const { container, request } = trace;
+  // An address on one of its overlay networks belongs to no task, but no egress rule applies to it either.
+  const subnets = container.endpoints
+    .flatMap(({ network }) => subnetsOf(network))
+    .map((subnet) => Prefix.parse(subnet));
+  const rules = container.gateway && host.rules?.();
+  const own = rules ? addressesOf(host.host) : [];
+  const ruled = addresses.map((address) => {
+    const ends = { client: container.member, address, isHost: own.includes(normalizeAddress(address)) };
+    const isInside = subnets.some((subnet) => subnet.contains(address));
+    return { address, ...ruleOnOutside(isInside ? undefined : rules, host.hostname, ends, request) };
+  });
+  const probed = await probeOutside(
+    trace,
+    ruled.flatMap(({ address, denied }) => (denied ? [] : address)),
+  );
+  return ruled.flatMap(({ address, denied, note }): TracedTask[] => {
+    if (denied) return [{ name: address, address, node: '-', path: 'outside', ...denied }];
+    return probed
+      .filter((each) => each.address === address)
+      .map((each) => ({ ...each, problem: each.problem || note }));
+  });
+}
+
+/** Connects to addresses outside of the cluster, from wherever the container's route leaves. */
+async function probeOutside({ container, request }: LocalTrace, addresses: readonly string[]): Promise<TracedTask[]> {
+  const { gateway } = container;
+  const { port, protocol } = request;
+  const common = { node: '-', path: 'outside', fullSizeUs: null } as const;
+  const address = gateway && plainAddresses(gateway)[request.family === 'ipv4' ? 0 : 1];
+  if (gateway === undefined || address === undefined || port === 0 || protocol === 'udp') {
+    const wayOut = request.family === 'ipv4' ? 'way out' : 'way out over IPv6';
+    const problem = address === undefined ? `the container has no ${wayOut}` : 'give a TCP port to probe it';
+    return addresses.map((to) => ({ ...common, name: to, address: to, replyUs: null, state: 'failed', problem }));
+  }
+  const { networkNamespace } = container;
+  using prober = new Prober({ networkNamespace, interfaceName: gateway.interfaceName, address });
+  const questions = addresses.map((to): Question => ({ kind: 'syn', address: to, port }));
+  const answers = await prober.ask(questions, outsideTimeoutMs);
+  return addresses.map((to, place) => {
+    const answer = answers[place];
+    const isOk = answer?.kind === 'accepted';
+    const problem = isOk ? '' : answer?.kind === 'reset' ? 'refused the connection' : 'no reply';
+    return {
+      ...common,
+      name: to,
+      address: to,
+      replyUs: answer?.microseconds ?? null,
+      state: isOk ? 'ok' : 'failed',
+      problem,
+    };
+  });
+}
+/** Hosts on the internet are further away. */
+const outsideTimeoutMs = 1_000;

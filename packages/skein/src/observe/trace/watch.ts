@@ -1,0 +1,153 @@
+/**
+ * Watches for marked packets on one host, for at most two seconds: at the container's interface, at the underlay's link,
+ * in the firewalls of both namespaces, and where the kernel drops them. Everything belongs to descriptors of this process,
+ * so the kernel removes it when the daemon is killed.
+ */
+import {
+  hasCode,
+  NetworkNamespace,
+  Nftables,
+  PacketSocket,
+  PacketTrace,
+  type PacketTraceStep,
+  type ProbeMarks,
+} from '@skein/netlink';
+import { errorText, type Logger } from '../../base/index.ts';
+import { DropWatch } from './drops.ts';
+import { markedFrame } from './marked-frames.ts';
+import type { Drop, Sighting } from './types.ts';
+
+const snapLength = 192;
+/** Before all other rules (enum nf_ip_hook_priorities ends at -450, NF_IP_PRI_RAW_BEFORE_DEFRAG). */
+const first = -500;
+const mask = 0xffff_fc00;
+/** Bits before the inner TCP sequence number, from the outer UDP header on: UDP, VXLAN, Ethernet, IPv4, ports. */
+const tunnelledSequence = (8 + 8 + 14 + 20 + 4) * 8;
+/** Numbers the tables of this process. Watches for several tasks have the same marks, but no watch may use another's table. */
+let tables = 0;
+
+export interface WatchPlan {
+  readonly marks: ProbeMarks;
+  /** Address of the target. Packets of probes to other targets do not count. */
+  readonly target: string;
+  readonly host: NetworkNamespace;
+  /** The link that carries the tunnels, if the ends are on different hosts. */
+  readonly underlay: { readonly networkNamespace: NetworkNamespace; readonly interfaceName: string } | undefined;
+  readonly vxlanPort: number;
+  /** The container, if it is on this host. */
+  readonly container: { readonly networkNamespace: string; readonly interfaceName: string } | undefined;
+  readonly logger: Logger;
+}
+
+export class Watch implements Disposable {
+  readonly #plan: WatchPlan;
+  readonly #opened: DisposableStack;
+  readonly #container: NetworkNamespace | undefined;
+  readonly #links: (readonly [Sighting['link'], PacketSocket])[] = [];
+  readonly #firewalls: (readonly [Drop['where'], Nftables, PacketTrace])[] = [];
+  readonly #drops: DropWatch | undefined;
+
+  constructor(plan: WatchPlan) {
+    this.#plan = plan;
+    using opened = new DisposableStack();
+    const { container, host, underlay, marks } = plan;
+    const options = { marks, snapLength, promiscuous: false };
+    this.#container = container && opened.use(NetworkNamespace.open(container.networkNamespace));
+    const place = (link: Sighting['link'], namespace: NetworkNamespace, name: string): void => {
+      try {
+        this.#links.push([link, opened.use(PacketSocket.open(namespace, name, options))]);
+      } catch (error) {
+        // The link is missing, which the tables show.
+        if (!hasCode(error, 'ENODEV', 'ENETDOWN')) throw error;
+      }
+    };
+    if (this.#container !== undefined && container !== undefined)
+      place('container', this.#container, container.interfaceName);
+    if (underlay !== undefined) place('underlay', underlay.networkNamespace, underlay.interfaceName);
+    for (const [where, namespace] of [
+      ['container', this.#container],
+      ['host', host],
+    ] as const) {
+      if (namespace !== undefined) this.#watchRules(where, namespace, opened);
+    }
+    this.#drops = this.#optional('the reasons for drops', () => opened.use(new DropWatch(marks)));
+    this.#opened = opened.move();
+  }
+
+  /** Everything that was seen since the start. */
+  read(): { seen: Sighting[]; drops: Drop[] } {
+    const { marks, target: end, vxlanPort } = this.#plan;
+    const seen = this.#links.flatMap(([link, socket]) =>
+      socket.drain().flatMap((frame): Sighting[] => {
+        const marked = markedFrame(frame, marks, { end, vxlanPort });
+        if (marked === undefined) return [];
+        const { index: _, ...rest } = marked;
+        return [{ link, direction: frame.direction, ...rest }];
+      }),
+    );
+    const rules = this.#firewalls.flatMap(([where, nft, trace]) => dropsOf(where, nft, trace.drain()));
+    const reasons = (this.#drops?.read() ?? []).map(({ reason, namespace }): Drop => {
+      return { where: this.#placeOf(namespace), way: 'unknown', rule: '', text: reason };
+    });
+    return { seen, drops: [...rules, ...reasons] };
+  }
+
+  #placeOf(inode: number): Drop['where'] {
+    if (this.#container?.inode === BigInt(inode)) return 'container';
+    return this.#plan.host.inode === BigInt(inode) ? 'host' : 'network';
+  }
+
+  #watchRules(where: Drop['where'], namespace: NetworkNamespace, opened: DisposableStack): void {
+    this.#optional('firewall rules', () => {
+      const trace = opened.use(PacketTrace.open(namespace));
+      const nft = opened.use(Nftables.open(namespace));
+      nft.runText(markingTable(this.#plan));
+      this.#firewalls.push([where, nft, trace]);
+    });
+  }
+
+  /** A kernel without the feature gives less detail. */
+  #optional<T>(what: string, action: () => T): T | undefined {
+    try {
+      return action();
+    } catch (error) {
+      this.#plan.logger.debug({ error: errorText(error) }, `a trace cannot watch ${what}`);
+      return undefined;
+    }
+  }
+
+  [Symbol.dispose](): void {
+    this.#opened.dispose();
+  }
+}
+
+/** Lets the kernel report which rules marked packets meet. `flags owner` removes the table with its creator. */
+function markingTable({ marks: { base }, vxlanPort }: WatchPlan): string {
+  const matches = [
+    `tcp sequence & ${mask} == ${base}`,
+    `tcp ackseq & ${mask} == ${base}`,
+    ...[0, 32].map((more) => `udp dport ${vxlanPort} @th,${tunnelledSequence + more},32 & ${mask} == ${base}`),
+  ];
+  const chains = ['prerouting', 'output'].map((hook) => {
+    const rules = matches.map((match) => `  ${match} meta nftrace set 1`);
+    return [` chain ${hook} {`, `  type filter hook ${hook} priority ${first}`, ...rules, ' }'].join('\n');
+  });
+  return `table inet skein-trace-${base.toString(16)}-${++tables} {\n flags owner\n${chains.join('\n')}\n}\n`;
+}
+
+function dropsOf(where: Drop['where'], nft: Nftables, steps: readonly PacketTraceStep[]): Drop[] {
+  const dropping = new Map(
+    steps.filter(({ verdict }) => verdict === 'drop').map((step) => [`${step.chain} ${step.handle}`, step]),
+  );
+  return [...dropping.values()].map(({ family, table: name, chain, handle, kind }) => {
+    const place = `table ${family} ${name}, chain ${chain}`;
+    if (kind === 'policy') return { where, way: 'unknown', rule: place, text: 'policy drop' };
+    const listing = nft.runText(`list chain ${family} ${name} ${chain}`).split('\n');
+    const line = listing.find((each) => each.endsWith(`# handle ${handle}`)) ?? '';
+    const text = line
+      .replace(/ # handle \d+$/, '')
+      .replace(/ counter packets \d+ bytes \d+/, '')
+      .trim();
+    return { where, way: 'unknown', rule: `${place}, handle ${handle}`, text };
+  });
+}

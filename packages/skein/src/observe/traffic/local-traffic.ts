@@ -1,0 +1,233 @@
+/** Reads the counters of this host, and gives them names. */
+import type { NetworkNamespace } from '@skein/netlink';
+import { type EventBus, errorText, type Logger } from '../../base/index.ts';
+import { linkAlias, plainAddress } from '../../net/overlay/index.ts';
+import { Attempts, pairOf } from './attempts.ts';
+import { isClient } from './direction.ts';
+import { Dropped, type DroppedPackets, inodeOf } from './dropped.ts';
+import { type EndpointSources, Endpoints, gatewayId, type Party } from './endpoints.ts';
+import { type CountedWay, History, steadyTime, type Way, type Window } from './history.ts';
+import { Counters, stopCounting } from './kernel/counters.ts';
+import { LinkCounters } from './kernel/link-counters.ts';
+import { Losses } from './kernel/losses.ts';
+import type { PairCount, PortCounters } from './kernel/ports.ts';
+import { type Loss, noCounts } from './kernel/records.ts';
+import { type Total, Totals } from './totals.ts';
+
+/** `auto` = on if the kernel supports it. */
+export type CountingMode = 'auto' | 'off';
+
+/** Intervals between readings: always, and at least if somebody asks. */
+const intervals = { usualMs: 10_000, shortestMs: 1_000 } as const;
+const rememberedMs = 300_000;
+
+export interface LocalTrafficOptions extends EndpointSources {
+  readonly host: NetworkNamespace;
+  readonly mode: CountingMode;
+  readonly events: EventBus;
+  readonly logger: Logger;
+}
+
+export class LocalTraffic implements Disposable {
+  readonly #options: LocalTrafficOptions;
+  readonly #opened = new DisposableStack();
+  readonly #counters: PortCounters | undefined;
+  readonly #losses: Losses | undefined;
+  /** Why this host counts nothing; '' if it does. */
+  readonly unavailable: string;
+  readonly #history = new History(steadyTime());
+  readonly #totals = new Totals();
+  readonly #dropped = new Dropped();
+  /** Names of endpoints that may have ended. BOUNDED by `rememberedMs`. */
+  readonly #remembered = new Map<string, { readonly party: Party; readonly seen: number }>();
+  #lastReading = 0;
+
+  constructor(options: LocalTrafficOptions) {
+    this.#options = options;
+    const { host, mode, logger, events } = options;
+    this.unavailable = mode === 'off' ? 'it runs with --flows=off' : '';
+    if (mode === 'off') {
+      this.#stopEarlier();
+      return;
+    }
+    this.#counters = this.#opened.use(openCounters(host, logger));
+    this.#losses = openLosses(logger);
+    if (this.#losses !== undefined) this.#opened.use(this.#losses);
+    this.#follow();
+    const timer = setInterval(() => this.#read(), intervals.usualMs).unref();
+    this.#opened.defer(() => clearInterval(timer));
+    this.#opened.defer(
+      events.subscribe(({ type, action, actor: { id, attributes } }) => {
+        if (type !== 'network' || action !== 'connect') return;
+        for (const network of [id, gatewayId]) this.#counters?.renew(linkAlias(network, attributes.container ?? ''));
+        this.#followSoon();
+      }),
+    );
+  }
+
+  /** @returns what this host has counted after `since`, by `steadyTime`. */
+  window(since: number): Window {
+    this.#read();
+    const isBlind = !this.#counters?.knowsPeers || this.#losses === undefined;
+    const blind = isBlind ? 'its kernel cannot run the BPF programs that see failed connections' : undefined;
+    return { ...this.#history.window(since), blind };
+  }
+
+  /** @returns the traffic between services since the daemon started. */
+  totals(): readonly Total[] {
+    this.#read();
+    return this.#totals.list();
+  }
+
+  /** @returns the packets that the kernel has dropped since the daemon started. */
+  dropped(): readonly DroppedPackets[] {
+    this.#read();
+    return this.#dropped.list();
+  }
+
+  [Symbol.dispose](): void {
+    this.#opened.dispose();
+  }
+
+  /** Removes the counting programs of an earlier daemon. */
+  #stopEarlier(): void {
+    const { host, logger } = this.#options;
+    try {
+      for (const network of new Endpoints(this.#options).counted()) stopCounting(host, network);
+    } catch (error) {
+      logger.warn({ error: errorText(error) }, 'traffic is still being counted, but not shown');
+    }
+  }
+
+  /** The event comes while the container's links are being made, and before it starts. */
+  #followSoon(): void {
+    const timer = setTimeout(() => {
+      if (!this.#opened.disposed) this.#follow();
+    }, 0);
+    timer.unref();
+  }
+
+  #follow(endpoints?: Endpoints): void {
+    try {
+      const counted = (endpoints ?? new Endpoints(this.#options)).counted();
+      for (const network of counted) this.#counters?.follow(network);
+      this.#counters?.retain(new Set(counted.map(({ id }) => id)));
+    } catch (error) {
+      this.#options.logger.warn({ error: errorText(error) }, 'cannot count the traffic of new containers');
+    }
+  }
+
+  #read(): void {
+    // Other nodes still ask while the daemon stops. The maps' descriptors are closed then, or belong to other files.
+    if (this.#opened.disposed) return;
+    const now = steadyTime();
+    if (this.#counters === undefined || now - this.#lastReading < intervals.shortestMs) return;
+    this.#lastReading = now;
+    try {
+      const endpoints = new Endpoints(this.#options);
+      this.#follow(endpoints);
+      const { pairs, rest } = this.#counters.read();
+      const losses = this.#losses?.take() ?? [];
+      const ways = pairs.flatMap((pair) => this.#wayOf(pair, endpoints, now));
+      if (this.#counters.knowsPeers) ways.push(...this.#lossesOf(losses, ways, endpoints, now));
+      const { overlay } = this.#options;
+      this.#dropped.add(this.#losses?.takeDrops() ?? [], overlay, endpoints.counted(), (id) =>
+        endpoints.networkName(id),
+      );
+      this.#history.add(now, ways, rest);
+      this.#totals.add(now, ways, rest);
+      for (const [key, { seen }] of this.#remembered) if (now - seen > rememberedMs) this.#remembered.delete(key);
+    } catch (error) {
+      this.#options.logger.warn({ error: errorText(error) }, 'cannot read the counters of traffic');
+    }
+  }
+
+  #wayOf({ key, networkId, port, total, counts, ports }: PairCount, endpoints: Endpoints, now: number): CountedWay[] {
+    const owner = this.#remember(port, endpoints.owner(port), now);
+    if (owner === undefined) return [];
+    const peer = this.#partyAt(networkId, key.peer, endpoints, now);
+    const [source, destination] = key.received ? [peer, owner] : [owner, peer];
+    // The side that opens connections is the client. Without a connection since the daemon started, the lower port is the server's.
+    const toServer = total.attempts > 0 || (total.accepts + total.refusals === 0 && key.toServer);
+    const network = endpoints.networkName(networkId);
+    return [{ way: { source, destination, networkId, network, protocol: key.protocol, toServer, ports }, counts }];
+  }
+
+  /** @returns who has the address, or had it some minutes ago. */
+  #partyAt(networkId: string, address: string, endpoints: Endpoints, now: number): Party {
+    const found = endpoints.at(networkId, address);
+    return this.#remember(`${networkId} ${address}`, found.name === '' ? undefined : found, now) ?? found;
+  }
+
+  /** @returns the party, or the one that was there some minutes ago. */
+  #remember(key: string, party: Party | undefined, now: number): Party | undefined {
+    if (party === undefined) return this.#remembered.get(key)?.party;
+    this.#remembered.set(key, { party, seen: now });
+    return party;
+  }
+
+  /** Assigns segments that were sent again to the conversations of their sockets. */
+  #lossesOf(losses: readonly Loss[], counted: readonly CountedWay[], endpoints: Endpoints, now: number): CountedWay[] {
+    if (losses.length === 0) return [];
+    const containers = new Map(
+      this.#options.overlay.containers().map((container) => [inodeOf(container.networkNamespace), container]),
+    );
+    const attempts = new Attempts(counted);
+    const ways = Map.groupBy(
+      counted.map(({ way }) => way).filter(({ protocol }) => protocol === 'tcp'),
+      pairOf,
+    );
+    return losses.flatMap((loss): CountedWay[] => {
+      const container = containers.get(loss.namespace);
+      const endpoint = container?.endpoints.find(({ address }) => plainAddress(address) === loss.source);
+      const isOutside = container?.gateway !== undefined && plainAddress(container.gateway.address) === loss.source;
+      const networkId = endpoint?.network.id ?? (isOutside ? gatewayId : undefined);
+      if (container === undefined || networkId === undefined) return [];
+      const source = endpoints.container(container.containerId);
+      const destination = this.#partyAt(networkId, loss.destination, endpoints, now);
+      if (source === undefined) return [];
+      const between = ways.get(pairOf({ source, destination, networkId })) ?? [];
+      const toServer = isClient(loss, between);
+      const way: Way = {
+        source,
+        destination,
+        networkId,
+        network: endpoints.networkName(networkId),
+        protocol: 'tcp',
+        toServer,
+        ports: loss.connecting ? [loss.port] : (between.find((each) => each.toServer === toServer)?.ports ?? []),
+      };
+      const counts = loss.connecting
+        ? { ...noCounts, attempts: attempts.correction(way, loss), unanswered: loss.unanswered }
+        : { ...noCounts, retransmits: loss.segments };
+      return [{ way, counts }];
+    });
+  }
+}
+
+function openCounters(host: NetworkNamespace, logger: Logger): PortCounters {
+  using opened = new DisposableStack();
+  try {
+    const counters = opened.use(new Counters(host));
+    // Loads the programs, so that a kernel that refuses them is noticed here.
+    counters.follow({ id: gatewayId, namespace: undefined, subnets: [], bothWays: true, ports: [] });
+    opened.move();
+    return counters;
+  } catch (error) {
+    logger.info(
+      { error: errorText(error) },
+      'traffic is counted without its destination: the kernel cannot run the programs',
+    );
+    return new LinkCounters(host);
+  }
+}
+
+/** @returns undefined if the kernel does not support it. */
+function openLosses(logger: Logger): Losses | undefined {
+  try {
+    return new Losses();
+  } catch (error) {
+    logger.info({ error: errorText(error) }, 'lost packets and unanswered connections are not counted');
+    return undefined;
+  }
+}

@@ -1,0 +1,216 @@
+import { createReadStream } from 'node:fs';
+import { access, mkdir, mkdtemp, readdir, readFile, realpath, rm, stat, writeFile } from 'node:fs/promises';
+import { basename, join, normalize } from 'node:path';
+import { Readable } from 'node:stream';
+import { errorText, type Logger, SerialQueue, SkeinError } from '../../base/index.ts';
+import type { ContainerNetwork } from '../../net/sandbox/index.ts';
+import { decompressed, hostAppArmor, type RegistrySettings } from '../container/index.ts';
+import type { ContainerRuntime } from '../container/types.ts';
+import { buildFlags } from './arguments.ts';
+import { removeIgnored } from './ignore.ts';
+import { openStepNetwork } from './network.ts';
+import { dockerLine } from './output.ts';
+import { buildah, diskUsage, unpack } from './process.ts';
+import { writeRegistries } from './registries.ts';
+import type { Builder, BuildOutput, BuildRequest, KeptCache } from './types.ts';
+
+export interface BuilderOptions {
+  /** buildah's storage, and contexts while they are built. */
+  readonly directory: string;
+  /** Parent of the steps' cgroups. */
+  readonly cgroupParent: string;
+  readonly runtime: ContainerRuntime;
+  readonly network: ContainerNetwork;
+  readonly registries: () => RegistrySettings;
+  readonly logger: Logger;
+}
+
+const never = new AbortController().signal;
+const workPrefix = 'build-';
+/** Of a Dockerfile, and of a list of ignored files. */
+const maximumFileBytes = 1024 ** 2;
+const shortId = (id: string): string => id.replace('sha256:', '').slice(0, 12);
+
+export class ImageBuilder implements Builder {
+  readonly #options: BuilderOptions;
+  /** Settles when the remains of an earlier daemon's builds are gone. */
+  #cleaned: Promise<void> | undefined;
+  /** Number of running builds. */
+  #builds = 0;
+  /** Builds wait until the cache has been removed. */
+  readonly #prunes = new SerialQueue('the build cache');
+
+  constructor(options: BuilderOptions) {
+    this.#options = options;
+  }
+
+  get #storage(): string[] {
+    const { directory } = this.#options;
+    return ['--storage-driver', 'overlay', '--root', join(directory, 'storage'), '--runroot', join(directory, 'run')];
+  }
+
+  async *build(context: Readable, request: BuildRequest, signal: AbortSignal): AsyncGenerator<BuildOutput> {
+    this.#builds += 1;
+    try {
+      await this.#prunes.settled();
+      yield* this.#build(context, request, signal);
+    } finally {
+      this.#builds -= 1;
+    }
+  }
+
+  async *#build(context: Readable, request: BuildRequest, signal: AbortSignal): AsyncGenerator<BuildOutput> {
+    const { directory, runtime } = this.#options;
+    await mkdir(directory, { recursive: true, mode: 0o700 });
+    this.#cleaned ??= this.#removeRemains();
+    await this.#cleaned;
+    const work = await mkdtemp(join(directory, workPrefix));
+    try {
+      const source = join(work, 'context');
+      await mkdir(source);
+      await unpack(Readable.from(decompressed(context)), source, signal);
+      const id = yield* this.#run(work, source, request, signal);
+      const archive = join(work, 'image.tar');
+      for await (const _ of buildah([...this.#storage, 'push', '--quiet', id, `docker-archive:${archive}`], signal));
+      for await (const _ of runtime.images.load(createReadStream(archive), { signal }));
+      // Before the ID, at which a client may leave.
+      for (const tag of request.tags) await runtime.images.tag(id, tag);
+      yield { aux: { ID: id } };
+      yield { stream: `Successfully built ${shortId(id)}\n` };
+      for (const tag of request.tags) {
+        yield { stream: `Successfully tagged ${tag.includes(':', tag.lastIndexOf('/')) ? tag : `${tag}:latest`}\n` };
+      }
+    } finally {
+      await rm(work, { recursive: true, force: true });
+    }
+  }
+
+  /** Runs the Dockerfile. @returns the ID of the image in buildah's storage. */
+  async *#run(
+    work: string,
+    source: string,
+    request: BuildRequest,
+    signal: AbortSignal,
+  ): AsyncGenerator<BuildOutput, string> {
+    const { runtime, network, cgroupParent } = this.#options;
+    const text = await readDockerfile(source, request.dockerfile);
+    await removeIgnored(source, await readIgnoreFile(source), signal);
+    // buildah would read the context's own files by other rules than Docker's.
+    const noIgnored = join(work, 'ignore');
+    await writeFile(noIgnored, '');
+    // Under this name, because buildah passes files whose names end in `.in` to a preprocessor, which includes host files.
+    const dockerfile = join(work, 'Dockerfile');
+    await writeFile(dockerfile, text);
+    await using mirror = request.pull ? undefined : await runtime.images.openMirror();
+    await using steps = await openStepNetwork(request.network, { network, runtime });
+    const { credentials } = request;
+    const registries = await writeRegistries(work, {
+      mirror,
+      settings: this.#options.registries(),
+      credentials,
+      dockerfile: text,
+      values: Object.values(request.buildArguments).flatMap((value) => value ?? []),
+    });
+    const idFile = join(work, 'id');
+    const profile = await hostAppArmor.profileFor();
+    const flags = [
+      ...[...this.#storage, ...registries.global, 'build', ...registries.build],
+      // buildah runs the steps in this very cgroup. The parent has others, so that runc could not configure it.
+      ...buildFlags({ ...request, cgroupParent: join(request.cgroupParent || cgroupParent, basename(work)) }),
+      ...(profile ? ['--security-opt', `apparmor=${profile}`] : []),
+      ...[...steps.flags, '--iidfile', idFile, '--ignorefile', noIgnored, '--file', dockerfile, source],
+    ];
+    for await (const line of buildah(flags, signal, registries.environment)) yield { stream: `${dockerLine(line)}\n` };
+    return (await readFile(idFile, 'utf8')).trim();
+  }
+
+  #hasStorage(): Promise<boolean> {
+    return access(join(this.#options.directory, 'storage')).then(
+      () => true,
+      () => false,
+    );
+  }
+
+  async #removeRemains(): Promise<void> {
+    const { directory, logger } = this.#options;
+    try {
+      for (const name of await readdir(directory))
+        if (name.startsWith(workPrefix)) await rm(join(directory, name), { recursive: true, force: true });
+      if (!(await this.#hasStorage())) return;
+      for await (const line of buildah([...this.#storage, 'rm', '--all'], never))
+        logger.debug({ line }, 'removed the container of an unfinished build');
+    } catch (error) {
+      logger.warn({ error: errorText(error) }, 'could not remove the remains of unfinished builds');
+    }
+  }
+
+  /** A running build may need any cached image, also between its steps, when no container uses the image. */
+  async prune(keep: KeptCache = {}): Promise<number> {
+    if (this.#builds > 0) {
+      this.#options.logger.info({ builds: this.#builds }, 'kept the build cache: builds are running');
+      return 0;
+    }
+    return await this.#prunes.run(() => this.#prune(keep));
+  }
+
+  async #prune({ since, bytes = 0 }: KeptCache): Promise<number> {
+    const { directory, logger } = this.#options;
+    if (!(await this.#hasStorage())) return 0;
+    const before = await diskUsage(directory);
+    const fits = async (): Promise<boolean> => bytes > 0 && (await diskUsage(directory)) <= bytes;
+    const remove = async (...what: string[]): Promise<void> => {
+      for await (const line of buildah([...this.#storage, 'rmi', ...what], never))
+        logger.debug({ line }, 'removed a cached image');
+    };
+    for (const { id, createdMs } of since !== undefined || bytes > 0 ? await this.#results() : []) {
+      if ((since !== undefined && createdMs >= since) || (await fits())) break;
+      await remove('--force', id);
+    }
+    if (since === undefined && !(await fits())) await remove('--all', '--force');
+    return Math.max(0, before - (await diskUsage(directory)));
+  }
+
+  /** @returns the last image of each build, the oldest first. Its removal takes the steps along that no other build shares. */
+  async #results(): Promise<{ id: string; createdMs: number }[]> {
+    const format = ['--no-trunc', '--format', 'result {{.ID}} {{.Name}} {{.CreatedAtRaw.UnixMilli}}'];
+    const results: { id: string; createdMs: number }[] = [];
+    for await (const line of buildah([...this.#storage, 'images', ...format], never)) {
+      // Images with a name are the bases of builds.
+      const [, id, created] = /^result +sha256:(\w+) +<none> +(\d+) *$/.exec(line) ?? [];
+      if (id !== undefined) results.push({ id, createdMs: Number(created) });
+    }
+    return results.sort((left, right) => left.createdMs - right.createdMs);
+  }
+}
+
+/** @throws SkeinError InvalidArgument in Docker's words if the context has no such file. */
+export async function readDockerfile(source: string, name: string): Promise<string> {
+  const isDefault = ['', 'Dockerfile'].includes(name);
+  const path =
+    (await findFile(source, name || 'Dockerfile')) ?? (isDefault ? await findFile(source, 'dockerfile') : undefined);
+  if (path === undefined)
+    throw new SkeinError('InvalidArgument', `Cannot locate specified Dockerfile: ${name || 'Dockerfile'}`);
+  return await readFile(path, 'utf8');
+}
+
+/** @returns the text of `.dockerignore`; '' without one. @throws SkeinError InvalidArgument if it is not a regular file. */
+export async function readIgnoreFile(source: string): Promise<string> {
+  const name = '.dockerignore';
+  if (!(await readdir(source)).includes(name)) return '';
+  const path = await findFile(source, name);
+  if (path === undefined) throw new SkeinError('InvalidArgument', `${name} is not a file of the build context`);
+  return await readFile(path, 'utf8');
+}
+
+/**
+ * Follows links within the context only. Others could lead to this host's files and devices.
+ * @returns the path of a regular file; undefined for anything else. @throws SkeinError InvalidArgument if it is too large.
+ */
+async function findFile(source: string, name: string): Promise<string | undefined> {
+  const path = await realpath(join(source, normalize(`/${name}`))).catch(() => undefined);
+  if (!path?.startsWith(`${await realpath(source)}/`)) return undefined;
+  const file = await stat(path);
+  if (file.size > maximumFileBytes)
+    throw new SkeinError('InvalidArgument', `${name} has more than ${maximumFileBytes} bytes`);
+  return file.isFile() ? path : undefined;
+}

@@ -1,0 +1,403 @@
+/** All containers of this host: creates and removes them, and adopts those of an earlier daemon. */
+
+import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { fromBinary } from '@bufbuild/protobuf';
+import { SkeinError } from '../../base/index.ts';
+import { hostAppArmor } from './apparmor.ts';
+import { commitContainer } from './commit.ts';
+import { Container } from './container.ts';
+import { RootFiles } from './container-files.ts';
+import { containerdNamespace, noTimeout, snapshotter, unlessNotFound } from './containerd/client.ts';
+import { endStrayShims } from './containerd/stray-shims.ts';
+import { type ManagedContainerd, stopManagedContainerd } from './containerd/supervisor.ts';
+import { type Context, cgroupOf } from './context.ts';
+import { createContainer, releaseContainer, validateCreate } from './creation.ts';
+import { withDefaults } from './defaults.ts';
+import { withOwnPath } from './docker-paths.ts';
+import { ContainerExecs } from './execs.ts';
+import { TaskOOMSchema } from './gen/task_events_pb.js';
+import { processTable, removeEmptyCgroups, runcVersion } from './host.ts';
+import { endStrayLeases } from './images/content.ts';
+import { ImageStore } from './images/images.ts';
+import { chainIds } from './images/manifest.ts';
+import { chainSizes } from './images/sizes.ts';
+import { inspectContainer } from './inspect.ts';
+import { checkKernelLimits } from './kernel-limits.ts';
+import { type ContainerMount, requestedMounts } from './mounts-requested.ts';
+import { commandOf, mergeConfig } from './oci/process.ts';
+import { limitWarnings } from './oci/supported-limits.ts';
+import { joinPrefix } from './prepare.ts';
+import { holdPipes } from './process/fifos.ts';
+import { familiarReference, parseReference, withDefaultTag } from './references.ts';
+import { Register } from './register.ts';
+import type { RegistrySettings } from './registry/settings.ts';
+import type { ContainerRecord } from './state.ts';
+import { readStats } from './stats.ts';
+import type {
+  CommitOptions,
+  ContainerCreate,
+  ContainerInspect,
+  ContainerRuntime,
+  ContainerState,
+  ContainerStats,
+  HostConfig,
+  LogEntry,
+  LogOptions,
+  ProcessStreams,
+  RestartPolicy,
+  RunningContainer,
+  RuntimeInfo,
+  TerminalSize,
+  WaitCondition,
+} from './types.ts';
+import type { VolumeStore } from './volume-store.ts';
+
+/** Pause before subscribing to containerd's events again. */
+const reconnectMs = 500;
+/** Total time that adopting containers waits for unresponsive shims, in milliseconds. */
+const adoptionMs = 15_000;
+
+export class Runtime implements ContainerRuntime {
+  readonly images: ImageStore;
+  readonly execs: ContainerExecs;
+  readonly volumes: VolumeStore;
+  readonly files: RootFiles;
+  readonly #context: Context;
+  readonly #close: () => Promise<void>;
+  readonly #managed: ManagedContainerd | undefined;
+  readonly #register = new Register();
+  /** The mounts of containers that are being created, by ID. BOUNDED by the current calls. */
+  readonly #creating = new Map<string, readonly ContainerMount[]>();
+  #beforeExit: (id: string, exitCode: number) => boolean = () => false;
+
+  constructor(
+    context: Context,
+    close: () => Promise<void>,
+    managed: ManagedContainerd | undefined,
+    registries: () => RegistrySettings,
+  ) {
+    this.#context = context;
+    this.#close = close;
+    this.#managed = managed;
+    this.images = new ImageStore(context.containerd, context.events, (imageId) => this.#usersOf(imageId), registries);
+    this.execs = new ContainerExecs(context, (id) => this.#register.get(id));
+    this.files = new RootFiles(context, (id) => this.#register.get(id));
+    this.volumes = context.volumes;
+  }
+
+  #usersOf(imageId: string): { id: string; running: boolean }[] {
+    const users = this.#register
+      .all()
+      .filter(({ record }) => record.imageId === imageId || record.mounts.some(({ image }) => image?.id === imageId));
+    return users.map(({ id, state }) => ({ id, running: state.Running }));
+  }
+
+  /** @returns the IDs of the containers that mount a volume, running or not. */
+  volumeUsers(name: string): string[] {
+    const existing = this.#register
+      .all()
+      .filter(({ record }) => record.mountPoints.some((mount) => mount.Type === 'volume' && mount.Name === name));
+    const coming = [...this.#creating].filter(([, mounts]) =>
+      mounts.some(({ Type, Source }) => Type === 'volume' && Source === name),
+    );
+    return [...new Set([...existing.map(({ id }) => id), ...coming.map(([id]) => id)])];
+  }
+
+  /** Loads the records and reconciles them with containerd. @param address containerd's socket. */
+  async adopt(address: string): Promise<void> {
+    const { containerd, store, logger, runDirectory, closed } = this.#context;
+    const records = await store.load(logger);
+    const starting = records.filter((record) => record.starting).map(({ id }) => join(runDirectory, id));
+    const held = await holdPipes(starting);
+    closed.addEventListener('abort', () => held[Symbol.dispose](), { once: true });
+    await endStrayLeases(containerd);
+    await endStrayShims(containerd, { address, containers: records, logger });
+    const containers = records.filter(({ phase }) => phase === 'ready').map((record) => this.#add(record));
+    // Execs first: a shim that is blocked by one does not answer for any of its containers.
+    for (const { id } of containers) await this.execs.adopt(id);
+    for (const record of records) if (record.phase !== 'ready') await releaseContainer(this.#context, record);
+    await this.volumes.adopt(volumesOf(records.filter(({ state, starting }) => state.Running || starting)));
+    const deadline = performance.now() + adoptionMs;
+    for (const container of containers) {
+      await container.adopt(deadline).catch((error: unknown) => {
+        logger.error({ err: error, id: container.id }, 'could not adopt a container');
+      });
+    }
+    this.#watchOutOfMemory().catch((error: unknown) => {
+      if (!this.#context.closed.aborted)
+        this.#context.logger.error({ err: error }, 'stopped watching containerd’s events');
+    });
+  }
+
+  find = (reference: string): string => this.#register.find(reference);
+
+  beforeExit(handler: (id: string, exitCode: number) => boolean): void {
+    this.#beforeExit = handler;
+  }
+
+  #add(record: ContainerRecord): Container {
+    const container: Container = new Container(
+      record,
+      this.#context,
+      (command, timeoutMs) => this.execs.probe(container, command, timeoutMs),
+      (exitCode) => this.#beforeExit(record.id, exitCode),
+    );
+    this.#register.add(container);
+    return container;
+  }
+
+  /** Only the kernel's out-of-memory kills are read from events. Exits are awaited per process. */
+  async #watchOutOfMemory(): Promise<void> {
+    const { containerd, closed } = this.#context;
+    const filters = [`namespace==${containerdNamespace},topic=="/tasks/oom"`];
+    while (!closed.aborted) {
+      try {
+        for await (const { event } of containerd.events.subscribe({ filters }, { ...noTimeout, signal: closed })) {
+          if (!event) continue;
+          const { containerId } = fromBinary(TaskOOMSchema, event.value);
+          if (this.#register.has(containerId)) await this.#register.get(containerId).recordOutOfMemory();
+        }
+      } catch (error) {
+        closed.throwIfAborted();
+        this.#context.logger.debug({ err: error }, 'lost the connection to containerd’s events; subscribing again');
+      }
+      await sleep(reconnectMs, undefined, { signal: closed, ref: false });
+    }
+  }
+
+  limitWarnings(limits: Partial<HostConfig>): string[] {
+    return limitWarnings(limits, this.#context.kernel);
+  }
+
+  async create(request: ContainerCreate): Promise<void> {
+    const defaults = this.#context.defaults();
+    const spec = { ...request, hostConfig: withDefaults(request.hostConfig, defaults) };
+    validateCreate(spec, defaults);
+    await checkKernelLimits(spec.hostConfig, this.#context.cgroupVersion);
+    const imageId = await this.images.find(spec.imageId ?? spec.config.Image);
+    const image = await this.images.get(imageId);
+    const config = mergeConfig(
+      { ...spec.config, Hostname: spec.config.Hostname || spec.id.slice(0, 12) },
+      image.config.config ?? {},
+    );
+    commandOf(config);
+    const hostConfig = { ...spec.hostConfig, ...this.#joined(spec.hostConfig) };
+    this.#register.claimName(spec.name, spec.id);
+    try {
+      const requested = requestedMounts(hostConfig, Object.keys(config.Volumes ?? {}), (reference) => {
+        return this.#register.get(this.find(reference)).record.mounts;
+      });
+      const mounts = await Promise.all(
+        requested.map((mount) => this.#withImage(withOwnPath(mount, this.#context.volumeDirectory))),
+      );
+      this.#creating.set(spec.id, mounts);
+      const layers = { id: imageId, topLayer: image.topLayer };
+      const record = await createContainer(this.#context, { ...spec, hostConfig }, config, layers, mounts);
+      this.#add(record).publish('create');
+    } catch (error) {
+      this.#register.freeName(spec.name);
+      throw error;
+    } finally {
+      this.#creating.delete(spec.id);
+    }
+  }
+
+  /** @returns `--pid` and `--ipc` with the ID of another container in place of its name. @throws SkeinError NotFound. */
+  #joined({ PidMode = '', IpcMode = '' }: HostConfig): Pick<HostConfig, 'PidMode' | 'IpcMode'> {
+    const resolve = (mode: string): string =>
+      mode.startsWith(joinPrefix) ? `${joinPrefix}${this.find(mode.slice(joinPrefix.length))}` : mode;
+    return { PidMode: resolve(PidMode), IpcMode: resolve(IpcMode) };
+  }
+
+  async #withImage(mount: ContainerMount): Promise<ContainerMount> {
+    if (mount.Type !== 'image' || mount.image) return mount;
+    const id = await this.images.find(mount.Source ?? '');
+    return { ...mount, image: { id, topLayer: (await this.images.get(id)).topLayer } };
+  }
+
+  async start(id: string): Promise<void> {
+    const container = this.#register.get(id);
+    const { IpcMode = '' } = container.record.hostConfig;
+    const donor = IpcMode.slice(joinPrefix.length);
+    if (IpcMode.startsWith(joinPrefix) && this.#register.get(donor).record.hostConfig.IpcMode !== 'shareable') {
+      const why = 'non-shareable IPC (hint: use IpcMode:shareable for the donor container)';
+      throw new SkeinError('InvalidArgument', `failed to join IPC namespace: container ${donor}: ${why}`);
+    }
+    await container.start();
+  }
+
+  stop = (id: string, options?: { timeout?: number; signal?: string }): Promise<void> =>
+    this.#register.get(id).stop(options);
+  kill = (id: string, signal: string): Promise<void> => this.#register.get(id).kill(signal);
+  restart = (id: string, options?: { timeout?: number }): Promise<void> => this.#register.get(id).restart(options);
+  pause = (id: string): Promise<void> => this.#register.get(id).pause(true);
+  unpause = (id: string): Promise<void> => this.#register.get(id).pause(false);
+  resize = (id: string, size: TerminalSize): Promise<void> => this.#register.get(id).resize(size);
+  logs = (id: string, options: LogOptions): AsyncIterable<LogEntry> => this.#register.get(id).logs(options);
+
+  async rename(id: string, name: string): Promise<void> {
+    const container = this.#register.get(id);
+    const oldName = container.record.name;
+    const newName = name.replace(/^\//, '');
+    if (newName === oldName)
+      throw new SkeinError('InvalidArgument', 'Renaming a container with the same name as its current name');
+    this.#register.claimName(newName, id, 'Error when allocating new name: ');
+    try {
+      await container.rename(newName);
+    } catch (error) {
+      this.#register.freeName(newName);
+      throw error;
+    }
+    this.#register.freeName(oldName);
+  }
+
+  setNetwork = (id: string, network: Parameters<ContainerRuntime['setNetwork']>[1]): Promise<void> =>
+    this.#register.get(id).setNetwork(network);
+  startFailed = (id: string, message: string): Promise<void> => this.#register.get(id).startFailed(message);
+  setRestarting = (id: string, restarting: boolean, count: number): Promise<void> =>
+    this.#register.get(id).setRestarting(restarting, count);
+  update = (id: string, change: Partial<HostConfig>): Promise<void> => this.#register.get(id).update(change);
+
+  async remove(id: string, options: { force: boolean; volumes?: boolean }): Promise<void> {
+    const container = this.#register.get(id);
+    await container.remove(options, async () => {
+      await releaseContainer(this.#context, container.record);
+      this.#register.delete(container);
+      this.execs.forget(id);
+    });
+  }
+
+  async commit(id: string, options: CommitOptions): Promise<string> {
+    const container = this.#register.get(id);
+    if (options.reference !== '' && parseReference(options.reference).digest !== undefined)
+      throw new SkeinError('InvalidArgument', 'refusing to create a tag with a digest reference');
+    const image = await commitContainer(this.#context, container, options);
+    if (options.reference !== '') await this.images.tag(image, options.reference);
+    const imageRef = options.reference && familiarReference(withDefaultTag(parseReference(options.reference)));
+    container.publish('commit', { comment: options.message, imageID: image, imageRef });
+    return image;
+  }
+
+  async inspect(id: string, options: { size?: boolean } = {}): Promise<ContainerInspect> {
+    const container = this.#register.get(id);
+    const inspect = this.#inspect(container, await this.#graphDriver(id));
+    if (!options.size) return inspect;
+    const { containerd } = this.#context;
+    const usage = await unlessNotFound(containerd.snapshots.usage({ snapshotter, key: id }));
+    const { config } = await this.images.get(container.record.imageId);
+    const layers = await chainSizes(containerd, chainIds(config.rootfs.diff_ids));
+    const SizeRw = Number(usage?.size ?? 0n);
+    return { ...inspect, SizeRw, SizeRootFs: layers.reduce((sum, size) => sum + size, SizeRw) };
+  }
+
+  async #graphDriver(id: string): Promise<Record<string, string> | null> {
+    const mounts = await this.#context.roots.of(id);
+    const option = (name: string): string =>
+      mounts[0]?.options.find((text) => text.startsWith(`${name}=`))?.slice(name.length + 1) ?? '';
+    const UpperDir = option('upperdir');
+    return { LowerDir: option('lowerdir'), MergedDir: '', UpperDir, WorkDir: option('workdir') };
+  }
+
+  #inspect(container: Container, graphDriver: Record<string, string> | null): ContainerInspect {
+    return inspectContainer(container, {
+      directory: this.#context.store.directoryOf(container.id),
+      execIds: this.execs.idsOf(container.id),
+      cgroupVersion: this.#context.cgroupVersion,
+      graphDriver,
+    });
+  }
+
+  async list(): Promise<ContainerInspect[]> {
+    const containers = this.#register.all().map((container) => this.#inspect(container, null));
+    return containers.sort((a, b) => b.Created.localeCompare(a.Created));
+  }
+
+  state = (id: string): ContainerState => ({ ...this.#register.get(id).state });
+
+  restartsOf(id: string): { policy: RestartPolicy | undefined; count: number } {
+    const { hostConfig, restartCount } = this.#register.get(id).record;
+    return { policy: hostConfig.RestartPolicy, count: restartCount };
+  }
+
+  running(): RunningContainer[] {
+    const running = this.#register.all().filter(({ state }) => state.Running);
+    return running.map(({ id, record }) => ({ id, labels: record.config.Labels }));
+  }
+
+  async wait(id: string, condition: WaitCondition, signal?: AbortSignal): Promise<{ exitCode: number; error: string }> {
+    return await this.#register.get(id).wait(condition, signal);
+  }
+
+  async attach(id: string, options: { stdin: boolean }): Promise<ProcessStreams> {
+    return this.#register.get(id).attach(options);
+  }
+
+  publish(id: string, action: string, attributes?: Record<string, string>): void {
+    if (this.#register.has(id)) this.#register.get(id).publish(action, attributes);
+  }
+
+  async stats(id: string): Promise<ContainerStats | undefined> {
+    const container = this.#register.get(id);
+    const { record, state } = container;
+    return await container.whileRunning<ContainerStats | undefined>(
+      () => readStats(cgroupOf(this.#context, record), this.#context.cgroupVersion, state.Pid),
+      async () => undefined,
+    );
+  }
+
+  /** Selects the container's processes from the output of the host's `ps`, as Docker does. */
+  async top(id: string, psArguments: string): Promise<{ Titles: string[]; Processes: string[][] }> {
+    const container = this.#register.get(id);
+    const { tasks } = this.#context.containerd;
+    const { processes } = await container.whileRunning(() => tasks.listPids({ containerId: id }));
+    const table = await processTable(
+      psArguments,
+      processes.map(({ pid }) => pid),
+    );
+    container.publish('top');
+    return table;
+  }
+
+  async info(): Promise<RuntimeInfo> {
+    const version = await this.#context.containerd.version.version({});
+    const states = this.#register.all().map(({ state }) => state);
+    return {
+      containerdVersion: version.version,
+      containerdCommit: version.revision,
+      runcVersion: await runcVersion(),
+      snapshotter,
+      containers: {
+        total: states.length,
+        running: states.filter(({ Running, Paused }) => Running && !Paused).length,
+        paused: states.filter(({ Paused }) => Paused).length,
+        stopped: states.filter(({ Running }) => !Running).length,
+      },
+      images: await this.images.count(),
+      cgroupDriver: 'cgroupfs',
+      cgroupVersion: this.#context.cgroupVersion,
+      securityOptions: [
+        ...((await hostAppArmor.support()) === 'usable' ? ['name=apparmor'] : []),
+        'name=seccomp,profile=default',
+      ],
+    };
+  }
+
+  /** Releases everything. Containers keep running, and so does a managed containerd while it has any. */
+  async [Symbol.asyncDispose](): Promise<void> {
+    const running = this.#register.all().some(({ state }) => state.Running);
+    await this.#close();
+    await Promise.all(this.#register.all().map((container) => container.release()));
+    this.#context.containerd[Symbol.dispose]();
+    if (running) return;
+    await removeEmptyCgroups(this.#context.cgroupParent, this.#context.cgroupVersion);
+    if (this.#managed) await stopManagedContainerd(this.#managed);
+  }
+}
+
+/** @returns the names of the volumes of each container. */
+function volumesOf(records: readonly ContainerRecord[]): Map<string, string[]> {
+  const names = ({ mounts }: ContainerRecord): string[] =>
+    mounts.flatMap(({ Type, Source = '' }) => (Type === 'volume' ? [Source] : []));
+  return new Map(records.map((record) => [record.id, names(record)]));
+}

@@ -1,0 +1,405 @@
+import { setTimeout as sleep } from 'node:timers/promises';
+import { isDeepStrictEqual } from 'node:util';
+import { create } from '@bufbuild/protobuf';
+import { errorText, type Logger, type RepeatedMessages, SkeinError, unlessAborted } from '../../base/index.ts';
+import type { Task } from '../../base/swarmkit/gen/objects_pb.js';
+import type { ContainerSpec } from '../../base/swarmkit/gen/specs_pb.js';
+import { type PortStatus, PortStatusSchema } from '../../base/swarmkit/gen/types_pb.js';
+import type { ContainerNetwork } from '../../net/sandbox/index.ts';
+import type { ContainerNetworkSpec, StartNetwork } from '../../net/sandbox/types.ts';
+import {
+  decodeRegistryAuth,
+  familiarReference,
+  parseReference,
+  withDefaultTag,
+} from '../../runtime/container/index.ts';
+import type { ContainerRuntime } from '../../runtime/container/types.ts';
+import {
+  type ContainerFacts,
+  type Dependencies,
+  type TaskController,
+  type TaskLogEntry,
+  type TaskLogOptions,
+  TemporaryError,
+} from '../../swarm/agent/types.ts';
+import { balancingOf } from '../../swarm/spec/index.ts';
+import type { TemplateContext } from '../../swarm/template/index.ts';
+import { taskNameOf } from '../../swarm/template/index.ts';
+import {
+  containerConfig,
+  containerSpecOf,
+  hostConfig,
+  hostnameOf,
+  stopGraceSeconds,
+  taskFiles,
+} from './container-spec.ts';
+import { checkScopes } from './host-ports.ts';
+import { containerIdOf } from './names.ts';
+import { usesDefaultBridge } from './node-network.ts';
+import { usesHostNetwork } from './overlay-network.ts';
+import type { PinnedImages } from './pinned-images.ts';
+import type { SlotGuard } from './slot-guard.ts';
+import { checkBindSources } from './task-mounts.ts';
+import { openedPorts, taskNetworkSpec } from './task-network.ts';
+import type { TaskPulls } from './task-pulls.ts';
+
+/** Delay between attempts to connect a running task. */
+const serveRetryMs = 1000;
+/** How long a new task waits for the host to be in the gossip (moby executor/container/controller.go waits 30 s too). */
+const joinTimeoutMs = 30_000;
+/** How often the result of the health check is read. */
+const healthPollMs = 500;
+
+export interface ControllerContext {
+  readonly runtime: ContainerRuntime;
+  readonly pulls: TaskPulls;
+  readonly pinned: Pick<PinnedImages, 'provide'>;
+  readonly slots: SlotGuard;
+  readonly network: Pick<
+    ContainerNetwork,
+    | 'up'
+    | 'hostNetwork'
+    | 'openPorts'
+    | 'announce'
+    | 'publish'
+    | 'setBalancing'
+    | 'drain'
+    | 'down'
+    | 'ports'
+    | 'isUp'
+    | 'endpoints'
+    | 'findNodeNetwork'
+  >;
+  readonly node: () => TemplateContext['node'];
+  readonly logger: Logger;
+  /** For what repeats with each task. */
+  readonly repeats: RepeatedMessages;
+  /** @throws Error if the task would run without its policy rules, or needs what this node does not allow. */
+  readonly admit?: () => void;
+  /** Resolves once the host has joined the cluster's gossip. */
+  readonly joined: (signal: AbortSignal) => Promise<void>;
+}
+
+/** Runs one task as a container. TaskController documents the steps. */
+export class ContainerController implements TaskController {
+  readonly containerId: string;
+  readonly #context: ControllerContext;
+  readonly #dependencies: Dependencies;
+  #task: Task;
+  /** Whether this daemon has connected the container as `#task` wants it. */
+  #isConnected = false;
+  /** Whether this daemon has published the running container. */
+  #isPublished = false;
+  /** Resolves when the container has started, or never will. */
+  readonly #started = Promise.withResolvers<void>();
+
+  constructor(task: Task, dependencies: Dependencies, context: ControllerContext) {
+    this.#task = task;
+    this.#dependencies = dependencies;
+    this.#context = context;
+    this.containerId = containerIdOf(task.id);
+    context.slots.manage(task);
+  }
+
+  update(task: Task): void {
+    const [before, balancing] = [this.#task, task].map(({ serviceAnnotations }) =>
+      balancingOf(serviceAnnotations?.labels ?? {}),
+    );
+    this.#task = task;
+    this.#isConnected = false;
+    this.#context.slots.manage(task);
+    if (isDeepStrictEqual(before, balancing)) return;
+    try {
+      this.#context.network.setBalancing(this.containerId, balancing);
+    } catch (error) {
+      this.#context.logger.error({ err: error, task: task.id }, 'could not apply the changed balancing of a service');
+    }
+  }
+
+  async prepare(signal: AbortSignal): Promise<void> {
+    const spec = this.#spec();
+    this.#context.admit?.();
+    checkBindSources(spec, this.#template());
+    checkScopes(this.#task);
+    const imageId = this.#exists() ? undefined : await this.#provideImage(spec, signal);
+    signal.throwIfAborted();
+    await this.#orShutdown(signal, async () => {
+      const network = await this.#networkUp(signal);
+      if (!this.#exists()) await this.#create(spec, network, imageId);
+    });
+  }
+
+  async start(signal: AbortSignal): Promise<void> {
+    await this.#orShutdown(signal, async () => {
+      const state = this.#context.runtime.state(this.containerId);
+      if (state.Running) {
+        // The container of an earlier daemon keeps running even if no manager answers, so there is no timeout.
+        if (!usesHostNetwork(this.#task)) await this.#context.joined(signal);
+        await this.#networkUp(signal);
+        await this.#context.network.openPorts(this.containerId);
+      } else {
+        await this.#context.slots.start(this.#task, signal, async () => {
+          if (!this.#isConnected) await this.#networkUp(signal);
+          await this.#context.network.openPorts(this.containerId);
+          await this.#context.runtime.start(this.containerId).catch(throwStartFailure);
+          this.#started.resolve();
+        });
+      }
+      if (this.#context.runtime.state(this.containerId).Health?.Status === 'starting')
+        this.#context.network.announce(this.containerId);
+      await this.#untilHealthy(signal);
+      this.#context.network.publish(this.containerId);
+      this.#isPublished = true;
+    });
+  }
+
+  async wait(signal: AbortSignal): Promise<void> {
+    const ending = new AbortController();
+    const both = AbortSignal.any([signal, ending.signal]);
+    const serving = this.#keepServing(both);
+    try {
+      const exit = this.#context.runtime.wait(this.containerId, 'not-running', both);
+      const outcome = await Promise.race([exit, this.#untilUnhealthy(both)]);
+      if (outcome === 'unhealthy') {
+        await this.#stop();
+        throw new Error('task: non-zero exit (unhealthy container)');
+      }
+      if (outcome.exitCode !== 0)
+        throw new Error(`task: non-zero exit (${outcome.exitCode})${outcome.error ? `: ${outcome.error}` : ''}`);
+    } finally {
+      ending.abort();
+      await serving;
+      // The container may still be running. The agent does not call `shutdown` for a failed task.
+      if (!signal.aborted) await this.shutdown(signal);
+    }
+  }
+
+  async shutdown(signal: AbortSignal): Promise<void> {
+    this.#started.resolve();
+    if (this.#exists()) {
+      const state = this.#context.runtime.state(this.containerId);
+      if (state.Running) {
+        await this.#context.network.drain(this.containerId, signal);
+        await this.#stop();
+      }
+    }
+    await this.#networkDown();
+  }
+
+  async remove(_signal: AbortSignal): Promise<void> {
+    if (this.#exists()) await this.#context.runtime.remove(this.containerId, { force: true });
+    this.#context.slots.forget(this.#task);
+    await this.#networkDown();
+  }
+
+  /** @throws TemporaryError: a task has not ended while its container runs, so the step is repeated. */
+  async #stop(): Promise<void> {
+    try {
+      await this.#context.runtime.stop(this.containerId, { timeout: stopGraceSeconds(this.#spec()) });
+    } catch (error) {
+      if (error instanceof SkeinError && (error.code === 'NotModified' || error.code === 'NotFound')) return;
+      throw new TemporaryError(`cannot stop the container: ${errorText(error)}`, { cause: error });
+    }
+  }
+
+  async containerFacts(): Promise<ContainerFacts | undefined> {
+    if (!this.#exists()) return undefined;
+    const state = this.#context.runtime.state(this.containerId);
+    return { containerId: this.containerId, pid: state.Pid, exitCode: state.ExitCode };
+  }
+
+  portStatus(): Promise<PortStatus | undefined> {
+    const ports = openedPorts(this.#task, this.#context.network.ports(this.containerId));
+    return Promise.resolve(ports.length === 0 ? undefined : create(PortStatusSchema, { ports }));
+  }
+
+  /** Followers wait for the container to start. */
+  async *logs(options: TaskLogOptions): AsyncIterable<TaskLogEntry> {
+    const hasStarted = this.#exists() && this.#context.runtime.state(this.containerId).Status !== 'created';
+    if (options.follow && !hasStarted) await unlessAborted(this.#started.promise, options.signal);
+    if (!this.#exists()) return;
+    yield* this.#context.runtime.logs(this.containerId, options);
+  }
+
+  #spec(): ContainerSpec {
+    const spec = containerSpecOf(this.#task);
+    if (!spec)
+      throw new SkeinError(
+        'Unimplemented',
+        `task ${this.#task.id} is not a container: Skein does not support runtime ${this.#task.spec?.runtime.case ?? 'unknown'}`,
+      );
+    return spec;
+  }
+
+  #template(): TemplateContext {
+    return { task: this.#task, node: this.#context.node() };
+  }
+
+  #exists(): boolean {
+    try {
+      this.#context.runtime.find(this.containerId);
+      return true;
+    } catch (error) {
+      if (error instanceof SkeinError && error.code === 'NotFound') return false;
+      throw error;
+    }
+  }
+
+  /** Cleans up if the step fails. No other step follows a failed one, and the manager may reuse the task's addresses. */
+  async #orShutdown(signal: AbortSignal, action: () => Promise<void>): Promise<void> {
+    try {
+      await action();
+    } catch (error) {
+      // An interrupted step is repeated, or followed by `shutdown`.
+      if (!signal.aborted && !(error instanceof TemporaryError)) await this.#shutdownOfFailed(signal);
+      throw error;
+    }
+  }
+
+  async #shutdownOfFailed(signal: AbortSignal): Promise<void> {
+    try {
+      await this.shutdown(signal);
+    } catch (error) {
+      if (error instanceof TemporaryError) throw error;
+      this.#context.logger.error({ err: error, task: this.#task.id }, 'could not clean up a failed task');
+    }
+  }
+
+  async #networkUp(signal: AbortSignal): Promise<StartNetwork> {
+    const { network, joined } = this.#context;
+    if (usesHostNetwork(this.#task)) return network.hostNetwork(hostConfig(this.#spec(), this.#template()));
+    await joined(AbortSignal.any([signal, AbortSignal.timeout(joinTimeoutMs)]));
+    const start = await network.up(this.#networkSpec()).catch((error: unknown) => {
+      // A range may have a single address, which the old task frees when it has stopped.
+      const isFull = error instanceof SkeinError && error.code === 'ResourceExhausted';
+      if (!isFull || !this.#context.slots.leaving(this.#task).some((id) => network.isUp(id))) throw error;
+      throw new TemporaryError(`waiting for another task to stop: ${errorText(error)}`, { cause: error });
+    });
+    this.#isConnected = true;
+    return start;
+  }
+
+  async #networkDown(): Promise<void> {
+    this.#isConnected = false;
+    this.#isPublished = false;
+    await this.#context.network.down(this.containerId);
+  }
+
+  #networkSpec(): ContainerNetworkSpec {
+    const [spec, template] = [this.#spec(), this.#template()];
+    const id = this.containerId;
+    const container = { id, hostname: hostnameOf(spec, id, template), hostConfig: hostConfig(spec, template) };
+    const { network } = this.#context;
+    const wanted = taskNetworkSpec(this.#task, container);
+    const bridge = usesDefaultBridge(this.#task) ? network.findNodeNetwork('bridge') : undefined;
+    // Earlier versions ran such a task on docker_gwbridge. It stays there.
+    if (!bridge || (network.isUp(id) && !network.endpoints(id).some(({ networkId }) => networkId === bridge.id)))
+      return wanted;
+    const place = { kind: 'bridge', networkId: bridge.id, request: { aliases: [], ipv4Address: '', mac: '' } } as const;
+    return { ...wanted, networks: [...wanted.networks, place] };
+  }
+
+  /**
+   * Repairs and publishes the network of a task that an earlier daemon started, once the host is in the gossip. Retries
+   * until that works.
+   */
+  async #keepServing(signal: AbortSignal): Promise<void> {
+    if (this.#isPublished || usesHostNetwork(this.#task)) return;
+    while (!signal.aborted) {
+      try {
+        await this.#context.joined(signal);
+        await this.#context.network.up(this.#networkSpec());
+        await this.#context.network.openPorts(this.containerId);
+        await this.#untilHealthy(signal);
+        this.#context.network.publish(this.containerId);
+        return;
+      } catch (error) {
+        if (signal.aborted) return;
+        this.#context.logger.warn(
+          { err: error, task: this.#task.id },
+          'could not connect a running task to its networks; retrying',
+        );
+        await sleep(serveRetryMs, undefined, { signal }).catch(() => undefined);
+      }
+    }
+  }
+
+  async #create(spec: ContainerSpec, network: StartNetwork, imageId: string | undefined): Promise<void> {
+    const template = this.#template();
+    await this.#context.runtime.create({
+      id: this.containerId,
+      name: taskNameOf(this.#task),
+      config: containerConfig(spec, this.containerId, template),
+      imageId,
+      hostConfig: hostConfig(spec, template),
+      ...network,
+      files: taskFiles(spec, this.#dependencies, template),
+    });
+  }
+
+  /** @returns the image's ID, unless the spec's name leads to it. */
+  async #provideImage(spec: ContainerSpec, signal: AbortSignal): Promise<string | undefined> {
+    if (spec.imagePin) return await this.#context.pinned.provide(spec.image, spec.imagePin, signal);
+    await this.#pull(spec, signal);
+    return undefined;
+  }
+
+  /** Asks the registry unless an ID or a digest names a local image, as dockerd does. Falls back to a local image. */
+  async #pull(spec: ContainerSpec, signal: AbortSignal): Promise<void> {
+    const isLocal = await this.#hasImage(spec.image);
+    if (isLocal && /(^|@)sha256:[0-9a-f]{64}$/.test(spec.image)) return;
+    const auth = decodeRegistryAuth(spec.pullOptions?.registryAuth);
+    try {
+      // A name without a tag would mean all tags.
+      const image = familiarReference(withDefaultTag(parseReference(spec.image)));
+      await this.#context.pulls.pull(image, auth, signal, isLocal);
+    } catch (error) {
+      signal.throwIfAborted();
+      if (!(await this.#hasImage(spec.image)))
+        throw new SkeinError('NotFound', `No such image: ${spec.image}: ${errorText(error)}`, { cause: error });
+      const reason = errorText(error);
+      const fields = { image: spec.image, reason };
+      this.#context.repeats.warn(`${spec.image} ${reason}`, fields, 'could not pull image; using the local one');
+    }
+  }
+
+  async #hasImage(image: string): Promise<boolean> {
+    try {
+      await this.#context.runtime.images.find(image);
+      return true;
+    } catch (error) {
+      if (error instanceof SkeinError && error.code === 'NotFound') return false;
+      throw error;
+    }
+  }
+
+  async #untilHealthy(signal: AbortSignal): Promise<void> {
+    for (;;) {
+      const state = this.#context.runtime.state(this.containerId);
+      if (state.Health === undefined || state.Health.Status === 'healthy' || state.Health.Status === 'none') return;
+      // `wait` reports how the container ended.
+      if (!state.Running && state.ExitCode === 0) return;
+      if (!state.Running) throw new Error(`task: non-zero exit (${state.ExitCode})`);
+      if (state.Health.Status === 'unhealthy') {
+        await this.#stop();
+        throw new Error('unhealthy container');
+      }
+      await sleep(healthPollMs, undefined, { signal });
+    }
+  }
+
+  async #untilUnhealthy(signal: AbortSignal): Promise<'unhealthy'> {
+    const state = this.#context.runtime.state(this.containerId);
+    if (state.Health === undefined) return new Promise(() => {});
+    for (;;) {
+      await sleep(healthPollMs, undefined, { signal });
+      if (this.#context.runtime.state(this.containerId).Health?.Status === 'unhealthy') return 'unhealthy';
+    }
+  }
+}
+
+/** Uses dockerd's wording (moby executor/container/controller.go). */
+function throwStartFailure(error: unknown): never {
+  const code = error instanceof SkeinError ? error.code : 'Internal';
+  throw new SkeinError(code, `starting container failed: ${errorText(error)}`, { cause: error });
+}

@@ -1,0 +1,189 @@
+import { arch, cpus, totalmem } from 'node:os';
+import { create } from '@bufbuild/protobuf';
+import {
+  builtInFeaturePlugins,
+  hostAccessOf,
+  type Logger,
+  RepeatedMessages,
+  requireAllowed,
+} from '../../base/index.ts';
+import type { PolicyRules, TunnelNode } from '../../base/swarmkit/gen/dispatcher_pb.js';
+import type { Node, Task } from '../../base/swarmkit/gen/objects_pb.js';
+import {
+  type EncryptionKey,
+  type GenericResource,
+  type NodeDescription,
+  NodeDescriptionSchema,
+  type NodeTLSInfo,
+  PlatformSchema,
+  type WeightedPeer,
+} from '../../base/swarmkit/gen/types_pb.js';
+import type { ClusterNetwork, ContainerNetwork, HostNetwork } from '../../net/sandbox/index.ts';
+import { logDrivers } from '../../runtime/container/index.ts';
+import type { ContainerRuntime } from '../../runtime/container/types.ts';
+import type { Dependencies, Executor, TaskController } from '../../swarm/agent/types.ts';
+import { AttachmentController, type Attachments } from './attachments.ts';
+import { containerSpecOf } from './container-spec.ts';
+import { ContainerController } from './controller.ts';
+import { isOverlay, overlayNetworkOf } from './overlay-network.ts';
+import { type DownloadImage, PinnedImages } from './pinned-images.ts';
+import type { NodePolicy } from './policy.ts';
+import { SlotGuard } from './slot-guard.ts';
+import { thisNode } from './task-network.ts';
+import { TaskPulls } from './task-pulls.ts';
+
+/** Plugins that the scheduler's filter looks for. */
+const plugins = [
+  ...logDrivers.map((name) => ({ type: 'Log', name })),
+  { type: 'Network', name: 'bridge' },
+  { type: 'Network', name: 'host' },
+  { type: 'Network', name: 'ipvlan' },
+  { type: 'Network', name: 'macvlan' },
+  { type: 'Network', name: 'null' },
+  { type: 'Network', name: 'overlay' },
+  { type: 'Volume', name: 'local' },
+  ...builtInFeaturePlugins,
+];
+/** Node's architecture names → those of `uname -m`, which the swarm protocol uses. */
+const machineNames: Readonly<Record<string, string>> = { x64: 'x86_64', arm64: 'aarch64', ia32: 'i686' };
+
+export interface ContainerExecutorOptions {
+  readonly nodeId: string;
+  readonly hostname: string;
+  readonly engineVersion: string;
+  /** Read whenever the node describes itself. */
+  readonly engineLabels: () => Readonly<Record<string, string>>;
+  /** @returns plugins that say what else this engine can do. */
+  readonly morePlugins: () => readonly { readonly type: string; readonly name: string }[];
+  /** @returns what new overlay networks have to fit. */
+  readonly hostNetwork?: () => HostNetwork;
+  /** Resources of this host that services can reserve. */
+  readonly genericResources: readonly GenericResource[];
+  readonly runtime: ContainerRuntime;
+  readonly downloadImage: DownloadImage;
+  readonly network: ContainerNetwork;
+  readonly cluster: ClusterNetwork;
+  /** Learns about the attachment tasks of standalone containers. */
+  readonly attachments: Attachments;
+  readonly policy?: Pick<NodePolicy, 'receive' | 'admit' | 'leave'>;
+  /** @returns this node's trust root and issuer. */
+  readonly tlsInfo: () => NodeTLSInfo | undefined;
+  readonly isManager?: () => boolean;
+  /** @returns whether the daemon is stopping in order to restart. */
+  readonly isRestarting?: () => boolean;
+  readonly logger: Logger;
+}
+
+/** Runs this host's tasks as containers. */
+export class ContainerExecutor implements Executor, AsyncDisposable {
+  readonly #options: ContainerExecutorOptions;
+  readonly #pulls: TaskPulls;
+  readonly #pinned: PinnedImages;
+  readonly #slots: SlotGuard;
+  readonly #repeats: RepeatedMessages;
+
+  constructor(options: ContainerExecutorOptions) {
+    this.#options = options;
+    this.#pulls = new TaskPulls(options.runtime.images);
+    this.#pinned = new PinnedImages(
+      options.runtime.images.exchange,
+      options.downloadImage,
+      options.isManager ?? (() => false),
+    );
+    this.#repeats = new RepeatedMessages(options.logger);
+    this.#slots = new SlotGuard(options.runtime, options.logger);
+  }
+
+  describe(): Promise<NodeDescription> {
+    return Promise.resolve(this.#description());
+  }
+
+  /** The part of the description that templates can show. */
+  #identity(): Pick<NodeDescription, 'hostname' | 'platform'> {
+    const platform = create(PlatformSchema, { architecture: machineNames[arch()] ?? arch(), os: 'linux' });
+    return { hostname: this.#options.hostname, platform };
+  }
+
+  #description(): NodeDescription {
+    const tlsInfo = this.#options.tlsInfo();
+    const hostNetwork = this.#options.hostNetwork?.();
+    return create(NodeDescriptionSchema, {
+      ...this.#identity(),
+      resources: {
+        nanoCpus: BigInt(cpus().length) * 1_000_000_000n,
+        memoryBytes: BigInt(totalmem()),
+        generic: [...this.#options.genericResources],
+      },
+      engine: {
+        engineVersion: this.#options.engineVersion,
+        labels: { ...this.#options.engineLabels() },
+        plugins: [...plugins, ...this.#options.morePlugins()],
+      },
+      ...(tlsInfo ? { tlsInfo } : {}),
+      ...(hostNetwork ? { hostNetwork } : {}),
+    });
+  }
+
+  async configure(node: Node): Promise<void> {
+    this.#options.network.setNode(thisNode(node));
+    const attachments = node.attachments.flatMap(({ network, addresses: [address] }) =>
+      network && address && isOverlay(network) ? [{ network: overlayNetworkOf(network), address }] : [],
+    );
+    await this.#options.cluster.configure(node.vxlanUdpPort, attachments);
+  }
+
+  async setManagers(managers: readonly WeightedPeer[]): Promise<void> {
+    this.#options.cluster.setManagers(managers);
+  }
+
+  async setTunnel(nodes: readonly TunnelNode[]): Promise<void> {
+    await this.#options.cluster.setTunnel(nodes);
+  }
+
+  async setNetworkKeys(keys: readonly EncryptionKey[]): Promise<void> {
+    await this.#options.cluster.setKeys(keys);
+  }
+
+  async setPolicy(rules: PolicyRules | undefined): Promise<void> {
+    await this.#options.policy?.receive(rules);
+  }
+
+  isRestarting(): boolean {
+    return this.#options.isRestarting?.() ?? false;
+  }
+
+  /** Leaves the cluster's networks. */
+  async leave(): Promise<void> {
+    await this.#options.cluster.leave();
+    await this.#options.policy?.leave();
+  }
+
+  /** Changes nothing in the kernel: containers stay connected while no daemon runs. */
+  async [Symbol.asyncDispose](): Promise<void> {
+    if (this.isRestarting()) await this.#options.cluster.announceRestart();
+    await this.#options.cluster[Symbol.asyncDispose]();
+  }
+
+  controller(task: Task, dependencies: Dependencies): TaskController {
+    const admit = (): void => {
+      this.#options.policy?.admit(task);
+      // The scheduler of dockerd or of an earlier release does not know these labels.
+      requireAllowed(this.#options.morePlugins(), hostAccessOf(containerSpecOf(task)?.labels ?? {}));
+    };
+    if (task.spec?.runtime.case === 'attachment')
+      return new AttachmentController(task, this.#options.attachments, admit);
+    const node = { id: this.#options.nodeId, description: create(NodeDescriptionSchema, this.#identity()) };
+    return new ContainerController(task, dependencies, {
+      runtime: this.#options.runtime,
+      pulls: this.#pulls,
+      pinned: this.#pinned,
+      slots: this.#slots,
+      network: this.#options.network,
+      node: () => node,
+      logger: this.#options.logger,
+      repeats: this.#repeats,
+      admit,
+      joined: (signal) => this.#options.cluster.joined(signal),
+    });
+  }
+}

@@ -1,0 +1,113 @@
+import { clone, create, equals } from '@bufbuild/protobuf';
+import { errorText, KeyedQueue, type Logger } from '../../base/index.ts';
+import type { Task } from '../../base/swarmkit/gen/objects_pb.js';
+import { EndpointSpecSchema, type TaskSpec, TaskSpecSchema } from '../../base/swarmkit/gen/specs_pb.js';
+import { TaskState } from '../../base/swarmkit/gen/types_pb.js';
+import type { ContainerRuntime, RunningContainer } from '../../runtime/container/types.ts';
+import { TemporaryError } from '../../swarm/agent/types.ts';
+import { containerIdOf, slotOf, swarmLabels, taskLabel } from './names.ts';
+
+/**
+ * Prevents two tasks of the same slot from running at once on this host: both would write to the same volumes. It checks
+ * the containers themselves, and so includes those of an earlier daemon and of tasks that no manager knows.
+ *
+ * The only exception is an update with `start-first`, which starts the new version before the old one stops.
+ */
+export class SlotGuard {
+  readonly #runtime: Pick<ContainerRuntime, 'running' | 'stop'>;
+  readonly #logger: Logger;
+  /** The tasks that this host manages, by container ID. BOUNDED by the assignments and unfinished removals. */
+  readonly #tasks = new Map<string, Task>();
+  /** Running containers that no assigned task owns. BOUNDED by the containers on this host. */
+  readonly #leftovers = new Map<string, { isStopping: boolean; failure: string }>();
+  readonly #starts = new KeyedQueue();
+
+  constructor(runtime: Pick<ContainerRuntime, 'running' | 'stop'>, logger: Logger) {
+    this.#runtime = runtime;
+    this.#logger = logger;
+  }
+
+  /** Registers a task or its new desired state. The task's controller stops its container. */
+  manage(task: Task): void {
+    this.#tasks.set(containerIdOf(task.id), task);
+  }
+
+  /** Forgets a task whose container has been removed. */
+  forget(task: Task): void {
+    this.#tasks.delete(containerIdOf(task.id));
+  }
+
+  /**
+   * Runs `start`, which starts the task's container, unless another container of its slot runs.
+   * @throws TemporaryError that names the other task.
+   */
+  async start(task: Task, signal: AbortSignal, start: () => Promise<void>): Promise<void> {
+    const slot = slotOf(swarmLabels(task));
+    await this.#starts.run(slot, async () => {
+      signal.throwIfAborted();
+      for (const other of this.#runtime.running()) {
+        if (other.id === containerIdOf(task.id) || other.labels[taskLabel.taskId] === undefined) continue;
+        if (slotOf(other.labels) === slot) this.#mustNotPrecede(other, task);
+      }
+      await start();
+    });
+  }
+
+  /** @returns the containers of the tasks that stop, or that `task` waits to replace. */
+  leaving(task: Task): string[] {
+    const slot = slotOf(swarmLabels(task));
+    const isReplaced = (other: Task): boolean =>
+      task.desiredState === TaskState.READY && slotOf(swarmLabels(other)) === slot;
+    return [...this.#tasks].flatMap(([id, other]) =>
+      other.id !== task.id && (!isWanted(other) || isReplaced(other)) ? id : [],
+    );
+  }
+
+  /** @throws TemporaryError while `other` has to stop first. */
+  #mustNotPrecede(other: RunningContainer, task: Task): void {
+    const known = this.#tasks.get(other.id);
+    if (known && isWanted(known) && isUpdateOf(task, known)) return;
+    const failure = known ? '' : this.#stopLeftover(other.id);
+    const id = other.labels[taskLabel.taskId] ?? '';
+    throw new TemporaryError(
+      `waiting for task ${id} of the same slot to stop on this node${failure && `: ${failure}`}`,
+    );
+  }
+
+  /** Begins to stop a container that no assigned task owns. @returns why the last attempt failed, '' if none did. */
+  #stopLeftover(id: string): string {
+    const leftover = this.#leftovers.get(id) ?? { isStopping: false, failure: '' };
+    if (leftover.isStopping) return leftover.failure;
+    leftover.isStopping = true;
+    this.#leftovers.set(id, leftover);
+    this.#logger.warn({ container: id }, 'stopping a container that no assigned task owns');
+    this.#runtime.stop(id).then(
+      () => this.#leftovers.delete(id),
+      (error: unknown) => Object.assign(leftover, { isStopping: false, failure: errorText(error) }),
+    );
+    return leftover.failure;
+  }
+}
+
+function isWanted({ desiredState }: Task): boolean {
+  return desiredState <= TaskState.COMPLETE;
+}
+
+/**
+ * @returns whether a task was created by an update of the other one's service. Its version does not tell, as scaling
+ * changes that too. Placement and registry credentials do not matter, because they replace no running task.
+ */
+function isUpdateOf(task: Task, other: Task): boolean {
+  const endpointOf = ({ endpoint }: Task) => endpoint?.spec ?? create(EndpointSpecSchema);
+  return (
+    !equals(TaskSpecSchema, withoutPlacement(task), withoutPlacement(other)) ||
+    !equals(EndpointSpecSchema, endpointOf(task), endpointOf(other))
+  );
+}
+
+function withoutPlacement({ spec }: Task): TaskSpec {
+  const copy = clone(TaskSpecSchema, spec ?? create(TaskSpecSchema));
+  copy.placement = undefined;
+  if (copy.runtime.case === 'container') copy.runtime.value.pullOptions = undefined;
+  return copy;
+}

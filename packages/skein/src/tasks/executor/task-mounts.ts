@@ -1,0 +1,74 @@
+/** Converts the mounts of a task to those of its container. */
+import { existsSync } from 'node:fs';
+import { SkeinError } from '../../base/index.ts';
+import type { ContainerSpec } from '../../base/swarmkit/gen/specs_pb.js';
+import { type Mount, Mount_BindOptions_Propagation, Mount_Type } from '../../base/swarmkit/gen/types_pb.js';
+import { isDockerPath } from '../../runtime/container/index.ts';
+import type { BindOptions, MountSpec, TmpfsOptions, VolumeOptions } from '../../runtime/container/types.ts';
+import { expandTemplate, type TemplateContext } from '../../swarm/template/index.ts';
+
+/** @returns the Engine API's `Mount`. @throws SkeinError InvalidArgument for an unsupported type. */
+export function mountSpec(mount: Mount, context: TemplateContext): MountSpec {
+  const source = expandTemplate('mounts', mount.source, context);
+  const common = {
+    Target: expandTemplate('mounts', mount.target, context),
+    ReadOnly: mount.readOnly,
+    ...(source !== '' && { Source: source }),
+  };
+  switch (mount.type) {
+    case Mount_Type.BIND:
+      return { ...common, Type: 'bind', BindOptions: bindOptions(mount) };
+    case Mount_Type.TMPFS:
+      return { ...common, Type: 'tmpfs', TmpfsOptions: tmpfsOptions(mount) };
+    case Mount_Type.VOLUME:
+      return { ...common, Type: 'volume', VolumeOptions: volumeOptions(mount) };
+    default:
+      throw new SkeinError(
+        'InvalidArgument',
+        `invalid mount type ${Mount_Type[mount.type]} for ${mount.target}: use bind, tmpfs or volume`,
+      );
+  }
+}
+
+function bindOptions({ bindOptions: options }: Mount): BindOptions {
+  const propagation = options?.propagation ?? Mount_BindOptions_Propagation.RPRIVATE;
+  return {
+    Propagation: Mount_BindOptions_Propagation[propagation]?.toLowerCase() ?? 'rprivate',
+    NonRecursive: options?.nonRecursive ?? false,
+    CreateMountpoint: options?.createMountpoint ?? false,
+    ReadOnlyNonRecursive: options?.readOnlyNonRecursive ?? false,
+    ReadOnlyForceRecursive: options?.readOnlyForceRecursive ?? false,
+  };
+}
+
+function tmpfsOptions({ tmpfsOptions: options }: Mount): TmpfsOptions {
+  // swarmkit stores this list of lists as JSON text. dockerd writes `null` if there is none.
+  const flags = JSON.parse(options?.options || 'null') as string[][] | null;
+  return {
+    SizeBytes: Number(options?.sizeBytes ?? 0n),
+    // Clients send 0 if the user only gave a size.
+    Mode: options?.mode || 0o1777,
+    ...(flags && { Options: flags }),
+  };
+}
+
+function volumeOptions({ volumeOptions: options }: Mount): VolumeOptions {
+  const { name = '', options: driverOptions = {} } = options?.driverConfig ?? {};
+  return {
+    NoCopy: options?.noCopy ?? false,
+    Labels: options?.labels ?? {},
+    ...(options?.subpath && { Subpath: options.subpath }),
+    ...(options?.driverConfig && { DriverConfig: { Name: name, Options: driverOptions } }),
+  };
+}
+
+/** Checks that the sources of bind mounts exist. @throws SkeinError in swarmkit's words (executor/container: checkMounts). */
+export function checkBindSources(spec: ContainerSpec, context: TemplateContext): void {
+  for (const mount of spec.mounts) {
+    if (mount.type !== Mount_Type.BIND || mount.bindOptions?.createMountpoint) continue;
+    const source = expandTemplate('mounts', mount.source, context);
+    // The runtime finds Skein's counterpart of such a path, or reports that it is missing.
+    if (!existsSync(source) && !isDockerPath(source))
+      throw new SkeinError('InvalidArgument', `invalid bind mount source, source path not found: ${source}`);
+  }
+}

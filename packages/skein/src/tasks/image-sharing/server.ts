@@ -1,0 +1,85 @@
+/** A manager's side: tells other managers about its images, and gives an image to a node that has a task for it. */
+import * as z from 'zod';
+import { SkeinError } from '../../base/index.ts';
+import type { Channel, NodeChannels, NodeQueries } from '../../observe/index.ts';
+import type { ImageExchange } from '../../runtime/container/index.ts';
+import { imagePinOf, isAlive, isWanted } from '../../swarm/manager/index.ts';
+import type { SwarmNode } from '../../swarm/node/index.ts';
+import { digestShape, factsQuestion, frames, imageChannel } from './protocol.ts';
+
+/** Transfers at once. Further nodes are told to come back. A node's broken transfer may still count. */
+export const maximumTransfers = { all: 16, perNode: 2 } as const;
+/** Time for a node to take the next piece of a blob, or to ask for the next blob. */
+const stallMs = 120_000;
+
+export interface ImageServerOptions {
+  readonly queries: Pick<NodeQueries, 'answer'> & Pick<NodeChannels, 'serve'>;
+  readonly images: ImageExchange;
+  readonly swarm: Pick<SwarmNode, 'control' | 'managerGroup'>;
+}
+
+export function serveImages({ queries, images, swarm }: ImageServerOptions): void {
+  queries.answer(factsQuestion, async (request, caller) => {
+    if (!caller.manager) throw new SkeinError('PermissionDenied', 'only managers may ask about images');
+    const facts = await images.describe(z.string().parse(request));
+    return facts ? { ...facts } : null;
+  });
+
+  /** Channel → the ID of its node. BOUNDED by `maximumTransfers`. */
+  const transfers = new Map<Channel, string>();
+  queries.serve(imageChannel, async (request, { nodeId }, channel) => {
+    const id = digestShape.parse(request);
+    await requireTask(swarm, nodeId, id, channel.closed);
+    if ((await images.describe(id)) === undefined) throw new SkeinError('NotFound', `No such image: ${id}`);
+    const own = [...transfers.values()].filter((each) => each === nodeId).length;
+    if (transfers.size >= maximumTransfers.all || own >= maximumTransfers.perNode)
+      throw new SkeinError('ResourceExhausted', 'the manager is busy with other transfers');
+    transfers.set(channel, nodeId);
+    try {
+      await sendImage(images, id, channel);
+    } finally {
+      transfers.delete(channel);
+    }
+  });
+}
+
+/** @throws SkeinError PermissionDenied unless the node has a task with this image that has not ended. */
+async function requireTask(
+  swarm: ImageServerOptions['swarm'],
+  nodeId: string,
+  id: string,
+  signal: AbortSignal,
+): Promise<void> {
+  const hasTask = (): boolean =>
+    swarm.control().store.view((tx) => {
+      const tasks = tx.get('node', nodeId) ? tx.tasksByNode(nodeId) : [];
+      return tasks.some((task) => isWanted(task) && isAlive(task) && imagePinOf(task.spec)?.id === id);
+    });
+  if (hasTask()) return;
+  // The node may have heard of its task before this manager.
+  await swarm.managerGroup()?.current(signal);
+  if (!hasTask()) throw new SkeinError('PermissionDenied', `node ${nodeId} has no task with the image ${id}`);
+}
+
+/** Sends the blobs that the node asks for, until it hangs up. */
+async function sendImage(images: ImageExchange, id: string, channel: Channel): Promise<void> {
+  const { config, layers, read } = await images.offer(id, channel.closed);
+  const stalled = setTimeout(() => channel.close(new SkeinError('DeadlineExceeded', 'the transfer stalled')), stallMs);
+  try {
+    await channel.sendJson(frames.offer, { config, layers });
+    const unsent = [config, ...layers];
+    for (;;) {
+      const digest = (await channel.expect(frames.want)).toString();
+      const position = unsent.findIndex((blob) => blob.digest === digest);
+      const [blob] = position < 0 ? [] : unsent.splice(position, 1);
+      if (blob === undefined)
+        throw new SkeinError('PermissionDenied', `the blob is not part of the image ${id}, or was sent already`);
+      for await (const chunk of read(blob)) {
+        await channel.send(frames.data, chunk);
+        stalled.refresh();
+      }
+    }
+  } finally {
+    clearTimeout(stalled);
+  }
+}
