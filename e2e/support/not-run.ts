@@ -5,14 +5,18 @@ export const notRun: ReadonlyArray<readonly [place: string, commands: RegExp, re
     /^npm (test|run package)$|^sh scripts\/setup/,
     'They build or test the checkout that is being tested',
   ],
-  ['README.md#skein', /^npm run demo$/, 'It builds the checkout. e2e/walkthrough.test.ts plays its story'],
-  ['README.md#install-a-cluster', /^apt /, 'A lab has no systemd. e2e/package.test.ts installs the package'],
-  ['README.md#the-story', /^skein trace /, 'It needs a fault. e2e/faults.test.ts traces each one'],
+  ['README.md#skein', /^npm run demo$/, 'It builds the checkout. e2e/quick/walkthrough.test.ts plays its story'],
+  ['README.md#install-a-cluster', /^apt /, 'A lab has no systemd. e2e/upgrade/package.test.ts installs the package'],
+  ['README.md#the-story', /^skein trace /, 'It needs a fault. e2e/core/bad-input.test.ts traces each one'],
   ['README.md#when-something-does-not-connect', /^skein doctor$/, 'An example of a finding'],
   ['docs/benchmarks.md', /./, 'Benchmarks need an idle machine'],
-  ['docs/building.md#docker-buildx', /./, "BuildKit's image needs the internet. e2e/build.test.ts uses a stand-in"],
+  [
+    'docs/building.md#docker-buildx',
+    /./,
+    "BuildKit's image needs the internet. e2e/core/build.test.ts uses a stand-in",
+  ],
   ['docs/client.md', /^skein login /, 'It asks for the password on a terminal, and needs a registry'],
-  ['docs/dashboard.md', /^skein dashboard$/, 'It runs until Ctrl-C. e2e/dashboard/lab.test.ts opens its page'],
+  ['docs/dashboard.md', /^skein dashboard$/, 'It runs until Ctrl-C. e2e/core/dashboard/lab.test.ts opens its page'],
   [
     'docs/encryption.md',
     /./,
@@ -27,11 +31,11 @@ export const notRun: ReadonlyArray<readonly [place: string, commands: RegExp, re
   [
     'docs/migration.md#finish',
     /./,
-    'It ends the way back, which the guide shows first. e2e/migrate-kills.test.ts runs it',
+    'It ends the way back, which the guide shows first. e2e/dockerd/migrate-kills.test.ts runs it',
   ],
   [
     'docs/troubleshooting.md',
     /^skein (doctor$|trace )/,
-    'Examples of findings. e2e/faults.test.ts injects such faults',
+    'Examples of findings. e2e/core/bad-input.test.ts injects such faults',
   ],
 ];

@@ -1,4 +1,4 @@
-/** Ways to break the application of e2e/symptoms.test.ts. Most of them are unknown to `skein lab fault`. */
+/** Ways to break the application of e2e/faults/symptoms.test.ts. Most of them are unknown to `skein lab fault`. */
 import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { injectFault, removeFault } from '../../packages/skein/src/lab/faults/index.ts';

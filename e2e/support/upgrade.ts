@@ -4,7 +4,7 @@ import { spawn } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
 import { basename } from 'node:path';
 import { Lab } from '../../packages/skein/src/lab/index.ts';
-import { playStory } from '../story.ts';
+import { playStory } from '../quick/story.ts';
 import { type Cluster, eventually, skeinBinary } from './cluster.ts';
 import { outsideGreeting, startOutsideServer } from './outside.ts';
 import { type Release, releaseBinary } from './releases.ts';

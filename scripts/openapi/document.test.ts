@@ -1,4 +1,4 @@
-/** e2e/follower.test.ts compares real requests and answers with the description. */
+/** e2e/core/follower.test.ts compares real requests and answers with the description. */
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';

@@ -69,5 +69,6 @@ test('each test file of the repository is in exactly one tier', () => {
     planTests(root, tier, []).flatMap(({ files }) => files),
   );
   assert.deepEqual([quick, full].flat().sort(), all.sort());
-  for (const file of ['e2e/walkthrough.test.ts', 'e2e/confinement.test.ts']) assert.ok(quick?.includes(file), file);
+  for (const file of ['e2e/quick/walkthrough.test.ts', 'e2e/quick/confinement.test.ts'])
+    assert.ok(quick?.includes(file), file);
 });

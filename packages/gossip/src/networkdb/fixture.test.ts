@@ -1,4 +1,4 @@
-/** Decodes and re-encodes the recorded gossip of real dockerds (wire/fixtures/, made by e2e/record.ts). */
+/** Decodes and re-encodes the recorded gossip of real dockerds (wire/fixtures/, made by e2e/dockerd/record.ts). */
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';

@@ -212,7 +212,7 @@ describe("errors have dockerd's words and status", () => {
     'UPPER CASE',
     '10.9.0.0/30',
     'vxlanid_list',
-    // A current dockerd has other words or another status: e2e/clients.test.ts compares those.
+    // A current dockerd has other words or another status: e2e/dockerd/clients.test.ts compares those.
     'notjson',
     '"Subnet":"nonsense"',
     '"Name":""',

@@ -1,6 +1,6 @@
 /** What Skein does with one field of a request body of Docker's API. */
 export type Field =
-  /** An end-to-end test observes the field's effect (e2e/options). */
+  /** An end-to-end test observes the field's effect (e2e/core/options). */
   | { readonly state: 'supported'; readonly flag: string; readonly note: string }
   /** Has no effect in the daemon, in Docker neither, for a reason that holds for every value. */
   | { readonly state: 'harmless'; readonly flag: string; readonly note: string }

@@ -1,4 +1,4 @@
-/** Decodes and re-encodes recorded messages of a dockerd manager (fixtures/, made by e2e/record.ts), byte for byte. */
+/** Decodes and re-encodes recorded messages of a dockerd manager (fixtures/, made by e2e/dockerd/record.ts), byte for byte. */
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';

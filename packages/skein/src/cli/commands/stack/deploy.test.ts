@@ -7,7 +7,7 @@ import { after, describe, it } from 'node:test';
 import { asObject, at, type Json, type JsonObject } from '../../client/json.ts';
 import { type Ending, RecordingEngine } from './testing.ts';
 
-const application = join(import.meta.dirname, '../../../../../../e2e/application');
+const application = join(import.meta.dirname, '../../../../../../e2e/faults/application');
 const directories: string[] = [];
 after(() => {
   for (const directory of directories) rmSync(directory, { recursive: true });

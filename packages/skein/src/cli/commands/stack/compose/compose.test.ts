@@ -1,4 +1,4 @@
-/** The Compose specification in a swarm. e2e/compose-files.test.ts compares the reading with `docker compose`. */
+/** The Compose specification in a swarm. e2e/core/compose-files.test.ts compares the reading with `docker compose`. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';

@@ -1,0 +1,44 @@
+/** The page of `skein dashboard` on a real lab: real traffic, a firewall rule that breaks it, and the trace that finds it. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { injectFault } from '../../../packages/skein/src/lab/index.ts';
+import { eventually } from '../../support/cluster.ts';
+import { Dashboard, launchBrowser } from './browser.ts';
+import { startShop } from './shop.ts';
+
+/** Traffic is reported every 10 seconds, and the doctor runs as often. */
+const waitMs = 90_000;
+
+test('a connection that a firewall rule breaks turns up on the map, and its trace names the rule', async (context) => {
+  await using cluster = await startShop('dashboard', 2);
+  // The rule stays.
+  cluster.skipFinalChecks();
+  await injectFault(cluster.lab, 'input-rule', { from: 'shop_api', to: 'shop_db' });
+  await using dashboard = await Dashboard.start(`unix://${cluster.lab.host('node1').paths.socket}`);
+  const browser = await launchBrowser();
+  try {
+    const page = await browser.newPage({ reducedMotion: 'reduce' });
+    page.setDefaultTimeout(waitMs);
+    await page.goto(dashboard.url);
+    const row = page.locator('[data-row="flow shop_api shop_db"]', {
+      hasText: 'connections from shop_api to shop_db fail',
+    });
+    await row.waitFor();
+    assert.match((await page.locator('.canvas g.failing').first().textContent()) ?? '', /% fail/);
+    context.diagnostic((await row.textContent()) ?? '');
+    await row.focus();
+    await page.keyboard.press('t');
+    // The page traces from the task with the most failures. At first, those of the start of the services may prevail.
+    const namesRule = async (): Promise<true> => {
+      await page.getByRole('button', { name: 'Trace again' }).click();
+      await page.locator('[aria-busy="true"]').waitFor({ state: 'detached' });
+      const lost = (await page.locator('.hop.here').allTextContents()).join();
+      const shown = (await page.locator('main').textContent()) ?? '';
+      assert.match(lost, /firewall.*lost here.*chain INPUT.*ip saddr 10\.\d+\.\d+\.\d+ drop/s, shown);
+      return true;
+    };
+    await eventually('the trace names the rule', namesRule, waitMs);
+  } finally {
+    await browser.close();
+  }
+});

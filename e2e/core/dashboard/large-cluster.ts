@@ -1,0 +1,247 @@
+/** A generated cluster of the size that the dashboard is made for: 20 hosts, 200 services, 2,000 tasks. */
+import type { Finding, FindingsUpdate } from '../../../packages/skein/src/observe/doctor/types.ts';
+import type { TraceReport } from '../../../packages/skein/src/observe/trace/types.ts';
+import type { ClusterState, Flow, FlowsUpdate } from '../../../packages/skein/src/observe/traffic/types.ts';
+
+const size = { hosts: 20, stacks: 24, tasksPerService: 10 } as const;
+const seconds = 60;
+const stackNames = [
+  ...['shop', 'payments', 'search', 'media', 'accounts', 'billing', 'catalog', 'checkout', 'mail', 'reports', 'chat'],
+  ...['maps', 'orders', 'returns', 'stock', 'prices', 'loyalty', 'partners', 'support', 'blog', 'careers', 'press'],
+  ...['ads', 'labs'],
+];
+/** Each stack has these services, in a chain of callers. */
+const roles = ['web', 'api', 'worker', 'cache', 'db', 'queue', 'admin', 'cron'] as const;
+const calls = [
+  ...[
+    ['web', 'api', 8080],
+    ['api', 'db', 5432],
+    ['api', 'cache', 6379],
+    ['api', 'queue', 5672],
+  ],
+  ...[
+    ['worker', 'queue', 5672],
+    ['worker', 'db', 5432],
+    ['admin', 'api', 8080],
+  ],
+] as const;
+const shared = ['traefik', 'prometheus', 'loki', 'registry', 'vault', 'postgres-backup', 'minio', 'grafana'] as const;
+
+/** Small numbers without order that are the same in each run. */
+const random = (seed: number, limit: number): number => (Math.imul(seed + 1, 2_654_435_761) >>> 8) % limit;
+const host = (index: number): string => `node${(index % size.hosts) + 1}`;
+
+function service(name: string, stack: string, networks: readonly string[], ports: readonly string[], wanted: number) {
+  return { id: `id-${name}`, name, stack, running: wanted, wanted, networks, ports, meshPorts: ports };
+}
+
+const services: ClusterState['services'] = [
+  ...stackNames
+    .slice(0, size.stacks)
+    .flatMap((stack, index) =>
+      roles.map((role) =>
+        service(
+          `${stack}_${role}`,
+          stack,
+          [`${stack}_default`, ...(role === 'web' ? ['proxy'] : [])],
+          [],
+          Math.max(1, size.tasksPerService - 4 + random(index * 8 + role.length, 9)),
+        ),
+      ),
+    ),
+  ...shared.map((name) =>
+    service(
+      name,
+      '',
+      name === 'traefik' ? ['proxy'] : ['monitoring'],
+      name === 'traefik' ? ['80/tcp', '443/tcp'] : [],
+      20,
+    ),
+  ),
+].map((each) =>
+  each.name === 'media_worker'
+    ? { ...each, running: each.wanted - 2, problem: 'no suitable node (insufficient resources on 20 nodes)' }
+    : each,
+);
+
+export const cluster: ClusterState = {
+  manager: true,
+  nodes: Array.from({ length: size.hosts }, (_, index) => ({
+    id: `node-${index}`,
+    hostname: host(index),
+    manager: index < 3,
+    state: 'ready',
+    availability: index === 18 ? 'drain' : 'active',
+  })),
+  services,
+  tasks: services.flatMap(({ name, running, wanted, problem = '' }, index) =>
+    Array.from({ length: wanted }, (_, slot) => ({
+      id: `${name}-${slot}`,
+      name: `${name}.${slot + 1}`,
+      service: name,
+      node: slot < running ? host(index * 7 + slot * 3) : '',
+      state: slot < running ? ('running' as const) : ('starting' as const),
+      message: slot < running ? '' : problem,
+    })),
+  ),
+  networks: [...new Set(services.flatMap(({ networks }) => networks))].map((name, index) => ({
+    id: `network-${index}`,
+    name,
+    subnets: [`10.0.${index + 1}.0/24`],
+  })),
+};
+
+function flow(client: string, server: string, port: number, weight: number): Flow {
+  const attempts = weight * 6;
+  const nodesOf = (name: string): string[] => [
+    ...new Set(cluster.tasks.filter((task) => task.service === name && task.node !== '').map(({ node }) => node)),
+  ];
+  return {
+    client,
+    server,
+    ports: [`${port}/tcp`],
+    networks: [
+      client === 'outside' ? 'ingress' : (services.find(({ name }) => name === server)?.networks[0] ?? 'proxy'),
+    ],
+    clientNodes: nodesOf(client),
+    serverNodes: nodesOf(server),
+    toServer: { bytes: weight * 40_000, packets: weight * 300 },
+    toClient: { bytes: weight * 400_000, packets: weight * 400 },
+    connections: { attempts, accepts: attempts, refusals: 0, unanswered: 0, resets: 0 },
+    retransmits: 0,
+    failedShare: 0,
+    retransmitShare: 0,
+    state: 'healthy',
+  };
+}
+
+/** Every third connection of the shop's API fails. */
+const failing: Flow = {
+  ...flow('shop_api', 'shop_db', 5432, 20),
+  connections: { attempts: 120, accepts: 83, refusals: 0, unanswered: 37, resets: 0 },
+  failedShare: 37 / 120,
+  retransmitShare: 0.02,
+  state: 'failing',
+};
+const degraded: Flow = {
+  ...flow('search_api', 'search_cache', 6379, 30),
+  retransmits: 900,
+  retransmitShare: 0.043,
+  state: 'degraded',
+};
+
+const healthy: readonly Flow[] = [
+  flow('outside', 'traefik', 443, 400),
+  ...stackNames.flatMap((stack, index) => [
+    ...calls.map(([client, server, port]) =>
+      flow(`${stack}_${client}`, `${stack}_${server}`, port, 1 + random(index * 31 + port, 60)),
+    ),
+    flow('traefik', `${stack}_web`, 80, 5 + random(index, 90)),
+    ...roles.map((role) => flow('prometheus', `${stack}_${role}`, 9100, 1)),
+  ]),
+  flow('checkout_api', 'payments_api', 8080, 40),
+  flow('shop_api', 'catalog_api', 8080, 70),
+  flow('shop_api', 'search_api', 8080, 55),
+  flow('orders_worker', 'mail_queue', 5672, 4),
+];
+const unhealthy = [failing, degraded];
+
+export const flows: FlowsUpdate = {
+  complete: true,
+  seconds,
+  denials: [
+    {
+      ...{ client: 'shop_web', server: 'shop_db', port: '5432/tcp', network: 'shop', verdict: 'deny', count: 3 },
+      nodes: ['node1'],
+      reason: 'skein.policy.from of service shop_db does not list web:5432',
+      command: "skein service update --label-add 'skein.policy.from=api:5432, web:5432' shop_db",
+    },
+  ],
+  flows: [
+    ...unhealthy,
+    ...healthy.filter(
+      (each) => !unhealthy.some(({ client, server }) => client === each.client && server === each.server),
+    ),
+  ],
+  gone: [],
+  other: { bytes: 0, packets: 0 },
+  missing: [],
+};
+
+const found: readonly Finding[] = [
+  {
+    check: 'tunnel',
+    severity: 'fail',
+    subject: 'node4 -> node9: UDP 4789 does not arrive',
+    affects: 'connections between containers on node4 and node9, on all overlay networks',
+    cause: 'TCP 7946 works both ways, so a firewall probably drops UDP 4789',
+    remedy: 'open UDP 4789 from 10.1.0.4 to 10.1.0.9',
+    evidence: ['3 probes sent, 0 answered', 'TCP 7946: 0.4 ms'],
+  },
+  {
+    check: 'traffic',
+    severity: 'fail',
+    subject: 'connections from shop_api to shop_db fail',
+    affects: '12 of the last 40 connections',
+    cause: 'they get no answer within a second',
+    remedy: 'skein trace shop_api shop_db:5432',
+    flow: { client: 'shop_api', server: 'shop_db' },
+  },
+  {
+    check: 'listener',
+    severity: 'warn',
+    subject: 'billing_api.2 listens only on 127.0.0.1:8080',
+    affects: 'published port 8080, which forwards to this task',
+    remedy: 'make the program listen on 0.0.0.0:8080',
+  },
+];
+export const findings: FindingsUpdate = { findings: found, verdict: 'fail', checkedAt: new Date().toISOString() };
+
+/** The trace of the failing connection. */
+export const trace: TraceReport = {
+  version: 1,
+  source: { name: 'shop_api.1', node: 'node1' },
+  target: 'shop_db',
+  port: 5432,
+  protocol: 'tcp',
+  resolution: '"shop_db" is 10.0.1.9: a virtual IP for 3 tasks.',
+  tasks: [
+    ...[1, 2].map((slot) => ({
+      name: `shop_db.${slot}`,
+      node: `node${slot + 1}`,
+      address: `10.0.1.1${slot}`,
+      path: 'fast path' as const,
+      replyUs: 120 + slot * 9,
+      fullSizeUs: 140 + slot * 11,
+      state: 'ok' as const,
+      problem: '',
+    })),
+    {
+      name: 'shop_db.3',
+      node: 'node9',
+      address: '10.0.1.13',
+      path: 'fast path',
+      replyUs: null,
+      fullSizeUs: null,
+      state: 'failed',
+      problem: 'no reply',
+      cause: {
+        hops: [
+          { node: 'node1', place: 'balance', text: 'round robin over 10.0.1.11, .12 and .13', state: 'ok' },
+          { node: 'node1', place: 'eth0', text: 'packet to 10.0.1.13 left shop_api.1', state: 'ok' },
+          {
+            node: 'node1',
+            place: 'peer row',
+            text: '10.0.1.13 points to 10.1.0.8 (node8)',
+            state: 'here',
+            details: ['should be 10.1.0.9 (node9) since 02:14'],
+          },
+        ],
+        because: 'node1 does not know that the task moved; its record is 41 min old',
+        fix: 'restart skeind on node1; its containers keep running',
+      },
+    },
+  ],
+  state: 'failed',
+  milliseconds: 2100,
+};

@@ -1,0 +1,104 @@
+/** The page of `skein dashboard` with 20 hosts, 200 services and 2,000 tasks, which a fake daemon invents. */
+import assert from 'node:assert/strict';
+import { after, before, test } from 'node:test';
+import type { Browser, Page } from 'playwright-core';
+import { maximumBoxes } from '../../../packages/dashboard/src/model/picture.ts';
+import { Dashboard, launchBrowser } from './browser.ts';
+import { FakeDaemon, updateMs } from './fake-daemon.ts';
+import * as large from './large-cluster.ts';
+
+let daemon: FakeDaemon;
+let dashboard: Dashboard;
+let browser: Browser;
+before(async () => {
+  daemon = await FakeDaemon.start(large);
+  [dashboard, browser] = await Promise.all([Dashboard.start(daemon.host), launchBrowser()]);
+});
+after(async () => {
+  await browser.close();
+  assert.equal(await dashboard.stop(), 0, 'Ctrl-C ends the command');
+  await daemon[Symbol.asyncDispose]();
+});
+
+/** Opens the page in a new window. @returns it, and what went wrong in it. */
+async function open(colorScheme: 'light' | 'dark' = 'light'): Promise<{ page: Page; complaints: string[] }> {
+  const page = await browser.newPage({ viewport: { width: 1280, height: 800 }, colorScheme, reducedMotion: 'reduce' });
+  const complaints: string[] = [];
+  page.on('request', (request) => {
+    if (!request.url().startsWith(dashboard.url)) complaints.push(`request to ${request.url()}`);
+  });
+  page.on('pageerror', (error) => complaints.push(String(error)));
+  page.on('console', (message) => {
+    if (message.type() === 'error') complaints.push(message.text());
+  });
+  await page.goto(dashboard.url);
+  await page.locator('.canvas .box').first().waitFor();
+  return { page, complaints };
+}
+
+const boxes = (page: Page): Promise<number> => page.locator('.box').count();
+
+test('the map never has more than 60 boxes, and nothing is loaded from other machines', async () => {
+  const { page, complaints } = await open();
+  assert.ok((await boxes(page)) > 30, `${await boxes(page)} boxes`);
+  assert.ok((await boxes(page)) <= maximumBoxes, `${await boxes(page)} boxes`);
+  for (const stack of ['payments', 'media', 'maps', 'stock']) await page.locator(`[data-box="stack ${stack}"]`).click();
+  await page.locator('.frame').nth(3).waitFor();
+  assert.ok((await boxes(page)) <= maximumBoxes, `${await boxes(page)} boxes with unfolded stacks`);
+  for (const view of ['2', '3', '4', '?', 'Escape']) await page.keyboard.press(view);
+  assert.deepEqual(complaints, []);
+  await page.close();
+});
+
+test('the keyboard alone leads from the first page to the hop where a connection is lost', async () => {
+  const { page } = await open();
+  assert.match((await page.locator('h1').textContent()) ?? '', /things are broken/);
+  const selected = page.locator('[aria-expanded="true"]');
+  for (let step = 0; step < 4 && !(await selected.allTextContents()).join().includes('shop_db'); step++)
+    await page.keyboard.press('j');
+  await page.keyboard.press('t');
+  await page.locator('.hop.here').waitFor();
+  assert.match(
+    (await page.locator('main').textContent()) ?? '',
+    /1 of 3 tasks cannot be reached[\s\S]*lost here[\s\S]*restart skeind/,
+  );
+  await page.keyboard.press('Escape');
+  await page.locator('.canvas .box').first().waitFor();
+  await page.close();
+});
+
+test('a denied connection opens to the command that allows it', async () => {
+  const { page } = await open();
+  await page.getByRole('button', { name: /shop_web → shop_db:5432\s*denied/ }).click();
+  const fix = page.locator('.row.open .fix code', { hasText: 'skein.policy.from' });
+  assert.equal(await fix.textContent(), large.flows.denials?.[0]?.command);
+  await page.close();
+});
+
+test('the form of a trace keeps what the user types while the cluster changes', async () => {
+  const { page } = await open();
+  await page.evaluate("location.hash = 'trace'");
+  const source = page.locator('[name="source"]');
+  await source.fill('shop_w');
+  await page.waitForTimeout(updateMs * 1.5);
+  assert.equal(await source.inputValue(), 'shop_w');
+  await page.close();
+});
+
+test('both themes follow the system, and failures have a word and a line style', async () => {
+  const backgrounds = new Set<string>();
+  for (const theme of ['light', 'dark'] as const) {
+    const { page } = await open(theme);
+    const background = (): Promise<string> =>
+      page.evaluate('getComputedStyle(document.documentElement).backgroundColor');
+    backgrounds.add(await background());
+    const failing = page.locator('.canvas g.failing').first();
+    assert.match((await failing.textContent()) ?? '', /31% fail/);
+    const dashes = await failing.locator('path').evaluate('(line) => getComputedStyle(line).strokeDasharray');
+    assert.notEqual(dashes, 'none');
+    await page.getByRole('button', { name: /Theme/ }).click();
+    if (theme === 'dark') assert.ok(backgrounds.has(await background()), 'the button chooses the light theme');
+    await page.close();
+  }
+  assert.equal(backgrounds.size, 2);
+});

@@ -1,0 +1,117 @@
+/** `skein -H ssh://…` with OpenSSH on both sides, and a real daemon behind it. */
+import assert from 'node:assert/strict';
+import { execFile, execFileSync, spawn } from 'node:child_process';
+import { randomBytes } from 'node:crypto';
+import { once } from 'node:events';
+import { appendFileSync, mkdirSync, mkdtempDisposableSync, readFileSync, writeFileSync } from 'node:fs';
+import { type AddressInfo, createServer } from 'node:net';
+import { tmpdir } from 'node:os';
+import { dirname, join } from 'node:path';
+import { buffer, text } from 'node:stream/consumers';
+import { test } from 'node:test';
+import { promisify } from 'node:util';
+import { Cluster, eventually, skeinBinary } from '../support/cluster.ts';
+import { commandsOf } from '../support/guide.ts';
+
+test('a daemon through ssh', async (context) => {
+  await using cluster = await Cluster.start('ssh', 1);
+  await cluster.importUbuntu(['node1']);
+  const socket = join(cluster.lab.host('node1').paths.run, 'skein.sock');
+  using temporary = mkdtempDisposableSync(join(tmpdir(), 'skein-ssh-'));
+  const file = (name: string): string => join(temporary.path, name);
+  for (const key of ['host', 'user']) execFileSync('ssh-keygen', ['-q', '-t', 'ed25519', '-N', '', '-f', file(key)]);
+  writeFileSync(
+    file('sshd_config'),
+    `HostKey ${file('host')}\nAuthorizedKeysFile ${file('user.pub')}\nStrictModes no\nPermitRootLogin prohibit-password
+PasswordAuthentication no\nKbdInteractiveAuthentication no\nPermitUserRC no
+SetEnv PATH=${dirname(skeinBinary)}:/usr/bin:/bin SKEIN_HOST=unix://${socket} HOME=${temporary.path}\n`,
+  );
+  writeFileSync(file('known_hosts'), `node1 ${readFileSync(file('host.pub'))}`);
+  writeFileSync(
+    file('ssh_config'),
+    `IdentityFile ${file('user')}\nUserKnownHostsFile ${file('known_hosts')}\nHostKeyAlias node1\nBatchMode yes\n`,
+  );
+  // ssh finds its configuration by the user's entry in /etc/passwd, not by HOME.
+  writeFileSync(file('ssh'), `#!/bin/sh\nexec /usr/bin/ssh -F ${file('ssh_config')} "$@"\n`, { mode: 0o755 });
+  mkdirSync('/run/sshd', { recursive: true });
+
+  const logins = { total: 0, open: 0 };
+  await using server = createServer({ pauseOnConnect: true }, (connection) => {
+    logins.total++;
+    logins.open++;
+    const sshd = spawn('/usr/sbin/sshd', ['-i', '-e', '-f', file('sshd_config')], {
+      stdio: [connection, connection, 'ignore'],
+    });
+    sshd.once('exit', () => logins.open--);
+    connection.destroy();
+  }).listen(0, '127.0.0.1');
+  await once(server, 'listening');
+  const address = `ssh://root@127.0.0.1:${(server.address() as AddressInfo).port}`;
+
+  const env = { PATH: `${temporary.path}:${process.env.PATH}`, HOME: temporary.path };
+  const start = (words: readonly string[], host = address) => {
+    return spawn(skeinBinary, ['-H', host, ...words], { env, detached: true, timeout: 120_000, killSignal: 'SIGKILL' });
+  };
+  const skein = async (words: readonly string[], options: { host?: string; input?: Buffer } = {}) => {
+    const child = start(words, options.host);
+    child.stdin.end(options.input);
+    const [out, err, [code]] = await Promise.all([buffer(child.stdout), text(child.stderr), once(child, 'close')]);
+    return { code, out, err };
+  };
+
+  await context.test('requests in a row share one login', async () => {
+    const { code, out, err } = await skein(['volume', 'create', 'far']);
+    assert.deepEqual([code, String(out), err, logins.total], [0, 'far\n', '', 1]);
+  });
+
+  await context.test('input and output pass whole, with the end of the input and the exit code', async () => {
+    const input = randomBytes(3_000_000);
+    const { code, out, err } = await skein(['run', '--rm', '-i', 'ubuntu', 'sh', '-c', 'cat; echo end >&2; exit 7'], {
+      input,
+    });
+    assert.deepEqual([code, err, out.equals(input)], [7, 'end\n', true]);
+  });
+
+  await context.test('Ctrl-C reaches the container, and its answer comes back', async () => {
+    const script = 'trap "echo bye; exit 3" INT; echo ready; while :; do sleep 0.1; done';
+    const child = start(['run', '--rm', 'ubuntu', 'sh', '-c', script]);
+    let out = '';
+    child.stdout.on('data', (chunk) => {
+      out += chunk;
+    });
+    await Promise.race([once(child.stdout, 'data'), once(child, 'exit')]);
+    assert.ok(child.pid);
+    process.kill(-child.pid, 'SIGINT');
+    const [code] = await once(child, 'close');
+    assert.deepEqual([code, out], [3, 'ready\nbye\n']);
+  });
+
+  await context.test("errors of ssh and of the other side's socket are shown", async () => {
+    const stranger = await skein(['ps'], { host: address.replace('root', 'nobody-here') });
+    assert.match(stranger.err, /^error during connect to ssh:.*status 255: .*Permission denied/s);
+    const missing = await skein(['ps'], { host: `${address}${file("it's $HOME.sock")}` });
+    assert.match(missing.err, /Cannot connect to the Skein daemon at unix:\S+\/it's \$HOME\.sock/);
+  });
+
+  await context.test('the context of docs/client.md deploys a stack', async () => {
+    cluster.must('node1', 'docker swarm init --advertise-addr 172.31.1.5');
+    writeFileSync(file('compose.yaml'), 'services: { web: { image: ubuntu, command: sleep 1000 } }');
+    const options = { cwd: temporary.path, env, timeout: 120_000 };
+    for (const line of commandsOf('docs/client.md#the-command-on-another-machine', 3))
+      await promisify(execFile)(skeinBinary, line.replace('ssh://ann@manager1', address).split(' ').slice(1), options);
+    assert.equal(cluster.must('node1', 'docker service ls --format {{.Name}}'), 'shop_web\n');
+    await promisify(execFile)(skeinBinary, ['context', 'use', 'default'], options);
+  });
+
+  await context.test('a shared connection that outlives the command does not hold it up', async () => {
+    appendFileSync(file('ssh_config'), `ControlMaster auto\nControlPath ${file('shared')}\nControlPersist 300\n`);
+    try {
+      const { code, out } = await skein(['run', '--rm', 'ubuntu', 'echo', 'shared']);
+      assert.deepEqual([code, String(out)], [0, 'shared\n']);
+    } finally {
+      execFileSync(file('ssh'), ['-O', 'exit', '127.0.0.1'], { stdio: 'pipe' });
+    }
+  });
+
+  await eventually('the end of all logins', () => logins.open === 0);
+});

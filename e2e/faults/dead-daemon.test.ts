@@ -1,0 +1,130 @@
+/**
+ * A worker's daemon is killed, and tasks that start elsewhere still reach its containers.
+ * SKEIN_AWAY_SECONDS makes the outage last that much longer.
+ */
+import assert from 'node:assert/strict';
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { Cluster, eventually } from '../support/cluster.ts';
+
+const awaySeconds = Number(process.env.SKEIN_AWAY_SECONDS ?? 0);
+/** Answers with the name of its node. */
+const server = 'mkdir /w; echo $NODE >/w/index.html; exec busybox httpd -f -p 80 -h /w';
+/** Asks its arguments in turn, and prints a line for each answer. */
+const client = `while sleep 0.2; do
+  for to; do echo "$to $(timeout 20 wget -qO- http://$to/ 2>&1 || echo failed)"; done
+done`;
+
+test("a dead daemon's containers stay within reach", async (t) => {
+  await using cluster = await Cluster.start('dead-daemon', 2, { managers: 1 });
+  const { lab } = cluster;
+  const docker = (words: string, ...more: string[]): string =>
+    cluster.must('node1', ['docker', ...words.split(' '), ...more]).trim();
+  const create = (name: string, flags: string, script: string, ...more: string[]): string =>
+    docker(
+      `service create -d --name ${name} --no-resolve-image --stop-signal KILL -e NODE={{.Node.Hostname}} ${flags} ubuntu`,
+      ...['sh', '-c', script, name, ...more],
+    );
+  const on = (node: string): string => `--constraint node.hostname==${node}`;
+  const container = (node: string, service: string): Promise<string> =>
+    eventually(
+      `${service} runs on ${node}`,
+      () => cluster.must(node, ['docker', 'ps', '-q', '-f', `name=^${service}\\.`]).trim() || undefined,
+      90_000,
+    );
+  const onNode2 = async (service: string, format: string): Promise<string> =>
+    cluster.must('node2', ['docker', 'inspect', '-f', format, await container('node2', service)]).trim();
+  const answers = (id: string): string[] => docker(`logs ${id}`).split('\n').filter(Boolean);
+  const get = (id: string, name: string): string =>
+    cluster.run('node1', `docker exec ${id} timeout 3 wget -qO- http://${name}/`).stdout.trim();
+
+  // node1 has no container on `lonely` yet, so only node2 knows who is there.
+  for (const name of ['shared', 'lonely', 'guarded']) docker(`network create -d overlay ${name}`);
+  const networks = '--network shared --network lonely';
+  create('db', `${networks} ${on('node2')} --mount src=data,dst=/data`, server);
+  create('vault', `--network guarded ${on('node2')} --label skein.policy.from=new`, server);
+  create('brief', `--network shared ${on('node2')}`, server);
+  docker('node update --availability pause node1');
+  // Without a health check, its replacement would get requests before it listens.
+  const health = '--health-cmd=wget\t-qO-\t127.0.0.1 --health-interval 1s';
+  create('app', `--network shared --hostname member-{{.Node.Hostname}} ${health}`, server);
+  await container('node2', 'app');
+  docker('node update --availability active node1');
+  create('old', `--network shared ${on('node1')}`, client, 'db', 'app');
+  const address = (service: string, network: string) =>
+    onNode2(service, `{{.NetworkSettings.Networks.${network}.IPAddress}}`);
+  const [db, vault] = [await address('db', 'lonely'), await address('vault', 'guarded')];
+  const brief = Number(await onNode2('brief', '{{.State.Pid}}'));
+  const virtualIp =
+    docker('service inspect -f', '{{(index .Endpoint.VirtualIPs 0).Addr}}', 'vault').split('/')[0] ?? '';
+  const old = await container('node1', 'old');
+  await eventually(
+    'all servers answer',
+    () => ['db', 'app', 'brief'].every((name) => get(old, name) === 'node2'),
+    60_000,
+  );
+  const warmUp = answers(old).length + 1;
+
+  await lab.stopDaemon('node2', 'SIGKILL');
+  const log = join(lab.host('node2').paths.run, 'skein/keeper/keeper.log');
+  await eventually('the keeper gossips', () => readFileSync(log, 'utf8').includes('follows the gossip'), 60_000);
+
+  await t.test('a replacement takes over, and the replaced task keeps its own name', async () => {
+    await container('node1', 'app');
+    const last = (): string[] =>
+      answers(old)
+        .filter((line) => line.startsWith('app '))
+        .slice(-10);
+    await eventually('only the replacement gets requests', () => last().every((line) => line === 'app node1'), 60_000);
+    assert.equal(get(old, 'member-node2'), 'node2');
+  });
+
+  await t.test('the doctor names the stopped daemon', () => {
+    const { stdout, exitCode } = cluster.run('node1', 'skein doctor --only control');
+    assert.match(stdout.replace(/\s+/g, ' '), /node2 does not answer node1 .* skeind has stopped/);
+    assert.equal(exitCode, 1);
+  });
+
+  await sleep(awaySeconds * 1000);
+  const targets = ['db', 'tasks.db', db, 'vault', virtualIp, vault];
+  let fresh = '';
+  let firstAnswers = 0;
+
+  await t.test('a new task reaches them by name, virtual IP and address, also on a guarded network', async () => {
+    create('new', `--network lonely --network guarded ${on('node1')}`, client, ...targets);
+    fresh = await container('node1', 'new');
+    // As with a living daemon, a host that is new on a network needs a moment to get its records.
+    await eventually('each target answers', () => targets.every((name) => get(fresh, name) === 'node2'), 60_000);
+    firstAnswers = answers(fresh).length + 1;
+  });
+
+  await t.test('a guarded network denies the clients that its rules do not name', async () => {
+    create('stranger', `--network guarded ${on('node1')}`, 'exec sleep 9999');
+    assert.equal(get(await container('node1', 'stranger'), vault), '');
+  });
+
+  await t.test('a container that exits loses its name', async () => {
+    process.kill(brief, 'SIGKILL');
+    await eventually(
+      'the name is gone',
+      () => cluster.run('node1', `docker exec ${old} nslookup brief.`).exitCode !== 0,
+      60_000,
+    );
+  });
+
+  await t.test('no request fails, also while the next daemon takes over', async () => {
+    await lab.startDaemon('node2');
+    await eventually('node2 is back', () => docker('node inspect -f {{.Status.State}} node2') === 'ready', 60_000);
+    await container('node2', 'brief');
+    await eventually('the replaced task has stopped', () => get(old, 'member-node2') === '', 60_000);
+    const all = [...answers(old).slice(warmUp), ...answers(fresh).slice(firstAnswers)];
+    t.diagnostic(`${all.length} requests`);
+    assert.deepEqual(
+      all.filter((line) => !/^\S+ node[12]$/.test(line)),
+      [],
+    );
+    assert.deepEqual(new Set(all.map((line) => line.split(' ')[0])), new Set(['app', ...targets]));
+  });
+});
