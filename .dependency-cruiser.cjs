@@ -1,5 +1,5 @@
 /**
- * The direction of dependencies between folders (docs/architecture.md). Each folder lists what it may import. All other
+ * The direction of dependencies between folders (docs/internals/architecture.md). Each folder lists what it may import. All other
  * imports between folders are errors.
  */
 const skein = 'packages/skein/src';

@@ -70,10 +70,10 @@ write('docs/openapi.yaml', openApiDocument());
 
 /** Pages with generated tables between two marks. */
 const pages: ReadonlyArray<readonly [path: string, tables: () => string | Promise<string>]> = [
-  ['docs/api.md', routeTable],
-  ['docs/commands.md', commandTables],
-  ['docs/compatibility.md', compatibilityTables],
-  ['docs/configuration.md', configurationTables],
+  ['docs/reference/api.md', routeTable],
+  ['docs/reference/commands.md', commandTables],
+  ['docs/reference/compatibility.md', compatibilityTables],
+  ['docs/reference/configuration.md', configurationTables],
 ];
 const marks = ['<!-- tables: written by npm run generate -->', '<!-- end of tables -->'] as const;
 for (const [path, tables] of pages) {

@@ -1,4 +1,4 @@
-/** Writes a run into the README and docs/benchmarks.md, between their markers, and into files of its own. */
+/** Writes a run into the README and docs/internals/benchmarks.md, between their markers, and into files of its own. */
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import type { Run } from '../results.ts';
@@ -14,8 +14,8 @@ const end = '<!-- end of figures -->';
 export function documents(run: Run): Record<string, string> {
   return {
     'README.md': filled('README.md', headline(run)),
-    'docs/benchmarks.md': filled('docs/benchmarks.md', figures(run, picture)),
-    [`docs/${picture}`]: chart(run.sections),
+    'docs/internals/benchmarks.md': filled('docs/internals/benchmarks.md', figures(run, picture)),
+    [`docs/internals/${picture}`]: chart(run.sections),
     'bench/results/latest.md': allMeasures(run),
   };
 }

@@ -1,4 +1,4 @@
-/** The published texts: the README's headline, the figures of docs/benchmarks.md, and the page of all measures. */
+/** The published texts: the README's headline, the figures of docs/internals/benchmarks.md, and the page of all measures. */
 import type { Contestant } from '../contestants.ts';
 import type { Figure, Run } from '../results.ts';
 import { sections } from '../sections/index.ts';
@@ -42,7 +42,7 @@ export function headline(run: Run): string {
   return [
     measureTable(run, 'markdown', headlineRows, published),
     `The hosts are namespaces on one machine with ${run.machine.cores} CPUs, without network cards, and their links have Linux's default segments of 64 KB.\n` +
-      'Brackets show the spread, and arrows the better direction. [Benchmarks](docs/benchmarks.md) has the machine, the method and more rows.',
+      'Brackets show the spread, and arrows the better direction. [Benchmarks](docs/internals/benchmarks.md) has the machine, the method and more rows.',
   ].join('\n\n');
 }
 
@@ -61,12 +61,12 @@ export function figures(run: Run, picture: string): string {
     layOut('markdown', ['', 'ratio'], ratios),
     ...scale.flatMap(({ measures }) => ['## Scale', measureTable(run, 'markdown', Object.keys(measures), published)]),
     ...failures(run),
-    '[All measures](../bench/results/latest.md) include the CPU cost of each rate. `bench/results/latest.json` has every value.',
+    '[All measures](../../bench/results/latest.md) include the CPU cost of each rate. `bench/results/latest.json` has every value.',
   ].join('\n\n');
 }
 
 export function allMeasures(run: Run): string {
-  const method = '`npm run bench` writes this page. [Benchmarks](../../docs/benchmarks.md) explains it.';
+  const method = '`npm run bench` writes this page. [Benchmarks](../../docs/internals/benchmarks.md) explains it.';
   return `${['# All measures', method, origin(run), resultTable(run, 'markdown'), ...failures(run)].join('\n\n')}\n`;
 }
 

@@ -125,7 +125,7 @@ test('docker build makes images of this host', async (context) => {
     const storage = ['buildah', '--root', join(directory, 'storage'), '--runroot', join(directory, 'run')];
     const scratch = writeContext({ Dockerfile: 'FROM scratch\nCOPY word /word\nCMD ["none"]\n', word: 'x' });
     context.after(() => rmSync(scratch, { recursive: true }));
-    const printed = commandsOf('docs/building.md#buildah-and-docker-load', 3).map((line) =>
+    const printed = commandsOf('docs/guides/building.md#buildah-and-docker-load', 3).map((line) =>
       cluster.must('node1', `env -C ${scratch} ${line.replace(/^buildah/, storage.join(' '))}`),
     );
     assert.match(printed.join(''), /Loaded image: app:latest/);

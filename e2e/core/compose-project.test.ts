@@ -1,4 +1,4 @@
-/** Follows docs/compose.md on three nodes without a registry. Its Compose file, `.env` and commands come from that page. */
+/** Follows docs/guides/compose.md on three nodes without a registry. Its Compose file, `.env` and commands come from that page. */
 import assert from 'node:assert/strict';
 import { appendFileSync, cpSync, mkdtempDisposableSync, readFileSync, utimesSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -9,9 +9,9 @@ import { Cluster, eventually, type Outcome, skeinBinary } from '../support/clust
 import { commandsOf, fileOf } from '../support/guide.ts';
 import { answered, assertNoFailure, summary, underLoad } from '../support/under-load.ts';
 
-const [deploy = ''] = commandsOf('docs/compose.md#deploy', 1);
-const [dryRun = '', deployAgain = ''] = commandsOf('docs/compose.md#change-the-code-or-the-secret', 2);
-const [rollBack = ''] = commandsOf('docs/compose.md#roll-back', 1);
+const [deploy = ''] = commandsOf('docs/guides/compose.md#deploy', 1);
+const [dryRun = '', deployAgain = ''] = commandsOf('docs/guides/compose.md#change-the-code-or-the-secret', 2);
+const [rollBack = ''] = commandsOf('docs/guides/compose.md#roll-back', 1);
 
 const url = (address: string): string => `http://${address}:8080/cgi-bin/order`;
 const addresses = ['172.31.1.5', '172.31.1.6', '172.31.1.7'];
@@ -33,8 +33,8 @@ test('a Compose project is deployed, changed and rolled back without a failed re
   const project = join(directory.path, 'project');
   const path = (name: string): string => join(project, name);
   cpSync(join(import.meta.dirname, 'compose-project'), project, { recursive: true });
-  writeFileSync(path('compose.yaml'), fileOf('docs/compose.md', 'yaml'));
-  writeFileSync(path('.env'), fileOf('docs/compose.md', 'ini'));
+  writeFileSync(path('compose.yaml'), fileOf('docs/guides/compose.md', 'yaml'));
+  writeFileSync(path('.env'), fileOf('docs/guides/compose.md', 'ini'));
   writeFileSync(path('api_key.txt'), 'first key');
 
   await using cluster = await Cluster.start('compose-project', 3, { image: false, managers: 1 });

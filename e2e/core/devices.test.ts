@@ -1,4 +1,4 @@
-/** Follows docs/devices.md. A CDI file in the form that nvidia-ctk writes stands in for a GPU. */
+/** Follows docs/guides/devices.md. A CDI file in the form that nvidia-ctk writes stands in for a GPU. */
 import assert from 'node:assert/strict';
 import { mkdtempDisposableSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';

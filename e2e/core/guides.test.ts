@@ -36,7 +36,7 @@ async function writeStandIns(directory: string): Promise<void> {
 test('the README and the short guides', { timeout: 540_000 }, async (context) => {
   using directory = mkdtempDisposableSync(join(tmpdir(), 'skein-guides-'));
   const write = (name: string, text: string): void => writeFileSync(join(directory.path, name), text);
-  const [daemon = '', scrape = ''] = commandsOf('docs/monitoring.md#metrics-for-prometheus', 2).map(inLab);
+  const [daemon = '', scrape = ''] = commandsOf('docs/operations/monitoring.md#metrics-for-prometheus', 2).map(inLab);
   const daemonFlags = { node1: daemon.replace(/^skein daemon /, '').split(' ') };
   await using cluster = await Cluster.start('guides', 3, { image: false, daemonFlags });
 
@@ -61,7 +61,7 @@ test('the README and the short guides', { timeout: 540_000 }, async (context) =>
   await context.test('README: three servers become a cluster, and run the shop', async () => {
     const commands = commandsOf('README.md#install-a-cluster', 5).map(inLab);
     const [init = '', joinSwarm = '', deploy = '', list = '', doctor = ''] = commands;
-    const [gateway = ''] = commandsOf('docs/networks.md#the-way-to-the-outside-docker_gwbridge', 1);
+    const [gateway = ''] = commandsOf('docs/guides/networks.md#the-way-to-the-outside-docker_gwbridge', 1);
     await type('node3', gateway);
     const [token = ''] = /SWMTKN\S+/.exec(await type('node1', init)) ?? [];
     // A busy test machine must not cost a node its tasks.
@@ -78,10 +78,10 @@ test('the README and the short guides', { timeout: 540_000 }, async (context) =>
   });
 
   await context.test('monitoring and troubleshooting: flows, metrics and saved facts', async () => {
-    const [flows = ''] = commandsOf('docs/monitoring.md#who-talks-to-whom', 1);
+    const [flows = ''] = commandsOf('docs/operations/monitoring.md#who-talks-to-whom', 1);
     await until('node1', `${get(addresses.node2)}; ${flows}`, /^outside +shop_web:80 /m);
     await until('node2', scrape, /^skein_gossip_peers\{state="alive"\} 2$/m);
-    const [save = '', replay = ''] = commandsOf('docs/troubleshooting.md#report-a-bug', 2);
+    const [save = '', replay = ''] = commandsOf('docs/operations/troubleshooting.md#report-a-bug', 2);
     await until('node1', save, /checks passed/);
     assert.match(await type('outside', replay), /^3 nodes, 2 services, 4 tasks: all \d+ checks passed/);
   });
@@ -90,9 +90,9 @@ test('the README and the short guides', { timeout: 540_000 }, async (context) =>
   await context.test('side by side', { concurrency: true }, async (together) => {
     await Promise.all([
       together.test('building and api: a service without a registry, and commands in its tasks', async () => {
-        const commands = commandsOf('docs/building.md#services-without-a-registry', 4);
+        const commands = commandsOf('docs/guides/building.md#services-without-a-registry', 4);
         const [build = '', create = '', update = '', rollBack = ''] = commands;
-        const [shell = '', second = '', onNode = ''] = commandsOf('docs/api.md#commands-in-tasks', 3);
+        const [shell = '', second = '', onNode = ''] = commandsOf('docs/reference/api.md#commands-in-tasks', 3);
         write('.dockerignore', '*');
         write('Dockerfile', 'FROM nginx\nENV WORD=first\n');
         for (const line of [build, create, 'docker service create -d --name agent --mode global nginx'])
@@ -107,8 +107,8 @@ test('the README and the short guides', { timeout: 540_000 }, async (context) =>
       }),
 
       together.test('labels and troubleshooting: labels of services', async () => {
-        const [failover = ''] = commandsOf('docs/labels.md#labels-of-services', 1);
-        const [skip = ''] = commandsOf('docs/troubleshooting.md#symptoms', 1);
+        const [failover = ''] = commandsOf('docs/reference/labels.md#labels-of-services', 1);
+        const [skip = ''] = commandsOf('docs/operations/troubleshooting.md#symptoms', 1);
         for (const name of ['db', 'scanner']) await type('node1', `docker service create -d --name ${name} redis`);
         for (const line of [failover, skip]) await type('node1', line);
         assert.equal(await inspect('db', 'Spec.Labels'), '{"skein.failover":"never"}');
@@ -118,11 +118,11 @@ test('the README and the short guides', { timeout: 540_000 }, async (context) =>
       together.test('networks: macvlan for a container, and for a service', async () => {
         await type('outside', 'ip address add 192.168.1.1/24 dev eth0');
         let container = '';
-        for (const line of commandsOf('docs/networks.md#containers-on-your-own-ethernet-macvlan', 2))
+        for (const line of commandsOf('docs/guides/networks.md#containers-on-your-own-ethernet-macvlan', 2))
           container = await type('node1', line);
         await until('outside', get('192.168.1.200'), /^nginx$/);
         await type('node1', `docker rm -f ${container}; docker network rm lan`);
-        const [settings = '', ...onManager] = commandsOf('docs/networks.md#macvlan-for-services', 3);
+        const [settings = '', ...onManager] = commandsOf('docs/guides/networks.md#macvlan-for-services', 3);
         const first = (host: string): string => `192.168.1.${192 + 16 * hosts.indexOf(host)}`;
         for (const host of hosts) await type(host, settings.replace('192.168.1.192', first(host)));
         for (const line of onManager) await type('node1', line);
@@ -130,7 +130,7 @@ test('the README and the short guides', { timeout: 540_000 }, async (context) =>
       }),
 
       together.test('networks, publishing, stack files and policy', async () => {
-        const [filter = ''] = commandsOf('docs/networks.md#filtering-with-docker-user', 1);
+        const [filter = ''] = commandsOf('docs/guides/networks.md#filtering-with-docker-user', 1);
         const published = get(`${addresses.node1}:8080`);
         await type('node1', 'docker run -d --name filtered -p 8080:80 nginx');
         await until('outside', published, /^nginx$/);
@@ -138,8 +138,8 @@ test('the README and the short guides', { timeout: 540_000 }, async (context) =>
         await assert.rejects(type('outside', published), /curl: \(28\)/);
         await type('node1', 'iptables -D DOCKER-USER 1; docker rm -f filtered');
 
-        const [publish = ''] = commandsOf('docs/publishing.md#publishing-on-one-address-or-some-nodes', 1);
-        write('stack.yml', fileOf('docs/publishing.md', 'yaml'));
+        const [publish = ''] = commandsOf('docs/guides/publishing.md#publishing-on-one-address-or-some-nodes', 1);
+        write('stack.yml', fileOf('docs/guides/publishing.md', 'yaml'));
         await type('node1', 'docker node update --label-add edge=true node2');
         await type('node1', publish);
         await until('node1', get('127.0.0.1:8080'), /^admin$/);
@@ -147,7 +147,7 @@ test('the README and the short guides', { timeout: 540_000 }, async (context) =>
         for (const closed of [published, get(`${addresses.node1}:443`)])
           await assert.rejects(type('outside', closed), /curl: \((7|28)\)/);
 
-        const [merged = '', production = '', deploy = ''] = commandsOf('docs/stack-files.md#stack-files', 3);
+        const [merged = '', production = '', deploy = ''] = commandsOf('docs/reference/stack-files.md#stack-files', 3);
         const audit = '{ deploy: { labels: { skein.policy.mode: audit } } }';
         write('compose.yaml', shop);
         write('compose.override.yaml', `services: { web: ${audit}, cache: ${audit} }`);
@@ -158,7 +158,7 @@ test('the README and the short guides', { timeout: 540_000 }, async (context) =>
         assert.match(await type('node1', production), /image: toolbox/);
         await type('node1', deploy);
 
-        const [suggest = '', enforce = ''] = commandsOf('docs/policy.md#from-audit-to-enforcement', 2);
+        const [suggest = '', enforce = ''] = commandsOf('docs/guides/policy.md#from-audit-to-enforcement', 2);
         const ask = 'skein service exec shop_web timeout 5 wget -qO- http://cache:6379/';
         write('stack.yml', audited);
         await until('node1', `${ask}; ${suggest}; cat policy.yml`, /skein\.policy\.from: .*web:6379/);

@@ -1,4 +1,4 @@
-/** Every field of the requests for networks that docs/compatibility.md calls supported has an effect in the kernel. */
+/** Every field of the requests for networks that docs/reference/compatibility.md calls supported has an effect in the kernel. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { withField } from '../../packages/skein/src/api/compatibility/body.ts';

@@ -1,5 +1,5 @@
 /**
- * Every field that docs/compatibility.md calls supported has an effect that a test observes: in a container, on its host or
+ * Every field that docs/reference/compatibility.md calls supported has an effect that a test observes: in a container, on its host or
  * on the wire. The list of fields is in packages/skein/src/api/compatibility, the probes are in e2e/core/options. This test
  * runs those for standalone containers and commits, `service-options.test.ts` runs all others.
  */

@@ -93,11 +93,11 @@ SetEnv PATH=${dirname(skeinBinary)}:/usr/bin:/bin SKEIN_HOST=unix://${socket} HO
     assert.match(missing.err, /Cannot connect to the Skein daemon at unix:\S+\/it's \$HOME\.sock/);
   });
 
-  await context.test('the context of docs/client.md deploys a stack', async () => {
+  await context.test('the context of docs/guides/client.md deploys a stack', async () => {
     cluster.must('node1', 'docker swarm init --advertise-addr 172.31.1.5');
     writeFileSync(file('compose.yaml'), 'services: { web: { image: ubuntu, command: sleep 1000 } }');
     const options = { cwd: temporary.path, env, timeout: 120_000 };
-    for (const line of commandsOf('docs/client.md#the-command-on-another-machine', 3))
+    for (const line of commandsOf('docs/guides/client.md#the-command-on-another-machine', 3))
       await promisify(execFile)(skeinBinary, line.replace('ssh://ann@manager1', address).split(' ').slice(1), options);
     assert.equal(cluster.must('node1', 'docker service ls --format {{.Name}}'), 'shop_web\n');
     await promisify(execFile)(skeinBinary, ['context', 'use', 'default'], options);

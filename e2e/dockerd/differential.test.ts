@@ -11,7 +11,7 @@ import { pagePath, pageText } from './differential/page.ts';
 import { surprises } from './differential/part.ts';
 import { parts } from './differential/parts.ts';
 
-test('docs/differences.md shows the listed differences', () => {
+test('docs/reference/differences.md shows the listed differences', () => {
   assert.equal(
     readFileSync(pagePath, 'utf8'),
     pageText(),

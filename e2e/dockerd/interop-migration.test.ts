@@ -1,4 +1,4 @@
-/** Runs docs/migration.md on a Docker swarm: each command as printed there. Around each move, it checks what must not change. */
+/** Runs docs/operations/migration.md on a Docker swarm: each command as printed there. Around each move, it checks what must not change. */
 import assert from 'node:assert/strict';
 import { existsSync, mkdtempDisposableSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -92,7 +92,7 @@ test('a Docker swarm moves to Skein and back, and loses no row', async (context)
     await eventually('the swarm is the same', () => assert.deepEqual(describe(swarm), original) ?? true, 60_000);
     return output;
   };
-  await followGuide(context, 'migration.md', {
+  await followGuide(context, 'operations/migration.md', {
     run: ({ host, command }) => {
       const [program, , ...flags] = command.split(' ');
       if (program === 'docker')

@@ -51,7 +51,7 @@ test('hosts with new addresses', { timeout: 420_000 }, async (context) => {
     move('node1', '172.31.1.5', '172.31.1.55');
     const advice = /no longer has the address 172\.31\.1\.5, .*"skein swarm readdress --advertise-addr NEW_ADDRESS"/;
     await eventually('docker info says so', () => advice.test(info('node1', 'Error')));
-    const [onManager = '', onWorker = ''] = commandsOf('docs/managers.md#a-host-has-a-new-address', 2);
+    const [onManager = '', onWorker = ''] = commandsOf('docs/operations/managers.md#a-host-has-a-new-address', 2);
     on('node1', onManager.replace('1.58', '1.55'));
     on('node2', onWorker.replace('1.58', '1.55'));
     assert.deepEqual([info('node1', 'NodeAddr'), info('node1', 'Error')], ['172.31.1.55', '']);

@@ -1,4 +1,4 @@
-/** Runs docs/managers.md: each command as printed there, until its output matches the guide. */
+/** Runs docs/operations/managers.md: each command as printed there, until its output matches the guide. */
 import assert from 'node:assert/strict';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -43,10 +43,10 @@ test('three managers, from installation to a restored backup', { timeout: 600_00
     if (act === 'restart') await lab.startDaemon(host);
   };
 
-  await followGuide(context, 'managers.md', { run, prepare });
+  await followGuide(context, 'operations/managers.md', { run, prepare });
   await context.test("the copy of a stopped manager's directory", async (again) => {
     await lab.stopDaemon('node1', 'SIGKILL');
     const other = (step: Step) => run({ ...step, command: step.command.replace('swarm.tar', 'swarm-files.tar') });
-    await followGuide(again, 'managers.md', { run: other, prepare }, 'all-managers-are-lost');
+    await followGuide(again, 'operations/managers.md', { run: other, prepare }, 'all-managers-are-lost');
   });
 });

@@ -4,7 +4,8 @@ import { join } from 'node:path';
 
 export const root = join(import.meta.dirname, '../..');
 /** The README and the guides, as paths from the root. */
-export const guidePages = (): string[] => globSync(['README.md', 'docs/*.md'], { cwd: root }).sort();
+export const guidePages = (): string[] =>
+  globSync(['README.md', 'docs/*.md', 'docs/!(adr)/*.md'], { cwd: root }).sort();
 
 export interface Block {
   /** The page and the anchor of the nearest heading, such as `README.md#limits`. */

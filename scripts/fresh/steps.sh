@@ -12,8 +12,8 @@ step() {
 
 step 'npm run demo'
 step 'npm test'
-install=$(sed -n "s|^\(npm install .*git+file://\)/path/to/skein$|\1$PWD|p" docs/installation.md)
-step "cd /; ${install:?docs/installation.md has no installation from git}; skein lab up --nodes 1; skein lab down"
+install=$(sed -n "s|^\(npm install .*git+file://\)/path/to/skein$|\1$PWD|p" docs/start/installation.md)
+step "cd /; ${install:?docs/start/installation.md has no installation from git}; skein lab up --nodes 1; skein lab down"
 step 'sh scripts/setup.sh --full'
 printf '\ntest:fresh: commit %s, npm %s\n%s' "$(git rev-parse --short HEAD)" "$(npm --version)" "$summary"
 exit "$failed"

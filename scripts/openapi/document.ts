@@ -1,4 +1,4 @@
-/** Writes the `/skein` routes as docs/openapi.yaml, and as the table of docs/api.md. */
+/** Writes the `/skein` routes as docs/openapi.yaml, and as the table of docs/reference/api.md. */
 import { join } from 'node:path';
 import { stringify } from 'yaml';
 import * as z from 'zod';

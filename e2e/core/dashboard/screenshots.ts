@@ -1,4 +1,4 @@
-/** `npm run screenshots`: takes the pictures of docs/dashboard.md from a real lab, in which a firewall rule breaks something. */
+/** `npm run screenshots`: takes the pictures of docs/guides/dashboard.md from a real lab, in which a firewall rule breaks something. */
 import { mkdirSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import type { Browser, Page } from 'playwright-core';

@@ -1,9 +1,9 @@
-/** The text of docs/differences.md. Run as a program, this file writes the page. */
+/** The text of docs/reference/differences.md. Run as a program, this file writes the page. */
 import { writeFileSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { parts } from './parts.ts';
 
-export const pagePath = resolve(import.meta.dirname, '../../../docs/differences.md');
+export const pagePath = resolve(import.meta.dirname, '../../../docs/reference/differences.md');
 
 const head = `# Measured differences from dockerd
 

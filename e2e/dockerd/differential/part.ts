@@ -1,7 +1,7 @@
 /** A part of the differential test, and how the observations of both engines are compared. */
 import type { Engine, EngineName } from './engine.ts';
 
-/** A difference that is meant to be. docs/differences.md shows it to users. */
+/** A difference that is meant to be. docs/reference/differences.md shows it to users. */
 export interface Difference {
   readonly subject: string;
   /** The difference and its reason. Markdown. */
@@ -15,7 +15,7 @@ export interface Difference {
 }
 
 export interface Part {
-  /** The name of its test, and its heading in docs/differences.md. */
+  /** The name of its test, and its heading in docs/reference/differences.md. */
   readonly title: string;
   /**
    * Runs on both engines at once. Parts share the engines, so each one uses names of its own.

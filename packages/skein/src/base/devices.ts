@@ -2,7 +2,7 @@
 import { SkeinError } from './errors.ts';
 
 const invalid = (text: string): SkeinError => new SkeinError('InvalidArgument', text);
-/** docs/limits.md lists this. */
+/** docs/reference/limits.md lists this. */
 const maxGpus = 1_024;
 
 /** @returns whether the text has the form `vendor.com/class=name`. */

@@ -3,7 +3,7 @@
 /* eslint-disable */
 
 // NetworkDB's messages inside memberlist user messages, as libnetwork sends them
-// (field tables: docs/protocols.md, "NetworkDB"; the source of the rule is libnetwork's networkdb.proto).
+// (field tables: docs/internals/protocols.md, "NetworkDB"; the source of the rule is libnetwork's networkdb.proto).
 
 import type { GenEnum, GenFile, GenMessage } from "@bufbuild/protobuf/codegenv2";
 import type { Message } from "@bufbuild/protobuf";

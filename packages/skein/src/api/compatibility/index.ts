@@ -1,5 +1,5 @@
 /**
- * What Skein does with every field of the request bodies of Docker's API 1.51. docs/compatibility.md is generated from
+ * What Skein does with every field of the request bodies of Docker's API 1.51. docs/reference/compatibility.md is generated from
  * this list (`npm run generate`). Tests compare it with the API's definition, send what it calls rejected, and observe the
  * effect of what it calls supported. The engine rejects fields according to it.
  */

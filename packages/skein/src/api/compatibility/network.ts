@@ -24,7 +24,7 @@ export const networkCreate: Fields = {
   EnableIPv6: supported('--ipv6', 'also for overlay networks, where Docker ignores it'),
   Options: supported(
     '--opt',
-    'a known option that the driver does not support is rejected: see [networks](networks.md)',
+    'a known option that the driver does not support is rejected: see [networks](../guides/networks.md)',
   ),
   Labels: supported('--label'),
 };
@@ -35,7 +35,10 @@ export const networkConnect: Fields = {
     ...endpointFields,
     Links: rejected(['other:alias'], 'create the container with --link', '--link'),
     DriverOpts: supported('--driver-opt', endpointOptions),
-    GwPriority: supported('--gw-priority', 'decides [the order of networks](networks.md#the-order-of-networks)'),
+    GwPriority: supported(
+      '--gw-priority',
+      'decides [the order of networks](../guides/networks.md#the-order-of-networks)',
+    ),
   }),
 };
 export const networkDisconnect: Fields = {

@@ -11,7 +11,7 @@ function flagsOf(command: string): string[] {
   return [...help.matchAll(/^ {2}(?:-\w, | {4})(--[a-z0-9-]+)/gm)].map((match) => match[1] ?? '');
 }
 
-test('docs/compatibility.md lists every flag of the installed docker client', {
+test('docs/reference/compatibility.md lists every flag of the installed docker client', {
   skip: !hasDockerCli && 'no docker command',
 }, () => {
   for (const { name, request, clientFlags } of commands) {

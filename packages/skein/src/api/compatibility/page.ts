@@ -1,4 +1,4 @@
-/** Renders the list of fields as the tables of docs/compatibility.md, by the flags of Docker's commands. */
+/** Renders the list of fields as the tables of docs/reference/compatibility.md, by the flags of Docker's commands. */
 import { type Field, requests } from './index.ts';
 
 /** A command of Docker's, the request that it sends, and the flags that the client handles by itself or sends elsewhere. */
@@ -42,7 +42,7 @@ export const commands: readonly Command[] = [
       '--no-resolve-image': client,
       '--quiet': client,
       '--with-registry-auth':
-        '`skein` reads `~/.docker/config.json` and asks its [credential helpers](client.md#registries)',
+        '`skein` reads `~/.docker/config.json` and asks its [credential helpers](../guides/client.md#registries)',
     },
   },
   { name: 'network create', request: 'network create', clientFlags: {} },

@@ -1,5 +1,5 @@
 /**
- * policy: the `skein.policy.*` labels, the rule set of a swarm, and the verdict for a connection (docs/policy.md).
+ * policy: the `skein.policy.*` labels, the rule set of a swarm, and the verdict for a connection (docs/guides/policy.md).
  * Its functions are pure, so that managers, nodes and the command line share them.
  */
 

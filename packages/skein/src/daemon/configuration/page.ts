@@ -1,4 +1,4 @@
-/** Renders the keys as the tables of docs/configuration.md. */
+/** Renders the keys as the tables of docs/reference/configuration.md. */
 import * as z from 'zod';
 import { type DockerKey, dockerKeys } from './docker-keys.ts';
 import { flagOf } from './flags.ts';

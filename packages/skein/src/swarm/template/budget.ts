@@ -5,7 +5,7 @@ const mebi = 1024 * 1024;
 const each = { steps: 10_000, length: mebi } as const;
 const together = { steps: 200_000, results: 64 * mebi } as const;
 
-/** The budget of all templates of one task. docs/limits.md states the numbers. */
+/** The budget of all templates of one task. docs/reference/limits.md states the numbers. */
 export class TemplateBudget {
   readonly limits: Limits;
   readonly #longestOutput: number;

@@ -1,4 +1,4 @@
-/** The messages of an exec between nodes. docs/protocols.md describes their order. */
+/** The messages of an exec between nodes. docs/internals/protocols.md describes their order. */
 import * as z from 'zod';
 
 export const execChannel = 'exec';

@@ -1,4 +1,4 @@
-/** The messages about images between nodes. docs/protocols.md describes their order. */
+/** The messages about images between nodes. docs/internals/protocols.md describes their order. */
 import * as z from 'zod';
 
 /** Asks a manager what a name means there. */

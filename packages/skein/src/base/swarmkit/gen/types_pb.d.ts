@@ -6,7 +6,7 @@
 //
 // Every file here describes the wire of github.com/moby/swarmkit (api/*.proto, as moby vendors it): numbers,
 // types and message names are its facts. Field names are ours where swarmkit's carry Go spelling (VXLANUDPPort);
-// the wire does not see them. docs/protocols.md, "gRPC", has the field tables and what the values mean.
+// the wire does not see them. docs/internals/protocols.md, "gRPC", has the field tables and what the values mean.
 //
 // swarmkit's Go encoder always sends annotations, meta, spec, status and certificate, even when empty. A decoder must
 // read an absent one as empty.

@@ -3,7 +3,7 @@
 /* eslint-disable */
 
 // The value of a row in NetworkDB's `endpoint_table`, by endpoint ID: who answers for a name and a service.
-// Source: libnetwork agent.proto; docs/protocols.md, "Tables".
+// Source: libnetwork agent.proto; docs/internals/protocols.md, "Tables".
 
 import type { GenEnum, GenFile, GenMessage } from "@bufbuild/protobuf/codegenv2";
 import type { Message } from "@bufbuild/protobuf";

@@ -3,7 +3,7 @@
 /* eslint-disable */
 
 // The value of a row in NetworkDB's `overlay_peer_table`, by endpoint ID: where an endpoint of an overlay network is.
-// Source: libnetwork drivers/overlay/overlay.proto; docs/protocols.md, "Tables".
+// Source: libnetwork drivers/overlay/overlay.proto; docs/internals/protocols.md, "Tables".
 
 import { fileDesc, messageDesc } from "@bufbuild/protobuf/codegenv2";
 

@@ -15,7 +15,7 @@ import { mapValues } from './values.ts';
 import { inFile, projectVariables, withVariables } from './variables.ts';
 import { readYaml, type YamlDocument } from './yaml.ts';
 
-/** docs/stack-files.md lists these. */
+/** docs/reference/stack-files.md lists these. */
 const limits = { includes: 1_000, chain: 100 } as const;
 const sections = ['services', 'networks', 'volumes', 'secrets', 'configs'] as const;
 

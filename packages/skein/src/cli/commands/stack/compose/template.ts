@@ -4,7 +4,7 @@ import { CommandError } from '../../../command/errors.ts';
 /** @param hasFallback whether the text provides for a variable that is not set. */
 export type Lookup = (name: string, hasFallback?: boolean) => string | undefined;
 
-/** docs/stack-files.md lists this. */
+/** docs/reference/stack-files.md lists this. */
 const maxNesting = 100;
 
 /** Replaces `$A`, `${A}`, `${A:-default}`, `${A:+other}`, `${A:?error}` and `$$`. @throws CommandError */

@@ -2,7 +2,7 @@
 import { type Alias, isAlias, isMap, isPair, isScalar, isSeq, type Node, type Pair, type Scalar } from 'yaml';
 import { asText, type Json } from '../../../client/json.ts';
 
-/** docs/stack-files.md lists these. All count with aliases expanded. */
+/** docs/reference/stack-files.md lists these. All count with aliases expanded. */
 export const limits = { depth: 100, values: 1_000_000, characters: 64 * 1024 ** 2 } as const;
 
 /** Keys of numbers that people write in other ways than the shortest, such as `0440` and `0.50`. */
