@@ -138,7 +138,7 @@ const updateStatus = table(UpdateStatusSchema, [
   field(
     'State',
     'state',
-    words(
+    words<UpdateState>(
       {
         updating: UpdateState.UPDATING,
         paused: UpdateState.PAUSED,
