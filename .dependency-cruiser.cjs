@@ -1,178 +1,55 @@
-/**
- * The direction of dependencies between folders (docs/internals/architecture.md). Each folder lists what it may import. All other
- * imports between folders are errors.
- */
+/** The direction of dependencies between folders (docs/internals/architecture.md). */
 const skein = 'packages/skein/src';
-/** Folder → folders that it may import, besides itself and packages. */
-const folders = {
-  common: [],
-  state: ['common', 'swarm/gen'],
-  nftables: ['common'],
-  template: ['common'],
-  configuration: ['common'],
-  policy: ['common'],
-  network: ['common', 'state', 'nftables', 'policy'],
-  discovery: ['common', 'state', 'nftables'],
-  container: ['common', 'state', 'template'],
-  balancer: ['common', 'state', 'nftables', 'network', 'discovery'],
-  sandbox: ['common', 'state', 'nftables', 'policy', 'network', 'discovery', 'balancer'],
-  keeper: ['common', 'state', 'container', 'discovery', 'network', 'sandbox', 'executor'],
-  standalone: ['common', 'state', 'container', 'sandbox'],
-  build: ['common', 'container', 'sandbox'],
-  'swarm/gen': [],
-  'swarm/keys': ['common', 'state'],
-  'swarm/identity': ['common', 'state', 'swarm/gen', 'swarm/keys'],
-  'swarm/store': ['common', 'state', 'swarm/gen', 'swarm/keys'],
-  'swarm/replication': ['common', 'state', 'swarm/gen', 'swarm/keys', 'swarm/identity', 'swarm/store'],
-  'swarm/template': ['common', 'template', 'swarm/gen'],
-  'swarm/spec': ['common', 'swarm/gen'],
-  'swarm/manager': [
-    'swarm/spec',
-    'common',
-    'policy',
-    'swarm/gen',
-    'swarm/keys',
-    'swarm/identity',
-    'swarm/store',
-    'swarm/replication',
-    'swarm/template',
+
+/**
+ * For the source and some of its folders: the rows of their subfolders, from top to bottom. A folder may import only
+ * those in the rows below its own.
+ */
+const rowsIn = {
+  '': [
+    ['from-docker'],
+    ['cli', 'daemon'],
+    ['api', 'lab', 'compose'],
+    ['tasks', 'observe'],
+    ['runtime', 'swarm'],
+    ['net'],
+    ['base'],
   ],
-  'swarm/agent': ['common', 'state', 'swarm/gen', 'swarm/identity'],
-  'swarm/node': [
-    'common',
-    'state',
-    'swarm/gen',
-    'swarm/keys',
-    'swarm/identity',
-    'swarm/store',
-    'swarm/replication',
-    'swarm/manager',
-    'swarm/agent',
+  'tasks/': [['exec', 'image-sharing'], ['executor']],
+  'runtime/': [['build', 'standalone'], ['container']],
+  'swarm/': [
+    ['node', 'rpc'],
+    ['manager', 'agent'],
+    ['replication'],
+    ['identity', 'store'],
+    ['keys', 'spec', 'template'],
   ],
-  executor: [
-    'swarm/spec',
-    'common',
-    'state',
-    'policy',
-    'swarm/gen',
-    'swarm/agent',
-    'swarm/template',
-    'container',
-    'sandbox',
-  ],
-  'diagnosis/doctor': ['common', 'policy'],
-  diagnosis: [
-    'common',
-    'policy',
-    'swarm/gen',
-    'swarm/identity',
-    'swarm/manager',
-    'swarm/node',
-    'swarm/spec',
-    'nftables',
-    'network',
-    'discovery',
-    'balancer',
-    'sandbox',
-  ],
-  traffic: ['common', 'state', 'policy', 'network', 'discovery', 'diagnosis'],
-  'image-sharing': [
-    'common',
-    'container',
-    'diagnosis',
-    'swarm/gen',
-    'swarm/identity',
-    'swarm/manager',
-    'swarm/node',
-    'swarm/spec',
-  ],
-  'task-exec': [
-    'common',
-    'container',
-    'diagnosis',
-    'executor',
-    'swarm/gen',
-    'swarm/identity',
-    'swarm/manager',
-    'swarm/node',
-  ],
-  engine: [
-    'swarm/spec',
-    'common',
-    'task-exec',
-    'image-sharing',
-    'policy',
-    'build',
-    'diagnosis',
-    'traffic',
-    'swarm/gen',
-    'swarm/node',
-    'swarm/manager',
-    'container',
-    'network',
-    'sandbox',
-    'executor',
-    'standalone',
-  ],
-  lab: ['common', 'network', 'discovery', 'balancer', 'diagnosis'],
-  // The types of the traffic API have no code.
-  cli: ['common', 'policy', 'lab', 'template', 'diagnosis/doctor', 'traffic'],
-  // It runs the checks of the daemon and the API without a daemon.
-  migration: [
-    'common',
-    'state',
-    'configuration',
-    'cli',
-    'container',
-    'daemon',
-    'engine',
-    'keeper',
-    'network',
-    'swarm/gen',
-    'swarm/keys',
-    'swarm/identity',
-    'swarm/store',
-    'swarm/replication',
-    'swarm/manager',
-    'swarm/agent',
-    'swarm/node',
-  ],
-  daemon: [
-    'common',
-    'policy',
-    'state',
-    'configuration',
-    'build',
-    'swarm/gen',
-    'swarm/identity',
-    'swarm/store',
-    'swarm/manager',
-    'swarm/agent',
-    'swarm/node',
-    'executor',
-    'container',
-    'network',
-    'discovery',
-    'balancer',
-    'sandbox',
-    'standalone',
-    'diagnosis',
-    'traffic',
-    'engine',
-    'keeper',
-    'image-sharing',
-    'task-exec',
-  ],
+  'net/': [['sandbox'], ['balancer'], ['overlay', 'discovery'], ['nftables']],
 };
-const folderRules = Object.entries(folders).map(([folder, allowed]) => ({
-  name: `direction-${folder.replace('/', '-')}`,
-  severity: 'error',
-  comment: `${folder} may import only: ${allowed.join(', ') || 'nothing'}`,
-  from: { path: `^${skein}/${folder}/` },
-  to: { path: `^${skein}/`, pathNot: `^${skein}/(${[folder, ...allowed].join('|')})/` },
-}));
+
+const rowRules = Object.entries(rowsIn).flatMap(([parent, rows]) =>
+  rows.flatMap((row, index) =>
+    row.map((folder) => {
+      const notBelow = rows.slice(0, index + 1).flat();
+      return {
+        name: `direction-${parent.replace('/', '-')}${folder}`,
+        severity: 'error',
+        comment: `${parent}${folder} may import only the rows below its own`,
+        from: { path: `^${skein}/${parent}${folder}/` },
+        to: { path: `^${skein}/${parent}(${notBelow.join('|')})/`, pathNot: `^${skein}/${parent}${folder}/` },
+      };
+    }),
+  ),
+);
+
 module.exports = {
   forbidden: [
+    {
+      name: 'every-folder-has-a-row',
+      severity: 'error',
+      from: {},
+      to: { path: `^${skein}/`, pathNot: `^${skein}/(${rowsIn[''].flat().join('|')})/` },
+    },
     { name: 'no-circular', severity: 'error', from: {}, to: { circular: true } },
     {
       name: 'netlink-stands-alone',
@@ -193,13 +70,13 @@ module.exports = {
       from: { path: '^packages/dashboard/' },
       to: {
         path: '^packages/(netlink|gossip|skein)/',
-        pathNot: `^${skein}/(traffic/types|diagnosis/doctor/types|diagnosis/trace/types)\\.ts$`,
+        pathNot: `^${skein}/observe/(traffic|doctor|trace)/types\\.ts$`,
       },
     },
     {
       name: 'only-network-folders-use-netlink',
       severity: 'error',
-      from: { path: `^${skein}/(cli|engine|swarm|container)/` },
+      from: { path: `^${skein}/(cli|compose|api|swarm|runtime/container)/` },
       to: { path: '^packages/netlink/' },
     },
     {
@@ -209,7 +86,7 @@ module.exports = {
       to: { path: '^(e2e|bench|scripts)/|\\.test\\.ts$' },
     },
     { name: 'not-to-unresolvable', severity: 'error', from: {}, to: { couldNotResolve: true } },
-    ...folderRules,
+    ...rowRules,
   ],
   options: {
     doNotFollow: { path: 'node_modules' },

@@ -1084,7 +1084,7 @@ components:
           items:
             $ref: "#/components/schemas/Finding"
         verdict:
-          $ref: "#/components/schemas/Verdict"
+          $ref: "#/components/schemas/DoctorVerdict"
         checks:
           type: array
           items:
@@ -1130,6 +1130,14 @@ components:
           type: array
           items:
             $ref: "#/components/schemas/Snapshot"
+    DoctorVerdict:
+      description: "The worst severity. `unknown`: nothing was found, but a check could not run."
+      type: string
+      enum:
+        - fail
+        - pass
+        - unknown
+        - warn
     Failure:
       type: object
       required:
@@ -1237,7 +1245,7 @@ components:
           items:
             $ref: "#/components/schemas/Finding"
         verdict:
-          $ref: "#/components/schemas/Verdict"
+          $ref: "#/components/schemas/DoctorVerdict"
         checkedAt:
           description: When the doctor ran last, as ISO 8601. '' if it has not yet.
           type: string
@@ -2027,7 +2035,7 @@ components:
               - network
             properties:
               verdict:
-                $ref: "#/components/schemas/PolicyVerdict"
+                $ref: "#/components/schemas/Verdict"
               reason:
                 description: A clause for people, such as "skein.policy.from of service db does not list web:5432".
                 type: string
@@ -2116,13 +2124,6 @@ components:
                 type: string
               reason:
                 type: string
-    PolicyVerdict:
-      description: "`audit`: the connection passes, but a rule that is only audited would deny it."
-      type: string
-      enum:
-        - allow
-        - audit
-        - deny
     PortFacts:
       type: object
       required:
@@ -2633,13 +2634,12 @@ components:
             lost:
               type: number
     Verdict:
-      description: "The worst severity. `unknown`: nothing was found, but a check could not run."
+      description: "`audit`: the connection passes, but a rule that is only audited would deny it."
       type: string
       enum:
-        - fail
-        - pass
-        - unknown
-        - warn
+        - allow
+        - audit
+        - deny
     Volume:
       type: object
       required:

@@ -45,3 +45,6 @@ export function testSeed(): number {
   if (!/^\d{1,10}$/.test(text)) throw new Error(`SKEIN_SEED is "${text}": use a whole number of up to ten digits`);
   return Number(text);
 }
+
+/** Set by `npm run test:long`, which runs each test file that names it: with more rounds, and against further versions. */
+export const isLong = process.env.SKEIN_LONG === '1';

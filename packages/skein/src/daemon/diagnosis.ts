@@ -4,7 +4,6 @@ import type { Diagnosis } from '../api/index.ts';
 import type { Logger } from '../base/index.ts';
 import type { ClusterNetwork, GossipAnnouncement, GossipReport } from '../net/sandbox/index.ts';
 import {
-  announcementOf,
   BackgroundDoctor,
   type ClusterFacts,
   type CountedTraffic,
@@ -18,7 +17,6 @@ import {
   membershipOf,
   type NetworkUsage,
   type NodeFacts,
-  Queries,
   type ReadRecords,
   type RunningContainer,
   recordsOf,
@@ -28,6 +26,7 @@ import { hostAppArmor, missingProtections } from '../runtime/container/index.ts'
 import type { NodeIdentity } from '../swarm/identity/index.ts';
 import { currentRules, policyWarnings } from '../swarm/manager/index.ts';
 import type { SwarmNode } from '../swarm/node/index.ts';
+import { announcementOf, Queries } from '../swarm/rpc/index.ts';
 
 /** A container keeps restarting if it has done so this often, and has not run for long since. */
 const restartLoop = { restarts: 3, calmMs: 30_000 } as const;

@@ -5,8 +5,9 @@ import type { NetworkNamespace } from '@skein/netlink';
 import { featurePlugin, type Logger } from '../base/index.ts';
 import { Egress, egressObstacle, networkNamespaceName, type OverlayDriver } from '../net/overlay/index.ts';
 import type { ContainerNetwork } from '../net/sandbox/index.ts';
-import type { HostFacts, NodeQueries } from '../observe/index.ts';
+import type { HostFacts } from '../observe/index.ts';
 import { Verdicts } from '../observe/traffic/index.ts';
+import type { NodeQueries } from '../swarm/rpc/index.ts';
 import { NodePolicy } from '../tasks/executor/index.ts';
 import type { DaemonProcess } from './process.ts';
 

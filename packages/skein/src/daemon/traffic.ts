@@ -2,8 +2,8 @@
 import { hostname } from 'node:os';
 import { parseAddress } from '@skein/gossip';
 import type { EngineOptions } from '../api/index.ts';
-import { hostnameIn } from '../observe/index.ts';
 import { LocalTraffic, type Party, Traffic } from '../observe/traffic/index.ts';
+import { hostnameIn } from '../swarm/rpc/index.ts';
 import type { DaemonDiagnosis } from './diagnosis.ts';
 import type { Networking } from './networking.ts';
 import type { DaemonProcess } from './process.ts';

@@ -1,15 +1,11 @@
 /**
- * diagnosis: finds out why packets do not arrive.
+ * observe: finds out why packets do not arrive.
  *
- * `queries/` lets nodes ask each other. `facts/` describes this host: what the daemon knows, and what the kernel
+ * `facts/` describes this host: what the daemon knows, and what the kernel
  * contains. `doctor/` compares the facts of all hosts and reports findings; it is a set of pure functions. `trace/` follows
- * packets between two containers.
+ * packets between two containers. `traffic/` counts who talks to whom.
  */
 
-export { announcementOf, hostnameIn } from '../swarm/rpc/announcement.ts';
-export { Channel } from '../swarm/rpc/channel.ts';
-export { type QueriedCluster, Queries } from '../swarm/rpc/queries.ts';
-export type * from '../swarm/rpc/types.ts';
 export { BackgroundDoctor } from './background.ts';
 export type {
   ClusterFacts,

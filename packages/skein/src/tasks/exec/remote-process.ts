@@ -1,8 +1,8 @@
 import { once } from 'node:events';
 import { PassThrough, Writable } from 'node:stream';
 import { errorText, SkeinError } from '../../base/index.ts';
-import type { Channel } from '../../observe/index.ts';
 import type { ExecCreate, ProcessStreams, TerminalSize } from '../../runtime/container/index.ts';
+import type { Channel } from '../../swarm/rpc/index.ts';
 import { exitShape, frames, lostExitCode, startTimeoutMs } from './protocol.ts';
 
 /** A command on a node, as the manager sees it. It owns the channel. */

@@ -2,8 +2,8 @@
 import { once } from 'node:events';
 import type { Readable, Writable } from 'node:stream';
 import { errorText, type Logger, SkeinError } from '../../base/index.ts';
-import type { Caller, Channel, NodeChannels } from '../../observe/index.ts';
 import type { Execs, ProcessStreams } from '../../runtime/container/index.ts';
+import type { Caller, Channel, NodeChannels } from '../../swarm/rpc/index.ts';
 import { containerIdOf } from '../executor/index.ts';
 import { execChannel, frames, lostExitCode, requestShape, sizeShape, startShape } from './protocol.ts';
 

@@ -1,7 +1,6 @@
 /** The manager's side: commands in tasks, with the interface of local execs. */
 import { setMaxListeners } from 'node:events';
 import { errorText, newHexId, SkeinError, unlessAborted } from '../../base/index.ts';
-import type { Channel, NodeChannels } from '../../observe/index.ts';
 import {
   type ExecCreate,
   type ExecInspect,
@@ -11,6 +10,7 @@ import {
   type TerminalSize,
 } from '../../runtime/container/index.ts';
 import type { SwarmNode } from '../../swarm/node/index.ts';
+import type { Channel, NodeChannels } from '../../swarm/rpc/index.ts';
 import { containerIdOf } from '../executor/index.ts';
 import { chooseTask } from './choose.ts';
 import { execChannel, frames } from './protocol.ts';

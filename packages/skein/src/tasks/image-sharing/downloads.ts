@@ -1,7 +1,7 @@
 /** A node's side: gets the image of a task from whichever manager has it. */
 import { type Clock, delay, errorText, KeyedQueue, type Logger, SkeinError, systemClock } from '../../base/index.ts';
-import type { Channel, NodeChannels, NodeQueries } from '../../observe/index.ts';
 import type { ImageBlob, ImageExchange } from '../../runtime/container/index.ts';
+import type { Channel, NodeChannels, NodeQueries } from '../../swarm/rpc/index.ts';
 import { frames, imageChannel, offerShape } from './protocol.ts';
 
 /** For how long managers are asked again: those that cannot be reached, and those that are busy with other nodes. */

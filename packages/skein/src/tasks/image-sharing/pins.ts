@@ -9,10 +9,10 @@ import {
   ImagePinSchema,
   type ServiceSpec,
 } from '../../base/swarmkit/gen/specs_pb.js';
-import type { NodeQueries } from '../../observe/index.ts';
 import type { ImageFacts } from '../../runtime/container/index.ts';
 import { imagePinOf, isAlive, isSameTemplate } from '../../swarm/manager/index.ts';
 import type { SwarmNode } from '../../swarm/node/index.ts';
+import type { NodeQueries } from '../../swarm/rpc/index.ts';
 import { prefersOwnBuild } from '../../swarm/spec/index.ts';
 import { factsQuestion, factsShape } from './protocol.ts';
 

@@ -1,10 +1,10 @@
 /** A manager's side: tells other managers about its images, and gives an image to a node that has a task for it. */
 import * as z from 'zod';
 import { SkeinError } from '../../base/index.ts';
-import type { Channel, NodeChannels, NodeQueries } from '../../observe/index.ts';
 import type { ImageExchange } from '../../runtime/container/index.ts';
 import { imagePinOf, isAlive, isWanted } from '../../swarm/manager/index.ts';
 import type { SwarmNode } from '../../swarm/node/index.ts';
+import type { Channel, NodeChannels, NodeQueries } from '../../swarm/rpc/index.ts';
 import { digestShape, factsQuestion, frames, imageChannel } from './protocol.ts';
 
 /** Transfers at once. Further nodes are told to come back. A node's broken transfer may still count. */

@@ -14,11 +14,14 @@ import { balancedServices, ConnectPrograms } from './programs.ts';
 /** Host format → digest of its layout. Add a row for each new format, and never change one. */
 const layouts = new Map([[2, '1b190de807d3a979']]);
 const file = './connect-time.bpf.c';
-const releasedFile = 'packages/skein/src/balancer/connect-time/connect-time.bpf.c';
 const source = readFileSync(new URL(file, import.meta.url), 'utf8');
 
+/** The program of a release, with this tree's header. */
 const released = (commit: string): string =>
-  execFileSync('git', ['show', `${commit}:${releasedFile}`], { cwd: import.meta.dirname, encoding: 'utf8' });
+  execFileSync('git', ['show', `${commit}:packages/skein/src/balancer/connect-time/connect-time.bpf.c`], {
+    cwd: import.meta.dirname,
+    encoding: 'utf8',
+  }).replace('../../common/bpf.h', '../../../base/bpf.h');
 
 /** Covers the maps and the structs of their entries, without comments and white space. */
 function digestOf(text: string): string {
