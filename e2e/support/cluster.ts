@@ -1,5 +1,5 @@
 /** A lab for a test or the demo: its hosts, and commands that run on them as a user would type them. */
-import { spawn, spawnSync } from 'node:child_process';
+import { execFile, spawn, spawnSync } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
@@ -15,6 +15,7 @@ const root = resolve(import.meta.dirname, '../..');
 /** The built command that users run. */
 export const skeinBinary = join(root, 'packages/skein/bin/skein');
 const commandTimeoutMs = 120_000;
+const maxBuffer = 64 * 1024 * 1024;
 
 /** The command that drives a node. */
 export type Client = 'docker' | 'skein';
@@ -23,6 +24,11 @@ export interface Outcome {
   readonly stdout: string;
   readonly stderr: string;
   readonly exitCode: number;
+}
+
+export interface RunOptions {
+  readonly timeoutMs?: number;
+  readonly input?: string;
 }
 
 /** A command failed that should have worked. */
@@ -80,18 +86,14 @@ export class Cluster implements AsyncDisposable {
   ): Promise<void> {
     const archive = join(this.#temporary, 'ubuntu.tar');
     await writeUbuntuRootfs(archive);
-    for (const host of hosts) this.must(host, [...docker(host), ...importArguments(archive)]);
+    await Promise.all(hosts.map((host) => this.mustAsync(host, [...docker(host), ...importArguments(archive)])));
   }
 
   /**
    * Runs a command on a host and waits for it. Text is split at spaces. The first word `skein` means the built
    * command.
    */
-  run(
-    host: string,
-    command: string | readonly string[],
-    options: { timeoutMs?: number; input?: string } = {},
-  ): Outcome {
+  run(host: string, command: string | readonly string[], options: RunOptions = {}): Outcome {
     const target = this.lab.host(host);
     const words = split(command);
     const { file, arguments: args } = target.enter(withBinary(words));
@@ -99,7 +101,7 @@ export class Cluster implements AsyncDisposable {
       encoding: 'utf8',
       env: { ...target.environment, NO_COLOR: '1' },
       timeout: options.timeoutMs ?? commandTimeoutMs,
-      maxBuffer: 64 * 1024 * 1024,
+      maxBuffer,
       ...(options.input === undefined ? { stdio: ['ignore', 'pipe', 'pipe'] } : { input: options.input }),
     });
     if (done.error)
@@ -110,12 +112,35 @@ export class Cluster implements AsyncDisposable {
   }
 
   /** Runs a command that has to succeed. @returns its standard output. @throws CommandError with all of its output. */
-  must(
-    host: string,
-    command: string | readonly string[],
-    options: { timeoutMs?: number; input?: string } = {},
-  ): string {
+  must(host: string, command: string | readonly string[], options: RunOptions = {}): string {
     const outcome = this.run(host, command, options);
+    if (outcome.exitCode !== 0) throw new CommandError(host, split(command), outcome);
+    return outcome.stdout;
+  }
+
+  /** Like `run`, but the other subtests of this process go on meanwhile. Without `input`, standard input is empty. */
+  runAsync(host: string, command: string | readonly string[], options: RunOptions = {}): Promise<Outcome> {
+    const target = this.lab.host(host);
+    const words = split(command);
+    const { file, arguments: args } = target.enter(withBinary(words));
+    const timeout = options.timeoutMs ?? commandTimeoutMs;
+    const env = { ...target.environment, NO_COLOR: '1' };
+    return new Promise((resolve, reject) => {
+      const child = execFile(file, args, { env, timeout, maxBuffer }, (cause, stdout, stderr) => {
+        if (!child.killed && typeof cause?.code !== 'string')
+          return resolve({ stdout, stderr, exitCode: child.exitCode ?? 1 });
+        const reason = typeof cause?.code === 'string' ? cause.code : `no end within ${timeout} ms`;
+        reject(new Error(`${host}$ ${words.join(' ')}: ${reason}\n${stdout}${stderr}`, { cause }));
+      });
+      // A command may end without reading its input.
+      child.stdin?.on('error', (error: NodeJS.ErrnoException) => error.code === 'EPIPE' || reject(error));
+      child.stdin?.end(options.input);
+    });
+  }
+
+  /** Like `must`, but the other subtests of this process go on meanwhile. */
+  async mustAsync(host: string, command: string | readonly string[], options: RunOptions = {}): Promise<string> {
+    const outcome = await this.runAsync(host, command, options);
     if (outcome.exitCode !== 0) throw new CommandError(host, split(command), outcome);
     return outcome.stdout;
   }
@@ -156,8 +181,8 @@ export class Cluster implements AsyncDisposable {
    */
   async startPing(host: string, pid: string, address: string): Promise<ReturnType<Cluster['start']>> {
     const ping = ['nsenter', `--target=${pid.trim()}`, '--net', 'busybox', 'ping'];
-    await eventually(`${address} answers`, () => {
-      this.must(host, [...ping, '-c', '1', '-W', '1', address]);
+    await eventually(`${address} answers`, async () => {
+      await this.mustAsync(host, [...ping, '-c', '1', '-W', '1', address]);
       return true;
     });
     return this.start(host, [...ping, '-i', '0.1', address]);
@@ -182,12 +207,13 @@ export class Cluster implements AsyncDisposable {
   /** Waits until no container of a removed service is left on any host. */
   async untilGone(service: string): Promise<void> {
     const filter = `label=com.docker.swarm.service.name=${service}`;
-    const left = (): string =>
+    const isGone = async ({ name }: { name: string }): Promise<boolean> =>
+      (await this.mustAsync(name, ['docker', 'ps', '-aq', '--filter', filter])) === '';
+    await Promise.all(
       this.lab
         .hosts()
-        .map(({ name }) => this.must(name, ['docker', 'ps', '-aq', '--filter', filter]))
-        .join('');
-    await eventually(`no container of ${service} is left`, () => (left() === '' ? true : undefined), 60_000);
+        .map((host) => eventually(`${host.name} has no container of ${service}`, () => isGone(host), 60_000)),
+    );
   }
 
   /** Removes the lab. @throws AssertionError if `skein doctor` finds a problem in it. */
