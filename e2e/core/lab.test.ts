@@ -79,8 +79,10 @@ describe('skein lab', { timeout: 300_000 }, () => {
     mustLab('down');
   });
 
-  test("the README's lab has a shell on node1", () => {
-    const script = commandsOf('README.md#skein', 4).join('\n').replaceAll('skein lab', `skein lab --name ${name}`);
+  test("the guide's lab has a shell on node1", () => {
+    const script = commandsOf('docs/guides/lab.md#start-a-lab', 4)
+      .join('\n')
+      .replaceAll('skein lab', `skein lab --name ${name}`);
     const input = 'echo "$(docker info --format {{.Name}}) and $(skein info --format {{.Name}})"\n';
     const options = { cwd: root, input, encoding: 'utf8', timeout: 2 * commandTimeoutMs } as const;
     const { status, stdout, stderr } = spawnSync('sh', ['-ec', script], options);

@@ -15,10 +15,11 @@ for (const client of clients) {
     await startOutsideServer(cluster);
     const story = await playStory(cluster, client, () => undefined);
 
-    await context.test('the README shows commands of this story', () => {
+    await context.test('the tutorial shows commands of this story', () => {
       const general = (line: string): string => line.replace(/^\w+ |SWMTKN\S+|\b[0-9a-f]{12}\b|10\.0\.1\.\d+/g, '…');
       const played = story.steps.map(({ words }) => general(words.join(' ')));
-      for (const line of commandsOf('README.md#the-story', 8)) assert.ok(played.includes(general(line)), line);
+      for (const line of commandsOf('docs/start/tutorial.md#the-story', 8))
+        assert.ok(played.includes(general(line)), line);
     });
     await context.test('init and join print the tokens and confirm', () => {
       assert.match(

@@ -1,14 +1,11 @@
 /** The commands of the README and the guides that no test takes from their page, and why. */
 export const notRun: ReadonlyArray<readonly [place: string, commands: RegExp, reason: string]> = [
-  [
-    'README.md#skein',
-    /^npm (test|run package)$|^sh scripts\/setup/,
-    'They build or test the checkout that is being tested',
-  ],
+  ['README.md#skein', /^npm (test|run package)$/, 'They build or test the checkout that is being tested'],
   ['README.md#skein', /^npm run demo$/, 'It builds the checkout. e2e/quick/walkthrough.test.ts plays its story'],
+  ['docs/guides/lab.md', /^sh scripts\/setup/, 'It builds the checkout that is being tested'],
   ['README.md#install-a-cluster', /^apt /, 'A lab has no systemd. e2e/upgrade/package.test.ts installs the package'],
-  ['README.md#the-story', /^skein trace /, 'It needs a fault. e2e/core/bad-input.test.ts traces each one'],
-  ['README.md#when-something-does-not-connect', /^skein doctor$/, 'An example of a finding'],
+  ['docs/start/tutorial.md#the-story', /^skein trace /, 'It needs a fault. e2e/core/bad-input.test.ts traces each one'],
+  ['docs/start/tutorial.md#when-something-does-not-connect', /^skein doctor$/, 'An example of a finding'],
   ['docs/internals/benchmarks.md', /./, 'Benchmarks need an idle machine'],
   [
     'docs/guides/building.md#docker-buildx',
