@@ -14,6 +14,7 @@ import {
   untilActive,
 } from './api.ts';
 import { writeDockerTasks } from './docker-tasks.ts';
+import { startStandIn, stopStandIn } from './heartbeats.ts';
 import { removeDockerLeftovers, removeSkeinBridge } from './host/leftovers.ts';
 import { waitUntil } from './host/wait.ts';
 import type { Journal } from './journal.ts';
@@ -26,10 +27,9 @@ import {
   restoreObjects,
   returnVolumes,
 } from './objects/index.ts';
-import { startStandIn, stopStandIn } from './stand-in.ts';
+import { stopDockerd } from './steps-to-skein.ts';
 import { holdBackAgent, withDockerSpecs, writeDockerSwarm } from './swarm/index.ts';
 import { swarmObjectsOf } from './swarm-comparison.ts';
-import { stopDockerd } from './there.ts';
 
 const leaveTimeoutMs = 120_000;
 
