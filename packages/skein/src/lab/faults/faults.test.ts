@@ -10,8 +10,8 @@ import { encodeRecord, endpointTable, recordOf } from '../../net/discovery/recor
 import { networkNamespaceName, vethName } from '../../net/overlay/names.ts';
 import { type TestHost, TestUnderlay, testContainer, testNetwork } from '../../net/overlay/testing.ts';
 import type { OverlayContainer, OverlayNetwork } from '../../net/overlay/types.ts';
-import { Tracer } from '../../observe/index.ts';
-import type { JsonValue, NodeQueries, QuestionHandler, TracedNode, TraceReport } from '../../swarm/rpc/index.ts';
+import { type TracedNode, type TraceReport, Tracer } from '../../observe/index.ts';
+import type { JsonValue, NodeQueries, QuestionHandler } from '../../swarm/rpc/index.ts';
 import type { Place, Way } from './places.ts';
 import { ruleFaults } from './rules.ts';
 import { tableFaults } from './tables.ts';
