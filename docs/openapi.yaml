@@ -1084,7 +1084,7 @@ components:
           items:
             $ref: "#/components/schemas/Finding"
         verdict:
-          $ref: "#/components/schemas/DoctorVerdict"
+          $ref: "#/components/schemas/Verdict"
         checks:
           type: array
           items:
@@ -1130,14 +1130,6 @@ components:
           type: array
           items:
             $ref: "#/components/schemas/Snapshot"
-    DoctorVerdict:
-      description: "The worst severity. `unknown`: nothing was found, but a check could not run."
-      type: string
-      enum:
-        - fail
-        - pass
-        - unknown
-        - warn
     Failure:
       type: object
       required:
@@ -1245,7 +1237,7 @@ components:
           items:
             $ref: "#/components/schemas/Finding"
         verdict:
-          $ref: "#/components/schemas/DoctorVerdict"
+          $ref: "#/components/schemas/Verdict"
         checkedAt:
           description: When the doctor ran last, as ISO 8601. '' if it has not yet.
           type: string
@@ -2035,7 +2027,7 @@ components:
               - network
             properties:
               verdict:
-                $ref: "#/components/schemas/Verdict"
+                $ref: "#/components/schemas/PolicyVerdict"
               reason:
                 description: A clause for people, such as "skein.policy.from of service db does not list web:5432".
                 type: string
@@ -2124,6 +2116,13 @@ components:
                 type: string
               reason:
                 type: string
+    PolicyVerdict:
+      description: "`audit`: the connection passes, but a rule that is only audited would deny it."
+      type: string
+      enum:
+        - allow
+        - audit
+        - deny
     PortFacts:
       type: object
       required:
@@ -2634,12 +2633,13 @@ components:
             lost:
               type: number
     Verdict:
-      description: "`audit`: the connection passes, but a rule that is only audited would deny it."
+      description: "The worst severity. `unknown`: nothing was found, but a check could not run."
       type: string
       enum:
-        - allow
-        - audit
-        - deny
+        - fail
+        - pass
+        - unknown
+        - warn
     Volume:
       type: object
       required:

@@ -17,7 +17,8 @@ export function schemasOfModule(file: string): Record<string, Schema> {
   const module = source && checker.getSymbolAtLocation(source);
   if (module === undefined) throw new Error(`${file} is not a module`);
   const converter = new Converter(checker);
-  for (const symbol of checker.getExportsOfModule(module))
+  // By name, so that the order of the imports does not decide which of two types gets a prefix.
+  for (const symbol of checker.getExportsOfModule(module).sort((a, b) => (a.name < b.name ? -1 : 1)))
     converter.define(symbol.flags & ts.SymbolFlags.Alias ? checker.getAliasedSymbol(symbol) : symbol);
   return converter.schemas();
 }
