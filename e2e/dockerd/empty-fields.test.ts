@@ -5,7 +5,7 @@ import { get } from 'node:http';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { withField } from '../../packages/skein/src/api/compatibility/body.ts';
-import { asList, asObject, asText, at, type Json } from '../../packages/skein/src/cli/client/json.ts';
+import { asList, asObject, asText, at, type Json } from '../../packages/skein/src/base/json.ts';
 import { callApi } from '../support/api.ts';
 import { Cluster } from '../support/cluster.ts';
 import { dockerdSocket, startDockerd } from '../support/dockerd.ts';

@@ -1,7 +1,7 @@
 /** One of the two engines that e2e/dockerd/clients.test.ts compares. */
 import assert from 'node:assert/strict';
 import { connect } from 'node:net';
-import { asText, at, type Json } from '../../../packages/skein/src/cli/client/json.ts';
+import { asText, at, type Json } from '../../../packages/skein/src/base/json.ts';
 import { type Answer, callApi } from '../../support/api.ts';
 import type { Cluster } from '../../support/cluster.ts';
 import { dockerdSocket } from '../../support/dockerd.ts';

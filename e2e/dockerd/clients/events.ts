@@ -1,5 +1,5 @@
 /** The events of a container's life. */
-import { asObject, asText, at, type Json } from '../../../packages/skein/src/cli/client/json.ts';
+import { asObject, asText, at, type Json } from '../../../packages/skein/src/base/json.ts';
 import { eventually } from '../../support/cluster.ts';
 import { type Engine, type Seen, sleeper, withoutIds } from './engine.ts';
 

@@ -1,6 +1,6 @@
 /** The input and output of processes, and the states that clients see. */
 import assert from 'node:assert/strict';
-import { asList, asObject, asText, at } from '../../../packages/skein/src/cli/client/json.ts';
+import { asList, asObject, asText, at } from '../../../packages/skein/src/base/json.ts';
 import { type Engine, isolated, type Seen } from './engine.ts';
 
 /** Waits in a script until a command succeeds. */

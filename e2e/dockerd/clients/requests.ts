@@ -1,5 +1,5 @@
 /** Requests that an engine should reject, and odd ones that it should accept. */
-import { at } from '../../../packages/skein/src/cli/client/json.ts';
+import { at } from '../../../packages/skein/src/base/json.ts';
 import { eventually } from '../../support/cluster.ts';
 import { otherStatus, otherWords } from './departures.ts';
 import { type Engine, isolated, type Seen, sleeper } from './engine.ts';

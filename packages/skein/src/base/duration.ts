@@ -36,3 +36,22 @@ export function humanDuration(milliseconds: number): string {
   if (hours < 24 * 365 * 2) return `${Math.trunc(hours / 24 / 30)} months`;
   return `${Math.trunc(hours / 24 / 365)} years`;
 }
+
+const minuteSeconds = 60;
+
+const hourSeconds = 3600;
+
+/** @returns nanoseconds as Go prints a time.Duration: `5s`, `1m30s`, `2160h0m0s`, `1.5ms`. */
+export function goDuration(nanos: number): string {
+  if (nanos === 0) return '0s';
+  if (Math.abs(nanos) < 1e3) return `${nanos}ns`;
+  if (Math.abs(nanos) < 1e6) return `${nanos / 1e3}µs`;
+  if (Math.abs(nanos) < 1e9) return `${nanos / 1e6}ms`;
+  const sign = nanos < 0 ? '-' : '';
+  const whole = Math.floor(Math.abs(nanos) / 1e9);
+  const fraction = Math.abs(nanos) % 1e9;
+  const seconds = `${whole % 60}${fraction ? `.${String(fraction).padStart(9, '0').replace(/0+$/, '')}` : ''}s`;
+  if (whole < minuteSeconds) return sign + seconds;
+  const minutes = `${Math.floor(whole / 60) % 60}m${seconds}`;
+  return sign + (whole < hourSeconds ? minutes : `${Math.floor(whole / hourSeconds)}h${minutes}`);
+}

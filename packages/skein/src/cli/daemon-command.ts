@@ -1,4 +1,4 @@
-import { CommandError } from './command/errors.ts';
+import { CommandError } from '../base/command-error.ts';
 import { type Flags, flagTable, parseLine } from './command/flags.ts';
 import { flagLines } from './command/help.ts';
 import { program } from './program.ts';

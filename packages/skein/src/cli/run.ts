@@ -1,9 +1,10 @@
 import type { Readable, Writable } from 'node:stream';
+import { CommandError } from '../base/command-error.ts';
 import { SkeinError } from '../base/errors.ts';
 import { Client } from './client/client.ts';
 import { resolveHost, targetFlags, targetVariables } from './client/target.ts';
 import { type Command, checkArity } from './command/command.ts';
-import { CommandError, FlagError, SilentExit, usageExitCode } from './command/errors.ts';
+import { FlagError, SilentExit, usageExitCode } from './command/errors.ts';
 import { Flags, flagTable, type ParsedLine, parseLine } from './command/flags.ts';
 import { commandHelp, entryLines, flagLines, groupHelp, type HelpEntry, usageLine } from './command/help.ts';
 import { interruptedExitCode } from './command/interruption.ts';

@@ -1,8 +1,8 @@
 /** `skein migrate`: chooses what to do from the flags and the journal. */
 import { existsSync, rmSync } from 'node:fs';
 import { resolve } from 'node:path';
+import { CommandError } from '../base/command-error.ts';
 import { SkeinError } from '../base/index.ts';
-import { CommandError } from '../cli/command/errors.ts';
 import { type Flags, flagTable, parseLine } from '../cli/command/flags.ts';
 import { flagLines } from '../cli/command/help.ts';
 import { type Streams, withUsage } from '../cli/run.ts';

@@ -1,10 +1,11 @@
 import type { Agent, ClientRequest, IncomingHttpHeaders, IncomingMessage } from 'node:http';
 import type { Duplex, Readable } from 'node:stream';
 import { text as readText } from 'node:stream/consumers';
-import { CommandError } from '../command/errors.ts';
+import { CommandError } from '../../base/command-error.ts';
+import { EngineError } from '../../base/engine-client/errors.ts';
+import { type Json, parseJson } from '../../base/json.ts';
 import { clientApiVersion } from '../version.ts';
 import type { Host } from './host.ts';
-import { type Json, parseJson } from './json.ts';
 import type { Environment } from './settings.ts';
 import { agentFor, dialer } from './transport.ts';
 
@@ -31,20 +32,6 @@ export interface CallOptions {
   readonly headers?: Readonly<Record<string, string>>;
   /** By default the client's own. With null, the request outlives Ctrl-C. */
   readonly signal?: AbortSignal | null;
-}
-
-/** An error reported by the daemon. */
-export class EngineError extends CommandError {
-  override readonly name = 'EngineError';
-  readonly status: number;
-  /** The message without the prefix `Error response from daemon: `. */
-  readonly reason: string;
-
-  constructor(status: number, reason: string) {
-    super(`Error response from daemon: ${reason}`);
-    this.status = status;
-    this.reason = reason;
-  }
 }
 
 /** A reply whose body has not been read yet. */

@@ -1,9 +1,9 @@
 /** Docker's contexts: named addresses with their TLS files, stored as `docker context` stores them. */
 import { existsSync, readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { CommandError } from '../command/errors.ts';
+import { CommandError } from '../../base/command-error.ts';
+import { asText, at, type JsonObject } from '../../base/json.ts';
 import { type Host, parseHost } from './host.ts';
-import { asText, at, type JsonObject } from './json.ts';
 import { type Environment, readSettings, settingsPath, writeSettings, writeUserFile } from './settings.ts';
 
 /** Stands for the address that applies without a context. It is not stored. */

@@ -1,6 +1,6 @@
 /** Runs Docker's credential helpers: programs named `docker-credential-NAME` that keep passwords in a keychain. */
-import { CommandError } from '../command/errors.ts';
-import { asObject, asText, type JsonObject, parseJson } from './json.ts';
+import { CommandError } from '../../base/command-error.ts';
+import { asObject, asText, type JsonObject, parseJson } from '../../base/json.ts';
 import type { Environment } from './settings.ts';
 
 /** A helper may ask the user to unlock the keychain. */

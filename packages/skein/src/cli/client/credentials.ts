@@ -1,6 +1,6 @@
-import { CommandError } from '../command/errors.ts';
+import { CommandError } from '../../base/command-error.ts';
+import { asObject, asText, at, type JsonObject } from '../../base/json.ts';
 import { CredentialHelper, type Login } from './credential-helper.ts';
-import { asObject, asText, at, type JsonObject } from './json.ts';
 import { type Environment, readSettings, settingsPath, writeSettings } from './settings.ts';
 
 /** Docker Hub's host in image names, and the key of its credentials in Docker's configuration file. */

@@ -1,4 +1,4 @@
-import { CommandError } from '../command/errors.ts';
+import { CommandError } from '../../base/command-error.ts';
 
 /** The daemon's default socket. */
 export const defaultHost = 'unix:///run/skein.sock';

@@ -12,8 +12,8 @@ import {
 } from 'node:fs';
 import { homedir } from 'node:os';
 import { dirname, join } from 'node:path';
-import { CommandError } from '../command/errors.ts';
-import { asObject, type JsonObject, parseJson } from './json.ts';
+import { CommandError } from '../../base/command-error.ts';
+import { asObject, type JsonObject, parseJson } from '../../base/json.ts';
 
 export type Environment = Readonly<Record<string, string | undefined>>;
 

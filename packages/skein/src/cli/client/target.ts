@@ -3,11 +3,11 @@
  * go there. So `skein` keeps a choice of its own, and follows Docker's only on request.
  */
 import { existsSync } from 'node:fs';
-import { CommandError } from '../command/errors.ts';
+import { CommandError } from '../../base/command-error.ts';
+import { asText } from '../../base/json.ts';
 import type { Flags } from '../command/flags.ts';
 import { ContextStore, defaultContext, type TlsFiles, tlsFilesIn } from './contexts.ts';
 import { defaultHost, type Host, parseHost, type Tls } from './host.ts';
-import { asText } from './json.ts';
 import { type Environment, readSettings, settingsPath, writeSettings } from './settings.ts';
 
 export const targetFlags = `

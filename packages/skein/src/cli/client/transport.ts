@@ -3,7 +3,7 @@ import type { Agent } from 'node:http';
 import { connect, isIP } from 'node:net';
 import type { Duplex } from 'node:stream';
 import type { SecureContext } from 'node:tls';
-import { CommandError } from '../command/errors.ts';
+import { CommandError } from '../../base/command-error.ts';
 import type { Host } from './host.ts';
 import { type Environment, readUserFile } from './settings.ts';
 

@@ -1,6 +1,6 @@
 import type { Readable, Writable } from 'node:stream';
+import { CommandError } from '../../base/command-error.ts';
 import type { Client } from '../client/client.ts';
-import { CommandError } from './errors.ts';
 import { type FlagSpec, type Flags, flagTable } from './flags.ts';
 
 /** The objects that a command works with: the daemon's client and the user's streams. */

@@ -1,17 +1,4 @@
-/**
- * An error that ends the command. Its message is printed to standard error as it is; `exitCode` is the program's exit
- * code.
- */
-export class CommandError extends Error {
-  override readonly name: string = 'CommandError';
-  readonly exitCode: number;
-
-  constructor(message: string, exitCode = 1, options?: ErrorOptions) {
-    super(message, options);
-    this.exitCode = exitCode;
-  }
-}
-
+import { CommandError } from '../../base/command-error.ts';
 /** Exit code for an invalid command line, and for an `exec` that the daemon rejects (docker/cli: StatusError). */
 export const usageExitCode = 125;
 

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { parseBytes, parseDecimal, parseDuration } from '../../base/input/units.ts';
 import { FlagError } from './errors.ts';
 import { flagTable, parseLine } from './flags.ts';
-import { parseBytes, parseDecimal, parseDuration } from './units.ts';
 
 const specs = flagTable(`
   -d, --detach          Leave it running

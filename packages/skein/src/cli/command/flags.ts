@@ -1,4 +1,6 @@
-import { CommandError, FlagError } from './errors.ts';
+import { CommandError } from '../../base/command-error.ts';
+import { parseBoolean } from '../../base/input/words.ts';
+import { FlagError } from './errors.ts';
 import { checkValue } from './values.ts';
 
 /** A flag, as defined by a line of a flag table. */
@@ -99,13 +101,6 @@ export class Flags {
     const values = this.#values.get(name) ?? [];
     return this.#spec(name).kind === 'strings' ? values.flatMap((value) => value.split(',')) : values;
   }
-}
-
-/** Go's strconv.ParseBool. */
-export function parseBoolean(text: string): boolean | undefined {
-  if (/^(1|t|T|true|TRUE|True)$/.test(text)) return true;
-  if (/^(0|f|F|false|FALSE|False)$/.test(text)) return false;
-  return undefined;
 }
 
 /** A parsed command line. */

@@ -1,6 +1,7 @@
+import { CommandError } from '../../base/command-error.ts';
+import { parseBytes, parseDecimal, parseDuration } from '../../base/input/units.ts';
+import { syntaxError } from '../../base/input/words.ts';
 import { parseSubnet } from '../../base/subnet.ts';
-import { CommandError } from './errors.ts';
-import { parseBytes, parseDecimal, parseDuration } from './units.ts';
 
 const checks: Record<string, (text: string) => void> = {
   bool: (text) => {
@@ -40,9 +41,4 @@ export function checkValue(kind: string, text: string): void {
 
 function checkUnsigned(text: string): void {
   if (!/^\d+$/.test(text)) throw syntaxError('ParseUint', text);
-}
-
-/** An error with the text of Go's strconv.NumError. */
-export function syntaxError(parser: string, text: string): CommandError {
-  return new CommandError(`strconv.${parser}: parsing ${JSON.stringify(text)}: invalid syntax`);
 }

@@ -1,7 +1,11 @@
 /** `skein context …`: the addresses of daemons, shared with `docker context`. */
+
+import { CommandError } from '../../base/command-error.ts';
+import { keyValues, parseBoolean } from '../../base/input/words.ts';
+import { asText, at, type JsonObject } from '../../base/json.ts';
+import { naturalOrder } from '../../base/natural-order.ts';
 import { ContextStore, defaultContext, type TlsPart, tlsParts } from '../client/contexts.ts';
 import { parseHost } from '../client/host.ts';
-import { asText, at, type JsonObject } from '../client/json.ts';
 import { type Environment, readSettings, readUserFile, settingsPath } from '../client/settings.ts';
 import {
   currentContext,
@@ -12,12 +16,9 @@ import {
   usualTlsFiles,
 } from '../client/target.ts';
 import { command } from '../command/command.ts';
-import { CommandError } from '../command/errors.ts';
-import { parseBoolean } from '../command/flags.ts';
 import { inspectAll, type Listing, printList } from '../output/index.ts';
-import { forEachName, keyValues } from './each.ts';
+import { forEachName } from './each.ts';
 import { formatFlag, inspectFlag } from './flags.ts';
-import { naturalOrder } from './order.ts';
 
 const endpoints = (Host: string, SkipTLSVerify = false): JsonObject => ({ docker: { Host, SkipTLSVerify } });
 

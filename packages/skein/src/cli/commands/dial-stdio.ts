@@ -1,5 +1,5 @@
 import { addAbortSignal } from 'node:stream';
-import { copy } from '../client/demultiplex.ts';
+import { copy } from '../../base/engine-client/demultiplex.ts';
 import { command } from '../command/command.ts';
 
 export const dialStdio = command(

@@ -1,5 +1,5 @@
+import { asList, asNumber, asObject, asText, at, type Json, type JsonObject, parseJson } from '../../base/json.ts';
 import type { Value } from '../../base/template/index.ts';
-import { asList, asNumber, asObject, asText, at, type Json, type JsonObject, parseJson } from '../client/json.ts';
 import { command } from '../command/command.ts';
 import {
   alignTabs,

@@ -1,5 +1,6 @@
 /** `doctor`: checks all hosts, and prints what is wrong, who notices it, why, and what to do. */
 import { readFileSync, writeFileSync } from 'node:fs';
+import { CommandError } from '../../base/command-error.ts';
 import { errorText, jsonText, SkeinError } from '../../base/index.ts';
 import type { Value } from '../../base/template/index.ts';
 import {
@@ -14,7 +15,7 @@ import {
   verdictOf,
 } from '../../observe/doctor/index.ts';
 import { type Context, command } from '../command/command.ts';
-import { CommandError, SilentExit } from '../command/errors.ts';
+import { SilentExit } from '../command/errors.ts';
 import type { Flags } from '../command/flags.ts';
 import { printTemplate, readTemplate } from '../output/index.ts';
 import { printableData } from '../output/terminal.ts';

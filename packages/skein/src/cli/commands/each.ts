@@ -1,5 +1,5 @@
+import { CommandError } from '../../base/command-error.ts';
 import type { Context } from '../command/command.ts';
-import { CommandError } from '../command/errors.ts';
 
 /**
  * Runs an action for each name and prints the name when it is done. Continues after a failure; all failures are
@@ -20,16 +20,6 @@ export async function forEachName(
     }
   }
   if (failures.length > 0) throw new CommandError(failures.map((error) => error.message).join('\n'));
-}
-
-/** @returns a map of `key=value` arguments; the value of one without `=` is empty. */
-export function keyValues(words: readonly string[]): Record<string, string> {
-  return Object.fromEntries(
-    words.map((word) => {
-      const equals = word.indexOf('=');
-      return equals < 0 ? [word, ''] : [word.slice(0, equals), word.slice(equals + 1)];
-    }),
-  );
 }
 
 /** @returns `a=1,b=2`, sorted. */

@@ -1,15 +1,15 @@
 /** `skein flows`: who talks to whom, worst first. */
 import { createInterface } from 'node:readline';
+import { CommandError } from '../../base/command-error.ts';
+import { filterQuery } from '../../base/engine-client/filters.ts';
 import { jsonText } from '../../base/index.ts';
+import { parseDuration } from '../../base/input/units.ts';
+import { parseJson } from '../../base/json.ts';
 import type { Denial, Flow, FlowsReport } from '../../observe/traffic/types.ts';
-import { parseJson } from '../client/json.ts';
 import { type Context, command } from '../command/command.ts';
-import { CommandError } from '../command/errors.ts';
 import type { Flags } from '../command/flags.ts';
-import { parseDuration } from '../command/units.ts';
 import { humanSize } from '../output/index.ts';
 import { printableData } from '../output/terminal.ts';
-import { filterQuery } from './filters.ts';
 
 const nanosecondsPerSecond = 1e9;
 const percent = 100;

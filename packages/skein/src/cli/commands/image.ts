@@ -1,12 +1,12 @@
 import { createReadStream } from 'node:fs';
 import { stat } from 'node:fs/promises';
 import type { Writable } from 'node:stream';
-import { copy } from '../client/demultiplex.ts';
-import { asList, asNumber, asObject, asText, asTexts, at, type Json, type JsonObject } from '../client/json.ts';
+import { CommandError } from '../../base/command-error.ts';
+import { copy } from '../../base/engine-client/demultiplex.ts';
+import { filterQuery } from '../../base/engine-client/filters.ts';
+import { asList, asNumber, asObject, asText, asTexts, at, type Json, type JsonObject } from '../../base/json.ts';
 import { type Context, command } from '../command/command.ts';
-import { CommandError } from '../command/errors.ts';
 import { ago, ellipsis, humanSize, inspectAll, type Listing, printList, shortId, unixTime } from '../output/index.ts';
-import { filterQuery } from './filters.ts';
 import { filterFlag, formatFlag, inspectFlag } from './flags.ts';
 import { showMessages } from './messages.ts';
 import { saveDownload } from './output-file.ts';

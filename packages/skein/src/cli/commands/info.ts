@@ -1,5 +1,5 @@
 import { humanDuration } from '../../base/index.ts';
-import { asList, asNumber, asObject, asText, at, type Json, type JsonObject } from '../client/json.ts';
+import { asList, asNumber, asObject, asText, at, type Json, type JsonObject } from '../../base/json.ts';
 import { bytesSize } from '../output/index.ts';
 
 const nanosPerMs = 1e6;

@@ -2,10 +2,10 @@
 import { createInterface } from 'node:readline';
 import { addAbortSignal } from 'node:stream';
 import { text as readText } from 'node:stream/consumers';
+import { CommandError } from '../../base/command-error.ts';
+import { asText, at } from '../../base/json.ts';
 import { CredentialStore, serverOf } from '../client/credentials.ts';
-import { asText, at } from '../client/json.ts';
 import { type Context, command } from '../command/command.ts';
-import { CommandError } from '../command/errors.ts';
 import type { Flags } from '../command/flags.ts';
 
 export const login = command(

@@ -1,8 +1,8 @@
 import { createInterface } from 'node:readline';
 import type { Readable, Writable } from 'node:stream';
+import { CommandError } from '../../base/command-error.ts';
 import { printable } from '../../base/index.ts';
-import { asNumber, asObject, asText, at, type JsonObject, parseJson } from '../client/json.ts';
-import { CommandError } from '../command/errors.ts';
+import { asNumber, asObject, asText, at, type JsonObject, parseJson } from '../../base/json.ts';
 import { verbatim } from '../output/terminal.ts';
 
 /**

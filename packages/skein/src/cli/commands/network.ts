@@ -1,15 +1,16 @@
+import { CommandError } from '../../base/command-error.ts';
+import { EngineError } from '../../base/engine-client/errors.ts';
+import { filterQuery } from '../../base/engine-client/filters.ts';
+import { keyValues } from '../../base/input/words.ts';
+import { asList, asText, asTexts, at, type Json, type JsonObject } from '../../base/json.ts';
+import { naturalOrder } from '../../base/natural-order.ts';
 import { overlapsText, parseSubnet } from '../../base/subnet.ts';
-import { EngineError } from '../client/client.ts';
-import { asList, asText, asTexts, at, type Json, type JsonObject } from '../client/json.ts';
 import { type Context, command } from '../command/command.ts';
-import { CommandError } from '../command/errors.ts';
 import type { Flags } from '../command/flags.ts';
 import { goTime, inspectAll, type Listing, printList, shortId } from '../output/index.ts';
 import { confirm } from './confirm.ts';
-import { keyValues, labelText } from './each.ts';
-import { filterQuery } from './filters.ts';
+import { labelText } from './each.ts';
 import { formatFlag, inspectFlag } from './flags.ts';
-import { naturalOrder } from './order.ts';
 import { printDeleted, pruneCommand } from './prune.ts';
 
 interface Row {

@@ -1,4 +1,4 @@
-import { asList, asNumber, asObject, asText, asTexts, at, type JsonObject } from '../client/json.ts';
+import { asList, asNumber, asObject, asText, asTexts, at, type JsonObject } from '../../base/json.ts';
 import { bytesSize, goTime } from '../output/index.ts';
 
 const title = (text: string) => text.charAt(0).toUpperCase() + text.slice(1);

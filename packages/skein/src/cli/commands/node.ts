@@ -1,10 +1,11 @@
-import { asList, asObject, asText, asTexts, at, type JsonObject } from '../client/json.ts';
+import { CommandError } from '../../base/command-error.ts';
+import { filterQuery } from '../../base/engine-client/filters.ts';
+import { keyValues } from '../../base/input/words.ts';
+import { asList, asObject, asText, asTexts, at, type JsonObject } from '../../base/json.ts';
 import { type Context, command } from '../command/command.ts';
-import { CommandError } from '../command/errors.ts';
 import { inspectAll, type Listing, printList } from '../output/index.ts';
 import { printableData } from '../output/terminal.ts';
-import { forEachName, keyValues } from './each.ts';
-import { filterQuery } from './filters.ts';
+import { forEachName } from './each.ts';
 import { filterFlag, formatFlag, inspectFlag } from './flags.ts';
 import { prettyNode } from './node-pretty.ts';
 import { printTasks, taskFlags } from './tasks.ts';

@@ -1,15 +1,16 @@
 import { readFileSync } from 'node:fs';
 import { addAbortSignal } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
-import { asList, asObject, asText, asTexts, at, type JsonObject } from '../client/json.ts';
+import { CommandError } from '../../base/command-error.ts';
+import { filterQuery } from '../../base/engine-client/filters.ts';
+import { keyValues } from '../../base/input/words.ts';
+import { asList, asObject, asText, asTexts, at, type JsonObject } from '../../base/json.ts';
+import { naturalOrder } from '../../base/natural-order.ts';
 import { type Command, type Context, command } from '../command/command.ts';
-import { CommandError } from '../command/errors.ts';
 import { ago, goTime, inspectAll, type Listing, printList } from '../output/index.ts';
 import { printableData, valueFilter, verbatim } from '../output/terminal.ts';
-import { forEachName, keyValues, labelText } from './each.ts';
-import { filterQuery } from './filters.ts';
+import { forEachName, labelText } from './each.ts';
 import { filterFlag, formatFlag, inspectFlag } from './flags.ts';
-import { naturalOrder } from './order.ts';
 
 const labelsOf = (item: JsonObject) => asTexts(at(item, 'Spec', 'Labels'));
 

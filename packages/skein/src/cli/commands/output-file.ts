@@ -3,7 +3,7 @@ import type { Stats } from 'node:fs';
 import { open, realpath, rename, rm, stat } from 'node:fs/promises';
 import type { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
-import { CommandError } from '../command/errors.ts';
+import { CommandError } from '../../base/command-error.ts';
 
 /**
  * A file gets its name only when it is complete, so a failure leaves the earlier one. Devices and pipes are written in place.

@@ -1,4 +1,6 @@
 /** `skein policy`: explains the `skein.policy.*` labels. Its commands change nothing. */
+
+import { CommandError } from '../../base/command-error.ts';
 import { humanDuration, jsonText } from '../../base/index.ts';
 import {
   commandToSet,
@@ -8,7 +10,7 @@ import {
   type Suggestion,
 } from '../../base/policy/index.ts';
 import { type Context, command } from '../command/command.ts';
-import { CommandError, SilentExit } from '../command/errors.ts';
+import { SilentExit } from '../command/errors.ts';
 import type { Flags } from '../command/flags.ts';
 import { printableData } from '../output/terminal.ts';
 import { alignColumns, verdictWords } from './flows.ts';

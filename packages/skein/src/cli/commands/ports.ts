@@ -1,4 +1,4 @@
-import { asNumber, asText, type JsonObject } from '../client/json.ts';
+import { asNumber, asText, type JsonObject } from '../../base/json.ts';
 
 /** Formats the port of a service or task as docker does: `*:8080->80/tcp`. */
 export function portText(port: JsonObject, address = '*'): string {

@@ -1,8 +1,8 @@
 /** The common part of all `prune` commands. */
 
-import { asList, asNumber, asText, at, type Json } from '../client/json.ts';
+import { CommandError } from '../../base/command-error.ts';
+import { asList, asNumber, asText, at, type Json } from '../../base/json.ts';
 import { type Command, type Context, command } from '../command/command.ts';
-import { CommandError } from '../command/errors.ts';
 import { humanSize } from '../output/index.ts';
 import { confirm } from './confirm.ts';
 

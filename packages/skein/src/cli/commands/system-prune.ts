@@ -1,5 +1,5 @@
+import { CommandError } from '../../base/command-error.ts';
 import { command } from '../command/command.ts';
-import { CommandError } from '../command/errors.ts';
 import { confirm } from './confirm.ts';
 import { pruneContainers } from './container/lifecycle.ts';
 import { pruneImages } from './image.ts';

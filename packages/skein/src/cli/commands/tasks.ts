@@ -1,10 +1,10 @@
-import { EngineError } from '../client/client.ts';
-import { asList, asNumber, asObject, asText, at, type JsonObject } from '../client/json.ts';
+import { CommandError } from '../../base/command-error.ts';
+import { EngineError } from '../../base/engine-client/errors.ts';
+import { asList, asNumber, asObject, asText, at, type JsonObject } from '../../base/json.ts';
+import { naturalOrder } from '../../base/natural-order.ts';
 import type { Context } from '../command/command.ts';
-import { CommandError } from '../command/errors.ts';
 import type { Flags } from '../command/flags.ts';
 import { ago, ellipsis, type Listing, printList, shortId } from '../output/index.ts';
-import { naturalOrder } from './order.ts';
 import { portText } from './ports.ts';
 
 /** Flags of all commands that list tasks. */

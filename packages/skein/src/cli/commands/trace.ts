@@ -1,8 +1,10 @@
 /** `skein trace`: finds out why a container cannot reach another one. */
+
+import { CommandError } from '../../base/command-error.ts';
 import { jsonText } from '../../base/index.ts';
-import { asList, asNumber, asObject, asText, type Json, type JsonObject } from '../client/json.ts';
+import { asList, asNumber, asObject, asText, type Json, type JsonObject } from '../../base/json.ts';
 import { command } from '../command/command.ts';
-import { CommandError, SilentExit } from '../command/errors.ts';
+import { SilentExit } from '../command/errors.ts';
 import { printableData } from '../output/terminal.ts';
 
 /** As `skein doctor`: 1 = something fails, 2 = the trace could not run. */

@@ -1,11 +1,12 @@
-import { asList, asNumber, asObject, asText, asTexts, at, type Json, type JsonObject } from '../client/json.ts';
+import { CommandError } from '../../base/command-error.ts';
+import { filterQuery } from '../../base/engine-client/filters.ts';
+import { keyValues } from '../../base/input/words.ts';
+import { asList, asNumber, asObject, asText, asTexts, at, type Json, type JsonObject } from '../../base/json.ts';
+import { naturalOrder } from '../../base/natural-order.ts';
 import { type Context, command } from '../command/command.ts';
-import { CommandError } from '../command/errors.ts';
 import { humanSize, inspectAll, type Listing, printList } from '../output/index.ts';
-import { forEachName, keyValues, labelText } from './each.ts';
-import { filterQuery } from './filters.ts';
+import { forEachName, labelText } from './each.ts';
 import { filterFlag, formatFlag, inspectFlag } from './flags.ts';
-import { naturalOrder } from './order.ts';
 import { printDeleted, pruneCommand } from './prune.ts';
 
 /** Docker's text for cluster volumes and for sizes that were not requested. */

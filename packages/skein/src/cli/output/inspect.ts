@@ -1,9 +1,9 @@
 import type { Writable } from 'node:stream';
+import { CommandError } from '../../base/command-error.ts';
+import { EngineError } from '../../base/engine-client/errors.ts';
+import { indentJson, type Json, parseJson } from '../../base/json.ts';
 import { GoTime, mapPolicy, type Template, TemplateError, type Value } from '../../base/template/index.ts';
-import { EngineError } from '../client/client.ts';
-import { indentJson, type Json, parseJson } from '../client/json.ts';
 import type { Context } from '../command/command.ts';
-import { CommandError } from '../command/errors.ts';
 import { readTemplate } from './listing.ts';
 import { valueFilter, verbatim } from './terminal.ts';
 

@@ -1,4 +1,5 @@
 import type { Writable } from 'node:stream';
+import { CommandError } from '../../base/command-error.ts';
 import { printable } from '../../base/index.ts';
 import {
   allFunctions,
@@ -9,7 +10,6 @@ import {
   type Value,
   type ValueObject,
 } from '../../base/template/index.ts';
-import { CommandError } from '../command/errors.ts';
 import { alignTabs } from './tab-writer.ts';
 import { valueFilter, verbatim } from './terminal.ts';
 

@@ -1,10 +1,7 @@
 import { humanDuration } from '../../base/index.ts';
-import { parseDuration } from '../command/units.ts';
+import { parseDuration } from '../../base/input/units.ts';
 
 const secondMs = 1000;
-const minuteSeconds = 60;
-const hourSeconds = 3600;
-
 /** @returns `5 minutes ago` for an ISO time. */
 export function ago(time: string, now = Date.now()): string {
   return `${humanDuration(now - Date.parse(time))} ago`;
@@ -36,21 +33,6 @@ export function humanSize(bytes: number, digits = 4): string {
 /** @returns bytes in powers of 1024, `23.54GiB` (go-units BytesSize). */
 export function bytesSize(bytes: number): string {
   return scaled(bytes, 1024, binaryUnits, 4);
-}
-
-/** @returns nanoseconds as Go prints a time.Duration: `5s`, `1m30s`, `2160h0m0s`, `1.5ms`. */
-export function goDuration(nanos: number): string {
-  if (nanos === 0) return '0s';
-  if (Math.abs(nanos) < 1e3) return `${nanos}ns`;
-  if (Math.abs(nanos) < 1e6) return `${nanos / 1e3}µs`;
-  if (Math.abs(nanos) < 1e9) return `${nanos / 1e6}ms`;
-  const sign = nanos < 0 ? '-' : '';
-  const whole = Math.floor(Math.abs(nanos) / 1e9);
-  const fraction = Math.abs(nanos) % 1e9;
-  const seconds = `${whole % 60}${fraction ? `.${String(fraction).padStart(9, '0').replace(/0+$/, '')}` : ''}s`;
-  if (whole < minuteSeconds) return sign + seconds;
-  const minutes = `${Math.floor(whole / 60) % 60}m${seconds}`;
-  return sign + (whole < hourSeconds ? minutes : `${Math.floor(whole / hourSeconds)}h${minutes}`);
 }
 
 /** @returns a unix time in the local time zone, as Go prints it: `2026-11-25 04:04:52 +0000 UTC`. */

@@ -1,8 +1,9 @@
 /** An engine's API, as the steps use it. */
 import { text as readText } from 'node:stream/consumers';
 import type * as z from 'zod';
+import { EngineError } from '../../base/engine-client/errors.ts';
 import { errorText, SkeinError } from '../../base/index.ts';
-import { type CallOptions, Client, EngineError, type Query, type Reply } from '../../cli/client/client.ts';
+import { type CallOptions, Client, type Query, type Reply } from '../../cli/client/client.ts';
 
 /** One request may carry many gigabytes, or wait for a database to stop. */
 const requestTimeoutMs = 6 * 3600_000;

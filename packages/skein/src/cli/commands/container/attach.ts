@@ -1,6 +1,7 @@
-import { asNumber, at, type Json } from '../../client/json.ts';
+import { CommandError } from '../../../base/command-error.ts';
+import { asNumber, at, type Json } from '../../../base/json.ts';
 import { type Context, command } from '../../command/command.ts';
-import { CommandError, SilentExit } from '../../command/errors.ts';
+import { SilentExit } from '../../command/errors.ts';
 import { signalOf } from '../../command/interruption.ts';
 import { forEachName } from '../each.ts';
 import { requireTerminal, runSession, type SessionEnd } from './session.ts';

@@ -1,7 +1,7 @@
-import { copy } from '../../client/demultiplex.ts';
-import { asText, at } from '../../client/json.ts';
+import { CommandError } from '../../../base/command-error.ts';
+import { copy } from '../../../base/engine-client/demultiplex.ts';
+import { asText, at } from '../../../base/json.ts';
 import { command } from '../../command/command.ts';
-import { CommandError } from '../../command/errors.ts';
 import { saveDownload } from '../output-file.ts';
 
 export const commit = command(

@@ -1,29 +1,18 @@
 /** Converts between local files and tar archives for `cp`. */
-import { createReadStream, createWriteStream, type Stats } from 'node:fs';
-import { chmod, link, lstat, lutimes, mkdir, readdir, readlink, rm, symlink } from 'node:fs/promises';
-import { dirname, join } from 'node:path';
-import { Readable } from 'node:stream';
-import { pipeline } from 'node:stream/promises';
-import { extract, type Header, type Pack, pack } from 'tar-stream';
-import { CommandError } from '../../command/errors.ts';
-import { renamed } from './copy-place.ts';
 
-/** Permission bits of a mode, including set-user-ID, set-group-ID and sticky. */
-const permissions = 0o7777;
+import { createWriteStream } from 'node:fs';
+import { chmod, link, lstat, lutimes, mkdir, readdir, rm, symlink } from 'node:fs/promises';
+import { dirname, join } from 'node:path';
+import type { Readable } from 'node:stream';
+import { pipeline } from 'node:stream/promises';
+import { extract, type Header, type Pack } from 'tar-stream';
+import { CommandError } from '../../../base/command-error.ts';
+import { addFile, headerOf, packWith, permissions } from '../../../base/tar.ts';
+import { renamed } from './copy-place.ts';
 
 /** Packs a file or directory into an archive whose top-level entry is called `name`. */
 export function packLocal(path: string, name: string): Readable {
   return packWith((archive) => addTree(archive, path, name));
-}
-
-/** @returns an archive with the entries that `fill` adds while it is read. */
-export function packWith(fill: (archive: Pack) => Promise<void>): Readable {
-  const archive = pack();
-  fill(archive).then(
-    () => archive.finalize(),
-    (error: unknown) => archive.destroy(error instanceof Error ? error : new Error(String(error))),
-  );
-  return Readable.from(archive, { objectMode: false });
 }
 
 async function addTree(archive: Pack, path: string, name: string): Promise<void> {
@@ -31,34 +20,6 @@ async function addTree(archive: Pack, path: string, name: string): Promise<void>
   await addFile(archive, path, stat, headerOf(stat, name));
   if (stat.isDirectory())
     for (const child of await readdir(path)) await addTree(archive, join(path, child), `${name}/${child}`);
-}
-
-/** Adds a file, a link, or a directory without its contents. */
-export async function addFile(
-  archive: Pack,
-  path: string,
-  stat: Stats,
-  header: ReturnType<typeof headerOf>,
-): Promise<void> {
-  if (stat.isSymbolicLink()) await addEntry(archive, { ...header, type: 'symlink', linkname: await readlink(path) });
-  else if (stat.isDirectory()) await addEntry(archive, { ...header, type: 'directory' });
-  else if (stat.isFile()) {
-    await pipeline(createReadStream(path), archive.entry({ ...header, type: 'file', size: stat.size }));
-  } else throw new CommandError(`${path}: only files, directories and links can be copied`);
-}
-
-export const headerOf = ({ mode, uid, gid, mtime }: Stats, name: string) => ({
-  name,
-  mode: mode & permissions,
-  uid,
-  gid,
-  mtime,
-});
-
-function addEntry(archive: Pack, header: Parameters<Pack['entry']>[0]): Promise<void> {
-  return new Promise((resolve, reject) => {
-    archive.entry(header, (error) => (error ? reject(error) : resolve()));
-  });
 }
 
 /** Unpacks an archive into a directory, with `name` for its top-level entry. Never writes outside the directory. */

@@ -2,7 +2,7 @@
  * Determines where `cp` puts files, from what exists at both ends (docker/cli's rules: go-archive PrepareArchiveCopy).
  */
 import { posix } from 'node:path';
-import { CommandError } from '../../command/errors.ts';
+import { CommandError } from '../../../base/command-error.ts';
 
 /** The source or destination of a copy, and what exists there. */
 export interface End {

@@ -1,4 +1,4 @@
-import { CommandError } from '../../command/errors.ts';
+import { CommandError } from '../../../base/command-error.ts';
 
 export const defaultDetachKeys = 'ctrl-p,ctrl-q';
 

@@ -1,4 +1,4 @@
-import { asList, asNumber, asText, at } from '../../client/json.ts';
+import { asList, asNumber, asText, at } from '../../../base/json.ts';
 import { command } from '../../command/command.ts';
 import { printableData } from '../../output/terminal.ts';
 

@@ -1,6 +1,7 @@
-import { asObject, asText, at, type JsonObject } from '../../client/json.ts';
+import { CommandError } from '../../../base/command-error.ts';
+import { asObject, asText, at, type JsonObject } from '../../../base/json.ts';
 import { type Context, command } from '../../command/command.ts';
-import { CommandError, SilentExit } from '../../command/errors.ts';
+import { SilentExit } from '../../command/errors.ts';
 import type { Flags } from '../../command/flags.ts';
 import { environmentOf } from '../environment.ts';
 import { requireTerminal, runSession } from './session.ts';

@@ -1,6 +1,6 @@
-import { asList, asObject, asText, at, type Json } from '../../client/json.ts';
+import { CommandError } from '../../../base/command-error.ts';
+import { asList, asObject, asText, at, type Json } from '../../../base/json.ts';
 import { command } from '../../command/command.ts';
-import { CommandError } from '../../command/errors.ts';
 import { alignTabs, inspectAll } from '../../output/index.ts';
 import { printableData } from '../../output/terminal.ts';
 import { inspectFlag } from '../flags.ts';

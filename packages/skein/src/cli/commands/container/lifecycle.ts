@@ -1,9 +1,9 @@
+import { filterQuery } from '../../../base/engine-client/filters.ts';
+import { asList, asNumber, asText, at, type Json } from '../../../base/json.ts';
 import type { Query } from '../../client/client.ts';
-import { asList, asNumber, asText, at, type Json } from '../../client/json.ts';
 import { type Command, type Context, command } from '../../command/command.ts';
 import type { Flags } from '../../command/flags.ts';
 import { forEachName } from '../each.ts';
-import { filterQuery } from '../filters.ts';
 import { printDeleted, pruneCommand } from '../prune.ts';
 
 const stopFlags = `

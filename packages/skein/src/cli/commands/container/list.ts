@@ -1,8 +1,8 @@
-import { asList, asNumber, asObject, asText, asTexts, at, type JsonObject } from '../../client/json.ts';
+import { filterQuery } from '../../../base/engine-client/filters.ts';
+import { asList, asNumber, asObject, asText, asTexts, at, type JsonObject } from '../../../base/json.ts';
 import { command } from '../../command/command.ts';
 import { ago, ellipsis, humanSize, type Listing, printList, shortId, unixTime } from '../../output/index.ts';
 import { labelText } from '../each.ts';
-import { filterQuery } from '../filters.ts';
 import { filterFlag, formatFlag } from '../flags.ts';
 import { portsText } from './ports.ts';
 

@@ -1,5 +1,5 @@
-import { copy, demultiplex, writeTo } from '../../client/demultiplex.ts';
-import { at } from '../../client/json.ts';
+import { copy, demultiplex, writeTo } from '../../../base/engine-client/demultiplex.ts';
+import { at } from '../../../base/json.ts';
 import { command } from '../../command/command.ts';
 import { timestampOf } from '../../output/index.ts';
 

@@ -1,4 +1,4 @@
-import { asNumber, asText, type JsonObject } from '../../client/json.ts';
+import { asNumber, asText, type JsonObject } from '../../../base/json.ts';
 
 interface Run {
   readonly address: string;

@@ -1,13 +1,13 @@
 /** The flags of `run` and `create`, and their conversion to the API's request. */
 import { readFileSync } from 'node:fs';
 import { resolve } from 'node:path';
+import { CommandError } from '../../../base/command-error.ts';
 import { errorText, parseDevice as readDevice } from '../../../base/index.ts';
-import { type JsonObject, parseJson } from '../../client/json.ts';
+import { parseBytes, parseDecimal, parseDuration } from '../../../base/input/units.ts';
+import { keyValues } from '../../../base/input/words.ts';
+import { type JsonObject, parseJson } from '../../../base/json.ts';
 import type { Context } from '../../command/command.ts';
-import { CommandError } from '../../command/errors.ts';
 import type { Flags } from '../../command/flags.ts';
-import { parseBytes, parseDecimal, parseDuration } from '../../command/units.ts';
-import { keyValues } from '../each.ts';
 import { environmentOf } from '../environment.ts';
 import { parseMount, parseUlimit } from '../service/syntax.ts';
 

@@ -1,7 +1,8 @@
-import { EngineError } from '../../client/client.ts';
-import { asList, asNumber, asText, at, type Json } from '../../client/json.ts';
+import { CommandError } from '../../../base/command-error.ts';
+import { EngineError } from '../../../base/engine-client/errors.ts';
+import { asList, asNumber, asText, at, type Json } from '../../../base/json.ts';
 import { type Context, command } from '../../command/command.ts';
-import { CommandError, SilentExit, usageExitCode } from '../../command/errors.ts';
+import { SilentExit, usageExitCode } from '../../command/errors.ts';
 import type { Flags } from '../../command/flags.ts';
 import { pullImage } from '../image.ts';
 import { attachTo } from './attach.ts';

@@ -1,7 +1,7 @@
 import type { Duplex, Readable } from 'node:stream';
-import { copy, demultiplex, writeTo } from '../../client/demultiplex.ts';
+import { CommandError } from '../../../base/command-error.ts';
+import { copy, demultiplex, writeTo } from '../../../base/engine-client/demultiplex.ts';
 import type { Context } from '../../command/command.ts';
-import { CommandError } from '../../command/errors.ts';
 import { DetachWatcher } from './detach.ts';
 
 /** The terminal's stdin, which supports raw mode. */

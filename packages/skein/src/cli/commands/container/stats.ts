@@ -1,8 +1,8 @@
 import { createInterface } from 'node:readline';
-import { EngineError } from '../../client/client.ts';
-import { asList, asText, at, parseJson } from '../../client/json.ts';
+import { CommandError } from '../../../base/command-error.ts';
+import { EngineError } from '../../../base/engine-client/errors.ts';
+import { asList, asText, at, parseJson } from '../../../base/json.ts';
 import { type Context, command } from '../../command/command.ts';
-import { CommandError } from '../../command/errors.ts';
 import { bytesSize, humanSize, type Listing, printList, renderList, shortId } from '../../output/index.ts';
 import { valueFilter, verbatim } from '../../output/terminal.ts';
 import { formatFlag } from '../flags.ts';

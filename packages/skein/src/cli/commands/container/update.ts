@@ -1,8 +1,8 @@
-import { asList, asText, at, type JsonObject } from '../../client/json.ts';
+import { CommandError } from '../../../base/command-error.ts';
+import { parseBytes, parseDecimal } from '../../../base/input/units.ts';
+import { asList, asText, at, type JsonObject } from '../../../base/json.ts';
 import { command } from '../../command/command.ts';
-import { CommandError } from '../../command/errors.ts';
 import type { Flags } from '../../command/flags.ts';
-import { parseBytes, parseDecimal } from '../../command/units.ts';
 import { forEachName } from '../each.ts';
 import { limitFlags, restartPolicy } from './run-flags.ts';
 

@@ -1,7 +1,7 @@
 /**
  * Computes a container's resource usage from a sample of the daemon's counters (docker/cli container/stats_helpers.go).
  */
-import { asList, asNumber, asObject, asText, at, type Json } from '../../client/json.ts';
+import { asList, asNumber, asObject, asText, at, type Json } from '../../../base/json.ts';
 
 export interface Usage {
   readonly id: string;

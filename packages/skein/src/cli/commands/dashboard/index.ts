@@ -2,9 +2,9 @@
 import { once } from 'node:events';
 import { hostname } from 'node:os';
 import { fileURLToPath } from 'node:url';
-import { asObject, asText, at } from '../../client/json.ts';
+import { CommandError } from '../../../base/command-error.ts';
+import { asObject, asText, at } from '../../../base/json.ts';
 import { command } from '../../command/command.ts';
-import { CommandError } from '../../command/errors.ts';
 import { readPage } from './page.ts';
 import { DashboardServer } from './server.ts';
 

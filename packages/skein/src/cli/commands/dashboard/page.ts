@@ -1,7 +1,7 @@
 /** The files of the page, as the build has left them. */
 import { readdir, readFile } from 'node:fs/promises';
 import { extname, join } from 'node:path';
-import { CommandError } from '../../command/errors.ts';
+import { CommandError } from '../../../base/command-error.ts';
 
 export interface PageFile {
   readonly type: string;

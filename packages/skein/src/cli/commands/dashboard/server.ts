@@ -9,9 +9,10 @@ import { once } from 'node:events';
 import type { IncomingMessage, Server, ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { pipeline } from 'node:stream/promises';
+import { CommandError } from '../../../base/command-error.ts';
+import { EngineError } from '../../../base/engine-client/errors.ts';
 import { errorText } from '../../../base/index.ts';
-import { type Client, EngineError } from '../../client/client.ts';
-import { CommandError } from '../../command/errors.ts';
+import type { Client } from '../../client/client.ts';
 import type { PageFile } from './page.ts';
 
 /** An import would also load Node's client for fetch(), as in client.ts. */

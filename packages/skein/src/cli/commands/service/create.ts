@@ -1,8 +1,8 @@
-import { asText, at, type JsonObject } from '../../client/json.ts';
+import { CommandError } from '../../../base/command-error.ts';
+import { keyValues } from '../../../base/input/words.ts';
+import { asText, at, type JsonObject } from '../../../base/json.ts';
 import { type Context, command } from '../../command/command.ts';
-import { CommandError } from '../../command/errors.ts';
 import type { Flags } from '../../command/flags.ts';
-import { keyValues } from '../each.ts';
 import { environmentOf } from '../environment.ts';
 import { createFlags } from './flags.ts';
 import { credentialHeaders, familiarImage, resolveDigest } from './image.ts';

@@ -1,7 +1,7 @@
-import { EngineError } from '../../client/client.ts';
-import { asText, at } from '../../client/json.ts';
+import { CommandError } from '../../../base/command-error.ts';
+import { EngineError } from '../../../base/engine-client/errors.ts';
+import { asText, at } from '../../../base/json.ts';
 import { command } from '../../command/command.ts';
-import { CommandError } from '../../command/errors.ts';
 import { attachExec, execBody } from '../container/exec.ts';
 import { requireTerminal } from '../container/session.ts';
 

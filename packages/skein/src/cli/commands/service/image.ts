@@ -1,7 +1,7 @@
+import { CommandError } from '../../../base/command-error.ts';
+import { asList, asObject, asText, at, type JsonObject } from '../../../base/json.ts';
 import { registryCredentials } from '../../client/credentials.ts';
-import { asList, asObject, asText, at, type JsonObject } from '../../client/json.ts';
 import type { Context } from '../../command/command.ts';
-import { CommandError } from '../../command/errors.ts';
 import { inside } from './scalars.ts';
 
 /**

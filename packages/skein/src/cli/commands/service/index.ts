@@ -1,8 +1,8 @@
-import { EngineError } from '../../client/client.ts';
-import { asList, asObject, asText, at, parseJson } from '../../client/json.ts';
+import { CommandError } from '../../../base/command-error.ts';
+import { EngineError } from '../../../base/engine-client/errors.ts';
+import { syntaxError } from '../../../base/input/words.ts';
+import { asList, asObject, asText, at, parseJson } from '../../../base/json.ts';
 import { command } from '../../command/command.ts';
-import { CommandError } from '../../command/errors.ts';
-import { syntaxError } from '../../command/values.ts';
 import { inspectAll } from '../../output/index.ts';
 import { printableData } from '../../output/terminal.ts';
 import { program } from '../../program.ts';

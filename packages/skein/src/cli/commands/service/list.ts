@@ -1,13 +1,13 @@
+import { CommandError } from '../../../base/command-error.ts';
+import { filterQuery } from '../../../base/engine-client/filters.ts';
 import { printable } from '../../../base/index.ts';
-import { asList, asNumber, asObject, asText, asTexts, at, type JsonObject } from '../../client/json.ts';
+import { asList, asNumber, asObject, asText, asTexts, at, type JsonObject } from '../../../base/json.ts';
+import { naturalOrder } from '../../../base/natural-order.ts';
 import { type Context, command } from '../../command/command.ts';
-import { CommandError } from '../../command/errors.ts';
 import type { Flags } from '../../command/flags.ts';
 import { type Listing, printList, shortId } from '../../output/index.ts';
 import { labelText } from '../each.ts';
-import { filterQuery } from '../filters.ts';
 import { filterFlag, formatFlag } from '../flags.ts';
-import { naturalOrder } from '../order.ts';
 import { portText } from '../ports.ts';
 import { imageWithoutDigest, printTasks, taskFlags } from '../tasks.ts';
 

@@ -1,9 +1,9 @@
+import { CommandError } from '../../../base/command-error.ts';
+import { copy, demultiplex, writeTo } from '../../../base/engine-client/demultiplex.ts';
+import { EngineError } from '../../../base/engine-client/errors.ts';
 import { printable } from '../../../base/index.ts';
-import { EngineError } from '../../client/client.ts';
-import { copy, demultiplex, writeTo } from '../../client/demultiplex.ts';
-import { asNumber, asObject, asText, at, type Json } from '../../client/json.ts';
+import { asNumber, asObject, asText, at, type Json } from '../../../base/json.ts';
 import { type Context, command } from '../../command/command.ts';
-import { CommandError } from '../../command/errors.ts';
 import type { Flags } from '../../command/flags.ts';
 import { shortId, timestampOf } from '../../output/index.ts';
 import { verbatim } from '../../output/terminal.ts';

@@ -1,7 +1,7 @@
-import { asList, asText, at, type JsonObject } from '../../client/json.ts';
+import { CommandError } from '../../../base/command-error.ts';
+import { filterQuery } from '../../../base/engine-client/filters.ts';
+import { asList, asText, at, type JsonObject } from '../../../base/json.ts';
 import type { Context } from '../../command/command.ts';
-import { CommandError } from '../../command/errors.ts';
-import { filterQuery } from '../filters.ts';
 import { parseFileReference, parseNetwork } from './syntax.ts';
 
 /** @returns the attachments for `--network` flags, with IDs instead of names, sorted by ID. */

@@ -1,5 +1,6 @@
-import { asList, asNumber, asObject, asText, asTexts, at, type Json, type JsonObject } from '../../client/json.ts';
-import { ago, bytesSize, goDuration } from '../../output/index.ts';
+import { goDuration } from '../../../base/duration.ts';
+import { asList, asNumber, asObject, asText, asTexts, at, type Json, type JsonObject } from '../../../base/json.ts';
+import { ago, bytesSize } from '../../output/index.ts';
 import { imageWithoutDigest } from '../tasks.ts';
 
 const nanosPerCpu = 1e9;

@@ -1,4 +1,4 @@
-import { asNumber, asObject, asText, at, type JsonObject } from '../../client/json.ts';
+import { asNumber, asObject, asText, at, type JsonObject } from '../../../base/json.ts';
 
 /** The states of a running task in order (swarmkit TaskState). A task in any other state has ended. */
 export const taskStates = [

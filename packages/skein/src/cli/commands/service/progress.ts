@@ -1,9 +1,9 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { asList, asNumber, asObject, asText, at, type Json, type JsonObject } from '../../client/json.ts';
+import { CommandError } from '../../../base/command-error.ts';
+import { filterQuery } from '../../../base/engine-client/filters.ts';
+import { asList, asNumber, asObject, asText, at, type Json, type JsonObject } from '../../../base/json.ts';
 import type { Context } from '../../command/command.ts';
-import { CommandError } from '../../command/errors.ts';
 import { program } from '../../program.ts';
-import { filterQuery } from '../filters.ts';
 import { ProgressBoard } from './progress-board.ts';
 import { readProgress } from './progress-state.ts';
 

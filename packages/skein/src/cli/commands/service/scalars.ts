@@ -1,10 +1,11 @@
 /** Applies flags with a single value to a spec, for `create` and `update`. */
-import { asList, asObject, asText, asTexts, type Json, type JsonObject } from '../../client/json.ts';
-import { CommandError } from '../../command/errors.ts';
+
+import { CommandError } from '../../../base/command-error.ts';
+import { parseBytes, parseDecimal, parseDuration } from '../../../base/input/units.ts';
+import { capability, keyValues, splitWords } from '../../../base/input/words.ts';
+import { asList, asObject, asText, asTexts, type Json, type JsonObject } from '../../../base/json.ts';
 import type { Flags } from '../../command/flags.ts';
-import { parseBytes, parseDecimal, parseDuration } from '../../command/units.ts';
-import { keyValues } from '../each.ts';
-import { capability, parseCredentialSpec, splitWords } from './syntax.ts';
+import { parseCredentialSpec } from './syntax.ts';
 
 /** @returns the object at a path in a spec; creates missing ones. */
 export function inside(spec: JsonObject, ...path: readonly string[]): JsonObject {

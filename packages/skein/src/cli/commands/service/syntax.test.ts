@@ -3,12 +3,12 @@ import { execFileSync } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
+import { capability, splitWords } from '../../../base/input/words.ts';
 import { flagTable } from '../../command/flags.ts';
 import { DetachWatcher, parseDetachKeys } from '../container/detach.ts';
 import { createFlags, updateFlags } from './flags.ts';
 import { familiarImage } from './image.ts';
 import {
-  capability,
   hostLine,
   parseCredentialSpec,
   parseFileReference,
@@ -17,7 +17,6 @@ import {
   parseNetwork,
   parsePorts,
   parseUlimit,
-  splitWords,
 } from './syntax.ts';
 
 const hasDocker = (process.env.PATH ?? '').split(':').some((directory) => existsSync(join(directory, 'docker')));

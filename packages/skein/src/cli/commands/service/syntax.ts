@@ -2,10 +2,11 @@
  * Parses the short and long syntaxes of service flags (`--mount`, `--publish`, `--network`, `--secret`, `--ulimit`)
  * into members of the API's spec. Errors are in Docker's words.
  */
-import type { JsonObject } from '../../client/json.ts';
-import { CommandError } from '../../command/errors.ts';
-import { parseBoolean } from '../../command/flags.ts';
-import { parseBytes } from '../../command/units.ts';
+
+import { CommandError } from '../../../base/command-error.ts';
+import { parseBytes } from '../../../base/input/units.ts';
+import { parseBoolean } from '../../../base/input/words.ts';
+import type { JsonObject } from '../../../base/json.ts';
 import { addValueKind } from '../../command/values.ts';
 
 /** Splits `a=1,b,"c=x,y"` into pairs; the value of a field without `=` is undefined. */
@@ -251,22 +252,6 @@ export function hostLine(text: string): string {
   const colon = text.search(/[:=]/);
   if (colon < 1) throw new CommandError(`bad format for add-host: ${JSON.stringify(text)}`);
   return `${text.slice(colon + 1).replace(/^\[|\]$/g, '')} ${text.slice(0, colon)}`;
-}
-
-/** Normalizes a capability: `net_admin` → `CAP_NET_ADMIN`; `ALL` and `RESET` are kept. */
-export function capability(text: string): string {
-  const name = text.trim().toUpperCase();
-  return name === 'ALL' || name === 'RESET' || name.startsWith('CAP_') ? name : `CAP_${name}`;
-}
-
-/** Splits a command into arguments, with quotes and backslashes as in a shell. */
-export function splitWords(text: string): string[] {
-  const words = text.match(/(?:"(?:\\.|[^"\\])*"|'[^']*'|\\.|[^\s"'\\])+/g) ?? [];
-  return words.map((word) =>
-    word.replace(/"((?:\\.|[^"\\])*)"|'([^']*)'|\\(.)/g, (_all, double, single, escaped) =>
-      double !== undefined ? double.replace(/\\(["\\$`])/g, '$1') : (single ?? escaped),
-    ),
-  );
 }
 
 addValueKind('port', parsePorts);

@@ -1,24 +1,16 @@
+import { CommandError } from '../../../base/command-error.ts';
+import { keyValues, splitWords } from '../../../base/input/words.ts';
+import { asList, asNumber, asObject, asText, at, type Json, type JsonObject } from '../../../base/json.ts';
 import type { CallOptions } from '../../client/client.ts';
-import { asList, asNumber, asObject, asText, at, type Json, type JsonObject } from '../../client/json.ts';
 import { type Context, command } from '../../command/command.ts';
-import { CommandError } from '../../command/errors.ts';
 import type { Flags } from '../../command/flags.ts';
-import { keyValues } from '../each.ts';
 import { environmentOf } from '../environment.ts';
 import { updateFlags } from './flags.ts';
 import { credentialHeaders, familiarImage, resolveDigest } from './image.ts';
 import { networkId, resolveFiles, resolveNetworks } from './lookup.ts';
 import { waitForService } from './progress.ts';
 import { applyScalars, changedMap, inside, setList } from './scalars.ts';
-import {
-  hostLine,
-  parseGenericResource,
-  parseMount,
-  parsePorts,
-  parsePreference,
-  parseUlimit,
-  splitWords,
-} from './syntax.ts';
+import { hostLine, parseGenericResource, parseMount, parsePorts, parsePreference, parseUlimit } from './syntax.ts';
 
 /** Reads a service with the spec as it was sent, without defaults filled in. */
 export async function readService(context: Context, name: string): Promise<Json> {

@@ -4,7 +4,7 @@ import { lstat, readdir, readFile } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import type { Readable } from 'node:stream';
 import { IgnoreRules } from '../../../base/ignore-rules.ts';
-import { addFile, headerOf, packWith } from '../container/copy-archive.ts';
+import { addFile, headerOf, packWith } from '../../../base/tar.ts';
 
 /** The Dockerfile travels under this name, because it may be ignored, outside the directory, or in the Compose file. */
 export const dockerfileName = '.skein.dockerfile';

@@ -1,5 +1,5 @@
 /** Compares service specs as the manager does: a default equals its absence, and some lists have no order. */
-import { asList, asNumber, asObject, asText, at, type Json, type JsonObject } from '../../client/json.ts';
+import { asList, asNumber, asObject, asText, at, type Json, type JsonObject } from '../../../base/json.ts';
 
 /** Label with the number of the deployment that last wrote the service. */
 export const deploymentLabel = 'skein.stack.deployment';

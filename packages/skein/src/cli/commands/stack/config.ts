@@ -1,6 +1,7 @@
 /** `stack config`: prints the stack that the Compose files describe. It needs no daemon. */
+
+import { CommandError } from '../../../base/command-error.ts';
 import { command } from '../../command/command.ts';
-import { CommandError } from '../../command/errors.ts';
 import { fileFlags, loadOptions } from './compose/flags.ts';
 
 export const configCommand = command(

@@ -1,8 +1,8 @@
 /** `stack deploy`: builds a stack's images, and creates or updates its networks, secrets, configs and services. */
 
-import { asText, at } from '../../client/json.ts';
+import { CommandError } from '../../../base/command-error.ts';
+import { asText, at } from '../../../base/json.ts';
 import type { Context } from '../../command/command.ts';
-import { CommandError } from '../../command/errors.ts';
 import type { Flags } from '../../command/flags.ts';
 import { BuiltImages } from './build.ts';
 import { loadOptions } from './compose/flags.ts';

@@ -1,12 +1,12 @@
 /** Reports the tasks that fail while a command waits, with their last log lines. */
 import { text as readText } from 'node:stream/consumers';
+import { CommandError } from '../../../base/command-error.ts';
+import { demultiplex } from '../../../base/engine-client/demultiplex.ts';
 import { errorText, printable } from '../../../base/index.ts';
-import { demultiplex } from '../../client/demultiplex.ts';
-import { asNumber, asText, at, type Json, type JsonObject } from '../../client/json.ts';
+import { parseDuration } from '../../../base/input/units.ts';
+import { asNumber, asText, at, type Json, type JsonObject } from '../../../base/json.ts';
 import type { Context } from '../../command/command.ts';
-import { CommandError } from '../../command/errors.ts';
 import type { Flags } from '../../command/flags.ts';
-import { parseDuration } from '../../command/units.ts';
 import type { Observer } from '../service/progress.ts';
 import type { ProgressBoard } from '../service/progress-board.ts';
 import { isTerminal } from '../service/progress-state.ts';

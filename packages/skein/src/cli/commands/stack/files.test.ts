@@ -4,7 +4,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { at } from '../../client/json.ts';
+import { at } from '../../../base/json.ts';
 import { readYaml } from './compose/yaml.ts';
 import { RecordingEngine } from './testing.ts';
 

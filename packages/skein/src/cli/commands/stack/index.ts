@@ -1,10 +1,10 @@
-import { asText, asTexts, at } from '../../client/json.ts';
+import { CommandError } from '../../../base/command-error.ts';
+import { asText, asTexts, at } from '../../../base/json.ts';
+import { naturalOrder } from '../../../base/natural-order.ts';
 import { type Context, checkArity, command } from '../../command/command.ts';
-import { CommandError } from '../../command/errors.ts';
 import { type Listing, printList } from '../../output/index.ts';
 import { program } from '../../program.ts';
 import { filterFlag, formatFlag } from '../flags.ts';
-import { naturalOrder } from '../order.ts';
 import { printServices } from '../service/list.ts';
 import { printTasks, taskFlags } from '../tasks.ts';
 import { fileFlags } from './compose/flags.ts';

@@ -1,5 +1,5 @@
 /** With `--compose`, a deployment only writes the services that need it. Those get its number, for `stack rollback`. */
-import { asText, at, type JsonObject } from '../../client/json.ts';
+import { asText, at, type JsonObject } from '../../../base/json.ts';
 import { inside } from '../service/scalars.ts';
 import { deploymentLabel, deploymentOf, isJob, latestDeployment, modeOf, restartsTasks } from './changes.ts';
 import type { Stack } from './compose/load.ts';

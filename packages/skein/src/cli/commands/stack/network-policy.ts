@@ -1,5 +1,5 @@
+import { asTexts, type JsonObject } from '../../../base/json.ts';
 import { isPolicyLabel } from '../../../base/policy/index.ts';
-import { asTexts, type JsonObject } from '../../client/json.ts';
 
 /**
  * Docker never updates a stack's networks. Skein updates their policy labels, and no others.

@@ -1,5 +1,5 @@
-import { asText, at, type JsonObject } from '../../client/json.ts';
-import { CommandError } from '../../command/errors.ts';
+import { CommandError } from '../../../base/command-error.ts';
+import { asText, at, type JsonObject } from '../../../base/json.ts';
 import type { ComposeFile } from './compose/schema.ts';
 import { isUserDefined, networkName, networkRequest, usedNetworks } from './convert/objects.ts';
 import { policyChange } from './network-policy.ts';

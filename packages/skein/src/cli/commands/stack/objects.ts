@@ -1,8 +1,9 @@
 /** Finds the objects of stacks in the swarm. */
-import { asList, asObject, asText, at, type JsonObject } from '../../client/json.ts';
+
+import { CommandError } from '../../../base/command-error.ts';
+import { filterQuery } from '../../../base/engine-client/filters.ts';
+import { asList, asObject, asText, at, type JsonObject } from '../../../base/json.ts';
 import type { Context } from '../../command/command.ts';
-import { CommandError } from '../../command/errors.ts';
-import { filterQuery } from '../filters.ts';
 
 /** Label of every object in a stack (docker/cli: LabelNamespace). */
 export const namespaceLabel = 'com.docker.stack.namespace';

@@ -1,7 +1,7 @@
 /** Writes each service once the conditions of its `depends_on` hold, and shows the progress of all. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { asText, at, type JsonObject } from '../../client/json.ts';
-import { CommandError } from '../../command/errors.ts';
+import { CommandError } from '../../../base/command-error.ts';
+import { asText, at, type JsonObject } from '../../../base/json.ts';
 import { activeNodes } from '../service/progress.ts';
 import { ProgressBoard } from '../service/progress-board.ts';
 import { readProgress } from '../service/progress-state.ts';

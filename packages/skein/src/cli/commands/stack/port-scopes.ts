@@ -1,8 +1,8 @@
+import { CommandError } from '../../../base/command-error.ts';
+import { EngineError } from '../../../base/engine-client/errors.ts';
 import { featurePlugin } from '../../../base/index.ts';
-import { EngineError } from '../../client/client.ts';
-import { asList, asText, at, type Json } from '../../client/json.ts';
+import { asList, asText, at, type Json } from '../../../base/json.ts';
 import type { Context } from '../../command/command.ts';
-import { CommandError } from '../../command/errors.ts';
 import type { ComposeFile } from './compose/schema.ts';
 import { addressLabels } from './convert/ports.ts';
 

@@ -1,9 +1,10 @@
 /** `stack rollback`: returns the services that the latest deployment changed to their previous specs. */
-import { asObject, asText, at, type JsonObject } from '../../client/json.ts';
+
+import { CommandError } from '../../../base/command-error.ts';
+import { asObject, asText, at, type JsonObject } from '../../../base/json.ts';
+import { naturalOrder } from '../../../base/natural-order.ts';
 import type { Context } from '../../command/command.ts';
-import { CommandError } from '../../command/errors.ts';
 import type { Flags } from '../../command/flags.ts';
-import { naturalOrder } from '../order.ts';
 import { changesOf, deploymentOf, describe, isJob, latestDeployment } from './changes.ts';
 import { Failures, shortPatienceMs } from './failures.ts';
 import { labelled, nameOf, networkNames } from './objects.ts';

@@ -1,8 +1,8 @@
 /** Plans the services of a deployment, and writes them. */
 
-import { EngineError } from '../../client/client.ts';
-import { asList, asNumber, asText, at, type JsonObject } from '../../client/json.ts';
-import { CommandError } from '../../command/errors.ts';
+import { CommandError } from '../../../base/command-error.ts';
+import { EngineError } from '../../../base/engine-client/errors.ts';
+import { asList, asNumber, asText, at, type JsonObject } from '../../../base/json.ts';
 import { credentialHeaders, familiarImage, resolveDigest } from '../service/image.ts';
 import { inside } from '../service/scalars.ts';
 import type { BuiltImages } from './build.ts';

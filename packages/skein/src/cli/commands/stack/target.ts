@@ -1,7 +1,7 @@
-import { EngineError } from '../../client/client.ts';
-import type { Json, JsonObject } from '../../client/json.ts';
+import { CommandError } from '../../../base/command-error.ts';
+import { EngineError } from '../../../base/engine-client/errors.ts';
+import type { Json, JsonObject } from '../../../base/json.ts';
 import type { Context } from '../../command/command.ts';
-import { CommandError } from '../../command/errors.ts';
 import { readService, writeService } from '../service/update.ts';
 
 const maxAttempts = 3;

@@ -4,7 +4,7 @@ import { createServer, type IncomingMessage, type Server } from 'node:http';
 import { join } from 'node:path';
 import { PassThrough, Readable } from 'node:stream';
 import { text as readText } from 'node:stream/consumers';
-import { asText, at, type JsonObject, parseJson } from '../../client/json.ts';
+import { asText, at, type JsonObject, parseJson } from '../../../base/json.ts';
 import { run } from '../../index.ts';
 
 /** The result of a command. */

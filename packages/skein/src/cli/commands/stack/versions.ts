@@ -2,9 +2,10 @@
  * The secrets or configs of a stack. Their data cannot change, so other data becomes a new version: `app_key.v2`.
  * No name or label depends on the data. The manager compares it, when it is asked to update a version with that data.
  */
-import { EngineError } from '../../client/client.ts';
-import { asList, asObject, asText, at, type Json, type JsonObject } from '../../client/json.ts';
-import { CommandError } from '../../command/errors.ts';
+
+import { CommandError } from '../../../base/command-error.ts';
+import { EngineError } from '../../../base/engine-client/errors.ts';
+import { asList, asObject, asText, at, type Json, type JsonObject } from '../../../base/json.ts';
 import { isTerminal } from '../service/progress-state.ts';
 import type { ComposeFile, ComposeFileObject, FileReference } from './compose/schema.ts';
 import { fileSpec } from './convert/objects.ts';

@@ -1,5 +1,5 @@
+import { CommandError } from '../../../base/command-error.ts';
 import type { Context } from '../../command/command.ts';
-import { CommandError } from '../../command/errors.ts';
 import { waitForService } from '../service/progress.ts';
 import type { Failures } from './failures.ts';
 

@@ -1,9 +1,9 @@
 import { createHash } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { asList, asNumber, asObject, asText, at, type Json, type JsonObject } from '../../client/json.ts';
+import { CommandError } from '../../../base/command-error.ts';
+import { asList, asNumber, asObject, asText, at, type Json, type JsonObject } from '../../../base/json.ts';
 import { type Context, command } from '../../command/command.ts';
-import { CommandError } from '../../command/errors.ts';
 import type { Flags } from '../../command/flags.ts';
 import { program } from '../../program.ts';
 import { ProgressBoard } from '../service/progress-board.ts';

@@ -1,7 +1,7 @@
 import { isIPv6 } from 'node:net';
-import { asText, at, type JsonObject } from '../../client/json.ts';
+import { CommandError } from '../../../base/command-error.ts';
+import { asText, at, type JsonObject } from '../../../base/json.ts';
 import { type Context, command } from '../../command/command.ts';
-import { CommandError } from '../../command/errors.ts';
 import type { Flags } from '../../command/flags.ts';
 import { program } from '../../program.ts';
 import { backup } from './backup.ts';

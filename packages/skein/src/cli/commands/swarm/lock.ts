@@ -1,8 +1,8 @@
 import { createInterface } from 'node:readline';
 import { Writable } from 'node:stream';
-import { asText, at } from '../../client/json.ts';
+import { CommandError } from '../../../base/command-error.ts';
+import { asText, at } from '../../../base/json.ts';
 import { type Context, command } from '../../command/command.ts';
-import { CommandError } from '../../command/errors.ts';
 import { program } from '../../program.ts';
 import { updateSwarm } from './settings.ts';
 

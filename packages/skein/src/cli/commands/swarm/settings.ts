@@ -1,8 +1,8 @@
-import { asNumber, asObject, at, type Json, type JsonObject } from '../../client/json.ts';
+import { CommandError } from '../../../base/command-error.ts';
+import { parseDuration } from '../../../base/input/units.ts';
+import { asNumber, asObject, at, type Json, type JsonObject } from '../../../base/json.ts';
 import type { Context } from '../../command/command.ts';
-import { CommandError } from '../../command/errors.ts';
 import type { Flags } from '../../command/flags.ts';
-import { parseDuration } from '../../command/units.ts';
 
 /** The flags of `init` and `update` for the swarm's spec. */
 export const settingFlags = `

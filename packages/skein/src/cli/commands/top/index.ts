@@ -1,12 +1,12 @@
 /** `skein top` without a container: the traffic of the cluster, as a page that follows it. */
 import { createInterface } from 'node:readline';
 import type { Readable, Writable } from 'node:stream';
+import { CommandError } from '../../../base/command-error.ts';
 import { errorText } from '../../../base/index.ts';
+import { asObject, parseJson } from '../../../base/json.ts';
 import type { DoctorReport } from '../../../observe/doctor/index.ts';
 import type { FlowsUpdate } from '../../../observe/traffic/types.ts';
-import { asObject, parseJson } from '../../client/json.ts';
 import type { Context } from '../../command/command.ts';
-import { CommandError } from '../../command/errors.ts';
 import { printableData, verbatim } from '../../output/terminal.ts';
 import { reportText } from '../doctor.ts';
 import { reportText as traceText } from '../trace.ts';

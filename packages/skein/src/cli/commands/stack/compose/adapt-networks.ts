@@ -1,5 +1,5 @@
 /** Gives services the networks and the names that they have under `docker compose`. */
-import { CommandError } from '../../../command/errors.ts';
+import { CommandError } from '../../../../base/command-error.ts';
 import type { Reading } from './reading.ts';
 import type { ComposeFile, ComposeNetwork, ComposeService } from './schema.ts';
 import { mapValues } from './values.ts';

@@ -1,6 +1,6 @@
 /** Restates the keys for single containers in the terms of a swarm. */
 import { existsSync, statSync } from 'node:fs';
-import { CommandError } from '../../../command/errors.ts';
+import { CommandError } from '../../../../base/command-error.ts';
 import { adaptedNetworks } from './adapt-networks.ts';
 import type { Reading } from './reading.ts';
 import type { ComposeFile, ComposeService } from './schema.ts';

@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { at, type Json } from '../../../client/json.ts';
-import { CommandError } from '../../../command/errors.ts';
+import { CommandError } from '../../../../base/command-error.ts';
+import { at, type Json } from '../../../../base/json.ts';
 import { parseDotenv } from './dotenv.ts';
 import type { LoadOptions } from './flags.ts';
 import { expand } from './template.ts';

@@ -1,5 +1,5 @@
 /** Env files as `docker compose` reads them: with `export`, quotes, comments and variables. */
-import { CommandError } from '../../../command/errors.ts';
+import { CommandError } from '../../../../base/command-error.ts';
 import { expand, type Lookup } from './template.ts';
 import { limits } from './yaml-values.ts';
 

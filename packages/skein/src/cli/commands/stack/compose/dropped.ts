@@ -1,6 +1,7 @@
 /** Takes the keys that change nothing out of a file, and names them. Docker drops many of them without a word. */
-import { asList, asObject, type Json, type JsonObject } from '../../../client/json.ts';
-import { CommandError } from '../../../command/errors.ts';
+
+import { CommandError } from '../../../../base/command-error.ts';
+import { asList, asObject, type Json, type JsonObject } from '../../../../base/json.ts';
 import {
   composeOnlyKeys,
   deprecatedOptions,

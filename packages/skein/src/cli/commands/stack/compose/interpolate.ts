@@ -1,7 +1,8 @@
 /** Replaces variables in a Compose file: `$VAR`, `${VAR}`, `${VAR:-default}`, `${VAR?error}`, `$$`. */
-import type { Json, JsonObject } from '../../../client/json.ts';
-import { CommandError } from '../../../command/errors.ts';
-import { syntaxError } from '../../../command/values.ts';
+
+import { CommandError } from '../../../../base/command-error.ts';
+import { syntaxError } from '../../../../base/input/words.ts';
+import type { Json, JsonObject } from '../../../../base/json.ts';
 import { unsetVariable } from './dotenv.ts';
 import type { Reading } from './reading.ts';
 import { expand, type Lookup } from './template.ts';

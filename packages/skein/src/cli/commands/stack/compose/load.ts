@@ -2,10 +2,10 @@
 import { basename, dirname, join, resolve } from 'node:path';
 import { addAbortSignal } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
-import { asText } from '../../../client/json.ts';
+import { CommandError } from '../../../../base/command-error.ts';
+import { readTextFile, textOf } from '../../../../base/input/files.ts';
+import { asText } from '../../../../base/json.ts';
 import type { Context } from '../../../command/command.ts';
-import { CommandError } from '../../../command/errors.ts';
-import { readTextFile, textOf } from '../../text-file.ts';
 import { adapted } from './adapt.ts';
 import type { LoadOptions } from './flags.ts';
 import { interpolate } from './interpolate.ts';

@@ -1,9 +1,9 @@
 /** Merges the files of a project, and follows their `include` and `extends`. */
 import { dirname, resolve } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
-import { asObject, type JsonObject } from '../../../client/json.ts';
-import { CommandError } from '../../../command/errors.ts';
-import { readTextFile } from '../../text-file.ts';
+import { CommandError } from '../../../../base/command-error.ts';
+import { readTextFile } from '../../../../base/input/files.ts';
+import { asObject, type JsonObject } from '../../../../base/json.ts';
 import { dropKeys } from './dropped.ts';
 import { interpolate } from './interpolate.ts';
 import { mergeComposeFiles, mergeFiles, mergeServices, without } from './merge.ts';

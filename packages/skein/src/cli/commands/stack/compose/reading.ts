@@ -1,5 +1,5 @@
+import { warnerFor } from '../../../../base/input/files.ts';
 import type { Context } from '../../../command/command.ts';
-import { warnerFor } from '../../text-file.ts';
 import type { LoadOptions } from './flags.ts';
 import { deprecatedOptions, explained, unsupportedOptions } from './options.ts';
 

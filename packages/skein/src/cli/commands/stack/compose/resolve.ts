@@ -1,6 +1,6 @@
 /** Fills in what depends on the place of a file: absolute paths, and names that default to the key. */
 import { isAbsolute, join, posix, resolve } from 'node:path';
-import { CommandError } from '../../../command/errors.ts';
+import { CommandError } from '../../../../base/command-error.ts';
 import type { ComposeFile, ComposeFileObject, ComposeService } from './schema.ts';
 import type { Volume } from './short-syntax.ts';
 import type { Lookup } from './template.ts';

@@ -4,7 +4,7 @@
  */
 import { isIP } from 'node:net';
 import { z } from 'zod';
-import { CommandError } from '../../../command/errors.ts';
+import { CommandError } from '../../../../base/command-error.ts';
 import { listenAddress, type Port, parsePort, parseVolume, publishedPorts, type Volume } from './short-syntax.ts';
 import {
   bytes,

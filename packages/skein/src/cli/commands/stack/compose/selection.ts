@@ -1,5 +1,5 @@
 /** Chooses the services of the active profiles, and checks their dependencies. */
-import { CommandError } from '../../../command/errors.ts';
+import { CommandError } from '../../../../base/command-error.ts';
 import type { Reading } from './reading.ts';
 import { type ComposeFile, type ComposeService, started } from './schema.ts';
 import { mapValues } from './values.ts';

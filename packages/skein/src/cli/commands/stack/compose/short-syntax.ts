@@ -1,6 +1,6 @@
 /** Parses the short syntax of ports, volumes and restart policies in Compose files. */
 import { isIPv6 } from 'node:net';
-import { CommandError } from '../../../command/errors.ts';
+import { CommandError } from '../../../../base/command-error.ts';
 
 /** A port of a service. */
 export interface Port {

@@ -1,5 +1,5 @@
 /** Variables as `docker compose` replaces them: defaults nest, and a dollar sign before anything but a name is text. */
-import { CommandError } from '../../../command/errors.ts';
+import { CommandError } from '../../../../base/command-error.ts';
 
 /** @param hasFallback whether the text provides for a variable that is not set. */
 export type Lookup = (name: string, hasFallback?: boolean) => string | undefined;

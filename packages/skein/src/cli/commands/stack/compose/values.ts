@@ -1,8 +1,8 @@
 /** Types of values in Compose files, with Docker's errors for values of other types. */
 import { z } from 'zod';
-import { CommandError } from '../../../command/errors.ts';
-import { parseBytes, parseDuration } from '../../../command/units.ts';
-import { splitWords } from '../../service/syntax.ts';
+import { CommandError } from '../../../../base/command-error.ts';
+import { parseBytes, parseDuration } from '../../../../base/input/units.ts';
+import { splitWords } from '../../../../base/input/words.ts';
 
 /** The error for a missing key; the key's name precedes it. */
 export const isRequired = 'is required';

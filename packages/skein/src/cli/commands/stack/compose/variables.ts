@@ -2,10 +2,9 @@
 import { existsSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { Writable } from 'node:stream';
-import { CommandError } from '../../../command/errors.ts';
-import { keyValues } from '../../each.ts';
-import { readEnvironmentFile } from '../../environment.ts';
-import { readTextFile } from '../../text-file.ts';
+import { CommandError } from '../../../../base/command-error.ts';
+import { readEnvironmentFile, readTextFile } from '../../../../base/input/files.ts';
+import { keyValues } from '../../../../base/input/words.ts';
 import { parseDotenv } from './dotenv.ts';
 import type { Reading } from './reading.ts';
 import type { ComposeService } from './schema.ts';

@@ -1,6 +1,6 @@
 import { Composer, type CST, isScalar, LineCounter, Parser, type ScalarTag, type YAMLError } from 'yaml';
-import { asObject, type JsonObject } from '../../../client/json.ts';
-import { CommandError } from '../../../command/errors.ts';
+import { CommandError } from '../../../../base/command-error.ts';
+import { asObject, type JsonObject } from '../../../../base/json.ts';
 import { LenientLexer } from './yaml-lexer.ts';
 import { limits, type MergeTag, type Reports, tooDeep, YamlValues } from './yaml-values.ts';
 

@@ -1,4 +1,4 @@
-import { CommandError } from '../../../command/errors.ts';
+import { CommandError } from '../../../../base/command-error.ts';
 import type { Stack } from '../compose/load.ts';
 import { serviceSpec } from './service.ts';
 

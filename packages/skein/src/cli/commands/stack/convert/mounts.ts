@@ -1,5 +1,5 @@
-import type { JsonObject } from '../../../client/json.ts';
-import { CommandError } from '../../../command/errors.ts';
+import { CommandError } from '../../../../base/command-error.ts';
+import type { JsonObject } from '../../../../base/json.ts';
 import type { ComposeService, ComposeVolume } from '../compose/schema.ts';
 import type { Volume } from '../compose/short-syntax.ts';
 import { present, scoped, stackLabels } from './scope.ts';

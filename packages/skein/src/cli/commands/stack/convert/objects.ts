@@ -1,7 +1,7 @@
 /** Converts a stack's networks, secrets and configs to requests of the API. */
 import { readFileSync } from 'node:fs';
-import type { JsonObject } from '../../../client/json.ts';
-import { CommandError } from '../../../command/errors.ts';
+import { CommandError } from '../../../../base/command-error.ts';
+import type { JsonObject } from '../../../../base/json.ts';
 import type { ComposeFile, ComposeFileObject, ComposeNetwork } from '../compose/schema.ts';
 import { present, scoped, stackLabels } from './scope.ts';
 

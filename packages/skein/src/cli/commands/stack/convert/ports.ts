@@ -1,6 +1,7 @@
 /** Converts a service's ports. Docker's API has no field for their addresses, so those become labels. */
-import type { JsonObject } from '../../../client/json.ts';
-import { CommandError } from '../../../command/errors.ts';
+
+import { CommandError } from '../../../../base/command-error.ts';
+import type { JsonObject } from '../../../../base/json.ts';
 import type { ComposeService } from '../compose/schema.ts';
 import type { Port } from '../compose/short-syntax.ts';
 import { present } from './scope.ts';

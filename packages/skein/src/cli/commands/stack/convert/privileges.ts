@@ -1,9 +1,9 @@
 /** Converts a service's access to its node: devices, GPUs, `privileged` and `security_opt`. */
 import { readFileSync } from 'node:fs';
+import { CommandError } from '../../../../base/command-error.ts';
 import { devicesLabel, errorText, privilegedLabel, requestedCdiNames } from '../../../../base/index.ts';
-import type { JsonObject } from '../../../client/json.ts';
-import { CommandError } from '../../../command/errors.ts';
-import { parseBoolean } from '../../../command/flags.ts';
+import { parseBoolean } from '../../../../base/input/words.ts';
+import type { JsonObject } from '../../../../base/json.ts';
 import type { ComposeService, DeviceRequest } from '../compose/schema.ts';
 
 /** @returns the container labels that ask for devices and privileges. */

@@ -1,4 +1,4 @@
-import type { Json, JsonObject } from '../../../client/json.ts';
+import type { Json, JsonObject } from '../../../../base/json.ts';
 import { namespaceLabel } from '../objects.ts';
 
 /** @returns the swarm-wide name of an object in a stack. */

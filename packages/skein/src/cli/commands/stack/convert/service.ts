@@ -1,8 +1,9 @@
 /** Converts a service of a Compose file to a service spec of the API (docker/cli: cli/compose/convert). */
-import type { JsonObject } from '../../../client/json.ts';
-import { CommandError } from '../../../command/errors.ts';
-import { parseDecimal } from '../../../command/units.ts';
-import { capability } from '../../service/syntax.ts';
+
+import { CommandError } from '../../../../base/command-error.ts';
+import { parseDecimal } from '../../../../base/input/units.ts';
+import { capability } from '../../../../base/input/words.ts';
+import type { JsonObject } from '../../../../base/json.ts';
 import type { Attachment, ComposeFile, ComposeService, Rollout } from '../compose/schema.ts';
 import { memoryMounts, mountOf } from './mounts.ts';
 import { defaultNetwork, isUserDefined, networkName } from './objects.ts';

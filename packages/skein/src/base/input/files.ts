@@ -1,11 +1,11 @@
 /** Reads the text files that users write: stack files and env files. */
 import { readFileSync } from 'node:fs';
+import type { Writable } from 'node:stream';
 import { getSystemErrorMessage } from 'node:util';
 import { decodeText, SkeinError } from '../../base/index.ts';
-import type { Context } from '../command/command.ts';
-import { CommandError } from '../command/errors.ts';
+import { CommandError } from '../command-error.ts';
 
-type Output = Pick<Context, 'err'>;
+type Output = { readonly err: Writable };
 
 /** @returns a function that prints a warning about a file. */
 export function warnerFor({ err }: Output, name: string): (message: string) => void {
@@ -33,4 +33,18 @@ export function readTextFile(context: Output, path: string): string {
     throw new CommandError(`open ${path}: ${reason}`, 1, { cause: error });
   }
   return textOf(context, path, bytes);
+}
+
+/** @returns the entries of an environment file, without comments: `NAME=value` or just a name. */
+export function readEnvironmentFile(context: Output, path: string): string[] {
+  return readTextFile(context, path)
+    .split('\n')
+    .map((line) => line.trimStart())
+    .filter((line) => line !== '' && !line.startsWith('#'))
+    .map((line) => {
+      const name = line.split('=', 1)[0] ?? '';
+      if (name === '' || /\s/.test(name))
+        throw new CommandError(`invalid env file (${path}): variable '${name}' contains whitespaces`);
+      return line;
+    });
 }

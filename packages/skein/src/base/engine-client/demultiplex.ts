@@ -1,5 +1,5 @@
 import type { Readable, Writable } from 'node:stream';
-import { CommandError } from '../command/errors.ts';
+import { CommandError } from '../command-error.ts';
 
 /** Length of a frame's header: stream number, three zero bytes, payload length (big endian). */
 const headerBytes = 8;

@@ -1,5 +1,4 @@
-import { jsonText } from '../../base/index.ts';
-import { parseExactJson } from '../../base/json-text.ts';
+import { jsonText, parseExactJson } from './json-text.ts';
 
 /**
  * JSON from the daemon. Integers beyond 2^53 (nanoseconds, counters) are bigints, so that the CLI never rounds them.

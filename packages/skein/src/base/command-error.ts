@@ -1,0 +1,13 @@
+/**
+ * An error that ends the command. Its message is printed to standard error as it is; `exitCode` is the program's exit
+ * code.
+ */
+export class CommandError extends Error {
+  override readonly name: string = 'CommandError';
+  readonly exitCode: number;
+
+  constructor(message: string, exitCode = 1, options?: ErrorOptions) {
+    super(message, options);
+    this.exitCode = exitCode;
+  }
+}
