@@ -52,7 +52,7 @@ const interrupt = (signal: InterruptingSignal): void => {
 };
 const [word = '', ...rest] = process.argv.slice(2);
 // Only the daemon and its keeper run these, so they have no help.
-if (word === 'keeper' && rest.length >= 2) await (await import('./daemon/keeper/stand-in.ts')).runKeeper(rest);
+if (word === 'keeper' && rest.length >= 2) await (await import('./daemon/keeper/run.ts')).runKeeper(rest);
 if (word === 'keeper-gossip' && rest.length >= 3)
   await (await import('./daemon/keeper/gossip.ts')).runKeeperGossip(rest);
 if (word === 'keeper-rebind' && rest.length >= 4) (await import('./daemon/keeper/rebind.ts')).rebind(rest);

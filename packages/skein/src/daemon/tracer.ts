@@ -2,9 +2,9 @@
 import { hostname } from 'node:os';
 import { join } from 'node:path';
 import { GOSSIP_PORT, parseAddress } from '@skein/gossip';
-import { networkNamespaceName } from '../net/overlay/names.ts';
+import { networkNamespaceName } from '../net/links/names.ts';
 import { readCatalog, type TracedNode, Tracer } from '../observe/index.ts';
-import { type QueriedNode } from '../swarm/rpc/index.ts';
+import type { QueriedNode } from '../swarm/rpc/index.ts';
 import type { Networking } from './networking.ts';
 import type { DaemonProcess } from './process.ts';
 import type { SwarmParts } from './swarm.ts';

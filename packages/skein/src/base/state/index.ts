@@ -5,14 +5,14 @@
 
 export { Audit, type Loss } from './audit.ts';
 export { Collection, keysIn, recordPath } from './collection.ts';
+export { guardAgainstDowngrade } from './conversions/format-1/downgrade-barrier.ts';
+export { migrations } from './conversions/index.ts';
+export { migrate } from './convert.ts';
 export { type Damage, DamagedState, damagedSuffix } from './damage.ts';
 export { databaseFiles, readDatabase } from './database.ts';
 export { hostFormat } from './format.ts';
 export { dataNames, type Layout, layoutOf } from './layout.ts';
 export { lockDataRoot, lockHolder } from './lock.ts';
-export { migrate } from './migrate.ts';
-export { guardAgainstDowngrade } from './migrations/format-1/guard.ts';
-export { migrations } from './migrations/index.ts';
 export { json, namesIn, readStored } from './reader.ts';
 export { isVacant, removeDirectory, setAsideIn } from './removal.ts';
 export {

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { plainDefaults } from '../../runtime/container/defaults.ts';
 import { type ContainerDefaults, checkDriver } from '../../runtime/container/index.ts';
-import { checkVolumeName } from '../../runtime/container/volumes-driver.ts';
+import { checkVolumeName } from '../../runtime/container/mounts/volume-driver.ts';
 import { difference, type Finding, objectRefusals, refusal } from '../findings.ts';
 import { requireAcceptable } from './check-container.ts';
 import { checkNetworks } from './check-networks.ts';

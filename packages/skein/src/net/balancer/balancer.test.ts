@@ -19,7 +19,7 @@ import { silentLogger } from '../../base/index.ts';
 import { eventually } from '../../base/testing.ts';
 import { createLoadBalancer } from './balancer.ts';
 import { Pace } from './pace.ts';
-import { ServiceTable } from './service-table.ts';
+import { ServiceTable } from './services/service-table.ts';
 import { entranceOf, greeting, networkId, TestCgroup, TestSegment, ToldGossip, virtualIp } from './testing.ts';
 import { sendInit } from './testing-sctp.ts';
 import type { LoadBalancer } from './types.ts';

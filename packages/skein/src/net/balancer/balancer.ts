@@ -7,16 +7,16 @@ import type { NetworkDB } from '@skein/gossip';
 import { NetworkNamespace } from '@skein/netlink';
 import { everyTick, type Logger } from '../../base/index.ts';
 import { TableKeeper } from '../nftables/index.ts';
-import { AddressWatch } from './address-watch.ts';
-import { Clients, isSctpLoaded } from './clients.ts';
-import { ClusterServices } from './cluster-services.ts';
+import { Clients, isSctpLoaded } from './clients/clients.ts';
 import { type ConnectTime, type ConnectTimeOptions, openConnectTime } from './connect-time/index.ts';
-import { MeshEntrance } from './mesh-entrance.ts';
-import { MeshPorts } from './mesh-ports.ts';
+import { AddressWatch } from './mesh/address-watch.ts';
+import { MeshEntrance } from './mesh/mesh-entrance.ts';
+import { MeshPorts } from './mesh/mesh-ports.ts';
+import { PortScopes } from './mesh/port-scopes.ts';
 import { Passes } from './passes.ts';
-import { PortScopes } from './port-scopes.ts';
+import { Reservations } from './ports/reservations.ts';
 import { createReport, type Report } from './problems.ts';
-import { Reservations } from './reservations.ts';
+import { ClusterServices } from './services/cluster-services.ts';
 import type { BalancedClient, BalancerReport, IngressEntrance, LoadBalancer, ThisNode } from './types.ts';
 
 export interface LoadBalancerOptions {

@@ -6,14 +6,14 @@
  * sockets that reserve published ports. It creates no namespaces or links, and changes no other tables. docs/adr/0007-load-balancing.md explains why it does not use IPVS.
  */
 export { createLoadBalancer, type LoadBalancerOptions } from './balancer.ts';
+export { ipv6Listeners } from './clients/listeners.ts';
 export { type ConnectTimeMode, type ConnectTimeOptions, releasePrograms } from './connect-time/index.ts';
-export { forgetFlows, forgetUntranslated } from './flows.ts';
-export { ipv6Listeners } from './listeners.ts';
-export { coveringSubnets, readSubnets } from './masqueraded-subnets.ts';
-export { anyAddress, anyIpv6Address, ipv6Loopback, type PortPlace } from './port-place.ts';
-export { PortTable } from './port-table.ts';
-export { peerAddressesOf, peerTable } from './records.ts';
-export { PortHeldError, Reservations } from './reservations.ts';
-export { portKey } from './service-table.ts';
-export type { Publication } from './tables.ts';
+export { anyAddress, anyIpv6Address, ipv6Loopback, type PortPlace } from './ports/port-place.ts';
+export { PortTable } from './ports/port-table.ts';
+export { PortHeldError, Reservations } from './ports/reservations.ts';
+export { coveringSubnets, readSubnets } from './services/masqueraded-subnets.ts';
+export { peerAddressesOf, peerTable } from './services/records.ts';
+export { portKey } from './services/service-table.ts';
+export { forgetFlows, forgetUntranslated } from './tables/flows.ts';
+export type { Publication } from './tables/tables.ts';
 export type * from './types.ts';

@@ -9,7 +9,7 @@ import { encodeRecord, endpointTable, recordOf } from '../discovery/records.ts';
 import type { PublishedEndpoint } from '../discovery/types.ts';
 import { PeerRecordSchema } from '../overlay/gen/overlay_pb.js';
 import { macOfAddress } from '../overlay/index.ts';
-import { peerTable } from './records.ts';
+import { peerTable } from './services/records.ts';
 
 export const networkId = 'network00000000000000000n';
 export const virtualIp = '10.88.0.2';

@@ -5,10 +5,10 @@
 import type { NetworkDB } from '@skein/gossip';
 import type { PortScope } from '../discovery/types.ts';
 import type { TableRepair } from '../nftables/index.ts';
-import type { PortProtocol } from './port-place.ts';
-import type { Reservations } from './reservations.ts';
+import type { PortProtocol } from './ports/port-place.ts';
+import type { Reservations } from './ports/reservations.ts';
 
-export type { PortProtocol } from './port-place.ts';
+export type { PortProtocol } from './ports/port-place.ts';
 export type { PortScope };
 
 /** This node as the manager describes it. */

@@ -15,9 +15,9 @@ import { inetAddress } from '../../../../netlink/src/kernel/sockaddr.ts';
 import { silentLogger } from '../../base/index.ts';
 import { partOf } from '../../base/testing.ts';
 import { createDiscovery, type DiscoveryOptions } from './discovery.ts';
+import { DnsStandIn } from './keeper-dns.ts';
 import { encodeRecord, endpointTable, recordOf } from './records.ts';
 import { openRedirect, redirectedPorts, type ServerPorts } from './redirect.ts';
-import { DnsStandIn } from './stand-in.ts';
 import { frame, MessageReader } from './tcp-messages.ts';
 import type { Discovery, PublishedEndpoint, Resolver } from './types.ts';
 

@@ -4,8 +4,8 @@
  */
 import type { NftObject, NftStatement } from '@skein/netlink';
 import type { PortRange } from '../../base/policy/index.ts';
-import { accept, drop, header, link } from '../local/bridge/statements.ts';
 import type { TableShape } from '../nftables/index.ts';
+import { accept, drop, header, link } from '../nftables/statements.ts';
 import { isOpening, isPing, portRange, tableName, transport } from './statements.ts';
 import type { EgressTask } from './types.ts';
 

@@ -1,8 +1,8 @@
 /** Closes the ways around the host's table: another source address on docker_gwbridge, and the ingress network. */
 import { type LinkAttachment, NetworkNamespace, RouteSocket, supportedAttachment } from '@skein/netlink';
+import { linkAlias, plainAddresses } from '../links/names.ts';
 import { ManagedTable, type TableKeeper } from '../nftables/index.ts';
 import { attachSourceCheck, detachSourceCheck, hasSourceCheck } from '../overlay/guard/index.ts';
-import { linkAlias, plainAddresses } from '../overlay/names.ts';
 import type { EndpointState, GatewayEndpoint } from '../overlay/types.ts';
 import { type IngressRules, ingressShape } from './ingress-table.ts';
 import type { EgressTask } from './types.ts';

@@ -1,7 +1,7 @@
 /** Statements that both tables need, written as the kernel lists them. */
 import type { NftExpression, NftStatement } from '@skein/netlink';
 import type { PortRange } from '../../base/policy/index.ts';
-import { header } from '../local/bridge/statements.ts';
+import { header } from '../nftables/statements.ts';
 
 export const tableName = 'skein-egress';
 

@@ -11,9 +11,9 @@ import { NetworkNamespace, Nftables, RouteSocket } from '@skein/netlink';
 import pino from 'pino';
 import { EventBus } from '../../base/index.ts';
 import { eventually } from '../../base/testing.ts';
-import type { HostGuard } from '../local/bridge/host-guard.ts';
+import { loadBalancerNamespaceName, networkNamespaceName } from '../links/names.ts';
+import type { HostGuard } from '../local/firewall/host-firewall.ts';
 import { createOverlayDriver } from './driver.ts';
-import { loadBalancerNamespaceName, networkNamespaceName } from './names.ts';
 import { reaches, show, steadyFlow, type TestHost, TestUnderlay, testContainer, testNetwork } from './testing.ts';
 import type { OverlayNetwork } from './types.ts';
 

@@ -5,18 +5,18 @@ import { setImmediate as turn } from 'node:timers/promises';
 import { NetworkNamespace } from '@skein/netlink';
 import { type EventBus, errorText, type Logger, SerialQueue, SkeinError } from '../../base/index.ts';
 import type { Member, RuleSet } from '../../base/policy/index.ts';
-import { Gateway } from '../local/bridge/gateway.ts';
-import { HostGuard } from '../local/bridge/host-guard.ts';
-import { defaultGatewayOptions } from '../local/bridge/prepared-gateway.ts';
+import { foreignSubnets } from '../links/host-routes.ts';
+import { hasIpv6 } from '../links/ipv6.ts';
+import { gatewayBridgeName } from '../links/names.ts';
+import { HostGuard } from '../local/firewall/host-firewall.ts';
 import type { AddressPool } from '../local/node/pools.ts';
 import { TableKeeper } from '../nftables/index.ts';
 import { overlayContainer, placedEndpoints, withNetworks } from './container-plan.ts';
 import type { FastPathMode } from './fast-path/index.ts';
+import { Gateway } from './gateway/gateway.ts';
+import { defaultGatewayOptions } from './gateway/prepared-gateway.ts';
 import { enforceAll } from './guard/index.ts';
-import { foreignSubnets } from './host-routes.ts';
-import { hasIpv6 } from './ipv6.ts';
 import { type LoadBalancerAddresses, LocalNetworks } from './local-networks.ts';
-import { gatewayBridgeName } from './names.ts';
 import { OverlayContainers } from './overlay-containers.ts';
 import { type OverlayHost, openOverlayHost, orLog, resyncIntervalMs } from './overlay-host.ts';
 import { OverlayState } from './state.ts';
@@ -38,7 +38,7 @@ import type {
   TunnelSpec,
   VerdictCount,
 } from './types.ts';
-import { linkMtu } from './underlay.ts';
+import { linkMtu } from './vxlan/underlay.ts';
 import { wireguardMtu } from './wireguard/underlay.ts';
 
 export interface OverlayDriverOptions {

@@ -9,17 +9,7 @@
  */
 
 export { Egress, type EgressTask, egressObstacle } from '../egress/index.ts';
-export { bridgeGroup } from '../local/bridge/guard-rules.ts';
-export { HostGuard } from '../local/bridge/host-guard.ts';
-export { bridgeSettings, interfacePrefixOf } from '../local/bridge/options.ts';
-export { endpointSettings } from '../local/node/endpoint-options.ts';
-export { gatewayOf, isClosed } from '../local/node/gateways.ts';
-export { addressesOf, defaultNetworkName, NodeNetworks } from '../local/node/node-networks.ts';
-export type { AddressPool } from '../local/node/pools.ts';
-export { nodeNetworkRecords } from '../local/node/records.ts';
-export { unknownOptions } from '../local/node/unknown-options.ts';
-export { createOverlayDriver, type OverlayDriverOptions } from './driver.ts';
-export { hostRoutes } from './host-routes.ts';
+export { hostRoutes } from '../links/host-routes.ts';
 export {
   containerInterfaceName,
   defaultBridgeName,
@@ -31,9 +21,19 @@ export {
   networkNamespaceName,
   plainAddress,
   plainAddresses,
-} from './names.ts';
-export { NamespaceDirectory } from './namespaces.ts';
-export { decodePeer, peerTable } from './peer-exchange.ts';
+} from '../links/names.ts';
+export { NamespaceDirectory } from '../links/namespaces.ts';
+export { bridgeSettings, interfacePrefixOf } from '../local/bridge/options.ts';
+export { HostGuard } from '../local/firewall/host-firewall.ts';
+export { bridgeGroup } from '../local/firewall/rules.ts';
+export { endpointSettings } from '../local/node/endpoint-options.ts';
+export { gatewayOf, isClosed } from '../local/node/gateways.ts';
+export { addressesOf, defaultNetworkName, NodeNetworks } from '../local/node/node-networks.ts';
+export type { AddressPool } from '../local/node/pools.ts';
+export { nodeNetworkRecords } from '../local/node/records.ts';
+export { unknownOptions } from '../local/node/unknown-options.ts';
+export { createOverlayDriver, type OverlayDriverOptions } from './driver.ts';
+export { decodePeer, peerTable } from './peers/peer-exchange.ts';
 export { overlayRecords } from './state.ts';
 export { subnetsOf } from './subnets.ts';
 export type * from './types.ts';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { NetworkNamespace, RouteSocket, readSysctl } from '@skein/netlink';
-import { networkNamespaceName } from './names.ts';
+import { networkNamespaceName } from '../links/names.ts';
 import {
   reaches,
   show,

@@ -8,7 +8,7 @@ import type { PlacedEndpoint } from './container-plan.ts';
 import type { NetworkGuard } from './guard/index.ts';
 import { LocalOverlay } from './local-overlay.ts';
 import type { OverlayHost } from './overlay-host.ts';
-import { PeerExchange } from './peer-exchange.ts';
+import { PeerExchange } from './peers/peer-exchange.ts';
 import type { StoredNetwork } from './state.ts';
 import { hasGrown } from './subnets.ts';
 import type {
@@ -18,7 +18,7 @@ import type {
   OverlayContainerSpec,
   OverlayNetwork,
 } from './types.ts';
-import { ethernetMtu } from './underlay.ts';
+import { ethernetMtu } from './vxlan/underlay.ts';
 
 /** This node's load-balancer address by network ID. */
 export type LoadBalancerAddresses = ReadonlyMap<string, { readonly network: OverlayNetwork; readonly address: string }>;

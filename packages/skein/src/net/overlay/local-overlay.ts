@@ -6,26 +6,26 @@ import { isDeepStrictEqual } from 'node:util';
 import { familyOf, type NetworkNamespace } from '@skein/netlink';
 import { errorText } from '../../base/index.ts';
 import type { Member } from '../../base/policy/index.ts';
-import { carriesBroadcast } from './broadcast/index.ts';
-import { newEndpoint, renewEndpoint } from './container-plan.ts';
-import { ensureEndpoint, removeEndpoint } from './endpoint-links.ts';
-import { defaultLargestSegment, usesLargeSegments } from './fast-path/index.ts';
-import { ForwardingTables } from './forwarding-tables.ts';
-import { type GuardedEndpoint, NetworkGuard } from './guard/index.ts';
+import { ensureEndpoint, removeEndpoint } from '../links/endpoint-links.ts';
 import {
   bridgeName,
   containerInterfaceName,
   linkAlias,
   loadBalancerNamespaceName,
   networkNamespaceName,
-} from './names.ts';
+} from '../links/names.ts';
+import { carriesBroadcast } from './broadcast/index.ts';
+import { newEndpoint, renewEndpoint } from './container-plan.ts';
+import { defaultLargestSegment, usesLargeSegments } from './fast-path/index.ts';
+import { type GuardedEndpoint, NetworkGuard } from './guard/index.ts';
 import type { OverlayHost } from './overlay-host.ts';
-import { ensureOverlayNamespace, removeTunnels, type TunnelEnd } from './overlay-namespace.ts';
 import { RecentCheck } from './recent-check.ts';
 import type { StoredEndpoint, StoredNetwork } from './state.ts';
 import { hasGrown, subnetOf, subnetRoutes } from './subnets.ts';
 import type { EndpointState, OverlayNetwork } from './types.ts';
-import { hasAddress, overlayMtu } from './underlay.ts';
+import { ForwardingTables } from './vxlan/forwarding-tables.ts';
+import { ensureOverlayNamespace, removeTunnels, type TunnelEnd } from './vxlan/overlay-namespace.ts';
+import { hasAddress, overlayMtu } from './vxlan/underlay.ts';
 
 /** An endpoint of this host. */
 export interface LocalEndpoint {

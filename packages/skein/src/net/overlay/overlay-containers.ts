@@ -2,7 +2,7 @@
 import { NetworkNamespace, RouteSocket } from '@skein/netlink';
 import { errorText } from '../../base/index.ts';
 import type { Member } from '../../base/policy/index.ts';
-import type { Gateway } from '../local/bridge/gateway.ts';
+import { isOurAlias, loadBalancerNamespaceName, networkNamespaceName } from '../links/names.ts';
 import { addressesOf } from '../local/node/node-networks.ts';
 import {
   gatewayPosition,
@@ -13,13 +13,13 @@ import {
   renewContainer,
   withNetworks,
 } from './container-plan.ts';
+import type { Gateway } from './gateway/gateway.ts';
 import type { LocalNetworks } from './local-networks.ts';
-import { isOurAlias, loadBalancerNamespaceName, networkNamespaceName } from './names.ts';
 import { type OverlayHost, orLog } from './overlay-host.ts';
-import { removeTunnels } from './overlay-namespace.ts';
 import type { StoredContainer } from './state.ts';
 import { hasGrown } from './subnets.ts';
 import type { EndpointSpec, OverlayContainer, OverlayContainerSpec, OverlayNetwork } from './types.ts';
+import { removeTunnels } from './vxlan/overlay-namespace.ts';
 
 export class OverlayContainers {
   readonly #host: OverlayHost;

@@ -1,11 +1,11 @@
 import type { NetworkNamespace } from '@skein/netlink';
 import { errorText, type Logger } from '../../base/index.ts';
+import { isNetworkNamespaceName } from '../links/names.ts';
+import { NamespaceDirectory } from '../links/namespaces.ts';
 import type { TableKeeper } from '../nftables/index.ts';
 import { Encryption } from './encryption/encryption.ts';
 import { type FastPath, type FastPathMode, openFastPath } from './fast-path/index.ts';
 import { Enforcement } from './guard/index.ts';
-import { isNetworkNamespaceName } from './names.ts';
-import { NamespaceDirectory } from './namespaces.ts';
 import type { OverlayState } from './state.ts';
 import { Underlay } from './wireguard/underlay.ts';
 

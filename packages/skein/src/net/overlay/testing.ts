@@ -10,10 +10,10 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { NetworkDB, TableChange } from '@skein/gossip';
 import { type Family, NetworkNamespace, parseAddress, parseMac, RouteSocket, udpSocketIn } from '@skein/netlink';
 import { EventBus, newHexId, silentLogger } from '../../base/index.ts';
+import { macOfAddress } from '../links/names.ts';
+import { NamespaceDirectory } from '../links/namespaces.ts';
 import { createOverlayDriver } from './driver.ts';
 import type { FastPathMode } from './fast-path/index.ts';
-import { macOfAddress } from './names.ts';
-import { NamespaceDirectory } from './namespaces.ts';
 import type { EndpointSpec, OverlayContainer, OverlayContainerSpec, OverlayDriver, OverlayNetwork } from './types.ts';
 
 /** The gossip of one test. Changes reach all hosts on the network immediately. */

@@ -4,7 +4,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { type NetworkNamespace, Nftables, RouteSocket, udpSocketIn, writeSysctl } from '@skein/netlink';
 import { silentLogger } from '../../base/index.ts';
 import { Reservations } from '../balancer/index.ts';
-import { PortScopes } from '../balancer/port-scopes.ts';
+import { PortScopes } from '../balancer/mesh/port-scopes.ts';
 import { greeting, TestSegment } from '../balancer/testing.ts';
 import { PublishedPorts } from './published-ports.ts';
 import type { SandboxRecord } from './records.ts';

@@ -1,8 +1,8 @@
 /** Reads what this host knows about the way between two endpoints: records, the kernel's tables, and listening sockets. */
 import { hasCode, listListeners, NetworkNamespace, type Route, RouteSocket } from '@skein/netlink';
+import { linkAlias, vxlanName } from '../../net/links/names.ts';
 import { fastPathPeer, openPortMaps } from '../../net/overlay/fast-path/index.ts';
 import { plainAddress, plainAddresses } from '../../net/overlay/index.ts';
-import { linkAlias, vxlanName } from '../../net/overlay/names.ts';
 import { subnetOf } from '../../net/overlay/subnets.ts';
 import type { LocalNetwork, OverlayContainer, OverlayNetwork } from '../../net/overlay/types.ts';
 import { peersOn, shortName } from './directory.ts';

@@ -1,8 +1,7 @@
 /** `docker commit`: makes an image from a container's changes. */
 import { SkeinError } from '../../base/index.ts';
-import type { Container } from './container.ts';
-import { layersOf, mountedRootOf } from './container-root.ts';
 import type { Context } from './context.ts';
+import { layersOf, mountedRootOf } from './files/container-root.ts';
 import { type Lease, openLease, readDocument } from './images/content.ts';
 import { applyChanges } from './images/instructions.ts';
 import { findLayer, type LayerArchive } from './images/layers.ts';
@@ -15,6 +14,7 @@ import {
 } from './images/manifest.ts';
 import { type PackedLayer, packDifference } from './images/pack.ts';
 import { storeImage } from './images/record.ts';
+import type { Container } from './lifecycle/container.ts';
 import { mergeConfig } from './oci/process.ts';
 import { nowText } from './time.ts';
 import type { CommitOptions } from './types.ts';

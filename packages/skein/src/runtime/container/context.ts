@@ -6,11 +6,11 @@ import type { Containerd } from './containerd/client.ts';
 import type { RootMounts } from './containerd/root-mounts.ts';
 import type { ShimGroups } from './containerd/shim-groups.ts';
 import type { ContainerDefaults } from './defaults.ts';
+import type { VolumeStore } from './mounts/volume-store.ts';
 import type { KernelLimits } from './oci/supported-limits.ts';
 import type { LogResources } from './process/log-file.ts';
 import type { OpenDatagrams } from './remote-logs/index.ts';
 import type { ContainerRecord, ContainerStore } from './state.ts';
-import type { VolumeStore } from './volume-store.ts';
 
 export interface Context {
   readonly containerd: Containerd;

@@ -12,26 +12,32 @@
  * An image's record protects its manifest, the manifest the config, and the config the unpacked layers. While an image
  * is stored, a lease protects its parts; it expires if the daemon dies.
  */
-export { hostAppArmor } from './apparmor.ts';
-export { missingProtections } from './confinement.ts';
+export { hostAppArmor } from './confinement/apparmor.ts';
+export { missingProtections } from './confinement/confinement.ts';
 export type { ManagedContainerd } from './containerd/supervisor.ts';
 export { stopManagedContainerd } from './containerd/supervisor.ts';
-export { validateCreate } from './creation.ts';
 export type { ContainerDefaults } from './defaults.ts';
-export { isDockerPath } from './docker-paths.ts';
-export { execInspect } from './exec-inspect.ts';
+export { execInspect } from './exec/exec-inspect.ts';
 export { defaultCgroupParent, unifiedCgroup } from './host.ts';
 export { decompressed } from './images/archive.ts';
 export { chainIds, hostPlatform, parseImageConfig, parseManifest } from './images/manifest.ts';
 export { bestPlatform, runsOnHost } from './images/platform.ts';
-export { isMountedOnItself, isMountPoint, mountsBelow, unmount } from './mounts.ts';
+export {
+  familiarName,
+  familiarReference,
+  parseReference,
+  type Reference,
+  withDefaultTag,
+} from './images/references.ts';
+export { validateCreate } from './lifecycle/creation.ts';
+export { signalNumber } from './lifecycle/signals.ts';
+export { isDockerPath } from './mounts/docker-paths.ts';
+export { isMountedOnItself, isMountPoint, mountsBelow, unmount } from './mounts/mounts.ts';
+export { checkDriver } from './mounts/volume-driver.ts';
 export { defaultCapabilities, mayFilterPackets } from './oci/capabilities.ts';
 export { cdiEditsOf } from './oci/cdi.ts';
 export { type ContainerRuntimeOptions, openContainerRuntime } from './open.ts';
 export { checkLogConfig, logDrivers } from './process/log-config.ts';
-export { familiarName, familiarReference, parseReference, type Reference, withDefaultTag } from './references.ts';
 export { decodeRegistryAuth, decodeRegistryConfig } from './registry/credentials.ts';
 export type { RegistrySettings } from './registry/settings.ts';
-export { signalNumber } from './signals.ts';
 export type * from './types.ts';
-export { checkDriver } from './volumes-driver.ts';

@@ -10,7 +10,7 @@ import {
   RepeatedMessages,
   SkeinError,
 } from '../../base/index.ts';
-import { hostAppArmor } from './apparmor.ts';
+import { hostAppArmor } from './confinement/apparmor.ts';
 import { connectContainerd, containerdNamespace, isAlreadyExists } from './containerd/client.ts';
 import { RootMounts } from './containerd/root-mounts.ts';
 import { ShimGroups } from './containerd/shim-groups.ts';
@@ -19,6 +19,8 @@ import { ContainerdSupervisor, type ManagedContainerd } from './containerd/super
 import type { Context } from './context.ts';
 import { type ContainerDefaults, plainDefaults } from './defaults.ts';
 import { cgroupVersion, defaultCgroupParent } from './host.ts';
+import { settleUnrecorded } from './lifecycle/unrecorded.ts';
+import { VolumeStore } from './mounts/volume-store.ts';
 import { readKernelLimits } from './oci/supported-limits.ts';
 import { LogResources } from './process/log-file.ts';
 import { defaultRegistrySettings, type RegistrySettings } from './registry/settings.ts';
@@ -26,8 +28,6 @@ import type { OpenDatagrams } from './remote-logs/index.ts';
 import { Runtime } from './runtime.ts';
 import { ContainerStore } from './state.ts';
 import type { ContainerRuntime } from './types.ts';
-import { settleUnrecorded } from './unrecorded.ts';
-import { VolumeStore } from './volume-store.ts';
 
 export interface ContainerRuntimeOptions {
   /** On disk: container records and logs, `<id>/config.json` and `<id>/<id>-json.log`. */

@@ -1,6 +1,6 @@
 /** The containers of this host by ID and by name. */
 import { SkeinError } from '../../base/index.ts';
-import type { Container } from './container.ts';
+import type { Container } from './lifecycle/container.ts';
 
 /** Name of a container (moby daemon/names: RestrictedNameChars). */
 export const nameForm = /^[a-zA-Z0-9][a-zA-Z0-9_.-]+$/;

@@ -4,32 +4,33 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fromBinary } from '@bufbuild/protobuf';
 import { SkeinError } from '../../base/index.ts';
-import { hostAppArmor } from './apparmor.ts';
 import { commitContainer } from './commit.ts';
-import { Container } from './container.ts';
-import { RootFiles } from './container-files.ts';
+import { hostAppArmor } from './confinement/apparmor.ts';
 import { containerdNamespace, noTimeout, snapshotter, unlessNotFound } from './containerd/client.ts';
 import { endStrayShims } from './containerd/stray-shims.ts';
 import { type ManagedContainerd, stopManagedContainerd } from './containerd/supervisor.ts';
 import { type Context, cgroupOf } from './context.ts';
-import { createContainer, releaseContainer, validateCreate } from './creation.ts';
 import { withDefaults } from './defaults.ts';
-import { withOwnPath } from './docker-paths.ts';
-import { ContainerExecs } from './execs.ts';
+import { ContainerExecs } from './exec/execs.ts';
+import { RootFiles } from './files/container-files.ts';
 import { TaskOOMSchema } from './gen/task_events_pb.js';
 import { processTable, removeEmptyCgroups, runcVersion } from './host.ts';
 import { endStrayLeases } from './images/content.ts';
 import { ImageStore } from './images/images.ts';
 import { chainIds } from './images/manifest.ts';
+import { familiarReference, parseReference, withDefaultTag } from './images/references.ts';
 import { chainSizes } from './images/sizes.ts';
 import { inspectContainer } from './inspect.ts';
-import { checkKernelLimits } from './kernel-limits.ts';
-import { type ContainerMount, requestedMounts } from './mounts-requested.ts';
+import { Container } from './lifecycle/container.ts';
+import { createContainer, releaseContainer, validateCreate } from './lifecycle/creation.ts';
+import { joinPrefix } from './lifecycle/prepare.ts';
+import { withOwnPath } from './mounts/docker-paths.ts';
+import { type ContainerMount, requestedMounts } from './mounts/requested.ts';
+import type { VolumeStore } from './mounts/volume-store.ts';
+import { checkKernelLimits } from './oci/kernel-limits.ts';
 import { commandOf, mergeConfig } from './oci/process.ts';
 import { limitWarnings } from './oci/supported-limits.ts';
-import { joinPrefix } from './prepare.ts';
 import { holdPipes } from './process/fifos.ts';
-import { familiarReference, parseReference, withDefaultTag } from './references.ts';
 import { Register } from './register.ts';
 import type { RegistrySettings } from './registry/settings.ts';
 import type { ContainerRecord } from './state.ts';
@@ -51,7 +52,6 @@ import type {
   TerminalSize,
   WaitCondition,
 } from './types.ts';
-import type { VolumeStore } from './volume-store.ts';
 
 /** Pause before subscribing to containerd's events again. */
 const reconnectMs = 500;

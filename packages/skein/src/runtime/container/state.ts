@@ -11,7 +11,7 @@ import {
   writeDurably,
   writeDurablySync,
 } from '../../base/state/index.ts';
-import type { ContainerMount } from './mounts-requested.ts';
+import type { ContainerMount } from './mounts/requested.ts';
 import type { ResolvedConfig } from './oci/process.ts';
 import { zeroTime } from './time.ts';
 import type { ContainerState, HostConfig, MountPoint } from './types.ts';

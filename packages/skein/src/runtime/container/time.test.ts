@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { signalNumber } from './signals.ts';
+import { signalNumber } from './lifecycle/signals.ts';
 import { formatTime, nowNanoseconds, parseTime } from './time.ts';
 
 test('times have nanoseconds without trailing zeros, as Go prints them', () => {

@@ -5,7 +5,7 @@ import type { Node } from '../../base/swarmkit/gen/objects_pb.js';
 import type { NodeIdentity } from '../identity/index.ts';
 import { readHandover } from './handover.ts';
 import { type KnownManager, KnownManagers, knownManagersPath } from './managers.ts';
-import { SessionKeeper } from './session-keeper.ts';
+import { SessionKeeper } from './session-loop.ts';
 import { SessionSettings } from './session-settings.ts';
 import { StatusReporter } from './status-reporter.ts';
 import { openTaskDatabase, type TaskDatabase } from './task-database.ts';

@@ -10,8 +10,8 @@ import { createServer } from 'node:tls';
 import { createClient } from '@connectrpc/connect';
 import { silentLogger, systemClock } from '../../base/index.ts';
 import { CA } from '../../base/swarmkit/gen/ca_pb.js';
-import { TestClock } from '../../base/test-clock.ts';
 import { eventually } from '../../base/testing.ts';
+import { TestClock } from '../../base/testing-clock.ts';
 import { connectManager, createRootCa, managerRole, NodeIdentity } from './index.ts';
 import { connectTls } from './verified-session.ts';
 

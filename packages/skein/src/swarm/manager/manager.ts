@@ -18,7 +18,7 @@ import { OwnCertificate } from './ca/index.ts';
 import { type ControlOptions, createControl } from './control/index.ts';
 import { KeyExchange, LeaderWatch, Peers, requestInvitation, requestRemoval } from './group/index.ts';
 import { Leader } from './leader.ts';
-import { LockKeeper, lockApplied } from './lock-keeper.ts';
+import { LockKeeper, lockApplied } from './file-encryption.ts';
 import type { LocalRoute } from './loops.ts';
 import { createClusterObjects } from './predefined.ts';
 import { commonServices, Forwarder, ManagerPort } from './server/index.ts';

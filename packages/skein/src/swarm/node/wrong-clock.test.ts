@@ -6,13 +6,13 @@ import { createClient } from '@connectrpc/connect';
 import { type Clock, silentLogger, systemClock } from '../../base/index.ts';
 import { NodeCA } from '../../base/swarmkit/gen/ca_pb.js';
 import { NodeStatus_State } from '../../base/swarmkit/gen/types_pb.js';
-import { TestClock } from '../../base/test-clock.ts';
 import { eventually } from '../../base/testing.ts';
+import { TestClock } from '../../base/testing-clock.ts';
 import { createCertificateRequest, createRootCa, managerRole, NodeIdentity } from '../identity/index.ts';
 import { issuerOf } from '../manager/ca/authority.ts';
 import { OwnCertificate } from '../manager/ca/index.ts';
 import { createControl } from '../manager/control/index.ts';
-import { connectNode, joinTestCluster, startTestCluster, type TestCluster } from '../manager/server/testing.ts';
+import { connectNode, joinTestCluster, startTestCluster, type TestCluster } from '../manager/server/testing/port.ts';
 import { openNode, request } from './testing.ts';
 
 const [minute, day] = [60_000, 86_400_000];

@@ -9,7 +9,7 @@ import type { ContainerNetworkSpec } from '../../net/sandbox/types.ts';
 import type { ContainerCreate, ContainerRuntime, ContainerState, Images } from '../../runtime/container/types.ts';
 import { type Dependencies, TemporaryError } from '../../swarm/agent/types.ts';
 import { ContainerController } from './controller.ts';
-import { SlotGuard } from './slot-guard.ts';
+import { SlotGuard } from './exclusive-slots.ts';
 import { TaskPulls } from './task-pulls.ts';
 
 /** An object with only the members that the test needs. */

@@ -33,12 +33,12 @@ import {
   stopGraceSeconds,
   taskFiles,
 } from './container-spec.ts';
+import type { SlotGuard } from './exclusive-slots.ts';
 import { checkScopes } from './host-ports.ts';
 import { containerIdOf } from './names.ts';
 import { usesDefaultBridge } from './node-network.ts';
 import { usesHostNetwork } from './overlay-network.ts';
 import type { PinnedImages } from './pinned-images.ts';
-import type { SlotGuard } from './slot-guard.ts';
 import { checkBindSources } from './task-mounts.ts';
 import { openedPorts, taskNetworkSpec } from './task-network.ts';
 import type { TaskPulls } from './task-pulls.ts';

@@ -25,10 +25,10 @@ import type { Dependencies, Executor, TaskController } from '../../swarm/agent/t
 import { AttachmentController, type Attachments } from './attachments.ts';
 import { containerSpecOf } from './container-spec.ts';
 import { ContainerController } from './controller.ts';
+import { SlotGuard } from './exclusive-slots.ts';
 import { isOverlay, overlayNetworkOf } from './overlay-network.ts';
 import { type DownloadImage, PinnedImages } from './pinned-images.ts';
 import type { NodePolicy } from './policy.ts';
-import { SlotGuard } from './slot-guard.ts';
 import { thisNode } from './task-network.ts';
 import { TaskPulls } from './task-pulls.ts';
 

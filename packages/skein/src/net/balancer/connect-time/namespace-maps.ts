@@ -1,6 +1,6 @@
 /** The entries of one network namespace in the BPF maps. */
 import { type BpfMap, normalizeAddress } from '@skein/netlink';
-import type { ServiceKey } from '../service-table.ts';
+import type { ServiceKey } from '../services/service-table.ts';
 import {
   addressOfValue,
   addressValue,

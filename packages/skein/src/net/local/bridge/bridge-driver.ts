@@ -1,9 +1,10 @@
 /** The bridge driver: containers on a bridge of this host, with the rules between the bridge and the outside. */
 import type { NetworkNamespace } from '@skein/netlink';
 import { type Logger, SkeinError } from '../../../base/index.ts';
+import { ensureEndpoint } from '../../links/endpoint-links.ts';
+import { gatewayBridgeName, linkAlias, macOfAddress } from '../../links/names.ts';
 import { TableKeeper } from '../../nftables/index.ts';
-import { ensureEndpoint } from '../../overlay/endpoint-links.ts';
-import { gatewayBridgeName, linkAlias, macOfAddress } from '../../overlay/names.ts';
+import type { HostGuard } from '../firewall/host-firewall.ts';
 import { gatewayOf } from '../node/gateways.ts';
 import type {
   EndpointPlace,
@@ -21,7 +22,6 @@ import {
   refuseExistingLink,
   removeBridgeLink,
 } from './bridge-link.ts';
-import type { HostGuard } from './host-guard.ts';
 import { removeLeftovers } from './leftovers.ts';
 import { bridgeSettings, checkBridgeOptions, linkOption } from './options.ts';
 

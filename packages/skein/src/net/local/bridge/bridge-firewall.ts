@@ -4,8 +4,6 @@
  */
 import type { NetworkNamespace, NftObject } from '@skein/netlink';
 import { ManagedTable } from '../../nftables/index.ts';
-import type { NodeSubnet, OpenPort } from '../node/types.ts';
-import type { GatewayMode } from './options.ts';
 import {
   accept,
   connection,
@@ -18,7 +16,9 @@ import {
   type TableFamily,
   translateSource,
   within,
-} from './statements.ts';
+} from '../../nftables/statements.ts';
+import type { NodeSubnet, OpenPort } from '../node/types.ts';
+import type { GatewayMode } from './options.ts';
 
 /** A bridge network, as the rules see it. */
 export interface FilteredNetwork extends Pick<NodeSubnet, 'subnet'> {

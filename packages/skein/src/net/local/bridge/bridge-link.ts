@@ -1,9 +1,9 @@
 /** The kernel side of a bridge network: its link in the host's namespace and the host's own addresses on it. */
 import { hasCode, type Link, type NetworkNamespace, Prefix, RouteSocket, readSysctl } from '@skein/netlink';
 import { SkeinError } from '../../../base/index.ts';
-import { ensureIpv6Address, ignoreAdvertisements } from '../../overlay/ipv6.ts';
-import { isMarked, plainAddress, randomMac } from '../../overlay/names.ts';
-import { bridgeGroup } from './guard-rules.ts';
+import { ensureIpv6Address, ignoreAdvertisements } from '../../links/ipv6.ts';
+import { isMarked, plainAddress, randomMac } from '../../links/names.ts';
+import { bridgeGroup } from '../firewall/rules.ts';
 import { isSkeinBridge, removeLeftover } from './leftovers.ts';
 
 /** Exists while br_netfilter is loaded. */

@@ -2,8 +2,8 @@
 import { isIP, isIPv4, isIPv6 } from 'node:net';
 import { normalizeAddress } from '@skein/netlink';
 import { SkeinError } from '../../../base/index.ts';
+import { defaultBridgeName } from '../../links/names.ts';
 import { isMatchableLink } from '../../nftables/index.ts';
-import { defaultBridgeName } from '../../overlay/names.ts';
 import { checkInterfaceName, isLinkName } from '../node/endpoint-options.ts';
 
 const prefix = 'com.docker.network.';

@@ -5,8 +5,8 @@
  */
 import { errnoName, type LinkSpec, NetlinkError, type NetworkNamespace, RouteSocket } from '@skein/netlink';
 import { SkeinError } from '../../../base/index.ts';
-import { configureInterface } from '../../overlay/endpoint-interface.ts';
-import { linkAlias, macOfAddress } from '../../overlay/names.ts';
+import { configureInterface } from '../../links/endpoint-interface.ts';
+import { linkAlias, macOfAddress } from '../../links/names.ts';
 import { mtuOf } from '../bridge/options.ts';
 import { gatewayOf } from '../node/gateways.ts';
 import type { EndpointPlace, NodeDriver, NodeEndpoint, NodeNetwork, NodeNetworkCreate } from '../node/types.ts';

@@ -18,8 +18,8 @@ import { TestNamespaces } from '../../../../../netlink/src/testing.ts';
 import { EventBus, silentLogger } from '../../../base/index.ts';
 import { reaches, show } from '../../overlay/testing.ts';
 import { BridgeFirewall } from '../bridge/bridge-firewall.ts';
-import { bridgeGroup } from '../bridge/guard-rules.ts';
-import { HostGuard } from '../bridge/host-guard.ts';
+import { HostGuard } from '../firewall/host-firewall.ts';
+import { bridgeGroup } from '../firewall/rules.ts';
 import { addressesOf, NodeNetworks } from './node-networks.ts';
 
 const defaultId = 'd'.repeat(64);

@@ -7,8 +7,8 @@ import {
   type NftStatement,
 } from '@skein/netlink';
 import { errorText, SkeinError } from '../../../base/index.ts';
-import { accept, drop, header } from '../../local/bridge/statements.ts';
 import { ManagedTable } from '../../nftables/index.ts';
+import { accept, drop, header } from '../../nftables/statements.ts';
 
 const table = { family: 'bridge', name: 'skein-broadcast' } as const;
 const named = { family: table.family, table: table.name } as const;

@@ -14,9 +14,9 @@ import {
 } from '@skein/netlink';
 import { errorText, type Logger, SkeinError } from '../../../base/index.ts';
 import { ManagedTable, type TableKeeper } from '../../nftables/index.ts';
-import type { TunnelEnd } from '../overlay-namespace.ts';
 import type { OverlayState } from '../state.ts';
 import type { EncryptionKey, EncryptionReport, OverlayNetwork } from '../types.ts';
+import type { TunnelEnd } from '../vxlan/overlay-namespace.ts';
 import { type Associations, associationsWith, changesTo } from './associations.ts';
 import { type EncryptedTunnels, encryptionTable, plaintextSenders } from './firewall.ts';
 import { missingModule } from './support.ts';

@@ -3,8 +3,8 @@
  * directions. So are those that arrived through another program's IPsec: its peers are not nodes of the swarm.
  */
 import { type Family, type NetworkNamespace, Nftables, type NftObject, type NftStatement } from '@skein/netlink';
-import { accept, drop, header } from '../../local/bridge/statements.ts';
 import type { TableShape } from '../../nftables/index.ts';
+import { accept, drop, header } from '../../nftables/statements.ts';
 import { requestId } from './associations.ts';
 
 const table = { family: 'inet', name: 'skein-encryption' } as const;

@@ -17,7 +17,7 @@ import pino from 'pino';
 import { TestNamespaces } from '../../../../../netlink/src/testing.ts';
 import { silentLogger } from '../../../base/index.ts';
 import { eventually } from '../../../base/testing.ts';
-import { macOfAddress, networkNamespaceName } from '../names.ts';
+import { macOfAddress, networkNamespaceName } from '../../links/names.ts';
 import {
   datagram,
   reaches,

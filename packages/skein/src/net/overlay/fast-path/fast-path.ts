@@ -1,7 +1,7 @@
 /** The fast path of a host whose kernel supports it. */
 import { detachFromLink, type NetworkNamespace, Prefix, supportedAttachment } from '@skein/netlink';
 import { errorText, type Logger } from '../../../base/index.ts';
-import type { TunnelEnd } from '../overlay-namespace.ts';
+import type { TunnelEnd } from '../vxlan/overlay-namespace.ts';
 import { HostPolicies } from './host-policies.ts';
 import { NetworkPath } from './network-path.ts';
 import { NoFastPath } from './no-fast-path.ts';

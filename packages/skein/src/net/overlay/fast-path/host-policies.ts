@@ -2,7 +2,7 @@
 import { type NetworkNamespace, watchXfrmPolicies, Xfrm, type XfrmDirection, type XfrmSelection } from '@skein/netlink';
 import { errorText } from '../../../base/index.ts';
 import { requestId } from '../encryption/associations.ts';
-import { plainPorts, type TunnelEnd } from '../overlay-namespace.ts';
+import { plainPorts, type TunnelEnd } from '../vxlan/overlay-namespace.ts';
 
 /** IPPROTO_UDP */
 const udp = 17;

@@ -3,7 +3,7 @@ import { execFileSync } from 'node:child_process';
 import { test } from 'node:test';
 import { decodeFrame, linkPrograms, NetworkNamespace, PacketSocket, RouteSocket } from '@skein/netlink';
 import { eventually } from '../../../base/testing.ts';
-import { networkNamespaceName } from '../names.ts';
+import { networkNamespaceName } from '../../links/names.ts';
 import { reaches, TestUnderlay, testContainer, testNetwork } from '../testing.ts';
 import { openPortMaps } from './inspect.ts';
 import { indexKey } from './records.ts';

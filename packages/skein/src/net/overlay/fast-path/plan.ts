@@ -1,7 +1,7 @@
 /** Computes the fast path's view of a network. Pure functions. */
 import { isIPv4 } from 'node:net';
-import { plainAddress } from '../names.ts';
-import type { PeerRows, PeerTable } from '../peers.ts';
+import { plainAddress } from '../../links/names.ts';
+import type { PeerRows, PeerTable } from '../peers/peers.ts';
 import { subnetOf } from '../subnets.ts';
 import type { EndpointState, OverlayNetwork } from '../types.ts';
 import type { RemoteEndpoint } from './records.ts';

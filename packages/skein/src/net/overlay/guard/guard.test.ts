@@ -17,8 +17,8 @@ import {
 } from '@skein/netlink';
 import { compileRules, fromLabel, type Labels, modeLabel, noRules, type RuleSet } from '../../../base/policy/index.ts';
 import { eventually } from '../../../base/testing.ts';
+import { networkNamespaceName } from '../../links/names.ts';
 import type { FastPathMode } from '../fast-path/index.ts';
-import { networkNamespaceName } from '../names.ts';
 import { reaches, steadyFlow, type TestHost, TestUnderlay, testContainer, testNetwork } from '../testing.ts';
 import { listLinks } from './links.ts';
 

@@ -11,8 +11,8 @@ import {
   type NetworkNamespace,
   RouteSocket,
 } from '@skein/netlink';
+import { gateName } from '../../links/names.ts';
 import { redirectingPrograms } from '../fast-path/index.ts';
-import { gateName } from '../names.ts';
 import { type Entrance, programNames } from './programs.ts';
 
 export interface GuardedLink {

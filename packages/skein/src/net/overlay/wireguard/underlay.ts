@@ -17,11 +17,11 @@ import {
   type WireguardPeer,
 } from '@skein/netlink';
 import { errorText, type Logger, SkeinError } from '../../../base/index.ts';
-import { ensureIpv6Address } from '../ipv6.ts';
-import { plainAddress } from '../names.ts';
-import { NamespaceDirectory } from '../namespaces.ts';
+import { ensureIpv6Address } from '../../links/ipv6.ts';
+import { plainAddress } from '../../links/names.ts';
+import { NamespaceDirectory } from '../../links/namespaces.ts';
 import type { TunnelSpec, TunnelState } from '../types.ts';
-import { linkMtu, smallestIpv6Mtu } from '../underlay.ts';
+import { linkMtu, smallestIpv6Mtu } from '../vxlan/underlay.ts';
 import { changesTo, hasSession } from './peers.ts';
 
 /** File of the namespace. */

@@ -1,12 +1,12 @@
 /** Finds out whether this host has what a reference means now. Registries limit downloads of manifests, and this needs none. */
 import { SkeinError } from '../../../base/index.ts';
 import type { Containerd } from '../containerd/client.ts';
-import { type Reference, repositoryName } from '../references.ts';
 import type { RepositoryClient } from '../registry/client.ts';
 import { readDocument } from './content.ts';
 import { parseImageConfig } from './manifest.ts';
 import { acceptedPlatforms, isPlatform, type Platform } from './platform.ts';
 import { recordImageId } from './record.ts';
+import { type Reference, repositoryName } from './references.ts';
 
 export interface ImageDocuments {
   /** Of the index, or of the manifest if there is none. */

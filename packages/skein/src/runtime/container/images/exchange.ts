@@ -4,7 +4,6 @@ import { timestampMs } from '@bufbuild/protobuf/wkt';
 import { SkeinError } from '../../../base/index.ts';
 import { type Containerd, unlessNotFound } from '../containerd/client.ts';
 import type { Image } from '../gen/images_pb.js';
-import { fullReference, parseReference, repositoryName } from '../references.ts';
 import type { ImageExchange, ImageFacts, ImageOffer } from '../types.ts';
 import { hasBlob, openLease, readBlob, readDocument, writeBlob } from './content.ts';
 import { findLayer, keepLayer, type LayerArchive } from './layers.ts';
@@ -12,6 +11,7 @@ import { digestOf, maximumDocumentBytes, parseImageConfig } from './manifest.ts'
 import { platformText } from './platform.ts';
 import { portableImage } from './portable.ts';
 import { migratedLabel, recordImageId, storeImage } from './record.ts';
+import { fullReference, parseReference, repositoryName } from './references.ts';
 
 const trailingDigest = /(?:^|^sha256:|@sha256:)([0-9a-f]{64})$/;
 

@@ -3,16 +3,6 @@ import type { Readable } from 'node:stream';
 import { type EventBus, loadExisting, SkeinError } from '../../../base/index.ts';
 import { type Containerd, unlessNotFound } from '../containerd/client.ts';
 import type { Image } from '../gen/images_pb.js';
-import {
-  defaultTag,
-  familiarName,
-  familiarReference,
-  fullReference,
-  parseReference,
-  type Reference,
-  repositoryName,
-  withDefaultTag,
-} from '../references.ts';
 import { RepositoryClient } from '../registry/client.ts';
 import { checkLogin } from '../registry/login.ts';
 import { resolveReference } from '../registry/resolve.ts';
@@ -33,6 +23,16 @@ import { type PortableImage, portableImage } from './portable.ts';
 import { pullImage } from './pull.ts';
 import { pushImage } from './push.ts';
 import { lastTagLabel, migratedLabel, putRecord, recordImageId } from './record.ts';
+import {
+  defaultTag,
+  familiarName,
+  familiarReference,
+  fullReference,
+  parseReference,
+  type Reference,
+  repositoryName,
+  withDefaultTag,
+} from './references.ts';
 import { saveImages } from './save.ts';
 import { chainSizes } from './sizes.ts';
 import type { StoredImage } from './stored-image.ts';

@@ -7,7 +7,6 @@ import * as z from 'zod';
 import { SkeinError } from '../../../base/index.ts';
 import type { Containerd } from '../containerd/client.ts';
 import { goObject } from '../go-json.ts';
-import { familiarReference, fullReference, parseReference, type Reference, withDefaultTag } from '../references.ts';
 import { nowText } from '../time.ts';
 import { decompressed, layerMediaType } from './archive.ts';
 import { type Lease, openLease, readDocument, writeBlob } from './content.ts';
@@ -24,6 +23,7 @@ import {
 import { isIdAsName, requireUnambiguous } from './names.ts';
 import { acceptedPlatforms, type Platform, platformText, selectPlatform, suitsPlatform } from './platform.ts';
 import { lastTagLabel, putRecord, storeImage } from './record.ts';
+import { familiarReference, fullReference, parseReference, type Reference, withDefaultTag } from './references.ts';
 
 /** Entries per archive. Real images have far fewer. */
 const maximumEntries = 20_000;

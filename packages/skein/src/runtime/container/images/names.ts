@@ -1,6 +1,6 @@
 /** Keeps names apart from image IDs. `sha256:ID` also has the syntax of a repository with a tag. */
 import { SkeinError } from '../../../base/index.ts';
-import { familiarName, type Reference } from '../references.ts';
+import { familiarName, type Reference } from './references.ts';
 
 /** @throws SkeinError InvalidArgument, in Docker's words, for the repository `sha256`. */
 export function requireUnambiguous(reference: Reference): void {

@@ -2,7 +2,6 @@
 import { EventEmitter, on } from 'node:events';
 import { SkeinError } from '../../../base/index.ts';
 import type { Containerd } from '../containerd/client.ts';
-import { familiarName, familiarReference, fullReference, type Reference, repositoryName } from '../references.ts';
 import { RepositoryClient } from '../registry/client.ts';
 import type { RegistrySettings } from '../registry/settings.ts';
 import { nowText } from '../time.ts';
@@ -22,6 +21,7 @@ import {
 } from './manifest.ts';
 import { acceptedPlatforms, type Platform, platformText, selectPlatform } from './platform.ts';
 import { lastTagLabel, putRecord, storeImage } from './record.ts';
+import { familiarName, familiarReference, fullReference, type Reference, repositoryName } from './references.ts';
 
 /** Interval between the progress lines of a layer, in milliseconds. */
 const progressIntervalMs = 100;

@@ -3,10 +3,10 @@ import { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { type Pack, pack } from 'tar-stream';
 import { type Containerd, noTimeout } from '../containerd/client.ts';
-import { fullReference, parseReference } from '../references.ts';
 import { openLease } from './content.ts';
 import { mediaTypes } from './manifest.ts';
 import type { PortableImage } from './portable.ts';
+import { fullReference, parseReference } from './references.ts';
 
 export interface SavedImage {
   readonly image: PortableImage;

@@ -1,7 +1,7 @@
 /** The mounts of a container: Docker's defaults, its files in /etc, and those that the user requested. */
 import { join } from 'node:path';
 import { SkeinError } from '../../../base/index.ts';
-import type { ContainerMount } from '../mounts-requested.ts';
+import type { ContainerMount } from '../mounts/requested.ts';
 import type { HostConfig, MountPoint } from '../types.ts';
 import { securityOptions } from './security.ts';
 import type { OciMount } from './types.ts';

@@ -1,7 +1,7 @@
 /** The OCI runtime specification of a container, with Docker's defaults (moby daemon/pkg/oci, daemon/oci_linux.go). */
 
 import { groupAnnotation } from '../containerd/shim-groups.ts';
-import { initPath } from '../init.ts';
+import { initPath } from '../lifecycle/init.ts';
 import type { HostConfig } from '../types.ts';
 import { capabilitiesOf } from './capabilities.ts';
 import type { GivenDevices } from './devices.ts';

@@ -3,7 +3,7 @@ import * as z from 'zod';
 import { SkeinError } from '../../../base/index.ts';
 import { goObject } from '../go-json.ts';
 import { type Descriptor, digestOf, manifestType, maximumDocumentBytes, mediaTypes } from '../images/manifest.ts';
-import { familiarName, type Reference } from '../references.ts';
+import { familiarName, type Reference } from '../images/references.ts';
 import { boundedBytes, boundedJson, decodedBody } from './bounded.ts';
 import type { RegistryRequest } from './connection.ts';
 import type { Endpoint } from './endpoints.ts';

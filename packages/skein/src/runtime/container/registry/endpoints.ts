@@ -1,7 +1,7 @@
 /** Where to find a registry: mirrors, and whether TLS is required (moby daemon/pkg/registry/service_v2.go). */
 import { lookup } from 'node:dns/promises';
 import { BlockList, isIP } from 'node:net';
-import { defaultDomain } from '../references.ts';
+import { defaultDomain } from '../images/references.ts';
 import type { RegistrySettings } from './settings.ts';
 
 /** Docker Hub's registry has a different host name than its references. */

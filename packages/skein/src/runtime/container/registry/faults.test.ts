@@ -5,7 +5,7 @@ import type { IncomingMessage, OutgoingHttpHeaders, ServerResponse } from 'node:
 import { describe, test } from 'node:test';
 import { gzipSync } from 'node:zlib';
 import { digestOf } from '../images/manifest.ts';
-import { parseReference } from '../references.ts';
+import { parseReference } from '../images/references.ts';
 import { credentials, startRegistry, type TestRegistry } from '../testing/registry.ts';
 import type { RegistryAuth } from '../types.ts';
 import { parseChallenge } from './auth.ts';

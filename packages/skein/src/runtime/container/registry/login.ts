@@ -1,6 +1,6 @@
 /** Checks the credentials of `docker login` with the registry. */
 import { SkeinError } from '../../../base/index.ts';
-import { defaultDomain } from '../references.ts';
+import { defaultDomain } from '../images/references.ts';
 import type { RegistryAuth } from '../types.ts';
 import { authorize } from './auth.ts';
 import { RegistryConnection } from './connection.ts';

@@ -4,7 +4,7 @@ import { createServer, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { test } from 'node:test';
 import { maximumDocumentBytes, mediaTypes } from '../images/manifest.ts';
-import { parseReference } from '../references.ts';
+import { parseReference } from '../images/references.ts';
 import { authorize, parseChallenge } from './auth.ts';
 import { RegistryConnection, type RegistryRequest } from './connection.ts';
 import { endpointsOf } from './endpoints.ts';

@@ -1,6 +1,6 @@
 /** Looks up a reference in its registry without pulling the image: GET /distribution/X/json. */
 import { digestOf, hostPlatform, isIndex, parseImageConfig, parseIndex, parseManifest } from '../images/manifest.ts';
-import type { Reference } from '../references.ts';
+import type { Reference } from '../images/references.ts';
 import type { RegistryAuth } from '../types.ts';
 import { RepositoryClient } from './client.ts';
 import type { RegistrySettings } from './settings.ts';

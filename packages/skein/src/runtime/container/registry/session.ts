@@ -1,5 +1,5 @@
 /** Requests about one repository of a registry, with the credentials that it asks for. */
-import type { Reference } from '../references.ts';
+import type { Reference } from '../images/references.ts';
 import type { RegistryAuth } from '../types.ts';
 import { authorize } from './auth.ts';
 import { RegistryConnection, type RegistryRequest } from './connection.ts';

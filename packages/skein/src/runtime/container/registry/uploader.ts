@@ -1,6 +1,6 @@
 /** Writes to one repository of a registry (OCI distribution specification v2). */
 import { SkeinError } from '../../../base/index.ts';
-import type { Reference } from '../references.ts';
+import type { Reference } from '../images/references.ts';
 import type { RegistryRequest } from './connection.ts';
 import { detailOf, type RetryPlan, retrying, statusError, transferPlan } from './failures.ts';
 import { RepositorySession, type SessionOptions } from './session.ts';

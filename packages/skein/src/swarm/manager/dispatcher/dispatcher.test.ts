@@ -22,11 +22,11 @@ import {
   NodeStatus_State,
   TaskState,
 } from '../../../base/swarmkit/gen/types_pb.js';
-import { setBack, TestClock } from '../../../base/test-clock.ts';
 import { eventually } from '../../../base/testing.ts';
+import { setBack, TestClock } from '../../../base/testing-clock.ts';
 import { connectManager, managerRole, NodeIdentity } from '../../identity/index.ts';
 import { NotLeader, openStore } from '../../store/index.ts';
-import { startTestCluster } from '../server/testing.ts';
+import { startTestCluster } from '../server/testing/port.ts';
 import { fewerNodes } from '../tasks.ts';
 import type { HostWitness } from '../types.ts';
 import { Dispatcher } from './index.ts';

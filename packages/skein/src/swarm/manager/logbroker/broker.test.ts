@@ -6,7 +6,7 @@ import { LogBroker as LogBrokerService, LogStream } from '../../../base/swarmkit
 import { NodeSchema, TaskSchema } from '../../../base/swarmkit/gen/objects_pb.js';
 import { NodeStatus_State, NodeStatusSchema, TaskState } from '../../../base/swarmkit/gen/types_pb.js';
 import { connectManager, managerRole } from '../../identity/index.ts';
-import { startTestCluster } from '../server/testing.ts';
+import { startTestCluster } from '../server/testing/port.ts';
 
 /** A manager, whose own node has the logs. */
 async function setUp(t: Parameters<typeof startTestCluster>[0]) {

@@ -19,7 +19,7 @@ import {
   workerRole,
 } from '../../identity/index.ts';
 import { defaultLimits, fitToDescriptors } from './limits.ts';
-import { connectNode, joinTestCluster, startTestCluster, type TestCluster } from './testing.ts';
+import { connectNode, joinTestCluster, startTestCluster, type TestCluster } from './testing/port.ts';
 
 /** Source addresses of the attackers. Nodes come from 127.0.0.1. */
 const strangers = ['127.0.0.2', '127.0.0.3'];
@@ -34,7 +34,7 @@ async function attack(
   ...pemFile: string[]
 ): Promise<ChildProcess> {
   const parameters = [name, String(cluster.server.port), from, ...pemFile];
-  const child = fork(join(import.meta.dirname, 'hostile-client.ts'), parameters, {
+  const child = fork(join(import.meta.dirname, 'testing/hostile-client.ts'), parameters, {
     stdio: ['ignore', 'pipe', 'inherit', 'ipc'],
   });
   t.after(() => child.kill('SIGKILL'));
@@ -196,7 +196,7 @@ test('a manager survives running out of file descriptors, and serves nodes as so
       '-c',
       'ulimit -n 200; exec "$0" --conditions=source "$1"',
       process.execPath,
-      join(import.meta.dirname, 'few-descriptors.ts'),
+      join(import.meta.dirname, 'testing/few-descriptors.ts'),
     ],
     {
       stdio: ['pipe', 'pipe', 'inherit'],

@@ -18,7 +18,7 @@ import {
   NodeIdentity,
 } from '../../identity/index.ts';
 import { commonServices, Forwarder, ManagerPort } from './index.ts';
-import { joinTestCluster, startTestCluster, type TestCluster } from './testing.ts';
+import { joinTestCluster, startTestCluster, type TestCluster } from './testing/port.ts';
 
 type TestContext = Parameters<typeof startTestCluster>[0];
 

@@ -14,7 +14,7 @@ import { TaskState } from '../../../base/swarmkit/gen/types_pb.js';
 import { CallBudget } from './call-budget.ts';
 import { GrpcCalls } from './grpc-calls.ts';
 import { defaultLimits } from './limits.ts';
-import { connectNode, joinTestCluster, startTestCluster } from './testing.ts';
+import { connectNode, joinTestCluster, startTestCluster } from './testing/port.ts';
 
 /** A cluster with two tasks of one service, on the worker and on another node. */
 async function setUp(t: TestContext) {

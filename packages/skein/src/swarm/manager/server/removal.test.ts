@@ -5,7 +5,7 @@ import { createClient } from '@connectrpc/connect';
 import { CA } from '../../../base/swarmkit/gen/ca_pb.js';
 import { eventually } from '../../../base/testing.ts';
 import type { Commit } from '../../store/index.ts';
-import { connectNode, joinTestCluster, startTestCluster } from './testing.ts';
+import { connectNode, joinTestCluster, startTestCluster } from './testing/port.ts';
 
 test('a removed node keeps its connection until the removal is safe, because answers wait for that', async (t) => {
   const cluster = await startTestCluster(t);

@@ -34,7 +34,7 @@ import {
   workerRole,
 } from '../../identity/index.ts';
 import { tunnelMetadata } from '../tunnel.ts';
-import { startTestCluster, type TestCluster } from './testing.ts';
+import { startTestCluster, type TestCluster } from './testing/port.ts';
 
 type TestContext = Parameters<typeof startTestCluster>[0];
 

@@ -1,0 +1,36 @@
+import assert from 'node:assert/strict';
+import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import { silentLogger } from '../index.ts';
+import { type Migration, migrate } from './convert.ts';
+import { hostFormat, readFormat } from './format.ts';
+
+const from = hostFormat - 1;
+const backup = `migration-backups/format-${from}`;
+
+for (const blocked of [`${backup}/b`, 'migration.json', 'a', 'b', 'format.json']) {
+  test(`a migration that ends while it writes ${blocked} takes effect once, and keeps the originals`, async (t) => {
+    const dataRoot = mkdtempSync(join(tmpdir(), 'skein-migrate-'));
+    t.after(() => rmSync(dataRoot, { recursive: true }));
+    const read = (name: string) => readFileSync(join(dataRoot, name), 'utf8');
+    for (const name of ['a', 'b', 'c']) writeFileSync(join(dataRoot, name), name);
+    const migration: Migration = {
+      from,
+      detect: () => existsSync(join(dataRoot, 'c')),
+      plan: () => [{ path: 'c', content: null }, ...['a', 'b'].map((path) => ({ path, content: `${read(path)}+` }))],
+    };
+    const run = () => migrate({ dataRoot, execRoot: dataRoot, logger: silentLogger() }, [migration]);
+    const inTheWay = join(dataRoot, `${blocked}.new`);
+    mkdirSync(inTheWay, { recursive: true });
+    await assert.rejects(run(), { code: 'EISDIR' });
+    rmSync(inTheWay, { recursive: true });
+    await run();
+    await run();
+    assert.deepEqual(['a', 'b'].map(read), ['a+', 'b+']);
+    assert.ok(!existsSync(join(dataRoot, 'c')));
+    for (const name of ['a', 'b', 'c']) assert.equal(read(`${backup}/${name}`), name);
+    assert.equal(readFormat(dataRoot), hostFormat);
+  });
+}

@@ -1,5 +1,0 @@
-import type { Migration } from '../migrate.ts';
-import { fromFormat1 } from './format-1/index.ts';
-
-/** The oldest first. */
-export const migrations: readonly Migration[] = [fromFormat1];

@@ -1,0 +1,98 @@
+/**
+ * The services of the cluster as this host knows them: from gossip, and after a restart from an earlier daemon's rules.
+ */
+import type { NetworkDB } from '@skein/gossip';
+import type { ConnectTime } from '../connect-time/index.ts';
+import type { BalancedNamespace } from '../tables/balanced-namespace.ts';
+import { ServiceFeed } from './service-feed.ts';
+import { type Backends, ServiceTable } from './service-table.ts';
+
+export class ClusterServices implements Disposable {
+  readonly table = new ServiceTable();
+  readonly #feed: ServiceFeed;
+  readonly #graceMs: number;
+  /** When rules of an earlier daemon expire. Records can confirm them only once the host is in the gossip. */
+  #adoptedUntil = Number.POSITIVE_INFINITY;
+  /**
+   * Network ID → addresses of tasks that flows may lead to. BOUNDED by the records, and by those that were deleted
+   * since the last `takeGone`.
+   */
+  readonly #known = new Map<string, Set<string>>();
+
+  /**
+   * @param graceMs how long rules of an earlier daemon stay valid after the host has joined the gossip, and how long
+   * records of lost nodes do; milliseconds.
+   * @param changed called with a network's ID when its services have changed.
+   */
+  constructor(graceMs: number, changed: (networkId: string) => void) {
+    this.#graceMs = graceMs;
+    this.#feed = new ServiceFeed({
+      services: this.table,
+      lostGraceMs: graceMs,
+      noteTask: (networkId, address) => this.#noteTask(networkId, address),
+      changed,
+    });
+  }
+
+  /** Whether rules of an earlier daemon are still valid without a record. */
+  get isAdopting(): boolean {
+    return performance.now() < this.#adoptedUntil;
+  }
+
+  joinCluster(gossip: NetworkDB): void {
+    this.#limitAdoption();
+    this.#feed.follow(gossip);
+  }
+
+  leaveCluster(): void {
+    this.#limitAdoption();
+    this.#feed.lose();
+  }
+
+  /**
+   * Takes over the services in a namespace's tables and maps, until their records arrive.
+   * @param networkOf finds the network of a service; undefined skips the service.
+   * @returns what the namespace has.
+   */
+  adopt(
+    kernel: BalancedNamespace,
+    networkOf: (service: string) => string | undefined,
+    connectTime?: Pick<ConnectTime, 'inherited'>,
+  ): Backends {
+    if (!this.isAdopting) return new Map();
+    const { services, returning, scoped } = kernel.inherited();
+    const inMaps = connectTime?.inherited(kernel.namespace) ?? [];
+    for (const [service, addresses] of [...inMaps, ...services]) {
+      const networkId = networkOf(service);
+      if (networkId === undefined) continue;
+      for (const address of addresses) this.#noteTask(networkId, address);
+      const adoption = { until: this.#adoptedUntil, now: performance.now(), returning, isScoped: scoped.has(service) };
+      this.table.adopt(networkId, service, addresses, adoption);
+    }
+    return new Map([...services, ...inMaps]);
+  }
+
+  /** @returns addresses of tasks that were known at the last call and have no record any more. */
+  takeGone(networkId: string): Set<string> {
+    const present = this.table.addresses(networkId);
+    const before = this.#known.get(networkId) ?? new Set();
+    if (present.size > 0) this.#known.set(networkId, present);
+    else this.#known.delete(networkId);
+    return before.difference(present);
+  }
+
+  /** Stops following gossip. */
+  [Symbol.dispose](): void {
+    this.#feed[Symbol.dispose]();
+  }
+
+  #limitAdoption(): void {
+    this.#adoptedUntil = Math.min(this.#adoptedUntil, performance.now() + this.#graceMs);
+  }
+
+  /** Called for each record at once: rules written before the next `takeGone` may already lead to the task. */
+  #noteTask(networkId: string, address: string): void {
+    const known = this.#known.get(networkId) ?? new Set();
+    this.#known.set(networkId, known.add(address));
+  }
+}

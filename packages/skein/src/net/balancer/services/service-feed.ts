@@ -1,0 +1,109 @@
+/** Copies the endpoint and peer records in gossip to the service table. */
+import type { NetworkDB, TableChange } from '@skein/gossip';
+import { decodeRecord, endpointTable } from '../../discovery/records.ts';
+import { backendOf, ipv6BackendOf, peerAddressesOf, peerTable } from './records.ts';
+import type { BackendRecord, ServiceTable } from './service-table.ts';
+
+export interface ServiceFeedOptions {
+  readonly services: ServiceTable;
+  /** How long records stay valid after their node left the gossip, or this one did; milliseconds. */
+  readonly lostGraceMs: number;
+  /** Called for each record, with the address of the task. */
+  noteTask(networkId: string, address: string): void;
+  /** Called when the table has changed for a network. */
+  changed(networkId: string): void;
+}
+
+export class ServiceFeed implements Disposable {
+  readonly #options: ServiceFeedOptions;
+  #gossip: { readonly db: NetworkDB; readonly watches: DisposableStack } | undefined;
+
+  constructor(options: ServiceFeedOptions) {
+    this.#options = options;
+  }
+
+  /** Follows this gossip instead of any earlier one. */
+  follow(db: NetworkDB): void {
+    if (this.#gossip?.db === db) return;
+    this.lose();
+    const watches = new DisposableStack();
+    this.#gossip = { db, watches };
+    watches.defer(db.watch(peerTable, undefined, (change) => this.#takePeer(change)));
+    watches.defer(db.watch(endpointTable, undefined, (change) => this.#takeEndpoint(change)));
+  }
+
+  /**
+   * Stops following gossip. All records expire like those of lost nodes, because no deletions will arrive. Those adopted
+   * from an earlier daemon begin to expire, too.
+   */
+  lose(): void {
+    this[Symbol.dispose]();
+    const { services, lostGraceMs, changed } = this.#options;
+    for (const networkId of services.loseAll(performance.now() + lostGraceMs, performance.now())) changed(networkId);
+  }
+
+  /** Stops following gossip. */
+  [Symbol.dispose](): void {
+    this.#gossip?.watches.dispose();
+    this.#gossip = undefined;
+  }
+
+  #takeEndpoint({ type, networkId, key, value, reason }: TableChange): void {
+    const record = decodeRecord(value);
+    const backends = [
+      [key, record && backendOf(record)],
+      [ipv6Key(key), record && ipv6BackendOf(record)],
+    ] as const;
+    for (const [id, backend] of backends) {
+      if (type === 'delete') this.#remove(networkId, id, backend, reason);
+      else this.#put(networkId, id, backend);
+    }
+    this.#options.changed(networkId);
+  }
+
+  #put(networkId: string, key: string, backend: BackendRecord | undefined): void {
+    const { services, noteTask } = this.#options;
+    if (backend === undefined) {
+      services.delete(networkId, key, undefined, performance.now());
+      return;
+    }
+    noteTask(networkId, backend.address);
+    services.set(networkId, key, backend, performance.now());
+  }
+
+  /** @param last the record before its deletion. */
+  #remove(networkId: string, key: string, last: BackendRecord | undefined, reason: TableChange['reason']): void {
+    const { services } = this.#options;
+    const now = performance.now();
+    const until = this.#keptUntil(reason, now);
+    if (until === undefined) services.delete(networkId, key, last?.address, now);
+    else services.lose(networkId, key, until, now);
+  }
+
+  #takePeer({ type, networkId, key, value, reason }: TableChange): void {
+    const { ipv4, ipv6 } = type === 'delete' ? {} : peerAddressesOf(value);
+    this.#putPeer(networkId, key, ipv4, reason);
+    this.#putPeer(networkId, ipv6Key(key), ipv6, reason);
+    this.#options.changed(networkId);
+  }
+
+  #putPeer(networkId: string, key: string, address: string | undefined, reason: TableChange['reason']): void {
+    const { services } = this.#options;
+    const until = this.#keptUntil(reason, performance.now());
+    if (address !== undefined) services.setPeer(networkId, key, address);
+    else if (until === undefined) services.deletePeer(networkId, key);
+    else services.losePeer(networkId, key, until);
+  }
+
+  /**
+   * @returns when a deleted record expires, by `performance.now()`, or undefined if it is gone now. The containers of an
+   * unreachable node may still run. Gossip says when it gives the node up.
+   */
+  #keptUntil(reason: TableChange['reason'], now: number): number | undefined {
+    if (reason === 'unreachable') return Number.POSITIVE_INFINITY;
+    return reason === 'left' ? now + this.#options.lostGraceMs : undefined;
+  }
+}
+
+/** A dual-stack task has one backend for each family, with different keys. */
+const ipv6Key = (endpointId: string): string => `${endpointId} ipv6`;

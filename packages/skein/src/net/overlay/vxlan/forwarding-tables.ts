@@ -1,0 +1,257 @@
+/**
+ * Where the packets of one overlay network go: the forwarding database and neighbour table of its VXLAN devices, and the
+ * maps of the fast path. All of them follow the peer records from gossip and this host's own endpoints.
+ */
+import type { NetworkNamespace } from '@skein/netlink';
+import { errorText } from '../../../base/index.ts';
+import { networkNamespaceName, plainAddress, plainAddresses } from '../../links/names.ts';
+import { carriesBroadcast, reconcileFloodRows } from '../broadcast/index.ts';
+import { planEndpoints, planPeers, takesFastPath } from '../fast-path/index.ts';
+import type { NetworkGuard } from '../guard/index.ts';
+import type { OverlayHost } from '../overlay-host.ts';
+import type { PeerChange } from '../peers/peer-exchange.ts';
+import { type LocalView, type PeerRows, PeerTable } from '../peers/peers.ts';
+import type { StoredEndpoint } from '../state.ts';
+import { subnetOf } from '../subnets.ts';
+import type { EndpointState, ForwardingReport, OverlayNetwork } from '../types.ts';
+import type { TunnelEnd } from './overlay-namespace.ts';
+import { inspectPeerRows, inspectTunnel, reconcilePeerRows } from './peer-rows.ts';
+
+/** Changes within this time are programmed together. */
+const programDelayMs = 10;
+
+/** Repairs that are remembered for diagnosis. */
+const rememberedRepairs = 16;
+
+/** This host's part of the network. */
+export interface LocalPart {
+  readonly network: OverlayNetwork;
+  readonly tunnel: TunnelEnd;
+  readonly mtu: number;
+  readonly endpoints: readonly EndpointState[];
+  /** Endpoint ID → name of its port on the bridge. */
+  readonly ports: ReadonlyMap<string, string>;
+  readonly loadBalancer: StoredEndpoint | undefined;
+  readonly guard: NetworkGuard;
+}
+
+interface MutableRows extends PeerRows {
+  readonly neighbours: Map<string, string>;
+  readonly forwarding: Map<string, string>;
+}
+
+export class ForwardingTables {
+  readonly #host: OverlayHost;
+  readonly #local: () => LocalPart;
+  readonly #peers = new PeerTable();
+  /** Rows without a record stay while this is set: an earlier daemon wrote them, and gossip may not be complete yet. */
+  #keepsUnknownRows: boolean;
+  #timer: NodeJS.Timeout | undefined;
+  /** The rows that were written last; undefined = read them from the kernel. */
+  #written: MutableRows | undefined;
+  /** The same, kept until the next comparison with the kernel. */
+  #before: MutableRows | undefined;
+  /** When rows had been changed by others; milliseconds since the epoch. BOUNDED by `rememberedRepairs`. */
+  readonly #repairs: number[] = [];
+  #isClosed = false;
+
+  constructor(host: OverlayHost, keepsUnknownRows: boolean, local: () => LocalPart) {
+    this.#host = host;
+    this.#keepsUnknownRows = keepsUnknownRows;
+    this.#local = local;
+  }
+
+  /** Applies news from gossip about an endpoint on another host. */
+  apply(change: PeerChange): void {
+    const { endpointId } = change;
+    if (change.type === 'present' && this.#peers.set(endpointId, change.peer)) this.#schedule();
+    if (change.type === 'gone' && this.#peers.delete(endpointId)) this.#schedule();
+    if (change.type === 'lost') this.#peers.orphan(endpointId, performance.now() + change.keepMs);
+  }
+
+  /** Forgets all peers after `keepMs`, except those that a new gossip announces again. */
+  forgetPeersIn(keepMs: number): void {
+    this.#peers.orphanAll(performance.now() + keepMs);
+  }
+
+  /** From now on, rows without a record are removed. */
+  confirmPeers(): void {
+    this.#keepsUnknownRows = false;
+    this.#local().guard.confirmPeers();
+    this.rebuild();
+  }
+
+  /** Compares all rows with the kernel's soon. */
+  rebuild(): void {
+    if (this.#host.repairs.isPaused) return;
+    this.#before = this.#written ?? this.#before;
+    this.#written = undefined;
+    this.#schedule();
+  }
+
+  /** Programs changes at once that would be programmed soon. */
+  flush(): void {
+    if (this.#timer === undefined) return;
+    clearTimeout(this.#timer);
+    this.#timer = undefined;
+    this.#program();
+  }
+
+  /** Updates what depends on an endpoint of this host that came or went. */
+  touch(endpoint: StoredEndpoint): void {
+    this.#peers.touch([...plainAddresses(endpoint), endpoint.mac]);
+    this.#schedule();
+  }
+
+  /** @returns the addresses of other hosts' endpoints, and who has them. */
+  members(): ReturnType<PeerTable['members']> {
+    return this.#peers.members(viewOf(this.#local()));
+  }
+
+  /** Compares the kernel with the records, without changing anything. */
+  inspect(): ForwardingReport {
+    const local = this.#local();
+    const { network } = local;
+    using overlay = this.#host.namespaces.open(networkNamespaceName(network.id));
+    const rows = this.#peers.rows(viewOf(local));
+    const differences = [...network.subnets.entries()].flatMap(([position, { vni }]) => {
+      const tunnel = inspectTunnel(overlay, position, vni);
+      if (tunnel !== undefined) return [tunnel];
+      return inspectPeerRows(overlay, position, rowsOfSubnet(network, rows, position), !this.#keepsUnknownRows);
+    });
+    const wrong = this.#host.fastPath.wrongEntries(network.id).map((key) => ({ table: 'fast path', key }) as const);
+    const fastPathHosts = this.#host.fastPath.hosts(network.id);
+    return { networkId: network.id, differences: [...differences, ...wrong], repairs: this.#repairs, fastPathHosts };
+  }
+
+  /** Stops programming. The rows stay. */
+  close(): void {
+    this.#isClosed = true;
+    clearTimeout(this.#timer);
+    this.#timer = undefined;
+  }
+
+  #schedule(): void {
+    if (this.#isClosed) return;
+    this.#timer ??= setTimeout(() => {
+      this.#timer = undefined;
+      this.#program();
+    }, programDelayMs);
+  }
+
+  /** A failure is logged. The next resynchronization tries again. */
+  #program(): void {
+    const local = this.#local();
+    try {
+      using overlay = this.#host.namespaces.open(networkNamespaceName(local.network.id));
+      this.#peers.expire(performance.now());
+      if (this.#written === undefined) local.guard.distrust();
+      // The guard comes first, so that it knows a new peer before a packet can be sent there.
+      local.guard.enforceOrLog();
+      if (local.network.encrypted)
+        this.#host.encryption.connect(local.network.id, this.#peers.vteps(), !this.#keepsUnknownRows);
+      const written = this.#written;
+      // If a step fails, the kernel's rows are unknown.
+      this.#written = undefined;
+      this.#written =
+        written === undefined ? this.#writeAll(overlay, local) : this.#writeChanges(overlay, local, written);
+      if (carriesBroadcast(local.network)) this.#writeFloodRows(overlay, local.network, this.#written);
+    } catch (error) {
+      this.#host.logger.error({ network: local.network.name, error: errorText(error) }, 'cannot program peers');
+    }
+  }
+
+  #writeAll(overlay: NetworkNamespace, local: LocalPart): MutableRows {
+    const { neighbours, forwarding } = this.#peers.desiredRows(viewOf(local));
+    const before = this.#before;
+    this.#before = undefined;
+    const changed = this.#writeRows(overlay, local.network, { neighbours, forwarding }, undefined, before);
+    if (changed > 0 && this.#repairs.push(Date.now()) > rememberedRepairs) this.#repairs.shift();
+    this.#writeFastPath(overlay, local, { neighbours, forwarding });
+    return { neighbours: new Map(neighbours), forwarding: new Map(forwarding) };
+  }
+
+  #writeChanges(overlay: NetworkNamespace, local: LocalPart, written: MutableRows): MutableRows {
+    const { network } = local;
+    const { keys, rows } = this.#peers.takeChanges(viewOf(local));
+    const ofKeys = (map: ReadonlyMap<string, string>): Map<string, string> =>
+      new Map([...keys].flatMap((key) => (map.has(key) ? [[key, map.get(key) ?? '']] : [])));
+    const known = { neighbours: ofKeys(written.neighbours), forwarding: ofKeys(written.forwarding) };
+    this.#writeRows(overlay, network, rows, known);
+    for (const kind of ['neighbours', 'forwarding'] as const) {
+      for (const key of keys) written[kind].delete(key);
+      for (const [key, value] of rows[kind]) written[kind].set(key, value);
+    }
+    if (!takesFastPath(network)) return written;
+    const own = local.endpoints.filter(({ address }) => keys.has(plainAddress(address)));
+    const endpoints = planEndpoints(network, own, local.ports);
+    const peers = planPeers(network, rows, this.#peers);
+    const isDone = this.#host.fastPath.change(overlay, network.id, keys, { endpoints, peers });
+    if (!isDone) this.#writeFastPath(overlay, local, written);
+    return written;
+  }
+
+  #writeFloodRows(overlay: NetworkNamespace, network: OverlayNetwork, rows: PeerRows): void {
+    for (const position of network.subnets.keys())
+      reconcileFloodRows(overlay, position, rowsOfSubnet(network, rows, position), !this.#keepsUnknownRows);
+  }
+
+  #writeFastPath(overlay: NetworkNamespace, local: LocalPart, rows: PeerRows): void {
+    const { network, mtu, tunnel, endpoints, ports } = local;
+    if (!takesFastPath(network)) return;
+    this.#host.fastPath.reconcile(overlay, {
+      networkId: network.id,
+      mtu,
+      isMesh: network.ingress,
+      ...tunnel,
+      endpoints: planEndpoints(network, endpoints, ports),
+      peers: planPeers(network, rows, this.#peers),
+      beforeOpen: () => local.guard.enforce(),
+    });
+  }
+
+  /**
+   * @param known the device's rows; undefined = read them from the kernel.
+   * @param before the rows that were written last.
+   * @returns how many of these other programs had changed.
+   */
+  #writeRows(
+    overlay: NetworkNamespace,
+    network: OverlayNetwork,
+    rows: PeerRows,
+    known?: PeerRows,
+    before?: PeerRows,
+  ): number {
+    let changed = 0;
+    for (const position of network.subnets.keys()) {
+      const counts = reconcilePeerRows(
+        overlay,
+        position,
+        rowsOfSubnet(network, rows, position),
+        !this.#keepsUnknownRows,
+        known && rowsOfSubnet(network, known, position),
+        before && rowsOfSubnet(network, before, position),
+      );
+      changed += counts.changed;
+      if (counts.replaced + counts.removed > 0) {
+        this.#host.logger.debug({ network: network.name, position, ...counts }, 'peer rows reconciled');
+      }
+    }
+    return changed;
+  }
+}
+
+function viewOf({ tunnel, endpoints, loadBalancer }: LocalPart): LocalView {
+  const own = loadBalancer === undefined ? endpoints : [...endpoints, loadBalancer];
+  return {
+    vtep: tunnel.vtep,
+    addresses: new Set(own.flatMap(plainAddresses)),
+    macs: new Set(own.map(({ mac }) => mac)),
+  };
+}
+
+function rowsOfSubnet(network: OverlayNetwork, { neighbours, forwarding }: PeerRows, position: number): PeerRows {
+  const own = new Map([...neighbours].filter(([address]) => subnetOf(network, address) === position));
+  const macs = new Set(own.values());
+  return { neighbours: own, forwarding: new Map([...forwarding].filter(([mac]) => macs.has(mac))) };
+}

@@ -1,0 +1,103 @@
+/**
+ * `docker cp` and `docker diff`. `cp` sees what the container's processes see, also while there are none. `diff` compares
+ * the container's own layer with its image.
+ */
+import type { Readable } from 'node:stream';
+import { SkeinError } from '../../../base/index.ts';
+import type { Context } from '../context.ts';
+import type { Container } from '../lifecycle/container.ts';
+import { resolveUser } from '../oci/user.ts';
+import type { ContainerRecord } from '../state.ts';
+import type { ContainerFiles, FileChange, PathStat, UnpackOptions } from '../types.ts';
+import { readAccounts } from './accounts.ts';
+import { notFound, readArchive, statPath, writeArchive } from './archive.ts';
+import { layerChanges } from './changes.ts';
+import { inStoppedTree } from './container-files-tree.ts';
+import { layersOf, openLayers, openRunningRoot } from './container-root.ts';
+import { exportContainer } from './export.ts';
+import { RootDirectory } from './root-directory.ts';
+
+/** Mount points that the runtime creates. */
+const runtimePaths = [
+  ...['/dev', '/proc', '/sys', '/.dockerenv'],
+  ...['/etc/hosts', '/etc/hostname', '/etc/resolv.conf', '/etc/mtab'],
+];
+
+export class RootFiles implements ContainerFiles {
+  readonly #context: Context;
+  readonly #find: (id: string) => Container;
+
+  constructor(context: Context, find: (id: string) => Container) {
+    this.#context = context;
+    this.#find = find;
+  }
+
+  async stat(id: string, path: string): Promise<PathStat> {
+    return await this.#inRoot(id, (root) => statPath(root, this.#find(id).record.name, path));
+  }
+
+  async read(
+    id: string,
+    path: string,
+    target: (archive: Readable) => Promise<void>,
+    signal: AbortSignal,
+  ): Promise<void> {
+    this.#find(id).publish('archive-path');
+    await this.#inRoot(id, (root) => readArchive(root, path, target, signal));
+  }
+
+  async write(id: string, path: string, archive: Readable, { keepKinds, forUser }: UnpackOptions): Promise<void> {
+    const container = this.#find(id);
+    const { User } = container.record.config;
+    await this.#inRoot(id, async (root) => {
+      const owner = forUser && User !== '' ? resolveUser(User, await readAccounts(root), []) : undefined;
+      await writeArchive(root, path, archive, { keepKinds, owner });
+    }).catch((error: unknown) => {
+      if ((error as NodeJS.ErrnoException).code === 'EROFS') throw readOnly(container.record, path, error);
+      throw notFound(container.record.name, path, error);
+    });
+    container.publish('extract-to-dir');
+  }
+
+  async export(id: string, target: (archive: Readable) => Promise<void>, signal: AbortSignal): Promise<void> {
+    const container = this.#find(id);
+    await exportContainer(this.#context, container, target, signal);
+    container.publish('export');
+  }
+
+  async changes(id: string): Promise<FileChange[]> {
+    const { record } = this.#find(id);
+    const { upper, lower } = await layersOf(this.#context, id);
+    const points = [
+      ...runtimePaths,
+      ...record.mounts.map(({ Target }) => Target),
+      ...record.files.map(({ path }) => path),
+    ];
+    await using own = await RootDirectory.open(upper);
+    await using image = lower.length > 0 ? await openLayers(this.#context, id, lower) : undefined;
+    return await layerChanges(own, image, new Set(points));
+  }
+
+  /** A stopped container cannot start until `action` has finished. */
+  async #inRoot<T>(id: string, action: (root: RootDirectory) => Promise<T>): Promise<T> {
+    const container = this.#find(id);
+    for (;;) {
+      await using root = await container.whileRunning<RootDirectory | undefined>(
+        () => openRunningRoot(id, container.state.Pid),
+        async () => undefined,
+      );
+      if (root !== undefined) return await action(root);
+      const done = await container.withState(
+        async ({ Running }) => !Running && { result: await inStoppedTree(this.#context, container.record, action) },
+      );
+      if (done) return done.result;
+    }
+  }
+}
+
+/** Docker's words for a destination that cannot be written to. */
+function readOnly({ mounts }: ContainerRecord, path: string, cause: unknown): SkeinError {
+  const isMounted = mounts.some(({ Target }) => `${path}/`.startsWith(`${Target}/`));
+  const what = isMounted ? 'mounted volume' : 'container rootfs';
+  return new SkeinError('InvalidArgument', `${what} is marked read-only`, { cause });
+}

@@ -1,0 +1,55 @@
+/** Archives a container's files with the host's tar. */
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import type { FileHandle } from 'node:fs/promises';
+import { Readable } from 'node:stream';
+import { SkeinError } from '../../../base/index.ts';
+
+/** Exit code of tar(1) for files that changed or vanished meanwhile. That is no error, because the container may run. */
+const filesChanged = 1;
+/** An archive ends with two empty blocks, and is padded to a record of twenty. */
+const endBytes = 22 * 512;
+/** Of tar's messages, in characters. */
+const keptMessages = 500;
+
+/**
+ * Passes an archive of `name` in a directory to `target`. Ends it early when `signal` aborts.
+ * @throws SkeinError Internal if it is incomplete. It then lacks its end, at which clients stop reading.
+ */
+export async function sendTar(
+  { directory, name, options }: { directory: FileHandle; name: string; options: readonly string[] },
+  target: (archive: Readable) => Promise<void>,
+  signal: AbortSignal,
+): Promise<void> {
+  const words = ['--numeric-owner', ...options, '-C', '/proc/self/fd/3', '-cf', '-', '--', name];
+  const child = spawn('tar', words, { stdio: ['ignore', 'pipe', 'pipe', directory.fd], signal });
+  let messages = '';
+  child.stderr?.setEncoding('utf8').on('data', (text: string) => {
+    messages = (messages + text).slice(-keptMessages);
+  });
+  const failure = once(child, 'close').then(
+    ([code]) => (code === 0 || code === filesChanged ? undefined : messages.trim() || 'tar was killed'),
+    (error: Error) => error.message,
+  );
+  async function* chunks(): AsyncGenerator<Buffer> {
+    let held = Buffer.alloc(0);
+    for await (const chunk of child.stdout as AsyncIterable<Buffer>) {
+      held = Buffer.concat([held, chunk]);
+      if (held.length <= endBytes) continue;
+      yield held.subarray(0, -endBytes);
+      held = held.subarray(-endBytes);
+    }
+    const reason = await failure;
+    if (reason === undefined) yield held;
+    else if (!signal.aborted) throw new SkeinError('Internal', `could not read all files: ${reason}`);
+  }
+  const archive = Readable.from(chunks(), { objectMode: false });
+  try {
+    await target(archive);
+  } finally {
+    archive.destroy();
+    child.kill();
+    // The caller may unmount the files next.
+    await failure;
+  }
+}

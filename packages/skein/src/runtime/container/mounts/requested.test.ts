@@ -1,0 +1,74 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { mountPoint } from '../oci/mounts.ts';
+import { defaultHostConfig } from '../testing/containers.ts';
+import type { HostConfig } from '../types.ts';
+import { type ContainerMount, givenMounts, requestedMounts } from './requested.ts';
+
+const given = (host: Partial<HostConfig>): ContainerMount[] => givenMounts({ ...defaultHostConfig, ...host });
+const refused = (host: Partial<HostConfig>, message: RegExp, code = 'InvalidArgument'): void =>
+  assert.throws(() => given(host), { code, message }, JSON.stringify(host));
+
+test('every option of --volume that Docker knows is accepted, each at most once', () => {
+  for (const mode of ['', 'ro', 'rw', 'z', 'Z', 'cached', 'delegated', 'consistent', 'rslave', 'ro,Z,cached,shared'])
+    assert.equal(given({ Binds: [`/s:/a:${mode}`] })[0]?.ReadOnly, mode.startsWith('ro'), mode);
+  assert.deepEqual(given({ Binds: ['vol:/a:nocopy'] })[0]?.VolumeOptions, { NoCopy: true });
+  for (const Binds of [
+    ['/s:/a:or'],
+    ['/s:/a:ro,rw'],
+    ['/s:ro'],
+    [':/a'],
+    ['/s:'],
+    ['/s:/a:ro:x'],
+    ['/s:/a:nocopy'],
+    ['vol:/a:shared'],
+  ])
+    refused({ Binds }, /invalid volume specification: /, 'Unknown');
+});
+
+test('a mount shows the user’s mode, and a volume without one Docker’s default', () => {
+  const mounts = given({ Binds: ['/s:/a:ro', 'vol:/b:ro,z', 'vol:/c', '/s:/d'] });
+  assert.deepEqual(
+    mounts.map((mount) => mountPoint(mount, '/volumes').Mode),
+    ['ro', 'ro,z', 'z', ''],
+  );
+});
+
+test('invalid mounts are rejected in Docker’s words', () => {
+  const mount = (fields: Partial<HostConfig['Mounts'][number]>) => ({
+    Mounts: [{ Type: 'volume' as const, Target: '/a', ...fields }],
+  });
+  refused(mount({ Type: 'bind', Source: 'x' }), /invalid mount config for type "bind".*absolute/);
+  refused(mount({ Target: 'a' }), /mount path must be absolute/);
+  refused(mount({ Target: '/x/..' }), /destination can't be '\/'/);
+  refused(mount({ Source: '../x' }), /invalid characters for a local volume name/);
+  refused(mount({ Source: 'vol', BindOptions: {} }), /field BindOptions must not be specified/);
+  refused(mount({ Source: 'vol', VolumeOptions: { Subpath: '../x' } }), /relative path within the volume/);
+  refused(mount({ VolumeOptions: { DriverConfig: { Name: 'nosuch' } } }), /plugin "nosuch" not found/);
+  refused(
+    mount({ VolumeOptions: { DriverConfig: { Options: { type: 'nfs' } } } }),
+    /missing required option: "device"/,
+  );
+  refused(mount({ Type: 'tmpfs', TmpfsOptions: { Options: [['device']] } }), /invalid tmpfs option "device"/);
+  refused({ Binds: ['vol:/a'], Tmpfs: { '/a/': '' } }, /Duplicate mount point: \/a/);
+  refused({ VolumeDriver: 'nosuch', Binds: ['vol:/a'] }, /plugin "nosuch" not found/);
+});
+
+test('volumes of other containers give way to the container’s own mounts, and replace anonymous ones', () => {
+  const theirs: ContainerMount[] = [
+    { Type: 'volume', Source: 'one', Target: '/one' },
+    { Type: 'bind', Source: '/two', Target: '/two' },
+    { Type: 'tmpfs', Target: '/three', unlisted: true },
+  ];
+  const host = { ...defaultHostConfig, VolumesFrom: ['other:ro'], Binds: ['/mine:/two'] };
+  const mounts = requestedMounts(host, ['/one', '/four'], () => theirs);
+  assert.deepEqual(
+    mounts.map(({ Source, Target, ReadOnly }) => [Target, Target === '/four' ? '' : Source, ReadOnly ?? false]),
+    [
+      ['/one', 'one', true],
+      ['/two', '/mine', false],
+      ['/four', '', false],
+    ],
+  );
+  assert.match(mounts[2]?.Source ?? '', /^[0-9a-f]{64}$/);
+});

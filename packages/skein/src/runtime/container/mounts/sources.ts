@@ -1,0 +1,109 @@
+/** Finds what a container's mounts show: its volumes are mounted, and subpaths of volumes while runc creates the container. */
+import { closeSync } from 'node:fs';
+import { type FileHandle, mkdir, open, rm } from 'node:fs/promises';
+import { dirname, join, posix } from 'node:path';
+import { SkeinError } from '../../../base/index.ts';
+import type { Context } from '../context.ts';
+import { mountImage } from '../files/container-root.ts';
+import { holdAt, RootDirectory } from '../files/root-directory.ts';
+import { attachTree, cloneTree } from '../libc.ts';
+import { volumePath } from '../oci/mounts.ts';
+import type { ContainerRecord } from '../state.ts';
+import { imagePlace, subpathPlace, unmount } from './mounts.ts';
+import type { ContainerMount } from './requested.ts';
+
+export class MountSources implements AsyncDisposable {
+  readonly #context: Context;
+  readonly #containerId: string;
+  /** Target of an image, or of a volume with a subpath → where that is mounted for runc. */
+  readonly #places = new Map<string, string>();
+  /** In the order of mounting. */
+  readonly #mounted: string[] = [];
+
+  private constructor(context: Context, containerId: string) {
+    this.#context = context;
+    this.#containerId = containerId;
+  }
+
+  /** Mounts the container's volumes; `VolumeStore.release` unmounts them. @throws SkeinError if a subpath does not exist. */
+  static async open(context: Context, record: ContainerRecord): Promise<MountSources> {
+    const sources = new MountSources(context, record.id);
+    try {
+      for (const [position, mount] of record.mounts.entries()) await sources.#add(mount, String(position));
+      return sources;
+    } catch (error) {
+      await sources[Symbol.asyncDispose]();
+      throw error;
+    }
+  }
+
+  async #add(mount: ContainerMount, position: string): Promise<void> {
+    const { Type, Source = '', Target, VolumeOptions, ImageOptions, image } = mount;
+    if (Type === 'volume') await this.#context.volumes.hold(Source, this.#containerId);
+    let root = volumePath(this.#context.volumeDirectory, Source);
+    if (image) {
+      root = await this.#placeOf(imagePlace, position);
+      await mkdir(root, { recursive: true });
+      await mountImage(this.#context, image.topLayer, root);
+      this.#places.set(Target, root);
+    }
+    const path = VolumeOptions?.Subpath ?? ImageOptions?.Subpath;
+    if (!path) return;
+    await using subpath = await openSubpath(root, path);
+    const place = await this.#placeOf(subpathPlace, position);
+    await mountOpenFile(subpath, place);
+    this.#places.set(Target, place);
+  }
+
+  /** @returns a path for a mount, free of what a killed daemon left there. */
+  async #placeOf(kind: string, position: string): Promise<string> {
+    const place = join(this.#context.runDirectory, this.#containerId, kind, position);
+    await unmount(place);
+    this.#mounted.push(place);
+    return place;
+  }
+
+  /** @returns the path of a mount's source on this host, valid until this object is disposed of. */
+  pathOf({ Type, Source = '', Target }: ContainerMount): string {
+    const path = Type === 'volume' ? volumePath(this.#context.volumeDirectory, Source) : Source;
+    return this.#places.get(Target) ?? path;
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    for (const place of this.#mounted.reverse()) await unmount(place);
+  }
+}
+
+/**
+ * Mounts exactly the file or directory that was found. Another container with the volume could replace its path by a link
+ * meanwhile.
+ */
+async function mountOpenFile(file: FileHandle, place: string): Promise<void> {
+  await rm(place, { recursive: true, force: true });
+  const isDirectory = (await file.stat()).isDirectory();
+  await mkdir(isDirectory ? place : dirname(place), { recursive: true });
+  await using target = await open(place, isDirectory ? 'r' : 'w');
+  const tree = cloneTree(`/proc/self/fd/${file.fd}`, true);
+  try {
+    attachTree(tree, target.fd, 'none');
+  } finally {
+    closeSync(tree);
+  }
+}
+
+/** Opens a file or directory in a volume. Links cannot lead out of the volume. */
+async function openSubpath(volume: string, path: string): Promise<FileHandle> {
+  await using root = await RootDirectory.open(volume);
+  try {
+    return await root.directory(path);
+  } catch (error) {
+    if (!(error instanceof SkeinError)) throw error;
+    await using parent = await root.directory(posix.dirname(path)).catch(() => undefined);
+    const file = parent && (await holdAt(parent, posix.basename(path)).catch(() => undefined));
+    if (file && !(await file.stat()).isSymbolicLink()) return file;
+    await file?.close();
+    throw new SkeinError('InvalidArgument', `cannot access the subpath ${path}: ${error.message}`, {
+      cause: error,
+    });
+  }
+}

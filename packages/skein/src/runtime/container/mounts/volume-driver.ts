@@ -1,0 +1,88 @@
+/**
+ * The volume driver `local`. A volume is a directory; with options, the driver mounts a file system there, such as NFS, a
+ * tmpfs or another directory.
+ */
+import { execFile } from 'node:child_process';
+import { lookup } from 'node:dns/promises';
+import { mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { isIP } from 'node:net';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { promisify } from 'node:util';
+import { SkeinError } from '../../../base/index.ts';
+import { octal } from './mounts.ts';
+
+const run = promisify(execFile);
+/** Valid volume names (moby volume/local: volumeNameRegex). */
+export const volumeNameForm = /^[a-zA-Z0-9][a-zA-Z0-9_.-]+$/;
+/** Time for a server to answer a mount, in milliseconds. */
+const mountTimeoutMs = 60_000;
+const knownOptions = ['type', 'device', 'o'];
+
+/** @throws SkeinError InvalidArgument in Docker's words. */
+export function checkVolumeName(name: string): void {
+  if (volumeNameForm.test(name)) return;
+  throw new SkeinError(
+    'InvalidArgument',
+    `create ${name}: "${name}" includes invalid characters for a local volume name, only "[a-zA-Z0-9][a-zA-Z0-9_.-]" are allowed. If you intended to pass a host directory, use absolute path`,
+  );
+}
+
+/** Checks the driver of a new volume and its options. @throws SkeinError InvalidArgument in Docker's words. */
+export function checkDriver(driver: string, options: Readonly<Record<string, string>>): void {
+  const invalid = (message: string): SkeinError => new SkeinError('InvalidArgument', message);
+  if (!['', 'local'].includes(driver))
+    throw invalid(`error looking up volume plugin ${driver}: plugin "${driver}" not found: use the driver "local"`);
+  const names = Object.keys(options);
+  if (names.length === 0) return;
+  if (names.includes('size'))
+    throw invalid('quota size requested but no quota support: limit the size with type=tmpfs and o=size=…');
+  const unknown = names.find((name) => !knownOptions.includes(name));
+  if (unknown !== undefined) throw invalid(`invalid option: "${unknown}": use type, device and o`);
+  const missing = ['device', 'type'].find((name) => !options[name]);
+  if (missing !== undefined) throw invalid(`missing required option: "${missing}"`);
+}
+
+/**
+ * Mounts what a volume's options name. A separate process waits for the server, not the daemon. The options may contain
+ * passwords, so they are passed in a file, not as arguments.
+ * @throws SkeinError Unavailable with the kernel's reason.
+ */
+export async function mountVolume(
+  name: string,
+  path: string,
+  options: Readonly<Record<string, string>>,
+): Promise<void> {
+  const { type = '', device = '' } = options;
+  const directory = await mkdtemp(join(tmpdir(), 'skein-volume-'));
+  try {
+    const table = join(directory, 'fstab');
+    const fields = [device, path, type, (await mountOptions(type, options.o ?? '')) || 'defaults'];
+    await writeFile(table, `${fields.map(octal).join(' ')} 0 0\n`, { mode: 0o600 });
+    // Internal only: as in Docker, no helper such as mount.nfs has to be installed.
+    await run('mount', ['--internal-only', '--fstab', table, '--target', path], { timeout: mountTimeoutMs });
+  } catch (error) {
+    const reason = reasonOf(error as Error & { stderr?: string; killed?: boolean });
+    const what = `failed to mount local volume ${name} (type ${type}, device ${device}) at ${path}`;
+    throw new SkeinError('Unavailable', `${what}: ${reason}`, { cause: error });
+  } finally {
+    await rm(directory, { recursive: true, force: true });
+  }
+}
+
+function reasonOf({ stderr, killed, message }: Error & { stderr?: string; killed?: boolean }): string {
+  if (killed) return `no answer within ${mountTimeoutMs / 1000} s`;
+  const [line = ''] = (stderr ?? '').split('\n');
+  return line.replace(/^mount: .*?: /, '').replace(/\.$/, '') || message;
+}
+
+/** @returns the volume's options with what the kernel needs. */
+async function mountOptions(type: string, text: string): Promise<string> {
+  // Otherwise, unmounting the volume also unmounts the disks that are mounted inside of the original directory.
+  if (/(^|,)r?bind(,|$)/.test(text)) return `rslave,${text}`;
+  // The kernel accepts only an IP address in `addr=`.
+  const [, host = ''] = /(?:^|,)addr=([^,]*)/.exec(text) ?? [];
+  if (!/^(nfs|cifs)/.test(type) || host === '' || isIP(host) !== 0) return text;
+  const { address } = await lookup(host);
+  return text.replace(`addr=${host}`, `addr=${address}`);
+}

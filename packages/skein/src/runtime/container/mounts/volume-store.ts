@@ -1,0 +1,256 @@
+/**
+ * The volumes of this host: one directory each, with a record. What a volume's driver options name is mounted while
+ * containers that use it run.
+ */
+
+import { existsSync } from 'node:fs';
+import { type FileHandle, lstat, mkdir, open, readdir, rm, stat } from 'node:fs/promises';
+import { join } from 'node:path';
+import * as z from 'zod';
+import { type EventBus, KeyedQueue, newHexId, SkeinError } from '../../../base/index.ts';
+import {
+  DamagedState,
+  isVacant,
+  json,
+  namesIn,
+  readStored,
+  removeDirectory,
+  renameDurably,
+  writeDurably,
+} from '../../../base/state/index.ts';
+import { at, entriesOf, openDirectoryAt } from '../files/root-directory.ts';
+import { volumePath } from '../oci/mounts.ts';
+import type { Volume, Volumes } from '../types.ts';
+import { isMountPoint, mountsBelow, unmount } from './mounts.ts';
+import { checkDriver, checkVolumeName, mountVolume, volumeNameForm } from './volume-driver.ts';
+
+const recordFile = 'volume.json';
+/** Directories below this depth do not count towards a volume's size, because each level costs an open file. */
+const maximumDepth = 500;
+/** Label of volumes without a given name (moby volume/service: AnonymousLabel). */
+export const anonymousLabel = 'com.docker.volume.anonymous';
+
+/** Begins the name of a volume's directory until it is complete. No volume has such a name. */
+const creatingPrefix = '.creating-';
+const remedy = 'write {} to it, which keeps the data but not the labels and driver options';
+
+const strings = z.record(z.string(), z.string()).nullish();
+const recordShape = z.looseObject({ CreatedAt: z.string().optional(), Labels: strings, Options: strings });
+type VolumeRecord = z.infer<typeof recordShape>;
+
+export class VolumeStore implements Volumes {
+  readonly #directory: string;
+  readonly #events: EventBus;
+  /** @returns the IDs of the containers that mount a volume. */
+  readonly #usersOf: (name: string) => readonly string[];
+
+  readonly #queue = new KeyedQueue();
+  /** Mounted volumes with the containers that run with them. BOUNDED by the volumes. */
+  readonly #holders = new Map<string, Set<string>>();
+
+  constructor(directory: string, events: EventBus, usersOf: (name: string) => readonly string[]) {
+    this.#directory = directory;
+    this.#events = events;
+    this.#usersOf = usersOf;
+  }
+
+  async create(request: {
+    name: string;
+    driver: string;
+    labels: Record<string, string>;
+    options: Record<string, string>;
+  }): Promise<Volume> {
+    const { driver, labels, options } = request;
+    checkDriver(driver, options);
+    const name = request.name || newHexId();
+    checkVolumeName(name);
+    return await this.#queue.run(name, async () => {
+      const known = await this.#read(name);
+      if (known) return known;
+      const record: VolumeRecord = {
+        CreatedAt: new Date().toISOString(),
+        Labels: request.name ? labels : { ...labels, [anonymousLabel]: '' },
+        Options: Object.keys(options).length > 0 ? options : null,
+      };
+      const creating = creatingPrefix + newHexId();
+      try {
+        await mkdir(volumePath(this.#directory, creating), { recursive: true, mode: 0o755 });
+        await writeDurably(this.#recordPath(creating), JSON.stringify(record));
+        renameDurably(join(this.#directory, creating), join(this.#directory, name));
+      } catch (error) {
+        await rm(join(this.#directory, creating), { recursive: true, force: true });
+        throw error;
+      }
+      this.#publish('create', name);
+      return await this.inspect(name);
+    });
+  }
+
+  /** Mounts what the volume's options name, unless it is mounted. @param user a container, until `release`. */
+  async hold(name: string, user: string): Promise<void> {
+    await this.#queue.run(name, async () => {
+      const { Options, Mountpoint, Status } = await this.inspect(name);
+      // The lost options may name a server, and the container would write to this disk instead.
+      // Volumes of earlier releases may have no record at all.
+      if (Status && existsSync(this.#recordPath(name))) throw new SkeinError('FailedPrecondition', Status.Error);
+      if (Options === null) return;
+      if (!(await isMountPoint(Mountpoint))) await mountVolume(name, Mountpoint, Options);
+      this.#holders.set(name, new Set([...(this.#holders.get(name) ?? []), user]));
+    });
+  }
+
+  /** Unmounts the volumes that only this container held. Safe to repeat. */
+  async release(user: string): Promise<void> {
+    const held = [...this.#holders].filter(([, users]) => users.has(user));
+    for (const [name] of held) {
+      await this.#queue.run(name, async () => {
+        this.#holders.get(name)?.delete(user);
+        await this.#unmountUnused(name);
+      });
+    }
+  }
+
+  /** Adopts the mounts of an earlier daemon. @param running containers with the names of their volumes. */
+  async adopt(running: ReadonlyMap<string, readonly string[]>): Promise<void> {
+    for (const name of namesIn(this.#directory).filter((each) => each.startsWith(creatingPrefix)))
+      await rm(join(this.#directory, name), { recursive: true });
+    for (const { Name, Options } of await this.list()) {
+      if (isVacant(join(this.#directory, Name), recordFile)) await this.#delete(Name);
+      if (Options === null) continue;
+      const users = [...running].filter(([, names]) => names.includes(Name)).map(([id]) => id);
+      await this.#queue.run(Name, async () => {
+        this.#holders.set(Name, new Set(users));
+        await this.#unmountUnused(Name);
+      });
+    }
+  }
+
+  async #unmountUnused(name: string): Promise<void> {
+    if ((this.#holders.get(name)?.size ?? 0) > 0) return;
+    this.#holders.delete(name);
+    await unmount(volumePath(this.#directory, name));
+  }
+
+  async inspect(name: string): Promise<Volume> {
+    const volume = await this.#read(name);
+    if (!volume) throw new SkeinError('NotFound', `get ${name}: no such volume`);
+    return volume;
+  }
+
+  async list(): Promise<Volume[]> {
+    const names = await readdir(this.#directory).catch(ifAbsent<string[]>([]));
+    const volumes = await Promise.all(
+      names.filter((name) => volumeNameForm.test(name)).map((name) => this.#read(name)),
+    );
+    return volumes.filter((volume) => volume !== undefined);
+  }
+
+  users(name: string): readonly string[] {
+    return this.#usersOf(name);
+  }
+
+  async remove(name: string, { force }: { force: boolean }): Promise<void> {
+    // In its turn, because a new container may take the volume while this call waits.
+    await this.#queue.run(name, async () => {
+      if (!(await this.#read(name))) {
+        if (force) return;
+        throw new SkeinError('NotFound', `get ${name}: no such volume`);
+      }
+      const users = this.#usersOf(name);
+      if (users.length > 0) {
+        throw new SkeinError('Conflict', `remove ${name}: volume is in use - [${users.join(', ')}]`);
+      }
+      await this.#delete(name);
+      this.#publish('destroy', name);
+    });
+  }
+
+  /** Removes a volume, unless another container than this one uses it. Safe to repeat. */
+  async discard(name: string, user: string): Promise<void> {
+    await this.#queue.run(name, async () => {
+      if (!(await this.#read(name)) || this.#usersOf(name).some((id) => id !== user)) return;
+      await this.#delete(name);
+      this.#publish('destroy', name);
+    });
+  }
+
+  /** Never deletes what is mounted: that would empty another directory or a server. */
+  async #delete(name: string): Promise<void> {
+    const path = join(this.#directory, name);
+    await this.#unmountUnused(name);
+    const [mounted] = await mountsBelow(path);
+    if (mounted !== undefined)
+      throw new SkeinError('Conflict', `remove ${name}: ${mounted} is a mount point: unmount it first`);
+    await removeDirectory(path, [recordFile]);
+  }
+
+  async size(name: string): Promise<number> {
+    const found = await open(volumePath(this.#directory, name)).catch(ifAbsent(undefined));
+    if (!found) throw new SkeinError('NotFound', `get ${name}: no such volume`);
+    await using directory = found;
+    return await sizeBelow(directory);
+  }
+
+  async #read(name: string): Promise<Volume | undefined> {
+    if (!volumeNameForm.test(name)) return undefined;
+    const path = volumePath(this.#directory, name);
+    // The path itself is not touched: it may be on a server that does not answer.
+    const found = await stat(join(this.#directory, name)).catch(ifAbsent(undefined));
+    if (!found?.isDirectory()) return undefined;
+    const { record, error } = this.#readRecord(name);
+    return {
+      CreatedAt: record.CreatedAt ?? found.birthtime.toISOString(),
+      Driver: 'local',
+      Labels: record.Labels ?? null,
+      Mountpoint: path,
+      Name: name,
+      Options: record.Options ?? null,
+      Scope: 'local',
+      ...(error && { Status: { Error: error.message } }),
+    };
+  }
+
+  #readRecord(name: string): { record: VolumeRecord; error?: DamagedState } {
+    const path = this.#recordPath(name);
+    try {
+      const record = readStored(path, json(recordShape), remedy);
+      return record ? { record } : { record: {}, error: new DamagedState([{ path, problem: 'is missing', remedy }]) };
+    } catch (error) {
+      if (error instanceof DamagedState) return { record: {}, error };
+      throw error;
+    }
+  }
+
+  #recordPath(name: string): string {
+    return join(this.#directory, name, recordFile);
+  }
+
+  #publish(action: string, name: string): void {
+    this.#events.publish({
+      type: 'volume',
+      action,
+      actor: { id: name, attributes: { driver: 'local' } },
+      scope: 'local',
+    });
+  }
+}
+
+function ifAbsent<T>(value: T): (error: NodeJS.ErrnoException) => T {
+  return (error) => {
+    if (error.code === 'ENOENT' || error.code === 'ENOTDIR') return value;
+    throw error;
+  };
+}
+
+/** @returns the total size of all files below a directory in bytes. Containers may change it meanwhile. */
+async function sizeBelow(directory: FileHandle, depth = 0): Promise<number> {
+  let size = 0;
+  for await (const { name } of entriesOf(directory)) {
+    const stat = await lstat(at(directory, name)).catch(ifAbsent(undefined));
+    if (stat?.isFile()) size += stat.size;
+    if (!stat?.isDirectory() || depth >= maximumDepth) continue;
+    await using child = await openDirectoryAt(directory, name);
+    if (child) size += await sizeBelow(child, depth + 1);
+  }
+  return size;
+}

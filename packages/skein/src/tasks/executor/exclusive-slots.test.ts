@@ -1,0 +1,130 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { create } from '@bufbuild/protobuf';
+import { SkeinError, silentLogger } from '../../base/index.ts';
+import { type Task, TaskSchema } from '../../base/swarmkit/gen/objects_pb.js';
+import { TaskState } from '../../base/swarmkit/gen/types_pb.js';
+import { TemporaryError } from '../../swarm/agent/types.ts';
+import { SlotGuard } from './exclusive-slots.ts';
+import { containerIdOf, swarmLabels } from './names.ts';
+
+const never = new AbortController().signal;
+
+interface Place {
+  readonly service?: string;
+  readonly slot?: bigint;
+  readonly nodeId?: string;
+  readonly version?: bigint;
+  readonly image?: string;
+  readonly desired?: TaskState;
+}
+
+function task(id: string, place: Place = {}): Task {
+  return create(TaskSchema, {
+    id,
+    slot: place.slot ?? 1n,
+    nodeId: place.nodeId ?? 'node',
+    serviceAnnotations: { name: place.service ?? 'db' },
+    specVersion: { index: place.version ?? 1n },
+    spec: { runtime: { case: 'container', value: { image: place.image ?? 'db:1' } } },
+    desiredState: place.desired ?? TaskState.RUNNING,
+  });
+}
+
+/** A host whose containers are those of the tasks in `running`. */
+function host(...tasks: Task[]) {
+  const running = new Map(tasks.map((each) => [containerIdOf(each.id), each]));
+  const stopped: string[] = [];
+  let stopping = async (): Promise<void> => {};
+  const runtime = {
+    running: () => [...running].map(([id, each]) => ({ id, labels: swarmLabels(each) })),
+    stop: async (id: string) => {
+      await stopping();
+      stopped.push(running.get(id)?.id ?? '');
+      running.delete(id);
+    },
+  };
+  const guard = new SlotGuard(runtime, silentLogger());
+  const start = async (next: Task) => {
+    guard.manage(next);
+    await guard.start(next, never, async () => void running.set(containerIdOf(next.id), next));
+    return [...running.values()].map(({ id }) => id);
+  };
+  return {
+    guard,
+    running,
+    stopped,
+    start,
+    fail: (why: string) => {
+      stopping = async () => {
+        throw new SkeinError('DeadlineExceeded', why);
+      };
+    },
+  };
+}
+
+test('a task starts only after the previous task of its slot has stopped, whatever the manager requests', async () => {
+  for (const desired of [TaskState.RUNNING, TaskState.SHUTDOWN, TaskState.REMOVE]) {
+    const old = task('old', { desired });
+    const { guard, running, start } = host(old);
+    guard.manage(old);
+    await assert.rejects(start(task('new')), (error) => {
+      assert.ok(error instanceof TemporaryError);
+      return /task old of the same slot/.test(error.message);
+    });
+    assert.deepEqual([...running.keys()], [containerIdOf('old')]);
+    running.delete(containerIdOf('old'));
+    assert.deepEqual(await start(task('new')), ['new']);
+  }
+});
+
+test('an update with start-first may overlap with the old task until that has to stop', async () => {
+  const old = task('old');
+  const { guard, running, start } = host(old);
+  guard.manage(old);
+  assert.deepEqual(await start(task('new', { version: 2n, image: 'db:2' })), ['old', 'new']);
+  running.delete(containerIdOf('new'));
+  guard.manage(task('old', { desired: TaskState.SHUTDOWN }));
+  await assert.rejects(start(task('new', { version: 2n, image: 'db:2' })), TemporaryError);
+});
+
+test('a replacement of the same spec waits although the manager wants both, also after the service was scaled', async () => {
+  const old = task('old');
+  const { guard, start } = host(old);
+  guard.manage(old);
+  await assert.rejects(start(task('new', { version: 2n })), TemporaryError);
+});
+
+test('a container that no assigned task owns is stopped first', async () => {
+  const { stopped, start } = host(task('forgotten', { desired: TaskState.SHUTDOWN }));
+  await assert.rejects(start(task('new')), TemporaryError);
+  assert.deepEqual(await start(task('new')), ['new']);
+  assert.deepEqual(stopped, ['forgotten']);
+});
+
+test('if an unassigned container cannot be stopped, the new task waits and reports why', async () => {
+  const { running, start, fail } = host(task('forgotten'));
+  fail('did not end within 10 s of SIGKILL');
+  await assert.rejects(start(task('new')), TemporaryError);
+  await assert.rejects(start(task('new')), /task forgotten of the same slot to stop on this node: did not end within/);
+  assert.equal(running.size, 1);
+});
+
+test('tasks of other slots and services do not wait; those of a global service on the same host do, even after it rejoined', async () => {
+  const { start } = host(task('a'), task('b', { slot: 2n }), task('c', { service: 'web' }));
+  assert.deepEqual(await start(task('d', { slot: 3n })), ['a', 'b', 'c', 'd']);
+
+  const global = host(task('old', { slot: 0n, nodeId: 'before' }));
+  await assert.rejects(global.start(task('new', { slot: 0n, nodeId: 'after' })), TemporaryError);
+  assert.deepEqual(global.stopped, ['old']);
+});
+
+test('if two tasks of a slot start at the same time, only one runs', async () => {
+  const { running, start } = host();
+  const outcomes = await Promise.allSettled([start(task('a')), start(task('b'))]);
+  assert.deepEqual(
+    outcomes.map(({ status }) => status),
+    ['fulfilled', 'rejected'],
+  );
+  assert.equal(running.size, 1);
+});
