@@ -24,7 +24,7 @@ const rowsIn = {
     ['identity', 'store'],
     ['keys', 'spec', 'template'],
   ],
-  'net/': [['sandbox'], ['balancer'], ['overlay', 'discovery'], ['nftables']],
+  'net/': [['sandbox'], ['balancer', 'egress'], ['overlay', 'discovery'], ['local'], ['links', 'nftables']],
 };
 
 const rowRules = Object.entries(rowsIn).flatMap(([parent, rows]) =>

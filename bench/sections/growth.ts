@@ -10,7 +10,7 @@ import { SimulatedCluster, type SimulatedNode } from '../../packages/gossip/src/
 import { TaskState } from '../../packages/skein/src/base/swarmkit/gen/types_pb.js';
 import { EndpointRecordSchema } from '../../packages/skein/src/net/discovery/gen/agent_pb.js';
 import { NameTable } from '../../packages/skein/src/net/discovery/names.ts';
-import { networkNamespaceName } from '../../packages/skein/src/net/links/names.ts';
+import { networkNamespaceName } from '../../packages/skein/src/net/links/index.ts';
 import { PeerRecordSchema } from '../../packages/skein/src/net/overlay/gen/overlay_pb.js';
 import { TestUnderlay, testContainer, testNetwork } from '../../packages/skein/src/net/overlay/testing.ts';
 import { serviceSpec, TestCluster } from '../../packages/skein/src/swarm/manager/testing/cluster.ts';

@@ -3,7 +3,7 @@ import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from 'node:
 import type { Duplex, Readable } from 'node:stream';
 import type { PeerInfo } from '@skein/gossip';
 import type { EventBus, Logger } from '../base/index.ts';
-import type { NodeNetworks } from '../net/overlay/index.ts';
+import type { NodeNetworks } from '../net/local/index.ts';
 import type { OverlayDriver } from '../net/overlay/types.ts';
 import type { ContainerNetwork } from '../net/sandbox/index.ts';
 import type { Doctor, Finding, HostFacts as HostDiagnosis, NetworkUsage, Tracer } from '../observe/index.ts';

@@ -1,7 +1,7 @@
 /** Opens the swarm node with its executor, and the parts that talk to other nodes. */
 import { hostname } from 'node:os';
 import { allowancePlugins } from '../base/index.ts';
-import { hostRoutes } from '../net/overlay/index.ts';
+import { hostRoutes } from '../net/links/index.ts';
 import { ClusterNetwork, defaultDataPathPort } from '../net/sandbox/index.ts';
 import type { ContainerRuntime } from '../runtime/container/index.ts';
 import { managerRole } from '../swarm/identity/index.ts';

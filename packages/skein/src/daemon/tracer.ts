@@ -2,7 +2,7 @@
 import { hostname } from 'node:os';
 import { join } from 'node:path';
 import { GOSSIP_PORT, parseAddress } from '@skein/gossip';
-import { networkNamespaceName } from '../net/links/names.ts';
+import { networkNamespaceName } from '../net/links/index.ts';
 import { readCatalog, type TracedNode, Tracer } from '../observe/index.ts';
 import type { QueriedNode } from '../swarm/rpc/index.ts';
 import type { Networking } from './networking.ts';

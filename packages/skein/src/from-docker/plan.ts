@@ -7,7 +7,7 @@ import { Flags, flagTable } from '../cli/command/flags.ts';
 import { humanSize } from '../cli/output/units.ts';
 import { daemonFlags, readSettings } from '../daemon/configuration/index.ts';
 import { checkSettings, containerDefaults } from '../daemon/translate.ts';
-import { defaultBridgeName } from '../net/overlay/index.ts';
+import { defaultBridgeName } from '../net/links/index.ts';
 import { plainDefaults } from '../runtime/container/defaults.ts';
 import type { ContainerDefaults } from '../runtime/container/index.ts';
 import { findEtcd } from '../swarm/replication/index.ts';

@@ -1,7 +1,7 @@
 /** Checks whether this host can return to dockerd. It changes nothing. */
 import { RouteSocket } from '@skein/netlink';
 import { errorText } from '../base/index.ts';
-import { isOurAlias } from '../net/overlay/index.ts';
+import { isOurAlias } from '../net/links/index.ts';
 import { difference, type Finding, refusal } from './findings.ts';
 import { startTrialDockerd } from './host/trial-dockerd.ts';
 import type { Migration } from './migration.ts';

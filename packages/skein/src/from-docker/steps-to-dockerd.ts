@@ -2,7 +2,7 @@
 import { existsSync, readFileSync, rmSync } from 'node:fs';
 import { SkeinError } from '../base/index.ts';
 import { namesIn, removeDurably, renameDurably, unfinishedSuffix, writeDurablySync } from '../base/state/index.ts';
-import { gatewayBridgeName } from '../net/overlay/index.ts';
+import { gatewayBridgeName } from '../net/links/index.ts';
 import { readMembership } from '../swarm/node/index.ts';
 import {
   aliveTaskIds,

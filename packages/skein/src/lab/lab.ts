@@ -3,7 +3,7 @@ import { get } from 'node:http';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { SkeinError } from '../base/errors.ts';
-import { plainAddress } from '../net/overlay/index.ts';
+import { plainAddress } from '../net/links/index.ts';
 import { Host } from './host.ts';
 import { type LabPaths, labPaths } from './paths.ts';
 import { endProcesses, hasEnded, isRunning, removeCgroups, removeEmptyCgroup } from './processes.ts';

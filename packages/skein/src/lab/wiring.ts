@@ -1,6 +1,6 @@
 /** Connects the hosts of a lab: a bridge in the host `underlay`, a veth pair to each host, addresses and routes. */
 import { hasCode, NetworkNamespace, Nftables, Prefix, RouteSocket, writeSysctl } from '@skein/netlink';
-import { plainAddress } from '../net/overlay/index.ts';
+import { plainAddress } from '../net/links/index.ts';
 import type { Host } from './host.ts';
 import type { HostPlan, Profile } from './profiles.ts';
 import { tunnelLink } from './vpn.ts';

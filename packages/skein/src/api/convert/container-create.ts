@@ -2,7 +2,7 @@
 import { isIPv4, isIPv6 } from 'node:net';
 import type * as z from 'zod';
 import { requirePrintable } from '../../base/index.ts';
-import { endpointSettings as checkEndpointOptions } from '../../net/overlay/index.ts';
+import { endpointSettings as checkEndpointOptions } from '../../net/local/index.ts';
 import type { EndpointRequest } from '../../net/sandbox/types.ts';
 import type { ContainerConfig, Healthcheck, HostConfig } from '../../runtime/container/types.ts';
 import type { StandaloneCreate } from '../../runtime/standalone/types.ts';

@@ -12,7 +12,7 @@ import { layoutOf } from '../../base/state/layout.ts';
 import { type KeptRecord, newKeeperName, publishKept } from '../../net/discovery/kept-records.ts';
 import { decodeRecord, endpointTable } from '../../net/discovery/records.ts';
 import { RememberedNames } from '../../net/discovery/remembered.ts';
-import { plainAddress } from '../../net/links/names.ts';
+import { plainAddress } from '../../net/links/index.ts';
 import { OverlayStandIn } from '../../net/overlay/keeper-overlay.ts';
 import { keysFor } from '../../net/sandbox/cluster-keys.ts';
 import { createGossip } from '../../net/sandbox/gossip.ts';

@@ -3,7 +3,7 @@ import { randomUUID } from 'node:crypto';
 import { existsSync, readFileSync } from 'node:fs';
 import { predefinedId } from '../../api/index.ts';
 import { writeDurablySync } from '../../base/state/index.ts';
-import { defaultNetworkName } from '../../net/overlay/index.ts';
+import { defaultNetworkName } from '../../net/local/index.ts';
 import type { AuditContext } from './context.ts';
 import type { NetworkFindings } from './networks.ts';
 

@@ -1,8 +1,8 @@
 /** Removes what a stopped engine leaves in the kernel, and what would be in the other engine's way. */
 import { join } from 'node:path';
 import { hasCode, Nftables, RouteSocket, Xfrm } from '@skein/netlink';
+import { defaultBridgeName, isOurAlias } from '../../net/links/index.ts';
 import { requestId } from '../../net/overlay/encryption/associations.ts';
-import { defaultBridgeName, isOurAlias } from '../../net/overlay/index.ts';
 import { isMountedOnItself, mountsBelow, unmount } from '../../runtime/container/index.ts';
 import { removalOfDockerRules } from './docker-rules.ts';
 import { runIfInstalled, runProgram } from './programs.ts';

@@ -1,6 +1,6 @@
 /** A namespace with the names and subnets of the host's links. An engine's own code can try to create networks in it. */
 import { NetworkNamespace, RouteSocket } from '@skein/netlink';
-import { hostRoutes } from '../../net/overlay/index.ts';
+import { hostRoutes } from '../../net/links/index.ts';
 
 /** @param leaving names of the links that the old engine takes with it. */
 export function copyOfHostNetwork(leaving: readonly string[]): NetworkNamespace {

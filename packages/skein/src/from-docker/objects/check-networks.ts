@@ -13,7 +13,7 @@ import {
 } from '../../api/convert/node-network.ts';
 import { decodeBody } from '../../api/schema.ts';
 import { EventBus, newHexId, SkeinError, silentLogger } from '../../base/index.ts';
-import { NodeNetworks } from '../../net/overlay/index.ts';
+import { NodeNetworks } from '../../net/local/index.ts';
 import { type Finding, objectRefusals } from '../findings.ts';
 import { removableBridges } from '../host/leftovers.ts';
 import { copyOfHostNetwork } from '../host/network-copy.ts';

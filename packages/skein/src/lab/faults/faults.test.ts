@@ -7,7 +7,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { NetworkNamespace, Nftables, RouteSocket, tcpServerIn } from '@skein/netlink';
 import { newHexId, silentLogger } from '../../base/index.ts';
 import { encodeRecord, endpointTable, recordOf } from '../../net/discovery/records.ts';
-import { networkNamespaceName, vethName } from '../../net/links/names.ts';
+import { networkNamespaceName, vethName } from '../../net/links/index.ts';
 import { type TestHost, TestUnderlay, testContainer, testNetwork } from '../../net/overlay/testing.ts';
 import type { OverlayContainer, OverlayNetwork } from '../../net/overlay/types.ts';
 import { type TracedNode, type TraceReport, Tracer } from '../../observe/index.ts';

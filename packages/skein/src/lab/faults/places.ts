@@ -2,7 +2,7 @@
 import { join } from 'node:path';
 import { NetworkNamespace, RouteSocket } from '@skein/netlink';
 import { SkeinError } from '../../base/errors.ts';
-import { linkAlias, networkNamespaceName, vxlanName } from '../../net/links/names.ts';
+import { linkAlias, networkNamespaceName, vxlanName } from '../../net/links/index.ts';
 import type { Host } from '../host.ts';
 import type { Lab } from '../lab.ts';
 import { callHost } from './api.ts';

@@ -1,7 +1,7 @@
 /** Faults in the tables of networks: routes, rows, tunnels, interfaces and load balancing. */
 import type { Link, Route, RouteSocket } from '@skein/netlink';
 import { SkeinError } from '../../base/errors.ts';
-import { bridgeName, vxlanName } from '../../net/links/names.ts';
+import { bridgeName, vxlanName } from '../../net/links/index.ts';
 import { addressKey, openPortMaps, openUnderlayMaps, peerValue } from '../../net/overlay/fast-path/index.ts';
 import { underlay } from '../underlay.ts';
 import { inside, type Place } from './places.ts';

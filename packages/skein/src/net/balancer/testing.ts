@@ -7,8 +7,8 @@ import type { NetworkDB, TableChange } from '@skein/gossip';
 import { connectTcpIn, NetworkNamespace, RouteSocket, tcpServerIn } from '@skein/netlink';
 import { encodeRecord, endpointTable, recordOf } from '../discovery/records.ts';
 import type { PublishedEndpoint } from '../discovery/types.ts';
+import { macOfAddress } from '../links/index.ts';
 import { PeerRecordSchema } from '../overlay/gen/overlay_pb.js';
-import { macOfAddress } from '../overlay/index.ts';
 import { peerTable } from './services/records.ts';
 
 export const networkId = 'network00000000000000000n';

@@ -9,7 +9,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { Conntrack, connectTcpIn, type NetworkNamespace, Nftables, RouteSocket } from '@skein/netlink';
 import { silentLogger } from '../../base/index.ts';
 import { eventually } from '../../base/testing.ts';
-import { networkNamespaceName } from '../overlay/index.ts';
+import { networkNamespaceName } from '../links/index.ts';
 import { createLoadBalancer } from './balancer.ts';
 import { type ConnectTimeMode, openConnectTime, releasePrograms } from './connect-time/index.ts';
 import { greeting, networkId, TestCgroup, TestSegment, ToldGossip, virtualIp } from './testing.ts';

@@ -2,7 +2,7 @@
 import { Conntrack, type ConntrackEntry, NetworkNamespace, RouteSocket, TcpConnections } from '@skein/netlink';
 import { decideEgress, type RuleSet } from '../../base/policy/index.ts';
 import { unmapped } from '../../base/subnet.ts';
-import { plainAddresses } from '../links/names.ts';
+import { plainAddresses } from '../links/index.ts';
 import { kindOf } from './attempts.ts';
 import type { EgressCount, EgressTask } from './types.ts';
 

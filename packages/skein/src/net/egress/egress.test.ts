@@ -18,10 +18,11 @@ import {
 import { silentLogger } from '../../base/index.ts';
 import { compileRules, decideEgress, egressLabel, type Labels, modeLabel, noRules } from '../../base/policy/index.ts';
 import { eventually } from '../../base/testing.ts';
-import { linkAlias, networkNamespaceName, plainAddresses } from '../links/names.ts';
+import { linkAlias, networkNamespaceName, plainAddresses } from '../links/index.ts';
+import { reaches } from '../links/testing.ts';
 import { fingerprint } from '../nftables/index.ts';
 import { detachSourceCheck } from '../overlay/guard/index.ts';
-import { reaches, TestUnderlay, testContainer, testNetwork } from '../overlay/testing.ts';
+import { TestUnderlay, testContainer, testNetwork } from '../overlay/testing.ts';
 import { hostShape } from './host-table.ts';
 import { Egress, type EgressTask, egressObstacle } from './index.ts';
 import { ingressShape } from './ingress-table.ts';

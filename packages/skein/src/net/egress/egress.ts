@@ -3,7 +3,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { type NetworkNamespace, normalizeAddress } from '@skein/netlink';
 import { errorText, type Logger, RepeatedMessages, SkeinError } from '../../base/index.ts';
 import { egressLabel, type RuleSet } from '../../base/policy/index.ts';
-import { plainAddresses } from '../links/names.ts';
+import { plainAddresses } from '../links/index.ts';
 import { ManagedTable, TableKeeper } from '../nftables/index.ts';
 import { AttemptReader } from './attempts.ts';
 import { reviewFlows } from './connections.ts';

@@ -7,7 +7,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import { type NftCommand, type NftExpression, type NftObject, type NftStatement, Prefix } from '@skein/netlink';
 import { type Entry, notInternet, type Rule } from '../../base/policy/index.ts';
-import { gatewayBridgeName } from '../links/names.ts';
+import { gatewayBridgeName } from '../links/index.ts';
 import type { TableShape } from '../nftables/index.ts';
 import { accept, connection, drop, header, link, within } from '../nftables/statements.ts';
 import { equals, isDiscovery, isOpening, isPing, portRange, tableName, transport } from './statements.ts';

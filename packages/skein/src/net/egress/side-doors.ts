@@ -1,6 +1,6 @@
 /** Closes the ways around the host's table: another source address on docker_gwbridge, and the ingress network. */
 import { type LinkAttachment, NetworkNamespace, RouteSocket, supportedAttachment } from '@skein/netlink';
-import { linkAlias, plainAddresses } from '../links/names.ts';
+import { linkAlias, plainAddresses } from '../links/index.ts';
 import { ManagedTable, type TableKeeper } from '../nftables/index.ts';
 import { attachSourceCheck, detachSourceCheck, hasSourceCheck } from '../overlay/guard/index.ts';
 import type { EndpointState, GatewayEndpoint } from '../overlay/types.ts';

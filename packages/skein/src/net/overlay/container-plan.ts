@@ -1,6 +1,6 @@
 /** Computes a container's endpoints from its specification. Pure functions. */
 import { newHexId } from '../../base/index.ts';
-import { containerInterfaceName, macOfAddress, vethName } from '../links/names.ts';
+import { containerInterfaceName, macOfAddress, vethName } from '../links/index.ts';
 import type { StoredContainer, StoredEndpoint } from './state.ts';
 import type { EndpointSpec, EndpointState, OverlayContainer, OverlayContainerSpec, OverlayNetwork } from './types.ts';
 

@@ -11,10 +11,11 @@ import { NetworkNamespace, Nftables, RouteSocket } from '@skein/netlink';
 import pino from 'pino';
 import { EventBus } from '../../base/index.ts';
 import { eventually } from '../../base/testing.ts';
-import { loadBalancerNamespaceName, networkNamespaceName } from '../links/names.ts';
+import { loadBalancerNamespaceName, networkNamespaceName } from '../links/index.ts';
+import { reaches, show } from '../links/testing.ts';
 import type { HostGuard } from '../local/firewall/host-firewall.ts';
 import { createOverlayDriver } from './driver.ts';
-import { reaches, show, steadyFlow, type TestHost, TestUnderlay, testContainer, testNetwork } from './testing.ts';
+import { steadyFlow, type TestHost, TestUnderlay, testContainer, testNetwork } from './testing.ts';
 import type { OverlayNetwork } from './types.ts';
 
 const namespacePath = (host: TestHost, network: OverlayNetwork) =>

@@ -5,11 +5,9 @@ import { setImmediate as turn } from 'node:timers/promises';
 import { NetworkNamespace } from '@skein/netlink';
 import { type EventBus, errorText, type Logger, SerialQueue, SkeinError } from '../../base/index.ts';
 import type { Member, RuleSet } from '../../base/policy/index.ts';
-import { foreignSubnets } from '../links/host-routes.ts';
-import { hasIpv6 } from '../links/ipv6.ts';
-import { gatewayBridgeName } from '../links/names.ts';
-import { HostGuard } from '../local/firewall/host-firewall.ts';
-import type { AddressPool } from '../local/node/pools.ts';
+import { foreignSubnets, gatewayBridgeName, hasIpv6 } from '../links/index.ts';
+import type { AddressPool, NodeNetworkCreate } from '../local/index.ts';
+import { HostGuard } from '../local/index.ts';
 import { TableKeeper } from '../nftables/index.ts';
 import { overlayContainer, placedEndpoints, withNetworks } from './container-plan.ts';
 import type { FastPathMode } from './fast-path/index.ts';
@@ -30,7 +28,6 @@ import type {
   GuardReport,
   HostNetwork,
   LocalNetwork,
-  NodeNetworkCreate,
   OverlayContainer,
   OverlayContainerSpec,
   OverlayDriver,

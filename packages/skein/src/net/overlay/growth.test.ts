@@ -1,16 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { NetworkNamespace, RouteSocket } from '@skein/netlink';
-import { networkNamespaceName } from '../links/names.ts';
-import {
-  reaches,
-  show,
-  steadyFlow,
-  type TestContainerSpec,
-  TestUnderlay,
-  testContainer,
-  testNetwork,
-} from './testing.ts';
+import { networkNamespaceName } from '../links/index.ts';
+import { reaches, show } from '../links/testing.ts';
+import { steadyFlow, type TestContainerSpec, TestUnderlay, testContainer, testNetwork } from './testing.ts';
 import type { OverlayNetwork } from './types.ts';
 
 const first = { subnet: '10.77.61.0/24', gateway: '10.77.61.1', vni: 4161 };

@@ -1,8 +1,9 @@
 /** Overlay networks on hosts that are not in one flat subnet with an MTU of 1500. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { reaches, show } from '../links/testing.ts';
 import { chooseSubnet } from '../local/node/pools.ts';
-import { reaches, show, type TestHost, TestUnderlay, testContainer, testNetwork } from './testing.ts';
+import { type TestHost, TestUnderlay, testContainer, testNetwork } from './testing.ts';
 import type { OverlayContainer } from './types.ts';
 
 const ip = ({ namespace }: TestHost, command: string): string => show(namespace.path, 'ip', ...command.split(' '));

@@ -1,16 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { NetworkNamespace, RouteSocket, readSysctl } from '@skein/netlink';
-import { networkNamespaceName } from '../links/names.ts';
-import {
-  reaches,
-  show,
-  type TestContainerSpec,
-  type TestHost,
-  TestUnderlay,
-  testContainer,
-  testNetwork,
-} from './testing.ts';
+import { networkNamespaceName } from '../links/index.ts';
+import { reaches, show } from '../links/testing.ts';
+import { type TestContainerSpec, type TestHost, TestUnderlay, testContainer, testNetwork } from './testing.ts';
 import type { OverlayNetwork } from './types.ts';
 
 const first = {

@@ -7,7 +7,7 @@ import type { NetworkDB, TableChange } from '@skein/gossip';
 import { NetworkNamespace } from '@skein/netlink';
 import { EventBus, errorText, everyTick, type Logger, longestTimeoutMs } from '../../base/index.ts';
 import type { RuleSet } from '../../base/policy/index.ts';
-import { plainAddress } from '../links/names.ts';
+import { plainAddress } from '../links/index.ts';
 import { TableKeeper } from '../nftables/index.ts';
 import { placedEndpoints, renewContainer, withNetworks } from './container-plan.ts';
 import type { FastPathMode } from './fast-path/index.ts';

@@ -6,14 +6,15 @@ import { isDeepStrictEqual } from 'node:util';
 import { familyOf, type NetworkNamespace } from '@skein/netlink';
 import { errorText } from '../../base/index.ts';
 import type { Member } from '../../base/policy/index.ts';
-import { ensureEndpoint, removeEndpoint } from '../links/endpoint-links.ts';
 import {
   bridgeName,
   containerInterfaceName,
+  ensureEndpoint,
   linkAlias,
   loadBalancerNamespaceName,
   networkNamespaceName,
-} from '../links/names.ts';
+  removeEndpoint,
+} from '../links/index.ts';
 import { carriesBroadcast } from './broadcast/index.ts';
 import { newEndpoint, renewEndpoint } from './container-plan.ts';
 import { defaultLargestSegment, usesLargeSegments } from './fast-path/index.ts';

@@ -2,8 +2,8 @@
 import { NetworkNamespace, RouteSocket } from '@skein/netlink';
 import { errorText } from '../../base/index.ts';
 import type { Member } from '../../base/policy/index.ts';
-import { isOurAlias, loadBalancerNamespaceName, networkNamespaceName } from '../links/names.ts';
-import { addressesOf } from '../local/node/node-networks.ts';
+import { isOurAlias, loadBalancerNamespaceName, networkNamespaceName } from '../links/index.ts';
+import { addressesOf } from '../local/index.ts';
 import {
   gatewayPosition,
   overlayContainer,

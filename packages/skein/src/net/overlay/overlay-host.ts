@@ -1,7 +1,6 @@
 import type { NetworkNamespace } from '@skein/netlink';
 import { errorText, type Logger } from '../../base/index.ts';
-import { isNetworkNamespaceName } from '../links/names.ts';
-import { NamespaceDirectory } from '../links/namespaces.ts';
+import { isNetworkNamespaceName, NamespaceDirectory } from '../links/index.ts';
 import type { TableKeeper } from '../nftables/index.ts';
 import { Encryption } from './encryption/encryption.ts';
 import { type FastPath, type FastPathMode, openFastPath } from './fast-path/index.ts';

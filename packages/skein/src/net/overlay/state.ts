@@ -7,7 +7,8 @@ import { join } from 'node:path';
 import * as z from 'zod';
 import type { Logger } from '../../base/index.ts';
 import { Collection } from '../../base/state/index.ts';
-import type { Ipv6Subnet, NetworkConfig, NodeSubnet, OverlayContainerSpec, OverlayNetwork } from './types.ts';
+import type { NetworkConfig, NodeSubnet } from '../local/index.ts';
+import type { Ipv6Subnet, OverlayContainerSpec, OverlayNetwork } from './types.ts';
 
 /** An endpoint as it was created. */
 export interface StoredEndpoint {

@@ -1,8 +1,8 @@
 import { isIPv6 } from 'node:net';
 import { Prefix } from '@skein/netlink';
 import { SkeinError } from '../../base/index.ts';
-import type { SubnetRoute } from '../links/endpoint-interface.ts';
-import { plainAddress } from '../links/names.ts';
+import type { SubnetRoute } from '../links/index.ts';
+import { plainAddress } from '../links/index.ts';
 import type { EndpointSpec, OverlayNetwork } from './types.ts';
 
 /** @returns the index of the subnet that contains the address (plain or CIDR), or -1. */

@@ -2,7 +2,6 @@
  * Helpers for kernel tests: hosts are network namespaces on a common underlay. Each has an overlay driver, and changes in
  * the gossip reach all of them immediately.
  */
-import { spawnSync } from 'node:child_process';
 import { lstatSync, mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
@@ -10,8 +9,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { NetworkDB, TableChange } from '@skein/gossip';
 import { type Family, NetworkNamespace, parseAddress, parseMac, RouteSocket, udpSocketIn } from '@skein/netlink';
 import { EventBus, newHexId, silentLogger } from '../../base/index.ts';
-import { macOfAddress } from '../links/names.ts';
-import { NamespaceDirectory } from '../links/namespaces.ts';
+import { macOfAddress, NamespaceDirectory } from '../links/index.ts';
 import { createOverlayDriver } from './driver.ts';
 import type { FastPathMode } from './fast-path/index.ts';
 import type { EndpointSpec, OverlayContainer, OverlayContainerSpec, OverlayDriver, OverlayNetwork } from './types.ts';
@@ -331,38 +329,6 @@ export function testContainer(
   return { containerId: id.padEnd(64, '0'), containerName: `${id}.1.task`, endpoints, gateway };
 }
 
-/**
- * Sends datagrams from one namespace to another until an answer arrives, for at most `timeoutMs`.
- * @returns whether an answer arrived.
- */
-export async function reaches(
-  from: string,
-  to: string,
-  address: string,
-  timeoutMs = 10_000,
-  port = 0,
-): Promise<boolean> {
-  using source = NetworkNamespace.open(from);
-  using target = NetworkNamespace.open(to);
-  const any = address.includes(':') ? '::' : '0.0.0.0';
-  const server = await udpSocketIn(target, { address: any, port });
-  const client = await udpSocketIn(source, { address: any, port: 0 });
-  server.on('message', (message, sender) => server.send(message, sender.port, sender.address));
-  const { promise, resolve } = Promise.withResolvers<boolean>();
-  client.once('message', () => resolve(true));
-  client.on('error', () => undefined);
-  const knock = setInterval(() => client.send('knock', server.address().port, address), 20);
-  const deadline = setTimeout(() => resolve(false), timeoutMs);
-  try {
-    return await promise;
-  } finally {
-    clearInterval(knock);
-    clearTimeout(deadline);
-    client.close();
-    server.close();
-  }
-}
-
 /** @returns the UDP payload of a VXLAN packet with a datagram to port 2222, between endpoints with Docker's MACs. */
 export function vxlanPayload({ vni, from, to, text }: { vni: number; from: string; to: string; text: string }): Buffer {
   const vxlan = Buffer.alloc(8);
@@ -430,9 +396,4 @@ export async function steadyFlow(from: string, to: string, address: string, port
       server.close();
     },
   };
-}
-
-/** @returns the output of a command inside a namespace, for messages of failing tests. */
-export function show(path: string, ...command: string[]): string {
-  return spawnSync('nsenter', [`--net=${path}`, ...command], { encoding: 'utf8' }).stdout;
 }

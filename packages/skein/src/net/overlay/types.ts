@@ -2,11 +2,9 @@
 import type { NetworkDB } from '@skein/gossip';
 import type { NetworkNamespace, WireguardEndpoint } from '@skein/netlink';
 import type { Member, RuleSet } from '../../base/policy/index.ts';
-import type { NodeNetworkCreate, NodeSubnet } from '../local/node/types.ts';
+import type { NodeNetworkCreate, NodeSubnet } from '../local/index.ts';
 import type { GuardReport, VerdictCount } from './guard/types.ts';
 
-export type { ConfigNetwork } from '../local/node/config-networks.ts';
-export type * from '../local/node/types.ts';
 export type { GuardReport, Refusals, VerdictCount } from './guard/types.ts';
 
 /** An overlay network as the manager defines it. */

@@ -6,7 +6,7 @@ import { errorText, type Logger, SkeinError } from '../../base/index.ts';
 import type { LoadBalancer } from '../balancer/types.ts';
 import { isKeeperName } from '../discovery/index.ts';
 import type { Discovery } from '../discovery/types.ts';
-import { plainAddress } from '../overlay/index.ts';
+import { plainAddress } from '../links/index.ts';
 import type { OverlayDriver } from '../overlay/types.ts';
 import { type ClusterKey, keysFor } from './cluster-keys.ts';
 import { ClusterTunnel, type TunnelNode } from './cluster-tunnel.ts';

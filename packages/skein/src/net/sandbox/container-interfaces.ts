@@ -1,7 +1,7 @@
 /** Containers' addresses and interfaces on their networks. */
 import { NetworkNamespace, writeSysctl } from '@skein/netlink';
 import { errorText, type Logger, SkeinError } from '../../base/index.ts';
-import { addressesOf, endpointSettings, type NodeNetworks } from '../overlay/index.ts';
+import { addressesOf, endpointSettings, type NodeNetworks } from '../local/index.ts';
 import type { EndpointSpec, OverlayContainer, OverlayDriver } from '../overlay/types.ts';
 import { twinAddress, withIpv6Twin } from './ingress-twin.ts';
 import { interfaceNames, placeInterfaces } from './interface-names.ts';

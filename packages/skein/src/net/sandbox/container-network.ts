@@ -12,15 +12,10 @@ import { coveringSubnets, forgetFlows } from '../balancer/index.ts';
 import type { LoadBalancer, ThisNode } from '../balancer/types.ts';
 import type { ResolvConf } from '../discovery/index.ts';
 import type { Discovery, Resolver } from '../discovery/types.ts';
+import type { Egress, EgressTask } from '../egress/index.ts';
+import { plainAddress, plainAddresses } from '../links/index.ts';
+import { defaultNetworkName, type NodeNetworks } from '../local/index.ts';
 import type { TableRepair } from '../nftables/index.ts';
-import {
-  defaultNetworkName,
-  type Egress,
-  type EgressTask,
-  type NodeNetworks,
-  plainAddress,
-  plainAddresses,
-} from '../overlay/index.ts';
 import type { OverlayContainer, OverlayDriver } from '../overlay/types.ts';
 import { ContainerInterfaces } from './container-interfaces.ts';
 import { balancedClient, type Endpoint, publishedEndpoint } from './endpoint.ts';

@@ -1,7 +1,8 @@
 /** Descriptions of containers for DNS, gossip and the load balancer. */
 import type { BalancedClient, ReturnPathSpec, ThisNode } from '../balancer/types.ts';
 import type { PublishedEndpoint } from '../discovery/types.ts';
-import { plainAddress, subnetsOf } from '../overlay/index.ts';
+import { plainAddress } from '../links/index.ts';
+import { subnetsOf } from '../overlay/index.ts';
 import type { OverlayContainer } from '../overlay/types.ts';
 import type { ContainerNetworkSpec, EndpointView } from './types.ts';
 

@@ -6,7 +6,9 @@
  * the routing mesh. It knows neither tasks nor containerd: `executor/` and `standalone/` say what a container needs.
  */
 
-export { defaultNetworkName, type HostNetwork, plainAddress } from '../overlay/index.ts';
+export { plainAddress } from '../links/index.ts';
+export { defaultNetworkName } from '../local/index.ts';
+export type { HostNetwork } from '../overlay/index.ts';
 export { ClusterNetwork, defaultDataPathPort, type GossipReport } from './cluster-network.ts';
 export { ContainerNetwork } from './container-network.ts';
 export type { ClusterAddresses, GossipAnnouncement, GossipPlace } from './gossip.ts';

@@ -1,6 +1,6 @@
 import { errorText, type Logger, SerialQueue } from '../../base/index.ts';
 import type { EntranceAddresses, LoadBalancer } from '../balancer/types.ts';
-import { plainAddress } from '../overlay/index.ts';
+import { plainAddress } from '../links/index.ts';
 import type { OverlayContainer, OverlayDriver } from '../overlay/types.ts';
 import { twinAddress, withIpv6Twin } from './ingress-twin.ts';
 import type { ContainerNamespaces } from './namespaces.ts';

@@ -5,7 +5,7 @@
  */
 import { Prefix } from '@skein/netlink';
 import { uniqueLocalSubnets } from '../../base/index.ts';
-import { plainAddress } from '../overlay/index.ts';
+import { plainAddress } from '../links/index.ts';
 import type { OverlayNetwork } from '../overlay/types.ts';
 
 /** Minimum MTU of IPv6 (RFC 8200 section 5) and the overhead of VXLAN. */

@@ -2,7 +2,7 @@
 import { createHash } from 'node:crypto';
 import type { NetworkNamespace } from '@skein/netlink';
 import { errorText, type Logger } from '../../base/index.ts';
-import { NamespaceDirectory } from '../overlay/index.ts';
+import { NamespaceDirectory } from '../links/index.ts';
 
 /** Docker names these files after the first 12 characters of the SandboxID (libnetwork osl). */
 const nameLength = 12;

@@ -1,5 +1,6 @@
 /** How containers are connected: their endpoints, and the ways between them and the outside. */
 import type { Family } from '@skein/netlink';
+import { plainAddress } from '../links/index.ts';
 import {
   bridgeSettings,
   endpointSettings,
@@ -7,9 +8,8 @@ import {
   interfacePrefixOf,
   isClosed,
   type NodeNetworks,
-  plainAddress,
-  subnetsOf,
-} from '../overlay/index.ts';
+} from '../local/index.ts';
+import { subnetsOf } from '../overlay/index.ts';
 import type { OverlayDriver } from '../overlay/types.ts';
 import type { Endpoint } from './endpoint.ts';
 import type { WantedInterface } from './interface-names.ts';

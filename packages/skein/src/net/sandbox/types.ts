@@ -1,6 +1,7 @@
 /** Types of containers' networks. */
 import type { PortScope, TaskBalancing } from '../discovery/types.ts';
-import type { EndpointRequest, NodeNetworkCreate, OverlayNetwork } from '../overlay/types.ts';
+import type { EndpointRequest, NodeNetworkCreate } from '../local/index.ts';
+import type { OverlayNetwork } from '../overlay/types.ts';
 
 export type { ThisNode } from '../balancer/types.ts';
 export type {
@@ -13,8 +14,8 @@ export type {
   NodeNetworkCreate,
   NodeSubnet,
   OpenPort,
-  OverlayNetwork,
-} from '../overlay/types.ts';
+} from '../local/index.ts';
+export type { OverlayNetwork } from '../overlay/types.ts';
 
 /** This node's load-balancer address (CIDR) on an overlay network. */
 export interface NodeAttachment {

@@ -11,7 +11,7 @@ import {
   PortConfig_Protocol,
   TaskState,
 } from '../../base/swarmkit/gen/types_pb.js';
-import { plainAddress } from '../../net/overlay/index.ts';
+import { plainAddress } from '../../net/links/index.ts';
 import type { Control } from '../../swarm/manager/types.ts';
 import { parseConstraints, satisfiesConstraints, skippedChecks } from '../../swarm/spec/index.ts';
 import type { ClusterFacts, ScopedPortFacts } from '../doctor/facts.ts';

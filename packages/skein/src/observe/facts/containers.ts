@@ -8,7 +8,7 @@ import {
   normalizeAddress,
   RouteSocket,
 } from '@skein/netlink';
-import { plainAddress } from '../../net/overlay/index.ts';
+import { plainAddress } from '../../net/links/index.ts';
 import type { ContainerReport } from '../../net/sandbox/index.ts';
 import type { ContainerFacts, PublicationFacts } from '../doctor/facts.ts';
 import { dropRule, foreignTables } from './firewall.ts';

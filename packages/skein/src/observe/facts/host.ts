@@ -1,7 +1,7 @@
 /** Facts about the host itself: limited tables of the kernel, addresses and routes. */
 import { readdirSync, readFileSync } from 'node:fs';
 import { hasCode, type NetworkNamespace, probeArp, RouteSocket } from '@skein/netlink';
-import { defaultBridgeName, gatewayBridgeName, hostRoutes, isOurAlias } from '../../net/overlay/index.ts';
+import { defaultBridgeName, gatewayBridgeName, hostRoutes, isOurAlias } from '../../net/links/index.ts';
 import type { HostFacts } from '../doctor/facts.ts';
 
 /** The kernel's main routing table (linux/rtnetlink.h RT_TABLE_MAIN). */

@@ -2,12 +2,8 @@
 import { existsSync, readdirSync } from 'node:fs';
 import { basename } from 'node:path';
 import { type NetworkNamespace, RouteSocket } from '@skein/netlink';
-import {
-  isOurAlias,
-  loadBalancerNamespaceName,
-  networkNamespaceName,
-  tunnelNamespaceName,
-} from '../../net/overlay/index.ts';
+import { isOurAlias, loadBalancerNamespaceName, networkNamespaceName } from '../../net/links/index.ts';
+import { tunnelNamespaceName } from '../../net/overlay/index.ts';
 import type { OverlayDriver } from '../../net/overlay/types.ts';
 import type { ContainerReport } from '../../net/sandbox/index.ts';
 

@@ -2,7 +2,7 @@
 import { createHash } from 'node:crypto';
 import { peerAddressesOf, peerTable } from '../../net/balancer/index.ts';
 import { decodeRecord, endpointTable } from '../../net/discovery/index.ts';
-import { plainAddress } from '../../net/overlay/index.ts';
+import { plainAddress } from '../../net/links/index.ts';
 import type { LocalNetwork } from '../../net/overlay/types.ts';
 import type { ClusterNetwork, ContainerReport } from '../../net/sandbox/index.ts';
 import type { NetworkFacts, NetworkRecord } from '../doctor/facts.ts';

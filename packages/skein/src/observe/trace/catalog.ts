@@ -2,7 +2,7 @@
 
 import type { Task } from '../../base/swarmkit/gen/objects_pb.js';
 import { NodeStatus_State, TaskState } from '../../base/swarmkit/gen/types_pb.js';
-import { plainAddress } from '../../net/overlay/index.ts';
+import { plainAddress } from '../../net/links/index.ts';
 import type { Control } from '../../swarm/manager/types.ts';
 import type { KnownName } from './types.ts';
 

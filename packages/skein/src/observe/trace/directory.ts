@@ -4,8 +4,9 @@ import { normalizeAddress } from '@skein/netlink';
 import type { Member } from '../../base/policy/index.ts';
 import { readSubnets } from '../../net/balancer/index.ts';
 import { decodeRecord, endpointTable } from '../../net/discovery/records.ts';
+import { plainAddress } from '../../net/links/index.ts';
 import { PeerRecordSchema } from '../../net/overlay/gen/overlay_pb.js';
-import { decodePeer, plainAddress } from '../../net/overlay/index.ts';
+import { decodePeer } from '../../net/overlay/index.ts';
 import type { Family } from './types.ts';
 
 const peerTable = 'overlay_peer_table';

@@ -1,6 +1,6 @@
 /** Probes the tasks on one network, from the source's own address there. */
 import { errorText, SkeinError } from '../../base/index.ts';
-import { plainAddresses } from '../../net/overlay/index.ts';
+import { plainAddresses } from '../../net/links/index.ts';
 import type { OverlayContainer } from '../../net/overlay/types.ts';
 import { diagnose, type Failure } from './diagnose.ts';
 import { type Destination, membersOn, shortName } from './directory.ts';

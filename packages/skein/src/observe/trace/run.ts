@@ -1,7 +1,8 @@
 /** Traces from a container of this host. */
 import { isIP } from 'node:net';
 import { normalizeAddress, Prefix } from '@skein/netlink';
-import { plainAddresses, subnetsOf } from '../../net/overlay/index.ts';
+import { plainAddresses } from '../../net/links/index.ts';
+import { subnetsOf } from '../../net/overlay/index.ts';
 import type { OverlayContainer } from '../../net/overlay/types.ts';
 import { addressesOf } from '../facts/host.ts';
 import { destinationsOn, shortName } from './directory.ts';

@@ -1,8 +1,7 @@
 /** Reads what this host knows about the way between two endpoints: records, the kernel's tables, and listening sockets. */
 import { hasCode, listListeners, NetworkNamespace, type Route, RouteSocket } from '@skein/netlink';
-import { linkAlias, vxlanName } from '../../net/links/names.ts';
+import { linkAlias, plainAddress, plainAddresses, vxlanName } from '../../net/links/index.ts';
 import { fastPathPeer, openPortMaps } from '../../net/overlay/fast-path/index.ts';
-import { plainAddress, plainAddresses } from '../../net/overlay/index.ts';
 import { subnetOf } from '../../net/overlay/subnets.ts';
 import type { LocalNetwork, OverlayContainer, OverlayNetwork } from '../../net/overlay/types.ts';
 import { peersOn, shortName } from './directory.ts';

@@ -1,7 +1,8 @@
 /** Names for the addresses and ports of this host's networks. */
 import { join } from 'node:path';
 import { decodeRecord, endpointTable } from '../../net/discovery/index.ts';
-import { linkAlias, networkNamespaceName, plainAddress, subnetsOf } from '../../net/overlay/index.ts';
+import { linkAlias, networkNamespaceName, plainAddress } from '../../net/links/index.ts';
+import { subnetsOf } from '../../net/overlay/index.ts';
 import type { LocalNetwork, OverlayDriver } from '../../net/overlay/types.ts';
 import { anyPeer } from './kernel/link-counters.ts';
 import type { CountedNetwork } from './kernel/ports.ts';

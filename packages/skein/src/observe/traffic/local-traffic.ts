@@ -1,7 +1,7 @@
 /** Reads the counters of this host, and gives them names. */
 import type { NetworkNamespace } from '@skein/netlink';
 import { type EventBus, errorText, type Logger } from '../../base/index.ts';
-import { linkAlias, plainAddress } from '../../net/overlay/index.ts';
+import { linkAlias, plainAddress } from '../../net/links/index.ts';
 import { Attempts, pairOf } from './attempts.ts';
 import { isClient } from './direction.ts';
 import { Dropped, type DroppedPackets, inodeOf } from './dropped.ts';

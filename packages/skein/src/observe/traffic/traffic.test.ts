@@ -5,7 +5,7 @@ import { type TestContext, test } from 'node:test';
 import { connectTcpIn, NetworkNamespace, RouteSocket, tcpServerIn } from '@skein/netlink';
 import { EventBus, silentLogger } from '../../base/index.ts';
 import { encodeRecord, endpointTable, recordOf } from '../../net/discovery/records.ts';
-import { plainAddress } from '../../net/overlay/index.ts';
+import { plainAddress } from '../../net/links/index.ts';
 import { type TestHost, TestUnderlay, testContainer, testNetwork } from '../../net/overlay/testing.ts';
 import type { OverlayContainer } from '../../net/overlay/types.ts';
 import type { NodeQueries, QueriedNode, QuestionHandler } from '../../swarm/rpc/types.ts';

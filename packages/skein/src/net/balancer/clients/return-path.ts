@@ -4,8 +4,8 @@
  * is deleted with it.
  */
 import { type NetworkNamespace, Prefix, RouteSocket, type Rule, readSysctl, writeSysctl } from '@skein/netlink';
+import { macOfAddress } from '../../links/index.ts';
 import { ManagedTable } from '../../nftables/index.ts';
-import { macOfAddress } from '../../overlay/index.ts';
 import { type DispatchTable, dispatchShape } from '../tables/dispatch.ts';
 import { answerTable, entranceMarks } from '../tables/entrance-mark.ts';
 import { namespaceTable } from '../tables/tables.ts';

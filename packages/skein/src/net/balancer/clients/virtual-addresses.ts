@@ -16,7 +16,7 @@ import {
   readSysctl,
   writeSysctl,
 } from '@skein/netlink';
-import { networkNamespaceName } from '../../overlay/index.ts';
+import { networkNamespaceName } from '../../links/index.ts';
 
 /**
  * A container may remember the bridge as the neighbour of an address that has become a task's. The bridge forwards such

@@ -14,7 +14,7 @@ import {
 } from '@skein/netlink';
 import { silentLogger } from '../../../base/index.ts';
 import { eventually } from '../../../base/testing.ts';
-import { macOfAddress } from '../../overlay/index.ts';
+import { macOfAddress } from '../../links/index.ts';
 import { createLoadBalancer } from '../balancer.ts';
 import { entranceOf, greeting, TestSegment, ToldGossip } from '../testing.ts';
 import { sendInit } from '../testing-sctp.ts';

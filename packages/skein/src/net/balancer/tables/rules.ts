@@ -4,8 +4,8 @@
 
 import { createHash } from 'node:crypto';
 import { type NftChain, type NftExpression, type NftObject, type NftStatement, Prefix } from '@skein/netlink';
+import { bridgeGroup } from '../../local/index.ts';
 import { exactLink } from '../../nftables/index.ts';
-import { bridgeGroup } from '../../overlay/index.ts';
 import { type PortRange, portsIn } from '../ports/port-ranges.ts';
 import { isBuckets } from '../services/steering.ts';
 import type { PortProtocol } from '../types.ts';

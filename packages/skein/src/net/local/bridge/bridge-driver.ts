@@ -1,8 +1,7 @@
 /** The bridge driver: containers on a bridge of this host, with the rules between the bridge and the outside. */
 import type { NetworkNamespace } from '@skein/netlink';
 import { type Logger, SkeinError } from '../../../base/index.ts';
-import { ensureEndpoint } from '../../links/endpoint-links.ts';
-import { gatewayBridgeName, linkAlias, macOfAddress } from '../../links/names.ts';
+import { ensureEndpoint, gatewayBridgeName, linkAlias, macOfAddress } from '../../links/index.ts';
 import { TableKeeper } from '../../nftables/index.ts';
 import type { HostGuard } from '../firewall/host-firewall.ts';
 import { gatewayOf } from '../node/gateways.ts';

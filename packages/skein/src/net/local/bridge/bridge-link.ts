@@ -1,8 +1,7 @@
 /** The kernel side of a bridge network: its link in the host's namespace and the host's own addresses on it. */
 import { hasCode, type Link, type NetworkNamespace, Prefix, RouteSocket, readSysctl } from '@skein/netlink';
 import { SkeinError } from '../../../base/index.ts';
-import { ensureIpv6Address, ignoreAdvertisements } from '../../links/ipv6.ts';
-import { isMarked, plainAddress, randomMac } from '../../links/names.ts';
+import { ensureIpv6Address, ignoreAdvertisements, isMarked, plainAddress, randomMac } from '../../links/index.ts';
 import { bridgeGroup } from '../firewall/rules.ts';
 import { isSkeinBridge, removeLeftover } from './leftovers.ts';
 

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Conntrack, RouteSocket } from '@skein/netlink';
-import { reaches, show } from '../../overlay/testing.ts';
+import { reaches, show } from '../../links/testing.ts';
 import { TestNode } from '../node/testing.ts';
 import { bridgeSettings } from './options.ts';
 

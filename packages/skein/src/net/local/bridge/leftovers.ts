@@ -3,7 +3,7 @@ import { readdirSync, readFileSync, statSync } from 'node:fs';
 import { basename } from 'node:path';
 import { type Link, type NetworkNamespace, RouteSocket } from '@skein/netlink';
 import { SkeinError } from '../../../base/index.ts';
-import { isOurAlias } from '../../links/names.ts';
+import { isOurAlias } from '../../links/index.ts';
 
 /** A port of docker_gwbridge whose owner is no container: the entrance of the routing mesh, which nothing else removes. */
 const entrancePort = /^skein:gateway:(?![0-9a-f]{64}$)/;

@@ -2,7 +2,7 @@
 import { isIP, isIPv4, isIPv6 } from 'node:net';
 import { normalizeAddress } from '@skein/netlink';
 import { SkeinError } from '../../../base/index.ts';
-import { defaultBridgeName } from '../../links/names.ts';
+import { defaultBridgeName } from '../../links/index.ts';
 import { isMatchableLink } from '../../nftables/index.ts';
 import { checkInterfaceName, isLinkName } from '../node/endpoint-options.ts';
 

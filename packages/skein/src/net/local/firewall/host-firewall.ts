@@ -21,7 +21,7 @@ import {
 import * as z from 'zod';
 import { type Logger, SkeinError } from '../../../base/index.ts';
 import { Collection } from '../../../base/state/index.ts';
-import { ensureIpv6Forwarding } from '../../links/ipv6.ts';
+import { ensureIpv6Forwarding } from '../../links/index.ts';
 import { ManagedTable, TableKeeper } from '../../nftables/index.ts';
 import { TableBuilder, type TableFamily } from '../../nftables/statements.ts';
 import { IptablesPassage } from './iptables-passage.ts';

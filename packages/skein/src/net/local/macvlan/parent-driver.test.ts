@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { RouteSocket } from '@skein/netlink';
-import { reaches, show } from '../../overlay/testing.ts';
+import { reaches, show } from '../../links/testing.ts';
 import { TestNode } from '../node/testing.ts';
 import { parentGroup } from './parent-link.ts';
 

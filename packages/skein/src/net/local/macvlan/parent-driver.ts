@@ -5,8 +5,7 @@
  */
 import { errnoName, type LinkSpec, NetlinkError, type NetworkNamespace, RouteSocket } from '@skein/netlink';
 import { SkeinError } from '../../../base/index.ts';
-import { configureInterface } from '../../links/endpoint-interface.ts';
-import { linkAlias, macOfAddress } from '../../links/names.ts';
+import { configureInterface, linkAlias, macOfAddress } from '../../links/index.ts';
 import { mtuOf } from '../bridge/options.ts';
 import { gatewayOf } from '../node/gateways.ts';
 import type { EndpointPlace, NodeDriver, NodeEndpoint, NodeNetwork, NodeNetworkCreate } from '../node/types.ts';

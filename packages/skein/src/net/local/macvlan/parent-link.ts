@@ -1,7 +1,7 @@
 /** The host's link below the containers of a macvlan or ipvlan network. */
 import { type Link, type NetworkNamespace, RouteSocket } from '@skein/netlink';
 import { SkeinError } from '../../../base/index.ts';
-import { isMarked, linkAlias } from '../../links/names.ts';
+import { isMarked, linkAlias } from '../../links/index.ts';
 
 /** Device group of the parent links that Skein creates: 'SP' in ASCII. */
 export const parentGroup = 0x5350;

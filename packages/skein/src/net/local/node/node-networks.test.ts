@@ -16,7 +16,7 @@ import {
 } from '@skein/netlink';
 import { TestNamespaces } from '../../../../../netlink/src/testing.ts';
 import { EventBus, silentLogger } from '../../../base/index.ts';
-import { reaches, show } from '../../overlay/testing.ts';
+import { reaches, show } from '../../links/testing.ts';
 import { BridgeFirewall } from '../bridge/bridge-firewall.ts';
 import { HostGuard } from '../firewall/host-firewall.ts';
 import { bridgeGroup } from '../firewall/rules.ts';

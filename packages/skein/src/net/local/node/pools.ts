@@ -1,7 +1,7 @@
 /** Subnets for node networks that are on no link of this host. */
 import { type Family, type NetworkNamespace, Prefix } from '@skein/netlink';
 import { SkeinError, uniqueLocalSubnets } from '../../../base/index.ts';
-import { type HostRoute, hostRoutes } from '../../links/host-routes.ts';
+import { type HostRoute, hostRoutes } from '../../links/index.ts';
 
 /** Yields Docker's local address pools in its order (libnetwork ipamutils). The first one belongs to the default network. */
 function* localPools(): Generator<Prefix> {

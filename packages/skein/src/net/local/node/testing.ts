@@ -6,7 +6,7 @@ import type { TestContext } from 'node:test';
 import { type NetworkNamespace, writeSysctl } from '@skein/netlink';
 import { TestNamespaces } from '../../../../../netlink/src/testing.ts';
 import { EventBus, silentLogger } from '../../../base/index.ts';
-import { plainAddresses } from '../../links/names.ts';
+import { plainAddresses } from '../../links/index.ts';
 import { HostGuard } from '../firewall/host-firewall.ts';
 import { addressesOf, NodeNetworks } from './node-networks.ts';
 import type { EndpointRequest, NodeEndpoint, NodeNetwork, NodeNetworkCreate } from './types.ts';

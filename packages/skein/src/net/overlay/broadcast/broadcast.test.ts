@@ -3,8 +3,9 @@ import type { Socket } from 'node:dgram';
 import { test } from 'node:test';
 import { NetworkNamespace, RouteSocket, udpSocketIn } from '@skein/netlink';
 import { eventually } from '../../../base/testing.ts';
-import { networkNamespaceName } from '../../links/names.ts';
-import { reaches, show, type TestHost, TestUnderlay, testContainer, testNetwork } from '../testing.ts';
+import { networkNamespaceName } from '../../links/index.ts';
+import { reaches, show } from '../../links/testing.ts';
+import { type TestHost, TestUnderlay, testContainer, testNetwork } from '../testing.ts';
 import type { OverlayNetwork } from '../types.ts';
 
 const labels = { 'skein.broadcast': 'true' };

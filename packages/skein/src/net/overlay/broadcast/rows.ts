@@ -1,6 +1,6 @@
 /** The forwarding and neighbour rows that a subnet with broadcast has besides those of every overlay. */
 import { type NetworkNamespace, RouteSocket } from '@skein/netlink';
-import { bridgeName, vxlanName } from '../../links/names.ts';
+import { bridgeName, vxlanName } from '../../links/index.ts';
 import { diffRows, type PeerRows } from '../peers/peers.ts';
 
 /** A VXLAN device copies frames without a row of their own to all destinations of this MAC. */

@@ -5,15 +5,8 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { type Family, NetworkNamespace, PacketSocket, RouteSocket, udpSocketIn, Xfrm } from '@skein/netlink';
 import { compileRules, fromLabel } from '../../../base/policy/index.ts';
 import { eventually } from '../../../base/testing.ts';
-import {
-  reaches,
-  steadyFlow,
-  type TestHost,
-  TestUnderlay,
-  testContainer,
-  testNetwork,
-  vxlanPayload,
-} from '../testing.ts';
+import { reaches } from '../../links/testing.ts';
+import { steadyFlow, type TestHost, TestUnderlay, testContainer, testNetwork, vxlanPayload } from '../testing.ts';
 import type { EncryptionKey, OverlayContainer } from '../types.ts';
 import { stateOf } from './associations.ts';
 import { missingModule } from './support.ts';

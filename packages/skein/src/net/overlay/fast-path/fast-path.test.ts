@@ -17,11 +17,10 @@ import pino from 'pino';
 import { TestNamespaces } from '../../../../../netlink/src/testing.ts';
 import { silentLogger } from '../../../base/index.ts';
 import { eventually } from '../../../base/testing.ts';
-import { macOfAddress, networkNamespaceName } from '../../links/names.ts';
+import { macOfAddress, networkNamespaceName } from '../../links/index.ts';
+import { reaches, show } from '../../links/testing.ts';
 import {
   datagram,
-  reaches,
-  show,
   steadyFlow,
   type TestHost,
   TestUnderlay,

@@ -3,7 +3,7 @@
  * to links in the packet's own namespace, or to their peers in another one. No frame is ever sent on the pair.
  */
 import { hasCode, type NetworkNamespace, RouteSocket, writeSysctl } from '@skein/netlink';
-import { gateName, hostGateName, linkAlias } from '../../links/names.ts';
+import { gateName, hostGateName, linkAlias } from '../../links/index.ts';
 
 /** Link indices of the two ends, each in its own namespace. */
 export interface Gate {

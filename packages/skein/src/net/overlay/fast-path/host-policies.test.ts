@@ -4,9 +4,10 @@ import { execFileSync } from 'node:child_process';
 import { test } from 'node:test';
 import { NetworkNamespace, PacketSocket, readXfrmStatistics, Xfrm } from '@skein/netlink';
 import { eventually } from '../../../base/testing.ts';
+import { reaches } from '../../links/testing.ts';
 import { associationsWith } from '../encryption/associations.ts';
 import { missingModule } from '../encryption/support.ts';
-import { reaches, steadyFlow, type TestHost, TestUnderlay, testContainer, testNetwork } from '../testing.ts';
+import { steadyFlow, type TestHost, TestUnderlay, testContainer, testNetwork } from '../testing.ts';
 import { HostPolicies } from './host-policies.ts';
 
 const network = testNetwork(70);

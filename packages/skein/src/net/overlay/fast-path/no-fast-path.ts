@@ -1,7 +1,7 @@
 /** Stands in when the fast path is off: it detaches the programs of an earlier daemon. */
 import { detachFromLink, type NetworkNamespace, RouteSocket } from '@skein/netlink';
 import { errorText, type Logger } from '../../../base/index.ts';
-import { gateName } from '../../links/names.ts';
+import { gateName } from '../../links/index.ts';
 import { programNames } from './programs.ts';
 import type { FastPath, NetworkPlan } from './types.ts';
 import { defaultLargestSegment, underlayLink } from './underlay-link.ts';

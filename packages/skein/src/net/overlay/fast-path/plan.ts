@@ -1,6 +1,6 @@
 /** Computes the fast path's view of a network. Pure functions. */
 import { isIPv4 } from 'node:net';
-import { plainAddress } from '../../links/names.ts';
+import { plainAddress } from '../../links/index.ts';
 import type { PeerRows, PeerTable } from '../peers/peers.ts';
 import { subnetOf } from '../subnets.ts';
 import type { EndpointState, OverlayNetwork } from '../types.ts';

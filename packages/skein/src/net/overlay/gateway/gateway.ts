@@ -5,26 +5,36 @@
  */
 import { type NetworkNamespace, Prefix, RouteSocket } from '@skein/netlink';
 import { newHexId, SkeinError } from '../../../base/index.ts';
-import { ensureEndpoint, removeEndpoint } from '../../links/endpoint-links.ts';
-import { hasIpv6, isReachableByIpv6 } from '../../links/ipv6.ts';
-import { containerInterfaceName, gatewayBridgeName, linkAlias, plainAddress } from '../../links/names.ts';
-import { BridgeFirewall } from '../../local/bridge/bridge-firewall.ts';
 import {
+  containerInterfaceName,
+  ensureEndpoint,
+  gatewayBridgeName,
+  hasIpv6,
+  isReachableByIpv6,
+  linkAlias,
+  plainAddress,
+  removeEndpoint,
+} from '../../links/index.ts';
+import type { HostGuard, NodeNetworkCreate } from '../../local/index.ts';
+import {
+  type AddressPool,
+  allocateAddress,
+  BridgeFirewall,
+  bridgeSettings,
+  chooseIpv6Subnet,
+  chooseSubnet,
   ensureBridgeLink,
   gatewayAddress,
   isBridgeFiltered,
+  mtuOf,
   removeBridgeLink,
+  removeLeftover,
   replaceUnusedBridge,
-} from '../../local/bridge/bridge-link.ts';
-import { removeLeftover } from '../../local/bridge/leftovers.ts';
-import { bridgeSettings, mtuOf } from '../../local/bridge/options.ts';
-import type { HostGuard } from '../../local/firewall/host-firewall.ts';
-import { allocateAddress } from '../../local/node/addresses.ts';
-import { type AddressPool, chooseIpv6Subnet, chooseSubnet } from '../../local/node/pools.ts';
+} from '../../local/index.ts';
 import { newEndpoint } from '../../overlay/container-plan.ts';
 import { RecentCheck } from '../../overlay/recent-check.ts';
 import type { OverlayState, StoredEndpoint, StoredGateway } from '../../overlay/state.ts';
-import type { NodeNetworkCreate, OverlayNetwork } from '../../overlay/types.ts';
+import type { OverlayNetwork } from '../types.ts';
 import { ethernetMtu, outwardMtu, smallestIpv6Mtu } from '../vxlan/underlay.ts';
 import { defaultGatewayOptions, preparedGateway, withSameGateway } from './prepared-gateway.ts';
 

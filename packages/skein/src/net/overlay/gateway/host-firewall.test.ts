@@ -18,17 +18,10 @@ import {
 import { TestNamespaces } from '../../../../../netlink/src/testing.ts';
 import { silentLogger } from '../../../base/index.ts';
 import { eventually } from '../../../base/testing.ts';
+import { reaches, show } from '../../links/testing.ts';
 import { HostGuard } from '../../local/firewall/host-firewall.ts';
 import { bridgeGroup } from '../../local/firewall/rules.ts';
-import {
-  reaches,
-  show,
-  type TestHost,
-  TestUnderlay,
-  testContainer,
-  testNetwork,
-  vxlanPayload,
-} from '../../overlay/testing.ts';
+import { type TestHost, TestUnderlay, testContainer, testNetwork, vxlanPayload } from '../testing.ts';
 
 const vxlanPort = 4789;
 /** RT_TABLE_LOCAL, linux/rtnetlink.h. */

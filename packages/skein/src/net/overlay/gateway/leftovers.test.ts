@@ -8,7 +8,7 @@ import { test } from 'node:test';
 import { type NetworkNamespace, RouteSocket } from '@skein/netlink';
 import { TestNamespaces } from '../../../../../netlink/src/testing.ts';
 import { EventBus, newHexId, silentLogger } from '../../../base/index.ts';
-import { removeEndpoint } from '../../links/endpoint-links.ts';
+import { removeEndpoint } from '../../links/index.ts';
 import { HostGuard } from '../../local/firewall/host-firewall.ts';
 import { NodeNetworks } from '../../local/node/node-networks.ts';
 import { any, plain } from '../../local/node/testing.ts';

@@ -1,11 +1,9 @@
 /** A docker_gwbridge that the user creates before the node joins a swarm, to choose its subnet or options. */
 import { type NetworkNamespace, Prefix } from '@skein/netlink';
 import { SkeinError } from '../../../base/index.ts';
-import { gatewayBridgeName } from '../../links/names.ts';
-import { bridgeSettings, checkBridgeOptions, linkOption } from '../../local/bridge/options.ts';
-import { halfOf } from '../../local/node/addresses.ts';
-import { chooseIpv6Subnet } from '../../local/node/pools.ts';
-import type { NodeNetworkCreate } from '../../local/node/types.ts';
+import { gatewayBridgeName } from '../../links/index.ts';
+import type { NodeNetworkCreate } from '../../local/index.ts';
+import { bridgeSettings, checkBridgeOptions, chooseIpv6Subnet, halfOf, linkOption } from '../../local/index.ts';
 import type { StoredGateway } from '../../overlay/state.ts';
 import type { Ipv6Subnet } from '../../overlay/types.ts';
 

@@ -17,9 +17,10 @@ import {
 } from '@skein/netlink';
 import { compileRules, fromLabel, type Labels, modeLabel, noRules, type RuleSet } from '../../../base/policy/index.ts';
 import { eventually } from '../../../base/testing.ts';
-import { networkNamespaceName } from '../../links/names.ts';
+import { networkNamespaceName } from '../../links/index.ts';
+import { reaches } from '../../links/testing.ts';
 import type { FastPathMode } from '../fast-path/index.ts';
-import { reaches, steadyFlow, type TestHost, TestUnderlay, testContainer, testNetwork } from '../testing.ts';
+import { steadyFlow, type TestHost, TestUnderlay, testContainer, testNetwork } from '../testing.ts';
 import { listLinks } from './links.ts';
 
 const subnets = [1, 2].map((number) => ({

@@ -11,7 +11,7 @@ import {
   type NetworkNamespace,
   RouteSocket,
 } from '@skein/netlink';
-import { gateName } from '../../links/names.ts';
+import { gateName } from '../../links/index.ts';
 import { redirectingPrograms } from '../fast-path/index.ts';
 import { type Entrance, programNames } from './programs.ts';
 

@@ -23,7 +23,7 @@ import {
   stackLabel,
 } from '../../../base/policy/index.ts';
 import { testSeed } from '../../../base/testing.ts';
-import { macOfAddress } from '../../links/names.ts';
+import { macOfAddress } from '../../links/index.ts';
 import { nameless } from './entries.ts';
 import { Planner } from './plan.ts';
 import { GuardPrograms } from './programs.ts';

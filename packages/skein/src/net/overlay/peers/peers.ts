@@ -5,7 +5,7 @@
 import { isIP, isIPv4, isIPv6 } from 'node:net';
 import { normalizeAddress } from '@skein/netlink';
 import type { Member } from '../../../base/policy/index.ts';
-import { plainAddress } from '../../links/names.ts';
+import { plainAddress } from '../../links/index.ts';
 import type { PeerRecord } from '../gen/overlay_pb.js';
 
 /** An endpoint on another host. */

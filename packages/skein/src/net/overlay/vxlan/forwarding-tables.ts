@@ -4,7 +4,7 @@
  */
 import type { NetworkNamespace } from '@skein/netlink';
 import { errorText } from '../../../base/index.ts';
-import { networkNamespaceName, plainAddress, plainAddresses } from '../../links/names.ts';
+import { networkNamespaceName, plainAddress, plainAddresses } from '../../links/index.ts';
 import { carriesBroadcast, reconcileFloodRows } from '../broadcast/index.ts';
 import { planEndpoints, planPeers, takesFastPath } from '../fast-path/index.ts';
 import type { NetworkGuard } from '../guard/index.ts';

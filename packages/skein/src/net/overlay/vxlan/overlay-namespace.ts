@@ -14,8 +14,15 @@ import {
   type VxlanSpec,
   writeSysctl,
 } from '@skein/netlink';
-import { ensureIpv6Address, ensureIpv6Neighbours } from '../../links/ipv6.ts';
-import { bridgeName, gateName, linkAlias, randomMac, vxlanName } from '../../links/names.ts';
+import {
+  bridgeName,
+  ensureIpv6Address,
+  ensureIpv6Neighbours,
+  gateName,
+  linkAlias,
+  randomMac,
+  vxlanName,
+} from '../../links/index.ts';
 import { carriesBroadcast, ensureFloodRules } from '../broadcast/index.ts';
 import type { OverlayNetwork, OverlaySubnet } from '../types.ts';
 

@@ -1,6 +1,6 @@
 /** Makes the neighbour and forwarding rows of a VXLAN device match the peer records. */
 import { type FdbEntry, type Link, type NetworkNamespace, RouteSocket } from '@skein/netlink';
-import { vxlanName } from '../../links/names.ts';
+import { vxlanName } from '../../links/index.ts';
 import { floodMac } from '../broadcast/index.ts';
 import { diffRows, type PeerRows } from '../peers/peers.ts';
 import type { RowDifference } from '../types.ts';

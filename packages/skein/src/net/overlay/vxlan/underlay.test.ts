@@ -3,8 +3,9 @@ import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { NetworkNamespace, RouteSocket, writeSysctl } from '@skein/netlink';
 import { pino } from 'pino';
-import { networkNamespaceName } from '../../links/names.ts';
-import { reaches, show, steadyFlow, type TestHost, TestUnderlay, testContainer, testNetwork } from '../testing.ts';
+import { networkNamespaceName } from '../../links/index.ts';
+import { reaches, show } from '../../links/testing.ts';
+import { steadyFlow, type TestHost, TestUnderlay, testContainer, testNetwork } from '../testing.ts';
 import type { OverlayNetwork } from '../types.ts';
 
 const namespacePath = (host: TestHost, network: OverlayNetwork) =>

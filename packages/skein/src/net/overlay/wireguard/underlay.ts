@@ -17,9 +17,7 @@ import {
   type WireguardPeer,
 } from '@skein/netlink';
 import { errorText, type Logger, SkeinError } from '../../../base/index.ts';
-import { ensureIpv6Address } from '../../links/ipv6.ts';
-import { plainAddress } from '../../links/names.ts';
-import { NamespaceDirectory } from '../../links/namespaces.ts';
+import { ensureIpv6Address, NamespaceDirectory, plainAddress } from '../../links/index.ts';
 import type { TunnelSpec, TunnelState } from '../types.ts';
 import { linkMtu, smallestIpv6Mtu } from '../vxlan/underlay.ts';
 import { changesTo, hasSession } from './peers.ts';

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { type TestContext, test } from 'node:test';
 import { connectTcpIn, NetworkNamespace, RouteSocket, tcpServerIn } from '@skein/netlink';
-import { linkAlias, networkNamespaceName } from '../../../net/overlay/index.ts';
+import { linkAlias, networkNamespaceName } from '../../../net/links/index.ts';
 import { type TestHost, TestUnderlay, testContainer, testNetwork } from '../../../net/overlay/testing.ts';
 import type { OverlayContainer } from '../../../net/overlay/types.ts';
 import { Counters } from './counters.ts';

@@ -1,0 +1,39 @@
+/**
+ * links: the parts that every kind of network is built from: namespace files, veth pairs, the addresses and routes of an
+ * interface, and the names of all these.
+ *
+ * Every function can be repeated after a crash at any line, and repairs what differs. Links carry the alias `skein:…`. Other
+ * programs' links and namespaces are never changed.
+ */
+export { configureInterface, type SubnetRoute } from './endpoint-interface.ts';
+export { ensureEndpoint, removeEndpoint } from './endpoint-links.ts';
+export { foreignSubnets, type HostRoute, hostRoutes } from './host-routes.ts';
+export {
+  ensureIpv6Address,
+  ensureIpv6Forwarding,
+  ensureIpv6Neighbours,
+  hasIpv6,
+  ignoreAdvertisements,
+  isReachableByIpv6,
+} from './ipv6.ts';
+export {
+  bridgeName,
+  containerInterfaceName,
+  defaultBridgeName,
+  gateName,
+  gatewayBridgeName,
+  hostGateName,
+  isMarked,
+  isNetworkNamespaceName,
+  isOurAlias,
+  linkAlias,
+  loadBalancerNamespaceName,
+  macOfAddress,
+  networkNamespaceName,
+  plainAddress,
+  plainAddresses,
+  randomMac,
+  vethName,
+  vxlanName,
+} from './names.ts';
+export { NamespaceDirectory } from './namespaces.ts';
