@@ -1,9 +1,13 @@
-import type { Agent, ClientRequest, IncomingHttpHeaders, IncomingMessage } from 'node:http';
-import type { Duplex, Readable } from 'node:stream';
+import type { Agent, ClientRequest, IncomingMessage } from 'node:http';
+import type { Duplex } from 'node:stream';
 import { text as readText } from 'node:stream/consumers';
 import { CommandError } from '../../base/command-error.ts';
+import type { CallOptions, EngineClient, PostOptions, Query, Reply } from '../../base/engine-api/client.ts';
+import { parseAnswer } from '../../base/engine-api/common.ts';
+import type { ListRoutes, ObjectRoutes, PostRoutes } from '../../base/engine-api/routes.ts';
 import { EngineError } from '../../base/engine-client/errors.ts';
 import { type Json, parseJson } from '../../base/json.ts';
+import { jsonText } from '../../base/json-text.ts';
 import { clientApiVersion } from '../version.ts';
 import type { Host } from './host.ts';
 import type { Environment } from './settings.ts';
@@ -19,27 +23,7 @@ const fallbackApiVersion = '1.24';
 /** How long connecting to the daemon may take. */
 const connectTimeoutMs = 30_000;
 
-export type QueryValue = string | number | boolean | undefined | readonly string[];
-export type Query = Readonly<Record<string, QueryValue>>;
-
-/** The optional parts of a request. */
-export interface CallOptions {
-  readonly query?: Query;
-  /** Sent as JSON. */
-  readonly body?: unknown;
-  /** Sent unchanged, as `application/x-tar`. */
-  readonly stream?: Readable;
-  readonly headers?: Readonly<Record<string, string>>;
-  /** By default the client's own. With null, the request outlives Ctrl-C. */
-  readonly signal?: AbortSignal | null;
-}
-
-/** A reply whose body has not been read yet. */
-export interface Reply {
-  readonly status: number;
-  readonly headers: IncomingHttpHeaders;
-  readonly body: IncomingMessage;
-}
+export type { CallOptions, Query, Reply };
 
 /** A connection that has left HTTP and carries raw bytes in both directions (exec, attach). */
 export interface Hijacked {
@@ -49,7 +33,7 @@ export interface Hijacked {
 }
 
 /** A client for the Docker Engine API over a unix socket, TCP, TLS or ssh. */
-export class Client implements Disposable {
+export class Client implements EngineClient, Disposable {
   readonly #host: Host | (() => Host);
   readonly #environment: Environment;
   #resolved: Host | undefined;
@@ -98,6 +82,25 @@ export class Client implements Disposable {
     return olderVersion(offered, newestApiVersion);
   }
 
+  async get<Path extends keyof ObjectRoutes>(path: Path, options?: CallOptions<never>): Promise<ObjectRoutes[Path]> {
+    return parseAnswer<ObjectRoutes[Path]>(await this.text('GET', path, options)) ?? {};
+  }
+
+  async list<Path extends keyof ListRoutes>(path: Path, options?: CallOptions<never>): Promise<ListRoutes[Path][]> {
+    return parseAnswer<ListRoutes[Path][]>(await this.text('GET', path, options)) ?? [];
+  }
+
+  async post<Path extends keyof PostRoutes>(
+    path: Path,
+    options?: PostOptions<Path>,
+  ): Promise<PostRoutes[Path]['answer']> {
+    return parseAnswer<PostRoutes[Path]['answer']>(await this.text('POST', path, options)) ?? {};
+  }
+
+  async send<Path extends keyof PostRoutes>(path: Path, options?: PostOptions<Path>): Promise<void> {
+    await this.text('POST', path, options);
+  }
+
   /** Sends a request. @returns the reply's JSON, or null if the body is empty. */
   async json(method: string, path: string, options: CallOptions = {}): Promise<Json> {
     return parseJson((await this.text(method, path, options)) || 'null');
@@ -132,7 +135,7 @@ export class Client implements Disposable {
         const status = incoming.statusCode ?? 0;
         readText(incoming).then((body) => reject(new EngineError(status, errorReason(status, body))), reject);
       });
-      outgoing.end(options.body === undefined ? undefined : JSON.stringify(options.body));
+      outgoing.end(options.body === undefined ? undefined : jsonText(options.body));
     });
   }
 
@@ -166,7 +169,7 @@ export class Client implements Disposable {
       });
       outgoing.once('response', (body) => resolve({ status: body.statusCode ?? 0, headers: body.headers, body }));
       if (options.stream) options.stream.once('error', (error) => outgoing.destroy(error)).pipe(outgoing);
-      else outgoing.end(options.body === undefined ? undefined : JSON.stringify(options.body));
+      else outgoing.end(options.body === undefined ? undefined : jsonText(options.body));
     });
   }
 

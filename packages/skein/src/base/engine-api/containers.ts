@@ -1,0 +1,156 @@
+import type { Driver, Empty, Int64, Labels, Sparse } from './common.ts';
+import type { EndpointSettings } from './networks.ts';
+
+export type Healthcheck = Sparse<{
+  Test: string[];
+  Interval: Int64;
+  Timeout: Int64;
+  Retries: number;
+  StartPeriod: Int64;
+  StartInterval: Int64;
+}>;
+
+export type Mount = Sparse<{
+  Type: string;
+  Source: string;
+  Target: string;
+  ReadOnly: boolean;
+  Consistency: string;
+  BindOptions: {
+    Propagation: string;
+    NonRecursive: boolean;
+    CreateMountpoint: boolean;
+    ReadOnlyNonRecursive: boolean;
+    ReadOnlyForceRecursive: boolean;
+  };
+  VolumeOptions: { NoCopy: boolean; Labels: Labels; Subpath: string; DriverConfig: Driver };
+  TmpfsOptions: { SizeBytes: Int64; Mode: number };
+}>;
+
+export type Ulimit = Sparse<{ Name: string; Soft: Int64; Hard: Int64 }>;
+export type PortBinding = Sparse<{ HostIp: string; HostPort: string }>;
+/** By `PORT/PROTOCOL`. */
+export type PortMap = Record<string, PortBinding[] | null>;
+
+export type ContainerConfig = Sparse<{
+  Hostname: string;
+  Domainname: string;
+  User: string;
+  AttachStdin: boolean;
+  AttachStdout: boolean;
+  AttachStderr: boolean;
+  ExposedPorts: Record<string, Empty>;
+  Tty: boolean;
+  OpenStdin: boolean;
+  StdinOnce: boolean;
+  Env: string[];
+  Cmd: string[];
+  Healthcheck: Healthcheck;
+  Image: string;
+  Volumes: Record<string, Empty>;
+  WorkingDir: string;
+  Entrypoint: string[];
+  Labels: Labels;
+  StopSignal: string;
+  StopTimeout: number;
+}>;
+
+/** The part of a `HostConfig` that can be changed later. */
+export type ContainerUpdate = Sparse<{
+  RestartPolicy: { Name: string; MaximumRetryCount: number };
+  Memory: Int64;
+  MemoryReservation: Int64;
+  MemorySwap: Int64;
+  NanoCpus: Int64;
+  CpuShares: Int64;
+  CpuPeriod: Int64;
+  CpuQuota: Int64;
+  CpusetCpus: string;
+  CpusetMems: string;
+  PidsLimit: Int64;
+}>;
+
+export type HostConfig = ContainerUpdate &
+  Sparse<{
+    Binds: string[];
+    Mounts: Mount[];
+    Tmpfs: Labels;
+    LogConfig: { Type: string; Config: Labels };
+    NetworkMode: string;
+    PortBindings: PortMap;
+    PublishAllPorts: boolean;
+    AutoRemove: boolean;
+    CapAdd: string[];
+    CapDrop: string[];
+    Dns: string[];
+    DnsOptions: string[];
+    DnsSearch: string[];
+    ExtraHosts: string[];
+    GroupAdd: string[];
+    Privileged: boolean;
+    ReadonlyRootfs: boolean;
+    SecurityOpt: string[];
+    Sysctls: Labels;
+    Ulimits: Ulimit[];
+    Init: boolean;
+  }>;
+
+export type ContainerCreate = ContainerConfig &
+  Sparse<{ HostConfig: HostConfig; NetworkingConfig: { EndpointsConfig: Record<string, EndpointSettings> } }>;
+
+export type MountPoint = Sparse<{ Type: string; Name: string; Source: string; Destination: string; Driver: string }>;
+
+export type Container = Sparse<{
+  Id: string;
+  Name: string;
+  Image: string;
+  State: { Status: string; Running: boolean; Paused: boolean; Restarting: boolean; ExitCode: number };
+  Config: ContainerConfig;
+  HostConfig: HostConfig;
+  Mounts: MountPoint[];
+  NetworkSettings: { Ports: PortMap; Networks: Record<string, EndpointSettings> };
+}>;
+
+export type ListedPort = Sparse<{ IP: string; PrivatePort: number; PublicPort: number; Type: string }>;
+
+export type ContainerSummary = Sparse<{
+  Id: string;
+  Names: string[];
+  Image: string;
+  ImageID: string;
+  Command: string;
+  Created: number;
+  Ports: ListedPort[];
+  SizeRw: Int64;
+  SizeRootFs: Int64;
+  Labels: Labels;
+  State: string;
+  Status: string;
+  Mounts: MountPoint[];
+  NetworkSettings: { Networks: Record<string, EndpointSettings> };
+}>;
+
+type CpuStats = Sparse<{
+  cpu_usage: { total_usage: Int64; percpu_usage: Int64[] };
+  system_cpu_usage: Int64;
+  online_cpus: number;
+}>;
+
+export type ContainerStats = Sparse<{
+  id: string;
+  name: string;
+  cpu_stats: CpuStats;
+  precpu_stats: CpuStats;
+  memory_stats: { usage: Int64; limit: Int64; stats: Record<string, Int64> };
+  blkio_stats: { io_service_bytes_recursive: { op: string; value: Int64 }[] };
+  pids_stats: { current: Int64 };
+  networks: Record<string, { rx_bytes: Int64; tx_bytes: Int64 }>;
+}>;
+
+export type ContainerExit = Sparse<{ StatusCode: number; Error: { Message: string } }>;
+
+export type ExecCreate = Pick<
+  ContainerConfig,
+  'User' | 'Tty' | 'AttachStdin' | 'AttachStdout' | 'AttachStderr' | 'Env' | 'WorkingDir' | 'Cmd'
+> &
+  Sparse<{ Privileged: boolean; DetachKeys: string }>;

@@ -1,0 +1,10 @@
+export * from './client.ts';
+export * from './common.ts';
+export type * from './containers.ts';
+export type * from './images.ts';
+export type * from './networks.ts';
+export type * from './routes.ts';
+export type * from './services.ts';
+export type * from './swarm.ts';
+export type * from './system.ts';
+export type * from './volumes.ts';

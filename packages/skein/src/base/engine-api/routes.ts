@@ -1,0 +1,83 @@
+import type { Labels, Sparse } from './common.ts';
+import type * as containers from './containers.ts';
+import type { Distribution, Image, ImageLayer, ImageSummary, RegistryAuth } from './images.ts';
+import type { EndpointSettings, IpamConfig, Network, NetworkCreate } from './networks.ts';
+import type { Service, ServiceSpec, Task } from './services.ts';
+import type { DataObject, DataSpec, NodeSpec, Swarm, SwarmInit, SwarmJoin, SwarmNode, SwarmSpec } from './swarm.ts';
+import type { DiskUsage, Info, Pruned, Version } from './system.ts';
+import type { Volume, VolumeCreate } from './volumes.ts';
+
+/** The GET routes that answer with an object. */
+export interface ObjectRoutes {
+  '/info': Info;
+  '/version': Version;
+  '/system/df': DiskUsage;
+  '/swarm': Swarm;
+  '/swarm/unlockkey': Sparse<{ UnlockKey: string }>;
+  '/volumes': Sparse<{ Volumes: Volume[]; Warnings: string[] }>;
+  [path: `/containers/${string}/json`]: containers.Container;
+  [path: `/containers/${string}/stats`]: containers.ContainerStats;
+  [path: `/containers/${string}/top`]: Sparse<{ Titles: string[]; Processes: string[][] }>;
+  [path: `/exec/${string}/json`]: Sparse<{ Running: boolean; ExitCode: number }>;
+  [path: `/images/${string}/json`]: Image;
+  [path: `/distribution/${string}/json`]: Distribution;
+  [path: `/volumes/${string}`]: Volume;
+  [path: `/networks/${string}`]: Network;
+  [path: `/services/${string}`]: Service;
+  [path: `/tasks/${string}`]: Task;
+  [path: `/nodes/${string}`]: SwarmNode;
+  [path: `/${'secrets' | 'configs'}/${string}`]: DataObject;
+}
+
+/** The GET routes that answer with a list, and the type of its items. */
+export interface ListRoutes {
+  '/containers/json': containers.ContainerSummary;
+  '/images/json': ImageSummary;
+  '/networks': Network;
+  '/services': Service;
+  '/tasks': Task;
+  '/nodes': SwarmNode;
+  '/secrets': DataObject;
+  '/configs': DataObject;
+  '/plugins': Sparse<{ Name: string; Enabled: boolean }>;
+  '/skein/features': string;
+  [path: `/containers/${string}/changes`]: Sparse<{ Path: string; Kind: number }>;
+  [path: `/images/${string}/history`]: ImageLayer;
+}
+
+type Post<Body, Answer = unknown> = { body: Sparse<Body>; answer: Sparse<Answer> };
+type ContainerAction = 'start' | 'stop' | 'restart' | 'kill' | 'pause' | 'unpause' | 'rename' | 'resize';
+
+/** The POST routes, but for those that stream. */
+export interface PostRoutes {
+  '/auth': Post<RegistryAuth, { Status: string; IdentityToken: string }>;
+  '/commit': Post<containers.ContainerConfig, { Id: string }>;
+  '/containers/create': Post<containers.ContainerCreate, { Id: string; Warnings: string[] }>;
+  '/volumes/create': Post<VolumeCreate, Volume>;
+  '/networks/create': Post<NetworkCreate, { Id: string; Warning: string }>;
+  '/services/create': Post<ServiceSpec, { ID: string; Warnings: string[] }>;
+  '/secrets/create': Post<DataSpec, { ID: string }>;
+  '/configs/create': Post<DataSpec, { ID: string }>;
+  '/containers/prune': Post<never, Pruned>;
+  '/images/prune': Post<never, Pruned>;
+  '/networks/prune': Post<never, Pruned>;
+  '/volumes/prune': Post<never, Pruned>;
+  '/swarm/init': Post<SwarmInit, string>;
+  '/swarm/join': Post<SwarmJoin>;
+  '/swarm/leave': Post<never>;
+  '/swarm/update': Post<SwarmSpec>;
+  '/swarm/unlock': Post<{ UnlockKey: string }>;
+  [path: `/containers/${string}/${ContainerAction}`]: Post<never>;
+  [path: `/containers/${string}/wait`]: Post<never, containers.ContainerExit>;
+  [path: `/containers/${string}/update`]: Post<containers.ContainerUpdate, { Warnings: string[] }>;
+  [path: `/containers/${string}/exec`]: Post<containers.ExecCreate, { Id: string }>;
+  [path: `/exec/${string}/start`]: Post<{ Detach: boolean; Tty: boolean }>;
+  [path: `/exec/${string}/resize` | `/images/${string}/tag`]: Post<never>;
+  [path: `/networks/${string}/connect`]: Post<{ Container: string; EndpointConfig: EndpointSettings }>;
+  [path: `/networks/${string}/disconnect`]: Post<{ Container: string; Force: boolean }>;
+  [path: `/services/${string}/update`]: Post<ServiceSpec, { Warnings: string[] }>;
+  [path: `/nodes/${string}/update`]: Post<NodeSpec>;
+  [path: `/${'secrets' | 'configs'}/${string}/update`]: Post<DataSpec>;
+  [path: `/skein/networks/${string}/labels`]: Post<{ Add: Labels; Remove: string[] }>;
+  [path: `/skein/networks/${string}/subnets`]: Post<{ Config: IpamConfig[] }>;
+}

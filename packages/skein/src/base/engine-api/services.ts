@@ -1,0 +1,139 @@
+import type { Annotations, Driver, Empty, Int64, Labels, Meta, Platform, Sparse } from './common.ts';
+import type { Healthcheck, Mount, Ulimit } from './containers.ts';
+
+export type FileTarget = Sparse<{ Name: string; UID: string; GID: string; Mode: number }>;
+export type SecretReference = Sparse<{ File: FileTarget; SecretID: string; SecretName: string }>;
+export type ConfigReference = Sparse<{ File: FileTarget; Runtime: Empty; ConfigID: string; ConfigName: string }>;
+
+export type Privileges = Sparse<{
+  CredentialSpec: { Config: string; File: string; Registry: string };
+  SELinuxContext: { Disable: boolean; User: string; Role: string; Type: string; Level: string };
+  Seccomp: { Mode: string; Profile: string };
+  AppArmor: { Mode: string };
+  NoNewPrivileges: boolean;
+}>;
+
+export type ContainerSpec = Sparse<{
+  Image: string;
+  Labels: Labels;
+  Command: string[];
+  Args: string[];
+  Hostname: string;
+  Env: string[];
+  Dir: string;
+  User: string;
+  Groups: string[];
+  Privileges: Privileges;
+  Init: boolean;
+  StopSignal: string;
+  TTY: boolean;
+  OpenStdin: boolean;
+  ReadOnly: boolean;
+  Mounts: Mount[];
+  StopGracePeriod: Int64;
+  Healthcheck: Healthcheck;
+  Hosts: string[];
+  DNSConfig: { Nameservers: string[]; Search: string[]; Options: string[] };
+  Secrets: SecretReference[];
+  Configs: ConfigReference[];
+  Isolation: string;
+  Sysctls: Labels;
+  CapabilityAdd: string[];
+  CapabilityDrop: string[];
+  Ulimits: Ulimit[];
+  OomScoreAdj: Int64;
+}>;
+
+export type GenericResource = Sparse<{
+  NamedResourceSpec: { Kind: string; Value: string };
+  DiscreteResourceSpec: { Kind: string; Value: Int64 };
+}>;
+export type Resources = Sparse<{ NanoCPUs: Int64; MemoryBytes: Int64; GenericResources: GenericResource[] }>;
+export type NetworkAttachment = Sparse<{ Target: string; Aliases: string[]; DriverOpts: Labels }>;
+
+export type TaskSpec = Sparse<{
+  ContainerSpec: ContainerSpec;
+  Resources: {
+    Limits: { NanoCPUs: Int64; MemoryBytes: Int64; Pids: Int64 };
+    Reservations: Resources;
+    SwapBytes: Int64;
+    MemorySwappiness: Int64;
+  };
+  RestartPolicy: { Condition: string; Delay: Int64; MaxAttempts: Int64; Window: Int64 };
+  Placement: {
+    Constraints: string[];
+    Preferences: { Spread: { SpreadDescriptor: string } }[];
+    MaxReplicas: Int64;
+    Platforms: Platform[];
+  };
+  Networks: NetworkAttachment[];
+  LogDriver: Driver;
+  ForceUpdate: Int64;
+  Runtime: string;
+}>;
+
+export type UpdateConfig = Sparse<{
+  Parallelism: Int64;
+  Delay: Int64;
+  FailureAction: string;
+  Monitor: Int64;
+  MaxFailureRatio: number;
+  Order: string;
+}>;
+
+export type PortConfig = Sparse<{
+  Name: string;
+  Protocol: string;
+  TargetPort: number;
+  PublishedPort: number;
+  PublishMode: string;
+}>;
+
+export type ServiceMode = Sparse<{
+  Replicated: { Replicas: Int64 };
+  Global: Empty;
+  ReplicatedJob: { MaxConcurrent: Int64; TotalCompletions: Int64 };
+  GlobalJob: Empty;
+}>;
+
+export type EndpointSpec = Sparse<{ Mode: string; Ports: PortConfig[] }>;
+
+export type ServiceSpec = Annotations &
+  Sparse<{
+    TaskTemplate: TaskSpec;
+    Mode: ServiceMode;
+    UpdateConfig: UpdateConfig;
+    RollbackConfig: UpdateConfig;
+    /** Before API 1.44; its successor is in `TaskTemplate`. */
+    Networks: NetworkAttachment[];
+    EndpointSpec: EndpointSpec;
+  }>;
+
+export type Service = Meta &
+  Sparse<{
+    Spec: ServiceSpec;
+    PreviousSpec: ServiceSpec;
+    Endpoint: { Spec: EndpointSpec; Ports: PortConfig[]; VirtualIPs: { NetworkID: string; Addr: string }[] };
+    UpdateStatus: { State: string; StartedAt: string; CompletedAt: string; Message: string };
+    ServiceStatus: { RunningTasks: Int64; DesiredTasks: Int64; CompletedTasks: Int64 };
+    JobStatus: { JobIteration: { Index: Int64 } };
+  }>;
+
+export type Task = Meta &
+  Annotations &
+  Sparse<{
+    Spec: TaskSpec;
+    ServiceID: string;
+    Slot: number;
+    NodeID: string;
+    Status: {
+      Timestamp: string;
+      State: string;
+      Message: string;
+      Err: string;
+      ContainerStatus: { ContainerID: string; ExitCode: number };
+      PortStatus: { Ports: PortConfig[] };
+    };
+    DesiredState: string;
+    JobIteration: { Index: Int64 };
+  }>;

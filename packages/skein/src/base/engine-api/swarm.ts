@@ -1,0 +1,64 @@
+import type { Annotations, Driver, Int64, Labels, Meta, Platform, Sparse } from './common.ts';
+import type { Resources } from './services.ts';
+
+export type TlsInfo = Sparse<{ TrustRoot: string; CertIssuerSubject: string; CertIssuerPublicKey: string }>;
+export type NodeSpec = Annotations & Sparse<{ Role: string; Availability: string }>;
+
+export type SwarmNode = Meta &
+  Sparse<{
+    Spec: NodeSpec;
+    Description: {
+      Hostname: string;
+      Platform: Platform;
+      Resources: Resources;
+      Engine: { EngineVersion: string; Labels: Labels; Plugins: { Type: string; Name: string }[] };
+      TLSInfo: TlsInfo;
+    };
+    Status: { State: string; Message: string; Addr: string };
+    ManagerStatus: { Leader: boolean; Reachability: string; Addr: string };
+  }>;
+
+export type ExternalCa = Sparse<{ Protocol: string; URL: string; Options: Labels; CACert: string }>;
+
+export type SwarmSpec = Annotations &
+  Sparse<{
+    Orchestration: { TaskHistoryRetentionLimit: Int64 };
+    Raft: { SnapshotInterval: Int64; KeepOldSnapshots: Int64; ElectionTick: number; HeartbeatTick: number };
+    Dispatcher: { HeartbeatPeriod: Int64 };
+    CAConfig: {
+      NodeCertExpiry: Int64;
+      ExternalCAs: ExternalCa[];
+      SigningCACert: string;
+      SigningCAKey: string;
+      ForceRotate: Int64;
+    };
+    EncryptionConfig: { AutoLockManagers: boolean };
+  }>;
+
+/** Fixed when the swarm is created. `DataPath` is Skein's own. */
+type SwarmNetworking = Sparse<{
+  DefaultAddrPool: string[];
+  SubnetSize: number;
+  DataPathPort: number;
+  DataPath: string;
+}>;
+type NodeSetup = Sparse<{ ListenAddr: string; AdvertiseAddr: string; DataPathAddr: string; Availability: string }>;
+
+export type Swarm = Meta &
+  SwarmNetworking &
+  Sparse<{
+    Spec: SwarmSpec;
+    TLSInfo: TlsInfo;
+    RootRotationInProgress: boolean;
+    JoinTokens: { Worker: string; Manager: string };
+  }>;
+
+export type SwarmInit = NodeSetup &
+  SwarmNetworking &
+  Sparse<{ ForceNewCluster: boolean; Spec: SwarmSpec; AutoLockManagers: boolean }>;
+export type SwarmJoin = NodeSetup & Sparse<{ RemoteAddrs: string[]; JoinToken: string }>;
+
+/** Of a secret or a config. `Data` is base64; a secret's is never returned, and a config has no `Driver`. */
+export type DataSpec = Annotations & Sparse<{ Data: string; Driver: Driver; Templating: Driver }>;
+/** A secret or a config. */
+export type DataObject = Meta & Sparse<{ Spec: DataSpec }>;
