@@ -57,7 +57,7 @@ if (word === 'keeper-gossip' && rest.length >= 3)
   await (await import('./daemon/keeper/gossip.ts')).runKeeperGossip(rest);
 if (word === 'keeper-rebind' && rest.length >= 4) (await import('./daemon/keeper/rebind.ts')).rebind(rest);
 // Only `skein migrate` runs this one.
-if (word === 'migrate-stand-in') await (await import('./from-docker/heartbeats.ts')).runStandIn();
+if (word === 'migrate-stand-in') await (await import('./from-docker/heartbeats.ts')).runHeartbeats();
 // The daemon and the lab handle their signals themselves.
 if (!['daemon', 'lab'].includes(word)) process.on('SIGINT', interrupt).on('SIGTERM', interrupt);
 process.exitCode = await run(process.argv.slice(2), streams, [daemon, lab, migrate]);

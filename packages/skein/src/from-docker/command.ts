@@ -138,12 +138,12 @@ async function migrate(request: Request, found: Journal | undefined): Promise<vo
     const gaps = await findGaps(migration, 'skeind');
     const abandoned = allAbandoned(request, journal, keysOf(gaps));
     if (isDryRun) requireNoGap(terminal, stillOpen(gaps, undefined, abandoned), incomplete);
-    else journal.update({ abandoned, ...(gaps.length === 0 && { gaps: {} }) });
+    else journal.save({ abandoned, ...(gaps.length === 0 && { gaps: {} }) });
     if (isDryRun || (gaps.length === 0 && !journal.record.needsDoctor))
       return terminal.print('This host runs Skein already.', ...lastChoice);
     settleRecord(migration.move);
   } else {
-    journal.update({ abandoned: allAbandoned(request, journal) });
+    journal.save({ abandoned: allAbandoned(request, journal) });
     if (found) await checkAgain(migration);
     await migration.run(stepsToSkein, remedy);
   }
@@ -155,7 +155,7 @@ async function migrate(request: Request, found: Journal | undefined): Promise<vo
       `skein: everything has moved to Skein, but "skein doctor" does not pass. ${remedy}`,
       exitCode,
     );
-  journal.update({ needsDoctor: false });
+  journal.save({ needsDoctor: false });
   terminal.print('This host runs Skein.', ...(await nextSteps(migration)), ...lastChoice);
 }
 
@@ -164,7 +164,7 @@ async function checkAgain(migration: Migration): Promise<void> {
   const { journal, swarm, terminal } = migration;
   if (journal.isDone(stopDockerd.name) || existsSync(swarm.retired) || !(await migration.answers('dockerd'))) return;
   // dockerd may have new containers, images and volumes by now.
-  journal.update({ done: journal.record.done.filter((name) => name !== stopStandalone.name) });
+  journal.save({ done: journal.record.done.filter((name) => name !== stopStandalone.name) });
   if (journal.record.nodeAddress === undefined) return;
   const state = await migration.readDockerSwarm(swarm.dockerd);
   const findings = [...checkChange(state), ...(state.objects ? checkSwarm(state.objects) : [])].filter(
@@ -220,7 +220,7 @@ async function undo(request: Request, migration: Migration): Promise<void> {
   }
   if (isDryRun) return terminal.print(`Nothing was changed. To go ahead, run "${path} --undo".`);
   if (phase === 'on-skein') settleRecord(migration.move);
-  journal.update({ phase: 'to-dockerd', abandoned, ...(phase !== 'to-dockerd' && turningBack(journal)) });
+  journal.save({ phase: 'to-dockerd', abandoned, ...(phase !== 'to-dockerd' && turningBack(journal)) });
   const remedy = `Correct that and run "${path} --undo" again.`;
   await migration.run(steps, remedy);
   if (phase === 'to-dockerd') await closeGaps(migration, 'dockerd');
@@ -266,7 +266,7 @@ async function finish(request: Request, migration: Migration): Promise<void> {
   terminal.section('Deletes', pathsToDelete(migration));
   if (isDryRun) return terminal.print(`Nothing was changed. To go ahead, run "${path} --finish".`);
   await terminal.confirm(`\nAfterwards, "${path} --undo" no longer works.`);
-  journal.update({ phase: 'finishing' });
+  journal.save({ phase: 'finishing' });
   await migration.run([finishStep], `Correct that and run "${path} --finish" again.`);
   journal.remove();
   terminal.print('The migration is finished. From now on, "apt purge skein" deletes the volumes.');

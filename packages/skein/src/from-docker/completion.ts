@@ -32,7 +32,7 @@ export async function findGaps(migration: Migration, name: DaemonName): Promise<
     ...(await (name === 'skeind' ? gapsInSkein : gapsInDockerd)(move)),
     ...(await swarmGaps(migration.engine(name), journal.record)),
   ];
-  // An earlier version has arrived without a comparison. Only its record tells what the user has not removed.
+  // Earlier versions ended without a comparison. Then only the gaps that the journal proves count.
   return stillOpen(found, gaps ?? (phase === 'on-skein' ? {} : undefined), abandoned);
 }
 
@@ -66,7 +66,7 @@ export async function compare(migration: Migration, name: DaemonName): Promise<G
     gaps = await findGaps(migration, name);
   }
   if (name === 'skeind') removeHandover(agentDirectory(migration.swarm.skeind));
-  migration.journal.update({
+  migration.journal.save({
     gaps: Object.fromEntries(gaps.map(({ kind, name: object, state }) => [keyOf(kind, object), state])),
     ...(migration.journal.record.phase === 'to-skein' && { phase: 'on-skein', needsDoctor: true }),
   });

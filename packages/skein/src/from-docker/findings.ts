@@ -33,7 +33,7 @@ export async function objectRefusals(subject: string, check: () => Promise<void>
   }
 }
 
-/** The kernel refuses, too. */
+/** An error from the kernel counts as a refusal, too. */
 function reasonOf(error: unknown): string {
   if (!(error instanceof SkeinError || error instanceof NetlinkError)) throw error;
   return errorText(error).replace(/^rpc error: code = \w+ desc = /, '');

@@ -1,4 +1,4 @@
-/** What has not arrived in the new engine, or does not run there. */
+/** A gap is an object that is missing in the new engine, or does not run there. */
 
 export type GapKind = 'container' | 'network' | 'volume' | 'image' | 'task' | 'service' | 'secret' | 'config' | 'node';
 
@@ -25,7 +25,7 @@ export function absent(kind: GapKind, name: string, engine: string, reason?: str
 }
 
 /**
- * An object that one comparison has found in order is its user's from then on.
+ * Leaves out objects that an earlier comparison found intact: the user has removed or stopped those since.
  * @param open undefined before the first comparison.
  */
 export function stillOpen(gaps: readonly Gap[], open: OpenGaps | undefined, abandoned: readonly string[]): Gap[] {

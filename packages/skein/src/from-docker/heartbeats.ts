@@ -24,7 +24,7 @@ import type { SwarmState } from './swarm/index.ts';
 /** The hidden command that runs it. */
 const word = 'migrate-stand-in';
 /** This long after the last run of the command, the swarm treats the node like any other that is down. */
-const standInMinutes = 15;
+const lifetimeMinutes = 15;
 const lockCheckMs = 10_000;
 const gossipPort = 7946;
 const callTimeoutMs = 4_000;
@@ -42,9 +42,9 @@ interface Order {
  * Call it once the old engine has been told to stop. The node's key goes through a pipe. On a worker, it returns after the first
  * heartbeat. Without one it only warns, because the new engine is the quickest remedy.
  */
-export async function startStandIn(migration: Migration, { identity, managers, role }: SwarmState): Promise<void> {
-  stopStandIn();
-  const log = migration.journal.standInLog;
+export async function startHeartbeats(migration: Migration, { identity, managers, role }: SwarmState): Promise<void> {
+  stopHeartbeats();
+  const log = migration.journal.heartbeatLog;
   using opened = new DisposableStack();
   const output = opened.adopt(openSync(log, 'w', 0o600), closeSync);
   const child = spawn(process.execPath, ownCommand(word), {
@@ -56,7 +56,7 @@ export async function startStandIn(migration: Migration, { identity, managers, r
   child.unref();
   const order: Order = { identity, managers: managers.map(({ address }) => address) };
   if (child.stdin) await finished(child.stdin.end(JSON.stringify(order)), { readable: false });
-  // A manager may have stopped before it could answer its own stand-in.
+  // A manager may have stopped before it could answer its own heartbeats.
   if (role === 'manager') return;
   const lines = (): string[] => readFileSync(log, 'utf8').trim().split('\n');
   await waitUntil(() => lines().includes(accepted) || hasEnded(child.pid ?? 0), firstHeartbeatTimeoutMs);
@@ -67,13 +67,13 @@ export async function startStandIn(migration: Migration, { identity, managers, r
   );
 }
 
-export function stopStandIn(): void {
-  const isStandIn = (words: readonly string[]): boolean => words[0] === process.execPath && words.at(-1) === word;
-  for (const pid of findProcesses(isStandIn)) signalProcess(pid, 'SIGKILL');
+export function stopHeartbeats(): void {
+  const isSender = (words: readonly string[]): boolean => words[0] === process.execPath && words.at(-1) === word;
+  for (const pid of findProcesses(isSender)) signalProcess(pid, 'SIGKILL');
 }
 
 /** Ends the process when another engine has joined the gossip, or when the time is up. */
-export async function runStandIn(): Promise<never> {
+export async function runHeartbeats(): Promise<never> {
   const order = JSON.parse(await text(process.stdin)) as Order;
   const gossips = (): boolean => listListeners(undefined, 'tcp').some(({ port }) => port === gossipPort);
   let hasStopped = false;
@@ -83,9 +83,9 @@ export async function runStandIn(): Promise<never> {
     return false;
   };
   void keepSessions(order);
-  for (let deadline = performance.now() + standInMinutes * 60_000; performance.now() < deadline; ) {
+  for (let deadline = performance.now() + lifetimeMinutes * 60_000; performance.now() < deadline; ) {
     if (await waitUntil(isReplaced, lockCheckMs)) break;
-    if (isHostLocked()) deadline = performance.now() + standInMinutes * 60_000;
+    if (isHostLocked()) deadline = performance.now() + lifetimeMinutes * 60_000;
   }
   process.exit(0);
 }

@@ -1,11 +1,12 @@
 /** The record of a migration. It is outside both data roots, so that it is found while no daemon runs. */
 import { readFileSync, rmSync } from 'node:fs';
 import { createServer } from 'node:net';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import * as z from 'zod';
 import { SkeinError } from '../base/index.ts';
-import { json, makeDirectoryDurably, readStored, removeDurably, writeDurablySync } from '../base/state/index.ts';
+import { removeDurably } from '../base/state/index.ts';
 import { launchShape } from './host/daemon.ts';
+import { JournalFile } from './journal-file.ts';
 
 /** The package's scripts look for the journal there, too. */
 export const defaultDirectory = '/var/lib/skein-migration';
@@ -29,11 +30,11 @@ const shape = z.object({
   settings: z.object({ path: z.string(), before: z.string().optional(), after: z.string() }),
   /** Absent on a host that is in no swarm. */
   nodeAddress: z.string().optional(),
-  /** These three are what the engine had when it stopped. */
+  /** The bridges, containers and tasks that the engine had when it stopped. */
   bridges: z.array(z.string()),
   containers: z.array(z.string()),
   tasks: z.array(z.string()),
-  /** The journals of earlier versions lack the rest. These tasks must run in the new engine. */
+  /** These tasks must run in the new engine. Journals of earlier versions lack this field and those below. */
   runningTasks: z
     .array(z.object({ id: z.string(), name: z.string(), container: z.string(), hasVolume: z.boolean() }))
     .optional(),
@@ -47,7 +48,7 @@ const shape = z.object({
   graceMs: z.record(z.string(), z.number()).optional(),
   /** From just before dockerd is killed until it has cleaned up. */
   isDockerdKilled: z.boolean().optional(),
-  /** What the last comparison has found. Absent before the first one of a direction. */
+  /** The gaps that the last comparison has found. Absent before the first one of a direction. */
   gaps: z.record(z.string(), z.enum(['absent', 'down'])).optional(),
   /** The keys of the gaps that the user accepts. */
   abandoned: z.array(z.string()).optional(),
@@ -60,60 +61,44 @@ export type JournalRecord = z.infer<typeof shape>;
 
 const pathIn = (directory: string): string => join(directory, 'journal.json');
 
-export class Journal {
-  readonly directory: string;
-  #record: JournalRecord;
-
-  private constructor(directory: string, record: JournalRecord) {
-    this.directory = directory;
-    this.#record = record;
-  }
-
+export class Journal extends JournalFile<JournalRecord> {
   /** @returns undefined if no migration has begun. @throws DamagedState */
   static open(directory: string): Journal | undefined {
-    const record = readStored(pathIn(directory), json(shape), 'restore it from a backup');
-    return record && new Journal(directory, record);
+    const record = JournalFile.read(pathIn(directory), shape);
+    return record && new Journal(pathIn(directory), record);
   }
 
   static create(directory: string, record: JournalRecord): Journal {
-    makeDirectoryDurably(directory);
-    const journal = new Journal(directory, record);
+    const journal = new Journal(pathIn(directory), record);
     // A crash may have interrupted the removal of an earlier migration's files.
     rmSync(journal.objectsDirectory, { recursive: true, force: true });
-    journal.update({});
+    journal.save();
     return journal;
   }
 
-  get record(): Readonly<JournalRecord> {
-    return this.#record;
+  protected textOf(record: JournalRecord): string {
+    return `${JSON.stringify(record, undefined, 2)}\n`;
   }
 
   get objectsDirectory(): string {
-    return join(this.directory, 'objects');
+    return join(dirname(this.path), 'objects');
   }
 
-  get standInLog(): string {
-    return join(this.directory, 'heartbeats.log');
-  }
-
-  /** The change is on the disk when this returns. */
-  update(changes: Partial<JournalRecord>): void {
-    const record = { ...this.#record, ...changes };
-    writeDurablySync(pathIn(this.directory), `${JSON.stringify(record, undefined, 2)}\n`);
-    this.#record = record;
+  get heartbeatLog(): string {
+    return join(dirname(this.path), 'heartbeats.log');
   }
 
   hasBegun(step: string): boolean {
-    return this.#record.begun.includes(step);
+    return this.record.begun.includes(step);
   }
 
   isDone(step: string): boolean {
-    return this.#record.done.includes(step);
+    return this.record.done.includes(step);
   }
 
   remove(): void {
-    removeDurably(pathIn(this.directory));
-    rmSync(this.standInLog, { force: true });
+    removeDurably(this.path);
+    rmSync(this.heartbeatLog, { force: true });
     rmSync(this.objectsDirectory, { recursive: true, force: true });
   }
 }

@@ -93,14 +93,14 @@ export class Migration {
     for (const [index, step] of steps.entries()) {
       const { name, title } = step;
       if (journal.isDone(name)) continue;
-      if (!journal.hasBegun(name)) journal.update({ begun: [...journal.record.begun, name] });
+      if (!journal.hasBegun(name)) journal.save({ begun: [...journal.record.begun, name] });
       terminal.print(`[${index + 1}/${steps.length}] ${title}`);
       try {
         await step.run(this);
       } catch (cause) {
         throw new SkeinError('Unavailable', `${errorText(cause)}\n${remedy}`, { cause });
       }
-      journal.update({ done: [...journal.record.done, name] });
+      journal.save({ done: [...journal.record.done, name] });
     }
   }
 

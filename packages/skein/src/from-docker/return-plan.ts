@@ -25,7 +25,7 @@ export async function checkWayBack(migration: Migration, isAsked: boolean): Prom
     await using trial = await startTrialDockerd({ program, path, runtimes, leaving: skeinLinks() });
     return await checkReturn(move, inventory, trial.engine);
   } catch (error) {
-    // The way back is the remedy for other trouble, so it stays open. The comparison at its end names what is missing.
+    // Users return to dockerd when something is wrong, so a failed check must not block that. The comparison at its end names what is missing.
     const unchecked = difference(
       `dockerd cannot be asked whether it accepts the networks and containers: ${errorText(error)}`,
     );

@@ -1,4 +1,4 @@
-/** The steps from Skein back to dockerd. They can follow any step of the way there, complete or not. */
+/** The steps from Skein back to dockerd. They can follow any step of the way to Skein, complete or not. */
 import { existsSync, readFileSync, rmSync } from 'node:fs';
 import { SkeinError } from '../base/index.ts';
 import { namesIn, removeDurably, renameDurably, unfinishedSuffix, writeDurablySync } from '../base/state/index.ts';
@@ -14,7 +14,7 @@ import {
   untilActive,
 } from './api.ts';
 import { writeDockerTasks } from './docker-tasks.ts';
-import { startStandIn, stopStandIn } from './heartbeats.ts';
+import { startHeartbeats, stopHeartbeats } from './heartbeats.ts';
 import { removeDockerLeftovers, removeSkeinBridge } from './host/leftovers.ts';
 import { waitUntil } from './host/wait.ts';
 import type { Journal } from './journal.ts';
@@ -62,7 +62,7 @@ const leaveContainers: Step = {
   },
 };
 
-/** With dockerd's addresses and ports, skeind cannot run beside it. They may also be the reason why it does not start now. */
+/** Takes dockerd's addresses and ports out of Skein's settings. They would clash with dockerd, and may keep skeind from starting. */
 function restoreSettings(migration: Migration): void {
   const { path, before, after } = migration.journal.record.settings;
   const current = existsSync(path) ? readFileSync(path, 'utf8') : undefined;
@@ -80,7 +80,7 @@ const leaveSwarm: Step = {
     if (!journal.hasBegun('convert') && !skeind.isRunning) return;
     await skeind.start();
     const engine = migration.engine('skeind');
-    // A daemon that is leaving says so at once, and then takes its time.
+    // skeind reports `inactive` as soon as it begins to leave, but removes its membership later.
     if (isInSwarm(await infoOf(engine))) await handOver(migration);
     if (!(await waitUntil(() => readMembership(swarm.skeind) === undefined, leaveTimeoutMs)))
       throw new SkeinError('Unavailable', 'skeind has not left the swarm');
@@ -101,13 +101,16 @@ async function handOver(migration: Migration): Promise<void> {
   const { tasks, runningTasks = [] } = journal.record;
   const containers = await containersOf(engine);
   const running = runningTasksIn(containers);
-  journal.update({
+  journal.save({
     tasks: [...new Set([...tasks, ...aliveTaskIds(containers)])],
     runningTasks: [...runningTasks.filter(({ name }) => !running.some((each) => each.name === name)), ...running],
     swarmObjects: swarmObjectsOf(state),
   });
-  // A manager needs the stand-in, too: it goes on scheduling while its own tasks stop.
-  await Promise.all([engine.send('POST', '/swarm/leave', { query: { force: true } }), startStandIn(migration, state)]);
+  // A manager needs the heartbeats, too: it keeps scheduling while its own tasks stop.
+  await Promise.all([
+    engine.send('POST', '/swarm/leave', { query: { force: true } }),
+    startHeartbeats(migration, state),
+  ]);
 }
 
 const moveVolumesBack: Step = {
@@ -142,7 +145,7 @@ const convertBack: Step = {
   name: 'convert-back',
   title: "Giving dockerd the node's state",
   async run({ journal, dockerd, swarm, move }) {
-    // The old state is only right as long as Skein has not been this node.
+    // Once skeind has run as this node, dockerd's retired `swarm` is outdated, and it gets the one converted from Skein's.
     const isOutdated = journal.hasBegun('start-skeind') || existsSync(swarm.returning);
     const source = isOutdated ? swarm.returning : swarm.retired;
     if (!existsSync(source)) return;
@@ -163,7 +166,7 @@ const startDockerd: Step = {
     await migration.dockerd.start();
     const engine = migration.engine('dockerd');
     if (isInSwarm(await infoOf(engine))) await untilActive(engine, () => migration.terminal.unlockKey());
-    stopStandIn();
+    stopHeartbeats();
     await restartContainers(migration.move);
   },
 };

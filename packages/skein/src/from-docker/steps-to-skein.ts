@@ -8,7 +8,7 @@ import { writeHandover } from '../swarm/agent/index.ts';
 import { agentDirectory, readMembership } from '../swarm/node/index.ts';
 import { aliveTaskIds, bridgesOf, containersOf, runningTasksIn, untilActive } from './api.ts';
 import { readGracePeriods } from './docker-tasks.ts';
-import { startStandIn, stopStandIn } from './heartbeats.ts';
+import { startHeartbeats, stopHeartbeats } from './heartbeats.ts';
 import { releaseDataRoot, removeDockerLeftovers } from './host/leftovers.ts';
 import { processesOf } from './host/processes.ts';
 import { waitUntil } from './host/wait.ts';
@@ -35,7 +35,7 @@ async function recordContainers(migration: Migration): Promise<void> {
   const bridges = await bridgesOf(engine);
   const runningTasks = runningTasksIn(containers);
   const periods = runningTasks.length > 0 ? readGracePeriods(migration.swarm.dockerd) : undefined;
-  migration.journal.update({
+  migration.journal.save({
     bridges,
     containers: containers.map(({ id }) => id),
     tasks: aliveTaskIds(containers),
@@ -73,7 +73,7 @@ export const stopDockerd: Step = {
     const signalledAt = performance.now();
     await dockerd.stop('SIGTERM', async () => {
       await Promise.all([
-        state?.role === 'worker' && startStandIn(migration, state),
+        state?.role === 'worker' && startHeartbeats(migration, state),
         killDockerdBeforeTasks(migration),
       ]);
     });
@@ -128,7 +128,7 @@ export const stepsToSkein: readonly Step[] = [
       const isNeeded = hasSwarm(migration) && readMembership(swarm.skeind) === undefined;
       const [state] = await Promise.all([isNeeded && migration.readDockerSwarm(swarm.retired), skeind.stop('SIGTERM')]);
       if (!state) return;
-      journal.update({ swarmObjects: swarmObjectsOf(state) });
+      journal.save({ swarmObjects: swarmObjectsOf(state) });
       rmSync(swarm.arriving, { recursive: true, force: true });
       await writeSkeinSwarm(state, swarm.arriving);
       writeHandover(agentDirectory(swarm.arriving), journal.record.tasks);
@@ -153,7 +153,7 @@ export const stepsToSkein: readonly Step[] = [
   },
 ];
 
-/** What the user has written to the file since the plan was made stays. It may be the remedy for an error of this step. */
+/** Keeps the user's edits since the plan was made, because they may fix an error of this step. */
 function writeSettings({ path, before, after }: JournalRecord['settings']): void {
   const current = existsSync(path) ? readFileSync(path, 'utf8') : undefined;
   const isEdited = current !== undefined && current !== before && current !== after;
@@ -164,5 +164,5 @@ function writeSettings({ path, before, after }: JournalRecord['settings']): void
 async function startNode(migration: Migration): Promise<void> {
   await migration.skeind.start();
   if (hasSwarm(migration)) await untilActive(migration.engine('skeind'), () => migration.terminal.unlockKey());
-  stopStandIn();
+  stopHeartbeats();
 }

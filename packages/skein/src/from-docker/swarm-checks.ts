@@ -51,7 +51,7 @@ export function checkSwarm(objects: SwarmObjects): Finding[] {
   ];
 }
 
-/** @returns what keeps this node from changing its engine now, in either direction. */
+/** @returns the obstacles that keep this node from changing its engine now, in either direction. */
 export function checkChange(state: SwarmState): Finding[] {
   const others = otherManagers(state);
   return [

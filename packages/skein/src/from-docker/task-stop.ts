@@ -1,6 +1,6 @@
 /**
- * Gives dockerd's tasks their grace periods. A dockerd that stops signals them, but kills them after 10 s. Its API is no way either:
- * the agent would report the end, and the managers would replace the task. So dockerd is killed before it kills, if a task needs longer.
+ * Gives dockerd's tasks their grace periods. A dockerd that stops signals them, but kills them after 10 s. Stopping them
+ * through its API would make the managers replace them. So if a task needs longer, dockerd is killed before those 10 s are over.
  */
 import { constants, openSync, rmSync } from 'node:fs';
 import { Socket } from 'node:net';
@@ -26,7 +26,7 @@ export async function killDockerdBeforeTasks({ journal }: Migration): Promise<vo
   const pid = findDaemon('dockerd');
   if (pid === undefined || slow.length === 0) return;
   if (await waitUntil(() => hasEnded(pid) || processesOf(slow).length === 0, takeOverMs)) return;
-  journal.update({ isDockerdKilled: true });
+  journal.save({ isDockerdKilled: true });
   signalProcess(pid, 'SIGKILL');
   // dockerd does not start while this file names a process, even one that has ended and waits for its parent.
   if (dockerd.pidFile) rmSync(dockerd.pidFile, { force: true });
@@ -52,7 +52,7 @@ export async function outwaitTasks(migration: Migration, signalledAt: number): P
   await dockerd.stop('SIGTERM');
   // That start has left an empty directory.
   if (namesIn(swarm.dockerd).length === 0) rmSync(swarm.dockerd, { recursive: true, force: true });
-  journal.update({ isDockerdKilled: false });
+  journal.save({ isDockerdKilled: false });
 }
 
 /** A task that logs while it stops would block as soon as its pipes are full. */

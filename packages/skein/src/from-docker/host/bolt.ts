@@ -18,7 +18,7 @@ export function readBolt(file: Buffer): Bucket {
     .map((id) => pageAt(id).subarray(headerBytes))
     .filter((each) => each.readUInt32LE() === magic && each.readBigUInt64LE(56) === fnv1a(each.subarray(0, 56)))
     .sort((a, b) => Number(b.readBigUInt64LE(48) - a.readBigUInt64LE(48)));
-  if (meta === undefined) throw new Error('it is no bbolt file');
+  if (meta === undefined) throw new Error('it has no valid bbolt meta page');
   // A bucket with the root 0 has its page inline.
   const bucketOf = (value: Buffer): Bucket =>
     new Map(entriesOf(value.readBigUInt64LE() === 0n ? value.subarray(16) : pageAt(value.readBigUInt64LE())));

@@ -5,7 +5,7 @@ import { type Finding, refusal } from '../findings.ts';
 
 const timeoutMs = 60_000;
 
-/** @returns the answer; undefined if it is no, or if firewalld cannot be asked. */
+/** @returns the answer; undefined for "no", or if firewalld cannot be asked. */
 function firewallCmd(...words: string[]): string | undefined {
   const { status, stdout } = spawnSync('firewall-cmd', words, { encoding: 'utf8', timeout: timeoutMs });
   return status === 0 ? stdout.trim() : undefined;

@@ -34,7 +34,7 @@ function removeVxlanDevices(): void {
   }
 }
 
-/** A network may use a bridge of the user's, perhaps the one with the host's own address. That bridge has a port that is no veth. */
+/** A network may use a bridge of the user's, perhaps the one with the host's own address. That bridge has a port that is not a veth. */
 export function removableBridges(names: readonly string[]): string[] {
   using route = RouteSocket.open();
   const links = route.links.list();

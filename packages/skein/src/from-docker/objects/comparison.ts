@@ -19,9 +19,9 @@ import {
   taskLabel,
   type Volume,
 } from './inventory.ts';
-import { back, type Move, type Passage, there } from './move.ts';
+import { type Move, type Transfer, toDockerd, toSkein } from './move.ts';
 import { gatewayName, userNetworks } from './networks.ts';
-import { returningContainers } from './to-dockerd.ts';
+import { returningContainers } from './returning-containers.ts';
 import { departed } from './to-skein.ts';
 import { dockerVolumes, hasOptions, placesOf } from './volumes.ts';
 
@@ -52,45 +52,45 @@ export async function whyDown(engine: Engine, id: string): Promise<Down | undefi
 
 /** skeind must run. @throws SkeinError FailedPrecondition if the record is missing. */
 export async function gapsInSkein(move: Move): Promise<Gap[]> {
-  const passage = there(move);
-  const { containers, networks, volumes, images } = departed(passage);
+  const transfer = toSkein(move);
+  const { containers, networks, volumes, images } = departed(transfer);
   return [
-    ...(await containerGaps(passage, containers)),
-    ...unknownContainers(passage, containers),
-    ...(await networkGaps(passage, userNetworks(networks))),
-    ...(await volumeGaps(passage, dockerVolumes(move, volumes))),
-    ...(await imageGaps(passage, images)),
+    ...(await containerGaps(transfer, containers)),
+    ...unknownContainers(transfer, containers),
+    ...(await networkGaps(transfer, userNetworks(networks))),
+    ...(await volumeGaps(transfer, dockerVolumes(move, volumes))),
+    ...(await imageGaps(transfer, images)),
   ];
 }
 
 /** dockerd must run. */
 export async function gapsInDockerd(move: Move): Promise<Gap[]> {
-  const passage = back(move);
-  const { record, leg } = passage;
-  const inventory = record.reached.includes('saved') ? leg.inventory : undefined;
+  const transfer = toDockerd(move);
+  const { journal, moved } = transfer;
+  const inventory = journal.hasReached('saved') ? moved.inventory : undefined;
   const networks = userNetworks(inventory?.networks ?? []).filter(({ Name }) => Name !== gatewayName);
   return [
-    ...(await containerGaps(passage, returningContainers(passage))),
-    ...(await networkGaps(passage, networks)),
-    ...(await volumeGaps(passage, record.returnedVolumes ?? [])),
-    ...(await imageGaps(passage, inventory?.images ?? [])),
+    ...(await containerGaps(transfer, returningContainers(transfer))),
+    ...(await networkGaps(transfer, networks)),
+    ...(await volumeGaps(transfer, journal.record.returnedVolumes ?? [])),
+    ...(await imageGaps(transfer, inventory?.images ?? [])),
   ];
 }
 
 const wasRunning = ({ State }: Container): boolean => State.Running && !State.Restarting;
 
-async function containerGaps({ to, leg }: Passage, containers: readonly Container[]): Promise<Gap[]> {
+async function containerGaps({ to, moved }: Transfer, containers: readonly Container[]): Promise<Gap[]> {
   const gaps: Gap[] = [];
   for (const container of containers) {
     const { Id, Name } = container;
-    const successor = leg.containers[Id];
-    const refusal = leg.refusals[keyOf('container', Name)];
+    const successor = moved.containers.idOf(Id);
+    const refusal = moved.refusals[keyOf('container', Name)];
     const gap = absent('container', Name, to.name, refusal);
     if (!successor) gaps.push({ ...gap, isRecorded: true });
     else if (!(await findContainer(to, successor))) gaps.push(gap);
     else {
       const down = wasRunning(container) ? await whyDown(to, successor) : undefined;
-      const isRecorded = !leg.started.includes(Id);
+      const isRecorded = !moved.started.includes(Id);
       if (!down) continue;
       const { why, mayClose = false } = down;
       gaps.push({ ...gap, state: 'down', why: `does not run: ${refusal ?? why}`, mayClose, isRecorded });
@@ -105,7 +105,7 @@ const storedContainer = z.object({
 });
 
 /** @returns the containers in dockerd's files that were created after its list was made. */
-function unknownContainers({ fromRoot }: Passage, known: readonly Container[]): Gap[] {
+function unknownContainers({ fromRoot }: Transfer, known: readonly Container[]): Gap[] {
   const root = join(fromRoot, 'containers');
   return namesIn(root)
     .filter((id) => !known.some(({ Id }) => Id === id) && existsSync(join(root, id, 'config.v2.json')))
@@ -126,21 +126,22 @@ function unknownContainers({ fromRoot }: Passage, known: readonly Container[]): 
     });
 }
 
-async function networkGaps({ to, leg }: Passage, networks: readonly Network[]): Promise<Gap[]> {
+async function networkGaps({ to, moved }: Transfer, networks: readonly Network[]): Promise<Gap[]> {
   const present = new Set((await readNetworks(to)).map(({ Name }) => Name));
   return networks.flatMap(({ Name }) => {
-    const refusal = leg.refusals[keyOf('network', Name)];
+    const refusal = moved.refusals[keyOf('network', Name)];
     // dockerd may still have an earlier network of this name.
     const isOutdated = to.name === 'dockerd' && refusal !== undefined;
     if (present.has(Name) && !isOutdated) return [];
-    return { ...absent('network', Name, to.name, refusal), isRecorded: !leg.networks[Name] };
+    return { ...absent('network', Name, to.name, refusal), isRecorded: !moved.networks.idOf(Name) };
   });
 }
 
-async function volumeGaps({ move, to }: Passage, volumes: readonly Volume[]): Promise<Gap[]> {
+async function volumeGaps(transfer: Transfer, volumes: readonly Volume[]): Promise<Gap[]> {
+  const { to } = transfer;
   const present = new Set((await readVolumes(to)).map(({ Name }) => Name));
   return volumes.flatMap((volume) => {
-    const { isAtDockerd, dockerData, skein } = placesOf(move, volume.Name);
+    const { isAtDockerd, dockerData, skein } = placesOf(transfer, volume.Name);
     const [old, isLeft] = to.name === 'skeind' ? [dockerData, isAtDockerd] : [skein, isPresent(skein)];
     if (isLeft && !hasOptions(volume))
       return { ...absent('volume', volume.Name, to.name, `its data is still in ${old}`), isRecorded: true };
@@ -148,14 +149,14 @@ async function volumeGaps({ move, to }: Passage, volumes: readonly Volume[]): Pr
   });
 }
 
-async function imageGaps({ to, leg, record }: Passage, images: readonly Image[]): Promise<Gap[]> {
+async function imageGaps({ to, moved, journal }: Transfer, images: readonly Image[]): Promise<Gap[]> {
   const listed = await to.get('/images/json', z.array(imageShape));
   const find = async (name: string): Promise<Image | undefined> =>
     listed.find(({ Id, RepoTags }) => Id === name || RepoTags.includes(name)) ?? (await findImage(to, name));
-  const earlier = new Set([...Object.values(leg.images), ...Object.keys(record.there.images)]);
+  const earlier = new Set([...Object.values(moved.images), ...Object.keys(journal.record.toSkein.images)]);
   const gaps: Gap[] = [];
   for (const image of images) {
-    const id = leg.images[image.Id];
+    const id = moved.images[image.Id];
     const tags = image.RepoTags.filter((tag) => !/@|^sha256:/.test(tag));
     if (tags.length === 0 && !(await find(id ?? image.Id)))
       gaps.push({ ...absent('image', imageName(image), to.name), isRecorded: id === undefined });
@@ -172,25 +173,25 @@ async function imageGaps({ to, leg, record }: Passage, images: readonly Image[])
 
 /** Makes `createObjects` and `startContainers` try these gaps again. */
 export function reopenInSkein(move: Move, gaps: readonly Gap[]): void {
-  const passage = there(move);
-  reopen(passage, departed(passage).containers, gaps);
+  const transfer = toSkein(move);
+  reopen(transfer, departed(transfer).containers, gaps);
 }
 
 /** Makes `restoreObjects` and `restartContainers` try these gaps again. */
 export function reopenInDockerd(move: Move, gaps: readonly Gap[]): void {
-  const passage = back(move);
-  reopen(passage, returningContainers(passage), gaps);
+  const transfer = toDockerd(move);
+  reopen(transfer, returningContainers(transfer), gaps);
 }
 
-function reopen({ leg, record }: Passage, containers: readonly Container[], gaps: readonly Gap[]): void {
+function reopen({ moved, journal }: Transfer, containers: readonly Container[], gaps: readonly Gap[]): void {
   for (const { kind, name, state } of gaps) {
-    if (kind === 'network') delete leg.networks[name];
+    if (kind === 'network') moved.networks.delete(name);
     const id = kind === 'container' ? containers.find(({ Name }) => Name === name)?.Id : undefined;
     if (id === undefined) continue;
-    leg.started = leg.started.filter((each) => each !== id);
+    moved.started = moved.started.filter((each) => each !== id);
     if (state === 'down') continue;
     // A container of this name that exists by now is the user's.
-    delete leg.containers[id];
+    moved.containers.delete(id);
   }
-  record.save();
+  journal.save();
 }

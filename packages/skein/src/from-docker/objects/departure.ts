@@ -12,7 +12,7 @@ import {
   readInventory,
 } from './inventory.ts';
 import { keepLog } from './logs.ts';
-import type { Passage } from './move.ts';
+import type { Transfer } from './move.ts';
 
 export const created = z.object({ Id: z.string() });
 export const findContainer = (engine: Engine, reference: string): Promise<Container | undefined> =>
@@ -25,25 +25,25 @@ export async function setRestartPolicy(engine: Engine, id: string, RestartPolicy
 export const restartsItself = ({ HostConfig }: Container): boolean =>
   !['', 'no'].includes(HostConfig.RestartPolicy.Name);
 
-/** @returns the engine's objects, which are also in the record. */
-export async function depart(passage: Passage): Promise<Inventory> {
-  const { from, leg, record } = passage;
+/** @returns the engine's objects, which are also in the journal. */
+export async function depart(transfer: Transfer): Promise<Inventory> {
+  const { from, moved, journal } = transfer;
   const now = await readInventory(from, { sizes: false });
-  for (const { Id, State } of now.containers) if (State.Running) delete leg.commits[Id];
-  const inventory = { ...now, containers: withEarlierState(now.containers, leg.inventory?.containers ?? []) };
-  leg.inventory = inventory;
-  record.save();
+  for (const { Id, State } of now.containers) if (State.Running) moved.commits.delete(Id);
+  const inventory = { ...now, containers: withEarlierState(now.containers, moved.inventory?.containers ?? []) };
+  moved.inventory = inventory;
+  journal.save();
   // All stop at once, as when their engine stops. A failure waits for the others.
-  const outcomes = await Promise.allSettled(inventory.containers.map((container) => stop(passage, container)));
+  const outcomes = await Promise.allSettled(inventory.containers.map((container) => stop(transfer, container)));
   for (const outcome of outcomes) if (outcome.status === 'rejected') throw outcome.reason;
   for (const container of inventory.containers) {
     const stopped = await findContainer(from, container.Id);
     if (stopped === undefined) continue;
     // A stopped container shows only the addresses that its user has asked for.
     container.NetworkSettings = stopped.NetworkSettings;
-    await keepFiles(passage, container);
+    await keepFiles(transfer, container);
   }
-  record.save();
+  journal.save();
   await removeHolders(from);
   return inventory;
 }
@@ -61,18 +61,18 @@ function withEarlierState(now: readonly Container[], earlier: readonly Container
   return [...present, ...gone.filter(({ Name }) => !now.some((each) => each.Name === Name))];
 }
 
-async function stop(passage: Passage, container: Container): Promise<void> {
-  const { move, from } = passage;
+async function stop(transfer: Transfer, container: Container): Promise<void> {
+  const { from } = transfer;
   const { Id, Name, HostConfig } = container;
   const now = await findContainer(from, Id);
   if (now === undefined) return;
   // Otherwise the engine would run it again at its next start, with the volumes that its successor uses.
   if (restartsItself(now)) await setRestartPolicy(from, Id, { Name: 'no' });
   if (!now.State.Running) return;
-  move.progress(`stopping container ${Name}`);
+  transfer.progress(`stopping container ${Name}`);
   if (HostConfig.AutoRemove) {
     await holdVolumes(from, container);
-    await keepFiles(passage, container);
+    await keepFiles(transfer, container);
   }
   if (now.State.Paused) await from.send('POST', `/containers/${Id}/unpause`);
   await from.send('POST', `/containers/${Id}/stop`).catch(unlessMissing);
@@ -80,19 +80,18 @@ async function stop(passage: Passage, container: Container): Promise<void> {
     await from.send('POST', `/containers/${Id}/wait`, { query: { condition: 'removed' } }).catch(unlessMissing);
 }
 
-async function keepFiles(passage: Passage, container: Container): Promise<void> {
-  const { move, from, leg, record } = passage;
+async function keepFiles(transfer: Transfer, container: Container): Promise<void> {
+  const { from, moved, journal } = transfer;
   const { Id, Name } = container;
-  if (leg.commits[Id] !== undefined) return;
-  await keepLog(passage, Id);
-  let image = '';
+  if (moved.commits.has(Id)) return;
+  await keepLog(transfer, Id);
   if (await hasChanges(from, container)) {
-    move.progress(`saving the changed files of container ${Name}`);
+    transfer.progress(`saving the changed files of container ${Name}`);
     const query = { container: Id, comment: `files of container ${Name}, kept by skein migrate` };
-    image = created.parse(await from.send('POST', '/commit', { query, body: {} })).Id;
-  }
-  leg.commits[Id] = image;
-  record.save();
+    const { Id: id } = created.parse(await from.send('POST', '/commit', { query, body: {} }));
+    moved.commits.set(Id, { state: 'done', id });
+  } else moved.commits.set(Id, { state: 'unchanged' });
+  journal.save();
 }
 
 /** `--rm` deletes a container's anonymous volumes when it stops, unless another container has them. */

@@ -3,14 +3,15 @@ import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import * as z from 'zod';
 import { json, namesIn, readStored, writeDurablySync } from '../../base/state/index.ts';
-import { type Move, openRecord } from './move.ts';
+import { ObjectJournal } from './journal.ts';
+import type { Move } from './move.ts';
 
 /** Repository → name → image ID (moby reference/store.go). With containerd's image store, there is no such file. */
 const namesShape = z.looseObject({ Repositories: z.record(z.string(), z.record(z.string(), z.string())) });
 
 /** Adds to dockerd's names, and changes none. Without this step, its tasks ask their registry once. */
 export function restoreDigests(move: Move): void {
-  const { inventory, images } = openRecord(move).back;
+  const { inventory, images } = ObjectJournal.open(move.directory).record.toDockerd;
   const root = join(move.dockerRoot, 'image');
   for (const store of namesIn(root).map((driver) => join(root, driver))) {
     const path = join(store, 'repositories.json');

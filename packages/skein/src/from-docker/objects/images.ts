@@ -10,7 +10,7 @@ import { archiveOfTop, loadImages, saveImages } from './image-archives.ts';
 import { readTopLayer } from './image-files.ts';
 import { digestsOf, mergedStep, recoverImage } from './incomplete-images.ts';
 import { type Image, type Inventory, imageShape, infoShape } from './inventory.ts';
-import type { Passage } from './move.ts';
+import type { Transfer } from './move.ts';
 
 /** Images in one archive share their layers, but an interrupted archive begins again. */
 const imagesPerArchive = 20;
@@ -22,32 +22,32 @@ export const findImage = (engine: Engine, name: string): Promise<Image | undefin
   engine.find(`/images/${name}/json`, imageShape);
 
 /** Streams the images that have not arrived yet. @param keepIds whether `save` keeps their IDs. */
-export async function streamImages(passage: Passage, images: readonly Image[], keepIds: boolean): Promise<void> {
-  const { move, record } = passage;
+export async function streamImages(transfer: Transfer, images: readonly Image[], keepIds: boolean): Promise<void> {
+  const { journal } = transfer;
   const missing: Image[] = [];
-  for (const image of images) if (!(await hasArrived(passage, image.Id))) missing.push(image);
+  for (const image of images) if (!(await hasArrived(transfer, image.Id))) missing.push(image);
   const size = keepIds ? imagesPerArchive : 1;
   // Images of one repository are the most likely to share layers.
   missing.sort((a, b) => imageName(a).localeCompare(imageName(b)));
   for (let done = 0; done < missing.length; done += size) {
     const batch = missing.slice(done, done + size);
-    move.progress(`copying images (${done} of ${missing.length} done): ${batch.map(imageName).join(', ')}`);
-    await streamArchive(passage, batch, keepIds);
-    record.save();
+    transfer.progress(`copying images (${done} of ${missing.length} done): ${batch.map(imageName).join(', ')}`);
+    await streamArchive(transfer, batch, keepIds);
+    journal.save();
   }
-  record.save();
+  journal.save();
 }
 
-/** Asks the engine, and corrects the record. */
-async function hasArrived({ to, leg }: Passage, id: string): Promise<boolean> {
-  const present = await findImage(to, leg.images[id] ?? id);
-  if (present) leg.images[id] = present.Id;
-  else delete leg.images[id];
+/** Asks the engine, and corrects the journal. */
+async function hasArrived({ to, moved }: Transfer, id: string): Promise<boolean> {
+  const present = await findImage(to, moved.images[id] ?? id);
+  if (present) moved.images[id] = present.Id;
+  else delete moved.images[id];
   return present !== undefined;
 }
 
-async function streamArchive(passage: Passage, images: readonly Image[], keepIds: boolean): Promise<void> {
-  const { from, to, leg } = passage;
+async function streamArchive(transfer: Transfer, images: readonly Image[], keepIds: boolean): Promise<void> {
+  const { from, to, moved } = transfer;
   const [first] = images;
   if (first === undefined) return;
   const copy = async () =>
@@ -61,15 +61,15 @@ async function streamArchive(passage: Passage, images: readonly Image[], keepIds
   // containerd's image store leaves out what it lacks, or names it.
   const recover = (error: unknown): Promise<string> =>
     !keepIds && /is missing|not found/.test(errorText(error))
-      ? recoverImage(passage, first, imageName(first))
+      ? recoverImage(transfer, first, imageName(first))
       : Promise.reject(error);
   try {
     const id = await copy().catch(recover);
-    for (const { Id } of images) leg.images[Id] = images.length === 1 ? id : Id;
+    for (const { Id } of images) moved.images[Id] = images.length === 1 ? id : Id;
   } catch (error) {
     if (error instanceof SkeinError && error.code === 'Unavailable' && images.length === 1) throw error;
     // One by one, the error names the image that causes it.
-    if (images.length > 1) for (const image of images) await streamArchive(passage, [image], keepIds);
+    if (images.length > 1) for (const image of images) await streamArchive(transfer, [image], keepIds);
     else if (await findImage(from, first.Id)) {
       const remedy = `If the image is damaged, remove its containers, and then run "docker rmi -f ${shortId(first.Id)}"`;
       throw new SkeinError('Unknown', `cannot copy image ${imageName(first)}: ${errorText(error)}. ${remedy}`, {
@@ -80,28 +80,28 @@ async function streamArchive(passage: Passage, images: readonly Image[], keepIds
 }
 
 /** @returns the images with the changed files of the containers that have left, and the images below them. */
-function commitsOf({ leg }: Passage): { id: string; base: string; container: string }[] {
-  return (leg.inventory?.containers ?? []).flatMap(({ Id, Image: base, Name: container }) => {
-    const id = leg.commits[Id];
+function commitsOf({ moved }: Transfer): { id: string; base: string; container: string }[] {
+  return (moved.inventory?.containers ?? []).flatMap(({ Id, Image: base, Name: container }) => {
+    const id = moved.commits.idOf(Id);
     return id ? [{ id, base, container }] : [];
   });
 }
 
 /** Copies what has changed since `streamImages`. The containers are stopped now, so only their changed files travel. */
-export async function streamChanges(passage: Passage, { images, usesContainerdStore }: Inventory): Promise<void> {
-  const { move, to, leg, record } = passage;
-  const commits = commitsOf(passage);
+export async function streamChanges(transfer: Transfer, { images, usesContainerdStore }: Inventory): Promise<void> {
+  const { to, moved, journal } = transfer;
+  const commits = commitsOf(transfer);
   const others = images.filter(({ Id }) => !commits.some(({ id }) => id === Id));
-  await streamImages(passage, others, !usesContainerdStore);
+  await streamImages(transfer, others, !usesContainerdStore);
   for (const { id, base, container } of commits) {
-    if (await hasArrived(passage, id)) continue;
-    const archive = await archiveOfChanges(passage, id, base);
+    if (await hasArrived(transfer, id)) continue;
+    const archive = await archiveOfChanges(transfer, id, base);
     if (archive) {
-      move.progress(`copying the changed files of container ${container}`);
-      leg.images[id] = await loadImages(to, archive);
-      record.save();
-    } else await streamImages(passage, [unnamedImage(id)], !usesContainerdStore);
-    if (leg.images[id] === undefined)
+      transfer.progress(`copying the changed files of container ${container}`);
+      moved.images[id] = await loadImages(to, archive);
+      journal.save();
+    } else await streamImages(transfer, [unnamedImage(id)], !usesContainerdStore);
+    if (moved.images[id] === undefined)
       throw new SkeinError(
         'NotFound',
         `image ${shortId(id)} with the changed files of container ${container} was removed: start the container, and repeat the command`,
@@ -110,9 +110,13 @@ export async function streamChanges(passage: Passage, { images, usesContainerdSt
 }
 
 /** @returns undefined if the whole image has to be copied. */
-async function archiveOfChanges({ move, to, leg }: Passage, id: string, base: string): Promise<Readable | undefined> {
-  const arrived = leg.images[base];
-  const top = arrived === undefined ? undefined : await readTopLayer(move.dockerRoot, id);
+async function archiveOfChanges(
+  { dockerRoot, to, moved }: Transfer,
+  id: string,
+  base: string,
+): Promise<Readable | undefined> {
+  const arrived = moved.images[base];
+  const top = arrived === undefined ? undefined : await readTopLayer(dockerRoot, id);
   if (arrived === undefined || top === undefined) return undefined;
   const config = parseImageConfig(top.config);
   const layers = config.rootfs.diff_ids;
@@ -124,8 +128,8 @@ async function archiveOfChanges({ move, to, leg }: Passage, id: string, base: st
     z.object({ RootFS: z.object({ Layers: z.array(z.string()) }) }),
   );
   const diff_ids = [...below.RootFS.Layers, ...layers.slice(-1)];
-  const moved = { ...config, rootfs: { ...config.rootfs, diff_ids }, history: [mergedStep, step] };
-  return archiveOfTop(Buffer.from(JSON.stringify(moved)), diff_ids.length, top.archive);
+  const rebased = { ...config, rootfs: { ...config.rootfs, diff_ids }, history: [mergedStep, step] };
+  return archiveOfTop(Buffer.from(JSON.stringify(rebased)), diff_ids.length, top.archive);
 }
 
 async function isMerged(engine: Engine, id: string): Promise<boolean> {
@@ -134,26 +138,26 @@ async function isMerged(engine: Engine, id: string): Promise<boolean> {
 }
 
 /** @returns Skein's archive of an image. That of a container's changed files lacks the layers that dockerd has by then. */
-export async function saveForDockerd(passage: Passage, { Id }: Image): Promise<Readable> {
-  const { from, leg } = passage;
-  const base = commitsOf(passage).find(({ id }) => id === Id)?.base;
-  const travels = leg.inventory?.images.some((image) => image.Id === base);
+export async function saveForDockerd(transfer: Transfer, { Id }: Image): Promise<Readable> {
+  const { from, moved } = transfer;
+  const base = commitsOf(transfer).find(({ id }) => id === Id)?.base;
+  const travels = moved.inventory?.images.some((image) => image.Id === base);
   const isShared = base !== undefined && travels && !(await isMerged(from, base));
   return await saveImages(from, [Id], isShared ? base : undefined);
 }
 
 /** Loads an image from the file that it was saved to, unless dockerd has it. */
-export async function loadFromFile(passage: Passage, image: Image, path: string): Promise<void> {
-  const { move, to, leg, record } = passage;
-  if (await hasArrived(passage, image.Id)) return record.save();
+export async function loadFromFile(transfer: Transfer, image: Image, path: string): Promise<void> {
+  const { to, moved, journal } = transfer;
+  if (await hasArrived(transfer, image.Id)) return journal.save();
   if (!existsSync(path))
     throw new SkeinError(
       'NotFound',
-      `dockerd no longer has image ${imageName(image)}: start skeind, run "skein -H ${passage.from.client.host.text} save -o ${path} ${image.Id}", stop skeind, and repeat the command`,
+      `dockerd no longer has image ${imageName(image)}: start skeind, run "skein -H ${transfer.from.client.host.text} save -o ${path} ${image.Id}", stop skeind, and repeat the command`,
     );
-  move.progress(`loading image ${imageName(image)}`);
-  leg.images[image.Id] = await loadImages(to, createReadStream(path));
-  record.save();
+  transfer.progress(`loading image ${imageName(image)}`);
+  moved.images[image.Id] = await loadImages(to, createReadStream(path));
+  journal.save();
 }
 
 async function tagImage(engine: Engine, id: string, name: string): Promise<void> {
@@ -166,10 +170,10 @@ async function tagImage(engine: Engine, id: string, name: string): Promise<void>
  * Gives the images their tags, and in Skein their digests. dockerd takes digests only from registries.
  * @throws SkeinError NotFound if one has not arrived.
  */
-export async function nameImages({ from, to, leg }: Passage, images: readonly Image[]): Promise<void> {
+export async function nameImages({ from, to, moved }: Transfer, images: readonly Image[]): Promise<void> {
   for (const image of images) {
     const { Id, RepoTags } = image;
-    const id = leg.images[Id];
+    const id = moved.images[Id];
     // Its user has removed it since it was listed.
     if (id === undefined) continue;
     const present = await findImage(to, id);
@@ -190,31 +194,31 @@ export async function nameImages({ from, to, leg }: Passage, images: readonly Im
  * @param create gets `name` if possible, and otherwise `id`.
  */
 export async function withImageName<T>(
-  passage: Passage,
+  transfer: Transfer,
   { id, name }: { id: string; name: string },
   create: (image: string) => Promise<T>,
 ): Promise<T> {
-  const { to, leg, record } = passage;
+  const { to, moved, journal } = transfer;
   const owner = await findImage(to, name);
   if (owner?.Id === id) return await create(name);
   const full = /:[^/]*$/.test(name) ? name : `${name}:latest`;
   const tag = owner?.RepoTags.find((each) => full === each || full.endsWith(`/${each}`));
   if (!owner || tag === undefined || (await to.get('/info', infoShape)).Swarm.LocalNodeState !== 'inactive')
     return await create(id);
-  leg.borrowedTag = { tag, image: owner.Id };
-  record.save();
+  moved.borrowedTag = { tag, image: owner.Id };
+  journal.save();
   try {
     await tagImage(to, id, tag);
     return await create(name);
   } finally {
-    await returnTag(passage);
+    await returnTag(transfer);
   }
 }
 
 /** Ends what `withImageName` has begun, also after a crash. */
-export async function returnTag({ to, leg, record }: Passage): Promise<void> {
-  if (leg.borrowedTag === undefined) return;
-  await tagImage(to, leg.borrowedTag.image, leg.borrowedTag.tag);
-  leg.borrowedTag = undefined;
-  record.save();
+export async function returnTag({ to, moved, journal }: Transfer): Promise<void> {
+  if (moved.borrowedTag === undefined) return;
+  await tagImage(to, moved.borrowedTag.image, moved.borrowedTag.tag);
+  moved.borrowedTag = undefined;
+  journal.save();
 }

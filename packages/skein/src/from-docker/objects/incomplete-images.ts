@@ -16,7 +16,7 @@ import { type Engine, refusal } from './engine.ts';
 import { archiveOfTop, loadImages, readMessages } from './image-archives.ts';
 import { fileContents } from './image-files.ts';
 import { holderLabel, type Image, imageShape } from './inventory.ts';
-import type { Passage } from './move.ts';
+import type { Transfer } from './move.ts';
 
 /** Marks the first layer of an image whose layers were merged. dockerd does not have that layer. */
 export const mergedStep = { comment: 'layers merged by skein migrate' } as const;
@@ -64,21 +64,21 @@ async function createSample(engine: Engine, Image: string): Promise<Sample> {
 }
 
 /** Asks the image's registries, and then copies its files. @returns its ID in Skein. */
-export async function recoverImage(passage: Passage, image: Image, name: string): Promise<string> {
-  const { move, from, to } = passage;
+export async function recoverImage(transfer: Transfer, image: Image, name: string): Promise<string> {
+  const { from, to } = transfer;
   const sample = await createSample(from, image.Id);
   try {
     const reasons = ['dockerd lacks the archives of its layers'];
     for (const digest of await digestsOf(from, image)) {
-      move.progress(`pulling image ${digest}`);
+      transfer.progress(`pulling image ${digest}`);
       try {
         return await pull(to, digest, sample);
       } catch (error) {
         reasons.push(errorText(error));
       }
     }
-    move.progress(`copying the files of image ${name} as one layer: ${reasons.join('; ')}`);
-    return await merge(passage, sample);
+    transfer.progress(`copying the files of image ${name} as one layer: ${reasons.join('; ')}`);
+    return await merge(transfer, sample);
   } finally {
     await from.remove(`/containers/${sample.id}`, { v: true });
   }
@@ -96,10 +96,10 @@ async function pull(
   return (await engine.get(`/images/${digest}/json`, imageShape)).Id;
 }
 
-async function merge({ move, from, to }: Passage, { id, platform, settings }: Sample): Promise<string> {
-  const path = join(move.directory, 'merged.tar');
+async function merge({ directory, from, to }: Transfer, { id, platform, settings }: Sample): Promise<string> {
+  const path = join(directory, 'merged.tar');
   try {
-    makeDirectoryDurably(move.directory);
+    makeDirectoryDurably(directory);
     const hash = createHash('sha256');
     const files = (await from.call('GET', `/containers/${id}/export`)).body;
     files.on('data', (chunk: Buffer) => hash.update(chunk));

@@ -1,6 +1,6 @@
 /**
- * migration/objects: moves what an engine has besides its swarm from dockerd to Skein, and back: images, volumes, local
- * networks and standalone containers. It starts and stops no daemon, and keeps its own record in `Move.directory`.
+ * from-docker/objects: moves what an engine has besides its swarm from dockerd to Skein, and back: images, volumes, local
+ * networks and standalone containers. It starts and stops no daemon, and keeps its part of the journal in `Move.directory`.
  *
  * Each step can be repeated after a crash at any line. The way back can begin after any step, complete or not.
  *
@@ -31,11 +31,11 @@ export { Engine } from './engine.ts';
 export { bridgeSettings, type Inventory, inventoryShape, readInventory, taskLabel } from './inventory.ts';
 export type { Move } from './move.ts';
 export { bridgeNames } from './networks.ts';
+export { restartContainers } from './returning-containers.ts';
 export {
   closeRecord,
   leaveSkein,
   needsSkeinToLeave,
-  restartContainers,
   restoreObjects,
   returnVolumes,
 } from './to-dockerd.ts';

@@ -2,7 +2,7 @@
 import { copyFile, link, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { makeDirectoryDurably, namesIn } from '../../base/state/index.ts';
-import type { Passage } from './move.ts';
+import type { Transfer } from './move.ts';
 
 /** @returns the directory with a container's log, and the beginning of the names of its files. */
 export const logPlace = (root: string, id: string) => ({
@@ -15,12 +15,12 @@ export const logFiles = ({ directory, name }: Place): string[] =>
   namesIn(directory).filter((each) => each.startsWith(name));
 
 /** Keeps a container's log, because the container may be gone when its successor is created. */
-export async function keepLog({ move, fromRoot }: Passage, id: string): Promise<void> {
-  await replaceLog(logPlace(fromRoot, id), logPlace(move.directory, id));
+export async function keepLog({ directory, fromRoot }: Transfer, id: string): Promise<void> {
+  await replaceLog(logPlace(fromRoot, id), logPlace(directory, id));
 }
 
-export async function deliverLog({ move, toRoot }: Passage, id: string, successor: string): Promise<void> {
-  await replaceLog(logPlace(move.directory, id), logPlace(toRoot, successor));
+export async function deliverLog({ directory, toRoot }: Transfer, id: string, successor: string): Promise<void> {
+  await replaceLog(logPlace(directory, id), logPlace(toRoot, successor));
 }
 
 async function replaceLog(from: Place, to: Place): Promise<void> {

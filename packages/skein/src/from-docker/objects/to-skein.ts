@@ -10,55 +10,55 @@ import { copiedSuffix, isPresent } from './directories.ts';
 import { refusal } from './engine.ts';
 import { nameImages, returnTag, streamChanges, streamImages } from './images.ts';
 import { type Inventory, readInventory, readNetworks } from './inventory.ts';
-import { type Move, noteRefusal, type Passage, reach, there } from './move.ts';
+import { type Move, noteRefusal, noteSuccess, type Transfer, toSkein } from './move.ts';
 import { createNetwork, userNetworks } from './networks.ts';
 import { dockerVolumes, moveVolume, placesOf } from './volumes.ts';
 
 /** Copies all images while their containers run. @throws SkeinError Conflict if Skein has objects of the same names. */
 export async function copyImages(move: Move): Promise<void> {
-  const passage = there(move);
+  const transfer = toSkein(move);
   const inventory = await readInventory(move.dockerd, { sizes: false });
   const [conflict] = checkNames(move, inventory, await readInventory(move.skeind, { sizes: false }));
   if (conflict) throw new SkeinError('Conflict', conflict.text);
-  await streamImages(passage, inventory.images, !inventory.usesContainerdStore);
-  await nameImages(passage, inventory.images);
+  await streamImages(transfer, inventory.images, !inventory.usesContainerdStore);
+  await nameImages(transfer, inventory.images);
 }
 
 /** Stops the standalone containers for good, and copies their changed files and any image that is new. */
 export async function stopContainers(move: Move): Promise<void> {
-  const passage = there(move);
-  const inventory = await depart(passage);
-  await streamChanges(passage, inventory);
-  await nameImages(passage, inventory.images);
+  const transfer = toSkein(move);
+  const inventory = await depart(transfer);
+  await streamChanges(transfer, inventory);
+  await nameImages(transfer, inventory.images);
 }
 
-export function departed({ leg, move }: Passage): Inventory {
-  if (leg.inventory) return leg.inventory;
+export function departed({ moved, directory }: Transfer): Inventory {
+  if (moved.inventory) return moved.inventory;
   throw new SkeinError(
     'FailedPrecondition',
-    `the list of dockerd's objects is missing in ${move.directory}: restore it from a backup`,
+    `the list of dockerd's objects is missing in ${directory}: restore it from a backup`,
   );
 }
 
-/** @throws SkeinError FailedPrecondition if nothing says any more what dockerd had. */
+/** @throws SkeinError FailedPrecondition if the list of dockerd's objects is lost. */
 export function requireRecord(move: Move): void {
-  departed(there(move));
+  departed(toSkein(move));
 }
 
-/** Once the way there has ended, no container in Skein is the leftover of an interrupted attempt. Its user may have created it. */
+/** Forgets interrupted creations once the move to Skein has ended. From then on, a container of such a name may be the user's. */
 export function settleRecord(move: Move): void {
-  const { leg, record } = there(move);
-  for (const [id, successor] of Object.entries(leg.containers)) if (successor === '') delete leg.containers[id];
-  record.save();
+  const { moved, journal } = toSkein(move);
+  for (const [id, { state }] of moved.containers) if (state === 'creating') moved.containers.delete(id);
+  journal.save();
 }
 
 export async function moveVolumes(move: Move): Promise<void> {
-  const passage = there(move);
-  if (passage.record.reached.includes('volumes moved')) return;
-  const volumes = dockerVolumes(move, departed(passage).volumes);
+  const transfer = toSkein(move);
+  if (transfer.journal.hasReached('volumes moved')) return;
+  const volumes = dockerVolumes(move, departed(transfer).volumes);
   if (volumes.length > 0) move.progress(`moving ${volumes.length} volumes`);
   for (const volume of volumes) await moveVolume(move, volume);
-  reach(passage.record, 'volumes moved');
+  transfer.journal.reach('volumes moved');
 }
 
 /**
@@ -66,34 +66,34 @@ export async function moveVolumes(move: Move): Promise<void> {
  * @param abandoned the keys of those that the user does without.
  */
 export async function createObjects(move: Move, abandoned: readonly string[] = []): Promise<void> {
-  const passage = there(move);
-  const { leg, record, to } = passage;
-  const { networks, containers } = departed(passage);
-  reach(record, 'creating');
-  await returnTag(passage);
+  const transfer = toSkein(move);
+  const { moved, journal, to } = transfer;
+  const { networks, containers } = departed(transfer);
+  journal.reach('creating');
+  await returnTag(transfer);
   const present = await readNetworks(to);
-  for (const network of userNetworks(networks).filter(({ Name }) => leg.networks[Name] === undefined)) {
+  for (const network of userNetworks(networks).filter(({ Name }) => !moved.networks.has(Name))) {
     if (abandoned.includes(keyOf('network', network.Name))) continue;
     move.progress(`creating network ${network.Name}`);
     try {
       const known = present.find(({ Name }) => Name === network.Name);
-      leg.networks[network.Name] = known?.Id ?? (await createNetwork(to, network));
-      noteRefusal(passage, 'network', network.Name);
+      moved.networks.set(network.Name, { state: 'done', id: known?.Id ?? (await createNetwork(to, network)) });
+      noteSuccess(transfer, 'network', network.Name);
     } catch (error) {
-      noteRefusal(passage, 'network', network.Name, refusal(error));
+      noteRefusal(transfer, 'network', network.Name, refusal(error));
     }
   }
   for (const container of inOrder(containers)) {
     if (abandoned.includes(keyOf('container', container.Name))) continue;
-    const image = leg.commits[container.Id] || container.Image;
-    await createContainer(passage, container, leg.images[image] ?? image, containers);
+    const image = moved.commits.idOf(container.Id) ?? container.Image;
+    await createContainer(transfer, container, moved.images[image] ?? image, containers);
   }
 }
 
 /** Starts the standalone containers that were running. Those on overlay networks need a manager. */
 export async function startContainers(move: Move): Promise<void> {
-  const passage = there(move);
-  await startSuccessors(passage, departed(passage).containers);
+  const transfer = toSkein(move);
+  await startSuccessors(transfer, departed(transfer).containers);
 }
 
 /** Deletes dockerd's copies of volumes, and the record. The links stay, so that old paths keep working. */

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { describe, it, mock, type TestContext } from 'node:test';
 import { Engine } from './engine.ts';
 import { volumeShape } from './inventory.ts';
-import { type Move, openRecord } from './move.ts';
+import { type Move, toSkein } from './move.ts';
 import { returnVolumes } from './to-dockerd.ts';
 import { finishObjects, moveVolumes } from './to-skein.ts';
 
@@ -29,13 +29,13 @@ function host(context: TestContext, skeinParent = tmpdir()) {
   fs.mkdirSync(old, { recursive: true, mode: 0o700 });
   fs.writeFileSync(join(old, 'file'), 'first');
   fs.writeFileSync(join(dockerRoot, 'volumes/metadata.db'), '');
-  const record = openRecord(move);
-  record.there.inventory = {
+  const { moved, journal } = toSkein(move);
+  moved.inventory = {
     ...{ dataRoot: dockerRoot, usesContainerdStore: false, layerBytes: 0 },
     ...{ plugins: [], images: [], networks: [], containers: [] },
     volumes: [volumeShape.parse({ Name: 'rows', Labels: { kind: 'rows' } })],
   };
-  record.save();
+  journal.save();
   return { move, old, own, warnings };
 }
 
@@ -43,16 +43,16 @@ function host(context: TestContext, skeinParent = tmpdir()) {
 async function crashAfter(count: number, step: () => Promise<void>): Promise<boolean> {
   const crash = new Error('crash');
   let left = count;
-  const guarded =
+  const crashing =
     <Args extends unknown[], Result>(real: (...args: Args) => Result) =>
     (...args: Args): Result => {
       if (left-- <= 0) throw crash;
       return real(...args);
     };
-  mock.method(fs, 'renameSync', guarded(fs.renameSync));
-  mock.method(fs, 'symlinkSync', guarded(fs.symlinkSync));
-  mock.method(fs, 'mkdirSync', guarded(fs.mkdirSync));
-  mock.method(fs.promises, 'rm', guarded(fs.promises.rm));
+  mock.method(fs, 'renameSync', crashing(fs.renameSync));
+  mock.method(fs, 'symlinkSync', crashing(fs.symlinkSync));
+  mock.method(fs, 'mkdirSync', crashing(fs.mkdirSync));
+  mock.method(fs.promises, 'rm', crashing(fs.promises.rm));
   syncBuiltinESMExports();
   try {
     await step();

@@ -152,7 +152,7 @@ export function holdBackAgent(directory: string): void {
 function storeOf(objects: SwarmObjects): RaftContent['store'] {
   const nodes = objects.nodes.map((stored) => {
     const node = clone(NodeSchema, stored);
-    // dockerd asks raft for it, and would show a stored one for ever.
+    // dockerd asks raft for it, and would show a stored one permanently.
     delete node.managerStatus;
     return node;
   });

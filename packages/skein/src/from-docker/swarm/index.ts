@@ -1,5 +1,5 @@
 /**
- * migration/swarm: reads a node's membership from dockerd's files or from Skein's, and writes it in either form. On a manager,
+ * from-docker/swarm: reads a node's membership from dockerd's files or from Skein's, and writes it in either form. On a manager,
  * this includes all objects of the swarm. Nothing here starts or stops a daemon.
  */
 export { holdBackAgent, readDockerSwarm, writeDockerSwarm } from './docker.ts';

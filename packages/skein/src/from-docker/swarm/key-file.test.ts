@@ -8,7 +8,7 @@ import { formatKeyFile, parseKeyFile } from './key-file.ts';
 const key = generateKeyPairSync('ec', { namedCurve: 'P-256' })
   .privateKey.export({ type: 'pkcs8', format: 'pem' })
   .toString();
-// An unlock key is no text: it may contain zeros and line ends.
+// An unlock key is binary: it may contain zeros and line ends.
 const bytes = fc
   .array(fc.oneof(fc.constantFrom(0, 10), fc.nat(255)), { minLength: 32, maxLength: 32 })
   .map((list) => Buffer.from(list));

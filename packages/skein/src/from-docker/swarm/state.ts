@@ -44,7 +44,7 @@ export function nodeOf(certificate: string): Pick<SwarmState, 'nodeId' | 'role'>
   return { nodeId: subject.nodeId, role: certificateRole(subject) === managerRole ? 'manager' : 'worker' };
 }
 
-/** @throws SkeinError Unauthenticated if there is no key, or if the text is none. */
+/** @throws SkeinError Unauthenticated if there is no key, or if the text is not an unlock key. */
 export function requireUnlockKey(text: string | undefined): Uint8Array {
   if (text === undefined)
     throw new SkeinError('Unauthenticated', `this manager is locked: give the key that ${showsKey}`);
