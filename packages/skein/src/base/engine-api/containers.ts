@@ -24,7 +24,9 @@ export type Mount = Sparse<{
     ReadOnlyForceRecursive: boolean;
   };
   VolumeOptions: { NoCopy: boolean; Labels: Labels; Subpath: string; DriverConfig: Driver };
-  TmpfsOptions: { SizeBytes: Int64; Mode: number };
+  TmpfsOptions: { SizeBytes: Int64; Mode: number; Options: string[][] };
+  ImageOptions: { Subpath: string };
+  ClusterOptions: Empty;
 }>;
 
 export type Ulimit = Sparse<{ Name: string; Soft: Int64; Hard: Int64 }>;

@@ -18,7 +18,7 @@ export type ImageDeletion = Sparse<{ Untagged: string; Deleted: string }>;
 
 /** A registry's description of an image. */
 export type Distribution = Sparse<{
-  Descriptor: { digest: string };
+  Descriptor: { digest: string; annotations: Labels };
   Platforms: { architecture: string; os: string }[];
 }>;
 

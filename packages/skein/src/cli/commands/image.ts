@@ -4,6 +4,7 @@ import type { Writable } from 'node:stream';
 import { CommandError } from '../../base/command-error.ts';
 import { copy } from '../../base/engine-client/demultiplex.ts';
 import { filterQuery } from '../../base/engine-client/filters.ts';
+import { familiarImage } from '../../base/engine-client/images.ts';
 import { asList, asNumber, asObject, asText, asTexts, at, type Json, type JsonObject } from '../../base/json.ts';
 import { type Context, command } from '../command/command.ts';
 import { ago, ellipsis, humanSize, inspectAll, type Listing, printList, shortId, unixTime } from '../output/index.ts';
@@ -11,7 +12,7 @@ import { filterFlag, formatFlag, inspectFlag } from './flags.ts';
 import { showMessages } from './messages.ts';
 import { saveDownload } from './output-file.ts';
 import { printDeleted, pruneCommand } from './prune.ts';
-import { credentialHeaders, familiarImage } from './service/image.ts';
+import { credentialHeaders } from './service/image.ts';
 
 export interface ImageRow {
   readonly image: JsonObject;

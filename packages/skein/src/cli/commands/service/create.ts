@@ -1,11 +1,12 @@
 import { CommandError } from '../../../base/command-error.ts';
+import { familiarImage } from '../../../base/engine-client/images.ts';
 import { keyValues } from '../../../base/input/words.ts';
 import { asText, at, type JsonObject } from '../../../base/json.ts';
 import { type Context, command } from '../../command/command.ts';
 import type { Flags } from '../../command/flags.ts';
 import { environmentOf } from '../environment.ts';
 import { createFlags } from './flags.ts';
-import { credentialHeaders, familiarImage, resolveDigest } from './image.ts';
+import { credentialHeaders, resolveDigest } from './image.ts';
 import { resolveFiles, resolveNetworks } from './lookup.ts';
 import { waitForService } from './progress.ts';
 import { applyScalars, inside } from './scalars.ts';

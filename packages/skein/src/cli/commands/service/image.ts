@@ -4,17 +4,6 @@ import { registryCredentials } from '../../client/credentials.ts';
 import type { Context } from '../../command/command.ts';
 import { inside } from './scalars.ts';
 
-/**
- * @returns the image's name as docker stores it: without Docker Hub's prefix, and with the tag `latest` if it has none.
- */
-export function familiarImage(text: string): string {
-  // The daemon reports invalid names.
-  if (!/^[a-z0-9][\w./:@-]*$/i.test(text) || /^[0-9a-f]{64}$/.test(text)) return text;
-  const name = text.replace(/^(?:docker\.io\/|index\.docker\.io\/)(?:library\/)?/, '');
-  const last = name.slice(name.lastIndexOf('/') + 1);
-  return last.includes(':') || name.includes('@') ? name : `${name}:latest`;
-}
-
 /** @returns headers with the credentials for the image's registry, if the user has any. */
 export function credentialHeaders(context: Context, image: string): Readonly<Record<string, string>> {
   const credentials = registryCredentials(image, context.environment);

@@ -3,11 +3,11 @@ import { execFileSync } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
+import { familiarImage } from '../../../base/engine-client/images.ts';
 import { capability, splitWords } from '../../../base/input/words.ts';
 import { flagTable } from '../../command/flags.ts';
 import { DetachWatcher, parseDetachKeys } from '../container/detach.ts';
 import { createFlags, updateFlags } from './flags.ts';
-import { familiarImage } from './image.ts';
 import {
   hostLine,
   parseCredentialSpec,

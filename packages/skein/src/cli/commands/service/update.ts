@@ -1,4 +1,5 @@
 import { CommandError } from '../../../base/command-error.ts';
+import { familiarImage } from '../../../base/engine-client/images.ts';
 import { keyValues, splitWords } from '../../../base/input/words.ts';
 import { asList, asNumber, asObject, asText, at, type Json, type JsonObject } from '../../../base/json.ts';
 import type { CallOptions } from '../../client/client.ts';
@@ -6,7 +7,7 @@ import { type Context, command } from '../../command/command.ts';
 import type { Flags } from '../../command/flags.ts';
 import { environmentOf } from '../environment.ts';
 import { updateFlags } from './flags.ts';
-import { credentialHeaders, familiarImage, resolveDigest } from './image.ts';
+import { credentialHeaders, resolveDigest } from './image.ts';
 import { networkId, resolveFiles, resolveNetworks } from './lookup.ts';
 import { waitForService } from './progress.ts';
 import { applyScalars, changedMap, inside, setList } from './scalars.ts';

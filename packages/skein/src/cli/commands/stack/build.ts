@@ -1,11 +1,12 @@
 /** Builds the images of a stack's services on the daemon. */
 import { type Readable, Writable } from 'node:stream';
 import { CommandError } from '../../../base/command-error.ts';
+import { familiarImage } from '../../../base/engine-client/images.ts';
 import { errorText } from '../../../base/index.ts';
 import { asObject, asText, type JsonObject, parseJson } from '../../../base/json.ts';
 import type { Context } from '../../command/command.ts';
 import { showMessages } from '../messages.ts';
-import { credentialHeaders, familiarImage } from '../service/image.ts';
+import { credentialHeaders } from '../service/image.ts';
 import { dockerfileName, packContext } from './build-context.ts';
 import type { ComposeBuild, ComposeFile } from './compose/schema.ts';
 

@@ -2,8 +2,9 @@
 
 import { CommandError } from '../../../base/command-error.ts';
 import { EngineError } from '../../../base/engine-client/errors.ts';
+import { familiarImage } from '../../../base/engine-client/images.ts';
 import { asList, asNumber, asText, at, type JsonObject } from '../../../base/json.ts';
-import { credentialHeaders, familiarImage, resolveDigest } from '../service/image.ts';
+import { credentialHeaders, resolveDigest } from '../service/image.ts';
 import { inside } from '../service/scalars.ts';
 import type { BuiltImages } from './build.ts';
 import { type Change, changesOf, describe, isJob, modeOf, restartsTasks } from './changes.ts';

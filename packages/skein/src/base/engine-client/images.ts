@@ -1,0 +1,57 @@
+/** Names a service's image as Docker's client does. */
+import { CommandError } from '../command-error.ts';
+import type { EngineClient, ServiceSpec } from '../engine-api/index.ts';
+
+/**
+ * @returns the image's name as docker stores it: without Docker Hub's prefix, and with the tag `latest` if it has none.
+ */
+export function familiarImage(text: string): string {
+  // The daemon reports invalid names.
+  if (!/^[a-z0-9][\w./:@-]*$/i.test(text) || /^[0-9a-f]{64}$/.test(text)) return text;
+  const name = text.replace(/^(?:docker\.io\/|index\.docker\.io\/)(?:library\/)?/, '');
+  const last = name.slice(name.lastIndexOf('/') + 1);
+  return last.includes(':') || name.includes('@') ? name : `${name}:latest`;
+}
+
+/** The warning if the registry cannot be reached (Docker's client: digestWarning). */
+function digestWarning(image: string): string {
+  return [
+    `image ${image} could not be accessed on a registry to record`,
+    `its digest. Each node will access ${image} independently,`,
+    'possibly leading to different nodes running different',
+    'versions of the image.\n',
+  ].join('\n');
+}
+
+/**
+ * Resolves the image's digest and platforms through the daemon and pins the spec to them, so that all nodes run the
+ * same image.
+ * @param onLocal gets the image's ID if it was built or loaded on a manager.
+ * @returns a warning if the registry cannot be reached; the service is created anyway.
+ */
+export async function resolveDigest(
+  client: EngineClient,
+  spec: ServiceSpec,
+  headers: Readonly<Record<string, string>>,
+  onLocal?: (id: string) => void,
+): Promise<string[]> {
+  spec.TaskTemplate ??= {};
+  const task = spec.TaskTemplate;
+  const image = task.ContainerSpec?.Image ?? '';
+  try {
+    const { Descriptor, Platforms } = await client.get(
+      `/distribution/${image.split('/').map(encodeURIComponent).join('/')}/json`,
+      { headers, query: { local: 'true' } },
+    );
+    if (Descriptor?.digest && !image.includes('@'))
+      task.ContainerSpec = { ...task.ContainerSpec, Image: `${image}@${Descriptor.digest}` };
+    const id = Descriptor?.annotations?.['skein.image-id'];
+    if (id) onLocal?.(id);
+    const platforms = Platforms?.map(({ architecture, os }) => ({ Architecture: architecture ?? '', OS: os ?? '' }));
+    if (platforms?.length) task.Placement = { ...task.Placement, Platforms: platforms };
+    return [];
+  } catch (error) {
+    if (!(error instanceof CommandError)) throw error;
+    return [digestWarning(image)];
+  }
+}
