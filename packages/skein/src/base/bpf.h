@@ -28,7 +28,7 @@ typedef __u64 u64;
 #define SYN 0x02
 #define RST 0x04
 #define ACK 0x10
-/* Ports of the doctor's probes (diagnosis/facts/probes.ts). */
+/* Ports of the doctor's probes (observe/facts/probes.ts). */
 #define PROBED_PORT 9
 #define PROBING_PORT 61009
 

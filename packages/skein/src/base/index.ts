@@ -1,6 +1,6 @@
 /**
- * common: errors, identifiers, time, the logger, the event bus and helpers that every folder may use. It imports no other
- * folder.
+ * base: errors, identifiers, time, retries, processes, the logger, the event bus and other helpers. Its subfolders have
+ * the data root's files, policy, templates and the messages of the protocols. It imports no other folder.
  */
 
 export { type Clock, delay, longestTimeoutMs, systemClock, type Timer, unlessAborted, withTimeout } from './clock.ts';

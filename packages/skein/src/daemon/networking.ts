@@ -4,7 +4,7 @@ import { NetworkNamespace } from '@skein/netlink';
 import { predefinedId } from '../api/index.ts';
 import { createLoadBalancer } from '../net/balancer/index.ts';
 import { createDiscovery } from '../net/discovery/index.ts';
-import { HostGuard, NodeNetworks } from '../net/local/index.ts';
+import { HostFirewall, NodeNetworks } from '../net/local/index.ts';
 import { createOverlayDriver } from '../net/overlay/index.ts';
 import { ContainerNamespaces, ContainerNetwork, ingressSandboxId } from '../net/sandbox/index.ts';
 import { type ContainerInspect, type ContainerRuntime, unifiedCgroup } from '../runtime/container/index.ts';
@@ -20,10 +20,12 @@ export async function openNetworking(daemon: DaemonProcess) {
   const host = parts.use(NetworkNamespace.current());
   const logger = log('network');
   const separatesLinks = !settings['ip-forward-no-drop'];
-  const guard = parts.use(new HostGuard({ host, stateDirectory: layout.guard, separatesLinks, logger }));
-  guard.keepUserChain();
+  const hostFirewall = parts.use(
+    new HostFirewall({ host, stateDirectory: layout.hostFirewall, separatesLinks, logger }),
+  );
+  hostFirewall.keepUserChain();
   const addressPools = settings['default-address-pools'];
-  const shared = { guard, addressPools, nameservers: hostNameservers, events, logger };
+  const shared = { hostFirewall, addressPools, nameservers: hostNameservers, events, logger };
   const fastPath = settings['fast-path'];
   const overlay = parts.use(
     createOverlayDriver({ ...shared, stateDirectory: layout.overlay, namespaceDirectory, fastPath }),

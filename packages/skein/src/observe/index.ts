@@ -1,9 +1,9 @@
 /**
  * observe: finds out why packets do not arrive.
  *
- * `facts/` describes this host: what the daemon knows, and what the kernel
- * contains. `doctor/` compares the facts of all hosts and reports findings; it is a set of pure functions. `trace/` follows
- * packets between two containers. `traffic/` counts who talks to whom.
+ * `facts/` describes this host: what the daemon knows, and what the kernel contains. `doctor/` compares the facts of all
+ * hosts and reports findings; it is a set of pure functions. `trace/` follows packets between two containers. `traffic/`
+ * counts the traffic between endpoints.
  */
 
 export { BackgroundDoctor } from './background.ts';

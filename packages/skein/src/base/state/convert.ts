@@ -1,6 +1,6 @@
 /**
- * Brings a data root to the current format. A migration only plans its changes. The runner copies the affected files, stores
- * the plan, and applies it. After a crash it applies the stored plan again, so no migration sees half-migrated data.
+ * Brings a data root to the current format. A conversion only plans its changes. The runner copies the affected files, stores
+ * the plan, and applies it. After a crash it applies the stored plan again, so no conversion sees half-converted data.
  */
 import { existsSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
@@ -18,7 +18,7 @@ export interface FileChange {
   readonly content: string | null;
 }
 
-export interface MigrationContext {
+export interface ConversionContext {
   readonly dataRoot: string;
   readonly execRoot: string;
   readonly logger: Logger;
@@ -27,13 +27,13 @@ export interface MigrationContext {
 }
 
 /** The step from one format to the next. Its functions change no stored file. */
-export interface Migration {
+export interface Conversion {
   readonly from: number;
   /** @returns whether a data root without a format file has the format `from`. */
-  detect(context: MigrationContext): boolean;
-  plan(context: MigrationContext): readonly FileChange[] | Promise<readonly FileChange[]>;
+  detect(context: ConversionContext): boolean;
+  plan(context: ConversionContext): readonly FileChange[] | Promise<readonly FileChange[]>;
   /** Adds to the exec root what the new files refer to. It must be safe to repeat, and must not disturb the old version. */
-  prepare?(context: MigrationContext): Promise<void>;
+  prepare?(context: ConversionContext): Promise<void>;
 }
 
 const planShape = z.object({
@@ -42,35 +42,35 @@ const planShape = z.object({
 });
 type Plan = z.infer<typeof planShape>;
 
-/** @param migrations the oldest first. @throws DamagedState, or SkeinError FailedPrecondition for an unknown format. */
-export async function migrate(context: MigrationContext, migrations: readonly Migration[]): Promise<void> {
+/** @param conversions the oldest first. @throws DamagedState, or SkeinError FailedPrecondition for an unknown format. */
+export async function convert(context: ConversionContext, conversions: readonly Conversion[]): Promise<void> {
   const { dataRoot, logger } = context;
   const marked = resume(dataRoot);
-  const found = marked ?? migrations.find((migration) => migration.detect(context))?.from ?? hostFormat;
+  const found = marked ?? conversions.find((conversion) => conversion.detect(context))?.from ?? hostFormat;
   if (marked === undefined && found === hostFormat) mark(context);
   for (let from = found; from < hostFormat; from++) {
-    const migration = migrations.find((candidate) => candidate.from === from);
-    if (!migration)
+    const conversion = conversions.find((candidate) => candidate.from === from);
+    if (!conversion)
       throw new SkeinError('FailedPrecondition', `${dataRoot} has format ${from}: upgrade to an earlier Skein first`);
-    const plan: Plan = { to: from + 1, changes: await migration.plan(context) };
+    const plan: Plan = { to: from + 1, changes: await conversion.plan(context) };
     const backup = join(layoutOf(dataRoot).backups, `format-${from}`);
     for (const { path } of plan.changes) {
       if (existsSync(join(dataRoot, path))) write(join(backup, path), readFileSync(join(dataRoot, path)));
     }
-    await migration.prepare?.(context);
-    writeDurablySync(layoutOf(dataRoot).migration, JSON.stringify(plan));
+    await conversion.prepare?.(context);
+    writeDurablySync(layoutOf(dataRoot).conversion, JSON.stringify(plan));
     apply(dataRoot, plan);
     logger.info({ from, to: plan.to, files: plan.changes.length, backup }, 'migrated the stored state');
   }
 }
 
-/** Completes an interrupted migration. @returns the format afterwards; undefined for an unmarked data root. */
+/** Completes an interrupted conversion. @returns the format afterwards; undefined for an unmarked data root. */
 function resume(dataRoot: string): number | undefined {
-  const { migration, backups } = layoutOf(dataRoot);
+  const { conversion, backups } = layoutOf(dataRoot);
   const format = readFormat(dataRoot);
-  const plan = readStored(migration, json(planShape), `remove it and copy the files in ${backups} back`);
+  const plan = readStored(conversion, json(planShape), `remove it and copy the files in ${backups} back`);
   if (!plan) return format;
-  requireKnownFormat(migration, plan.to);
+  requireKnownFormat(conversion, plan.to);
   apply(dataRoot, plan);
   return plan.to;
 }
@@ -81,7 +81,7 @@ function apply(dataRoot: string, { to, changes }: Plan): void {
     else write(join(dataRoot, path), content);
   }
   writeFormat(dataRoot, to);
-  removeDurably(layoutOf(dataRoot).migration);
+  removeDurably(layoutOf(dataRoot).conversion);
 }
 
 function write(path: string, content: string | Uint8Array): void {
@@ -90,7 +90,7 @@ function write(path: string, content: string | Uint8Array): void {
 }
 
 /** Users need the daemon to make room on a full disk. The next start detects the format again. */
-function mark({ dataRoot, logger }: MigrationContext): void {
+function mark({ dataRoot, logger }: ConversionContext): void {
   try {
     writeFormat(dataRoot, hostFormat);
   } catch (error) {

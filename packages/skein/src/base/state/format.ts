@@ -5,7 +5,7 @@ import { layoutOf } from './layout.ts';
 import { json, readStored } from './reader.ts';
 import { writeDurablySync } from './writer.ts';
 
-/** Raise it, and add a migration, when the previous release would misread a file that this one writes. */
+/** Raise it, and add a conversion, when the previous release would misread a file that this one writes. */
 export const hostFormat = 2;
 
 const shape = z.looseObject({ format: z.int().positive() });

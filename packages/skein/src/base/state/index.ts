@@ -1,13 +1,13 @@
 /**
  * state: the files in the data root. It owns their layout, the durable writer, reading with schemas, the format version and
- * migrations. Each other folder defines the content of its own files.
+ * conversions. Each other folder defines the content of its own files.
  */
 
 export { Audit, type Loss } from './audit.ts';
 export { Collection, keysIn, recordPath } from './collection.ts';
-export { guardAgainstDowngrade } from './conversions/format-1/downgrade-barrier.ts';
-export { migrations } from './conversions/index.ts';
-export { migrate } from './convert.ts';
+export { ensureDowngradeBarrier } from './conversions/format-1/downgrade-barrier.ts';
+export { conversions } from './conversions/index.ts';
+export { convert } from './convert.ts';
 export { type Damage, DamagedState, damagedSuffix } from './damage.ts';
 export { databaseFiles, readDatabase } from './database.ts';
 export { hostFormat } from './format.ts';

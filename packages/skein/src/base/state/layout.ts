@@ -7,7 +7,7 @@ export function layoutOf(dataRoot: string) {
   const at = (path: string): string => join(dataRoot, path);
   return {
     format: at('format.json'),
-    migration: at('migration.json'),
+    conversion: at('migration.json'),
     backups: at('migration-backups'),
     giveUp: at('give-up-damaged'),
     setAside: at('set-aside'),
@@ -20,7 +20,7 @@ export function layoutOf(dataRoot: string) {
     standalone: at('local'),
     names: at('names.json'),
     overlay: at('network'),
-    guard: at('network/guard'),
+    hostFirewall: at('network/guard'),
     nodeNetworks: at('network/bridges'),
     sandboxes: at('sandbox'),
     swarm: at('swarm'),
@@ -35,5 +35,5 @@ const relative = layoutOf('');
 /** The daemon creates these entries in its data root. Other programs may have files there, for example in /srv. */
 export const dataNames: readonly string[] = [
   ...Object.values(relative).filter((path) => !path.includes('/')),
-  ...[relative.format, relative.migration, relative.engineId, relative.names].map((name) => name + unfinishedSuffix),
+  ...[relative.format, relative.conversion, relative.engineId, relative.names].map((name) => name + unfinishedSuffix),
 ];

@@ -13,7 +13,7 @@ import { type KeptRecord, newKeeperName, publishKept } from '../../net/discovery
 import { decodeRecord, endpointTable } from '../../net/discovery/records.ts';
 import { RememberedNames } from '../../net/discovery/remembered.ts';
 import { plainAddress } from '../../net/links/index.ts';
-import { OverlayStandIn } from '../../net/overlay/keeper-overlay.ts';
+import { KeeperOverlay } from '../../net/overlay/keeper-overlay.ts';
 import { keysFor } from '../../net/sandbox/cluster-keys.ts';
 import { createGossip } from '../../net/sandbox/gossip.ts';
 import { ContainerStore } from '../../runtime/container/state.ts';
@@ -34,13 +34,13 @@ export async function runKeeperGossip([dataRoot = '', execRoot = '', keeperPid]:
   // If the keeper is killed, nobody else would make way for the next daemon.
   koffi.load(null).func('int prctl(int option, unsigned long value)')(setParentDeathSignal, kill);
   const place = readPlace(execRoot);
-  if (place !== undefined && process.ppid === Number(keeperPid)) await standIn(place, dataRoot, execRoot, logger);
+  if (place !== undefined && process.ppid === Number(keeperPid)) await followGossip(place, dataRoot, execRoot, logger);
   process.exit(0);
 }
 
-async function standIn(place: StoredPlace, dataRoot: string, execRoot: string, logger: Logger): Promise<void> {
+async function followGossip(place: StoredPlace, dataRoot: string, execRoot: string, logger: Logger): Promise<void> {
   const layout = layoutOf(dataRoot);
-  const overlay = new OverlayStandIn({
+  const overlay = new KeeperOverlay({
     stateDirectory: layout.overlay,
     namespaceDirectory: join(execRoot, 'netns'),
     copyDirectory: keeperFiles(execRoot).overlayState,
@@ -72,7 +72,7 @@ async function standIn(place: StoredPlace, dataRoot: string, execRoot: string, l
 /** Keeps the names of this host's containers in the gossip until the last one has exited. */
 async function publishNames(parts: {
   gossip: NetworkDB;
-  overlay: OverlayStandIn;
+  overlay: KeeperOverlay;
   running: RunningContainers;
   names: RememberedNames;
   yieldsAtMs: number;

@@ -1,9 +1,10 @@
 /**
- * keeper: one process per host that stands in for the daemon while it is away (docs/adr/0020-keeper.md).
+ * keeper: one process per host that keeps the containers working while the daemon is away (docs/adr/0020-keeper.md).
  *
  * It holds the API's socket, so that the socket keeps its identity. While the daemon runs, it is only a shell that waits for
- * the daemon's end. Then it becomes `skein keeper` (stand-in.ts), answers the containers' lookups and logs their output. Its
- * child (gossip.ts) follows the other hosts' containers. Each daemon replaces the keeper that it finds. The keeper owns `<exec-root>/keeper`.
+ * the daemon's end. Then it becomes `skein keeper` (run.ts), answers the containers' lookups and logs their output. Its
+ * child (gossip.ts) follows the other hosts' containers. Each daemon replaces the keeper that it finds.
+ * The keeper owns `<exec-root>/keeper`.
  */
 export { keeperFiles, ownCommand } from './files.ts';
 export { Keeper } from './keeper.ts';

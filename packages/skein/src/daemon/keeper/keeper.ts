@@ -109,7 +109,8 @@ export class Keeper implements Disposable {
   }
 
   /**
-   * Lets the keeper answer lookups before the daemon stops to. It takes the output at disposal.
+   * Wakes the keeper, so that it answers lookups before the daemon closes its DNS servers. The keeper takes over the
+   * containers' output later, when this object is disposed.
    * @param isRestart whether clients of the API should wait for the next daemon.
    */
   async wake({ isRestart }: { isRestart: boolean }): Promise<void> {

@@ -5,8 +5,8 @@ import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promi
 import { createLogger, errorText, type Logger, SerialQueue } from '../../base/index.ts';
 import { layoutOf } from '../../base/state/layout.ts';
 import { lockHolder } from '../../base/state/lock.ts';
-import { DnsStandIn } from '../../net/discovery/keeper-dns.ts';
-import { OutputStandIn } from '../../runtime/container/process/keeper-output.ts';
+import { KeeperDns } from '../../net/discovery/keeper-dns.ts';
+import { KeeperOutput } from '../../runtime/container/process/keeper-output.ts';
 import { descriptors, keeperFiles, noRestart, readRecord, removeSocket, type SocketFile } from './files.ts';
 import { GossipProcess } from './gossip-process.ts';
 import { Refusals } from './refusals.ts';
@@ -21,7 +21,7 @@ export async function runKeeper([dataRoot = '', execRoot = '']: readonly string[
   const logger = createLogger('info');
   // The socket would lose its identity with this process.
   process.on('uncaughtException', (error) => logger.error({ err: error }, 'the keeper failed, and continues'));
-  const reason = await new StandIn(dataRoot, execRoot, logger).run();
+  const reason = await new KeeperRun(dataRoot, execRoot, logger).run();
   logger.info({ pid: process.pid, reason }, 'the keeper ends');
   process.exit(0);
 }
@@ -36,12 +36,12 @@ function answer(parent: Socket): void {
   }
 }
 
-class StandIn {
+class KeeperRun {
   readonly #dataRoot: string;
   readonly #execRoot: string;
   readonly #logger: Logger;
-  readonly #dns: DnsStandIn;
-  readonly #output: OutputStandIn;
+  readonly #dns: KeeperDns;
+  readonly #output: KeeperOutput;
   readonly #gossip: GossipProcess;
   readonly #refusals: Refusals;
   /** Starting daemons, and whether each has asked for the output. BOUNDED by the processes of root. */
@@ -57,8 +57,8 @@ class StandIn {
     this.#dataRoot = dataRoot;
     this.#execRoot = execRoot;
     this.#logger = logger;
-    this.#dns = new DnsStandIn({ namesFile: names, serversFile: keeperFiles(execRoot).dnsServers, logger });
-    this.#output = new OutputStandIn({ stateDirectory: containers, runDirectory: `${execRoot}/containers`, logger });
+    this.#dns = new KeeperDns({ namesFile: names, serversFile: keeperFiles(execRoot).dnsServers, logger });
+    this.#output = new KeeperOutput({ stateDirectory: containers, runDirectory: `${execRoot}/containers`, logger });
     this.#gossip = new GossipProcess(dataRoot, execRoot, logger);
     this.#refusals = new Refusals(descriptors.api, logger);
   }

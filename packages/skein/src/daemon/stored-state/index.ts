@@ -1,14 +1,14 @@
-/** Migrates and checks the data root, before the daemon changes anything in containerd or the kernel. */
+/** Convertes and checks the data root, before the daemon changes anything in containerd or the kernel. */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { type Logger, SkeinError } from '../../base/index.ts';
 import {
   Audit,
+  conversions,
+  convert,
   DamagedState,
-  guardAgainstDowngrade,
+  ensureDowngradeBarrier,
   layoutOf,
-  migrate,
-  migrations,
   namesIn,
   removeDurably,
   setAsideIn,
@@ -46,7 +46,7 @@ export async function openStoredState(paths: Paths, logger: Logger, isPurge = fa
     toStop: new Set(),
     logger,
   };
-  await migrateReadable(paths, context);
+  await convertReadable(paths, context);
   const engineId = auditAll(context);
   const { findings } = context.audit;
   if (findings.length > 0 && !givesUp) throw refusal(new DamagedState(findings), layout.giveUp);
@@ -57,18 +57,18 @@ export async function openStoredState(paths: Paths, logger: Logger, isPurge = fa
     if (!path.endsWith('-wal')) setAside(path);
   }
   removeDurably(layout.giveUp);
-  guardAgainstDowngrade({ ...paths, logger });
+  ensureDowngradeBarrier({ ...paths, logger });
   return { engineId: engineId ?? createEngineId(context), hasLosses: findings.length > 0, toStop: context.toStop };
 }
 
-/** A migration stops at the first file that it cannot read, and starts again if that file is given up. */
-async function migrateReadable(
+/** A conversion stops at the first file that it cannot read, and starts again if that file is given up. */
+async function convertReadable(
   paths: Paths,
   { audit, layout, givesUp, setAside, logger }: AuditContext,
 ): Promise<void> {
   for (;;) {
     try {
-      return await migrate({ ...paths, logger, givesUp }, migrations);
+      return await convert({ ...paths, logger, givesUp }, conversions);
     } catch (error) {
       if (!(error instanceof DamagedState)) throw error;
       if (!givesUp) throw refusal(error, layout.giveUp);

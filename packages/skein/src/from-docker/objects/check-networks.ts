@@ -31,7 +31,7 @@ export async function checkNetworks(networks: readonly Network[], present: reado
   using trial = new NodeNetworks({
     host,
     // The copy forwards no packets.
-    guard: { forward: () => {}, release: () => {} },
+    hostFirewall: { forward: () => {}, release: () => {} },
     stateDirectory: join(directory.path, 'networks'),
     defaultId: newHexId(),
     events: new EventBus(),

@@ -6,7 +6,7 @@
 import type { NetworkDB } from '@skein/gossip';
 import { NetworkNamespace } from '@skein/netlink';
 import { everyTick, type Logger } from '../../base/index.ts';
-import { TableKeeper } from '../nftables/index.ts';
+import { TableWatch } from '../nftables/index.ts';
 import { Clients, isSctpLoaded } from './clients/clients.ts';
 import { type ConnectTime, type ConnectTimeOptions, openConnectTime } from './connect-time/index.ts';
 import { AddressWatch } from './mesh/address-watch.ts';
@@ -51,7 +51,7 @@ class Balancer implements LoadBalancer {
   readonly #host: NetworkNamespace;
   readonly #ownsHost: boolean;
   readonly #report: Report;
-  readonly #tables: TableKeeper;
+  readonly #tables: TableWatch;
   readonly #connectTime: ConnectTime;
   readonly #services: ClusterServices;
   readonly #meshPorts: MeshPorts;
@@ -66,7 +66,7 @@ class Balancer implements LoadBalancer {
     this.#ownsHost = hostNamespace === undefined;
     this.#host = hostNamespace ?? NetworkNamespace.current();
     this.#report = createReport(logger);
-    this.#tables = new TableKeeper(logger, auditIntervalMs);
+    this.#tables = new TableWatch(logger, auditIntervalMs);
     this.#connectTime = openConnectTime(options.connectTime ?? { mode: 'off', cgroup: undefined }, logger);
     this.#passes = new Passes((networks) => this.#program(networks));
     const graceMs = options.lostGraceMs ?? defaultLostGraceMs;

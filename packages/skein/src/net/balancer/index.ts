@@ -3,7 +3,11 @@
  *
  * It owns the BPF programs on the root cgroup, the nft table `skein` in containers and in the routing mesh's entrance, the
  * table `skein-ports` on the host, the flows that these tables translate, the virtual IPs on the bridges of networks, and the
- * sockets that reserve published ports. It creates no namespaces or links, and changes no other tables. docs/adr/0007-load-balancing.md explains why it does not use IPVS.
+ * sockets that reserve published ports. It creates no namespaces or links, and changes no other tables.
+ *
+ * `services/` knows the tasks of each service. `clients/` balances the connections of containers, and `mesh/` those to published
+ * ports. Both use `tables/` or `connect-time/`, and `ports/` opens the host's ports.
+ * docs/adr/0007-load-balancing.md explains why it does not use IPVS.
  */
 export { createLoadBalancer, type LoadBalancerOptions } from './balancer.ts';
 export { ipv6Listeners } from './clients/listeners.ts';

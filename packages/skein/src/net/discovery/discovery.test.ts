@@ -15,7 +15,7 @@ import { inetAddress } from '../../../../netlink/src/kernel/sockaddr.ts';
 import { silentLogger } from '../../base/index.ts';
 import { partOf } from '../../base/testing.ts';
 import { createDiscovery, type DiscoveryOptions } from './discovery.ts';
-import { DnsStandIn } from './keeper-dns.ts';
+import { KeeperDns } from './keeper-dns.ts';
 import { encodeRecord, endpointTable, recordOf } from './records.ts';
 import { openRedirect, redirectedPorts, type ServerPorts } from './redirect.ts';
 import { frame, MessageReader } from './tcp-messages.ts';
@@ -698,9 +698,9 @@ test('names of another host stay while its daemon is down or restarts', async ()
 });
 
 for (const usesPrograms of [true, false]) {
-  test(`a stand-in answers as the daemon did, without the tasks of lost hosts (${usesPrograms ? 'BPF' : 'nft'})`, async () => {
-    const files = { namesFile: `${folder}/stand-in/names`, serversFile: `${folder}/stand-in/servers` };
-    await using here = new Names('stand-in', { ...files, usesPrograms });
+  test(`the keeper answers as the daemon did, without the tasks of lost hosts (${usesPrograms ? 'BPF' : 'nft'})`, async () => {
+    const files = { namesFile: `${folder}/keeper/names`, serversFile: `${folder}/keeper/servers` };
+    await using here = new Names('keeper', { ...files, usesPrograms });
     let tell: WatchHandler = () => assert.fail('not watched');
     const watch: NetworkDB['watch'] = (_table, _network, handler) => {
       tell = handler;
@@ -716,8 +716,8 @@ for (const usesPrograms of [true, false]) {
       if (task.endpointIp === '10.0.1.4') tell({ ...record, type: 'delete', reason: 'unreachable' });
     }
     await here.discovery[Symbol.asyncDispose]();
-    using standIn = new DnsStandIn({ ...files, logger: silentLogger() });
-    await standIn.load();
+    using keeper = new KeeperDns({ ...files, logger: silentLogger() });
+    await keeper.load();
     for (const name of ['test', 'linked']) assert.deepEqual(data(await here.ask('A', name)), ['10.0.1.3']);
   });
 }

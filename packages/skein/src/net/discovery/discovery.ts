@@ -2,7 +2,7 @@
 import { type NetworkDB, NetworkDBError, type TableChange } from '@skein/gossip';
 import { type BpfProgram, NetworkNamespace } from '@skein/netlink';
 import { errorText, KeyedQueue, type Logger, SkeinError } from '../../base/index.ts';
-import { TableKeeper } from '../nftables/index.ts';
+import { TableWatch } from '../nftables/index.ts';
 import { Forwarder } from './forwarder.ts';
 import type { EndpointRecord } from './gen/agent_pb.js';
 import { NameTable } from './names.ts';
@@ -23,7 +23,7 @@ export interface DiscoveryOptions {
   readonly logger: Logger;
   /** File for all names, which a restarted daemon knows before its tasks and gossip tell it. */
   readonly namesFile?: string;
-  /** File that lists the DNS servers, for `stand-in.ts`. */
+  /** File that lists the DNS servers, for `keeper-dns.ts`. */
   readonly serversFile?: string;
   /** The namespace from which the host's DNS servers are asked; by default that of this process. */
   readonly hostNamespace?: NetworkNamespace;
@@ -64,7 +64,7 @@ class NameService implements Discovery {
   readonly #forwarder: Forwarder;
   readonly #connectionSlots = connectionSlots();
   readonly #portProgram: BpfProgram | undefined;
-  readonly #tables: TableKeeper;
+  readonly #tables: TableWatch;
   readonly #names = new NameTable();
   readonly #starting: StartingNames;
   readonly #history = new QueryHistory();
@@ -96,7 +96,7 @@ class NameService implements Discovery {
     this.#host = hostNamespace ?? NetworkNamespace.current();
     this.#forwarder = new Forwarder(forwardTimeoutMs);
     this.#portProgram = options.usesPrograms ? openPortProgram(logger) : undefined;
-    this.#tables = new TableKeeper(logger, auditIntervalMs ?? (this.#portProgram && programIntervalMs));
+    this.#tables = new TableWatch(logger, auditIntervalMs ?? (this.#portProgram && programIntervalMs));
     this.#remembered = namesFile === undefined ? undefined : new RememberedNames(namesFile, logger);
     for (const { endpointId, networkId, value } of this.#remembered?.entries() ?? []) {
       this.#learn(endpointId, networkId, value);

@@ -4,7 +4,7 @@
  * It owns the DNS server at 127.0.0.11 in each container, and gossip's `endpoint_table`. It publishes the endpoints of
  * this host and learns those of others. Names on the container's networks are answered from this table; all others are
  * forwarded. In each container's namespace it has two sockets, and a BPF program on `lo` or the nft table `skein-dns`.
- * Links, addresses and namespaces belong to `network/`.
+ * Links, addresses and namespaces belong to `links/`.
  */
 export { createDiscovery, type DiscoveryOptions } from './discovery.ts';
 export {

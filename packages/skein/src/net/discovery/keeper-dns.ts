@@ -10,7 +10,7 @@ import { type Asker, resolveQuery } from './resolve.ts';
 import { connectionSlots, DnsServer } from './server.ts';
 import { type ListedServer, readServers } from './server-list.ts';
 
-export interface DnsStandInOptions {
+export interface KeeperDnsOptions {
   /** Both as for the daemon's discovery. They are only read. */
   readonly namesFile: string;
   readonly serversFile: string;
@@ -18,9 +18,9 @@ export interface DnsStandInOptions {
 }
 
 /** Its sockets share their ports with the daemon's. */
-export class DnsStandIn implements Disposable {
+export class KeeperDns implements Disposable {
   readonly #opened = new DisposableStack();
-  readonly #options: DnsStandInOptions;
+  readonly #options: KeeperDnsOptions;
   readonly #connectionSlots = connectionSlots();
   readonly #sources = {
     names: new NameTable(),
@@ -31,7 +31,7 @@ export class DnsStandIn implements Disposable {
   /** By container ID. BOUNDED by the containers of this host. */
   readonly #askers = new Map<string, Asker>();
 
-  constructor(options: DnsStandInOptions) {
+  constructor(options: KeeperDnsOptions) {
     this.#options = options;
   }
 

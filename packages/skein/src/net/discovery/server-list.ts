@@ -1,4 +1,4 @@
-/** A file with the DNS servers of this host's containers, for the process that stands in for the daemon. */
+/** A file with the DNS servers of this host's containers, for the keeper. */
 
 import { existsSync, readFileSync } from 'node:fs';
 import { deserialize, serialize } from 'node:v8';

@@ -111,7 +111,7 @@ export class DnsServer implements Disposable {
     await using made = new AsyncDisposableStack();
     const redirect = made.use(opened);
     const known = redirect.wanted;
-    // The daemon and its stand-in overlap, so that no query finds the port closed.
+    // The daemon and its keeper overlap, so that no query finds the port closed.
     const shared = { address: resolverAddress, reusePort: true };
     const udp = await bindAt(known?.udp, (port) => udpSocketIn(namespace, { ...shared, port }));
     made.defer(() => void udp.close());

@@ -4,7 +4,7 @@ import { type NetworkNamespace, normalizeAddress } from '@skein/netlink';
 import { errorText, type Logger, RepeatedMessages, SkeinError } from '../../base/index.ts';
 import { egressLabel, type RuleSet } from '../../base/policy/index.ts';
 import { plainAddresses } from '../links/index.ts';
-import { ManagedTable, TableKeeper } from '../nftables/index.ts';
+import { ManagedTable, TableWatch } from '../nftables/index.ts';
 import { AttemptReader } from './attempts.ts';
 import { reviewFlows } from './connections.ts';
 import { type HostRules, hostShape } from './host-table.ts';
@@ -31,7 +31,7 @@ const idOf = ({ container }: EgressTask): string => container.containerId;
 export class Egress implements Disposable {
   readonly #options: EgressOptions;
   readonly #repeats: RepeatedMessages;
-  readonly #tables: TableKeeper;
+  readonly #tables: TableWatch;
   readonly #table: ManagedTable<HostRules>;
   readonly #doors: SideDoors;
   readonly #reader = new AttemptReader();
@@ -52,7 +52,7 @@ export class Egress implements Disposable {
     const { host, networkNamespace, logger, resyncIntervalMs = defaultResyncIntervalMs } = options;
     this.#options = options;
     this.#repeats = new RepeatedMessages(logger);
-    this.#tables = new TableKeeper(logger);
+    this.#tables = new TableWatch(logger);
     this.#table = ManagedTable.open(host, hostShape);
     this.#ruled = this.#table.exists() ? undefined : [];
     this.#tables.keep(this.#table, 'skein-egress');

@@ -1,7 +1,7 @@
 /** Closes the ways around the host's table: another source address on docker_gwbridge, and the ingress network. */
 import { type LinkAttachment, NetworkNamespace, RouteSocket, supportedAttachment } from '@skein/netlink';
 import { linkAlias, plainAddresses } from '../links/index.ts';
-import { ManagedTable, type TableKeeper } from '../nftables/index.ts';
+import { ManagedTable, type TableWatch } from '../nftables/index.ts';
 import { attachSourceCheck, detachSourceCheck, hasSourceCheck } from '../overlay/guard/index.ts';
 import type { EndpointState, GatewayEndpoint } from '../overlay/types.ts';
 import { type IngressRules, ingressShape } from './ingress-table.ts';
@@ -21,12 +21,12 @@ const ingressOf = ({ container }: EgressTask) => container.endpoints.find(({ net
 export class SideDoors implements Disposable {
   readonly #host: NetworkNamespace;
   readonly #pathOf: (networkId: string) => string;
-  readonly #tables: TableKeeper;
+  readonly #tables: TableWatch;
   /** Open only while it has a table, because it keeps the network's namespace alive. */
   #ingress: { readonly namespace: NetworkNamespace; readonly table: ManagedTable<IngressRules> } | undefined;
   #attachment: LinkAttachment | undefined;
 
-  constructor(host: NetworkNamespace, pathOf: (networkId: string) => string, tables: TableKeeper) {
+  constructor(host: NetworkNamespace, pathOf: (networkId: string) => string, tables: TableWatch) {
     this.#host = host;
     this.#pathOf = pathOf;
     this.#tables = tables;

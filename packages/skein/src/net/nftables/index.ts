@@ -8,4 +8,4 @@ export { fingerprint } from './fingerprint.ts';
 export { exactLink, isMatchableLink, matchedLink } from './link-names.ts';
 export { ManagedTable, type TableShape } from './managed-table.ts';
 export { Ruleset } from './ruleset.ts';
-export { TableKeeper, type TableRepair } from './table-watch.ts';
+export { type TableRepair, TableWatch } from './table-watch.ts';

@@ -6,7 +6,7 @@ import { type NetworkNamespace, Nftables, type NftObject } from '@skein/netlink'
 import { TestNamespaces } from '../../../../netlink/src/testing.ts';
 import { silentLogger } from '../../base/index.ts';
 import { eventually } from '../../base/testing.ts';
-import { ManagedTable, TableKeeper, type TableShape } from './index.ts';
+import { ManagedTable, type TableShape, TableWatch } from './index.ts';
 
 const table = { family: 'ip', name: 'ours' } as const;
 const chain: NftObject = {
@@ -75,8 +75,8 @@ test('foreign changes are noticed between two changes of another table by Skein'
   assert.ok(!ours.repair());
 });
 
-test('the keeper checks all tables, even if one cannot be repaired, and ignores released ones', async () => {
-  using keeper = new TableKeeper(silentLogger(), 10);
+test('the watch checks all tables, even if one cannot be repaired, and ignores released ones', async () => {
+  using watch = new TableWatch(silentLogger(), 10);
   const looks = new Map<string, number>();
   const looked = (name: string): (() => boolean) => {
     return () => {
@@ -86,10 +86,10 @@ test('the keeper checks all tables, even if one cannot be repaired, and ignores 
     };
   };
   const released = { repair: looked('released') };
-  keeper.keep({ repair: looked('broken') }, 'of the broken one');
-  keeper.keep({ repair: looked('whole') }, 'of the whole one');
-  keeper.keep(released, 'of the released one');
-  keeper.release(released);
+  watch.keep({ repair: looked('broken') }, 'of the broken one');
+  watch.keep({ repair: looked('whole') }, 'of the whole one');
+  watch.keep(released, 'of the released one');
+  watch.release(released);
   for (let tries = 0; tries < 500 && (looks.get('whole') ?? 0) < 3; tries++) await sleep(10);
   assert.ok((looks.get('whole') ?? 0) >= 3 && (looks.get('broken') ?? 0) >= 3, JSON.stringify([...looks]));
   assert.equal(looks.get('released'), undefined);
@@ -98,26 +98,26 @@ test('the keeper checks all tables, even if one cannot be repaired, and ignores 
 /** A kept table that counts its checks. */
 function kept(stack: DisposableStack, namespace: NetworkNamespace, ports: readonly number[]) {
   const ours = stack.use(ManagedTable.open(namespace, shape));
-  const keeper = stack.use(new TableKeeper(silentLogger()));
+  const watch = stack.use(new TableWatch(silentLogger()));
   const repair = mock.fn(() => ours.repair());
-  keeper.keep({ repair }, 'of the test');
+  watch.keep({ repair }, 'of the test');
   ours.apply(ports);
-  return { ours, keeper, checks: () => repair.mock.callCount() };
+  return { ours, watch, checks: () => repair.mock.callCount() };
 }
 
 /** Less than the time between two checks without a reason. */
 const repairTimeoutMs = 20_000;
 
-test('the keeper checks a table after a change by another program, but not after one by Skein', async () => {
+test('the watch checks a table after a change by another program, but not after one by Skein', async () => {
   using stack = new DisposableStack();
   const namespace = stack.use(new TestNamespaces('events')).create('host');
-  const { ours, keeper, checks } = kept(stack, namespace, [80]);
+  const { ours, watch, checks } = kept(stack, namespace, [80]);
   ours.apply([80, 81]);
   await sleep(600);
   assert.equal(checks(), 0);
   stack.use(Nftables.open(namespace)).deleteTable(table);
   await eventually('the table is restored', () => ours.exists(), repairTimeoutMs);
-  assert.equal(keeper.repairs().length, 1);
+  assert.equal(watch.repairs().length, 1);
 });
 
 test('a table is restored even if the kernel drops the notification of its change', async () => {
@@ -138,7 +138,7 @@ test('a table that the kernel has refused is tried again without a notification'
   const namespace = stack.use(new TestNamespaces('refused')).create('host');
   const { ours, checks } = kept(stack, namespace, [80]);
   assert.throws(() => ours.apply([100_000]));
-  await eventually('the keeper has tried twice', () => checks() >= 2, repairTimeoutMs);
+  await eventually('the watch has tried twice', () => checks() >= 2, repairTimeoutMs);
 });
 
 test('the tables of a namespace share their descriptors, and the last one closes them', async () => {

@@ -30,7 +30,7 @@ export interface Repairable {
 }
 
 /** Checks tables when the kernel reports a change by another program, restores them, and logs that. */
-export class TableKeeper implements Disposable {
+export class TableWatch implements Disposable {
   readonly #logger: Logger;
   /** Table → its description in the log. BOUNDED by the containers of this host. */
   readonly #tables = new Map<Repairable, string>();

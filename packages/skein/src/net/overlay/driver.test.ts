@@ -13,7 +13,7 @@ import { EventBus } from '../../base/index.ts';
 import { eventually } from '../../base/testing.ts';
 import { loadBalancerNamespaceName, networkNamespaceName } from '../links/index.ts';
 import { reaches, show } from '../links/testing.ts';
-import type { HostGuard } from '../local/firewall/host-firewall.ts';
+import type { HostFirewall } from '../local/firewall/host-firewall.ts';
 import { createOverlayDriver } from './driver.ts';
 import { steadyFlow, type TestHost, TestUnderlay, testContainer, testNetwork } from './testing.ts';
 import type { OverlayNetwork } from './types.ts';
@@ -145,10 +145,20 @@ test('a host whose rules cannot be changed joins the cluster, and logs why they 
   const refuse = (): never => {
     throw new Error('nftables: Operation not permitted');
   };
-  const guard = { enterSwarm: refuse, leaveSwarm: refuse, refresh: refuse, forward: () => {}, release: () => {} };
+  const hostFirewall = {
+    enterSwarm: refuse,
+    leaveSwarm: refuse,
+    refresh: refuse,
+    forward: () => {},
+    release: () => {},
+  };
   const { stateDirectory, namespaceDirectory, namespace: hostNamespace, node, vtep } = host;
   const options = { stateDirectory, namespaceDirectory, hostNamespace, logger, events: new EventBus() };
-  const driver = createOverlayDriver({ ...options, guard: guard as unknown as HostGuard, resyncIntervalMs: 10 });
+  const driver = createOverlayDriver({
+    ...options,
+    hostFirewall: hostFirewall as unknown as HostFirewall,
+    resyncIntervalMs: 10,
+  });
   await driver.joinCluster({ gossip: node.asNetworkDB(), vtep, dataPathPort: 4789 });
   await eventually(
     () => lines.join(''),

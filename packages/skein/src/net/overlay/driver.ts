@@ -7,8 +7,8 @@ import { type EventBus, errorText, type Logger, SerialQueue, SkeinError } from '
 import type { Member, RuleSet } from '../../base/policy/index.ts';
 import { foreignSubnets, gatewayBridgeName, hasIpv6 } from '../links/index.ts';
 import type { AddressPool, NodeNetworkCreate } from '../local/index.ts';
-import { HostGuard } from '../local/index.ts';
-import { TableKeeper } from '../nftables/index.ts';
+import { HostFirewall } from '../local/index.ts';
+import { TableWatch } from '../nftables/index.ts';
 import { overlayContainer, placedEndpoints, withNetworks } from './container-plan.ts';
 import type { FastPathMode } from './fast-path/index.ts';
 import { Gateway } from './gateway/gateway.ts';
@@ -48,7 +48,7 @@ export interface OverlayDriverOptions {
   /** The host's own namespace. Default: the process's. */
   readonly hostNamespace?: NetworkNamespace;
   /** Shared with the other bridges of this host; by default the driver has its own. */
-  readonly guard?: HostGuard;
+  readonly hostFirewall?: HostFirewall;
   /** Pools of subnets for docker_gwbridge; Docker's by default. */
   readonly addressPools?: readonly AddressPool[] | undefined;
   /** @returns the plain addresses of the host's DNS servers, which no new subnet should hide. */
@@ -61,7 +61,7 @@ export interface OverlayDriverOptions {
   readonly adoptionGraceMs?: number;
 }
 
-const cannotGuard = "cannot update the rules of this host's forwarding";
+const cannotUpdateFirewall = "cannot update the rules of this host's forwarding";
 /** Two bulk syncs of the gossip, which come every 30 s. Records that are still missing do not exist. */
 const defaultAdoptionGraceMs = 60_000;
 
@@ -73,29 +73,30 @@ export function createOverlayDriver(options: OverlayDriverOptions): OverlayDrive
 class Driver implements OverlayDriver {
   readonly #host: OverlayHost;
   readonly #ownsHostNamespace: boolean;
-  readonly #guard: HostGuard;
-  readonly #ownsGuard: boolean;
+  readonly #hostFirewall: HostFirewall;
+  readonly #ownsFirewall: boolean;
   readonly #gateway: Gateway;
   readonly #nameservers: OverlayDriverOptions['nameservers'];
   readonly #networks: LocalNetworks;
   readonly #containers: OverlayContainers;
   /** Calls to the kernel are synchronous, and removing a link takes tens of milliseconds. Other work runs between them. */
   readonly #queue = new SerialQueue("this host's networks", turn);
-  readonly #tables: TableKeeper;
+  readonly #tables: TableWatch;
   readonly #resync: NodeJS.Timeout;
 
   constructor(options: OverlayDriverOptions) {
     const { stateDirectory, namespaceDirectory, logger, events } = options;
     this.#ownsHostNamespace = options.hostNamespace === undefined;
-    this.#tables = new TableKeeper(logger);
+    this.#tables = new TableWatch(logger);
     const namespace = options.hostNamespace ?? NetworkNamespace.current();
     const state = new OverlayState(stateDirectory, logger);
     const fastPath = options.fastPath ?? 'auto';
     this.#host = openOverlayHost({ namespace, namespaceDirectory, state, fastPath, tables: this.#tables, logger });
-    this.#ownsGuard = options.guard === undefined;
-    this.#guard =
-      options.guard ?? new HostGuard({ host: namespace, stateDirectory: join(stateDirectory, 'guard'), logger });
-    this.#gateway = new Gateway(this.#host.namespace, this.#host.state, this.#guard, options);
+    this.#ownsFirewall = options.hostFirewall === undefined;
+    this.#hostFirewall =
+      options.hostFirewall ??
+      new HostFirewall({ host: namespace, stateDirectory: join(stateDirectory, 'guard'), logger });
+    this.#gateway = new Gateway(this.#host.namespace, this.#host.state, this.#hostFirewall, options);
     this.#nameservers = options.nameservers;
     this.#tables.keep(this.#gateway.firewall, `of ${gatewayBridgeName}`);
     this.#networks = new LocalNetworks(this.#host, events, options.adoptionGraceMs ?? defaultAdoptionGraceMs);
@@ -133,7 +134,7 @@ class Driver implements OverlayDriver {
 
   async joinCluster(attachment: ClusterAttachment): Promise<void> {
     await this.#queue.run(async () => {
-      orLog(this.#host, {}, cannotGuard, () => this.#guard.enterSwarm(attachment.dataPathPort));
+      orLog(this.#host, {}, cannotUpdateFirewall, () => this.#hostFirewall.enterSwarm(attachment.dataPathPort));
       this.#repairGateway();
       await this.#networks.join(attachment);
     });
@@ -167,7 +168,7 @@ class Driver implements OverlayDriver {
   async leaveCluster({ removeGateway }: { removeGateway: boolean }): Promise<void> {
     await this.#queue.run(() => {
       this.#networks.leave();
-      if (removeGateway) orLog(this.#host, {}, cannotGuard, () => this.#guard.leaveSwarm());
+      if (removeGateway) orLog(this.#host, {}, cannotUpdateFirewall, () => this.#hostFirewall.leaveSwarm());
       const isNeeded = this.#containers.gatewayAddresses().size > 0 || this.#gateway.stored?.prepared !== undefined;
       if (removeGateway && !isNeeded) this.#gateway.remove();
     });
@@ -265,7 +266,7 @@ class Driver implements OverlayDriver {
     this.#host.encryption[Symbol.dispose]();
     this.#host.underlay[Symbol.dispose]();
     this.#gateway[Symbol.dispose]();
-    if (this.#ownsGuard) this.#guard[Symbol.dispose]();
+    if (this.#ownsFirewall) this.#hostFirewall[Symbol.dispose]();
     if (this.#ownsHostNamespace) this.#host.namespace[Symbol.dispose]();
   }
 
@@ -277,7 +278,7 @@ class Driver implements OverlayDriver {
     this.#host.underlay.resynchronize();
     this.#networks.resynchronize();
     if (!this.#host.repairs.isPaused) this.#host.encryption.resynchronize();
-    orLog(this.#host, {}, cannotGuard, () => this.#guard.refresh());
+    orLog(this.#host, {}, cannotUpdateFirewall, () => this.#hostFirewall.refresh());
     if (this.#gateway.stored !== undefined) this.#repairGateway();
     if (this.#containers.outgrown().length === 0) return;
     this.#queue

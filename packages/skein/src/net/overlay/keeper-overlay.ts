@@ -8,7 +8,7 @@ import { NetworkNamespace } from '@skein/netlink';
 import { EventBus, errorText, everyTick, type Logger, longestTimeoutMs } from '../../base/index.ts';
 import type { RuleSet } from '../../base/policy/index.ts';
 import { plainAddress } from '../links/index.ts';
-import { TableKeeper } from '../nftables/index.ts';
+import { TableWatch } from '../nftables/index.ts';
 import { placedEndpoints, renewContainer, withNetworks } from './container-plan.ts';
 import type { FastPathMode } from './fast-path/index.ts';
 import { LocalNetworks } from './local-networks.ts';
@@ -17,7 +17,7 @@ import { decodePeer, peerTable } from './peers/peer-exchange.ts';
 import { OverlayState, type StoredContainer } from './state.ts';
 import type { ClusterAttachment, EncryptionKey } from './types.ts';
 
-export interface OverlayStandInOptions {
+export interface KeeperOverlayOptions {
   /** Both as for the daemon's driver. The first one is only read. */
   readonly stateDirectory: string;
   readonly namespaceDirectory: string;
@@ -37,7 +37,7 @@ export interface KeptEndpoint {
 }
 
 /** It works until its process ends. */
-export class OverlayStandIn {
+export class KeeperOverlay {
   readonly #host: OverlayHost;
   readonly #networks: LocalNetworks;
   readonly #containers: readonly StoredContainer[];
@@ -45,11 +45,11 @@ export class OverlayStandIn {
   readonly #yielded = new Set<string>();
 
   /** Changes nothing in the kernel yet. @throws DamagedState */
-  constructor({ stateDirectory, copyDirectory, ...options }: OverlayStandInOptions) {
+  constructor({ stateDirectory, copyDirectory, ...options }: KeeperOverlayOptions) {
     rmSync(copyDirectory, { recursive: true, force: true });
     cpSync(stateDirectory, copyDirectory, { recursive: true });
     const state = new OverlayState(copyDirectory, options.logger);
-    const tables = new TableKeeper(options.logger);
+    const tables = new TableWatch(options.logger);
     this.#host = openOverlayHost({ ...options, namespace: NetworkNamespace.current(), state, tables });
     // Its gossip may be cut off, for example by new keys. So a missing record never proves that a peer is gone.
     this.#networks = new LocalNetworks(this.#host, new EventBus(), longestTimeoutMs);

@@ -1,7 +1,7 @@
 import type { NetworkNamespace } from '@skein/netlink';
 import { errorText, type Logger } from '../../base/index.ts';
 import { isNetworkNamespaceName, NamespaceDirectory } from '../links/index.ts';
-import type { TableKeeper } from '../nftables/index.ts';
+import type { TableWatch } from '../nftables/index.ts';
 import { Encryption } from './encryption/encryption.ts';
 import { type FastPath, type FastPathMode, openFastPath } from './fast-path/index.ts';
 import { Enforcement } from './guard/index.ts';
@@ -27,7 +27,7 @@ export interface OverlayHost {
 
 export function openOverlayHost(
   parts: Pick<OverlayHost, 'namespace' | 'state' | 'logger'> &
-    Readonly<{ namespaceDirectory: string; fastPath: FastPathMode; tables: TableKeeper }>,
+    Readonly<{ namespaceDirectory: string; fastPath: FastPathMode; tables: TableWatch }>,
 ): OverlayHost {
   const { namespace, namespaceDirectory, state, fastPath, tables, logger } = parts;
   return {

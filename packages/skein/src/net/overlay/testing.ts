@@ -45,7 +45,7 @@ function split(path: string): { networkId: string; table: string; key: string } 
   return { networkId, table, key };
 }
 
-/** One host's node, with the parts of NetworkDB that `network/` and `discovery/` use. */
+/** One host's node, with the parts of NetworkDB that `overlay/` and `discovery/` use. */
 export class TestNode {
   readonly nodeName: string;
   readonly address: { readonly host: string; readonly port: number };

@@ -45,11 +45,11 @@ async function daemonOn({ underlay, host }: Scene, running: string[] = []) {
   await host.driver[Symbol.asyncDispose]();
   host.driver = underlay.driverFor(host);
   const { namespace, driver: overlay } = host;
-  const guard = { forward: () => undefined, release: () => undefined };
+  const hostFirewall = { forward: () => undefined, release: () => undefined };
   const stateDirectory = join(host.stateDirectory, 'bridges');
   const events = new EventBus();
   const nodeNetworks = parts.use(
-    new NodeNetworks({ host: namespace, guard, stateDirectory, defaultId, events, logger }),
+    new NodeNetworks({ host: namespace, hostFirewall, stateDirectory, defaultId, events, logger }),
   );
   const networkNamespace = (id: string) => join(host.namespaceDirectory, networkNamespaceName(id));
   const network = new ContainerNetwork({

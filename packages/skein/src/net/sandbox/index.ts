@@ -1,9 +1,9 @@
 /**
  * sandbox: the network of each container on this host.
  *
- * It puts a container's network together from the overlay networks and bridges (`network/`), DNS (`discovery/`), virtual
+ * It puts a container's network together from the overlay networks and bridges (`overlay/`, `local/`), DNS (`discovery/`), virtual
  * IPs and published ports (`balancer/`). It also runs this host's membership in the cluster's gossip and its entrance to
- * the routing mesh. It knows neither tasks nor containerd: `executor/` and `standalone/` say what a container needs.
+ * the routing mesh. It knows neither tasks nor containerd: `tasks/executor/` and `runtime/standalone/` say what a container needs.
  */
 
 export { plainAddress } from '../links/index.ts';

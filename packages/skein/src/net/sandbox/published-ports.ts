@@ -16,7 +16,7 @@ import {
   portKey,
   type Reservations,
 } from '../balancer/index.ts';
-import { TableKeeper, type TableRepair } from '../nftables/index.ts';
+import { type TableRepair, TableWatch } from '../nftables/index.ts';
 import { HostPorts, requestedPorts } from './host-ports.ts';
 import { isScoped, type SandboxRecord } from './records.ts';
 import { ScopedHostPorts } from './scoped-host-ports.ts';
@@ -60,7 +60,7 @@ export class PublishedPorts implements Disposable {
   readonly #ports: HostPorts;
   readonly #scoped: ScopedHostPorts;
   readonly #rules: Readonly<Record<Family, PortTable>>;
-  readonly #tables: TableKeeper;
+  readonly #tables: TableWatch;
   readonly #unwatch: () => void;
   readonly #listeners: Disposable;
   /** Container ID → ports at which its servers listen on IPv6. BOUNDED by the containers with published ports. */
@@ -73,8 +73,8 @@ export class PublishedPorts implements Disposable {
       ipv4: new PortTable(parts.host, { family: 'ip', name: tableName }, parts.logger),
       ipv6: new PortTable(parts.host, { family: 'ip6', name: tableName }, parts.logger),
     };
-    this.#scoped = new ScopedHostPorts(this.#ports, parts.scopes, (place) => this.#guard([place]));
-    this.#tables = new TableKeeper(parts.logger);
+    this.#scoped = new ScopedHostPorts(this.#ports, parts.scopes, (place) => this.#bindToLinks([place]));
+    this.#tables = new TableWatch(parts.logger);
     for (const table of Object.values(this.#rules)) this.#tables.keep(table, "of containers' published ports");
     this.#unwatch = parts.reservations.onIpv6(() => this.#applyInBackground());
     this.#listeners = everyTick(listenersIntervalMs, () => this.#checkListeners());
@@ -131,7 +131,7 @@ export class PublishedPorts implements Disposable {
   /** Reserves the ports that an earlier daemon opened. Logs those that are taken by now. */
   async resume(record: SandboxRecord): Promise<void> {
     const relayTo = this.#parts.portTarget(record, 'ipv4')?.address;
-    this.#guard(record.ports.filter(isScoped).map(placeOf));
+    this.#bindToLinks(record.ports.filter(isScoped).map(placeOf));
     for (const port of record.ports.filter(isHeld)) {
       const request = { ...port, firstHostPort: port.hostPort, lastHostPort: port.hostPort };
       await this.#ports.hold(request, userOf(record), relayTo).catch((error: unknown) => {
@@ -159,14 +159,14 @@ export class PublishedPorts implements Disposable {
     const all = this.#parts.records().flatMap((record) => record.ports.map((port) => ({ record, port })));
     this.#parts.openPorts(all.flatMap(({ record, port }) => (isScoped(port) ? [] : this.#openPorts(record, port))));
     const ports = all.filter(({ port }) => isHeld(port));
-    const guarded = ports.flatMap(({ port }) => (isScoped(port) ? placeOf(port) : []));
+    const linkBound = ports.flatMap(({ port }) => (isScoped(port) ? placeOf(port) : []));
     this.#rules.ipv4.apply(
       ports.flatMap(({ record, port }) => this.#publication(port, this.#ipv4Target(record, port))),
-      guarded,
+      linkBound,
     );
     this.#rules.ipv6.apply(
       ports.flatMap(({ record, port }) => this.#publication(port, this.#ipv6Target(record, port))),
-      guarded,
+      linkBound,
     );
   }
 
@@ -179,8 +179,8 @@ export class PublishedPorts implements Disposable {
   }
 
   /** Call it before the ports are reserved: a socket accepts clients from every link. */
-  #guard(places: readonly PortPlace[]): void {
-    for (const table of Object.values(this.#rules)) table.guard(places);
+  #bindToLinks(places: readonly PortPlace[]): void {
+    for (const table of Object.values(this.#rules)) table.bindToLinks(places);
   }
 
   #publication(

@@ -15,13 +15,13 @@ export interface ScopedPortsChange {
 export class ScopedHostPorts {
   readonly #ports: HostPorts;
   readonly #scopes: HostScopes;
-  readonly #guard: (place: PortPlace) => void;
+  readonly #bindToLink: (place: PortPlace) => void;
 
-  /** @param guard is called before a port with a fixed number is reserved. */
-  constructor(ports: HostPorts, scopes: HostScopes, guard: (place: PortPlace) => void) {
+  /** @param bindToLink is called before a port with a fixed number is reserved. */
+  constructor(ports: HostPorts, scopes: HostScopes, bindToLink: (place: PortPlace) => void) {
     this.#ports = ports;
     this.#scopes = scopes;
-    this.#guard = guard;
+    this.#bindToLink = bindToLink;
   }
 
   /** Reserves and releases ports as their scopes demand now. @returns the open ports, and why others could not be opened. */
@@ -45,7 +45,7 @@ export class ScopedHostPorts {
       let number = port.hostPort || (own[0]?.hostPort ?? 0);
       for (const hostAddress of addresses.filter((address) => !kept.some((each) => each.hostAddress === address))) {
         try {
-          if (number !== 0) this.#guard({ protocol, address: hostAddress, port: number });
+          if (number !== 0) this.#bindToLink({ protocol, address: hostAddress, port: number });
           const request = { protocol, containerPort, hostAddress, firstHostPort: number, lastHostPort: number };
           const held = await this.#ports.hold(request, user, relayTo);
           number = held.hostPort;

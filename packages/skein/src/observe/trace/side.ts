@@ -8,7 +8,7 @@ import { peersOn, shortName } from './directory.ts';
 import type { TracedHost } from './host.ts';
 import type { Protocol, Side } from './types.ts';
 
-/** Its routing table (balancer/return-path.ts). */
+/** Its routing table (net/balancer/clients/return-path.ts). */
 const returnTable = 0x534b;
 
 /** Two ends of a way, as one of their hosts sees them. */

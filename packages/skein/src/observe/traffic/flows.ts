@@ -19,7 +19,7 @@ export function flowsOf(counted: readonly CountedWay[], options: FlowOptions, cu
   return flows.filter(({ state }) => !options.failed || state === 'failing' || state === 'degraded').sort(worstFirst);
 }
 
-/** @param namesOf the ways with the same names make a flow. The address stands in for an empty name. */
+/** @param namesOf the ways with the same names make a flow. An empty name is replaced by the address. */
 export function flowsBy(
   counted: readonly CountedWay[],
   namesOf: (client: Party, server: Party) => readonly [string, string],

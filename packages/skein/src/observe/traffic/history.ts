@@ -34,7 +34,7 @@ export const steadyTime = (): number => performance.timeOrigin + performance.now
 const keptMs = 300_000;
 /**
  * Rows of a reading or window, and of the history. Together with names, they take up to 8 MB. A window
- * must fit into an answer to another node (diagnosis/queries/messages.ts), with up to 1 KB a row.
+ * must fit into an answer to another node (swarm/rpc/messages.ts), with up to 1 KB a row.
  */
 const maximumRows = { each: 4_000, total: 50_000 } as const;
 /** Readings are joined up to this length when there are too many rows. */

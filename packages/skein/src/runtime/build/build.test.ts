@@ -64,7 +64,7 @@ test('a step that prints without line ends does not fill the memory', async () =
 });
 
 /** Runs a shell script in place of buildah. */
-async function withStandIn(script: string, work: () => Promise<void>): Promise<void> {
+async function withFakeBuildah(script: string, work: () => Promise<void>): Promise<void> {
   const directory = await mkdtemp(join(tmpdir(), 'skein-buildah-'));
   const { PATH } = process.env;
   try {
@@ -80,7 +80,7 @@ async function withStandIn(script: string, work: () => Promise<void>): Promise<v
 
 test('buildah has ended when its reader goes or the build is aborted', { timeout: 8_000 }, async () => {
   const script = 'echo $$; trap "exit 1" TERM; while :; do echo more; echo error >&2; done';
-  await withStandIn(script, async () => {
+  await withFakeBuildah(script, async () => {
     for (const aborts of [false, true]) {
       const stop = new AbortController();
       const pids: string[] = [];
@@ -104,7 +104,7 @@ test("a build does not inherit the daemon's protection from the kernel's OOM kil
   const before = await readFile(own, 'utf8');
   t.after(() => writeFile(own, before));
   await writeFile(own, '100');
-  await withStandIn(`sleep 0.2; cat ${own}`, async () => {
+  await withFakeBuildah(`sleep 0.2; cat ${own}`, async () => {
     for await (const line of buildah([], new AbortController().signal)) assert.equal(line, '0');
   });
 });
@@ -137,7 +137,7 @@ while [ $# -gt 0 ]; do
   shift
 done`;
   const wasPruned = async (): Promise<boolean> => / rmi --all/.test(await readFile(calls, 'utf8'));
-  await withStandIn(script, async () => {
+  await withFakeBuildah(script, async () => {
     const context = pack();
     context.entry({ name: 'Dockerfile' }, 'FROM scratch');
     context.finalize();

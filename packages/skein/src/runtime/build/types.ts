@@ -48,7 +48,7 @@ export interface Builder {
   prune(keep?: KeptCache): Promise<number>;
 }
 
-/** What a prune leaves of the cache. */
+/** The part of the cache that a prune keeps. */
 export interface KeptCache {
   /** Builds from this time on, in milliseconds since the epoch. */
   readonly since?: number | undefined;

@@ -2,10 +2,12 @@
  * container: containers and images of this host under containerd, with OCI specification, processes, logs, exec and health
  * checks. It knows no networks: a container is created into an existing network namespace.
  *
+ * `runtime.ts` has all containers, and `lifecycle/` creates, starts and stops one of them.
+ *
  * It owns containerd's namespace `skein`, the cgroups below its parent, and the directories it is given. It does not touch
  * links, addresses or nftables. Containers do not depend on the daemon: containerd and the shims run in their own sessions,
  * the shim keeps the exit code, and the pipe keeps the output (up to 64 KiB, then the process waits). While no daemon runs,
- * another process can log the output with `output-stand-in.ts`.
+ * the keeper logs the output (`process/keeper-output.ts`).
  */
 /*
  * Protection from containerd's garbage collection: a container's record protects its snapshot, and the snapshot its layers.

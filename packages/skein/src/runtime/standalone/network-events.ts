@@ -1,4 +1,4 @@
-/** The events `connect` and `disconnect` of networks that are not overlays. `network/` publishes those of overlays. */
+/** The events `connect` and `disconnect` of networks that are not overlays. `net/overlay/` publishes those of overlays. */
 import type { EventBus } from '../../base/index.ts';
 import type { ContainerNetwork } from '../../net/sandbox/index.ts';
 import type { NetworkRecord, StandaloneRecord } from './record.ts';

@@ -1,4 +1,4 @@
-/** Translates a standalone container's networks for `sandbox/`, and requests places on overlay networks from a manager. */
+/** Translates a standalone container's networks for `net/sandbox/`, and requests places on overlay networks from a manager. */
 import { readFileSync } from 'node:fs';
 import { errorText, type Logger, SkeinError } from '../../base/index.ts';
 import { type ContainerNetwork, presumedStack } from '../../net/sandbox/index.ts';

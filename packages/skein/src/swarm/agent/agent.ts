@@ -5,7 +5,7 @@ import type { Node } from '../../base/swarmkit/gen/objects_pb.js';
 import type { NodeIdentity } from '../identity/index.ts';
 import { readHandover } from './handover.ts';
 import { type KnownManager, KnownManagers, knownManagersPath } from './managers.ts';
-import { SessionKeeper } from './session-loop.ts';
+import { SessionLoop } from './session-loop.ts';
 import { SessionSettings } from './session-settings.ts';
 import { StatusReporter } from './status-reporter.ts';
 import { openTaskDatabase, type TaskDatabase } from './task-database.ts';
@@ -60,7 +60,7 @@ export class Agent {
   readonly #database: TaskDatabase;
   readonly #worker: Worker;
   readonly #settings: SessionSettings;
-  readonly #keeper: SessionKeeper;
+  readonly #sessions: SessionLoop;
   readonly #closing = new AbortController();
   readonly #listeners = new Set<(status: AgentStatus) => void>();
   #running: Promise<void> | undefined;
@@ -78,11 +78,11 @@ export class Agent {
       clock,
       logger,
       report: (taskId, status) => reporter.report(taskId, status),
-      started: (task) => this.#keeper.session?.taskStarted(task),
+      started: (task) => this.#sessions.session?.taskStarted(task),
       handedOver: readHandover(options.stateDirectory, logger),
     });
     this.#settings = new SessionSettings({ executor, identity, managers, logger });
-    this.#keeper = new SessionKeeper({
+    this.#sessions = new SessionLoop({
       executor,
       identity,
       managers,
@@ -111,16 +111,16 @@ export class Agent {
     );
     agent.#worker.start();
     options.identity.startRenewal(() => managers.addresses().map((address) => agent.#route(address)));
-    agent.#running = agent.#keeper.run(agent.#closing.signal);
+    agent.#running = agent.#sessions.run(agent.#closing.signal);
     return agent;
   }
 
   status(): AgentStatus {
     return {
-      connected: this.#keeper.isConnected,
+      connected: this.#sessions.isConnected,
       managers: this.#managers.all(),
       node: this.#settings.node,
-      lastError: this.#keeper.error,
+      lastError: this.#sessions.error,
     };
   }
 
@@ -129,12 +129,12 @@ export class Agent {
    * @returns the task's ID. @throws RpcError of the manager, SkeinError Unavailable without a session.
    */
   async attachNetwork(request: AttachmentRequest): Promise<string> {
-    return this.#keeper.requireSession().attachNetwork(request);
+    return this.#sessions.requireSession().attachNetwork(request);
   }
 
   /** Releases an attachment. Does nothing if it no longer exists. */
   async detachNetwork(attachmentId: string): Promise<void> {
-    return this.#keeper.requireSession().detachNetwork(attachmentId);
+    return this.#sessions.requireSession().detachNetwork(attachmentId);
   }
 
   /** Calls `listener` after each change of the status. @returns a function that removes the listener. */
@@ -166,7 +166,7 @@ export class Agent {
   /** Asks the manager to wait longer for this node. Without a session, it logs that and does not delay the restart. */
   async #announceRestart(): Promise<void> {
     try {
-      await this.#keeper.requireSession().announceRestart();
+      await this.#sessions.requireSession().announceRestart();
     } catch (error) {
       this.#options.logger.warn({ error: errorText(error) }, 'cannot announce the restart to a manager');
     }

@@ -32,7 +32,7 @@ type Connection =
   /** The node ended its session to open a new one. */
   | { readonly state: 'renewing' };
 
-export interface SessionKeeperOptions {
+export interface SessionLoopOptions {
   readonly executor: Executor;
   readonly identity: NodeIdentity;
   readonly managers: KnownManagers;
@@ -51,14 +51,14 @@ export interface SessionKeeperOptions {
  * Keeps a session with a manager open. If it ends, the next manager is tried. If the node's description changes, the
  * session is renewed.
  */
-export class SessionKeeper {
-  readonly #options: SessionKeeperOptions;
+export class SessionLoop {
+  readonly #options: SessionLoopOptions;
   readonly #repeats: RepeatedMessages;
   #connection: Connection = { state: 'disconnected', error: '' };
   /** The manager continues a session that it still knows. */
   #lastSessionId = '';
 
-  constructor(options: SessionKeeperOptions) {
+  constructor(options: SessionLoopOptions) {
     this.#options = options;
     this.#repeats = new RepeatedMessages(options.logger);
   }

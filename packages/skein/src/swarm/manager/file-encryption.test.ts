@@ -10,8 +10,8 @@ import { eventually } from '../../base/testing.ts';
 import type { NodeIdentity } from '../identity/index.ts';
 import { isLocked, ManagerKeys, newUnlockKey } from '../keys/index.ts';
 import { type Commit, openStore } from '../store/index.ts';
+import { FileEncryption } from './file-encryption.ts';
 import type { KeyExchange } from './group/index.ts';
-import { LockKeeper } from './file-encryption.ts';
 import { updateUnlockKey, withKnownKey } from './unlock-key.ts';
 
 test("a manager's files are locked only with an unlock key that cannot be lost any more", async (t) => {
@@ -34,7 +34,7 @@ test("a manager's files are locked only with an unlock key that cannot be lost a
       tx.create('cluster', withKnownKey(cluster, cluster.unlockKeys[0]?.key ?? assert.fail()) ?? assert.fail());
     });
   const starting = () =>
-    LockKeeper.start({
+    FileEncryption.start({
       store,
       keys: ManagerKeys.open(directory),
       exchange: { exchange: async () => {} } as unknown as KeyExchange,
@@ -68,7 +68,7 @@ for (const isAutolocked of [true, false])
     // Another manager has sent a new data key, with its own lock.
     keys.add([Buffer.alloc(32, 7)], key);
     const unlockKeys = isAutolocked ? [{ subsystem: 'swarm-manager', key, lamportTime: 1n }] : [];
-    await using _keeper = await LockKeeper.start({
+    await using _keeper = await FileEncryption.start({
       store,
       keys,
       exchange: { exchange: async () => {} } as unknown as KeyExchange,

@@ -13,7 +13,7 @@ const settleTimeoutMs = 3_000;
 /** Longest wait of a request for a changed lock, and the pause between its checks. */
 const applied = { timeoutMs: 15_000, pollMs: 10 } as const;
 
-export interface LockKeeperOptions {
+export interface FileEncryptionOptions {
   readonly store: Store;
   readonly keys: ManagerKeys;
   readonly exchange: KeyExchange;
@@ -27,8 +27,8 @@ export interface LockKeeperOptions {
  * Encrypts and locks this manager's files as the cluster object says: autolock turned on or off, a new unlock key, a new data key.
  * Every manager runs it. A crash at any moment leaves files that open with the former unlock key or with the new one.
  */
-export class LockKeeper implements AsyncDisposable {
-  readonly #options: LockKeeperOptions;
+export class FileEncryption implements AsyncDisposable {
+  readonly #options: FileEncryptionOptions;
   readonly #closing = new AbortController();
   readonly #wakeup = new Wakeup();
   readonly #parts = new DisposableStack();
@@ -36,7 +36,7 @@ export class LockKeeper implements AsyncDisposable {
   #timer: NodeJS.Timeout | undefined;
   #isWarned = false;
 
-  private constructor(options: LockKeeperOptions) {
+  private constructor(options: FileEncryptionOptions) {
     this.#options = options;
     const unwatch = options.store.watchSettled((events) => {
       if (events.some(({ table }) => table === 'cluster')) this.#wakeup.notify();
@@ -47,13 +47,13 @@ export class LockKeeper implements AsyncDisposable {
   }
 
   /** Also encrypts the node's TLS key, which a node that was no manager had stored openly. */
-  static async start(options: LockKeeperOptions): Promise<LockKeeper> {
-    const keeper = new LockKeeper(options);
+  static async start(options: FileEncryptionOptions): Promise<FileEncryption> {
+    const encryption = new FileEncryption(options);
     await options.identity.protect(options.keys);
-    await keeper.#apply();
-    keeper.#wakeup.notify();
-    keeper.#running = keeper.#run();
-    return keeper;
+    await encryption.#apply();
+    encryption.#wakeup.notify();
+    encryption.#running = encryption.#run();
+    return encryption;
   }
 
   /** Applies what has just been changed, so that a restart right after it finds the files locked. */

@@ -16,9 +16,9 @@ import { NotLeader, type Store } from '../store/index.ts';
 import type { NetworkAllocationOptions } from './allocator/index.ts';
 import { OwnCertificate } from './ca/index.ts';
 import { type ControlOptions, createControl } from './control/index.ts';
+import { FileEncryption, lockApplied } from './file-encryption.ts';
 import { KeyExchange, LeaderWatch, Peers, requestInvitation, requestRemoval } from './group/index.ts';
 import { Leader } from './leader.ts';
-import { LockKeeper, lockApplied } from './file-encryption.ts';
 import type { LocalRoute } from './loops.ts';
 import { createClusterObjects } from './predefined.ts';
 import { commonServices, Forwarder, ManagerPort } from './server/index.ts';
@@ -162,7 +162,7 @@ export class Manager implements AsyncDisposable {
       };
     });
     parts.use(
-      await LockKeeper.start({
+      await FileEncryption.start({
         store,
         keys: options.keys,
         exchange,

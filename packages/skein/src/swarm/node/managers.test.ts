@@ -10,7 +10,7 @@ import type { Node } from '../../base/swarmkit/gen/objects_pb.js';
 import { NodeSpecSchema } from '../../base/swarmkit/gen/specs_pb.js';
 import { ManagerStatus_Reachability, NodeRole, NodeStatus_State } from '../../base/swarmkit/gen/types_pb.js';
 import { eventually } from '../../base/testing.ts';
-import { LockKeeper } from '../manager/file-encryption.ts';
+import { FileEncryption } from '../manager/file-encryption.ts';
 import { Members } from '../replication/members.ts';
 import type { SwarmNode } from './index.ts';
 import { readMembership } from './state.ts';
@@ -300,7 +300,7 @@ test('a manager that fails right after its vote does not cost the other one its 
   );
 
   await joinWith(worker);
-  const start = t.mock.method(LockKeeper, 'start', () => Promise.reject(new Error('the disk is full')));
+  const start = t.mock.method(FileEncryption, 'start', () => Promise.reject(new Error('the disk is full')));
   setRole(first.node, second.node.status().nodeId, NodeRole.MANAGER);
   await eventually('it fails', () => second.node.status().error === 'the disk is full', 15_000);
   start.mock.restore();

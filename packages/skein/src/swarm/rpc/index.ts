@@ -1,4 +1,4 @@
-/** swarm/rpc: the questions that nodes ask each other, and the channels that they open, over the swarm's mutual TLS. */
+/** rpc: the questions that nodes ask each other, and the channels that they open, over the swarm's mutual TLS. */
 export { announcementOf, hostnameIn } from './announcement.ts';
 export { Channel } from './channel.ts';
 export { type QueriedCluster, Queries } from './queries.ts';

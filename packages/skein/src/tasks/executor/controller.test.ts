@@ -9,7 +9,7 @@ import type { ContainerNetworkSpec } from '../../net/sandbox/types.ts';
 import type { ContainerCreate, ContainerRuntime, ContainerState, Images } from '../../runtime/container/types.ts';
 import { type Dependencies, TemporaryError } from '../../swarm/agent/types.ts';
 import { ContainerController } from './controller.ts';
-import { SlotGuard } from './exclusive-slots.ts';
+import { ExclusiveSlots } from './exclusive-slots.ts';
 import { TaskPulls } from './task-pulls.ts';
 
 /** An object with only the members that the test needs. */
@@ -74,7 +74,7 @@ function scene(
     runtime,
     pulls: new TaskPulls(images),
     pinned: partOf({}),
-    slots: new SlotGuard(runtime, silentLogger()),
+    slots: new ExclusiveSlots(runtime, silentLogger()),
     network,
     node: () => ({ id: 'node', description: create(NodeDescriptionSchema, { hostname: 'node1' }) }),
     logger: silentLogger(),

@@ -33,7 +33,7 @@ import {
   stopGraceSeconds,
   taskFiles,
 } from './container-spec.ts';
-import type { SlotGuard } from './exclusive-slots.ts';
+import type { ExclusiveSlots } from './exclusive-slots.ts';
 import { checkScopes } from './host-ports.ts';
 import { containerIdOf } from './names.ts';
 import { usesDefaultBridge } from './node-network.ts';
@@ -54,7 +54,7 @@ export interface ControllerContext {
   readonly runtime: ContainerRuntime;
   readonly pulls: TaskPulls;
   readonly pinned: Pick<PinnedImages, 'provide'>;
-  readonly slots: SlotGuard;
+  readonly slots: ExclusiveSlots;
   readonly network: Pick<
     ContainerNetwork,
     | 'up'

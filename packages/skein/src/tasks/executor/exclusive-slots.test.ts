@@ -5,7 +5,7 @@ import { SkeinError, silentLogger } from '../../base/index.ts';
 import { type Task, TaskSchema } from '../../base/swarmkit/gen/objects_pb.js';
 import { TaskState } from '../../base/swarmkit/gen/types_pb.js';
 import { TemporaryError } from '../../swarm/agent/types.ts';
-import { SlotGuard } from './exclusive-slots.ts';
+import { ExclusiveSlots } from './exclusive-slots.ts';
 import { containerIdOf, swarmLabels } from './names.ts';
 
 const never = new AbortController().signal;
@@ -44,14 +44,14 @@ function host(...tasks: Task[]) {
       running.delete(id);
     },
   };
-  const guard = new SlotGuard(runtime, silentLogger());
+  const slots = new ExclusiveSlots(runtime, silentLogger());
   const start = async (next: Task) => {
-    guard.manage(next);
-    await guard.start(next, never, async () => void running.set(containerIdOf(next.id), next));
+    slots.manage(next);
+    await slots.start(next, never, async () => void running.set(containerIdOf(next.id), next));
     return [...running.values()].map(({ id }) => id);
   };
   return {
-    guard,
+    slots,
     running,
     stopped,
     start,
@@ -66,8 +66,8 @@ function host(...tasks: Task[]) {
 test('a task starts only after the previous task of its slot has stopped, whatever the manager requests', async () => {
   for (const desired of [TaskState.RUNNING, TaskState.SHUTDOWN, TaskState.REMOVE]) {
     const old = task('old', { desired });
-    const { guard, running, start } = host(old);
-    guard.manage(old);
+    const { slots, running, start } = host(old);
+    slots.manage(old);
     await assert.rejects(start(task('new')), (error) => {
       assert.ok(error instanceof TemporaryError);
       return /task old of the same slot/.test(error.message);
@@ -80,18 +80,18 @@ test('a task starts only after the previous task of its slot has stopped, whatev
 
 test('an update with start-first may overlap with the old task until that has to stop', async () => {
   const old = task('old');
-  const { guard, running, start } = host(old);
-  guard.manage(old);
+  const { slots, running, start } = host(old);
+  slots.manage(old);
   assert.deepEqual(await start(task('new', { version: 2n, image: 'db:2' })), ['old', 'new']);
   running.delete(containerIdOf('new'));
-  guard.manage(task('old', { desired: TaskState.SHUTDOWN }));
+  slots.manage(task('old', { desired: TaskState.SHUTDOWN }));
   await assert.rejects(start(task('new', { version: 2n, image: 'db:2' })), TemporaryError);
 });
 
 test('a replacement of the same spec waits although the manager wants both, also after the service was scaled', async () => {
   const old = task('old');
-  const { guard, start } = host(old);
-  guard.manage(old);
+  const { slots, start } = host(old);
+  slots.manage(old);
   await assert.rejects(start(task('new', { version: 2n })), TemporaryError);
 });
 

@@ -13,7 +13,7 @@ import { containerIdOf, slotOf, swarmLabels, taskLabel } from './names.ts';
  *
  * The only exception is an update with `start-first`, which starts the new version before the old one stops.
  */
-export class SlotGuard {
+export class ExclusiveSlots {
   readonly #runtime: Pick<ContainerRuntime, 'running' | 'stop'>;
   readonly #logger: Logger;
   /** The tasks that this host manages, by container ID. BOUNDED by the assignments and unfinished removals. */

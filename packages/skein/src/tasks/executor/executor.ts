@@ -25,7 +25,7 @@ import type { Dependencies, Executor, TaskController } from '../../swarm/agent/t
 import { AttachmentController, type Attachments } from './attachments.ts';
 import { containerSpecOf } from './container-spec.ts';
 import { ContainerController } from './controller.ts';
-import { SlotGuard } from './exclusive-slots.ts';
+import { ExclusiveSlots } from './exclusive-slots.ts';
 import { isOverlay, overlayNetworkOf } from './overlay-network.ts';
 import { type DownloadImage, PinnedImages } from './pinned-images.ts';
 import type { NodePolicy } from './policy.ts';
@@ -79,7 +79,7 @@ export class ContainerExecutor implements Executor, AsyncDisposable {
   readonly #options: ContainerExecutorOptions;
   readonly #pulls: TaskPulls;
   readonly #pinned: PinnedImages;
-  readonly #slots: SlotGuard;
+  readonly #slots: ExclusiveSlots;
   readonly #repeats: RepeatedMessages;
 
   constructor(options: ContainerExecutorOptions) {
@@ -91,7 +91,7 @@ export class ContainerExecutor implements Executor, AsyncDisposable {
       options.isManager ?? (() => false),
     );
     this.#repeats = new RepeatedMessages(options.logger);
-    this.#slots = new SlotGuard(options.runtime, options.logger);
+    this.#slots = new ExclusiveSlots(options.runtime, options.logger);
   }
 
   describe(): Promise<NodeDescription> {

@@ -1,7 +1,7 @@
 /**
  * executor: runs the agent's tasks as containers.
  *
- * It translates each task into a container (`container/`) and a network (`sandbox/`). It keeps no state of its own: the
+ * It translates each task into a container (`runtime/container/`) and a network (`net/sandbox/`). It keeps no state of its own: the
  * container's ID is derived from the task's ID, so that a restarted daemon finds everything again.
  */
 

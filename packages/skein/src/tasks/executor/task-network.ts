@@ -1,4 +1,4 @@
-/** Translates a task's networks and ports for `sandbox/`. */
+/** Translates a task's networks and ports for `net/sandbox/`. */
 import { RpcError } from '../../base/index.ts';
 import { stackLabel } from '../../base/policy/index.ts';
 import type { Node, Task } from '../../base/swarmkit/gen/objects_pb.js';

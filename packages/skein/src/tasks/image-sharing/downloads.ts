@@ -107,7 +107,8 @@ class BlobReader {
   async *read({ digest, size }: ImageBlob): AsyncGenerator<Uint8Array> {
     try {
       // containerd stops reading a blob that a pull has stored meanwhile. The next attempt skips it.
-      if (this.#missing !== 0) throw new SkeinError('Unavailable', 'another download got in between');
+      if (this.#missing !== 0)
+        throw new SkeinError('Unavailable', 'a concurrent pull stored a layer of this image during the transfer');
       this.#missing = size;
       await this.#channel.send(frames.want, Buffer.from(digest));
       while (this.#missing > 0) {

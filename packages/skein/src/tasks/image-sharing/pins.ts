@@ -40,10 +40,10 @@ export class ImagePins {
   }
 
   /**
-   * Answers a client that wants a registry's digest for a name. The client appends the digest to the name. That of
-   * the image's content tells `pin` that the user wants the name's present image.
+   * Resolves the name of an image that was built or loaded on a manager. Clients ask for a digest before they create or
+   * update a service, and append it to the name. `pin` recognises this digest, and pins the name's current image.
    * @param isInRegistry tells whether a registry has an image of this name.
-   * @returns undefined if the name is a registry's business.
+   * @returns undefined if a registry has to resolve the name.
    */
   async resolve(
     name: string,

@@ -1,5 +1,5 @@
-import type { Migration } from '../convert.ts';
+import type { Conversion } from '../convert.ts';
 import { fromFormat1 } from './format-1/index.ts';
 
 /** The oldest first. */
-export const migrations: readonly Migration[] = [fromFormat1];
+export const conversions: readonly Conversion[] = [fromFormat1];

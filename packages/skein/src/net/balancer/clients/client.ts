@@ -3,7 +3,7 @@
 import { isIPv6 } from 'node:net';
 import { NftablesError, Prefix } from '@skein/netlink';
 import { errorText, type Logger } from '../../../base/index.ts';
-import type { TableKeeper } from '../../nftables/index.ts';
+import type { TableWatch } from '../../nftables/index.ts';
 import type { ConnectTime } from '../connect-time/index.ts';
 import type { Report } from '../problems.ts';
 import { type Backends, portKey, type ServiceKey, type ServiceTable } from '../services/service-table.ts';
@@ -22,7 +22,7 @@ export interface ClientContext {
   readonly services: Pick<ServiceTable, 'virtualServices' | 'steered'>;
   readonly scopes: Pick<HostScopes, 'node'>;
   readonly connectTime: ConnectTime;
-  readonly tables: TableKeeper;
+  readonly tables: TableWatch;
   readonly logger: Logger;
   /** Whether the kernel supports rules for untracked connections. True until it has refused them. */
   canLeaveUntracked: boolean;

@@ -1,5 +1,5 @@
 /**
- * Routes a task's answers back through the entrance that forwarded the request. Marked packets (entrance-mark.ts) use a
+ * Routes a task's answers back through the entrance that forwarded the request. Marked packets (tables/entrance-mark.ts) use a
  * separate routing table, whose single gateway stands for all entrances. Everything is in the container's namespace and
  * is deleted with it.
  */

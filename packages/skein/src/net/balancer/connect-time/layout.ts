@@ -5,7 +5,7 @@
  * layout, not even one that was released before layouts had versions.
  */
 
-/** The host format (state/format.ts) in which keys or values last changed. An older daemon refuses that format when it starts. */
+/** The host format (base/state/format.ts) in which keys or values last changed. An older daemon refuses that format when it starts. */
 export const mapLayout = 2;
 /** Names have no suffix up to this layout. In layout 1, `services` has smaller values, which begin with the same field. */
 const lastPlainLayout = 2;

@@ -1,7 +1,7 @@
 /** This node's entrance to the routing mesh: its rules, and the ports of the host that lead to it. */
 import { type Family, familyOf, writeSysctl } from '@skein/netlink';
 import type { Logger } from '../../../base/index.ts';
-import type { TableKeeper } from '../../nftables/index.ts';
+import type { TableWatch } from '../../nftables/index.ts';
 import { parseRangeKey, portsIn } from '../ports/port-ranges.ts';
 import type { Report } from '../problems.ts';
 import type { ClusterServices } from '../services/cluster-services.ts';
@@ -21,7 +21,7 @@ export interface MeshEntranceOptions {
   readonly services: ClusterServices;
   readonly meshPorts: MeshPorts;
   readonly scopes: HostScopes;
-  readonly tables: TableKeeper;
+  readonly tables: TableWatch;
   readonly logger: Logger;
   readonly report: Report;
 }

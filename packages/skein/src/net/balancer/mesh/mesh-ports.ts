@@ -11,7 +11,7 @@ import type { BalancerReport, HostScopes, PortScope } from '../types.ts';
 
 const owner = 'mesh';
 const tableName = 'skein-ports';
-/** The bridge to the entrance. `network/` creates it. */
+/** The bridge to the entrance. `overlay/gateway/` creates it. */
 const bridge = 'docker_gwbridge';
 
 /** Where ports lead over IPv6, and which ones. A relay serves the others (ADR 0010). */
@@ -129,7 +129,7 @@ export class MeshPorts implements Disposable {
 
   async #synchronize(): Promise<void> {
     const wanted = new Map(this.#wanted().map((port) => [placeKey(placeOf(port)), port]));
-    const guarded = [...wanted.values()].filter(({ isScoped }) => isScoped).map(placeOf);
+    const linkBound = [...wanted.values()].filter(({ isScoped }) => isScoped).map(placeOf);
     for (const id of [...this.#blocked.keys()]) if (!wanted.has(id)) this.#blocked.delete(id);
     // First, because a socket at all addresses conflicts with one at a single address. A relay keeps its first target.
     for (const [id, port] of this.#held) {
@@ -137,17 +137,17 @@ export class MeshPorts implements Disposable {
       this.#reservations.release(placeOf(port));
       this.#held.delete(id);
     }
-    // A socket accepts clients from every link, so its guard comes first.
-    for (const table of [this.#table, this.#ipv6Table]) table.guard(guarded);
+    // A socket accepts clients from every link, so the rule that binds it to its link comes first.
+    for (const table of [this.#table, this.#ipv6Table]) table.bindToLinks(linkBound);
     for (const [id, port] of wanted) await this.#hold(id, port);
     const held = [...wanted].flatMap(([id, port]) => (this.#held.has(id) ? port : []));
     this.#table.apply(
       held.filter((port) => !isAtIpv6Address(port)),
-      guarded,
+      linkBound,
     );
     this.#ipv6Table.apply(
       held.flatMap((port) => this.#ipv6Publication(port)),
-      guarded,
+      linkBound,
     );
   }
 

@@ -22,7 +22,7 @@ export class PortTable implements Disposable {
   /** Undefined until the first `apply`. */
   #publications: readonly Publication[] | undefined;
   /** By `placeKey`. BOUNDED by the published ports. */
-  #guarded = new Map<string, PortPlace>();
+  #linkBound = new Map<string, PortPlace>();
   /** UDP ports and their targets. BOUNDED by the published ports. */
   #datagramPorts: ReadonlyMap<number, readonly Publication[]> = new Map();
 
@@ -38,12 +38,12 @@ export class PortTable implements Disposable {
 
   /**
    * Publishes exactly these ports. Tracked UDP flows whose target has changed are deleted.
-   * @param guarded ports that other hosts reach only over the link that has the address. The other family's are skipped.
+   * @param linkBound ports that other hosts reach only over the link that has the address. The other family's are skipped.
    */
-  apply(publications: readonly Publication[], guarded: readonly PortPlace[] = []): void {
+  apply(publications: readonly Publication[], linkBound: readonly PortPlace[] = []): void {
     this.#publications = publications;
-    this.#guarded = new Map();
-    this.#addGuards(guarded);
+    this.#linkBound = new Map();
+    this.#addLinkBound(linkBound);
     const before = this.#datagramPorts;
     const datagrams = publications.filter(({ protocol }) => protocol === 'udp');
     this.#datagramPorts = Map.groupBy(datagrams, ({ publishedPort }) => publishedPort);
@@ -55,11 +55,11 @@ export class PortTable implements Disposable {
     forgetMoved(this.#host, new Map(addresses), this.#logger);
   }
 
-  /** Guards these ports, too, until the next `apply`. */
-  guard(places: readonly PortPlace[]): void {
-    // A table of an earlier daemon has its guards, and stays as it is until the first `apply`.
+  /** Binds these ports to their links, too, until the next `apply`. */
+  bindToLinks(places: readonly PortPlace[]): void {
+    // A table of an earlier daemon has its link-bound ports, and stays as it is until the first `apply`.
     if (this.#publications === undefined && this.#isThere) return;
-    if (this.#addGuards(places)) this.#applyTable();
+    if (this.#addLinkBound(places)) this.#applyTable();
   }
 
   /** Restores the table if another program changed it. @returns whether that was necessary. */
@@ -73,18 +73,18 @@ export class PortTable implements Disposable {
   }
 
   /** @returns whether one is new. */
-  #addGuards(places: readonly PortPlace[]): boolean {
-    const before = this.#guarded.size;
+  #addLinkBound(places: readonly PortPlace[]): boolean {
+    const before = this.#linkBound.size;
     for (const place of places) {
       if (place.address !== anyAddress && isIPv6(place.address) === (this.#name.family === 'ip6'))
-        this.#guarded.set(placeKey(place), place);
+        this.#linkBound.set(placeKey(place), place);
     }
-    return this.#guarded.size > before;
+    return this.#linkBound.size > before;
   }
 
   #applyTable(): void {
     const publications = this.#publications ?? [];
-    if (publications.length === 0 && this.#guarded.size === 0) {
+    if (publications.length === 0 && this.#linkBound.size === 0) {
       if (this.#isThere) this.#table.remove();
       this.#isThere = false;
       return;
@@ -92,7 +92,7 @@ export class PortTable implements Disposable {
     this.#isThere = true;
     if (this.#name.family === 'ip')
       for (const bridge of new Set(publications.map((each) => each.bridge))) this.#routeLoopback(bridge);
-    this.#table.apply(hostTable(this.#name, publications, [...this.#guarded.values()]));
+    this.#table.apply(hostTable(this.#name, publications, [...this.#linkBound.values()]));
   }
 
   /** Allows packets from 127.0.0.1 to leave through the bridge. They get the address of the bridge. */

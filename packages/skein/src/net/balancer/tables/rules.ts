@@ -91,7 +91,7 @@ export function subnetOfStatement({ match }: NftStatement): string | undefined {
 export const isTranslated = isIn('status', 'dnat');
 /**
  * Excludes ::1 and link-local clients (RFC 4291), which cannot be reached from another link. Their packets are not
- * forwarded, so they arrive at the relay (ipv6-relay.ts).
+ * forwarded, so they arrive at the relay (ports/ipv6-relay.ts).
  */
 export const beyondLink: readonly NftStatement[] = [
   fromSubnet('fe80::/10', '!='),

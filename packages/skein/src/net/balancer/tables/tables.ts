@@ -49,7 +49,7 @@ import {
   transport,
 } from './rules.ts';
 
-/** In containers and at the entrance. The table `skein` on the host belongs to `network/`. */
+/** In containers and at the entrance. The table `skein` on the host belongs to `overlay/gateway/`. */
 export const namespaceTable: TableName = { family: 'ip', name: 'skein' };
 /** In containers that are on a network with IPv6. */
 export const ipv6NamespaceTable: TableName = { family: 'ip6', name: 'skein' };
@@ -331,12 +331,12 @@ export interface Publication {
  * A table of the host. It translates published ports to the entrance of the mesh or to a container. It does so for
  * clients on other hosts, on this host (including 127.0.0.1) and in containers, but over IPv6 not for ::1 and link-local
  * clients.
- * @param guarded ports that other hosts reach only over the link that has the address.
+ * @param linkBound ports that other hosts reach only over the link that has the address.
  */
 export function hostTable(
   table: TableName,
   publications: readonly Publication[],
-  guarded: readonly PortPlace[] = [],
+  linkBound: readonly PortPlace[] = [],
 ): DispatchTable {
   const isIpv4 = table.family === 'ip';
   const forward = [toThisHost, ...(isIpv4 ? [] : beyondLink), dispatchByPort(portsMap)];
@@ -344,7 +344,7 @@ export function hostTable(
   // route_localnet would let bridges and neighbours reach 127.0.0.0/8, and the kernel checks this only after DNAT.
   const early = { type: 'filter', hook: 'prerouting', prio: priority.raw } as const;
   if (isIpv4) base.chain('early', early, [notFromLoopback, toLoopback, drop]);
-  if (guarded.length > 0) base.chain('links', early, ...guardRules(guarded));
+  if (linkBound.length > 0) base.chain('links', early, ...linkBoundRules(linkBound));
   // Masquerade, so that answers return through the host: to 127.0.0.1, and between two ports of a bridge.
   const bridges = [...new Set(publications.map(({ bridge }) => bridge))];
   const returning = bridges.flatMap((bridge) => [
@@ -364,7 +364,7 @@ export function hostTable(
 }
 
 /** Otherwise a neighbour on a public link could route a private address to this host. */
-function guardRules(places: readonly PortPlace[]): NftStatement[][] {
+function linkBoundRules(places: readonly PortPlace[]): NftStatement[][] {
   return [...Map.groupBy(places, ({ address }) => address)].flatMap(([address, ports]) =>
     rangesOf(ports.map(({ protocol, port }) => ({ protocol, port, value: null }))).map((range) => [
       toAddress(address),

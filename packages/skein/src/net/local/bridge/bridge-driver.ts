@@ -2,8 +2,8 @@
 import type { NetworkNamespace } from '@skein/netlink';
 import { type Logger, SkeinError } from '../../../base/index.ts';
 import { ensureEndpoint, gatewayBridgeName, linkAlias, macOfAddress } from '../../links/index.ts';
-import { TableKeeper } from '../../nftables/index.ts';
-import type { HostGuard } from '../firewall/host-firewall.ts';
+import { TableWatch } from '../../nftables/index.ts';
+import type { HostFirewall } from '../firewall/host-firewall.ts';
 import { gatewayOf } from '../node/gateways.ts';
 import type {
   EndpointPlace,
@@ -29,15 +29,15 @@ const maximumLinkName = 15;
 
 export class BridgeDriver implements NodeDriver, Disposable {
   readonly #host: NetworkNamespace;
-  readonly #guard: Pick<HostGuard, 'forward' | 'release'>;
+  readonly #hostFirewall: Pick<HostFirewall, 'forward' | 'release'>;
   readonly #firewall: BridgeFirewall;
-  readonly #tables: TableKeeper;
+  readonly #tables: TableWatch;
 
-  constructor(host: NetworkNamespace, guard: Pick<HostGuard, 'forward' | 'release'>, logger: Logger) {
+  constructor(host: NetworkNamespace, hostFirewall: Pick<HostFirewall, 'forward' | 'release'>, logger: Logger) {
     this.#host = host;
-    this.#guard = guard;
+    this.#hostFirewall = hostFirewall;
     this.#firewall = BridgeFirewall.open(host);
-    this.#tables = new TableKeeper(logger);
+    this.#tables = new TableWatch(logger);
     this.#tables.keep(this.#firewall, 'of bridge networks');
   }
 
@@ -70,13 +70,13 @@ export class BridgeDriver implements NodeDriver, Disposable {
       ipv6Address: ipv6 && modes.ipv6 !== 'isolated' ? gatewayAddress(ipv6) : undefined,
     });
     if (internal) return;
-    this.#guard.forward('ipv4');
-    if (ipv6 !== undefined) this.#guard.forward('ipv6');
+    this.#hostFirewall.forward('ipv4');
+    if (ipv6 !== undefined) this.#hostFirewall.forward('ipv6');
   }
 
   remove({ id, link }: NodeNetwork): void {
     removeBridgeLink(this.#host, { name: link, alias: linkAlias(id, 'bridge') });
-    this.#guard.release();
+    this.#hostFirewall.release();
   }
 
   macOf(_network: NodeNetwork, address: string, wanted: string): string {

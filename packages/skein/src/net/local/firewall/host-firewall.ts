@@ -22,10 +22,10 @@ import * as z from 'zod';
 import { type Logger, SkeinError } from '../../../base/index.ts';
 import { Collection } from '../../../base/state/index.ts';
 import { ensureIpv6Forwarding } from '../../links/index.ts';
-import { ManagedTable, TableKeeper } from '../../nftables/index.ts';
+import { ManagedTable, TableWatch } from '../../nftables/index.ts';
 import { TableBuilder, type TableFamily } from '../../nftables/statements.ts';
 import { IptablesPassage } from './iptables-passage.ts';
-import { bridgeGroup, type GuardRules, guardObjects, separatedLinks } from './rules.ts';
+import { bridgeGroup, type FirewallRules, firewallObjects, separatedLinks } from './rules.ts';
 
 const tableName = 'skein-guard';
 const families = ['ipv4', 'ipv6'] as const;
@@ -42,9 +42,9 @@ const stored = z.looseObject({
   /** UDP port of VXLAN, while the host is in a swarm. */
   dataPathPort: z.number().optional(),
 });
-type GuardState = z.infer<typeof stored>;
+type FirewallState = z.infer<typeof stored>;
 
-export interface HostGuardOptions {
+export interface HostFirewallOptions {
   readonly host: NetworkNamespace;
   /** Folder for the record of what Skein turned on. */
   readonly stateDirectory: string;
@@ -53,34 +53,34 @@ export interface HostGuardOptions {
   readonly logger: Logger;
 }
 
-export class HostGuard implements Disposable {
+export class HostFirewall implements Disposable {
   readonly #host: NetworkNamespace;
   readonly #separatesLinks: boolean;
   readonly #logger: Logger;
-  readonly #store: Collection<GuardState>;
-  readonly #tables: Readonly<Record<Family, ManagedTable<GuardRules>>>;
+  readonly #store: Collection<FirewallState>;
+  readonly #tables: Readonly<Record<Family, ManagedTable<FirewallRules>>>;
   readonly #passages: Readonly<Record<Family, IptablesPassage>>;
-  readonly #keeper: TableKeeper;
-  #state: GuardState;
+  readonly #watch: TableWatch;
+  #state: FirewallState;
   #isApplied = false;
 
   /** Changes nothing in the kernel before it is asked to. */
-  constructor({ host, stateDirectory, separatesLinks = true, logger }: HostGuardOptions) {
+  constructor({ host, stateDirectory, separatesLinks = true, logger }: HostFirewallOptions) {
     this.#host = host;
     this.#separatesLinks = separatesLinks;
     this.#logger = logger;
     this.#store = new Collection(stateDirectory, logger, stored, { isReplaceable: true });
-    const open = (family: TableFamily): ManagedTable<GuardRules> =>
+    const open = (family: TableFamily): ManagedTable<FirewallRules> =>
       ManagedTable.open(host, {
         table: { family, name: tableName },
-        objects: (rules) => guardObjects(new TableBuilder(family, tableName), family, rules),
+        objects: (rules) => firewallObjects(new TableBuilder(family, tableName), family, rules),
       });
     this.#tables = { ipv4: open('ip'), ipv6: open('ip6') };
     this.#passages = { ipv4: new IptablesPassage(host, 'ip', logger), ipv6: new IptablesPassage(host, 'ip6', logger) };
-    this.#keeper = new TableKeeper(logger);
+    this.#watch = new TableWatch(logger);
     for (const family of families) {
-      this.#keeper.keep(this.#tables[family], `${tableName} (${family})`);
-      this.#keeper.keep(this.#passages[family], `filter (${family})`);
+      this.#watch.keep(this.#tables[family], `${tableName} (${family})`);
+      this.#watch.keep(this.#passages[family], `filter (${family})`);
     }
     const lifetime = `${readFileSync('/proc/sys/kernel/random/boot_id', 'utf8').trim()} ${host.inode}`;
     const known = this.#store.all().get(stateKey);
@@ -152,7 +152,7 @@ export class HostGuard implements Disposable {
 
   /** The tables stay as they are. */
   [Symbol.dispose](): void {
-    this.#keeper[Symbol.dispose]();
+    this.#watch[Symbol.dispose]();
     for (const family of families) {
       this.#tables[family][Symbol.dispose]();
       this.#passages[family][Symbol.dispose]();
@@ -160,7 +160,7 @@ export class HostGuard implements Disposable {
   }
 
   /** @returns the links that an earlier installation separated. It may have been removed without a restart of the host. */
-  #separatedInKernel(): GuardState['separated'] {
+  #separatedInKernel(): FirewallState['separated'] {
     const linksOf = (family: Family): string[] | undefined => {
       const links = separatedLinks(this.#tables[family].read());
       return links.length > 0 ? links : undefined;
@@ -173,7 +173,7 @@ export class HostGuard implements Disposable {
     return route.links.list().filter(({ deviceGroup, loopback }) => deviceGroup !== bridgeGroup && !loopback);
   }
 
-  #save(changes: Partial<GuardState>): void {
+  #save(changes: Partial<FirewallState>): void {
     this.#state = { ...this.#state, ...changes };
     this.#store.put(stateKey, this.#state);
   }

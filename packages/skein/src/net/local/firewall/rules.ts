@@ -22,7 +22,7 @@ const managerPort = 2377;
 /** Default of net.ipv4.ip_local_port_range. It contains none of the swarm's ports. */
 const clientPorts = [32_768, 60_999];
 
-export interface GuardRules {
+export interface FirewallRules {
   /** Names of links that forward nothing to each other. */
   readonly separated: readonly string[];
   /** UDP port of VXLAN, while the host is in a swarm. */
@@ -32,10 +32,10 @@ export interface GuardRules {
 const fromContainer = link('iifgroup', bridgeGroup);
 const toOutside = link('oifgroup', bridgeGroup, '!=');
 
-export function guardObjects(
+export function firewallObjects(
   table: TableBuilder,
   family: TableFamily,
-  { separated, dataPathPort }: GuardRules,
+  { separated, dataPathPort }: FirewallRules,
 ): NftObject[] {
   return [
     table.chain('prerouting', 'filter', priority.raw, 'early'),

@@ -18,7 +18,7 @@ import { TestNamespaces } from '../../../../../netlink/src/testing.ts';
 import { EventBus, silentLogger } from '../../../base/index.ts';
 import { reaches, show } from '../../links/testing.ts';
 import { BridgeFirewall } from '../bridge/bridge-firewall.ts';
-import { HostGuard } from '../firewall/host-firewall.ts';
+import { HostFirewall } from '../firewall/host-firewall.ts';
 import { bridgeGroup } from '../firewall/rules.ts';
 import { addressesOf, NodeNetworks } from './node-networks.ts';
 
@@ -26,12 +26,19 @@ const defaultId = 'd'.repeat(64);
 const any = { aliases: [], ipv4Address: '', mac: '' };
 const plain = { internal: false, attachable: false, labels: {}, options: {} };
 
-function openGuard(host: NetworkNamespace, directory: string): HostGuard {
-  return new HostGuard({ host, stateDirectory: join(directory, 'guard'), logger: silentLogger() });
+function openFirewall(host: NetworkNamespace, directory: string): HostFirewall {
+  return new HostFirewall({ host, stateDirectory: join(directory, 'firewall'), logger: silentLogger() });
 }
 
-function openNetworks(host: NetworkNamespace, guard: HostGuard, stateDirectory: string): NodeNetworks {
-  return new NodeNetworks({ host, guard, stateDirectory, defaultId, events: new EventBus(), logger: silentLogger() });
+function openNetworks(host: NetworkNamespace, hostFirewall: HostFirewall, stateDirectory: string): NodeNetworks {
+  return new NodeNetworks({
+    host,
+    hostFirewall,
+    stateDirectory,
+    defaultId,
+    events: new EventBus(),
+    logger: silentLogger(),
+  });
 }
 
 test('bridges have subnets, addresses, links and rules, which a later daemon finds', (context) => {
@@ -39,8 +46,8 @@ test('bridges have subnets, addresses, links and rules, which a later daemon fin
   context.after(() => rmSync(directory, { recursive: true, force: true }));
   using namespaces = new TestNamespaces('bridges');
   const [host] = namespaces.pair('left', 'right');
-  using guard = openGuard(host, directory);
-  const open = (): NodeNetworks => openNetworks(host, guard, directory);
+  using hostFirewall = openFirewall(host, directory);
+  const open = (): NodeNetworks => openNetworks(host, hostFirewall, directory);
   using bridges = open();
   const first = bridges.find('bridge');
   assert.ok(first);
@@ -92,8 +99,8 @@ test('a bridge with IPv6 and its containers have addresses of both families', (c
   context.after(() => rmSync(directory, { recursive: true, force: true }));
   using namespaces = new TestNamespaces('bridges6');
   const [host] = namespaces.pair('left', 'right');
-  using guard = openGuard(host, directory);
-  using bridges = openNetworks(host, guard, directory);
+  using hostFirewall = openFirewall(host, directory);
+  using bridges = openNetworks(host, hostFirewall, directory);
   const given = bridges.create({ ...plain, name: 'given', ipv6: { subnet: 'fd00:7::/64', ipRange: 'fd00:7::80/121' } });
   assert.deepEqual(given.ipv6, { subnet: 'fd00:7::/64', gateway: 'fd00:7::1', ipRange: 'fd00:7::80/121' });
   const found = bridges.create({ ...plain, name: 'found', ipv6: {} });
@@ -155,8 +162,8 @@ test("neighbours that route to containers' addresses reach them only by publishe
   const [host, neighbour] = namespaces.pair('left', 'right');
   const container = namespaces.create('container');
   writeSysctl(host, 'net.ipv6.conf.default.accept_dad', 0);
-  using guard = openGuard(host, directory);
-  using bridges = openNetworks(host, guard, directory);
+  using hostFirewall = openFirewall(host, directory);
+  using bridges = openNetworks(host, hostFirewall, directory);
   const network = bridges.create({ ...plain, name: 'web', subnet: '172.28.0.0/16', ipv6: { subnet: 'fd00:28::/64' } });
   const endpoint = bridges.allocate(network, any, new Set());
   const isWayOut = { ipv4: true, ipv6: true };
@@ -192,8 +199,8 @@ test("containers on an internal network cannot send to other networks' published
   context.after(() => rmSync(directory, { recursive: true, force: true }));
   using namespaces = new TestNamespaces('internal');
   const [host] = namespaces.pair('left', 'right');
-  using guard = openGuard(host, directory);
-  using bridges = openNetworks(host, guard, directory);
+  using hostFirewall = openFirewall(host, directory);
+  using bridges = openNetworks(host, hostFirewall, directory);
   const received: string[] = [];
   const containers = ['open', 'inner', 'other'].map((name, place) => {
     const network = bridges.create({ ...plain, name, subnet: `172.2${place}.0.0/16`, internal: name === 'inner' });
@@ -237,8 +244,8 @@ test('the default network leaves docker0 and its subnet to dockerd', (context) =
   using namespaces = new TestNamespaces('foreign');
   const [host] = namespaces.pair('left', 'right');
   using route = RouteSocket.open(host);
-  using guard = openGuard(host, directory);
-  using bridges = openNetworks(host, guard, directory);
+  using hostFirewall = openFirewall(host, directory);
+  using bridges = openNetworks(host, hostFirewall, directory);
   const subnet = (): string | undefined => bridges.find('bridge')?.subnet;
   assert.equal(subnet(), '172.17.0.0/16');
   const { index } = route.links.create({ kind: 'bridge', name: 'docker0', up: true });
@@ -261,13 +268,13 @@ test('a network that cannot be created leaves no link', (context) => {
   context.after(() => rmSync(directory, { recursive: true, force: true }));
   using namespaces = new TestNamespaces('failing');
   const [host] = namespaces.pair('left', 'right');
-  const guard = {
+  const hostFirewall = {
     forward: () => {
       throw new Error('cannot forward');
     },
     release: () => undefined,
   };
-  const options = { host, guard, stateDirectory: directory, defaultId, events: new EventBus() };
+  const options = { host, hostFirewall, stateDirectory: directory, defaultId, events: new EventBus() };
   using bridges = new NodeNetworks({ ...options, logger: silentLogger() });
   assert.throws(() => bridges.find('bridge'), /cannot forward/);
   assert.deepEqual(bridges.list(), []);
@@ -279,8 +286,8 @@ test('a bridge that a killed daemon created and did not mark yet is taken over',
   context.after(() => rmSync(directory, { recursive: true, force: true }));
   using namespaces = new TestNamespaces('half-made');
   const [host] = namespaces.pair('left', 'right');
-  using guard = openGuard(host, directory);
-  using bridges = openNetworks(host, guard, directory);
+  using hostFirewall = openFirewall(host, directory);
+  using bridges = openNetworks(host, hostFirewall, directory);
   const network = bridges.create({ ...plain, name: 'web' });
   using route = RouteSocket.open(host);
   route.links.delete(route.links.get(network.link)?.index ?? 0);
@@ -294,8 +301,8 @@ test('the driver options separate containers and keep their addresses, and unsup
   context.after(() => rmSync(directory, { recursive: true, force: true }));
   using namespaces = new TestNamespaces('options');
   const [host, outside] = namespaces.pair('left', 'right');
-  using guard = openGuard(host, directory);
-  using bridges = openNetworks(host, guard, directory);
+  using hostFirewall = openFirewall(host, directory);
+  using bridges = openNetworks(host, hostFirewall, directory);
   const option = (name: string, value: string) => ({ [`com.docker.network.${name}`]: value });
   const create = (options: Record<string, string>) => () => bridges.create({ ...plain, name: 'refused', options });
   for (const [name, value] of [

@@ -5,7 +5,7 @@ import { Collection } from '../../../base/state/index.ts';
 import { linkAlias, plainAddresses, removeEndpoint, vethName } from '../../links/index.ts';
 import { BridgeDriver } from '../bridge/bridge-driver.ts';
 import { allowsDirect, bridgeSettings, defaultBridgeOptions, mtuOption, plainMtu } from '../bridge/options.ts';
-import type { HostGuard } from '../firewall/host-firewall.ts';
+import type { HostFirewall } from '../firewall/host-firewall.ts';
 import { ParentDriver } from '../macvlan/parent-driver.ts';
 import { allocateAddress, halfOf, notOnNetwork } from './addresses.ts';
 import { ConfigNetworks } from './config-networks.ts';
@@ -28,7 +28,7 @@ export const defaultNetworkName = 'bridge';
 
 export interface NodeNetworksOptions {
   readonly host: NetworkNamespace;
-  readonly guard: Pick<HostGuard, 'forward' | 'release'>;
+  readonly hostFirewall: Pick<HostFirewall, 'forward' | 'release'>;
   /** Folder for the networks' records. */
   readonly stateDirectory: string;
   /** ID of the default network. The API shows it before the network exists. */
@@ -65,7 +65,7 @@ export class NodeNetworks implements Disposable {
   #openPorts: readonly OpenPort[] = [];
 
   constructor(options: NodeNetworksOptions) {
-    const { host, guard, stateDirectory, defaultId, events, logger } = options;
+    const { host, hostFirewall, stateDirectory, defaultId, events, logger } = options;
     this.#defaultNetwork = options.defaultNetwork;
     this.#pools = options.addressPools;
     this.#nameservers = options.nameservers;
@@ -77,7 +77,7 @@ export class NodeNetworks implements Disposable {
     this.#events = events;
     this.#logger = logger;
     this.#networks = new Map([...this.#store.all()].map(([id, network]) => [id, withDriver(network)]));
-    this.#bridges = new BridgeDriver(host, guard, logger);
+    this.#bridges = new BridgeDriver(host, hostFirewall, logger);
     const [macvlan, ipvlan] = [new ParentDriver(host, 'macvlan'), new ParentDriver(host, 'ipvlan')];
     this.#drivers = { bridge: this.#bridges, macvlan, ipvlan };
   }

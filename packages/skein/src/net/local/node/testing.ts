@@ -7,7 +7,7 @@ import { type NetworkNamespace, writeSysctl } from '@skein/netlink';
 import { TestNamespaces } from '../../../../../netlink/src/testing.ts';
 import { EventBus, silentLogger } from '../../../base/index.ts';
 import { plainAddresses } from '../../links/index.ts';
-import { HostGuard } from '../firewall/host-firewall.ts';
+import { HostFirewall } from '../firewall/host-firewall.ts';
 import { addressesOf, NodeNetworks } from './node-networks.ts';
 import type { EndpointRequest, NodeEndpoint, NodeNetwork, NodeNetworkCreate } from './types.ts';
 
@@ -65,11 +65,11 @@ export class TestNode implements Disposable {
 
   #open(): NodeNetworks {
     const logger = silentLogger();
-    const guard = this.#parts.use(
-      new HostGuard({ host: this.host, stateDirectory: join(this.#directory, 'guard'), logger }),
+    const hostFirewall = this.#parts.use(
+      new HostFirewall({ host: this.host, stateDirectory: join(this.#directory, 'firewall'), logger }),
     );
     const defaultId = 'd'.repeat(64);
-    const options = { host: this.host, guard, defaultId, events: new EventBus(), logger };
+    const options = { host: this.host, hostFirewall, defaultId, events: new EventBus(), logger };
     return this.#parts.use(new NodeNetworks({ ...options, stateDirectory: join(this.#directory, 'networks') }));
   }
 }

@@ -13,7 +13,7 @@ import {
   type XfrmStateSpec,
 } from '@skein/netlink';
 import { errorText, type Logger, SkeinError } from '../../../base/index.ts';
-import { ManagedTable, type TableKeeper } from '../../nftables/index.ts';
+import { ManagedTable, type TableWatch } from '../../nftables/index.ts';
 import type { OverlayState } from '../state.ts';
 import type { EncryptionKey, EncryptionReport, OverlayNetwork } from '../types.ts';
 import type { TunnelEnd } from '../vxlan/overlay-namespace.ts';
@@ -52,7 +52,7 @@ export class Encryption implements Disposable {
   constructor(
     host: NetworkNamespace,
     state: Pick<OverlayState, 'keyUse' | 'networks'>,
-    tables: TableKeeper,
+    tables: TableWatch,
     logger: Logger,
   ) {
     this.#host = host;

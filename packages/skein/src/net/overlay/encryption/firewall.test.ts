@@ -8,7 +8,7 @@ import { type Family, NetworkNamespace, Nftables, PacketSocket, readXfrmStatisti
 import { silentLogger } from '../../../base/index.ts';
 import { networkNamespaceName } from '../../links/index.ts';
 import { reaches } from '../../links/testing.ts';
-import { ManagedTable, TableKeeper } from '../../nftables/index.ts';
+import { ManagedTable, TableWatch } from '../../nftables/index.ts';
 import { OverlayState } from '../state.ts';
 import { TestUnderlay, testContainer, testNetwork } from '../testing.ts';
 import { ensureOverlayNamespace } from '../vxlan/overlay-namespace.ts';
@@ -101,7 +101,7 @@ test('after a restart, all encrypted networks stay protected while the first one
   const [first, second] = [testNetwork(52, { encrypted: true }), testNetwork(53, { encrypted: true })];
   for (const each of [first, second])
     state.networks.put(each.id, { network: each, created: '', ...tunnel, loadBalancer: undefined });
-  using tables = new TableKeeper(silentLogger());
+  using tables = new TableWatch(silentLogger());
   using encryption = new Encryption(host, state, tables, silentLogger());
   using table = ManagedTable.open(host, encryptionTable);
   /** VNIs of the networks whose plaintext is dropped. */
@@ -115,7 +115,7 @@ test('after a restart, all encrypted networks stay protected while the first one
 test('new keys are taken even if the disk is full', (t) => {
   const directory = stateDirectory(t);
   using host = NetworkNamespace.temporary();
-  using tables = new TableKeeper(silentLogger());
+  using tables = new TableWatch(silentLogger());
   using encryption = new Encryption(host, new OverlayState(directory, silentLogger()), tables, silentLogger());
   // Nothing can be written to the file now.
   mkdirSync(join(directory, 'encryption', 'current.json.new'));
@@ -128,7 +128,7 @@ test('the associations of a dockerd stay on a host where Skein has no encrypted 
   using xfrm = Xfrm.open(host);
   const { policies } = associationsWith({ vtep: '192.0.2.5', dataPathPort: 4789 }, ['192.0.2.6'], keys);
   for (const policy of policies) xfrm.replacePolicy(policy);
-  using tables = new TableKeeper(silentLogger());
+  using tables = new TableWatch(silentLogger());
   using encryption = new Encryption(host, new OverlayState(stateDirectory(t), silentLogger()), tables, silentLogger());
   encryption.retain([]);
   assert.equal(xfrm.listPolicies().length, 1);

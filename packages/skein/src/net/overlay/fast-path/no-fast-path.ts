@@ -1,4 +1,4 @@
-/** Stands in when the fast path is off: it detaches the programs of an earlier daemon. */
+/** With the fast path off, this detaches the programs of an earlier daemon. */
 import { detachFromLink, type NetworkNamespace, RouteSocket } from '@skein/netlink';
 import { errorText, type Logger } from '../../../base/index.ts';
 import { gateName } from '../../links/index.ts';

@@ -15,7 +15,7 @@ import {
   plainAddress,
   removeEndpoint,
 } from '../../links/index.ts';
-import type { HostGuard, NodeNetworkCreate } from '../../local/index.ts';
+import type { HostFirewall, NodeNetworkCreate } from '../../local/index.ts';
 import {
   type AddressPool,
   allocateAddress,
@@ -57,7 +57,7 @@ export class Gateway implements Disposable {
   readonly firewall: BridgeFirewall;
   readonly #host: NetworkNamespace;
   readonly #state: OverlayState;
-  readonly #guard: HostGuard;
+  readonly #hostFirewall: HostFirewall;
   readonly #options: GatewayOptions;
   #stored: StoredGateway | undefined;
   #mtu = ethernetMtu;
@@ -65,12 +65,12 @@ export class Gateway implements Disposable {
   /** Time of the next search for IPv6 addresses of the host, by `performance.now`. */
   #nextLookMs = 0;
 
-  constructor(host: NetworkNamespace, state: OverlayState, guard: HostGuard, options: GatewayOptions = {}) {
+  constructor(host: NetworkNamespace, state: OverlayState, hostFirewall: HostFirewall, options: GatewayOptions = {}) {
     this.#options = options;
     this.firewall = BridgeFirewall.open(host, 'skein');
     this.#host = host;
     this.#state = state;
-    this.#guard = guard;
+    this.#hostFirewall = hostFirewall;
     this.#stored = state.gateway.all().get(stateKey);
   }
 
@@ -131,8 +131,8 @@ export class Gateway implements Disposable {
     });
     const { isolated, masquerades, sources } = bridgeSettings(this.#driverOptions);
     this.firewall.apply([{ subnet, ipv6, bridge: gatewayBridgeName, internal: false, isolated, masquerades, sources }]);
-    this.#guard.forward('ipv4');
-    if (ipv6 !== undefined && this.#isReachableByIpv6()) this.#guard.forward('ipv6');
+    this.#hostFirewall.forward('ipv4');
+    if (ipv6 !== undefined && this.#isReachableByIpv6()) this.#hostFirewall.forward('ipv6');
     this.#mtu = this.#findMtu();
     this.#check.passed();
     return stored;
@@ -186,7 +186,7 @@ export class Gateway implements Disposable {
     if (this.#stored === undefined) return;
     removeBridgeLink(this.#host, link);
     this.firewall.apply([]);
-    this.#guard.release();
+    this.#hostFirewall.release();
     this.#state.gateway.delete(stateKey);
     this.#stored = undefined;
     this.#check.forget();

@@ -19,7 +19,7 @@ import { TestNamespaces } from '../../../../../netlink/src/testing.ts';
 import { silentLogger } from '../../../base/index.ts';
 import { eventually } from '../../../base/testing.ts';
 import { reaches, show } from '../../links/testing.ts';
-import { HostGuard } from '../../local/firewall/host-firewall.ts';
+import { HostFirewall } from '../../local/firewall/host-firewall.ts';
 import { bridgeGroup } from '../../local/firewall/rules.ts';
 import { type TestHost, TestUnderlay, testContainer, testNetwork, vxlanPayload } from '../testing.ts';
 
@@ -82,7 +82,7 @@ for (const family of ['ipv4', 'ipv6'] as const) {
     impersonate(path, right.vtep);
     await send(path, toNear("in the other host's name"), here, { address: right.vtep, port: 0 });
 
-    // The same packets from the host itself arrive: they are well-formed, and only the bridge is guarded.
+    // The same packets from the host itself arrive: they are well-formed, and only the bridge is filtered.
     await send(left.namespace.path, toFar('from the host'), there);
     await send(right.namespace.path, toNear('from the other host'), here);
     await sleep(50);
@@ -136,21 +136,21 @@ test("containers send neither from the swarm's ports nor from others' addresses,
 });
 
 test("the swarm's ports stay closed to containers while no daemon runs, and open after the host has left", async () => {
-  await using underlay = new TestUnderlay('guard-restart');
+  await using underlay = new TestUnderlay('wall-restart');
   const host = await underlay.addHost();
   using nft = Nftables.open(host.namespace);
   const table = { family: 'ip', name: 'skein-guard' } as const;
-  const isGuarded = (): boolean => JSON.stringify(nft.list(table)).includes(`${vxlanPort}`);
-  assert.ok(isGuarded());
+  const isFiltered = (): boolean => JSON.stringify(nft.list(table)).includes(`${vxlanPort}`);
+  assert.ok(isFiltered());
   await host.driver[Symbol.asyncDispose]();
-  assert.ok(isGuarded());
+  assert.ok(isFiltered());
   host.driver = underlay.driverFor(host);
   await host.driver.adopt(new Set());
   await sleep(500);
-  assert.ok(isGuarded(), 'also before it has joined again');
+  assert.ok(isFiltered(), 'also before it has joined again');
   await underlay.join(host);
   await host.driver.leaveCluster({ removeGateway: true });
-  assert.ok(!isGuarded());
+  assert.ok(!isFiltered());
 });
 
 /** Gives a container an address that is not its own. */
@@ -185,8 +185,13 @@ class Crossroads implements Disposable {
     context.after(() => this[Symbol.dispose]());
   }
 
-  guard(separatesLinks = true): HostGuard {
-    return new HostGuard({ host: this.host, stateDirectory: this.directory, separatesLinks, logger: silentLogger() });
+  hostFirewall(separatesLinks = true): HostFirewall {
+    return new HostFirewall({
+      host: this.host,
+      stateDirectory: this.directory,
+      separatesLinks,
+      logger: silentLogger(),
+    });
   }
 
   /** Adds a link with a neighbour behind it. With `bridge`, the neighbour is on a bridge like a container or VM. */
@@ -255,17 +260,17 @@ test("turning on forwarding for containers does not connect the host's other net
   const { host } = crossroads;
   for (const number of [1, 2]) crossroads.neighbour(number);
   crossroads.neighbour(3, { deviceGroup: bridgeGroup });
-  const guard = crossroads.guard();
-  guard.forward('ipv4');
-  guard.forward('ipv6');
+  const hostFirewall = crossroads.hostFirewall();
+  hostFirewall.forward('ipv4');
+  hostFirewall.forward('ipv6');
   assert.deepEqual(await crossroads.passes(3, 1), all, 'a container to the outside');
   assert.deepEqual(await crossroads.passes(1, 2), none, show(host.path, 'nft', 'list', 'ruleset'));
 
-  guard[Symbol.dispose]();
+  hostFirewall[Symbol.dispose]();
   using nft = Nftables.open(host);
   for (const family of ['ip', 'ip6'] as const) nft.deleteTable({ family, name: 'skein-guard' });
   assert.deepEqual(await crossroads.passes(1, 2), all, 'without the rules');
-  using later = crossroads.guard();
+  using later = crossroads.hostFirewall();
   later.forward('ipv4');
   later.refresh();
   assert.deepEqual(await crossroads.passes(1, 2), none, 'the next daemon remembers that Skein turned it on');
@@ -283,7 +288,7 @@ test("turning on forwarding for containers does not connect the host's other net
 
   later[Symbol.dispose]();
   rmSync(crossroads.directory, { recursive: true });
-  using reinstalled = crossroads.guard();
+  using reinstalled = crossroads.hostFirewall();
   crossroads.neighbour(5, { deviceGroup: bridgeGroup });
   reinstalled.forward('ipv4');
   assert.deepEqual(await crossroads.passes(1, 2), none, 'also if Skein is removed and installed again');
@@ -293,12 +298,12 @@ test('if forwarding was on before, the host stays a router in that address famil
   const crossroads = new Crossroads(context, 'router');
   for (const number of [1, 2]) crossroads.neighbour(number);
   writeSysctl(crossroads.host, 'net.ipv6.conf.all.forwarding', 1);
-  using guard = crossroads.guard();
-  guard.forward('ipv4');
-  guard.forward('ipv6');
-  guard.refresh();
+  using hostFirewall = crossroads.hostFirewall();
+  hostFirewall.forward('ipv4');
+  hostFirewall.forward('ipv6');
+  hostFirewall.refresh();
   assert.deepEqual(await crossroads.passes(1, 2), { ipv4: false, ipv6: true });
-  guard.release();
+  hostFirewall.release();
   using nft = Nftables.open(crossroads.host);
   assert.deepEqual(nft.tables(), [{ family: 'ip', name: 'skein-guard' }], 'only IPv4 still needs rules');
   assert.deepEqual(await crossroads.passes(1, 2), { ipv4: false, ipv6: true });
@@ -307,9 +312,9 @@ test('if forwarding was on before, the host stays a router in that address famil
 test('virtual machines on a bridge that existed before still reach each other', async (context) => {
   const crossroads = new Crossroads(context, 'same-bridge');
   crossroads.neighbour(1, { deviceGroup: 0 });
-  using guard = crossroads.guard();
-  guard.forward('ipv4');
-  guard.forward('ipv6');
+  using hostFirewall = crossroads.hostFirewall();
+  hostFirewall.forward('ipv4');
+  hostFirewall.forward('ipv6');
   assert.deepEqual(await crossroads.reachesOnBridge(1), all, show(crossroads.host.path, 'nft', 'list', 'ruleset'));
 });
 
@@ -320,18 +325,18 @@ test('in a swarm, containers reach each other on a bridge where the host has no 
   const index = route.links.get('br1')?.index ?? 0;
   for (const { address, prefixLength } of route.addresses.list({ index }))
     route.addresses.delete({ index, address, prefixLength });
-  using guard = crossroads.guard();
-  guard.enterSwarm(vxlanPort);
+  using hostFirewall = crossroads.hostFirewall();
+  hostFirewall.enterSwarm(vxlanPort);
   assert.deepEqual(await crossroads.reachesOnBridge(1), all, show(crossroads.host.path, 'nft', 'list', 'ruleset'));
 });
 
 test('with --ip-forward-no-drop, the host routes between all its networks', async (context) => {
   const crossroads = new Crossroads(context, 'no-drop');
   for (const number of [1, 2]) crossroads.neighbour(number);
-  using guard = crossroads.guard(false);
-  guard.forward('ipv4');
-  guard.forward('ipv6');
-  guard.refresh();
+  using hostFirewall = crossroads.hostFirewall(false);
+  hostFirewall.forward('ipv4');
+  hostFirewall.forward('ipv6');
+  hostFirewall.refresh();
   assert.deepEqual(await crossroads.passes(1, 2), all);
 });
 
@@ -344,10 +349,10 @@ test('containers cannot reach 127.0.0.1 of their host, even while ports are publ
   for (const destination of ['127.0.0.0/8', '127.0.0.1/32']) route.routes.delete({ destination, table: localTable });
   route.routes.add({ destination: '127.0.0.1/32', gateway: '10.9.1.1' });
   const inside = crossroads.path(1);
-  assert.ok(await reaches(inside, host.path, '127.0.0.1'), 'without a guard');
-  using guard = crossroads.guard();
+  assert.ok(await reaches(inside, host.path, '127.0.0.1'), 'without a firewall');
+  using hostFirewall = crossroads.hostFirewall();
   writeSysctl(host, 'net.ipv4.ip_forward', 1);
-  guard.forward('ipv4');
+  hostFirewall.forward('ipv4');
   assert.equal(await reaches(inside, host.path, '127.0.0.1', 300), false, show(host.path, 'nft', 'list', 'ruleset'));
   assert.ok(await reaches(inside, host.path, '10.9.1.1'), 'its other addresses are open');
 });
@@ -367,10 +372,10 @@ test('packets of containers pass a FORWARD chain of iptables that drops all othe
   both('-P FORWARD DROP');
   both('-N DOCKER-USER');
   both('-A FORWARD -j DOCKER-USER');
-  using guard = crossroads.guard();
+  using hostFirewall = crossroads.hostFirewall();
   assert.deepEqual(await crossroads.passes(3, 1), none, 'without the rules');
-  guard.forward('ipv4');
-  guard.forward('ipv6');
+  hostFirewall.forward('ipv4');
+  hostFirewall.forward('ipv6');
   const rules = (): string => show(host.path, 'iptables', '-S');
   assert.deepEqual([await crossroads.passes(3, 1), await crossroads.passes(1, 3)], [all, all], rules());
   assert.deepEqual([await crossroads.passes(1, 2), await crossroads.passes(3, 4)], [none, none], rules());
@@ -385,7 +390,7 @@ test('packets of containers pass a FORWARD chain of iptables that drops all othe
   await eventually(rules, () => rules() === before);
 
   route.links.delete(route.links.get('br3')?.index ?? 0);
-  guard.release();
+  hostFirewall.release();
   assert.doesNotMatch(rules(), /SKEIN/);
 });
 
@@ -394,10 +399,10 @@ test('DOCKER-USER exists without dockerd, and is called first whatever happens t
   const { host } = crossroads;
   crossroads.neighbour(1);
   crossroads.neighbour(2, { deviceGroup: bridgeGroup });
-  using guard = crossroads.guard();
-  guard.keepUserChain();
-  guard.forward('ipv4');
-  guard.forward('ipv6');
+  using hostFirewall = crossroads.hostFirewall();
+  hostFirewall.keepUserChain();
+  hostFirewall.forward('ipv4');
+  hostFirewall.forward('ipv6');
   const both = (rule: string): string[] =>
     ['iptables', 'ip6tables'].map((command) => show(host.path, command, ...rule.split(' ')).trim());
   const untilForward = (...lines: string[]) =>

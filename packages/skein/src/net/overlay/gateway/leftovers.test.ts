@@ -9,7 +9,7 @@ import { type NetworkNamespace, RouteSocket } from '@skein/netlink';
 import { TestNamespaces } from '../../../../../netlink/src/testing.ts';
 import { EventBus, newHexId, silentLogger } from '../../../base/index.ts';
 import { removeEndpoint } from '../../links/index.ts';
-import { HostGuard } from '../../local/firewall/host-firewall.ts';
+import { HostFirewall } from '../../local/firewall/host-firewall.ts';
 import { NodeNetworks } from '../../local/node/node-networks.ts';
 import { any, plain } from '../../local/node/testing.ts';
 import { OverlayState } from '../../overlay/state.ts';
@@ -26,11 +26,11 @@ function setUp(name: string) {
   const newRoot = () => {
     const defaultId = newHexId();
     const at = (folder: string) => join(path, defaultId, folder);
-    const guard = parts.use(new HostGuard({ host, stateDirectory: at('guard'), logger }));
-    const options = { host, guard, defaultId, events: new EventBus(), logger };
+    const hostFirewall = parts.use(new HostFirewall({ host, stateDirectory: at('guard'), logger }));
+    const options = { host, hostFirewall, defaultId, events: new EventBus(), logger };
     return {
       networks: parts.use(new NodeNetworks({ ...options, stateDirectory: at('bridges') })),
-      gateway: parts.use(new Gateway(host, new OverlayState(at('overlay'), logger), guard)),
+      gateway: parts.use(new Gateway(host, new OverlayState(at('overlay'), logger), hostFirewall)),
     };
   };
   return { path, namespaces, host, newRoot, [Symbol.dispose]: () => parts.dispose() };

@@ -25,7 +25,7 @@ export interface Plan {
   readonly names: ReadonlyMap<string, Member>;
 }
 
-/** A client that only `/*` matches. */
+/** A client without a name or a stack. Only the entry `/*` matches it, so its access is the default for all others. */
 const stranger: Member = { name: '', stack: '', standalone: true };
 
 /** A member, and what it accepts. */

@@ -1,5 +1,5 @@
 /**
- * The peer records of one network, and the neighbour and forwarding rows that follow from them. Pure: `peer-rows.ts`
+ * The peer records of one network, and the neighbour and forwarding rows that follow from them. Pure: `vxlan/peer-rows.ts`
  * writes the rows to the kernel.
  */
 import { isIP, isIPv4, isIPv6 } from 'node:net';

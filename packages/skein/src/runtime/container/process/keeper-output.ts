@@ -8,7 +8,7 @@ import { logAttributes, logFileName, logSettings } from './log-config.ts';
 import { LogFile, LogResources } from './log-file.ts';
 import { ProcessOutput } from './output.ts';
 
-export interface OutputStandInOptions {
+export interface KeeperOutputOptions {
   /** Both as for the runtime. */
   readonly stateDirectory: string;
   readonly runDirectory: string;
@@ -16,7 +16,7 @@ export interface OutputStandInOptions {
 }
 
 /** Call `take` and `release` one after the other. */
-export class OutputStandIn {
+export class KeeperOutput {
   readonly #store: ContainerStore;
   readonly #runDirectory: string;
   readonly #logger: Logger;
@@ -26,7 +26,7 @@ export class OutputStandIn {
   #runs: { readonly pid: number; readonly output: ProcessOutput; readonly closed: Promise<void> }[] | undefined;
   #isComplete = false;
 
-  constructor({ stateDirectory, runDirectory, logger }: OutputStandInOptions) {
+  constructor({ stateDirectory, runDirectory, logger }: KeeperOutputOptions) {
     this.#store = new ContainerStore(stateDirectory);
     this.#runDirectory = runDirectory;
     this.#logger = logger;
@@ -35,7 +35,7 @@ export class OutputStandIn {
 
   /**
    * Keeps the pipes of all containers open until this process ends. So the last output of a container survives if it exits
-   * just while the daemon and its stand-in change places.
+   * just while the daemon and its keeper change places.
    */
   async hold(): Promise<void> {
     for (const id of this.#store.ids()) await holdOutput(join(this.#runDirectory, id, initPipes));

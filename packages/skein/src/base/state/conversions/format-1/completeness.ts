@@ -1,4 +1,4 @@
-/** A record that is restored after the migration would keep its old format. So the migration waits for missing ones. */
+/** A record that is restored after the conversion would keep its old format. So the conversion waits for missing ones. */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { DamagedState } from '../../damage.ts';

@@ -1,15 +1,15 @@
-/** Cases that need no kernel. e2e/upgrade/from-preview.test.ts migrates the data of the real release. */
+/** Cases that need no kernel. e2e/upgrade/from-preview.test.ts convertes the data of the real release. */
 import assert from 'node:assert/strict';
 import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { silentLogger } from '../../../index.ts';
-import { type MigrationContext, migrate } from '../../convert.ts';
-import { downgradeGuard, guardAgainstDowngrade } from './downgrade-barrier.ts';
+import { type ConversionContext, convert } from '../../convert.ts';
+import { downgradeBarrier, ensureDowngradeBarrier } from './downgrade-barrier.ts';
 import { fromFormat1 } from './index.ts';
 
-function hostWith(context: TestContext, files: Record<string, string>): MigrationContext {
+function hostWith(context: TestContext, files: Record<string, string>): ConversionContext {
   const dataRoot = mkdtempSync(join(tmpdir(), 'skein-format-1-'));
   context.after(() => rmSync(dataRoot, { recursive: true }));
   for (const [path, content] of Object.entries(files)) {
@@ -29,7 +29,7 @@ test('a bridge network whose name or subnet was used again stays only in the bac
     'local/networks/c.json': bridge('c', 'other', '172.20.0.0/16'),
     'network/bridges/d.json': bridge('d', 'front', '172.19.1.0/24'),
   });
-  await migrate(host, [fromFormat1]);
+  await convert(host, [fromFormat1]);
   const names = (folder: string): string[] => readdirSync(join(host.dataRoot, folder));
   assert.deepEqual(names('network/bridges'), ['c.json', 'd.json']);
   assert.deepEqual(names('migration-backups/format-1/local/networks'), ['a.json', 'b.json', 'c.json']);
@@ -38,7 +38,7 @@ test('a bridge network whose name or subnet was used again stays only in the bac
 
 test('a damaged record is named, and the data root is not marked', async (context) => {
   const host = hostWith(context, { 'local/networks/a.json': '{"id":' });
-  await assert.rejects(migrate(host, [fromFormat1]), /local\/networks\/a\.json is damaged/);
+  await assert.rejects(convert(host, [fromFormat1]), /local\/networks\/a\.json is damaged/);
   assert.deepEqual(readdirSync(host.dataRoot), ['local']);
 });
 
@@ -49,16 +49,16 @@ test('a volume that a mount created gets a record, and other records stay', asyn
     'volumes/created/_data/file': '',
     'volumes/created/volume.json': '{"Labels":{"a":"b"}}',
   });
-  await migrate(host, [fromFormat1]);
+  await convert(host, [fromFormat1]);
   assert.ok(existsSync(join(host.dataRoot, 'volumes/mounted/volume.json')));
   assert.equal(readFileSync(join(host.dataRoot, 'volumes/created/volume.json'), 'utf8'), '{"Labels":{"a":"b"}}');
 });
 
-test('a missing or emptied guard is written again', (context) => {
-  const roots: Record<string, string>[] = [{}, { [downgradeGuard.path]: '' }];
+test('a missing or emptied barrier is written again', (context) => {
+  const roots: Record<string, string>[] = [{}, { [downgradeBarrier.path]: '' }];
   for (const files of roots) {
     const host = hostWith(context, files);
-    guardAgainstDowngrade(host);
-    assert.equal(readFileSync(join(host.dataRoot, downgradeGuard.path), 'utf8'), downgradeGuard.content);
+    ensureDowngradeBarrier(host);
+    assert.equal(readFileSync(join(host.dataRoot, downgradeBarrier.path), 'utf8'), downgradeBarrier.content);
   }
 });

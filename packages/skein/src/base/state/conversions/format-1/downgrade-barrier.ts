@@ -7,23 +7,23 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { errorText, isDiskFull } from '../../../index.ts';
-import type { MigrationContext } from '../../convert.ts';
+import type { ConversionContext } from '../../convert.ts';
 import { makeDirectoryDurably, writeDurablySync } from '../../writer.ts';
 
 const message = "a newer Skein's data, which this version cannot read. Install the newer version again";
 
-export const downgradeGuard = {
+export const downgradeBarrier = {
   path: 'containers/.downgrade-guard/config.json',
   content: JSON.stringify({ version: 1, starting: true, id: { constructor: { name: message } } }),
 } as const;
 
 /** Writes the record, unless it is intact. */
-export function guardAgainstDowngrade({ dataRoot, logger }: MigrationContext): void {
-  const path = join(dataRoot, downgradeGuard.path);
-  if (existsSync(path) && readFileSync(path, 'utf8') === downgradeGuard.content) return;
+export function ensureDowngradeBarrier({ dataRoot, logger }: ConversionContext): void {
+  const path = join(dataRoot, downgradeBarrier.path);
+  if (existsSync(path) && readFileSync(path, 'utf8') === downgradeBarrier.content) return;
   try {
     makeDirectoryDurably(dirname(path));
-    writeDurablySync(path, downgradeGuard.content);
+    writeDurablySync(path, downgradeBarrier.content);
   } catch (error) {
     // Users need the daemon to make room.
     if (!isDiskFull(errorText(error))) throw error;

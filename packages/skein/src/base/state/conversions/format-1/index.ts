@@ -1,15 +1,15 @@
 /**
  * From format 1 (commit 1eadc96) to format 2. Paths and shapes of both are spelled out here, so that later formats cannot
- * change this step. Commit 6ed207d opened format 1 without migrating it, so a data root may have records of both formats.
+ * change this step. Commit 6ed207d opened format 1 without converting it, so a data root may have records of both formats.
  * Those of format 2 are newer, and stay.
  */
 import { existsSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { Prefix } from '@skein/netlink';
-import type { FileChange, Migration } from '../../convert.ts';
+import type { Conversion, FileChange } from '../../convert.ts';
 import { namesIn } from '../../reader.ts';
 import { requireRecords } from './completeness.ts';
-import { downgradeGuard } from './downgrade-barrier.ts';
+import { downgradeBarrier } from './downgrade-barrier.ts';
 import { nameNamespaces, namespacePath } from './namespaces.ts';
 import {
   type ContainerRecord,
@@ -25,7 +25,7 @@ import { readTasks } from './tasks.ts';
 const put = (path: string, record: object): FileChange => ({ path, content: JSON.stringify(record) });
 const remove = (path: string): FileChange => ({ path, content: null });
 
-export const fromFormat1: Migration = {
+export const fromFormat1: Conversion = {
   from: 1,
 
   detect({ dataRoot }) {
@@ -43,8 +43,8 @@ export const fromFormat1: Migration = {
     if (!context.givesUp) requireRecords(source);
     const bridges = bridgesToKeep(source);
     return [
-      // First, so that the old daemon never opens half-migrated data.
-      downgradeGuard,
+      // First, so that the old daemon never opens half-converted data.
+      downgradeBarrier,
       ...bridgeChanges(source, bridges),
       ...overlayChanges(source),
       ...standaloneChanges(source),

@@ -5,7 +5,7 @@ import { statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { NetworkNamespace, RouteSocket } from '@skein/netlink';
-import type { MigrationContext } from '../../convert.ts';
+import type { ConversionContext } from '../../convert.ts';
 import { hasProcess, readSource, runsInOwnNamespace } from './records.ts';
 
 const mountTimeoutMs = 60_000;
@@ -17,7 +17,7 @@ export const namespacePath = (execRoot: string, containerId: string): string =>
   pathOf(execRoot, createHash('sha256').update(`skein sandbox of container ${containerId}`).digest('hex'));
 
 /** Mounts each namespace at its new name, too. The daemon removes the old names when it adopts the containers. */
-export async function nameNamespaces(context: MigrationContext): Promise<void> {
+export async function nameNamespaces(context: ConversionContext): Promise<void> {
   const source = readSource(context);
   const { execRoot, overlays, containers, dropped, givesUp } = source;
   for (const [id, { sandboxId }] of overlays)

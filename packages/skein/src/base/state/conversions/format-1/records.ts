@@ -1,9 +1,9 @@
-/** Reads the records of format 1. The shapes name only the fields that the migration needs; all others are kept. */
+/** Reads the records of format 1. The shapes name only the fields that the conversion needs; all others are kept. */
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { hasCode } from '@skein/netlink';
 import * as z from 'zod';
-import type { MigrationContext } from '../../convert.ts';
+import type { ConversionContext } from '../../convert.ts';
 import { json, namesIn, readStored } from '../../reader.ts';
 
 const endpoint = z.looseObject({
@@ -72,8 +72,8 @@ export function readNetworkRecords(dataRoot: string) {
   };
 }
 
-/** @returns all records that the migration reads. @throws DamagedState */
-export function readSource(context: MigrationContext) {
+/** @returns all records that the conversion reads. @throws DamagedState */
+export function readSource(context: ConversionContext) {
   const { dataRoot } = context;
   const ids = namesIn(join(dataRoot, 'containers')).filter((name) => /^[0-9a-f]{64}$/.test(name));
   return {

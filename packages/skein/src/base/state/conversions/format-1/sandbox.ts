@@ -10,7 +10,7 @@ interface Parts {
   readonly task: Task | undefined;
 }
 
-/** @param bridges the IDs of the migrated bridge networks. @returns the content of `sandbox/ID.json`. */
+/** @param bridges the IDs of the converted bridge networks. @returns the content of `sandbox/ID.json`. */
 export function sandboxRecord({ container, overlay, standalone, task }: Parts, bridges: ReadonlySet<string>): object {
   const { config, hostConfig } = container;
   const { endpoints = [], gateway = false, gatewayPosition = endpoints.length } = overlay?.spec ?? {};
