@@ -2,13 +2,14 @@
  * A host without its daemon: the API's socket keeps its identity, names resolve, and containers keep logging.
  * SKEIN_AWAY_SECONDS makes the outage last that long.
  */
+
 import assert from 'node:assert/strict';
 import { existsSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { PeerInfo } from '@skein/gossip';
-import { hasEnded } from '../../packages/skein/src/lab/processes.ts';
+import { hasEnded } from '../../packages/skein/src/base/processes.ts';
 import { callApi } from '../support/api.ts';
 import { Cluster, eventually } from '../support/cluster.ts';
 

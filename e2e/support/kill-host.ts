@@ -1,7 +1,9 @@
 /** Kills a host: its link goes down, and its processes are gone at once. */
+
 import assert from 'node:assert/strict';
-import { readdirSync, readFileSync, readlinkSync } from 'node:fs';
+import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { allProcesses, processLink } from '../../packages/skein/src/base/processes.ts';
 import { signalProcess } from '../../packages/skein/src/from-docker/host/processes.ts';
 import { labCgroups } from '../../packages/skein/src/lab/processes.ts';
 import type { Cluster } from './cluster.ts';
@@ -27,9 +29,9 @@ export function killHost(cluster: Cluster, host: string): void {
 
 function processesOf({ lab }: Cluster, host: string): number[] {
   const { holder = 0 } = lab.host(host);
-  const own = mountsOf(holder);
+  const own = processLink(holder, 'ns/mnt');
   if (own === '') return [];
-  const daemons = readdirSync('/proc').filter((name) => /^\d+$/.test(name) && mountsOf(name) === own);
+  const daemons = allProcesses().filter((pid) => processLink(pid, 'ns/mnt') === own);
   const containers = labCgroups(`${lab.paths.cgroup}/${host}`).flatMap(membersOf);
   return [...new Set([...daemons, ...containers].map(Number))].filter((pid) => pid !== holder);
 }
@@ -41,13 +43,5 @@ function membersOf(cgroup: string): string[] {
     // The group was removed meanwhile.
     if (['ENOENT', 'ENODEV'].includes((error as NodeJS.ErrnoException).code ?? '')) return [];
     throw error;
-  }
-}
-
-function mountsOf(pid: number | string): string {
-  try {
-    return readlinkSync(`/proc/${pid}/ns/mnt`);
-  } catch {
-    return ''; // The process has ended.
   }
 }

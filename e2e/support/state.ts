@@ -1,5 +1,7 @@
 /** The state of a host in its kernel and on its disk, to compare before and after. */
+
 import { readdirSync, readFileSync, readlinkSync } from 'node:fs';
+import { allProcesses, processFile, processLink } from '../../packages/skein/src/base/processes.ts';
 import type { Cluster } from './cluster.ts';
 
 /** @returns a sorted list of a host's namespaces, links, nft tables, mounts and container processes. */
@@ -39,14 +41,7 @@ function mountsOf(pid: number): string[] {
 /** Names of the processes that share the host's mount namespace (daemon, containerd, shims). */
 function processesOf(holder: number): string[] {
   const mountNamespace = readlinkSync(`/proc/${holder}/ns/mnt`);
-  const names: string[] = [];
-  for (const pid of readdirSync('/proc').filter((name) => /^\d+$/.test(name))) {
-    try {
-      if (readlinkSync(`/proc/${pid}/ns/mnt`) === mountNamespace)
-        names.push(readFileSync(`/proc/${pid}/comm`, 'utf8').trim());
-    } catch {
-      // The process ended meanwhile.
-    }
-  }
+  const pids = allProcesses().filter((pid) => processLink(pid, 'ns/mnt') === mountNamespace);
+  const names = pids.map((pid) => processFile(pid, 'comm').trim()).filter(Boolean);
   return names.sort();
 }

@@ -2,6 +2,7 @@
  * Sends a worker's heartbeats while it has no engine. Otherwise the managers would start its tasks on other nodes after 15 s,
  * where their volumes are empty. It is a process of its own, so it outlives a command that is killed.
  */
+
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { closeSync, openSync, readFileSync } from 'node:fs';
@@ -12,8 +13,8 @@ import { durationMs } from '@bufbuild/protobuf/wkt';
 import { createClient } from '@connectrpc/connect';
 import { listListeners } from '@skein/netlink';
 import { errorText } from '../base/index.ts';
+import { ownCommand } from '../base/own-processes.ts';
 import { Dispatcher } from '../base/swarmkit/gen/dispatcher_pb.js';
-import { ownCommand } from '../daemon/keeper/files.ts';
 import { connectManager, managerRole, type StoredIdentity } from '../swarm/identity/index.ts';
 import { findProcesses, hasEnded, signalProcess } from './host/processes.ts';
 import { waitUntil } from './host/wait.ts';

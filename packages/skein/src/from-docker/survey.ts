@@ -1,9 +1,10 @@
 /** Finds this host's two engines and their settings. It changes nothing. */
+
 import { join } from 'node:path';
 import { SkeinError } from '../base/index.ts';
+import { ownCommand } from '../base/own-processes.ts';
 import { commandLineValues, defaultConfigFile, readConfigFile } from '../daemon/configuration/index.ts';
 import { keys } from '../daemon/configuration/keys.ts';
-import { ownCommand } from '../daemon/keeper/files.ts';
 import { type Info, infoOf } from './api.ts';
 import { type DaemonName, findDaemon, flagsOf, type Launch, launchOf } from './host/daemon.ts';
 import { commandLineOf, environmentOf } from './host/processes.ts';

@@ -1,7 +1,9 @@
 /** Finds and ends the processes of a lab, which an environment variable marks. */
+
 import { readdirSync, readFileSync, rmdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { allProcesses, livenessOf, parentOf, processFile, signalProcess } from '../base/processes.ts';
 
 /** Environment variable with the name of the lab that a process belongs to. */
 export const labMark = 'SKEIN_LAB';
@@ -13,41 +15,22 @@ function read(path: string): string {
   try {
     return readFileSync(path, 'latin1');
   } catch {
-    return ''; // The process has ended, or is a kernel thread.
+    return ''; // The cgroup is gone, or has no such file.
   }
 }
 
-function parentOf(pid: number): number {
-  const stat = read(`/proc/${pid}/stat`);
-  return Number(stat.slice(stat.lastIndexOf(')') + 2).split(' ')[1] ?? 0);
-}
-
-function isZombie(pid: number): boolean {
-  const stat = read(`/proc/${pid}/stat`);
-  return stat === '' || stat.slice(stat.lastIndexOf(')') + 2).startsWith('Z');
-}
-
 /** @returns whether the process is running; a zombie is not. */
-export function isRunning(pid: number): boolean {
-  return pid > 0 && !isZombie(pid);
-}
-
-/** @returns whether the process has closed its files. A killed one is a zombie before all its threads have ended. */
-export function hasEnded(pid: number): boolean {
-  return isZombie(pid) && Number(/^Threads:\s*(\d+)/m.exec(read(`/proc/${pid}/status`))?.[1] ?? 0) <= 1;
-}
+export const isRunning = (pid: number): boolean => livenessOf(pid) !== 'gone';
 
 /**
  * @returns the lab's processes: those with its mark, their descendants, and those in its cgroups, except for the
  * caller.
  */
 export function labProcesses(lab: string, cgroup: string): Set<number> {
-  const pids = readdirSync('/proc')
-    .filter((name) => /^\d+$/.test(name))
-    .map(Number);
+  const pids = allProcesses();
   const mark = `${labMark}=${lab}`;
   const found = new Set(
-    pids.filter((pid) => pid !== process.pid && read(`/proc/${pid}/environ`).split('\0').includes(mark)),
+    pids.filter((pid) => pid !== process.pid && processFile(pid, 'environ').split('\0').includes(mark)),
   );
   for (const directory of labCgroups(cgroup)) {
     const members = read(join(directory, 'cgroup.procs')).split('\n').filter(Boolean).map(Number);
@@ -69,13 +52,7 @@ export async function endProcesses(lab: string, cgroup: string): Promise<void> {
   for (let round = 0; round < maximumRounds; round++) {
     const pids = labProcesses(lab, cgroup);
     if (pids.size === 0) return;
-    for (const pid of pids) {
-      try {
-        process.kill(pid, 'SIGKILL');
-      } catch (error) {
-        if ((error as NodeJS.ErrnoException).code !== 'ESRCH') throw error;
-      }
-    }
+    for (const pid of pids) signalProcess(pid, 'SIGKILL');
     thaw(cgroup);
     await sleep(roundMs);
   }

@@ -17,9 +17,13 @@ function newRoot(t: TestContext): { root: string; file: string } {
 /** Runs a script in a process that lives until the test ends. */
 async function start(t: TestContext, script: string, word = 'daemon'): Promise<ChildProcess> {
   const source = `${script}; console.log('ready'); process.stdin.resume();`;
-  const child = spawn(process.execPath, ['--conditions=source', '--input-type=module', '-e', source, word], {
-    stdio: ['pipe', 'pipe', 'inherit', 'pipe'],
-  });
+  const child = spawn(
+    process.execPath,
+    ['--conditions=source', '--input-type=module', '-e', source, '/skein/dist/main.js', word],
+    {
+      stdio: ['pipe', 'pipe', 'inherit', 'pipe'],
+    },
+  );
   t.after(() => child.kill('SIGKILL'));
   await once(child.stdout ?? assert.fail(), 'data', { signal: AbortSignal.timeout(60_000) });
   return child;

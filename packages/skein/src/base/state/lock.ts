@@ -2,9 +2,11 @@
  * The lock of the data root: flock on a file with the daemon's process ID. Earlier releases take no flock, and know only that
  * number. An empty line after it, which they ignore, says that it counts only together with the flock.
  */
+
 import { closeSync, ftruncateSync, readdirSync, readFileSync, rmSync, statSync, writeSync } from 'node:fs';
 import { join } from 'node:path';
 import { errorText, isDiskFull } from '../index.ts';
+import { isSkeinDaemon } from '../own-processes.ts';
 import { openLocked } from './flock.ts';
 import { layoutOf } from './layout.ts';
 
@@ -40,7 +42,8 @@ export function lockHolder(dataRoot: string, execRoot: string): number | undefin
   for (const file of lockFiles(dataRoot, execRoot)) {
     const text = textOf(file);
     const pid = Number(text);
-    if (pid > 0 && pid !== process.pid && (text.endsWith(flockMark) ? hasFlock(pid, file) : isDaemon(pid))) return pid;
+    if (pid > 0 && pid !== process.pid && (text.endsWith(flockMark) ? hasFlock(pid, file) : isSkeinDaemon(pid)))
+      return pid;
   }
   return undefined;
 }
@@ -68,11 +71,6 @@ function hasFlock(pid: number, file: string): boolean {
   const directory = `/proc/${pid}/fdinfo`;
   return unlessGone(() => readdirSync(directory), []).some((name) => lock.test(textOf(join(directory, name))));
 }
-
-/** /proc also answers for the ID of a thread. */
-const isDaemon = (pid: number): boolean =>
-  textOf(`/proc/${pid}/status`).includes(`\nTgid:\t${pid}\n`) &&
-  textOf(`/proc/${pid}/cmdline`).split('\0').includes('daemon');
 
 const textOf = (file: string): string => unlessGone(() => readFileSync(file, 'utf8'), '');
 

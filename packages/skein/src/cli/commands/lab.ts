@@ -1,6 +1,8 @@
 /** The commands of `skein lab`. */
+
 import { dirname, join } from 'node:path';
 import type { Writable } from 'node:stream';
+import { ownCommand } from '../../base/own-processes.ts';
 import { faults, injected, injectFault, listenForever, removeFault } from '../../lab/faults/index.ts';
 import { Lab, numberOfNodes } from '../../lab/lab.ts';
 import { type ProfileName, profileNames } from '../../lab/profiles.ts';
@@ -19,15 +21,15 @@ function binDirectory(): string {
   return join(dirname(process.argv[1] ?? ''), '../bin');
 }
 
-/** @returns the command that started this process (Node and the bundle), to start daemons with. */
-function ownCommand(): string[] {
-  return [process.execPath, ...process.execArgv, process.argv[1] ?? ''];
-}
-
 const defaultNodes = 2;
 
 function openLab(name: string, logLevel = ''): Lab {
-  return new Lab({ name, skein: ownCommand(), binDirectory: binDirectory(), ...(logLevel && { logLevel }) });
+  return new Lab({
+    name,
+    skein: [process.execPath, ...ownCommand()],
+    binDirectory: binDirectory(),
+    ...(logLevel && { logLevel }),
+  });
 }
 
 function printHosts(out: Writable, lab: Lab): void {

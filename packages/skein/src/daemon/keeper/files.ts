@@ -20,9 +20,6 @@ export const noRestart = 'stop\n';
 /** Connections that wait for the API. The kernel limits it to net.core.somaxconn. */
 export const backlog = 4_096;
 
-/** @returns the arguments with which Node runs a command of this build. */
-export const ownCommand = (...words: string[]): string[] => [...process.execArgv, process.argv[1] ?? '', ...words];
-
 export const keeperFiles = (execRoot: string) => {
   const directory = join(execRoot, 'keeper');
   return {

@@ -1,9 +1,11 @@
 /** The keeper that an earlier daemon has left, as a starting daemon sees it. */
-import { existsSync, lstatSync, readdirSync, readlinkSync, realpathSync, statSync } from 'node:fs';
+
+import { existsSync, lstatSync, realpathSync, statSync } from 'node:fs';
 import { connect, type Socket } from 'node:net';
 import { dirname } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { copyDescriptor } from '@skein/netlink';
+import { allProcesses, fromProc, processLink, signalProcess } from '../../base/processes.ts';
 import { lockHolder } from '../../base/state/index.ts';
 import { descriptors, type KeeperRecord, keeperFiles, leadsTo, readRecord, type SocketFile } from './files.ts';
 
@@ -58,11 +60,7 @@ export class FormerKeeper implements Disposable {
   /** Ends the keeper, and leaves the socket's files. @throws Error if it does not exit. */
   async end(signal: 'SIGTERM' | 'SIGKILL' = 'SIGTERM'): Promise<void> {
     if (!isKeeper(this.#pid, this.#execRoot)) return;
-    try {
-      process.kill(this.#pid, signal);
-    } catch (error) {
-      if ((error as NodeJS.ErrnoException).code !== 'ESRCH') throw error;
-    }
+    signalProcess(this.#pid, signal);
     const deadline = performance.now() + answerTimeoutMs;
     while (isKeeper(this.#pid, this.#execRoot)) {
       if (performance.now() < deadline) await sleep(pollMs);
@@ -84,8 +82,8 @@ function runningKeeper(execRoot: string): KeeperRecord | undefined {
 /** @returns the former exec root, if that setting has changed and its keeper holds the socket without a daemon. */
 function otherExecRoot(socketPath: string): string | undefined {
   if (!existsSync(socketPath)) return undefined;
-  const directories = readdirSync('/proc').map((pid) => directoryOf(Number(pid)));
-  return directories
+  return allProcesses()
+    .map(directoryOf)
     .filter((directory) => directory === keeperFiles(dirname(directory)).directory)
     .map(dirname)
     .find((execRoot) => {
@@ -97,13 +95,8 @@ function otherExecRoot(socketPath: string): string | undefined {
 }
 
 /** @returns the working directory of a process of root; '' for any other, and for one that has exited. */
-function directoryOf(pid: number): string {
-  try {
-    return statSync(`/proc/${pid}`).uid === 0 ? readlinkSync(`/proc/${pid}/cwd`) : '';
-  } catch {
-    return '';
-  }
-}
+const directoryOf = (pid: number): string =>
+  fromProc(() => statSync(`/proc/${pid}`).uid) === 0 ? processLink(pid, 'cwd') : '';
 
 /** The process ID may have been reused. A command line would not do: it is empty while the shell becomes Node. */
 function isKeeper(pid: number, execRoot: string): boolean {

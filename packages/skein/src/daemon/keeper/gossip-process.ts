@@ -1,8 +1,10 @@
 /** The keeper's child `skein keeper-gossip`. In a process of its own, it cannot take socket, names and logs down with it. */
+
 import { type ChildProcess, spawn } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { errorText, type Logger } from '../../base/index.ts';
-import { keeperFiles, ownCommand } from './files.ts';
+import { ownCommand } from '../../base/own-processes.ts';
+import { keeperFiles } from './files.ts';
 
 /** systemd brings a daemon back sooner than this, and each change of places costs a round of gossip. In milliseconds. */
 const startDelayMs = 2_000;

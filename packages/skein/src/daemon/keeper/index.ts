@@ -6,7 +6,7 @@
  * child (gossip.ts) follows the other hosts' containers. Each daemon replaces the keeper that it finds.
  * The keeper owns `<exec-root>/keeper`.
  */
-export { keeperFiles, ownCommand } from './files.ts';
+export { keeperFiles } from './files.ts';
 export { Keeper } from './keeper.ts';
 export { renewSocketMounts } from './mounts.ts';
 export { leavePlace } from './place.ts';

@@ -1,10 +1,12 @@
 /** The daemon's side: it takes the API's socket from the former keeper, and keeps one of its own ready. */
+
 import { spawn } from 'node:child_process';
 import { closeSync, lstatSync, openSync, rmSync, statSync } from 'node:fs';
 import type { Socket } from 'node:net';
 import { resolve } from 'node:path';
 import { copyDescriptor, unixListener } from '@skein/netlink';
 import { errorText, type Logger, makePrivateDirectory } from '../../base/index.ts';
+import { ownCommand } from '../../base/own-processes.ts';
 import { writeCache } from '../../base/state/index.ts';
 import {
   backlog,
@@ -13,7 +15,6 @@ import {
   keeperFiles,
   leadsTo,
   noRestart,
-  ownCommand,
   removeSocket,
   type SocketFile,
 } from './files.ts';

@@ -2,12 +2,13 @@
  * Gives running containers the API's socket again after it has lost its identity: an earlier release had no keeper, or the keeper
  * was killed while no daemon ran.
  */
+
 import { execFile } from 'node:child_process';
 import { existsSync, readFileSync, statSync } from 'node:fs';
 import { promisify } from 'node:util';
 import { errorText, type Logger } from '../../base/index.ts';
+import { ownCommand } from '../../base/own-processes.ts';
 import type { ContainerInspect } from '../../runtime/container/index.ts';
-import { ownCommand } from './files.ts';
 
 const run = promisify(execFile);
 const timeoutMs = 30_000;

@@ -1,7 +1,8 @@
 /** Finds programs that count as running, but do not work. */
-import { readFileSync } from 'node:fs';
+
 import { setTimeout as sleep } from 'node:timers/promises';
 import { hasCode, listListeners, NetworkNamespace } from '@skein/netlink';
+import { processFile, statOf } from '../../base/processes.ts';
 
 const watch = { times: 10, intervalMs: 100 } as const;
 /** Processes of a container that are looked at. Servers are near the top of the tree. */
@@ -34,23 +35,12 @@ function queuesIn(networkNamespace: string): Map<number, number> {
 
 /** @returns whether a signal has stopped this process or one of its descendants (proc_pid_stat(5), state T). */
 export function hasStoppedProcess(pid: number): boolean {
-  const pids = [`${pid}`];
+  const pids = [pid];
   for (const [index, each] of pids.entries()) {
     if (index >= maximumProcesses) break;
-    const stat = readOfProcess(`${each}/stat`);
-    // The name before the state may contain parentheses.
-    if (stat.slice(stat.lastIndexOf(')')).startsWith(') T')) return true;
-    pids.push(...(readOfProcess(`${each}/task/${each}/children`).match(/\d+/g) ?? []).slice(0, maximumProcesses));
+    if (statOf(each).state === 'T') return true;
+    const children = processFile(each, `task/${each}/children`).match(/\d+/g) ?? [];
+    pids.push(...children.slice(0, maximumProcesses).map(Number));
   }
   return false;
-}
-
-/** @returns '' if the process has ended. */
-function readOfProcess(path: string): string {
-  try {
-    return readFileSync(`/proc/${path}`, 'latin1');
-  } catch (error) {
-    if (hasCode(error, 'ENOENT', 'ESRCH')) return '';
-    throw error;
-  }
 }

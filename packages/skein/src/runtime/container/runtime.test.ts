@@ -649,7 +649,7 @@ describe('container runtime', { timeout: 120_000 }, () => {
         /aborted due to timeout/,
       );
     }
-    const sockets = (await Promise.all(shimsOf(id).map(socketsOfShim))).flat();
+    const sockets = shimsOf(id).flatMap(socketsOfShim);
     assert.ok(sockets.length > 0 && sockets.every(existsSync), sockets.join());
     await runtime[Symbol.asyncDispose]();
     runtime = await open();

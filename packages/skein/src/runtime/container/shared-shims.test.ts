@@ -110,7 +110,7 @@ describe('shared shims', { timeout: 180_000 }, () => {
 
   /** @returns the sockets of the shims, after checking that they exist. */
   async function socketsOf(pids: number[]): Promise<string[]> {
-    const paths = (await Promise.all(pids.map(socketsOfShim))).map((sockets) => [...new Set(sockets)]);
+    const paths = pids.map((pid) => [...new Set(socketsOfShim(pid))]);
     assert.deepEqual(
       paths.map((sockets) => sockets.length),
       pids.map(() => 1),

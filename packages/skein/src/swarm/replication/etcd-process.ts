@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { errorText, type Logger } from '../../base/index.ts';
+import { processFile, signalProcess } from '../../base/processes.ts';
 import { peerSocket, peerUrl } from './etcd-client.ts';
 import { environment, findEtcd } from './etcd-program.ts';
 import type { SocketDirectory } from './sockets.ts';
@@ -177,11 +178,10 @@ function parameters({ directory, nodeId, electionMs }: EtcdProcessOptions, begin
 export async function killStray(directory: string): Promise<void> {
   const pid = Number(await readFile(pidFile(directory), 'utf8').catch(() => ''));
   if (!pid) return;
-  const runs = async () =>
-    (await readFile(`/proc/${pid}/cmdline`, 'utf8').catch(() => '')).includes(`--data-dir=${dataDirectory(directory)}`);
-  for (const deadline = performance.now() + killTimeoutMs; await runs(); await sleep(20)) {
+  const runs = () => processFile(pid, 'cmdline').includes(`--data-dir=${dataDirectory(directory)}`);
+  for (const deadline = performance.now() + killTimeoutMs; runs(); await sleep(20)) {
     if (performance.now() > deadline) throw new Error(`process ${pid} does not end`);
-    process.kill(pid, 'SIGKILL');
+    signalProcess(pid, 'SIGKILL');
   }
   await rm(pidFile(directory), { force: true });
 }

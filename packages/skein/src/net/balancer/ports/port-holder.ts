@@ -1,8 +1,10 @@
 /** Finds the process that uses a port of this host, for the error message. */
-import { readdirSync, readFileSync, readlinkSync } from 'node:fs';
+
+import { readFileSync } from 'node:fs';
 import { isIPv6 } from 'node:net';
 import { endianness } from 'node:os';
-import { hasCode, type NetworkNamespace, normalizeAddress } from '@skein/netlink';
+import { type NetworkNamespace, normalizeAddress } from '@skein/netlink';
+import { allProcesses, fromProc, openFilesOf, processFile } from '../../../base/processes.ts';
 import { overlap, type PortPlace } from './port-place.ts';
 
 /** Columns of /proc/net/tcp and udp: local address, state, inode. */
@@ -22,14 +24,14 @@ export function holderOf(host: NetworkNamespace, { protocol, address, port }: Po
   );
   if (inodes.length === 0) return undefined;
   const links = new Set(inodes.map((inode) => `socket:[${inode}]`));
-  for (const pid of readdirSync('/proc').filter((name) => /^\d+$/.test(name))) {
-    if (descriptors(pid).some((link) => links.has(link))) return `${nameOf(pid)} (process ${pid})`;
-  }
-  return 'a process that is not visible from here';
+  const pid = allProcesses().find((each) => openFilesOf(each).some((link) => links.has(link)));
+  if (pid === undefined) return 'a process that is not visible from here';
+  return `${processFile(pid, 'comm').trim() || 'a process'} (process ${pid})`;
 }
 
 function socketsAt(table: string, port: number, isThere: (address: string) => boolean): string[] {
-  const lines = tolerant(() => readFileSync(`/proc/thread-self/net/${table}`, 'utf8').split('\n').slice(1)) ?? [];
+  // Not all kernels have all tables.
+  const lines = fromProc(() => readFileSync(`/proc/thread-self/net/${table}`, 'utf8').split('\n').slice(1)) ?? [];
   return lines.flatMap((line) => {
     const fields = line.trim().split(/\s+/);
     const [address = '', local = ''] = (fields[column.local] ?? '').split(':');
@@ -46,23 +48,4 @@ function plainAddress(hexadecimal: string): string {
   const ordered = endianness() === 'LE' ? bytes.swap32() : bytes;
   if (ordered.length === wordBytes) return [...ordered].join('.');
   return normalizeAddress((ordered.toString('hex').match(/.{4}/g) ?? []).join(':'));
-}
-
-function descriptors(pid: string): string[] {
-  const names = tolerant(() => readdirSync(`/proc/${pid}/fd`)) ?? [];
-  return names.flatMap((name) => tolerant(() => readlinkSync(`/proc/${pid}/fd/${name}`)) ?? []);
-}
-
-function nameOf(pid: string): string {
-  return tolerant(() => readFileSync(`/proc/${pid}/comm`, 'utf8').trim()) ?? 'a process';
-}
-
-/** Processes may end while they are examined, and not all kernels have all files. */
-function tolerant<T>(read: () => T): T | undefined {
-  try {
-    return read();
-  } catch (error) {
-    if (hasCode(error, 'ENOENT', 'ESRCH', 'EACCES', 'EPERM', 'ENOTDIR', 'EINVAL')) return undefined;
-    throw error;
-  }
 }

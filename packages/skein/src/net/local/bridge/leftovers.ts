@@ -1,8 +1,9 @@
 /** Bridges that a daemon with another data root has left on this host. They hold names and subnets until a reboot. */
-import { readdirSync, readFileSync, statSync } from 'node:fs';
-import { basename } from 'node:path';
+
 import { type Link, type NetworkNamespace, RouteSocket } from '@skein/netlink';
 import { SkeinError } from '../../../base/index.ts';
+import { isSkeinDaemon } from '../../../base/own-processes.ts';
+import { allProcesses, processLink } from '../../../base/processes.ts';
 import { isOurAlias } from '../../links/index.ts';
 
 /** A port of docker_gwbridge whose owner is no container: the entrance of the routing mesh, which nothing else removes. */
@@ -43,19 +44,6 @@ export function removeLeftover(host: NetworkNamespace, name: string): void {
 
 /** Links do not name their daemon, and earlier releases leave no other mark. @returns the process ID of one in this namespace. */
 function otherDaemon(host: NetworkNamespace): number | undefined {
-  const isDaemon = (pid: number): boolean => {
-    try {
-      const [program = '', ...words] = readFileSync(`/proc/${pid}/cmdline`, 'utf8').split('\0');
-      const isSkein = basename(program).startsWith('node') && words.some((word) => /\bmain\.[jt]s$/.test(word));
-      if (!isSkein || !words.includes('daemon')) return false;
-      return statSync(`/proc/${pid}/ns/net`, { bigint: true }).ino === host.inode;
-    } catch (error) {
-      // The kernel answers EACCES for a process that ends during the call.
-      if (['ENOENT', 'ESRCH', 'EACCES'].includes((error as NodeJS.ErrnoException).code ?? '')) return false;
-      throw error;
-    }
-  };
-  return readdirSync('/proc')
-    .map(Number)
-    .find((pid) => pid > 0 && pid !== process.pid && isDaemon(pid));
+  const isHere = (pid: number): boolean => processLink(pid, 'ns/net') === `net:[${host.inode}]`;
+  return allProcesses().find((pid) => pid !== process.pid && isSkeinDaemon(pid) && isHere(pid));
 }

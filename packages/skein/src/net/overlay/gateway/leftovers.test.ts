@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtempDisposableSync, writeFileSync } from 'node:fs';
+import { mkdtempDisposableSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
@@ -74,9 +74,8 @@ test('a bridge stays while a container or another daemon uses it', async (t) => 
   );
   removeEndpoint(lab.host, endpoint.portName);
 
-  const program = join(lab.path, 'main.js');
-  writeFileSync(program, "console.log('ready'); process.stdin.resume();");
-  const daemon = spawn('nsenter', [`--net=${lab.host.path}`, process.execPath, program, 'daemon']);
+  const words = ['-e', "console.log('ready'); process.stdin.resume();", '/skein/dist/main.js', 'daemon'];
+  const daemon = spawn('nsenter', [`--net=${lab.host.path}`, process.execPath, ...words]);
   t.after(() => daemon.kill());
   await once(daemon.stdout, 'data', { signal: AbortSignal.timeout(60_000) });
   assert.throws(() => second.find('bridge'), { message: new RegExp(`another skeind \\(pid ${daemon.pid}\\)`) });

@@ -1,7 +1,9 @@
 /** The sockets of shims. A killed shim leaves its socket behind. */
+
 import { createHash } from 'node:crypto';
-import { readdir, readFile, readlink, rm } from 'node:fs/promises';
+import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
+import { openFilesOf, processFile } from '../../../base/processes.ts';
 import { containerdNamespace } from './client.ts';
 import { isListening } from './supervisor.ts';
 
@@ -20,18 +22,11 @@ export async function removeDeadSocket(address: string, group: string): Promise<
 }
 
 /** @returns the paths of the sockets that a shim listens on. Empty if it has exited. */
-export async function socketsOfShim(pid: number): Promise<string[]> {
-  try {
-    const descriptors = await readdir(`/proc/${pid}/fd`);
-    const files = await Promise.all(descriptors.map((name) => readlink(`/proc/${pid}/fd/${name}`).catch(() => '')));
-    const sockets = (await readFile(`/proc/${pid}/net/unix`, 'utf8')).split('\n');
-    return sockets.flatMap((line) => {
-      const [, inode, path = ''] = unixSocket.exec(line) ?? [];
-      return path.startsWith(`${socketDirectory}/`) && files.includes(`socket:[${inode}]`) ? [path] : [];
-    });
-  } catch (error) {
-    const { code } = error as NodeJS.ErrnoException;
-    if (code === 'ENOENT' || code === 'ESRCH') return [];
-    throw error;
-  }
+export function socketsOfShim(pid: number): string[] {
+  const files = openFilesOf(pid);
+  const sockets = processFile(pid, 'net/unix').split('\n');
+  return sockets.flatMap((line) => {
+    const [, inode, path = ''] = unixSocket.exec(line) ?? [];
+    return path.startsWith(`${socketDirectory}/`) && files.includes(`socket:[${inode}]`) ? [path] : [];
+  });
 }

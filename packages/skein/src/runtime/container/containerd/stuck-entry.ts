@@ -6,9 +6,10 @@
  * On a busy or slow machine, an honest process may need a minute. So elapsed time does not count: a process is stuck if
  * neither it nor its parent, which prepares its way, does anything, or if it has used far too much processor time.
  */
-import { readdir, readFile } from 'node:fs/promises';
+
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Logger } from '../../../base/index.ts';
+import { allProcesses, processEntries, processFile, signalProcess, statOf } from '../../../base/processes.ts';
 
 /** Interval between two looks at a process, in milliseconds. It is stuck if nothing has happened in between. */
 const defaultLookMs = 5_000;
@@ -35,55 +36,32 @@ export async function withinEntryTime<T>(
   }
 }
 
-/** Runs until `signal` aborts. A look may take long on a busy machine, so the next one waits for its end. */
+/** Runs until `signal` aborts. */
 async function killStuck(id: string, logger: Logger, lookMs: number, signal: AbortSignal): Promise<never> {
   for (let seen: ReadonlyMap<number, string> = new Map(); ; ) {
     await sleep(lookMs, undefined, { signal });
-    const entering = await enteringProcesses(id);
-    signal.throwIfAborted();
+    const entering = enteringProcesses(id);
     const pids = [...entering].filter(([pid, activity]) => activity === seen.get(pid)).map(([pid]) => pid);
     seen = entering;
-    for (const pid of pids) kill(pid);
+    for (const pid of pids) signalProcess(pid, 'SIGKILL');
     if (pids.length > 0) logger.warn({ id, pids }, 'killed a process that was stuck on its way into a container');
   }
 }
 
-function kill(pid: number): void {
-  try {
-    process.kill(pid, 'SIGKILL');
-  } catch (error) {
-    // It has ended by itself.
-    if ((error as NodeJS.ErrnoException).code !== 'ESRCH') throw error;
-  }
-}
-
 /** @returns the processes on their way into a container, each with a text that changes while it makes progress. */
-async function enteringProcesses(id: string): Promise<Map<number, string>> {
+function enteringProcesses(id: string): Map<number, string> {
   const found = new Map<number, string>();
-  for (const pid of (await readdir('/proc')).filter((name) => /^\d+$/.test(name))) {
-    if (!entryName.test(await read(pid, 'comm')) || !(await read(pid, 'cgroup')).includes(id)) continue;
-    const [, parent = '0'] = /^PPid:\t(\d+)/m.exec(await read(pid, 'status')) ?? [];
-    const isEndless = (await usedTicks(pid)) > maximumTicks;
-    found.set(Number(pid), isEndless ? 'endless' : `${await activityOf(pid)} ${await activityOf(parent)}`);
+  for (const pid of allProcesses()) {
+    if (!entryName.test(processFile(pid, 'comm')) || !processFile(pid, 'cgroup').includes(id)) continue;
+    const { parent, ticks } = statOf(pid);
+    found.set(pid, ticks > maximumTicks ? 'endless' : `${activityOf(pid)} ${activityOf(parent)}`);
   }
   return found;
 }
 
 /** @returns the switches between each thread and others. A thread that could run, or waits for a disk, is active. */
-async function activityOf(pid: string): Promise<string> {
-  const threads = await readdir(`/proc/${pid}/task`).catch(() => []);
-  const states = await Promise.all(threads.map((thread) => read(pid, `task/${thread}/status`)));
+function activityOf(pid: number): string {
+  const states = processEntries(pid, 'task').map((thread) => processFile(pid, `task/${thread}/status`));
   const isActive = states.some((text) => /^State:\t[RD]/m.test(text));
   return isActive ? `active at ${performance.now()}` : states.map((text) => text.match(/ctxt_switches:\t\d+/g)).join();
-}
-
-/** @returns the processor time of a process, in units of 10 ms (proc_pid_stat(5), fields 14 and 15). */
-async function usedTicks(pid: string): Promise<number> {
-  const fields = (await read(pid, 'stat')).replace(/^.*\) /s, '').split(' ');
-  return Number(fields[11] ?? 0) + Number(fields[12] ?? 0);
-}
-
-/** @returns a file of a process; '' if the process is gone. */
-function read(pid: string, name: string): Promise<string> {
-  return readFile(`/proc/${pid}/${name}`, 'utf8').catch(() => '');
 }

@@ -2,13 +2,15 @@
  * Runs our own containerd. It gets a session of its own, so that it and the containers' shims outlive the daemon. A
  * restarted daemon finds it by its socket. If it dies, it is started again.
  */
+
 import { spawn } from 'node:child_process';
-import { existsSync, readlinkSync } from 'node:fs';
+import { existsSync } from 'node:fs';
 import { type FileHandle, mkdir, open, readFile, rename, rm } from 'node:fs/promises';
 import { connect } from 'node:net';
 import { dirname, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { errorText, type Logger, makePrivateDirectory, SkeinError, untilTick } from '../../../base/index.ts';
+import { processFile, processLink, signalProcess } from '../../../base/processes.ts';
 import { writeDurably } from '../../../base/state/index.ts';
 
 /** Paths of a supervised containerd: its data on disk, its runtime state, its socket. */
@@ -209,7 +211,7 @@ export async function stopManagedContainerd(paths: ManagedContainerd): Promise<v
   if (pid !== undefined) {
     const deadline = performance.now() + stopTimeoutMs;
     signalProcess(pid, 'SIGTERM');
-    while (await isContainerd(pid, paths)) {
+    while (isContainerd(pid, paths)) {
       if (performance.now() > deadline) signalProcess(pid, 'SIGKILL');
       await sleep(pollMs);
     }
@@ -220,51 +222,29 @@ export async function stopManagedContainerd(paths: ManagedContainerd): Promise<v
 async function readPid(paths: ManagedContainerd): Promise<number | undefined> {
   try {
     const pid = Number.parseInt(await readFile(pidPath(paths), 'utf8'), 10);
-    return (await isContainerd(pid, paths)) ? pid : undefined;
+    return isContainerd(pid, paths) ? pid : undefined;
   } catch {
     return undefined;
   }
 }
 
 /** The process ID may have been reused, so the command line must name our configuration. */
-async function isContainerd(pid: number, paths: ManagedContainerd): Promise<boolean> {
-  try {
-    return (await readFile(`/proc/${pid}/cmdline`, 'utf8')).includes(join(paths.state, 'containerd.toml'));
-  } catch {
-    return false;
-  }
-}
-
-/** @returns the path of a process's program, or '' if the process has ended. */
-function programOf(pid: number): string {
-  try {
-    return readlinkSync(`/proc/${pid}/exe`);
-  } catch {
-    return '';
-  }
-}
+const isContainerd = (pid: number, paths: ManagedContainerd): boolean =>
+  processFile(pid, 'cmdline').includes(join(paths.state, 'containerd.toml'));
 
 /** @returns the path of a program whose file has been removed. The kernel marks it so (proc(5)). */
 const removedPath = (program: string): string | undefined => /^(.*) \(deleted\)$/.exec(program)?.[1];
 
 /** @returns whether another file has taken the place of a process's program. */
 function isReplaced(pid: number): boolean {
-  const path = removedPath(programOf(pid));
+  const path = removedPath(processLink(pid, 'exe'));
   return path !== undefined && existsSync(path);
 }
 
 /** @returns a function that tells whether the process still runs its program, until the socket is due again. */
 function cheapCheck(pid: number | undefined): () => boolean {
-  const program = pid === undefined ? '' : programOf(pid);
+  const program = pid === undefined ? '' : processLink(pid, 'exe');
   if (pid === undefined || program === '' || removedPath(program) !== undefined) return () => false;
   const until = performance.now() + socketIntervalMs;
-  return () => performance.now() < until && programOf(pid) === program;
-}
-
-function signalProcess(pid: number, signal: NodeJS.Signals): void {
-  try {
-    process.kill(pid, signal);
-  } catch (error) {
-    if ((error as NodeJS.ErrnoException).code !== 'ESRCH') throw error;
-  }
+  return () => performance.now() < until && processLink(pid, 'exe') === program;
 }

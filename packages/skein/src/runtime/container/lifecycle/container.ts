@@ -2,8 +2,10 @@
  * The lifecycle of one container. Its record on disk is written before and after each step that a crash could interrupt.
  * `adopt` repairs what such a crash left behind.
  */
+
 import { setTimeout as sleep } from 'node:timers/promises';
 import { errorText, isDiskFull, longestTimeoutMs, SerialQueue, SkeinError } from '../../../base/index.ts';
+import { livenessOf } from '../../../base/processes.ts';
 import { fromContainerd, isNotFound, unlessNotFound } from '../containerd/client.ts';
 import { withinEntryTime } from '../containerd/stuck-entry.ts';
 import type { Context } from '../context.ts';
@@ -13,7 +15,6 @@ import { Status } from '../gen/task_types_pb.js';
 import { checkKernelLimits } from '../oci/kernel-limits.ts';
 import { validateLimits } from '../oci/limits.ts';
 import { deleteTask, type Exit, waitForExit } from '../process/exit.ts';
-import { livenessOf } from '../process/liveness.ts';
 import { ContainerStreams } from '../process/streams.ts';
 import type { ContainerRecord } from '../state.ts';
 import { formatTime, nowText } from '../time.ts';
