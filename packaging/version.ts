@@ -7,9 +7,9 @@ import { join } from 'node:path';
 export const versionFile = 'packages/skein/dist/version.json';
 
 export interface BuildVersion {
-  /** `0.2.0+2f631c8`. The time of the build is added if no commit describes the source. */
+  /** `0.3.0-dev+2f631c8`. The time of the build is added if no commit describes the source. */
   readonly version: string;
-  /** `0.2.0+20261225131252.732.2f631c8`: dpkg sorts later source later. */
+  /** `0.3.0~dev+20261225131252.732.2f631c8`: dpkg sorts later source later, and `~dev` before the release. */
   readonly debianVersion: string;
   /** Empty outside a checkout. */
   readonly gitCommit: string;
@@ -48,13 +48,17 @@ const digits = (time: Date): string => time.toISOString().replace(/\D/g, '').sli
 export function buildVersion(root: string, now = new Date()): BuildVersion {
   const manifest = JSON.parse(readFileSync(join(root, 'packages/skein/package.json'), 'utf8')) as { version: string };
   const name = (...parts: string[]): string => `${manifest.version}+${parts.join('.')}`;
+  const debianName = (...parts: string[]): string => name(...parts).replace('-', '~');
   const buildTime = now.toISOString();
   const checkout = readCheckout(root);
-  if (!checkout) return { version: name(digits(now)), debianVersion: name(digits(now)), gitCommit: '', buildTime };
+  if (!checkout)
+    return { version: name(digits(now)), debianVersion: debianName(digits(now)), gitCommit: '', buildTime };
   const { commit, time, commitCount, isDirty } = checkout;
   return {
     version: isDirty ? name(commit, 'dirty', digits(now)) : name(commit),
-    debianVersion: isDirty ? name(digits(now), commitCount, commit, 'dirty') : name(digits(time), commitCount, commit),
+    debianVersion: isDirty
+      ? debianName(digits(now), commitCount, commit, 'dirty')
+      : debianName(digits(time), commitCount, commit),
     gitCommit: commit,
     buildTime,
   };

@@ -54,3 +54,16 @@ test('later source has another version, which dpkg sorts later', (t) => {
     earlier = later;
   }
 });
+
+test('dpkg sorts builds between two releases between them', (t) => {
+  const source = mkdtempSync(join(tmpdir(), 'skein-version-'));
+  t.after(() => rmSync(source, { recursive: true }));
+  mkdirSync(join(source, 'packages/skein'), { recursive: true });
+  const packageOf = (version: string): string => {
+    writeFileSync(join(source, 'packages/skein/package.json'), JSON.stringify({ version }));
+    return buildVersion(source, new Date(0)).debianVersion;
+  };
+  const between = packageOf('0.3.0-dev');
+  execFileSync('dpkg', ['--compare-versions', between, 'gt', packageOf('0.2.0')]);
+  execFileSync('dpkg', ['--compare-versions', between, 'lt', packageOf('0.3.0')]);
+});
