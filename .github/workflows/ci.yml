@@ -3,20 +3,39 @@ name: CI
 on:
   push:
     branches: [main]
+    tags: ["v*"]
   pull_request:
+  schedule:
+    - cron: "17 1 * * *"
 
 permissions:
   contents: read
 
+# The event is in the group, so that a push does not cancel the nightly run.
 concurrency:
-  group: ${{ github.workflow }}-${{ github.ref }}
+  group: ${{ github.workflow }}-${{ github.event_name }}-${{ github.ref }}
   cancel-in-progress: true
 
 jobs:
-  run:
-    name: ${{ matrix.name }}
+  unit:
+    name: unit tests
+    if: github.event_name != 'schedule'
     runs-on: ubuntu-24.04
-    timeout-minutes: 90
+    timeout-minutes: 15
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - uses: actions/setup-node@v4
+        with:
+          node-version: 24
+      - run: npm run test:unit
+
+  gate:
+    name: ${{ matrix.name }}
+    if: github.event_name != 'schedule'
+    runs-on: ubuntu-24.04
+    timeout-minutes: 60
     strategy:
       fail-fast: false
       matrix:
@@ -24,38 +43,98 @@ jobs:
           - { name: checks, command: sh scripts/setup.sh && npm run check }
           - { name: quick tests, command: npm test }
           - { name: full tests, command: npm run test:full }
-          - { name: fresh machine, command: npm run test:fresh }
-          - { name: packages, command: npm run test:packages && npm run package }
     steps:
       - uses: actions/checkout@v4
         with:
           # The upgrade tests build the released commits.
           fetch-depth: 0
           persist-credentials: false
+      - uses: ./.github/actions/debian
+        with:
+          command: ${{ matrix.command }}
+
+  nightly:
+    name: ${{ matrix.command }}
+    if: github.event_name == 'schedule'
+    runs-on: ubuntu-24.04
+    timeout-minutes: 360
+    strategy:
+      fail-fast: false
+      matrix:
+        command:
+          - npm run test:long e2e/core
+          - npm run test:long e2e/dockerd
+          - npm run test:long e2e/faults
+          - npm run test:long e2e/upgrade
+          - npm run test:long e2e/vm
+          - npm run test:long packages/
+          - npm run test:fresh
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0
+          persist-credentials: false
+      - uses: ./.github/actions/debian
+        with:
+          command: ${{ matrix.command }}
+
+  audit:
+    name: audit of the dependencies
+    runs-on: ubuntu-24.04
+    timeout-minutes: 10
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
       - uses: actions/setup-node@v4
         with:
           node-version: 24
-      - uses: mamba-org/setup-micromamba@v2
+      - run: npm audit --audit-level=moderate
+
+  packages:
+    if: github.ref_type == 'tag'
+    needs: [unit, gate, audit]
+    runs-on: ubuntu-24.04
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v4
         with:
-          init-shell: none
-      # The tests need Debian and root. Overlay file systems cannot be nested, so their directories are volumes.
-      - name: Run on Debian 12
-        env:
-          COMMAND: ${{ matrix.command }}
+          # A package's version counts the commits.
+          fetch-depth: 0
+          persist-credentials: false
+      - name: Check that the tag is the version
         run: |
-          node="$(dirname "$(dirname "$(command -v node)")")"
-          docker run --rm --init --privileged --cgroupns=host --env CI=true --env COMMAND \
-            --volume "$PWD:/skein" --workdir /skein \
-            --volume "$node:/opt/node:ro" --volume "$(command -v micromamba):/usr/local/bin/micromamba:ro" \
-            --volume /lib/modules:/lib/modules:ro --volume /tmp --volume /var/tmp --volume /var/lib/skein-lab \
-            debian:12 sh -ec '
-              apt-get update -qq
-              apt-get install -y -qq --no-install-recommends ca-certificates git
-              git config --global --add safe.directory "*"
-              PATH="/opt/node/bin:$PATH" sh -c "$COMMAND"'
+          version="$(jq -r .version packages/skein/package.json)"
+          if [ "$GITHUB_REF_NAME" != "v$version" ] || [[ "$version" == *-dev ]]; then
+            echo "$GITHUB_REF_NAME cannot release version $version: see docs/internals/releasing.md" >&2
+            exit 1
+          fi
+      - uses: ./.github/actions/debian
+        with:
+          command: npm run package && cd dist && sha256sum -- *.deb >SHA256SUMS
       - uses: actions/upload-artifact@v4
-        if: matrix.name == 'packages'
         with:
           name: packages
-          path: dist/*.deb
+          path: |
+            dist/*.deb
+            dist/SHA256SUMS
           if-no-files-found: error
+
+  # A job of its own, so that no dependency's code runs with the right to write.
+  release:
+    needs: packages
+    runs-on: ubuntu-24.04
+    timeout-minutes: 10
+    permissions:
+      contents: write
+    steps:
+      - uses: actions/download-artifact@v4
+        with:
+          name: packages
+      - env:
+          GH_TOKEN: ${{ github.token }}
+          GH_REPO: ${{ github.repository }}
+        run: |
+          sha256sum --check SHA256SUMS
+          gh release create "$GITHUB_REF_NAME" --verify-tag --title "Skein ${GITHUB_REF_NAME#v}" \
+            --notes "See the [changelog]($GITHUB_SERVER_URL/$GH_REPO/blob/$GITHUB_REF_NAME/CHANGELOG.md)." ./*.deb SHA256SUMS
