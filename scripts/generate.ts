@@ -1,6 +1,6 @@
 /**
  * Generates the protobuf modules in each `gen/` folder from the `.proto` files, with buf and protoc-gen-es, the OpenAPI
- * description, and the tables of four pages from the lists of routes, commands, fields and keys. `--check` changes nothing
+ * description, and the reference from the lists of routes, commands, fields, keys and checks. `--check` changes nothing
  * and fails if committed files differ.
  */
 import { execFileSync } from 'node:child_process';
@@ -9,7 +9,8 @@ import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { compatibilityTables } from '../packages/skein/src/api/compatibility/page.ts';
 import { configurationTables } from '../packages/skein/src/daemon/configuration/page.ts';
-import { commandTables } from './command-page.ts';
+import { commandSections } from './command-page.ts';
+import { checkTables } from './doctor-page.ts';
 import { openApiDocument, routeTable } from './openapi/document.ts';
 
 /** Directory of `.proto` files → directory of the generated modules. */
@@ -71,9 +72,10 @@ write('docs/openapi.yaml', openApiDocument());
 /** Pages with generated tables between two marks. */
 const pages: ReadonlyArray<readonly [path: string, tables: () => string | Promise<string>]> = [
   ['docs/reference/api.md', routeTable],
-  ['docs/reference/commands.md', commandTables],
+  ['docs/reference/commands.md', commandSections],
   ['docs/reference/compatibility.md', compatibilityTables],
   ['docs/reference/configuration.md', configurationTables],
+  ['docs/reference/doctor.md', checkTables],
 ];
 const marks = ['<!-- tables: written by npm run generate -->', '<!-- end of tables -->'] as const;
 for (const [path, tables] of pages) {

@@ -1,0 +1,41 @@
+/** Renders the doctor's checks as the tables of docs/reference/doctor.md. */
+import { availableChecks, type CheckName, symptomChecks } from '../packages/skein/src/observe/doctor/index.ts';
+
+/** A new check does not compile until it has a text here. */
+const reports: Readonly<Record<CheckName, string>> = {
+  host: 'a table of the kernel or a limit of the daemon that is over 80 % full; a clock that is 5 s off; a node certificate that was not renewed; containers without their confinement; AppArmor without its parser',
+  control: 'a node that does not answer; a blocked port 7946; a data path address that no link has',
+  tunnel:
+    'VXLAN or ESP that does not arrive; no WireGuard handshake; plaintext on an encrypted network; hosts with different address families; firewall rules that the fast path bypasses',
+  mtu: 'full-size packets that do not arrive, with the largest size that does',
+  members: 'a node that is missing from the gossip, or keeps disappearing; a daemon that stalls for seconds',
+  records:
+    "a container that its host does not announce; a record without a container; a host that lacks another one's record, or has an old one",
+  rows: "wrong forwarding entries, and a program that keeps deleting them; a container's interface that was changed; policy that a host does not enforce",
+  balancing: "a virtual IP that leads to the wrong tasks; a program that keeps changing Skein's rules for it",
+  ports:
+    'a published port that another program has, or that is open on no node; firewall rules that drop packets to published ports, to the outside or in a container; rules in `DOCKER-USER` that nothing calls',
+  listener: 'a published port on which no program listens, or only on the loopback address',
+  names:
+    'lookups of a service on another network; a host on which no DNS server answers for outside names; names in policy labels that match no service',
+  addresses:
+    "an address that is used twice; a network with less than 10 % free addresses; a host's route that overlaps an overlay network",
+  leftovers: "Skein's objects in the kernel that belong to no container and no network",
+  versions: 'nodes with different versions, and nodes with dockerd. Both are notes',
+  nodes:
+    "a node that is down; a manager that is unreachable or locked; no leader; a closed TCP 2377; another machine with a node's IPv4 address",
+  services:
+    "a replica that has failed, cannot be placed, or has not started in two minutes plus its health check's start period; tasks that fail again and again; a paused update; a global service without a node",
+  programs:
+    'a task that is paused or has a stopped process; a program that accepts no waiting connection for a second; a standalone container that is unhealthy or keeps restarting',
+  traffic:
+    'at least 3 and over 5 % of the connections to a service or to one of its tasks failed in the last 10 to 20 s, or in the last minute if the failures go on; over 2 % of the packets were sent again; over 2 % of the probes between two hosts are lost; a published TCP port does not answer another node; a container keeps looking up a name without a dot in vain; policy denies a connection 10 times in a minute',
+};
+
+const table = (checks: readonly CheckName[]): string =>
+  ['| check | reports |', '|---|---|', ...checks.map((name) => `| \`${name}\` | ${reports[name]} |`)].join('\n');
+
+export function checkTables(): string {
+  const causes = availableChecks.filter((name) => !symptomChecks.includes(name));
+  return ['## Symptoms', table(symptomChecks), '## Causes', table(causes)].join('\n\n');
+}
