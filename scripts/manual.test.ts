@@ -1,14 +1,21 @@
 /** Checks of the manual that need no lab. */
 import assert from 'node:assert/strict';
 import { existsSync, globSync, readFileSync } from 'node:fs';
-import { dirname, join } from 'node:path';
+import { basename, dirname, join } from 'node:path';
 import { test } from 'node:test';
 import { commandsOf, isExcused } from '../e2e/support/guide.ts';
 import { blocksAt, commandsIn, guidePages, readPage, root } from '../e2e/support/markdown.ts';
 import { notRun } from '../e2e/support/not-run.ts';
 
+const find = (...patterns: string[]): string[] => globSync(patterns, { cwd: root }).sort();
+const pages = find('*.md', '{docs,bench}/**/*.md', 'packages/*/*.md');
+const textOf = (page: string): string => readFileSync(join(root, page), 'utf8');
+/** @returns `page: match` for each match in these pages. */
+const mentions = (where: readonly string[], pattern: RegExp): string[] =>
+  where.flatMap((page) => [...readPage(page).prose.matchAll(pattern)].map(([text]) => `${page}: ${text}`));
+
 test('each command of the README and the guides runs in a test, or has a reason not to', () => {
-  const tests = globSync('e2e/**/*.test.ts', { cwd: root }).map((file) => readFileSync(join(root, file), 'utf8'));
+  const tests = find('e2e/**/*.test.ts').map(textOf);
   const calls = (pattern: RegExp) => tests.flatMap((text) => [...text.matchAll(pattern)]);
   const followed = calls(/followGuide\(context, '([^']+)'/g).map(([, name]) => `docs/${name}#`);
   const taken = calls(/commandsOf\(\s*'([^']+)',\s*(\d+)/g).map(([, place = '', count]) => {
@@ -40,7 +47,6 @@ test('each reason not to run a command is still needed', () => {
 });
 
 test('links and anchors resolve', () => {
-  const pages = globSync(['*.md', '{docs,bench}/**/*.md', 'packages/*/*.md'], { cwd: root });
   const broken = pages.flatMap((page) => {
     const prose = readPage(page).prose.replace(/`[^`\n]*`/g, '');
     const links = [...prose.matchAll(/(?:\]\(|src="|srcset=")(?!https?:)([^)"#]*)(?:#([^)"]*))?/g)];
@@ -60,4 +66,42 @@ test('each decision has a status, and is in the list', () => {
     assert.match(readPage(`docs/adr/${name}`).prose, /^\*\*Status:\*\* \w/m, name);
     assert.ok(list.includes(`(${name})`), name);
   }
+});
+
+test('each page is in the index', () => {
+  const index = textOf('docs/README.md');
+  const listed = (page: string): boolean => index.includes(`](${page.slice('docs/'.length)})`);
+  assert.deepEqual(
+    find('docs/!(adr)/*.md', 'docs/adr/README.md', 'docs/!(README).md').filter((page) => !listed(page)),
+    [],
+  );
+});
+
+test('the README has at most 130 lines', () => {
+  const lines = textOf('README.md').trimEnd().split('\n').length;
+  assert.ok(lines <= 130, `${lines} lines`);
+});
+
+test('pages for users name no test files', () => {
+  const forUsers = find('{README,CHANGELOG,SECURITY}.md', 'docs/{start,guides,operations,reference}/*.md');
+  const inCode = /`[^`\n]*(e2e\/|\.(test|long)\.ts|npm run test:)[^`\n]*`/g;
+  assert.deepEqual(mentions(forUsers, inCode), [], 'name them in docs/internals/evidence.md');
+});
+
+test('only the table of releases names commits', () => {
+  const table = 'docs/reference/releases.md';
+  // The benchmarks name the build of dockerd.
+  const commit = /(?<!build )\b(?=\d*[a-f])(?=[a-f]*\d)[0-9a-f]{7,8}\b/g;
+  // A benchmark's result belongs to the commit that it measured.
+  const others = pages.filter((page) => page !== table && !page.startsWith('bench/results/'));
+  assert.deepEqual(mentions(others, commit), []);
+  for (const record of find('scripts/surface/releases/*.json'))
+    assert.ok(textOf(table).includes(`| \`${basename(record, '.json')}\` |`), `${table} lacks the release ${record}`);
+});
+
+test('the changelog begins with the version of this checkout', () => {
+  const [, version = ''] = /"version": "(.*)"/.exec(textOf('packages/skein/package.json')) ?? [];
+  const [, heading = '', firstLine = ''] = /^## (.*)\n+(.*)/m.exec(textOf('CHANGELOG.md')) ?? [];
+  if (version.endsWith('-dev')) assert.ok(heading === 'Unreleased' && firstLine.includes(version), firstLine);
+  else assert.ok(heading.startsWith(`${version} - `), `${heading} is not ${version}`);
 });

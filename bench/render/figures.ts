@@ -61,19 +61,19 @@ export function figures(run: Run, picture: string): string {
     layOut('markdown', ['', 'ratio'], ratios),
     ...scale.flatMap(({ measures }) => ['## Scale', measureTable(run, 'markdown', Object.keys(measures), published)]),
     ...failures(run),
-    '[All measures](../../bench/results/latest.md) include the CPU cost of each rate. `bench/results/latest.json` has every value.',
+    '[All measures](../../bench/results/latest.md) name the build, and include the CPU cost of each rate. `bench/results/latest.json` has every value.',
   ].join('\n\n');
 }
 
 export function allMeasures(run: Run): string {
-  const method = '`npm run bench` writes this page. [Benchmarks](../../docs/internals/benchmarks.md) explains it.';
+  const method = `\`npm run bench\` wrote this page for commit ${run.commit}. [Benchmarks](../../docs/internals/benchmarks.md) explains it.`;
   return `${['# All measures', method, origin(run), resultTable(run, 'markdown'), ...failures(run)].join('\n\n')}\n`;
 }
 
-function origin({ date, commit, machine }: Run): string {
+function origin({ date, machine }: Run): string {
   const { cpu, cores, memoryGb, kernel, dockerd, containerd, node, loadBefore } = machine;
   return (
-    `All figures come from one run of commit ${commit}, on ${date.slice(0, 10)}, with a load of ${loadBefore} before it.\n` +
+    `All figures come from one run, on ${date.slice(0, 10)}, with a load of ${loadBefore} before it.\n` +
     `${cpu}, ${cores} CPUs, ${memoryGb} GB; Linux ${kernel}; dockerd ${dockerd}; containerd ${containerd}; Node ${node}.`
   );
 }

@@ -92,7 +92,7 @@ test('the README and the short guides', { timeout: 540_000 }, async (context) =>
       together.test('building and api: a service without a registry, and commands in its tasks', async () => {
         const commands = commandsOf('docs/guides/building.md#services-without-a-registry', 4);
         const [build = '', create = '', update = '', rollBack = ''] = commands;
-        const [shell = '', second = '', onNode = ''] = commandsOf('docs/reference/api.md#commands-in-tasks', 3);
+        const [shell = '', second = '', onNode = ''] = commandsOf('docs/guides/exec.md#choose-a-task', 3);
         write('.dockerignore', '*');
         write('Dockerfile', 'FROM nginx\nENV WORD=first\n');
         for (const line of [build, create, 'docker service create -d --name agent --mode global nginx'])
