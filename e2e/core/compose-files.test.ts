@@ -5,7 +5,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { asList, asObject, asText, at, type Json, type JsonObject } from '../../packages/skein/src/base/json.ts';
-import { ProjectFolder } from '../../packages/skein/src/cli/commands/stack/compose/testing.ts';
+import { ProjectFolder } from '../../packages/skein/src/compose/testing.ts';
 import { Cluster } from '../support/cluster.ts';
 import { composeDirectory } from '../support/compose.ts';
 

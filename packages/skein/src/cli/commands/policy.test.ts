@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { parse } from 'yaml';
+import { policyChange } from '../../compose/deploy/network-policy.ts';
 import { suggestionText } from './policy.ts';
-import { policyChange } from './stack/network-policy.ts';
 
 const labels = { 'skein.policy.from': '*, api:80', 'skein.policy.mode': 'enforce' };
 const suggestion = (kind: 'service' | 'network', name: string) => ({ kind, name, stack: 'shop', labels, notes: [] });

@@ -1,8 +1,8 @@
 import type { Writable } from 'node:stream';
+import { type ServiceProgress, stateNumber, type TaskProgress } from '../../../base/engine-client/progress.ts';
 import { printable } from '../../../base/index.ts';
 import { ellipsis } from '../../output/index.ts';
 import { verbatim } from '../../output/terminal.ts';
-import { type ServiceProgress, stateNumber, type TaskProgress } from './progress-state.ts';
 
 /** Above this number of tasks, only the overall progress is shown (docker/cli service/progress). */
 const maxTaskLines = 20;

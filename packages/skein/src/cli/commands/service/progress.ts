@@ -1,11 +1,11 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { CommandError } from '../../../base/command-error.ts';
 import { filterQuery } from '../../../base/engine-client/filters.ts';
+import { readProgress } from '../../../base/engine-client/progress.ts';
 import { asList, asNumber, asObject, asText, at, type Json, type JsonObject } from '../../../base/json.ts';
 import type { Context } from '../../command/command.ts';
 import { program } from '../../program.ts';
 import { ProgressBoard } from './progress-board.ts';
-import { readProgress } from './progress-state.ts';
 
 /** Interval between requests for the state. */
 const pollMs = 200;

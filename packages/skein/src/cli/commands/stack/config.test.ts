@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { ProjectFolder } from './compose/testing.ts';
+import { ProjectFolder } from '../../../compose/testing.ts';
 import { RecordingEngine } from './testing.ts';
 
 const file = `services:

@@ -2,7 +2,7 @@
 
 import { CommandError } from '../../../base/command-error.ts';
 import { command } from '../../command/command.ts';
-import { fileFlags, loadOptions } from './compose/flags.ts';
+import { fileFlags, loadOptions } from './flags.ts';
 
 export const configCommand = command(
   'config [OPTIONS] [STACK]',
@@ -19,9 +19,9 @@ export const configCommand = command(
     if (format !== 'yaml' && format !== 'json') throw new CommandError(`invalid format ${format}: use yaml or json`);
     // The parser for Compose files is loaded for the commands that read them only.
     const [{ loadStack }, { stackDocument, yamlText }, { checkServices }] = await Promise.all([
-      import('./compose/load.ts'),
-      import('./compose/print.ts'),
-      import('./convert/check.ts'),
+      import('../../../compose/read/load.ts'),
+      import('../../../compose/read/print.ts'),
+      import('../../../compose/convert/check.ts'),
     ]);
     const skipInterpolation = flags.on('skip-interpolation');
     const options = { ...loadOptions(flags), stack: name, skipInterpolation };

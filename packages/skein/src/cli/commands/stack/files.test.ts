@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { at } from '../../../base/json.ts';
-import { readYaml } from './compose/yaml.ts';
+import { readYaml } from '../../../compose/read/yaml.ts';
 import { RecordingEngine } from './testing.ts';
 
 const read = (text: string) => readYaml(text, (warning) => assert.fail(warning)).source;

@@ -1,15 +1,15 @@
 import { CommandError } from '../../../base/command-error.ts';
 import { asText, asTexts, at } from '../../../base/json.ts';
 import { naturalOrder } from '../../../base/natural-order.ts';
+import { checkedName, labelled, nameOf, namespaceLabel } from '../../../compose/stack-objects.ts';
 import { type Context, checkArity, command } from '../../command/command.ts';
 import { type Listing, printList } from '../../output/index.ts';
 import { program } from '../../program.ts';
 import { filterFlag, formatFlag } from '../flags.ts';
 import { printServices } from '../service/list.ts';
 import { printTasks, taskFlags } from '../tasks.ts';
-import { fileFlags } from './compose/flags.ts';
 import { configCommand } from './config.ts';
-import { checkedName, labelled, nameOf, namespaceLabel } from './objects.ts';
+import { fileFlags } from './flags.ts';
 
 interface Stack {
   readonly name: string;
@@ -45,7 +45,7 @@ const deploy = command(
     // Only a Compose project has a name of its own.
     if (!flags.on('compose')) checkArity(`${program} stack deploy`, { min: 1, max: 1 }, name === undefined ? 0 : 1);
     // The parser for Compose files is loaded for this command only.
-    const { deployStack } = await import('./deploy.ts');
+    const { deployStack } = await import('../../../compose/deploy/deploy.ts');
     await deployStack(context, flags, name === undefined ? name : checkedName(name));
   },
   { aliases: ['up'] },
@@ -61,7 +61,7 @@ const rollback = command(
   ${timeoutFlag}
   `,
   async (context, flags, [name = '']) => {
-    const { rollBackStack } = await import('./rollback.ts');
+    const { rollBackStack } = await import('../../../compose/deploy/rollback.ts');
     await rollBackStack(context, flags, checkedName(name));
   },
 );

@@ -1,0 +1,172 @@
+/** The Compose specification in a swarm. e2e/core/compose-files.test.ts compares the reading with `docker compose`. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import fc from 'fast-check';
+import { CommandError } from '../base/command-error.ts';
+import { at, type Json } from '../base/json.ts';
+import type { LoadOptions } from '../cli/commands/stack/flags.ts';
+import { parseDotenv } from './read/dotenv.ts';
+import { expand } from './read/template.ts';
+import { ProjectFolder } from './testing.ts';
+
+const compose = { compose: true };
+const web = (fields: string, more = '') => `services: {web: {image: a, ${fields}}${more}}`;
+
+async function load(text: string, options: LoadOptions = {}, files: Readonly<Record<string, string>> = {}) {
+  using folder = new ProjectFolder({ 'compose.yaml': text, ...files });
+  const loaded = await folder.load(['compose.yaml'], options);
+  const task = (...path: string[]): Json | undefined => at(loaded.effect, 'services', 'web', 'TaskTemplate', ...path);
+  return { ...loaded, task, container: (...path: string[]) => task('ContainerSpec', ...path), path: folder.path };
+}
+
+test('a file that deploys without --compose keeps its meaning, and the warning names the flag', async () => {
+  const db = ', db: {image: db}';
+  const files = { '.env': 'A=1\nUNUSED=2\nnot a variable\n' };
+  const plain = await load(web('environment: [A=]', db));
+  const keys = `environment: ["A=$A"], build: ., container_name: w, depends_on: [db], devices: [/dev/x], links: [db],
+    network_mode: host, privileged: true, restart: "no", security_opt: [no-new-privileges], shm_size: 1g, tmpfs: /t`;
+  const { effect, warnings } = await load(web(keys, db), {}, files);
+  assert.deepEqual(effect, plain.effect);
+  assert.equal(
+    warnings.split('\n').at(-2),
+    'WARNING: use --compose to apply these as well: "restart: no", A from .env, build, container_name, depends_on, ' +
+      'devices, links, network_mode, privileged, security_opt, shm_size, tmpfs',
+  );
+  assert.equal((await load(web(''), {}, files)).warnings, '');
+  using folder = new ProjectFolder({ 'a.yml': web('dns: [a]'), 'b.yml': web('dns: !override [b]') });
+  const merged = await folder.load(['a.yml', 'b.yml']);
+  assert.deepEqual([merged.stack.services.web?.dns, /--compose.*!override/.test(merged.warnings)], [['a', 'b'], true]);
+});
+
+test('keys that were refused need no flag', async () => {
+  const keys = 'extends: base, mem_limit: 1g, mem_reservation: 1024, cpus: 0.5, pids_limit: 9, scale: 0, user: $U';
+  const text = `version: "2.4"\nname: My.Shop\n${web(keys, ', base: {image: b, hostname: h}, off: {image: c, profiles: [x]}')}`;
+  const { task, container, stack, effect, warnings } = await load(
+    text,
+    { envFiles: ['v.env'], stack: undefined },
+    { 'v.env': 'U="ann"', '.env': 'U=bob' },
+  );
+  assert.deepEqual(task('Resources'), {
+    Limits: { NanoCPUs: 5e8, MemoryBytes: 2 ** 30, Pids: 9 },
+    Reservations: { MemoryBytes: 1024 },
+  });
+  assert.deepEqual(at(effect, 'services', 'web', 'Mode'), { Replicated: { Replicas: 0 } });
+  assert.deepEqual(
+    [container('User'), container('Hostname'), stack.name, stack.inactive, warnings],
+    [
+      'ann',
+      'h',
+      'myshop',
+      ['off'],
+      'WARNING: compose.yaml: name is read as myshop: it may only have a-z, 0-9, "-" and "_"\n',
+    ],
+  );
+  assert.deepEqual((await load(text, { profiles: ['x'] })).stack.inactive, []);
+});
+
+test('devices, GPUs and privileges become labels, and memory becomes mounts', async () => {
+  const requests = '[{capabilities: [gpu], count: 2}, {driver: cdi, capabilities: [x], device_ids: [a.example/b=c]}]';
+  const { container } = await load(
+    web(`devices: ["/dev/a:/dev/b:r", {source: /dev/c, permissions: rw}], gpus: all, privileged: true, shm_size: 1m,
+      tmpfs: ["/t:size=1m,exec"], security_opt: ["no-new-privileges:true", seccomp=unconfined],
+      deploy: {resources: {reservations: {devices: ${requests}}}}`),
+    compose,
+  );
+  assert.deepEqual(container('Labels'), {
+    'com.docker.stack.namespace': 'app',
+    'skein.devices':
+      '/dev/a:/dev/b:r,/dev/c:/dev/c:rw,nvidia.com/gpu=all,nvidia.com/gpu=0,nvidia.com/gpu=1,a.example/b=c',
+    'skein.privileged': 'true',
+  });
+  assert.deepEqual(container('Mounts'), [
+    { Type: 'tmpfs', Target: '/t', TmpfsOptions: { Options: [['size', '1m'], ['exec']] } },
+    { Type: 'tmpfs', Target: '/dev/shm', TmpfsOptions: { SizeBytes: 2 ** 20 } },
+  ]);
+  assert.deepEqual(container('Privileges'), { NoNewPrivileges: true, Seccomp: { Mode: 'unconfined' } });
+});
+
+test('a project gets the names, networks and jobs that it needs in a swarm', async () => {
+  const { task, container, effect, stack, path } = await load(
+    `${web(
+      `container_name: shop, networks: [n], depends_on: {job: {condition: service_completed_successfully}, none: {condition: service_started, required: false}},
+      environment: {OWN: "{{.Name}}", SLOT: "{{.Task.Slot}}"}, volumes: ["./new:/a", "./.env:/b", "/var/run/docker.sock:/c"]`,
+      ', job: {build: .}, alone: {image: a, network_mode: none}',
+    )}\nnetworks: {n: {driver: bridge}}\nsecrets: {unused: {file: missing}}`,
+    compose,
+    { '.env': '' },
+  );
+  assert.deepEqual(task('Networks'), [{ Target: 'app_n', Aliases: ['shop', 'web'] }]);
+  assert.deepEqual(container('Env'), ['OWN={{"{{"}}.Name}}', 'SLOT={{.Task.Slot}}']);
+  assert.deepEqual(
+    stack.services.web?.volumes?.map(({ bind }) => bind?.create_host_path),
+    [true, false, false],
+  );
+  assert.deepEqual(Object.keys(stack.services.web?.depends_on ?? {}), ['job']);
+  assert.deepEqual(stack.services.job, {
+    image: 'app-job',
+    build: { context: path },
+    environment: {},
+    deploy: { mode: 'replicated-job', restart_policy: { condition: 'none' } },
+  });
+  assert.equal(at(effect, 'networks', 'n', 'Driver'), 'overlay');
+  assert.equal(at(effect, 'networks', 'network-mode-none-alone', 'Internal'), true);
+});
+
+test('a secret from a variable is deployed, but not printed', async () => {
+  const text = `${web('secrets: [s]')}\nsecrets: {s: {environment: S}}`;
+  const { effect, printed } = await load(text, compose, { '.env': 'S=hunter2' });
+  assert.equal(at(effect, 'secrets', 's', 'Data'), Buffer.from('hunter2').toString('base64'));
+  assert.doesNotMatch(printed, /hunter2/);
+  await assert.rejects(load(text, compose), /s: set the variable S/);
+});
+
+test('default files need --compose, and include the override', async () => {
+  using folder = new ProjectFolder({ 'docker-compose.yml': web(''), 'docker-compose.override.yml': web('user: ann') });
+  await assert.rejects(folder.load([]), /or use --compose to read docker-compose\.yml$/);
+  assert.equal((await folder.load([], compose)).stack.services.web?.user, 'ann');
+  folder.write({ '.env': 'COMPOSE_FILE=docker-compose.yml' });
+  assert.equal((await folder.load([], compose)).stack.services.web?.user, undefined);
+});
+
+test('faults are named', async () => {
+  const fan = Object.fromEntries(
+    Array.from({ length: 30 }, (_none, n) => [`${n}.yml`, n < 29 ? `include: [${n + 1}.yml, ${n + 1}.yml]` : '{}']),
+  );
+  const cases: [string, RegExp, Record<string, string>?][] = [
+    [web('extends: web'), /extends forms a cycle: web in compose\.yaml -> web in/],
+    [web('extends: constructor'), /services\.web\.extends: compose\.yaml has no service constructor/],
+    ['include: [compose.yaml]', /include forms a cycle/],
+    ['include: [0.yml]', /more than 1000 files are included/, fan],
+    [`include: [o.yml]\n${web('')}`, /services\.web is defined differently in .*o\.yml/, { 'o.yml': web('tty: true') }],
+    ['include: [o.yml]', /o\.yml: services\.web\.tty must be a boolean/, { 'o.yml': web('tty: 3') }],
+    [web('depends_on: [b]', ', b: {image: b, depends_on: [web]}'), /depends_on forms a cycle: web -> b -> web/],
+    [web('depends_on: [b]', ', b: {image: b, profiles: [x]}'), /web depends on b, which needs --profile x/],
+    [web('mem_limit: 1g, deploy: {resources: {limits: {memory: 2g}}}'), /mem_limit and deploy\.\S+ differ/],
+    [web('network_mode: "service:vpn"'), /network_mode service:vpn is not supported/],
+    [web('security_opt: [apparmor=mine]'), /security_opt apparmor=mine is not supported/],
+    [web(`user: "\${A:?ask Ann}"`), /services\.web\.user: required variable A is missing a value: ask Ann/],
+    [web(`user: "${'${A:-'.repeat(200)}${'}'.repeat(200)}"`), /nested more than 100 levels/],
+    [web(''), /\.env: line 2: the value has no closing "$/, { '.env': 'A=1\nB="hunter2\n' }],
+    [web(''), /\.env: line \d+: .* 64 MiB/, { '.env': `A=x\n${'A=$A$A\n'.repeat(60)}` }],
+  ];
+  for (const [text, message, files] of cases) await assert.rejects(load(text, compose, files), message);
+});
+
+const seed = Number(process.env.SKEIN_SEED ?? 1);
+const awkward = fc.string({ unit: fc.constantFrom(...'$${}:-+?"\'\\# =\nAa') });
+
+test('any text survives quoting, and no text crashes the parsers', () => {
+  const nothing = () => undefined;
+  fc.assert(
+    fc.property(awkward, (text) => {
+      assert.equal(expand(text.split('$').join('$$'), nothing), text);
+      assert.equal(parseDotenv(`A="${text.replace(/["\\$]/g, '\\$&')}" # c`, nothing, assert.fail).get('A'), text);
+      try {
+        parseDotenv(`A=${text}`, nothing, nothing);
+      } catch (error) {
+        assert.ok(error instanceof CommandError, String(error));
+      }
+    }),
+    { seed, numRuns: 500 },
+  );
+});

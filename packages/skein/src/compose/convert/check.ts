@@ -1,0 +1,19 @@
+import { CommandError } from '../../base/command-error.ts';
+import type { Stack } from '../read/load.ts';
+import { serviceSpec } from './service.ts';
+
+/** Finds the errors of a deployment that need no daemon to be found. @throws CommandError */
+export function checkServices(stack: Stack): void {
+  for (const [name, service] of Object.entries(stack.services)) {
+    try {
+      serviceSpec(stack.name, name, stack, { secrets: [], configs: [] });
+      for (const kind of ['secret', 'config'] as const)
+        for (const { source } of service[`${kind}s`] ?? [])
+          if (!Object.hasOwn(stack[`${kind}s`], source))
+            throw new CommandError(`undefined ${kind} ${JSON.stringify(source)}`);
+    } catch (error) {
+      if (!(error instanceof CommandError)) throw error;
+      throw new CommandError(`service ${name}: ${error.message}`, 1, { cause: error });
+    }
+  }
+}

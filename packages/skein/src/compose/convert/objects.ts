@@ -1,0 +1,77 @@
+/** Converts a stack's networks, secrets and configs to requests of the API. */
+import { readFileSync } from 'node:fs';
+import { CommandError } from '../../base/command-error.ts';
+import type { JsonObject } from '../../base/json.ts';
+import type { ComposeFile, ComposeFileObject, ComposeNetwork } from '../read/schema.ts';
+import { present, scoped, stackLabels } from './scope.ts';
+
+/** Networks that exist on every node. They are never created and do not support aliases. */
+const predefinedNetworks = new Set(['bridge', 'host', 'none', 'default']);
+
+/** @returns whether users can create a network with this name. */
+export function isUserDefined(network: string): boolean {
+  return !predefinedNetworks.has(network) && !network.startsWith('container:');
+}
+
+/** The network of services that do not name one. */
+export const defaultNetwork = 'default';
+
+/** @returns the keys of all networks that services use, in the order of the services. */
+export function usedNetworks({ services }: ComposeFile): string[] {
+  const keys = Object.values(services).flatMap(({ networks = {} }) => {
+    const own = Object.keys(networks);
+    return own.length > 0 ? own : [defaultNetwork];
+  });
+  return [...new Set(keys)];
+}
+
+/** @returns the swarm-wide name of a stack's network. */
+export function networkName(stack: string, key: string, network: ComposeNetwork | undefined): string {
+  return network?.name ?? scoped(stack, key);
+}
+
+/** @returns the body of POST /networks/create. */
+export function networkRequest(stack: string, key: string, network: ComposeNetwork = {}): JsonObject {
+  const { driver, config = [] } = network.ipam ?? {};
+  const subnets = config.map(({ subnet, ip_range, gateway, aux_addresses }) =>
+    present({ Subnet: subnet, IPRange: ip_range, Gateway: gateway, AuxiliaryAddresses: aux_addresses }),
+  );
+  return present({
+    Name: networkName(stack, key, network),
+    Driver: network.driver || 'overlay',
+    Options: network.driver_opts,
+    Labels: stackLabels(stack, network.labels),
+    ...(network.internal && { Internal: true }),
+    ...(network.attachable && { Attachable: true }),
+    EnableIPv4: network.enable_ipv4,
+    EnableIPv6: network.enable_ipv6,
+    ...((driver || subnets.length > 0) && { IPAM: present({ Driver: driver, Config: subnets }) }),
+  });
+}
+
+/** @returns the spec of a secret or config, with the data from its file. */
+export function fileSpec(stack: string, key: string, item: ComposeFileObject): JsonObject {
+  return present({
+    Name: item.name ?? scoped(stack, key),
+    Labels: stackLabels(stack, item.labels),
+    Data: item.driver ? undefined : dataOf(key, item),
+    ...(item.driver && { Driver: present({ Name: item.driver, Options: item.driver_opts }) }),
+    ...(item.template_driver && { Templating: { Name: item.template_driver } }),
+  });
+}
+
+function dataOf(key: string, { file, content, environment }: ComposeFileObject): string {
+  if (content !== undefined) return Buffer.from(content).toString('base64');
+  if (environment !== undefined) throw new CommandError(`${key}: set the variable ${environment}, which has its value`);
+  if (file === undefined) throw new CommandError(`${key}: specify file, content, environment or external`);
+  return readData(file);
+}
+
+function readData(path: string): string {
+  try {
+    return readFileSync(path).toString('base64');
+  } catch (error) {
+    const reason = (error as NodeJS.ErrnoException).code === 'EISDIR' ? 'is a directory' : 'no such file or directory';
+    throw new CommandError(`open ${path}: ${reason}`, 1, { cause: error });
+  }
+}

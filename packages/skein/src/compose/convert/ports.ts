@@ -1,0 +1,60 @@
+/** Converts a service's ports. Docker's API has no field for their addresses, so those become labels. */
+
+import { CommandError } from '../../base/command-error.ts';
+import type { JsonObject } from '../../base/json.ts';
+import type { ComposeService } from '../read/schema.ts';
+import type { Port } from '../read/short-syntax.ts';
+import { present } from './scope.ts';
+
+/** A port with all addresses at which the file lists it. None means everywhere. */
+interface MergedPort extends Port {
+  readonly addresses: readonly string[];
+}
+
+function merged({ ports = [] }: ComposeService): MergedPort[] {
+  const groups = Map.groupBy(ports, ({ protocol, target, mode, published }) =>
+    [protocol, target, mode, published || 0].join(),
+  );
+  return [...groups.values()].flatMap((same) => {
+    const addresses = [...new Set(same.flatMap(({ address }) => address ?? []))];
+    const [first] = same;
+    if (first === undefined) return [];
+    const isEverywhere = same.some(({ address }) => address === undefined);
+    return { ...first, addresses: isEverywhere ? [] : addresses };
+  });
+}
+
+export function portsOf(service: ComposeService): JsonObject[] {
+  return merged(service)
+    .sort((left, right) => (left.published ?? 0) - (right.published ?? 0))
+    .map(({ protocol, target, mode, name, published }) =>
+      present({ Name: name, Protocol: protocol, TargetPort: target, PublishedPort: published, PublishMode: mode }),
+    );
+}
+
+/** @returns the labels `skein.publish.PORT.address`. @throws CommandError if the file's own labels say something else. */
+export function addressLabels(service: ComposeService): Record<string, string> {
+  const labels: Record<string, string> = {};
+  const own = service.deploy?.labels ?? {};
+  for (const [number, ports] of Map.groupBy(
+    merged(service),
+    ({ published, target }) => published || `auto-${target}`,
+  )) {
+    const isAlike = new Set(ports.map(({ addresses }) => addresses.join())).size === 1;
+    for (const { protocol = 'tcp', addresses } of ports.filter(({ addresses }) => addresses.length > 0)) {
+      const [general, specific] = [`skein.publish.${number}.address`, `skein.publish.${number}/${protocol}.address`];
+      const [key, value] = [isAlike ? general : specific, addresses.join(',')];
+      const other = [specific, general].find((each) => (own[each] ?? value) !== value);
+      if (other !== undefined)
+        throw new CommandError(
+          `port ${number} has the address ${value}, but the label ${other} has ${own[other]}: remove one of them`,
+        );
+      if ((labels[key] ?? value) !== value)
+        throw new CommandError(
+          `port ${number} is listed for ${labels[key]} and for ${value} with different targets or modes: give each its own published port`,
+        );
+      labels[key] = value;
+    }
+  }
+  return labels;
+}

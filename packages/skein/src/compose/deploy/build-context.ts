@@ -1,0 +1,69 @@
+/** Packs the directory of a service's `build` for the daemon. */
+import type { Stats } from 'node:fs';
+import { lstat, readdir, readFile } from 'node:fs/promises';
+import { join, resolve } from 'node:path';
+import type { Readable } from 'node:stream';
+import { IgnoreRules } from '../../base/ignore-rules.ts';
+import { addFile, headerOf, packWith } from '../../base/tar.ts';
+
+/** The Dockerfile travels under this name, because it may be ignored, outside the directory, or in the Compose file. */
+export const dockerfileName = '.skein.dockerfile';
+const ignoreName = '.dockerignore';
+
+interface Source {
+  readonly context: string;
+  readonly dockerfile?: string | undefined;
+  readonly dockerfile_inline?: string | undefined;
+}
+
+interface Entry {
+  readonly name: string;
+  readonly stat: Stats;
+}
+
+/** @returns `open` for a tar archive without the ignored files, and the Dockerfile's text. @throws Error of the file system. */
+export async function packContext(source: Source): Promise<{ open: () => Readable; dockerfile: string }> {
+  const { context, dockerfile_inline: inline } = source;
+  const path = resolve(context, source.dockerfile || 'Dockerfile');
+  const lowerCase = source.dockerfile ? undefined : await readIfPresent(join(context, 'dockerfile'));
+  const dockerfile = inline ?? (await readIfPresent(path)) ?? lowerCase;
+  if (dockerfile === undefined) throw new Error(`${path} does not exist`);
+  // As with BuildKit, a Dockerfile may have a list of its own.
+  const own = inline === undefined ? await readIfPresent(`${path}${ignoreName}`) : undefined;
+  const ignored = own ?? (await readIfPresent(join(context, ignoreName))) ?? '';
+  const entries = await listEntries(context, '', new IgnoreRules(ignored), -1);
+  const hidden = entries.some(({ name }) => name === ignoreName) ? [dockerfileName] : [dockerfileName, ignoreName];
+  const open = () =>
+    packWith(async (tar) => {
+      tar.entry({ name: dockerfileName }, dockerfile);
+      tar.entry({ name: ignoreName }, [ignored, ...hidden, ''].join('\n'));
+      for (const { name, stat } of entries)
+        if (name !== ignoreName && name !== dockerfileName)
+          await addFile(tar, join(context, name), stat, { ...headerOf(stat, name), uid: 0, gid: 0 });
+    });
+  return { open, dockerfile };
+}
+
+/** Ignored directories are not opened without need: they are often large, or belong to a database's user. */
+async function listEntries(root: string, prefix: string, rules: IgnoreRules, inherited: number): Promise<Entry[]> {
+  const lists: Entry[][] = [];
+  for (const child of (await readdir(join(root, prefix))).sort()) {
+    const name = prefix + child;
+    const rule = rules.deciding(name, inherited);
+    if (rules.ignores(rule) && !rules.mayKeepBelow(name, rule)) continue;
+    const stat = await lstat(join(root, name));
+    const contents = stat.isDirectory() ? await listEntries(root, `${name}/`, rules, rule) : [];
+    const canTravel = stat.isDirectory() || stat.isFile() || stat.isSymbolicLink();
+    if (contents.length > 0 || (canTravel && !rules.ignores(rule))) lists.push([{ name, stat }], contents);
+  }
+  return lists.flat();
+}
+
+async function readIfPresent(path: string): Promise<string | undefined> {
+  try {
+    return await readFile(path, 'utf8');
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return undefined;
+    throw error;
+  }
+}

@@ -1,0 +1,194 @@
+/** Writes each service once the conditions of its `depends_on` hold, and shows the progress of all. */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { CommandError } from '../../base/command-error.ts';
+import { readProgress } from '../../base/engine-client/progress.ts';
+import { asText, at, type JsonObject } from '../../base/json.ts';
+import { activeNodes } from '../../cli/commands/service/progress.ts';
+import { ProgressBoard } from '../../cli/commands/service/progress-board.ts';
+import type { Stack } from '../read/load.ts';
+import { labelled } from '../stack-objects.ts';
+import { isJob } from './changes.ts';
+import { type Failures, runsForever, shortPatienceMs } from './failures.ts';
+import { type PlannedService, writePlanned } from './services.ts';
+import type { Target } from './target.ts';
+
+const pollMs = 300;
+/** A task stays in the state `starting` until it is healthy. Its container runs after this time. */
+const startMs = 3_000;
+/** How long the tasks of a new service must run. The manager monitors those of an update itself. */
+const stableMs = 5_000;
+
+/** A service that was written, and how far it has come. */
+interface Progress {
+  readonly id: string;
+  readonly service: PlannedService;
+  /** When its tasks reached each stage, for as long as they stay there. */
+  readonly since: Map<'started' | 'up' | 'pending' | 'empty', number>;
+  isStarted: boolean;
+  /** All tasks run and are healthy, and an update has ended. For a job: it has completed. */
+  isReady: boolean;
+  isStable: boolean;
+  problem: string | undefined;
+}
+
+export interface OrderOptions {
+  readonly failures: () => Promise<Failures>;
+  /** Ends when the last service is written, not when it is ready. */
+  readonly isDetached: boolean;
+  readonly isQuiet: boolean;
+}
+
+export class OrderedDeployment {
+  readonly #target: Target;
+  readonly #stack: Stack;
+  readonly #options: OrderOptions;
+  readonly #board: ProgressBoard;
+  /** By key in the Compose file. */
+  readonly #written = new Map<string, Progress>();
+  /** The latest line of each service. */
+  readonly #shown = new Map<string, string>();
+  #waiting: readonly PlannedService[];
+
+  constructor(target: Target, stack: Stack, plan: readonly PlannedService[], options: OrderOptions) {
+    this.#target = target;
+    this.#stack = stack;
+    this.#options = options;
+    this.#waiting = plan;
+    this.#board = new ProgressBoard(options.isQuiet ? undefined : target.context.out);
+  }
+
+  /** @throws CommandError that names the failed services, and those that were left as they are. */
+  async run(): Promise<void> {
+    const { signal } = this.#target.context;
+    try {
+      await this.#run();
+    } catch (error) {
+      if (!(error instanceof CommandError) && !signal.aborted) throw error;
+      const reason =
+        error instanceof CommandError ? error.message : 'interrupted: the updates that have begun continue';
+      const left = this.#waiting.filter(({ action }) => action !== 'keep').map(({ name }) => name);
+      throw new CommandError(left.length === 0 ? reason : `${reason}\nNot deployed: ${left.join(', ')}`, 1, {
+        cause: error,
+      });
+    }
+  }
+
+  async #run(): Promise<void> {
+    const { isDetached } = this.#options;
+    const waits = !isDetached || this.#waiting.some(({ key }) => this.#dependencies(key).length > 0);
+    const failures = waits ? await this.#options.failures() : undefined;
+    for (;;) {
+      for (const service of this.#waiting.filter(({ key }) => this.#mayBegin(key))) await this.#write(service);
+      if (!failures || (isDetached && this.#waiting.length === 0)) return;
+      await this.#observe(failures);
+      const all = [...this.#written.values()];
+      const failed = all.filter(({ problem, service }) => problem !== undefined && !this.#isOptional(service.key));
+      if (failed.length > 0)
+        throw new CommandError(failed.map(({ service, problem }) => `${service.name}: ${problem}`).join('\n'));
+      const busy = all.filter(({ isStable, problem }) => !isStable && problem === undefined);
+      if (busy.length === 0 && this.#waiting.length === 0) return;
+      if (busy.length > 0) failures.checkDeadline(busy.map(({ service }) => service.name));
+      if (!this.#waiting.some(({ key }) => this.#mayBegin(key)))
+        await sleep(pollMs, undefined, { signal: this.#target.context.signal });
+    }
+  }
+
+  #dependencies(key: string) {
+    return Object.entries(this.#stack.services[key]?.depends_on ?? {});
+  }
+
+  #mayBegin(key: string): boolean {
+    return this.#dependencies(key).every(([other, { condition }]) => {
+      const progress = this.#written.get(other);
+      if (progress?.problem !== undefined) return this.#isOptional(other);
+      return condition === 'service_started' ? progress?.isStarted : progress?.isReady;
+    });
+  }
+
+  /** @returns whether others depend on a service, and all of them with `required: false`. */
+  #isOptional(key: string): boolean {
+    const uses = Object.values(this.#stack.services).flatMap(({ depends_on }) => depends_on?.[key] ?? []);
+    return uses.length > 0 && uses.every(({ required }) => !required);
+  }
+
+  async #write(service: PlannedService): Promise<void> {
+    const id = await writePlanned(this.#target, service);
+    this.#board.continueBelow();
+    this.#waiting = this.#waiting.filter((other) => other !== service);
+    const stages = { isStarted: false, isReady: false, isStable: false };
+    this.#written.set(service.key, { id, service, since: new Map(), problem: undefined, ...stages });
+  }
+
+  async #observe(failures: Failures): Promise<void> {
+    const { context, stack } = this.#target;
+    const nodes = activeNodes(await context.client.json('GET', '/nodes'));
+    // In this order: a rollback makes the old tasks up to date again, and a paused update needs its failed task.
+    const current = await labelled(context, '/tasks', stack, ['_up-to-date=true']);
+    const services = await labelled(context, '/services', stack);
+    const tasks = await labelled(context, '/tasks', stack);
+    for (const progress of this.#written.values()) {
+      if (progress.problem !== undefined) continue;
+      const isOwn = ({ ServiceID }: JsonObject): boolean => ServiceID === progress.id;
+      const service = services.find(({ ID }) => ID === progress.id);
+      if (service === undefined) throw new CommandError(`${progress.service.name}: it was removed meanwhile`);
+      const hopeless = await failures.check(service, tasks.filter(isOwn), this.#board);
+      const stuck = this.#advance(progress, service, (isJob(service.Spec) ? tasks : current).filter(isOwn), nodes);
+      progress.problem = updateProblem(progress, service) ?? hopeless ?? stuck;
+      if (progress.problem !== undefined && this.#isOptional(progress.service.key))
+        this.#target.warn(`Continuing without ${progress.service.name}, which is not required: ${progress.problem}`);
+    }
+  }
+
+  /** Updates and shows a service's stages. @returns why its tasks find no node, if that has lasted too long. */
+  #advance(
+    progress: Progress,
+    service: JsonObject,
+    current: readonly JsonObject[],
+    nodes: ReadonlyMap<string, string>,
+  ): string | undefined {
+    const { wanted, tasks } = readProgress(service, current, nodes);
+    /** @returns for how long the condition has held; -1 if it does not. */
+    const lasted = (stage: Parameters<Progress['since']['get']>[0], holds: boolean): number => {
+      const since = progress.since.get(stage) ?? performance.now();
+      if (holds) progress.since.set(stage, since);
+      else progress.since.delete(stage);
+      return holds ? performance.now() - since : -1;
+    };
+    const count = (states: readonly string[]): number => tasks.filter(({ state }) => states.includes(state)).length;
+    const job = isJob(service.Spec);
+    const good = job ? ['complete'] : runsForever(service) ? ['running'] : ['running', 'complete'];
+    // A global service may have no node that fits.
+    const total = wanted ?? (lasted('empty', true) >= stableMs ? 0 : Number.POSITIVE_INFINITY);
+    const upMs = lasted('up', count(good) >= total);
+    const begun = job ? Math.min(1, total) : total;
+    const startedMs = lasted('started', count([...good, 'running', 'starting']) >= begun);
+    const state = asText(at(service, 'UpdateStatus', 'State'));
+    const { action, name } = progress.service;
+    progress.isStarted = upMs >= 0 || startedMs >= startMs;
+    progress.isReady = upMs >= 0 && state !== 'updating' && state !== 'rollback_started';
+    progress.isStable = progress.isReady && (job || action === 'keep' || state === 'completed' || upMs >= stableMs);
+
+    const pending = tasks.find(({ state, error }) => ['new', 'pending'].includes(state) && error !== '');
+    const next = tasks.find(({ state }) => !good.includes(state));
+    const detail = next ? ` (${next.error || next.state})` : progress.isStable || upMs < 0 ? '' : ' (verifying)';
+    const hasExited = count(good) > 0 && count(['running']) === 0;
+    const text = `${count(good)} of ${wanted ?? 0} tasks ${job || hasExited ? 'complete' : 'running'}${detail}`;
+    if (action !== 'keep' || !progress.isStable || this.#shown.has(name)) this.#show(name, text);
+    return lasted('pending', pending !== undefined) > shortPatienceMs ? pending?.error : undefined;
+  }
+
+  #show(name: string, text: string): void {
+    if (this.#shown.get(name) !== text) this.#board.show(name, text);
+    this.#shown.set(name, text);
+  }
+}
+
+/** @returns why the manager gave up an update of this deployment. */
+function updateProblem({ service: { action } }: Progress, service: JsonObject): string | undefined {
+  const hasGivenUp = /^(?:paused|rollback_paused|rollback_completed)$/.test(
+    asText(at(service, 'UpdateStatus', 'State')),
+  );
+  if (action !== 'update' || !hasGivenUp) return undefined;
+  const message = asText(at(service, 'UpdateStatus', 'Message'));
+  return message === 'rollback completed' ? 'its update failed, and was rolled back' : message;
+}

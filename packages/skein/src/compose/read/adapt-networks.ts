@@ -1,0 +1,55 @@
+/** Gives services the networks and the names that they have under `docker compose`. */
+import { CommandError } from '../../base/command-error.ts';
+import type { Reading } from './reading.ts';
+import type { ComposeFile, ComposeNetwork, ComposeService } from './schema.ts';
+import { mapValues } from './values.ts';
+
+/** @throws CommandError */
+export function adaptedNetworks(reading: Reading, file: ComposeFile): ComposeFile {
+  const networks = mapValues(file.networks, (network, key) => asOverlay(reading, key, network));
+  const links = Object.values(file.services).flatMap((service) => (service.links ?? []).map((link) => link.split(':')));
+  const services = mapValues(file.services, (whole, name): ComposeService => {
+    const { container_name, links: _links, network_mode: mode, ...service } = whole;
+    const own = Object.keys(service.networks ?? {}).length > 0 ? service.networks : undefined;
+    if (mode && own) throw new CommandError(`service ${name}: network_mode and networks conflict: keep one of them`);
+    if (mode === 'host' || mode === 'none') {
+      // A task cannot do without a network, so it gets one that leads nowhere.
+      const key = mode === 'host' ? 'network-mode-host' : `network-mode-none-${name}`;
+      networks[key] = mode === 'host' ? { name: 'host', external: { external: true } } : { internal: true };
+      const { ports, ...unpublished } = service;
+      if (ports?.length) reading.warn(`services.${name}.ports`, `ignored with network_mode: ${mode}`);
+      return { ...unpublished, networks: { [key]: {} } };
+    }
+    // Such a service often relies on the other's VPN or firewall, so that a warning would not be enough.
+    if (mode && mode !== 'bridge' && mode !== 'default')
+      throw new CommandError(
+        `service ${name}: network_mode ${mode} is not supported, as each task has its own network stack: use networks, or run both programs in one container`,
+      );
+    const linked = links.flatMap(([target, alias]) => (target === name ? alias : []));
+    const names = [container_name, service.hostname, ...linked].flatMap((alias) =>
+      alias && alias !== name && /^[\w.-]+$/.test(alias) ? alias : [],
+    );
+    if (names.length === 0) return service;
+    return {
+      ...service,
+      networks: mapValues(own ?? { default: {} }, (attachment, key) =>
+        networks[key]?.name === 'host' || networks[key]?.name === 'bridge'
+          ? attachment
+          : { ...attachment, aliases: [...new Set([...(attachment.aliases ?? []), ...names])] },
+      ),
+    };
+  });
+  return { ...file, services, networks };
+}
+
+/** A bridge ends at its host, but the services of a stack must reach each other on any node. */
+function asOverlay(reading: Reading, key: string, network: ComposeNetwork): ComposeNetwork {
+  if (network.driver && network.driver !== 'bridge') return network;
+  const { driver: _driver, driver_opts = {}, ...rest } = network;
+  const kept = Object.entries(driver_opts).filter(([option]) => {
+    const isForBridges = option.startsWith('com.docker.network.bridge.');
+    if (isForBridges) reading.warn(`networks.${key}`, `${option} is ignored: the network is an overlay`);
+    return !isForBridges;
+  });
+  return kept.length > 0 ? { ...rest, driver_opts: Object.fromEntries(kept) } : rest;
+}

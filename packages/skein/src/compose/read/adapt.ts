@@ -1,0 +1,141 @@
+/** Restates the keys for single containers in the terms of a swarm. */
+import { existsSync, statSync } from 'node:fs';
+import { CommandError } from '../../base/command-error.ts';
+import { adaptedNetworks } from './adapt-networks.ts';
+import type { Reading } from './reading.ts';
+import type { ComposeFile, ComposeService } from './schema.ts';
+import type { Volume } from './short-syntax.ts';
+import { mapValues } from './values.ts';
+
+/** @param directory of the project. @throws CommandError */
+export function adapted(reading: Reading, file: ComposeFile, project: string, directory: string): ComposeFile {
+  const limited = { ...file, services: mapValues(file.services, withResources) };
+  if (!reading.compose) {
+    if (Object.values(file.networks).some(({ driver }) => driver === 'bridge'))
+      reading.withhold('overlay networks for "driver: bridge"');
+    if (Object.values(file.services).some(({ restart, deploy }) => restart === 'no' && !deploy?.restart_policy))
+      reading.withhold('"restart: no"');
+    return limited;
+  }
+  const all = Object.values(file.services);
+  const awaited = new Set(
+    all
+      .flatMap(({ depends_on = {} }) => Object.entries(depends_on))
+      .flatMap(([name, { condition }]) => (condition === 'service_completed_successfully' ? name : [])),
+  );
+  const services = mapValues(limited.services, (service, name): ComposeService => {
+    warnOfLocalPaths(reading, name, service, directory);
+    return {
+      ...withLifetime(service, awaited.has(name)),
+      environment: mapValues(service.environment ?? {}, (value) => value && withoutForeignTemplates(value)),
+      ...(service.healthcheck?.disable && { healthcheck: { disable: true } }),
+      ...(service.build && !service.image && { image: `${project}-${name}`.toLowerCase() }),
+      // An empty list would leave the image's entrypoint in place.
+      ...(service.entrypoint?.length === 0 && { entrypoint: [''] }),
+      ...(service.volumes && { volumes: uniqueBy(service.volumes, ({ target }) => target).map(withHostPath) }),
+      ...(service.ports && {
+        ports: uniqueBy(
+          service.ports.map((port) => ({ ...port, mode: port.mode ?? 'ingress', protocol: port.protocol ?? 'tcp' })),
+          ({ address, published, target, protocol }) => [address, published, target, protocol].join(),
+        ),
+      }),
+    };
+  });
+  // The others may be for builds, or for profiles that are off.
+  const used = (kind: 'secrets' | 'configs') => {
+    const keys = new Set(all.flatMap((service) => service[kind] ?? []).map(({ source }) => source));
+    return Object.fromEntries(Object.entries(file[kind]).filter(([key]) => keys.has(key)));
+  };
+  return adaptedNetworks(reading, { ...file, services, secrets: used('secrets'), configs: used('configs') });
+}
+
+const uniqueBy = <Item>(items: readonly Item[], identity: (item: Item) => unknown): Item[] => [
+  ...new Map(items.map((item) => [identity(item), item])).values(),
+];
+
+const literalBraces = '{{"{{"}}';
+
+/** The swarm fills in templates such as `{{.Task.Slot}}`, and would fail on those meant for the container's program. */
+function withoutForeignTemplates(value: string): string {
+  const isForSwarm = /\{\{[^{}]*\.(Service|Node|Task)\./.test(value) || value.includes(literalBraces);
+  return isForSwarm ? value : value.replaceAll('{{', literalBraces);
+}
+
+/** Microseconds (Linux: cpu.max). */
+const defaultPeriod = 100_000;
+
+/** Moves `mem_limit`, `cpus` and the like into `deploy`. Zero and less mean no limit. */
+function withResources(service: ComposeService, name: string): ComposeService {
+  const { mem_limit, mem_reservation, cpus, cpu_quota, cpu_period, pids_limit, scale, ...rest } = service;
+  const { resources = {}, replicas } = rest.deploy ?? {};
+  const { limits, reservations } = resources;
+  const one = <Value>(
+    key: string,
+    value: Value | undefined,
+    other: string,
+    known: Value | undefined,
+  ): Value | undefined => {
+    if (value === undefined || (Number(value) <= 0 && key !== 'scale')) return undefined;
+    if (known !== undefined && Number(known) !== Number(value))
+      throw new CommandError(`services.${name}: ${key} and deploy.${other} differ: keep one of them`);
+    return value;
+  };
+  const share = cpu_quota && (cpu_quota / (cpu_period || defaultPeriod)).toFixed(3).replace(/\.?0+$/, '');
+  const cores = one(cpus ? 'cpus' : 'cpu_quota', cpus || share || undefined, 'resources.limits.cpus', limits?.cpus);
+  const memory = one('mem_limit', mem_limit, 'resources.limits.memory', limits?.memory);
+  const pids = one('pids_limit', pids_limit, 'resources.limits.pids', limits?.pids);
+  const reserved = one('mem_reservation', mem_reservation, 'resources.reservations.memory', reservations?.memory);
+  const count = one('scale', scale, 'replicas', replicas);
+  const added = {
+    ...((cores || memory || pids) && {
+      limits: { ...limits, ...(cores && { cpus: cores }), ...(memory && { memory }), ...(pids && { pids }) },
+    }),
+    ...(reserved && { reservations: { ...reservations, memory: reserved } }),
+  };
+  const deploy = {
+    ...rest.deploy,
+    ...(count !== undefined && { replicas: count }),
+    ...(Object.keys(added).length > 0 && { resources: { ...resources, ...added } }),
+  };
+  return Object.keys(deploy).length > 0 ? { ...rest, deploy } : rest;
+}
+
+/** A service whose end others wait for is a job. Other services restart by default, or a lost node would end them. */
+function withLifetime(service: ComposeService, isAwaited: boolean): ComposeService {
+  const { mode, restart_policy } = service.deploy ?? {};
+  const job = (mode || 'replicated').replace(/^(replicated|global)$/, '$1-job');
+  const runsOnce = !restart_policy && (service.restart === 'no' || (isAwaited && !service.restart));
+  if (!isAwaited && !runsOnce) return service;
+  return {
+    ...service,
+    deploy: {
+      ...service.deploy,
+      ...(isAwaited && { mode: job }),
+      ...(runsOnce && { restart_policy: { condition: 'none' } }),
+    },
+  };
+}
+
+/**
+ * Nodes create a missing source as a directory, as under `docker compose`. In place of a file or of a part of the
+ * system, a directory would do harm, so the task fails on such a node instead.
+ */
+function withHostPath({ isShort, ...volume }: Volume): Volume {
+  const { source = '', bind: { create_host_path: creates = isShort, ...bind } = {} } = volume;
+  if (!creates) return volume;
+  const isSystem = /^\/(dev|proc|sys|run|var\/run)(\/|$)|^\/etc\/(localtime|timezone)$/.test(source);
+  const isFile = existsSync(source) && !statSync(source).isDirectory();
+  return { ...volume, bind: { ...bind, create_host_path: !isSystem && !isFile } };
+}
+
+function warnOfLocalPaths(reading: Reading, name: string, service: ComposeService, directory: string): void {
+  if (service.deploy?.placement?.constraints?.length) return;
+  const paths = (service.volumes ?? []).flatMap(({ type, source = '' }) =>
+    type === 'bind' && `${source}/`.startsWith(`${directory}/`) ? `.${source.slice(directory.length)}` : [],
+  );
+  if (paths.length > 0)
+    reading.warn(
+      `services.${name}`,
+      `each node has its own ${paths.join(', ')}: with several nodes, use configs or deploy.placement.constraints`,
+    );
+}

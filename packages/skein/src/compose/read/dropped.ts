@@ -1,0 +1,87 @@
+/** Takes the keys that change nothing out of a file, and names them. Docker drops many of them without a word. */
+
+import { CommandError } from '../../base/command-error.ts';
+import { asList, asObject, type Json, type JsonObject } from '../../base/json.ts';
+import {
+  composeOnlyKeys,
+  deprecatedOptions,
+  explained,
+  forbiddenOptions,
+  ignoredKeys,
+  unsupportedOptions,
+} from './options.ts';
+import type { Reading } from './reading.ts';
+
+/** The keys that count, for mappings in which the schema accepts any key. */
+const fileKeys = ['source', 'target', 'uid', 'gid', 'mode'];
+const knownKeys: Readonly<Record<string, readonly string[]>> = {
+  'services.*.volumes.*.bind': ['propagation', 'create_host_path', 'recursive'],
+  'services.*.volumes.*.volume': ['nocopy', 'subpath'],
+  'services.*.volumes.*.image': ['subpath'],
+  'services.*.volumes.*.tmpfs': ['size', 'mode'],
+  'services.*.volumes.*.cluster': [],
+  'services.*.secrets.*': fileKeys,
+  'services.*.configs.*': fileKeys,
+};
+
+interface Place {
+  readonly path: string;
+  readonly parent: JsonObject;
+  readonly key: string;
+}
+
+/** @param pattern keys with dots between them, where `*` is any key or item. */
+function placesOf(value: Json | undefined, pattern: string, above = ''): Place[] {
+  const [step = '', ...rest] = pattern.split('.');
+  const parent = asObject(value);
+  const children = Array.isArray(value) ? Object.fromEntries(asList(value).entries()) : parent;
+  const keys = step === '*' ? Object.keys(children) : Object.hasOwn(parent, step) ? [step] : [];
+  return keys.flatMap((key) =>
+    rest.length === 0
+      ? [{ path: above + key, parent, key }]
+      : placesOf(children[key], rest.join('.'), `${above}${key}.`),
+  );
+}
+
+/** Changes `source`. @param name of the file. @throws CommandError for keys that it would be wrong to ignore. */
+export function dropKeys(reading: Reading, name: string, source: JsonObject): void {
+  const options = (keys: readonly string[]) => keys.flatMap((key) => placesOf(source, `services.*.${key}`));
+  const drop = ({ path, parent, key }: Place, why?: string): void => {
+    delete parent[key];
+    if (why) reading.warn(name, `${path} is ignored: ${why}`);
+  };
+  const forbidden = [...new Set(options(Object.keys(forbiddenOptions)).map(({ key }) => key))];
+  if (forbidden.length > 0)
+    throw new CommandError(`Compose file contains unsupported options:\n\n${explained(forbidden, forbiddenOptions)}\n`);
+  if (!reading.compose) {
+    const reported = options([...unsupportedOptions, ...Object.keys(deprecatedOptions)]);
+    for (const place of placesOf(source, 'services.*.depends_on.*'))
+      if (place.key in place.parent) drop(place, 'services start in any order, unless you use --compose');
+    for (const place of options(composeOnlyKeys)) {
+      reading.withhold(place.key);
+      drop(place, place.path.includes('.volumes.') ? 'it needs --compose' : undefined);
+    }
+    for (const place of reported) {
+      reading.ignore(place.key);
+      // Despite Docker's message, `restart` applies if `deploy` has no restart policy.
+      if (place.key !== 'restart') drop(place);
+    }
+  }
+  for (const place of options(['command', 'entrypoint'])) cutAtOperator(reading, name, place);
+  for (const [pattern, why] of ignoredKeys) for (const place of placesOf(source, pattern)) drop(place, why);
+  for (const [pattern, known] of Object.entries(knownKeys))
+    for (const place of placesOf(source, `${pattern}.*`))
+      if (place.key in place.parent && !known.includes(place.key) && !place.key.startsWith('x-'))
+        drop(place, 'stack files have no such option');
+}
+
+/** No shell runs a command. `docker compose` ends it at a shell's operator, and `docker stack deploy` does not. */
+function cutAtOperator(reading: Reading, name: string, { path, parent, key }: Place): void {
+  const line = parent[key];
+  if (!reading.compose || typeof line !== 'string') return;
+  const tokens = line.matchAll(/"(?:\\.|[^"\\])*"|'[^']*'|\\.|\$\([^)]*\)|`[^`]*`|((?<!\S)\d>|[;&|<>])/gs);
+  const operator = tokens.find((token) => token[1]);
+  if (!operator) return;
+  parent[key] = line.slice(0, operator.index);
+  reading.warn(name, `${path} is ignored from "${operator[1]}" on, as in docker compose: run it with sh -c`);
+}

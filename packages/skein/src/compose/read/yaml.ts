@@ -1,0 +1,57 @@
+import { Composer, type CST, isScalar, LineCounter, Parser, type ScalarTag, type YAMLError } from 'yaml';
+import { CommandError } from '../../base/command-error.ts';
+import { asObject, type JsonObject } from '../../base/json.ts';
+import { LenientLexer } from './yaml-lexer.ts';
+import { limits, type MergeTag, type Reports, tooDeep, YamlValues } from './yaml-values.ts';
+
+/** `0440` is octal in YAML 1.1 and for Docker; YAML 1.2 only has `0o440`. */
+const octal: ScalarTag = {
+  tag: 'tag:yaml.org,2002:int',
+  default: true,
+  test: /^[-+]?0[0-7]+$/,
+  resolve: (digits) => Number.parseInt(digits, 8),
+};
+
+/** Docker needs no space before a comment that follows a quote or a bracket. */
+const isTolerated = ({ message }: YAMLError): boolean => message.startsWith('Comments must be separated');
+
+export interface YamlDocument {
+  readonly source: JsonObject;
+  readonly tags: readonly MergeTag[];
+}
+
+/**
+ * Parses a document that is a mapping at the top. Resolves anchors and merge keys (`<<`).
+ * @param warn hears of what is read differently than it is written. @throws CommandError
+ */
+export function readYaml(text: string, warn: (message: string) => void): YamlDocument {
+  const lines = new LineCounter();
+  const at = (offset: number, message: string): string => `line ${lines.linePos(offset).line}: ${message}`;
+  const reports: Reports = {
+    error: (offset, message) => new CommandError(`yaml: ${at(offset, message)}`),
+    warn: (offset, message) => warn(at(offset, message)),
+  };
+  // `YamlValues` looks for repeated keys, in linear time.
+  const composer = new Composer({ merge: true, uniqueKeys: false, customTags: (tags) => [octal, ...tags] });
+  const [first, ...others] = composer.compose(tokensOf(text, lines, reports), true, text.length);
+  const error = first?.errors.find((each) => !isTolerated(each));
+  if (error) throw reports.error(error.pos[0], error.message);
+  const ignored = others.find(({ contents }) => contents !== null && !(isScalar(contents) && contents.value === null));
+  if (ignored)
+    reports.warn(ignored.range[0], 'only the first YAML document is read: put the others into files of their own');
+  const { json: value, tags } = new YamlValues(reports).document(first?.contents);
+  if (value === null || typeof value !== 'object' || Array.isArray(value))
+    throw new CommandError('top-level object must be a mapping');
+  return { source: asObject(value), tags };
+}
+
+function* tokensOf(text: string, lines: LineCounter, reports: Reports): Generator<CST.Token> {
+  const parser = new Parser(lines.addNewLine);
+  lines.addNewLine(0);
+  for (const lexeme of new LenientLexer().lex(text.replaceAll('\r', '\n'))) {
+    yield* parser.next(lexeme);
+    // The composer is recursive. The stack also has the document and a scalar.
+    if (parser.stack.length > limits.depth + 2) throw reports.error(parser.offset, tooDeep);
+  }
+  yield* parser.end();
+}
