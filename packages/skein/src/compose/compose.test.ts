@@ -4,8 +4,8 @@ import { test } from 'node:test';
 import fc from 'fast-check';
 import { CommandError } from '../base/command-error.ts';
 import { at, type Json } from '../base/json.ts';
-import type { LoadOptions } from '../cli/commands/stack/flags.ts';
 import { parseDotenv } from './read/dotenv.ts';
+import type { LoadOptions } from './read/reading.ts';
 import { expand } from './read/template.ts';
 import { ProjectFolder } from './testing.ts';
 

@@ -1,35 +1,32 @@
 /** Finds the objects of stacks in the swarm. */
-
 import { CommandError } from '../base/command-error.ts';
+import type { Annotations, EngineClient, ListRoutes, Query } from '../base/engine-api/index.ts';
 import { filterQuery } from '../base/engine-client/filters.ts';
-import { asList, asObject, asText, at, type JsonObject } from '../base/json.ts';
-import type { Context } from '../cli/command/command.ts';
+import { naturalOrder } from '../base/natural-order.ts';
+import { stackLabel } from '../base/policy/index.ts';
 
-/** Label of every object in a stack (docker/cli: LabelNamespace). */
-export const namespaceLabel = 'com.docker.stack.namespace';
+type Named = Annotations & { readonly Spec?: Annotations | null };
 
 /** @returns the name of a network, or of an object with a spec. */
-export const nameOf = (item: JsonObject): string => asText(at(item, 'Spec', 'Name')) || asText(item.Name);
+export const nameOf = (item: Named): string => item.Spec?.Name || item.Name || '';
+export const byName = (left: Named, right: Named): number => naturalOrder(nameOf(left), nameOf(right));
+export const stackOf = (item: Named): string => item.Spec?.Labels?.[stackLabel] ?? '';
 
 /** @returns the objects of a stack, or of all stacks if `stack` is undefined. */
-export async function labelled(
-  context: Context,
-  path: string,
+export async function labelled<Path extends keyof ListRoutes>(
+  client: EngineClient,
+  path: Path,
   stack?: string,
   filters: readonly string[] = [],
-  query: Record<string, string> = {},
-): Promise<JsonObject[]> {
-  const label = stack === undefined ? namespaceLabel : `${namespaceLabel}=${stack}`;
-  const found = await context.client.json('GET', path, {
-    query: { filters: filterQuery(filters, { label: [label] }), ...query },
-  });
-  return asList(found).map(asObject);
+  query: Query = {},
+): Promise<ListRoutes[Path][]> {
+  const label = stack === undefined ? stackLabel : `${stackLabel}=${stack}`;
+  return await client.list(path, { query: { filters: filterQuery(filters, { label: [label] }), ...query } });
 }
 
 /** @returns the names of all networks by ID. */
-export async function networkNames(context: Context): Promise<ReadonlyMap<string, string>> {
-  const networks = asList(await context.client.json('GET', '/networks')).map(asObject);
-  return new Map(networks.map((network) => [asText(network.Id), nameOf(network)]));
+export async function networkNames(client: EngineClient): Promise<ReadonlyMap<string, string>> {
+  return new Map((await client.list('/networks')).map((network) => [network.Id ?? '', nameOf(network)]));
 }
 
 /** @throws CommandError in docker's words for an invalid stack name. */

@@ -1,18 +1,15 @@
 /** A temporary project, and the requests that its files lead to. */
+
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
-import { PassThrough, Readable } from 'node:stream';
-import { text } from 'node:stream/consumers';
 import type { JsonObject } from '../base/json.ts';
-import { Client } from '../cli/client/client.ts';
-import { parseHost } from '../cli/client/host.ts';
-import type { LoadOptions } from '../cli/commands/stack/flags.ts';
 import { checkServices } from './convert/check.ts';
 import { fileSpec, networkRequest, usedNetworks } from './convert/objects.ts';
 import { serviceSpec } from './convert/service.ts';
 import { loadStack, type Stack } from './read/load.ts';
 import { stackDocument, yamlText } from './read/print.ts';
+import type { LoadOptions } from './read/reading.ts';
 import { mapValues } from './read/values.ts';
 
 type Texts = Readonly<Record<string, string>>;
@@ -35,21 +32,22 @@ export class ProjectFolder implements Disposable {
 
   /** Loads the stack `app`, with this folder as the current directory. */
   async load(paths: readonly string[], options: LoadOptions = {}) {
-    const err = new PassThrough();
-    const context = {
-      client: new Client(parseHost(`unix://${this.path}/none.sock`)),
-      stdin: Readable.from([]),
-      out: err,
-      err,
+    let warnings = '';
+    const surroundings = {
       environment: this.#environment,
-      signal: new AbortController().signal,
+      readInput: async () => Buffer.alloc(0),
+      warn: (line: string) => {
+        warnings += `${line}\n`;
+      },
     };
     const before = process.cwd();
     process.chdir(this.path);
-    const stack = await loadStack(context, paths, { stack: 'app', ...options }).finally(() => process.chdir(before));
+    const stack = await loadStack(surroundings, paths, { stack: 'app', ...options }).finally(() =>
+      process.chdir(before),
+    );
     checkServices(stack);
     const printed = yamlText(stackDocument(stack, true));
-    return { stack, printed, effect: effectOf(stack), warnings: await text(err.end()) };
+    return { stack, printed, effect: effectOf(stack), warnings };
   }
 
   [Symbol.dispose](): void {
@@ -62,7 +60,7 @@ function effectOf(stack: Stack): JsonObject {
     mapValues(stack[kind], (item, key) => (item.external?.external ? item : fileSpec(stack.name, key, item)));
   const effect = {
     services: mapValues(stack.services, ({ build, depends_on, secrets, configs }, name) => ({
-      ...serviceSpec(stack.name, name, stack, { secrets: [], configs: [] }),
+      ...serviceSpec(stack.name, name, stack),
       ...{ depends_on, secrets, configs, build: build && { dockerfile: 'Dockerfile', ...build } },
     })),
     networks: Object.fromEntries(

@@ -37,14 +37,15 @@ export async function resolveDigest(
 ): Promise<string[]> {
   spec.TaskTemplate ??= {};
   const task = spec.TaskTemplate;
-  const image = task.ContainerSpec?.Image ?? '';
+  task.ContainerSpec ??= {};
+  const container = task.ContainerSpec;
+  const image = container.Image ?? '';
   try {
     const { Descriptor, Platforms } = await client.get(
       `/distribution/${image.split('/').map(encodeURIComponent).join('/')}/json`,
       { headers, query: { local: 'true' } },
     );
-    if (Descriptor?.digest && !image.includes('@'))
-      task.ContainerSpec = { ...task.ContainerSpec, Image: `${image}@${Descriptor.digest}` };
+    if (Descriptor?.digest && !image.includes('@')) container.Image = `${image}@${Descriptor.digest}`;
     const id = Descriptor?.annotations?.['skein.image-id'];
     if (id) onLocal?.(id);
     const platforms = Platforms?.map(({ architecture, os }) => ({ Architecture: architecture ?? '', OS: os ?? '' }));

@@ -1,4 +1,5 @@
-import { asNumber, asObject, asText, at, type JsonObject } from '../json.ts';
+/** Tells from its tasks how far a service has come. */
+import type { Service, SwarmNode, Task } from '../engine-api/index.ts';
 
 /** The states of a running task in order (swarmkit TaskState). A task in any other state has ended. */
 export const taskStates = [
@@ -54,22 +55,23 @@ export interface ServiceProgress {
  * @param nodes host names of the nodes that are up, by ID; tasks on other nodes do not count.
  */
 export function readProgress(
-  service: JsonObject,
-  tasks: readonly JsonObject[],
+  service: Service,
+  tasks: readonly Task[],
   nodes: ReadonlyMap<string, string>,
 ): ServiceProgress {
-  const spec = asObject(service.Spec);
-  if (at(service, 'JobStatus')) return jobProgress(service, tasks);
-  const replicas = at(spec, 'Mode', 'Replicated', 'Replicas');
+  if (service.JobStatus) return jobProgress(service, tasks);
+  const replicas = service.Spec?.Mode?.Replicated?.Replicas ?? undefined;
   const chosen = newestBy(tasks, nodes, (task) =>
-    replicas === undefined ? asText(task.NodeID) : String(asNumber(task.Slot)),
+    replicas === undefined ? (task.NodeID ?? '') : String(task.Slot ?? 0),
   );
-  const running = [...chosen.values()].filter((task) => !isTerminal(desired(task)) && state(task) === 'running').length;
+  const running = [...chosen.values()].filter(
+    (task) => !isTerminal(desired(task)) && stateOf(task) === 'running',
+  ).length;
   if (replicas === undefined) {
     const wanted = tasks.length === 0 ? undefined : chosen.size;
     return { kind: 'service', running, wanted, tasks: lines(chosen, (key) => nodes.get(key) ?? key) };
   }
-  const wanted = asNumber(replicas);
+  const wanted = Number(replicas);
   const slots = [...chosen.keys()].sort((left, right) => Number(left) - Number(right));
   return {
     kind: 'service',
@@ -79,60 +81,69 @@ export function readProgress(
   };
 }
 
-const desired = (task: JsonObject) => asText(task.DesiredState);
-const state = (task: JsonObject) => asText(at(task, 'Status', 'State'));
+const desired = (task: Task) => task.DesiredState ?? '';
+export const stateOf = (task: Task): string => task.Status?.State ?? '';
+
+/** @returns false for the tasks of a job's earlier runs. */
+export const isOfLatestRun = (service: Service, task: Task): boolean =>
+  (task.JobIteration?.Index ?? 0) === (service.JobStatus?.JobIteration?.Index ?? 0);
+
+/** @returns the host names of all nodes that are not down, by ID. */
+export function activeNodes(nodes: readonly SwarmNode[]): ReadonlyMap<string, string> {
+  const active = nodes.filter((node) => node.Status?.State !== 'down');
+  return new Map(active.map((node) => [node.ID ?? '', node.Description?.Hostname ?? '']));
+}
 
 /**
  * If a slot or node has several tasks, the one with the lowest desired state counts, then the one with the lowest
  * state.
  */
 function newestBy(
-  tasks: readonly JsonObject[],
+  tasks: readonly Task[],
   nodes: ReadonlyMap<string, string>,
-  keyOf: (task: JsonObject) => string,
-): Map<string, JsonObject> {
-  const chosen = new Map<string, JsonObject>();
-  const rank = (task: JsonObject) => stateNumber(desired(task)) * taskStates.length + stateNumber(state(task));
+  keyOf: (task: Task) => string,
+): Map<string, Task> {
+  const chosen = new Map<string, Task>();
+  const rank = (task: Task) => stateNumber(desired(task)) * taskStates.length + stateNumber(stateOf(task));
   for (const task of tasks) {
-    if (stateNumber(desired(task)) === 0 || stateNumber(state(task)) === 0) continue;
-    const node = asText(task.NodeID);
-    if (node !== '' && !nodes.has(node)) continue;
+    if (stateNumber(desired(task)) === 0 || stateNumber(stateOf(task)) === 0) continue;
+    const node = task.NodeID;
+    if (node && !nodes.has(node)) continue;
     const other = chosen.get(keyOf(task));
     if (!other || rank(task) < rank(other)) chosen.set(keyOf(task), task);
   }
   return chosen;
 }
 
-function lines(chosen: ReadonlyMap<string, JsonObject>, label: (key: string) => string): TaskProgress[] {
+function lines(chosen: ReadonlyMap<string, Task>, label: (key: string) => string): TaskProgress[] {
   const inOrder = [...chosen].sort(([left], [right]) => left.localeCompare(right, 'en', { numeric: true }));
   return inOrder.map(([key, task]) => ({
     label: label(key),
-    state: state(task),
-    error: asText(at(task, 'Status', 'Err')),
+    state: stateOf(task),
+    error: task.Status?.Err ?? '',
   }));
 }
 
 /** Only the tasks of a job's current iteration count (docker/cli service/progress). */
-function jobProgress(service: JsonObject, tasks: readonly JsonObject[]): ServiceProgress {
-  const job = at(service, 'Spec', 'Mode', 'ReplicatedJob');
-  const iteration = (of: JsonObject) => asNumber(at(of, 'JobIteration', 'Index'));
-  const present = tasks.filter((task) => iteration(task) === iteration(asObject(service.JobStatus)));
-  const chosen = new Map<string, JsonObject>();
+function jobProgress(service: Service, tasks: readonly Task[]): ServiceProgress {
+  const job = service.Spec?.Mode?.ReplicatedJob;
+  const present = tasks.filter((task) => isOfLatestRun(service, task));
+  const chosen = new Map<string, Task>();
   for (const task of present) {
-    const key = job ? String(asNumber(task.Slot)) : asText(task.NodeID);
+    const key = job ? String(task.Slot ?? 0) : (task.NodeID ?? '');
     const other = chosen.get(key);
-    if (!other || stateNumber(state(task)) < stateNumber(state(other))) chosen.set(key, task);
+    if (!other || stateNumber(stateOf(task)) < stateNumber(stateOf(other))) chosen.set(key, task);
   }
-  const states = [...chosen.values()].map(state);
+  const states = [...chosen.values()].map(stateOf);
   const running = states.filter((each) => each === 'complete').length;
   if (!job) {
     const wanted = chosen.size === 0 ? undefined : chosen.size;
     return { kind: 'job', running, wanted, tasks: lines(chosen, (key) => key) };
   }
-  const wanted = asNumber(at(job, 'TotalCompletions'));
+  const wanted = Number(job.TotalCompletions ?? 0);
   const active = {
     tasks: states.filter((each) => !isTerminal(each) && each !== 'complete').length,
-    most: Math.min(wanted - running, asNumber(at(job, 'MaxConcurrent'))),
+    most: Math.min(wanted - running, Number(job.MaxConcurrent ?? 0)),
   };
   return { kind: 'job', running, wanted, active, tasks: lines(chosen, (key) => `${Number(key) + 1}/${wanted}`) };
 }

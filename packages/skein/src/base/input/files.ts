@@ -1,21 +1,18 @@
 /** Reads the text files that users write: stack files and env files. */
 import { readFileSync } from 'node:fs';
-import type { Writable } from 'node:stream';
 import { getSystemErrorMessage } from 'node:util';
-import { decodeText, SkeinError } from '../../base/index.ts';
 import { CommandError } from '../command-error.ts';
+import { decodeText, SkeinError } from '../index.ts';
 
-type Output = { readonly err: Writable };
+/** Takes a line for the user. */
+export type Warn = (line: string) => void;
 
-/** @returns a function that prints a warning about a file. */
-export function warnerFor({ err }: Output, name: string): (message: string) => void {
-  return (message) => void err.write(`WARNING: ${name}: ${message}\n`);
-}
+export const fileWarning = (name: string, message: string): string => `WARNING: ${name}: ${message}`;
 
 /** @throws CommandError */
-export function textOf(context: Output, name: string, bytes: Buffer): string {
+export function textOf(name: string, bytes: Buffer, warn: Warn): string {
   try {
-    return decodeText(bytes, warnerFor(context, name));
+    return decodeText(bytes, (message) => warn(fileWarning(name, message)));
   } catch (error) {
     if (!(error instanceof SkeinError)) throw error;
     throw new CommandError(`${name}: ${error.message}`, 1, { cause: error });
@@ -23,7 +20,7 @@ export function textOf(context: Output, name: string, bytes: Buffer): string {
 }
 
 /** @throws CommandError */
-export function readTextFile(context: Output, path: string): string {
+export function readTextFile(path: string, warn: Warn): string {
   let bytes: Buffer;
   try {
     bytes = readFileSync(path);
@@ -32,12 +29,12 @@ export function readTextFile(context: Output, path: string): string {
     const reason = code === 'EISDIR' ? 'is a directory' : errno === undefined ? message : getSystemErrorMessage(errno);
     throw new CommandError(`open ${path}: ${reason}`, 1, { cause: error });
   }
-  return textOf(context, path, bytes);
+  return textOf(path, bytes, warn);
 }
 
 /** @returns the entries of an environment file, without comments: `NAME=value` or just a name. */
-export function readEnvironmentFile(context: Output, path: string): string[] {
-  return readTextFile(context, path)
+export function readEnvironmentFile(path: string, warn: Warn): string[] {
+  return readTextFile(path, warn)
     .split('\n')
     .map((line) => line.trimStart())
     .filter((line) => line !== '' && !line.startsWith('#'))

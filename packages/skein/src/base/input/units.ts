@@ -1,5 +1,5 @@
-import { errorText, parseDuration as parseGoDuration, sizeOf } from '../../base/index.ts';
 import { CommandError } from '../command-error.ts';
+import { errorText, parseDuration as parseGoDuration, sizeOf } from '../index.ts';
 
 /** Parses a Go duration such as `1m30s`. @returns nanoseconds. @throws CommandError. */
 export function parseDuration(text: string): number {

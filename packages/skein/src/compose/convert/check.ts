@@ -6,7 +6,7 @@ import { serviceSpec } from './service.ts';
 export function checkServices(stack: Stack): void {
   for (const [name, service] of Object.entries(stack.services)) {
     try {
-      serviceSpec(stack.name, name, stack, { secrets: [], configs: [] });
+      serviceSpec(stack.name, name, stack);
       for (const kind of ['secret', 'config'] as const)
         for (const { source } of service[`${kind}s`] ?? [])
           if (!Object.hasOwn(stack[`${kind}s`], source))

@@ -1,5 +1,5 @@
 import { CommandError } from '../../base/command-error.ts';
-import type { JsonObject } from '../../base/json.ts';
+import type { Mount } from '../../base/engine-api/index.ts';
 import type { ComposeService, ComposeVolume } from '../read/schema.ts';
 import type { Volume } from '../read/short-syntax.ts';
 import { present, scoped, stackLabels } from './scope.ts';
@@ -17,13 +17,13 @@ const optionsOf: Readonly<Record<string, keyof Volume>> = {
 };
 
 /** Converts a service's volume to a mount of the API. @throws CommandError in docker's words. */
-export function mountOf(volume: Volume, stack: string, volumes: Volumes): JsonObject {
+export function mountOf(volume: Volume, stack: string, volumes: Volumes): Mount {
   check(volume);
   return present({
     Type: volume.type || 'volume',
     Target: volume.target,
     Source: sourceOf(volume, stack, volumes),
-    ...(volume.read_only && { ReadOnly: true }),
+    ReadOnly: volume.read_only || undefined,
     Consistency: volume.consistency,
     ...optionsFor(volume, stack, volumes),
   });
@@ -47,7 +47,7 @@ function sourceOf({ type, source }: Volume, stack: string, volumes: Volumes): st
   return declared.name ?? scoped(stack, source);
 }
 
-function optionsFor(volume: Volume, stack: string, volumes: Volumes): JsonObject {
+function optionsFor(volume: Volume, stack: string, volumes: Volumes): Mount {
   switch (volume.type) {
     case 'bind':
     case 'npipe':
@@ -63,35 +63,35 @@ function optionsFor(volume: Volume, stack: string, volumes: Volumes): JsonObject
   }
 }
 
-function bindOptions({ propagation, create_host_path, recursive }: NonNullable<Volume['bind']>): JsonObject {
+function bindOptions({ propagation, create_host_path, recursive }: NonNullable<Volume['bind']>): Mount['BindOptions'] {
   return present({
     Propagation: propagation,
-    ...(create_host_path && { CreateMountpoint: true }),
-    ...(recursive === 'disabled' && { NonRecursive: true }),
-    ...(recursive === 'writable' && { ReadOnlyNonRecursive: true }),
-    ...(recursive === 'readonly' && { ReadOnlyForceRecursive: true }),
+    CreateMountpoint: create_host_path || undefined,
+    NonRecursive: recursive === 'disabled' || undefined,
+    ReadOnlyNonRecursive: recursive === 'writable' || undefined,
+    ReadOnlyForceRecursive: recursive === 'readonly' || undefined,
   });
 }
 
 /** Converts `tmpfs` and `shm_size`. An entry of `volumes` or `tmpfs` at /dev/shm takes precedence, as in Docker. */
-export function memoryMounts({ tmpfs = [], shm_size, volumes = [] }: ComposeService): JsonObject[] {
-  const mounts = tmpfs.map((entry) => {
+export function memoryMounts({ tmpfs = [], shm_size, volumes = [] }: ComposeService): Mount[] {
+  const mounts = tmpfs.map((entry): Mount => {
     const [Target = '', options = ''] = entry.split(/:(.*)/s, 2);
     const Options = options.split(',').flatMap((option) => (option ? [option.split(/=(.*)/s, 2)] : []));
     return { Type: 'tmpfs', Target, TmpfsOptions: present({ Options }) };
   });
-  const targets = [...mounts.map(({ Target }) => Target), ...volumes.map(({ target }) => target ?? '')];
-  if (!shm_size || targets.some((target) => /^\/dev\/shm\/?$/.test(target))) return mounts;
+  const targets = [...mounts.map(({ Target }) => Target), ...volumes.map(({ target }) => target)];
+  if (!shm_size || targets.some((target) => /^\/dev\/shm\/?$/.test(target ?? ''))) return mounts;
   return [...mounts, { Type: 'tmpfs', Target: '/dev/shm', TmpfsOptions: { SizeBytes: shm_size } }];
 }
 
-function volumeOptions({ volume }: Volume, stack: string, declared: ComposeVolume | undefined): JsonObject {
+function volumeOptions({ volume }: Volume, stack: string, declared: ComposeVolume | undefined): Mount['VolumeOptions'] {
   const isMade = !declared?.external?.external;
   const hasDriver = declared?.driver !== undefined || declared?.driver_opts !== undefined;
   return present({
-    ...(volume?.nocopy && { NoCopy: true }),
+    NoCopy: volume?.nocopy || undefined,
     Subpath: volume?.subpath,
-    ...(isMade && { Labels: stackLabels(stack, declared?.labels) }),
-    ...(isMade && hasDriver && { DriverConfig: present({ Name: declared.driver, Options: declared.driver_opts }) }),
+    Labels: isMade ? stackLabels(stack, declared?.labels) : undefined,
+    DriverConfig: isMade && hasDriver ? present({ Name: declared.driver, Options: declared.driver_opts }) : undefined,
   });
 }

@@ -1,7 +1,8 @@
 /** Converts a stack's networks, secrets and configs to requests of the API. */
+
 import { readFileSync } from 'node:fs';
 import { CommandError } from '../../base/command-error.ts';
-import type { JsonObject } from '../../base/json.ts';
+import type { DataSpec, IpamConfig, NetworkCreate } from '../../base/engine-api/index.ts';
 import type { ComposeFile, ComposeFileObject, ComposeNetwork } from '../read/schema.ts';
 import { present, scoped, stackLabels } from './scope.ts';
 
@@ -31,32 +32,33 @@ export function networkName(stack: string, key: string, network: ComposeNetwork 
 }
 
 /** @returns the body of POST /networks/create. */
-export function networkRequest(stack: string, key: string, network: ComposeNetwork = {}): JsonObject {
+export function networkRequest(stack: string, key: string, network: ComposeNetwork = {}): NetworkCreate {
   const { driver, config = [] } = network.ipam ?? {};
-  const subnets = config.map(({ subnet, ip_range, gateway, aux_addresses }) =>
-    present({ Subnet: subnet, IPRange: ip_range, Gateway: gateway, AuxiliaryAddresses: aux_addresses }),
+  const subnets = config.map(
+    ({ subnet, ip_range, gateway, aux_addresses }): IpamConfig =>
+      present({ Subnet: subnet, IPRange: ip_range, Gateway: gateway, AuxiliaryAddresses: aux_addresses }),
   );
   return present({
     Name: networkName(stack, key, network),
     Driver: network.driver || 'overlay',
     Options: network.driver_opts,
     Labels: stackLabels(stack, network.labels),
-    ...(network.internal && { Internal: true }),
-    ...(network.attachable && { Attachable: true }),
+    Internal: network.internal || undefined,
+    Attachable: network.attachable || undefined,
     EnableIPv4: network.enable_ipv4,
     EnableIPv6: network.enable_ipv6,
-    ...((driver || subnets.length > 0) && { IPAM: present({ Driver: driver, Config: subnets }) }),
+    IPAM: driver || subnets.length > 0 ? present({ Driver: driver, Config: subnets }) : undefined,
   });
 }
 
 /** @returns the spec of a secret or config, with the data from its file. */
-export function fileSpec(stack: string, key: string, item: ComposeFileObject): JsonObject {
+export function fileSpec(stack: string, key: string, item: ComposeFileObject): DataSpec {
   return present({
     Name: item.name ?? scoped(stack, key),
     Labels: stackLabels(stack, item.labels),
     Data: item.driver ? undefined : dataOf(key, item),
-    ...(item.driver && { Driver: present({ Name: item.driver, Options: item.driver_opts }) }),
-    ...(item.template_driver && { Templating: { Name: item.template_driver } }),
+    Driver: item.driver ? present({ Name: item.driver, Options: item.driver_opts }) : undefined,
+    Templating: item.template_driver ? { Name: item.template_driver } : undefined,
   });
 }
 

@@ -1,7 +1,7 @@
 /** Converts a service's ports. Docker's API has no field for their addresses, so those become labels. */
 
 import { CommandError } from '../../base/command-error.ts';
-import type { JsonObject } from '../../base/json.ts';
+import type { PortConfig } from '../../base/engine-api/index.ts';
 import type { ComposeService } from '../read/schema.ts';
 import type { Port } from '../read/short-syntax.ts';
 import { present } from './scope.ts';
@@ -24,7 +24,7 @@ function merged({ ports = [] }: ComposeService): MergedPort[] {
   });
 }
 
-export function portsOf(service: ComposeService): JsonObject[] {
+export function portsOf(service: ComposeService): PortConfig[] {
   return merged(service)
     .sort((left, right) => (left.published ?? 0) - (right.published ?? 0))
     .map(({ protocol, target, mode, name, published }) =>

@@ -1,9 +1,10 @@
 /** Converts a service's access to its node: devices, GPUs, `privileged` and `security_opt`. */
+
 import { readFileSync } from 'node:fs';
 import { CommandError } from '../../base/command-error.ts';
+import type { Privileges } from '../../base/engine-api/index.ts';
 import { devicesLabel, errorText, privilegedLabel, requestedCdiNames } from '../../base/index.ts';
 import { parseBoolean } from '../../base/input/words.ts';
-import type { JsonObject } from '../../base/json.ts';
 import type { ComposeService, DeviceRequest } from '../read/schema.ts';
 
 /** @returns the container labels that ask for devices and privileges. */
@@ -30,22 +31,23 @@ function cdiNames({ driver = '', capabilities = [], count = 'all', device_ids: i
   }
 }
 
-const selinuxParts: Readonly<Record<string, string>> = { user: 'User', role: 'Role', type: 'Type', level: 'Level' };
+const selinuxParts = new Map(Object.entries({ user: 'User', role: 'Role', type: 'Type', level: 'Level' } as const));
 
 /** @returns the members of `Privileges` for `security_opt`. @throws CommandError */
-export function securityOptions(options: readonly string[]): JsonObject {
-  const privileges: JsonObject = {};
-  const selinux: JsonObject = {};
+export function securityOptions(options: readonly string[]): Privileges {
+  const privileges: Privileges = {};
+  const selinux: Privileges['SELinuxContext'] = {};
   for (const option of options) {
     const [key, value = ''] = option.split(/[=:](.*)/s, 2);
     const [part = '', label = ''] = value.split(/:(.*)/s, 2);
+    const selinuxPart = selinuxParts.get(part);
     const isOn = parseBoolean(value || 'true');
     if (key === 'no-new-privileges' && isOn !== undefined) privileges.NoNewPrivileges = isOn;
     else if (key === 'seccomp' && value) privileges.Seccomp = seccomp(value);
     else if (key === 'apparmor' && value === 'unconfined') privileges.AppArmor = { Mode: 'disabled' };
     else if (key === 'apparmor' && value === 'docker-default') privileges.AppArmor = { Mode: 'default' };
     else if (key === 'label' && value === 'disable') selinux.Disable = true;
-    else if (key === 'label' && Object.hasOwn(selinuxParts, part)) selinux[selinuxParts[part] ?? ''] = label;
+    else if (key === 'label' && selinuxPart) selinux[selinuxPart] = label;
     else
       throw new CommandError(
         `security_opt ${option} is not supported: services have no-new-privileges, seccomp, label and apparmor=unconfined`,
@@ -54,7 +56,7 @@ export function securityOptions(options: readonly string[]): JsonObject {
   return Object.keys(selinux).length > 0 ? { ...privileges, SELinuxContext: selinux } : privileges;
 }
 
-function seccomp(value: string): JsonObject {
+function seccomp(value: string): Privileges['Seccomp'] {
   if (value === 'unconfined') return { Mode: 'unconfined' };
   if (value === 'builtin') return { Mode: 'default' };
   try {

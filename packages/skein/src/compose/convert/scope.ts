@@ -1,5 +1,5 @@
-import type { Json, JsonObject } from '../../base/json.ts';
-import { namespaceLabel } from '../stack-objects.ts';
+import type { Labels } from '../../base/engine-api/index.ts';
+import { stackLabel } from '../../base/policy/index.ts';
 
 /** @returns the swarm-wide name of an object in a stack. */
 export function scoped(stack: string, key: string): string {
@@ -7,13 +7,15 @@ export function scoped(stack: string, key: string): string {
 }
 
 /** @returns the labels of an object in a stack. */
-export function stackLabels(stack: string, labels: Readonly<Record<string, string>> = {}): JsonObject {
-  return { ...labels, [namespaceLabel]: stack };
+export function stackLabels(stack: string, labels: Readonly<Labels> = {}): Labels {
+  return { ...labels, [stackLabel]: stack };
 }
 
-/** @returns an object without fields that are undefined, an empty string or an empty list. */
-export function present(fields: Readonly<Record<string, Json | undefined>>): JsonObject {
-  const says = ([, value]: readonly [string, Json | undefined]) =>
-    value !== undefined && value !== '' && !(Array.isArray(value) && value.length === 0);
-  return Object.fromEntries(Object.entries(fields).filter(says)) as JsonObject;
+/** Removes the fields that are undefined, an empty string or an empty list. The result's type checks their names. */
+export function present<Fields extends object>(fields: NoInfer<Fields>): Fields {
+  for (const key in fields) {
+    const value = fields[key];
+    if (value === undefined || value === '' || (Array.isArray(value) && value.length === 0)) delete fields[key];
+  }
+  return fields;
 }

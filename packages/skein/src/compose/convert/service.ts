@@ -1,9 +1,18 @@
 /** Converts a service of a Compose file to a service spec of the API (docker/cli: cli/compose/convert). */
 
 import { CommandError } from '../../base/command-error.ts';
+import type {
+  ContainerSpec,
+  Healthcheck,
+  NetworkAttachment,
+  Privileges,
+  ServiceMode,
+  ServiceSpec,
+  TaskSpec,
+  UpdateConfig,
+} from '../../base/engine-api/index.ts';
 import { parseDecimal } from '../../base/input/units.ts';
 import { capability } from '../../base/input/words.ts';
-import type { JsonObject } from '../../base/json.ts';
 import type { Attachment, ComposeFile, ComposeService, Rollout } from '../read/schema.ts';
 import { memoryMounts, mountOf } from './mounts.ts';
 import { defaultNetwork, isUserDefined, networkName } from './objects.ts';
@@ -15,13 +24,10 @@ import { present, scoped, stackLabels } from './scope.ts';
 export const imageLabel = 'com.docker.stack.image';
 
 /** References to a service's secrets and configs in the swarm. */
-export interface References {
-  readonly secrets: JsonObject[];
-  readonly configs: JsonObject[];
-}
+export type References = Pick<ContainerSpec, 'Secrets' | 'Configs'>;
 
 /** @returns the spec of a stack's service. @throws CommandError in docker's words. */
-export function serviceSpec(stack: string, name: string, file: ComposeFile, references: References): JsonObject {
+export function serviceSpec(stack: string, name: string, file: ComposeFile, references: References = {}): ServiceSpec {
   const service = file.services[name] ?? {};
   const deploy = service.deploy ?? {};
   const { placement = {} } = deploy;
@@ -35,7 +41,7 @@ export function serviceSpec(stack: string, name: string, file: ComposeFile, refe
       Placement: present({
         Constraints: placement.constraints,
         Preferences: placement.preferences?.map(({ spread }) => ({ Spread: { SpreadDescriptor: spread } })),
-        ...(placement.max_replicas_per_node && { MaxReplicas: placement.max_replicas_per_node }),
+        MaxReplicas: placement.max_replicas_per_node || undefined,
       }),
       LogDriver: service.logging && present({ Name: service.logging.driver, Options: service.logging.options }),
       Networks: attachmentsOf(stack, name, service.networks ?? {}, file.networks),
@@ -48,7 +54,12 @@ export function serviceSpec(stack: string, name: string, file: ComposeFile, refe
   });
 }
 
-function containerSpec(stack: string, service: ComposeService, file: ComposeFile, references: References): JsonObject {
+function containerSpec(
+  stack: string,
+  service: ComposeService,
+  file: ComposeFile,
+  references: References,
+): ContainerSpec {
   return present({
     Image: service.image,
     Command: service.entrypoint,
@@ -71,11 +82,11 @@ function containerSpec(stack: string, service: ComposeService, file: ComposeFile
     ],
     StopGracePeriod: service.stop_grace_period,
     StopSignal: service.stop_signal,
-    ...(service.tty && { TTY: true }),
-    ...(service.stdin_open && { OpenStdin: true }),
-    ...(service.read_only && { ReadOnly: true }),
-    Secrets: references.secrets,
-    Configs: references.configs,
+    TTY: service.tty || undefined,
+    OpenStdin: service.stdin_open || undefined,
+    ReadOnly: service.read_only || undefined,
+    Secrets: references.Secrets,
+    Configs: references.Configs,
     Privileges: {
       ...(service.credential_spec && { CredentialSpec: credentialSpec(service.credential_spec) }),
       ...securityOptions(service.security_opt ?? []),
@@ -92,7 +103,11 @@ function containerSpec(stack: string, service: ComposeService, file: ComposeFile
 }
 
 /** For Windows containers only; the daemon rejects it. */
-function credentialSpec({ config, file, registry }: NonNullable<ComposeService['credential_spec']>): JsonObject {
+function credentialSpec({
+  config,
+  file,
+  registry,
+}: NonNullable<ComposeService['credential_spec']>): Privileges['CredentialSpec'] {
   return present({ Config: config, File: file, Registry: registry });
 }
 
@@ -108,7 +123,7 @@ function environmentOf(variables: Readonly<Record<string, string | null>>): stri
     .sort();
 }
 
-function healthcheckOf(check: NonNullable<ComposeService['healthcheck']>): JsonObject {
+function healthcheckOf(check: NonNullable<ComposeService['healthcheck']>): Healthcheck {
   if (check.disable) {
     if (check.test?.length) throw new CommandError("test and disable can't be set at the same time");
     return { Test: ['NONE'] };
@@ -124,7 +139,7 @@ function healthcheckOf(check: NonNullable<ComposeService['healthcheck']>): JsonO
 }
 
 /** Additions take precedence over drops, and `ALL` includes every other capability. */
-function capabilities({ cap_add = [], cap_drop = [] }: ComposeService): JsonObject {
+function capabilities({ cap_add = [], cap_drop = [] }: ComposeService): ContainerSpec {
   const effective = (names: readonly string[]): string[] => {
     const all = new Set(names.map(capability));
     return all.has('ALL') ? ['ALL'] : [...all].filter((name) => name !== 'RESET').sort();
@@ -139,7 +154,7 @@ function capabilities({ cap_add = [], cap_drop = [] }: ComposeService): JsonObje
 function resourcesOf({
   limits,
   reservations,
-}: NonNullable<NonNullable<ComposeService['deploy']>['resources']>): JsonObject {
+}: NonNullable<NonNullable<ComposeService['deploy']>['resources']>): TaskSpec['Resources'] {
   const amounts = ({ cpus, memory }: { cpus?: string | undefined; memory?: number | undefined }) => ({
     NanoCPUs: cpus ? parseDecimal(cpus) : undefined,
     MemoryBytes: memory,
@@ -150,16 +165,15 @@ function resourcesOf({
       reservations &&
       present({
         ...amounts(reservations),
-        GenericResources: reservations.generic_resources?.map(
-          ({ discrete_resource_spec: spec }): JsonObject =>
-            spec ? { DiscreteResourceSpec: { Kind: spec.kind, Value: spec.value } } : {},
+        GenericResources: reservations.generic_resources?.map(({ discrete_resource_spec: spec }) =>
+          spec ? { DiscreteResourceSpec: { Kind: spec.kind, Value: spec.value } } : {},
         ),
       }),
   });
 }
 
 /** Uses `deploy.restart_policy`, or else `restart` in the syntax of `docker run`. */
-function restartPolicy({ restart = '', deploy }: ComposeService): JsonObject | undefined {
+function restartPolicy({ restart = '', deploy }: ComposeService): TaskSpec['RestartPolicy'] {
   const policy = deploy?.restart_policy;
   if (policy)
     return present({
@@ -182,20 +196,19 @@ function attachmentsOf(
   service: string,
   networks: Readonly<Record<string, Attachment>>,
   declared: ComposeFile['networks'],
-): JsonObject[] {
+): NetworkAttachment[] {
   const attachments = Object.keys(networks).length > 0 ? networks : { [defaultNetwork]: {} };
   return Object.entries(attachments)
     .map(([key, { aliases = [], driver_opts }]) => {
       if (!declared[key] && key !== defaultNetwork) throw new CommandError(`undefined network ${JSON.stringify(key)}`);
-      const target = networkName(stack, key, declared[key]);
-      const names = isUserDefined(target) ? [...aliases, service] : aliases;
-      return { target, attachment: present({ Target: target, Aliases: names, DriverOpts: driver_opts }) };
+      const Target = networkName(stack, key, declared[key]);
+      return { Target, Aliases: isUserDefined(Target) ? [...aliases, service] : aliases, DriverOpts: driver_opts };
     })
-    .sort((left, right) => (left.target < right.target ? -1 : 1))
-    .map(({ attachment }) => attachment);
+    .sort((left, right) => (left.Target < right.Target ? -1 : 1))
+    .map(present<NetworkAttachment>);
 }
 
-function modeOf(mode = 'replicated', replicas?: number): JsonObject {
+function modeOf(mode = 'replicated', replicas?: number): ServiceMode {
   if (mode.startsWith('global') && replicas !== undefined)
     throw new CommandError('replicas can only be used with replicated or replicated-job mode');
   switch (mode) {
@@ -213,7 +226,7 @@ function modeOf(mode = 'replicated', replicas?: number): JsonObject {
   }
 }
 
-function rolloutOf(rollout: Rollout): JsonObject {
+function rolloutOf(rollout: Rollout): UpdateConfig {
   return present({
     Parallelism: rollout.parallelism ?? 1,
     Delay: rollout.delay,

@@ -1,32 +1,23 @@
 /** Builds the images of a stack's services on the daemon. */
-import { type Readable, Writable } from 'node:stream';
+import type { Readable } from 'node:stream';
 import { CommandError } from '../../base/command-error.ts';
+import { parseAnswer, type RegistryAuth } from '../../base/engine-api/index.ts';
 import { familiarImage } from '../../base/engine-client/images.ts';
 import { errorText } from '../../base/index.ts';
-import { asObject, asText, type JsonObject, parseJson } from '../../base/json.ts';
-import type { Context } from '../../cli/command/command.ts';
-import { showMessages } from '../../cli/commands/messages.ts';
-import { credentialHeaders } from '../../cli/commands/service/image.ts';
 import type { ComposeBuild, ComposeFile } from '../read/schema.ts';
 import { dockerfileName, packContext } from './build-context.ts';
+import type { Target } from './target.ts';
 
-/** The end of a quiet build's output that is shown if it fails, in characters. */
-const keptOutput = 16 * 1024;
+/** @returns the header `X-Registry-Auth` for an image's registry, if the user has credentials for it. */
+export type Credentials = (image: string) => Readonly<Record<string, string>>;
 
 /** The results of the builds, as `NAME:TAG@ID`. Nodes get such an image from the managers. */
 export class BuiltImages {
   readonly #byService = new Map<string, string>();
   readonly #byName = new Map<string, string>();
 
-  /**
-   * Services with the same `build` share one. The builder's cache gives unchanged sources the same ID again.
-   * @param options a dry run names no image.
-   */
-  static async build(
-    context: Context,
-    { services }: ComposeFile,
-    options: { readonly isQuiet: boolean; readonly isDryRun: boolean },
-  ): Promise<BuiltImages> {
+  /** Services with the same `build` share one. The builder's cache gives unchanged sources the same ID again. */
+  static async build(target: Target, { services }: ComposeFile, credentials: Credentials): Promise<BuiltImages> {
     const built = new BuiltImages();
     const ids = new Map<string, string>();
     const names: [name: string, id: string][] = [];
@@ -35,8 +26,8 @@ export class BuiltImages {
       const name = familiarImage(image.split('@', 1)[0] ?? '');
       const { tags = [], ...recipe } = build;
       const key = JSON.stringify(recipe);
-      if (!ids.has(key)) context.out.write(`Building image ${name}\n`);
-      const id = ids.get(key) ?? (await buildImage(context, service, build, options.isQuiet || options.isDryRun));
+      if (!ids.has(key)) target.reporter.say(`Building image ${name}`);
+      const id = ids.get(key) ?? (await buildImage(target, service, build, credentials));
       ids.set(key, id);
       for (const tag of [name, ...tags]) names.push([familiarImage(tag), id]);
       built.#byService.set(service, `${name}@${id}`);
@@ -45,7 +36,7 @@ export class BuiltImages {
       built.#byName.set(name, `${name}@${id}`);
       const colon = name.lastIndexOf(':');
       const query = { repo: name.slice(0, colon), tag: name.slice(colon + 1) };
-      if (!options.isDryRun) await context.client.text('POST', `/images/${id}/tag`, { query });
+      if (!target.isDryRun) await target.client.send(`/images/${id}/tag`, { query });
     }
     return built;
   }
@@ -57,31 +48,24 @@ export class BuiltImages {
 }
 
 /** @returns the image's ID. */
-async function buildImage(context: Context, service: string, build: ComposeBuild, isQuiet: boolean): Promise<string> {
-  let [id, output] = ['', ''];
-  const kept = new Writable({
-    write: (piece: Buffer, _encoding, done) => {
-      output = (output + piece.toString()).slice(-keptOutput);
-      done();
-    },
-  });
+async function buildImage(
+  { client, reporter, signal }: Target,
+  service: string,
+  build: ComposeBuild,
+  credentials: Credentials,
+): Promise<string> {
   const { context: directory = '.' } = build;
   let archive: Readable | undefined;
   try {
     if (/^(?:[a-z][a-z0-9+.-]*:\/\/|git@)/i.test(directory))
       throw new CommandError(`Skein does not fetch ${directory}: clone it, and name its directory as the context`);
     const packed = await packContext({ ...build, context: directory });
-    const headers = await registryHeaders(context, packed.dockerfile);
+    const headers = registryHeaders(credentials, packed.dockerfile);
     archive = packed.open();
-    const { body } = await context.client.call('POST', '/build', { query: queryOf(build), headers, stream: archive });
-    await showMessages(body, isQuiet ? kept : context.out, (result) => {
-      id = asText(result.ID) || id;
-    });
-    if (id === '') throw new CommandError('the daemon ended the build without an image');
-    return id;
+    const { body } = await client.call('POST', '/build', { query: queryOf(build), headers, stream: archive });
+    return await reporter.build(body);
   } catch (error) {
-    if (context.signal.aborted) throw error;
-    context.err.write(output);
+    if (signal.aborted) throw error;
     // An unreadable file ends the request, whose error would blame the connection.
     const cause = archive?.errored ?? error;
     throw new CommandError(`failed to build service ${service}: ${errorText(cause)}`, 1, { cause });
@@ -104,13 +88,13 @@ function queryOf({ args = {}, labels, target, no_cache, pull, network, extra_hos
 }
 
 /** @returns the user's credentials for the registries of the base images. */
-async function registryHeaders(context: Context, dockerfile: string): Promise<Record<string, string>> {
-  const logins: JsonObject = {};
+function registryHeaders(credentials: Credentials, dockerfile: string): Record<string, string> {
+  const logins: Record<string, RegistryAuth> = {};
   for (const [, image = ''] of dockerfile.matchAll(/^[ \t]*FROM[ \t]+(?:--\S+[ \t]+)*(\S+)/gim)) {
-    const encoded = (await credentialHeaders(context, image))['X-Registry-Auth'];
+    const encoded = credentials(image)['X-Registry-Auth'];
     if (encoded === undefined) continue;
-    const login = asObject(parseJson(Buffer.from(encoded, 'base64url').toString()));
-    logins[asText(login.serveraddress)] = login;
+    const login = parseAnswer<RegistryAuth>(Buffer.from(encoded, 'base64url').toString()) ?? {};
+    logins[login.serveraddress ?? ''] = login;
   }
   if (Object.keys(logins).length === 0) return {};
   // Node's base64url has no padding, which dockerd requires.

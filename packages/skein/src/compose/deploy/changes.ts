@@ -1,5 +1,5 @@
+import type { Mount, SecretReference, Service, ServiceSpec, Ulimit } from '../../base/engine-api/index.ts';
 /** Compares service specs as the manager does: a default equals its absence, and some lists have no order. */
-import { asList, asNumber, asObject, asText, at, type Json, type JsonObject } from '../../base/json.ts';
 
 /** Label with the number of the deployment that last wrote the service. */
 export const deploymentLabel = 'skein.stack.deployment';
@@ -31,24 +31,27 @@ const significantZero =
 const userMaps = new Set(['Labels', 'Sysctls', 'Options', 'DriverOpts']);
 /** Names stand for the IDs. The platforms follow from the image. */
 const skipped = new Set(['SecretID', 'ConfigID', 'Platforms']);
-/** Lists without an order → the key of an item. */
-const itemKeys: Readonly<Record<string, (item: Json) => string>> = {
-  Env: (item) => asText(item).split('=', 1)[0] ?? '',
-  Mounts: (item) => asText(at(item, 'Target')),
-  Secrets: (item) => asText(at(item, 'File', 'Name')),
-  Configs: (item) => asText(at(item, 'File', 'Name')),
-  Ulimits: (item) => asText(at(item, 'Name')),
-  CapabilityAdd: asText,
-  CapabilityDrop: asText,
-  Groups: asText,
-};
+/** Lists whose items have keys, and no order. */
+const unordered = new Set([
+  'Env',
+  'Mounts',
+  'Secrets',
+  'Configs',
+  'Ulimits',
+  'CapabilityAdd',
+  'CapabilityDrop',
+  'Groups',
+]);
+
+function keyOf(item: string | (Mount & SecretReference & Ulimit), list: string): string {
+  if (typeof item !== 'string') return item.Target ?? item.File?.Name ?? item.Name ?? '';
+  return list === 'Env' ? (item.split('=', 1)[0] ?? '') : item;
+}
+
+type Spec = ServiceSpec | null | undefined;
 
 /** @param networkNames by ID. The daemon stores IDs, and a Compose file has names. */
-export function changesOf(
-  before: Json | undefined,
-  after: Json | undefined,
-  networkNames: ReadonlyMap<string, string>,
-): Change[] {
+export function changesOf(before: Spec, after: Spec, networkNames: ReadonlyMap<string, string>): Change[] {
   const [old, wanted] = [valuesOf(before, networkNames), valuesOf(after, networkNames)];
   return [...new Set([...old.keys(), ...wanted.keys()])]
     .filter((path) => old.get(path) !== wanted.get(path) && path !== `Labels[${deploymentLabel}]`)
@@ -66,31 +69,36 @@ export function describe({ path, before, after }: Change): string {
   return `${name}: ${before === undefined ? 'added' : after === undefined ? 'removed' : 'changed'}`;
 }
 
-export const modeOf = (spec: Json | undefined): string => Object.keys(asObject(at(spec, 'Mode')))[0] ?? 'Replicated';
-export const isJob = (spec: Json | undefined): boolean => modeOf(spec).endsWith('Job');
-export const deploymentOf = (spec: Json | undefined): number =>
-  Number(asText(at(spec, 'Labels', deploymentLabel))) || 0;
+export const modeOf = (spec: Spec): string => Object.keys(spec?.Mode ?? {})[0] ?? 'Replicated';
+export const isJob = (spec: Spec): boolean => modeOf(spec).endsWith('Job');
+export const deploymentOf = (spec: Spec): number => Number(spec?.Labels?.[deploymentLabel]) || 0;
+
+export const isPaused = (service: Service | undefined): boolean =>
+  service?.UpdateStatus?.State?.endsWith('paused') ?? false;
 
 /** @returns the number of the latest deployment of a stack's services, even if it was rolled back. */
-export const latestDeployment = (services: readonly JsonObject[]): number =>
+export const latestDeployment = (services: readonly Service[]): number =>
   Math.max(0, ...services.flatMap(({ Spec, PreviousSpec }) => [deploymentOf(Spec), deploymentOf(PreviousSpec)]));
 
-function valuesOf(spec: Json | undefined, networkNames: ReadonlyMap<string, string>): Map<string, string> {
+function valuesOf(spec: Spec, networkNames: ReadonlyMap<string, string>): Map<string, string> {
   const values = new Map<string, string>([['Mode', modeOf(spec)]]);
-  const visit = (value: Json, path: string, field: string): void => {
+  const visit = (value: unknown, path: string, field: string): void => {
     if (Array.isArray(value)) {
-      const keyOf = itemKeys[field];
       for (const [index, item] of value.entries()) {
-        const itemPath = `${path}[${keyOf?.(item) ?? index}]`;
+        const itemPath = `${path}[${unordered.has(field) ? keyOf(item, field) : index}]`;
         if (typeof item === 'string') values.set(itemPath, item);
         else visit(item, itemPath, '');
       }
     } else if (value !== null && typeof value === 'object') {
       for (const [key, item] of Object.entries(value))
-        if (userMaps.has(field)) values.set(`${path}[${key}]`, asText(item));
+        if (userMaps.has(field)) values.set(`${path}[${key}]`, String(item ?? ''));
         else if (!skipped.has(key)) visit(item, path ? `${path}.${key}` : key, key);
-    } else if (value ? !defaults[field]?.includes(asText(value)) : value !== null && significantZero.test(path)) {
-      values.set(path, asText(value));
+    } else if (
+      value
+        ? !defaults[field]?.includes(String(value))
+        : value !== null && value !== undefined && significantZero.test(path)
+    ) {
+      values.set(path, String(value));
     }
   };
   visit(completed(spec, networkNames), '', '');
@@ -98,16 +106,17 @@ function valuesOf(spec: Json | undefined, networkNames: ReadonlyMap<string, stri
 }
 
 /** @returns a copy with the values that the daemon fills in or rounds. */
-function completed(given: Json | undefined, networkNames: ReadonlyMap<string, string>): JsonObject {
-  const spec = structuredClone(asObject(given));
-  for (const network of asList(at(spec, 'TaskTemplate', 'Networks')).map(asObject))
-    network.Target = networkNames.get(asText(network.Target)) ?? asText(network.Target);
-  asObject(at(spec, 'TaskTemplate', 'RestartPolicy')).Condition ||= 'any';
-  asObject(at(spec, 'Mode', 'Replicated')).Replicas ??= 1;
-  const job = asObject(at(spec, 'Mode', 'ReplicatedJob'));
-  job.MaxConcurrent ??= 1;
-  job.TotalCompletions ??= job.MaxConcurrent;
-  for (const config of [spec.UpdateConfig, spec.RollbackConfig].map(asObject))
-    config.MaxFailureRatio = Number(asNumber(config.MaxFailureRatio).toPrecision(6));
+function completed(given: Spec, networkNames: ReadonlyMap<string, string>): ServiceSpec {
+  const spec = structuredClone(given ?? {});
+  const { TaskTemplate: task, Mode: mode } = spec;
+  for (const network of task?.Networks ?? []) network.Target = networkNames.get(network.Target ?? '') ?? network.Target;
+  if (task?.RestartPolicy) task.RestartPolicy.Condition ||= 'any';
+  if (mode?.Replicated) mode.Replicated.Replicas ??= 1;
+  if (mode?.ReplicatedJob) {
+    mode.ReplicatedJob.MaxConcurrent ??= 1;
+    mode.ReplicatedJob.TotalCompletions ??= mode.ReplicatedJob.MaxConcurrent;
+  }
+  for (const config of [spec.UpdateConfig, spec.RollbackConfig])
+    if (config) config.MaxFailureRatio = Number((config.MaxFailureRatio ?? 0).toPrecision(6));
   return spec;
 }

@@ -1,16 +1,12 @@
-/** Reports the tasks that fail while a command waits, with their last log lines. */
+/** Reports the tasks that fail during the waiting, with their last log lines. */
+
 import { text as readText } from 'node:stream/consumers';
 import { CommandError } from '../../base/command-error.ts';
+import type { Service, Task } from '../../base/engine-api/index.ts';
 import { demultiplex } from '../../base/engine-client/demultiplex.ts';
-import { isTerminal } from '../../base/engine-client/progress.ts';
+import { NameResolver } from '../../base/engine-client/names.ts';
+import { isOfLatestRun, isTerminal, stateOf } from '../../base/engine-client/progress.ts';
 import { errorText, printable } from '../../base/index.ts';
-import { parseDuration } from '../../base/input/units.ts';
-import { asNumber, asText, at, type Json, type JsonObject } from '../../base/json.ts';
-import type { Context } from '../../cli/command/command.ts';
-import type { Flags } from '../../cli/command/flags.ts';
-import type { Observer } from '../../cli/commands/service/progress.ts';
-import type { ProgressBoard } from '../../cli/commands/service/progress-board.ts';
-import { NameResolver } from '../../cli/commands/tasks.ts';
 import { labelled, nameOf } from '../stack-objects.ts';
 import { isJob, modeOf } from './changes.ts';
 import { FailingSlot } from './failing-slot.ts';
@@ -24,123 +20,124 @@ export const shortPatienceMs = 60_000;
 /** For stacks without an order, whose tasks rely on restarts. */
 export const longPatienceMs = 5 * 60_000;
 
-export const stateOf = (task: JsonObject): string => asText(at(task, 'Status', 'State'));
-export const hasFailed = (task: JsonObject): boolean => ['failed', 'rejected'].includes(stateOf(task));
-const slotOf = (service: JsonObject, task: JsonObject): string =>
-  modeOf(service.Spec).startsWith('Global') ? asText(task.NodeID) : String(asNumber(task.Slot));
+export interface Waiting {
+  /** Ends when the last service is written, not when it is ready. */
+  readonly detach: boolean;
+  /** 0 for no limit. */
+  readonly timeoutMs: number;
+}
+
+export const hasFailed = (task: Task): boolean => ['failed', 'rejected'].includes(stateOf(task));
+const slotOf = (service: Service, task: Task): string =>
+  modeOf(service.Spec).startsWith('Global') ? (task.NodeID ?? '') : String(task.Slot ?? 0);
 
 /** @returns whether the manager restarts a task that exits with code 0. */
-export const runsForever = (service: JsonObject): boolean =>
-  !isJob(service.Spec) && (at(service, 'Spec', 'TaskTemplate', 'RestartPolicy', 'Condition') ?? 'any') === 'any';
+export const runsForever = (service: Service): boolean =>
+  !isJob(service.Spec) && (service.Spec?.TaskTemplate?.RestartPolicy?.Condition ?? 'any') === 'any';
 
 /** @returns the tasks without those of removed slots and of a job's earlier runs. */
-export function presentTasks(service: JsonObject, tasks: readonly JsonObject[]): JsonObject[] {
-  const runOf = (of: Json | undefined): number => asNumber(at(of, 'JobIteration', 'Index'));
-  return tasks.filter((task) => task.DesiredState !== 'remove' && runOf(task) === runOf(service.JobStatus));
+export function presentTasks(service: Service, tasks: readonly Task[]): Task[] {
+  return tasks.filter((task) => task.DesiredState !== 'remove' && isOfLatestRun(service, task));
 }
 
 /** @returns whether no task takes the place of one that has ended, because of its restart policy. */
-export function isFinal(service: JsonObject, task: JsonObject, tasks: readonly JsonObject[]): boolean {
-  const goesOn = (other: JsonObject): boolean =>
-    ['ready', 'running', 'complete'].includes(asText(other.DesiredState)) ||
-    (stateOf(other) === 'complete' && asText(other.CreatedAt) > asText(task.CreatedAt));
+export function isFinal(service: Service, task: Task, tasks: readonly Task[]): boolean {
+  const goesOn = (other: Task): boolean =>
+    ['ready', 'running', 'complete'].includes(other.DesiredState ?? '') ||
+    (stateOf(other) === 'complete' && (other.CreatedAt ?? '') > (task.CreatedAt ?? ''));
   return !presentTasks(service, tasks).some(
     (other) => slotOf(service, other) === slotOf(service, task) && goesOn(other),
   );
 }
 
 export class Failures {
-  readonly #context: Context;
-  readonly #stack: string;
+  readonly #target: Target;
   readonly #patienceMs: number;
   readonly #deadline: number;
   readonly #names: NameResolver;
   /** IDs of the ended tasks that are old or counted. BOUNDED by the time of waiting. */
-  readonly #known: Set<string>;
+  readonly #known: Set<Task['ID']>;
   /** By service and slot. */
   readonly #slots = new Map<string, FailingSlot>();
   /** Services and their errors. */
   readonly #shown = new Set<string>();
   /** The latest failed task, by service ID. */
-  readonly #latest = new Map<string, JsonObject>();
+  readonly #latest = new Map<Service['ID'], Task>();
 
-  private constructor(context: Context, stack: string, patienceMs: number, timeoutMs: number, known: Set<string>) {
-    this.#context = context;
-    this.#stack = stack;
+  private constructor(target: Target, patienceMs: number, timeoutMs: number, known: Set<Task['ID']>) {
+    this.#target = target;
     this.#patienceMs = patienceMs;
     this.#deadline = timeoutMs > 0 ? performance.now() + timeoutMs : Number.POSITIVE_INFINITY;
     this.#known = known;
-    this.#names = new NameResolver(context, false);
+    this.#names = new NameResolver(target.client, false);
   }
 
   /**
    * Call it before the services change.
    * @param patienceMs how long the tasks of a slot may keep failing.
    */
-  static async watch({ context, stack }: Target, flags: Flags, patienceMs: number): Promise<Failures> {
-    const timeoutMs = flags.changed('wait-timeout') ? parseDuration(flags.text('wait-timeout')) / 1e6 : 0;
-    const ended = (await labelled(context, '/tasks', stack)).filter((task) => isTerminal(stateOf(task)));
-    return new Failures(context, stack, patienceMs, timeoutMs, new Set(ended.map(({ ID }) => asText(ID))));
+  static async watch(target: Target, { timeoutMs }: Waiting, patienceMs: number): Promise<Failures> {
+    const ended = (await labelled(target.client, '/tasks', target.stack)).filter((task) => isTerminal(stateOf(task)));
+    return new Failures(target, patienceMs, timeoutMs, new Set(ended.map(({ ID }) => ID)));
   }
 
-  /** For `waitForService`. */
-  readonly observe: Observer = async (service, board) => {
-    const tasks = await labelled(this.#context, '/tasks', this.#stack, [`service=${asText(service.ID)}`]);
-    const problem = await this.check(service, tasks, board);
+  /** For `Reporter.follow`. */
+  readonly observe = async (service: Service): Promise<void> => {
+    const tasks = await labelled(this.#target.client, '/tasks', this.#target.stack, [`service=${service.ID}`]);
+    const problem = await this.check(service, tasks);
     if (problem !== undefined) throw new CommandError(problem);
     this.checkDeadline([nameOf(service)]);
   };
 
-  /** Prints each new error of a service's tasks once. @returns why more waiting is pointless, if it is. */
-  async check(service: JsonObject, tasks: readonly JsonObject[], board: ProgressBoard): Promise<string | undefined> {
+  /** Reports each new error of a service's tasks once. @returns why more waiting is pointless, if it is. */
+  async check(service: Service, tasks: readonly Task[]): Promise<string | undefined> {
     const failed = presentTasks(service, tasks).filter(
       (task) => hasFailed(task) || (stateOf(task) === 'complete' && runsForever(service)),
     );
     let problem: string | undefined;
-    for (const task of failed.filter(({ ID }) => !this.#known.has(asText(ID)))) {
-      this.#known.add(asText(task.ID));
-      this.#latest.set(asText(service.ID), task);
-      await this.#show(task, board);
+    for (const task of failed.filter(({ ID }) => !this.#known.has(ID))) {
+      this.#known.add(task.ID);
+      this.#latest.set(service.ID, task);
+      await this.#show(task);
       const slot = `${service.ID} ${slotOf(service, task)}`;
       const failing = this.#slots.get(slot) ?? new FailingSlot();
       this.#slots.set(slot, failing);
       if (failing.fail(performance.now(), this.#patienceMs)) problem = `its tasks keep failing: ${errorOf(task)}`;
     }
-    const latest = failed.find(({ ID }) => ID === this.#latest.get(asText(service.ID))?.ID);
-    const isRollingBack = asText(at(service, 'UpdateStatus', 'State')).startsWith('rollback');
+    const latest = failed.find(({ ID }) => ID === this.#latest.get(service.ID)?.ID);
+    const isRollingBack = service.UpdateStatus?.State?.startsWith('rollback');
     if (latest && !isRollingBack && isFinal(service, latest, tasks)) return `its task failed: ${errorOf(latest)}`;
     return problem;
   }
 
-  /** @throws CommandError after `--wait-timeout`. */
+  /** @throws CommandError after the timeout. */
   checkDeadline(waiting: readonly string[]): void {
     if (performance.now() > this.#deadline) throw new CommandError(`timed out waiting for ${waiting.join(', ')}`);
   }
 
-  async #show(task: JsonObject, board: ProgressBoard): Promise<void> {
+  async #show(task: Task): Promise<void> {
     const key = `${task.ServiceID} ${errorOf(task)}`;
     if (this.#shown.has(key)) return;
     this.#shown.add(key);
-    const node = await this.#names.node(asText(task.NodeID));
+    const node = await this.#names.node(task.NodeID ?? '');
     const lines = [`Task ${await this.#names.task(task)} failed on ${node}: ${errorOf(task)}`];
     if (stateOf(task) !== 'rejected') lines.push(...(await this.#logOf(task)));
-    this.#context.err.write(lines.map((line) => `${printable(line, '\t')}\n`).join(''));
-    board.continueBelow();
+    this.#target.reporter.warn(lines.map((line) => printable(line, '\t')).join('\n'));
   }
 
-  async #logOf(task: JsonObject): Promise<string[]> {
+  async #logOf(task: Task): Promise<string[]> {
     const query = { stdout: true, stderr: true, tail: logLines };
-    const signal = AbortSignal.any([this.#context.signal, AbortSignal.timeout(logTimeoutMs)]);
+    const signal = AbortSignal.any([this.#target.signal, AbortSignal.timeout(logTimeoutMs)]);
     let log = '';
     try {
-      const { body } = await this.#context.client.call('GET', `/tasks/${asText(task.ID)}/logs`, { query, signal });
-      if (at(task, 'Spec', 'ContainerSpec', 'TTY') === true) log = await readText(body);
+      const { body } = await this.#target.client.call('GET', `/tasks/${task.ID}/logs`, { query, signal });
+      if (task.Spec?.ContainerSpec?.TTY) log = await readText(body);
       else
         await demultiplex(body, async (_stream, piece) => {
           log += piece.toString();
         });
     } catch (error) {
-      this.#context.signal.throwIfAborted();
+      this.#target.signal.throwIfAborted();
       return [`  Its log is unavailable: ${errorText(error)}`];
     }
     return log === ''
@@ -152,4 +149,4 @@ export class Failures {
   }
 }
 
-const errorOf = (task: JsonObject): string => asText(at(task, 'Status', 'Err')) || 'it exited with code 0';
+const errorOf = (task: Task): string => task.Status?.Err || 'it exited with code 0';

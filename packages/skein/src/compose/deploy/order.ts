@@ -1,14 +1,13 @@
 /** Writes each service once the conditions of its `depends_on` hold, and shows the progress of all. */
+
 import { setTimeout as sleep } from 'node:timers/promises';
 import { CommandError } from '../../base/command-error.ts';
-import { readProgress } from '../../base/engine-client/progress.ts';
-import { asText, at, type JsonObject } from '../../base/json.ts';
-import { activeNodes } from '../../cli/commands/service/progress.ts';
-import { ProgressBoard } from '../../cli/commands/service/progress-board.ts';
+import type { Service, Task } from '../../base/engine-api/index.ts';
+import { activeNodes, readProgress } from '../../base/engine-client/progress.ts';
 import type { Stack } from '../read/load.ts';
 import { labelled } from '../stack-objects.ts';
 import { isJob } from './changes.ts';
-import { type Failures, runsForever, shortPatienceMs } from './failures.ts';
+import { Failures, runsForever, shortPatienceMs, type Waiting } from './failures.ts';
 import { type PlannedService, writePlanned } from './services.ts';
 import type { Target } from './target.ts';
 
@@ -31,35 +30,26 @@ interface Progress {
   problem: string | undefined;
 }
 
-export interface OrderOptions {
-  readonly failures: () => Promise<Failures>;
-  /** Ends when the last service is written, not when it is ready. */
-  readonly isDetached: boolean;
-  readonly isQuiet: boolean;
-}
-
 export class OrderedDeployment {
   readonly #target: Target;
   readonly #stack: Stack;
-  readonly #options: OrderOptions;
-  readonly #board: ProgressBoard;
+  readonly #options: Waiting;
   /** By key in the Compose file. */
   readonly #written = new Map<string, Progress>();
   /** The latest line of each service. */
   readonly #shown = new Map<string, string>();
   #waiting: readonly PlannedService[];
 
-  constructor(target: Target, stack: Stack, plan: readonly PlannedService[], options: OrderOptions) {
+  constructor(target: Target, stack: Stack, plan: readonly PlannedService[], options: Waiting) {
     this.#target = target;
     this.#stack = stack;
     this.#options = options;
     this.#waiting = plan;
-    this.#board = new ProgressBoard(options.isQuiet ? undefined : target.context.out);
   }
 
   /** @throws CommandError that names the failed services, and those that were left as they are. */
   async run(): Promise<void> {
-    const { signal } = this.#target.context;
+    const { signal } = this.#target;
     try {
       await this.#run();
     } catch (error) {
@@ -74,12 +64,12 @@ export class OrderedDeployment {
   }
 
   async #run(): Promise<void> {
-    const { isDetached } = this.#options;
-    const waits = !isDetached || this.#waiting.some(({ key }) => this.#dependencies(key).length > 0);
-    const failures = waits ? await this.#options.failures() : undefined;
+    const { detach } = this.#options;
+    const waits = !detach || this.#waiting.some(({ key }) => this.#dependencies(key).length > 0);
+    const failures = waits ? await Failures.watch(this.#target, this.#options, shortPatienceMs) : undefined;
     for (;;) {
       for (const service of this.#waiting.filter(({ key }) => this.#mayBegin(key))) await this.#write(service);
-      if (!failures || (isDetached && this.#waiting.length === 0)) return;
+      if (!failures || (detach && this.#waiting.length === 0)) return;
       await this.#observe(failures);
       const all = [...this.#written.values()];
       const failed = all.filter(({ problem, service }) => problem !== undefined && !this.#isOptional(service.key));
@@ -89,7 +79,7 @@ export class OrderedDeployment {
       if (busy.length === 0 && this.#waiting.length === 0) return;
       if (busy.length > 0) failures.checkDeadline(busy.map(({ service }) => service.name));
       if (!this.#waiting.some(({ key }) => this.#mayBegin(key)))
-        await sleep(pollMs, undefined, { signal: this.#target.context.signal });
+        await sleep(pollMs, undefined, { signal: this.#target.signal });
     }
   }
 
@@ -113,37 +103,36 @@ export class OrderedDeployment {
 
   async #write(service: PlannedService): Promise<void> {
     const id = await writePlanned(this.#target, service);
-    this.#board.continueBelow();
     this.#waiting = this.#waiting.filter((other) => other !== service);
     const stages = { isStarted: false, isReady: false, isStable: false };
     this.#written.set(service.key, { id, service, since: new Map(), problem: undefined, ...stages });
   }
 
   async #observe(failures: Failures): Promise<void> {
-    const { context, stack } = this.#target;
-    const nodes = activeNodes(await context.client.json('GET', '/nodes'));
+    const { client, stack, reporter } = this.#target;
+    const nodes = activeNodes(await client.list('/nodes'));
     // In this order: a rollback makes the old tasks up to date again, and a paused update needs its failed task.
-    const current = await labelled(context, '/tasks', stack, ['_up-to-date=true']);
-    const services = await labelled(context, '/services', stack);
-    const tasks = await labelled(context, '/tasks', stack);
+    const current = await labelled(client, '/tasks', stack, ['_up-to-date=true']);
+    const services = await labelled(client, '/services', stack);
+    const tasks = await labelled(client, '/tasks', stack);
     for (const progress of this.#written.values()) {
       if (progress.problem !== undefined) continue;
-      const isOwn = ({ ServiceID }: JsonObject): boolean => ServiceID === progress.id;
+      const isOwn = ({ ServiceID }: Task): boolean => ServiceID === progress.id;
       const service = services.find(({ ID }) => ID === progress.id);
       if (service === undefined) throw new CommandError(`${progress.service.name}: it was removed meanwhile`);
-      const hopeless = await failures.check(service, tasks.filter(isOwn), this.#board);
+      const hopeless = await failures.check(service, tasks.filter(isOwn));
       const stuck = this.#advance(progress, service, (isJob(service.Spec) ? tasks : current).filter(isOwn), nodes);
       progress.problem = updateProblem(progress, service) ?? hopeless ?? stuck;
       if (progress.problem !== undefined && this.#isOptional(progress.service.key))
-        this.#target.warn(`Continuing without ${progress.service.name}, which is not required: ${progress.problem}`);
+        reporter.warn(`Continuing without ${progress.service.name}, which is not required: ${progress.problem}`);
     }
   }
 
   /** Updates and shows a service's stages. @returns why its tasks find no node, if that has lasted too long. */
   #advance(
     progress: Progress,
-    service: JsonObject,
-    current: readonly JsonObject[],
+    service: Service,
+    current: readonly Task[],
     nodes: ReadonlyMap<string, string>,
   ): string | undefined {
     const { wanted, tasks } = readProgress(service, current, nodes);
@@ -162,7 +151,7 @@ export class OrderedDeployment {
     const upMs = lasted('up', count(good) >= total);
     const begun = job ? Math.min(1, total) : total;
     const startedMs = lasted('started', count([...good, 'running', 'starting']) >= begun);
-    const state = asText(at(service, 'UpdateStatus', 'State'));
+    const state = service.UpdateStatus?.State;
     const { action, name } = progress.service;
     progress.isStarted = upMs >= 0 || startedMs >= startMs;
     progress.isReady = upMs >= 0 && state !== 'updating' && state !== 'rollback_started';
@@ -178,17 +167,14 @@ export class OrderedDeployment {
   }
 
   #show(name: string, text: string): void {
-    if (this.#shown.get(name) !== text) this.#board.show(name, text);
+    if (this.#shown.get(name) !== text) this.#target.reporter.status(name, text);
     this.#shown.set(name, text);
   }
 }
 
 /** @returns why the manager gave up an update of this deployment. */
-function updateProblem({ service: { action } }: Progress, service: JsonObject): string | undefined {
-  const hasGivenUp = /^(?:paused|rollback_paused|rollback_completed)$/.test(
-    asText(at(service, 'UpdateStatus', 'State')),
-  );
-  if (action !== 'update' || !hasGivenUp) return undefined;
-  const message = asText(at(service, 'UpdateStatus', 'Message'));
-  return message === 'rollback completed' ? 'its update failed, and was rolled back' : message;
+function updateProblem({ service: { action } }: Progress, { UpdateStatus: status }: Service): string | undefined {
+  if (action !== 'update' || !/^(?:paused|rollback_paused|rollback_completed)$/.test(status?.State ?? ''))
+    return undefined;
+  return status?.Message === 'rollback completed' ? 'its update failed, and was rolled back' : (status?.Message ?? '');
 }

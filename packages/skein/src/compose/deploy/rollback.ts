@@ -1,42 +1,37 @@
-/** `stack rollback`: returns the services that the latest deployment changed to their previous specs. */
+/** Returns the services that the latest deployment changed to their previous specs. */
 
 import { CommandError } from '../../base/command-error.ts';
-import { asObject, asText, at, type JsonObject } from '../../base/json.ts';
-import { naturalOrder } from '../../base/natural-order.ts';
-import type { Context } from '../../cli/command/command.ts';
-import type { Flags } from '../../cli/command/flags.ts';
-import { labelled, nameOf, networkNames } from '../stack-objects.ts';
+import type { Service } from '../../base/engine-api/index.ts';
+import { byName, labelled, nameOf, networkNames } from '../stack-objects.ts';
 import { changesOf, deploymentOf, describe, isJob, latestDeployment } from './changes.ts';
-import { Failures, shortPatienceMs } from './failures.ts';
-import { failing, Target } from './target.ts';
+import { Failures, shortPatienceMs, type Waiting } from './failures.ts';
+import { failing, type Target, updateService } from './target.ts';
 import { waitForAll } from './wait.ts';
 
-export async function rollBackStack(context: Context, flags: Flags, stack: string): Promise<void> {
-  const target = new Target(context, stack, flags.on('dry-run'));
-  const all = await labelled(context, '/services', stack);
+export async function rollBackStack(target: Target, waiting: Waiting): Promise<void> {
+  const { client, reporter, stack, isDryRun } = target;
+  const all = await labelled(client, '/services', stack);
   if (all.length === 0) throw new CommandError(`nothing found in stack: ${stack}`);
-  all.sort((left, right) => naturalOrder(nameOf(left), nameOf(right)));
-  const services = ofLatestDeployment(all).filter((service) => {
+  const services = ofLatestDeployment(all.sort(byName)).filter((service) => {
     const reason = whyItStays(service);
-    if (reason !== undefined) target.say(`Keeping service ${nameOf(service)}: ${reason}`);
+    if (reason !== undefined) reporter.say(`Keeping service ${nameOf(service)}: ${reason}`);
     return reason === undefined;
   });
   if (services.length === 0) throw new CommandError(`nothing to roll back in stack: ${stack}`);
-  const waits = !target.isDryRun && !flags.on('detach');
-  const failures = waits ? await Failures.watch(target, flags, shortPatienceMs) : undefined;
-  const networks = await networkNames(context);
+  const failures = isDryRun || waiting.detach ? undefined : await Failures.watch(target, waiting, shortPatienceMs);
+  const networks = await networkNames(client);
   for (const service of services) {
     const name = nameOf(service);
-    target.say(`${target.isDryRun ? 'Would roll back' : 'Rolling back'} service ${name}`);
-    for (const change of changesOf(service.Spec, service.PreviousSpec, networks)) target.say(`  ${describe(change)}`);
-    if (!target.isDryRun) await failing(`roll back service ${name}`, rollBack(target, service));
+    reporter.say(`${isDryRun ? 'Would roll back' : 'Rolling back'} service ${name}`);
+    for (const change of changesOf(service.Spec, service.PreviousSpec, networks)) reporter.say(`  ${describe(change)}`);
+    if (!isDryRun) await failing(`roll back service ${name}`, rollBack(target, service));
   }
-  const ids = services.map(({ ID }) => asText(ID));
-  if (failures) await waitForAll(context, ids, failures, flags.on('quiet'));
+  const ids = services.map(({ ID }) => ID ?? '');
+  if (failures) await waitForAll(target, ids, failures);
 }
 
 /** Without `--compose`, a deployment writes every service, and numbers none. */
-function ofLatestDeployment(services: readonly JsonObject[]): readonly JsonObject[] {
+function ofLatestDeployment(services: readonly Service[]): readonly Service[] {
   if (services.every(({ Spec }) => deploymentOf(Spec) === 0)) return services;
   const latest = latestDeployment(services);
   const changed = services.filter(({ Spec }) => deploymentOf(Spec) === latest);
@@ -47,10 +42,10 @@ function ofLatestDeployment(services: readonly JsonObject[]): readonly JsonObjec
   );
 }
 
-function whyItStays(service: JsonObject): string | undefined {
+function whyItStays(service: Service): string | undefined {
   // An earlier migration rarely undoes a later one, and may fail on its data.
   if (isJob(service.Spec)) return 'jobs are not rolled back';
-  if (asText(at(service, 'UpdateStatus', 'State')).startsWith('rollback')) return 'it was rolled back already';
+  if (service.UpdateStatus?.State?.startsWith('rollback')) return 'it was rolled back already';
   if (!service.PreviousSpec) return 'it has no previous spec';
   // Without `--compose`, equal specs may stand for two images that were loaded under one name.
   const isSame =
@@ -58,7 +53,7 @@ function whyItStays(service: JsonObject): string | undefined {
   return isSame ? 'its previous spec is the same' : undefined;
 }
 
-async function rollBack(target: Target, { ID, Spec }: JsonObject): Promise<void> {
-  const warnings = await target.writeService(asText(ID), asObject(Spec), { query: { rollback: 'previous' } });
-  for (const warning of warnings) target.warn(warning);
+async function rollBack(target: Target, { ID, Spec }: Service): Promise<void> {
+  const warnings = await updateService(target, ID ?? '', Spec ?? {}, { query: { rollback: 'previous' } });
+  for (const warning of warnings) target.reporter.warn(warning);
 }

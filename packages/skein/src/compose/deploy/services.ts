@@ -1,17 +1,15 @@
 /** Plans the services of a deployment, and writes them. */
 
 import { CommandError } from '../../base/command-error.ts';
+import type { Service, ServiceSpec } from '../../base/engine-api/index.ts';
 import { EngineError } from '../../base/engine-client/errors.ts';
-import { familiarImage } from '../../base/engine-client/images.ts';
-import { asList, asNumber, asText, at, type JsonObject } from '../../base/json.ts';
-import { credentialHeaders, resolveDigest } from '../../cli/commands/service/image.ts';
-import { inside } from '../../cli/commands/service/scalars.ts';
+import { familiarImage, resolveDigest } from '../../base/engine-client/images.ts';
 import { imageLabel, serviceSpec } from '../convert/service.ts';
 import type { Stack } from '../read/load.ts';
 import { labelled, nameOf, networkNames } from '../stack-objects.ts';
-import type { BuiltImages } from './build.ts';
-import { type Change, changesOf, describe, isJob, modeOf, restartsTasks } from './changes.ts';
-import { failing, type Target } from './target.ts';
+import type { BuiltImages, Credentials } from './build.ts';
+import { type Change, changesOf, describe, isJob, isPaused, modeOf, restartsTasks } from './changes.ts';
+import { create, failing, remove, type Target, updateService } from './target.ts';
 import type { Versions } from './versions.ts';
 
 /** `replace` removes the service first. `keep` leaves it alone, with the spec that a rollback returns to. */
@@ -21,8 +19,8 @@ export interface PlannedService {
   /** In the Compose file. */
   readonly key: string;
   readonly name: string;
-  readonly spec: JsonObject;
-  readonly existing: JsonObject | undefined;
+  readonly spec: ServiceSpec;
+  readonly existing: Service | undefined;
   readonly changes: readonly Change[];
   readonly headers: Readonly<Record<string, string>>;
   /** Printed when the service is written. */
@@ -32,39 +30,53 @@ export interface PlannedService {
   action: Action;
 }
 
-export interface PlanOptions {
+export interface ImageOptions {
+  /** When the registry is asked for an image's digest. */
+  readonly resolveImage: 'always' | 'changed' | 'never';
+  readonly credentials: Credentials;
+  /** Whether the nodes get the credentials. */
+  readonly withRegistryAuth: boolean;
+  /** Deploys as `docker compose` does: only the services that need it, in the order of `depends_on`. */
+  readonly compose: boolean;
+}
+
+interface PlanOptions extends ImageOptions {
   readonly secrets: Versions;
   readonly configs: Versions;
   readonly built: BuiltImages;
-  readonly resolveImage: string;
-  readonly withRegistryAuth: boolean;
-  readonly isCompose: boolean;
+}
+
+const forceOf = (spec: Service['Spec']) => spec?.TaskTemplate?.ForceUpdate ?? 0;
+const imageOf = (spec: Service['Spec']): string => spec?.TaskTemplate?.ContainerSpec?.Image ?? '';
+
+function setImage({ TaskTemplate: task }: ServiceSpec, Image: string): void {
+  if (task) task.ContainerSpec = { ...task.ContainerSpec, Image };
 }
 
 /** @returns the services in the order of the file. Each is created or updated, as docker does. */
 export async function planServices(target: Target, stack: Stack, options: PlanOptions): Promise<PlannedService[]> {
   const specs = Object.keys(stack.services).map((key) => ({ key, spec: specOf(stack, key, options) }));
-  const services = await labelled(target.context, '/services', stack.name);
-  const networks = await networkNames(target.context);
+  const services = await labelled(target.client, '/services', stack.name);
+  const networks = await networkNames(target.client);
   const plan: PlannedService[] = [];
   for (const { key, spec } of specs) {
-    const name = asText(spec.Name);
+    const name = nameOf(spec);
     const existing = services.find((service) => nameOf(service) === name);
-    // `stack deploy` has no --force, so unchanged tasks keep running.
-    inside(spec, 'TaskTemplate').ForceUpdate = at(existing, 'Spec', 'TaskTemplate', 'ForceUpdate') ?? 0;
+    // Unchanged tasks keep running.
+    spec.TaskTemplate = { ...spec.TaskTemplate, ForceUpdate: forceOf(existing?.Spec) };
     const { stored, ...image } = await prepareImage(target, key, spec, existing, options);
     const compared = structuredClone(spec);
-    inside(compared, 'TaskTemplate', 'ContainerSpec').Image = stored;
+    setImage(compared, stored);
     const changes = existing ? changesOf(existing.Spec, compared, networks) : [];
     plan.push({ key, name, spec, existing, changes, ...image, action: existing ? 'update' : 'create' });
   }
   return plan;
 }
 
-function specOf(stack: Stack, key: string, options: PlanOptions): JsonObject {
+function specOf(stack: Stack, key: string, options: PlanOptions): ServiceSpec {
   const { secrets = [], configs = [] } = stack.services[key] ?? {};
   try {
-    const references = { secrets: options.secrets.references(secrets), configs: options.configs.references(configs) };
+    const references = { Secrets: options.secrets.references(secrets), Configs: options.configs.references(configs) };
     return serviceSpec(stack.name, key, stack, references);
   } catch (error) {
     if (!(error instanceof CommandError) || error instanceof EngineError) throw error;
@@ -77,67 +89,66 @@ function specOf(stack: Stack, key: string, options: PlanOptions): JsonObject {
  * @returns among others, the image as the manager will store it.
  */
 async function prepareImage(
-  { context }: Target,
+  { client }: Target,
   key: string,
-  spec: JsonObject,
-  existing: JsonObject | undefined,
-  { built, resolveImage, withRegistryAuth, isCompose }: PlanOptions,
+  spec: ServiceSpec,
+  existing: Service | undefined,
+  { built, resolveImage, credentials, withRegistryAuth, compose }: PlanOptions,
 ): Promise<Pick<PlannedService, 'headers' | 'warnings' | 'hasLocalImage'> & { stored: string }> {
-  const container = inside(spec, 'TaskTemplate', 'ContainerSpec');
-  const image = asText(container.Image);
+  const image = imageOf(spec);
   const own = built.of(key, image);
   if (own !== undefined) {
-    container.Image = own;
+    setImage(spec, own);
     return { headers: {}, warnings: [], hasLocalImage: false, stored: own };
   }
-  const headers = withRegistryAuth ? await credentialHeaders(context, image) : {};
-  const isSame = at(existing, 'Spec', 'Labels', imageLabel) === image;
-  const current = (isSame && asText(at(existing, 'Spec', 'TaskTemplate', 'ContainerSpec', 'Image'))) || image;
+  const headers = withRegistryAuth ? credentials(image) : {};
+  const isSame = existing?.Spec?.Labels?.[imageLabel] === image;
+  const current = (isSame && imageOf(existing?.Spec)) || image;
   const name = familiarImage(resolveImage === 'always' ? image : current);
-  container.Image = name;
+  setImage(spec, name);
   if (resolveImage === 'never' || (resolveImage === 'changed' && isSame))
     return { headers, warnings: [], hasLocalImage: false, stored: name };
   let id = '';
-  const warnings = await resolveDigest(context, spec, headers, (local) => {
+  const warnings = await resolveDigest(client, spec, headers, (local) => {
     id = local;
   });
-  if (isCompose && warnings.length > 0 && current.includes('@')) {
+  if (compose && warnings.length > 0 && current.includes('@')) {
     // A registry that is down restarts no task.
-    container.Image = current;
+    setImage(spec, current);
     const kept = `image ${name} could not be accessed on a registry: service ${key} keeps its digest`;
     return { headers, warnings: [kept], hasLocalImage: false, stored: current };
   }
   // With its ID in the spec, an image that was loaded again is a visible change.
-  if (id && isCompose) container.Image = `${name}@${id}`;
-  const hasLocalImage = id !== '' && !isCompose;
-  return { headers, warnings, hasLocalImage, stored: hasLocalImage ? name : asText(container.Image) };
+  if (id && compose) setImage(spec, `${name}@${id}`);
+  const hasLocalImage = id !== '' && !compose;
+  return { headers, warnings, hasLocalImage, stored: hasLocalImage ? name : imageOf(spec) };
 }
 
 /** Creates or updates a service. @returns its ID. */
 export async function writePlanned(target: Target, service: PlannedService): Promise<string> {
   const { name, spec, existing, headers, action } = service;
-  const id = asText(existing?.ID);
+  const { reporter } = target;
+  const id = existing?.ID ?? '';
   if (action === 'keep') {
-    target.say(`Service ${name} is up to date`);
-    for (const warning of service.warnings) target.warn(warning);
+    reporter.say(`Service ${name} is up to date`);
+    for (const warning of service.warnings) reporter.warn(warning);
     return id;
   }
   if (action === 'update') {
-    target.say(`Updating service ${name} (id: ${id})`);
-    const answer = await failing(`update service ${name}`, target.writeService(id, spec, { headers }));
-    for (const warning of [...service.warnings, ...answer]) target.warn(warning);
+    reporter.say(`Updating service ${name} (id: ${id})`);
+    const answer = await failing(`update service ${name}`, updateService(target, id, spec, { headers }));
+    for (const warning of [...service.warnings, ...answer]) reporter.warn(warning);
     return id;
   }
-  if (action === 'replace') await target.remove('service', name, id);
-  const answer = await target.create('service', name, spec, headers);
-  for (const warning of asList(at(answer, 'Warnings'))) target.warn(asText(warning));
-  return asText(at(answer, 'ID'));
+  if (action === 'replace') await remove(target, 'service', name, id);
+  const answer = await create(target, 'service', spec, headers);
+  for (const warning of answer?.Warnings ?? []) reporter.warn(warning);
+  return answer?.ID ?? '';
 }
 
 /** Replaces the tasks although their spec is the same. */
 export function forceUpdate({ spec }: PlannedService): void {
-  const template = inside(spec, 'TaskTemplate');
-  template.ForceUpdate = asNumber(template.ForceUpdate) + 1;
+  spec.TaskTemplate = { ...spec.TaskTemplate, ForceUpdate: Number(forceOf(spec)) + 1 };
 }
 
 /** @returns what a deployment would do with a service. */
@@ -150,11 +161,9 @@ export function describePlanned(service: PlannedService): string[] {
   if (modeOf(existing?.Spec) !== modeOf(spec))
     return [`Would fail to update ${noun}: its mode cannot change, so remove it first`, ...details];
   if (action === 'update' && isJob(spec)) return [`Would run ${noun} again`, ...details];
-  const isForced =
-    at(spec, 'TaskTemplate', 'ForceUpdate') !== (at(existing, 'Spec', 'TaskTemplate', 'ForceUpdate') ?? 0);
-  const isPaused = asText(at(existing, 'UpdateStatus', 'State')).endsWith('paused');
+  const isForced = forceOf(spec) !== forceOf(existing?.Spec);
   if (isForced || changes.some(restartsTasks)) return [`Would update ${noun} and restart its tasks`, ...details];
-  if (isPaused) return [`Would continue the paused update of ${noun}`, ...details];
+  if (isPaused(existing)) return [`Would continue the paused update of ${noun}`, ...details];
   const unless = service.hasLocalImage ? ', unless its image was built or loaded again' : '';
   if (changes.length === 0) return [`Would not change ${noun}${unless}`];
   const moves = changes.some(({ path }) => path.startsWith('TaskTemplate.Placement.Constraints'));

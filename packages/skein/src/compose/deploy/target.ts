@@ -1,69 +1,72 @@
 import { CommandError } from '../../base/command-error.ts';
+import type { CallOptions, EngineClient, PostRoutes, ServiceSpec } from '../../base/engine-api/index.ts';
 import { EngineError } from '../../base/engine-client/errors.ts';
-import type { Json, JsonObject } from '../../base/json.ts';
-import type { Context } from '../../cli/command/command.ts';
-import { readService, writeService } from '../../cli/commands/service/update.ts';
+import { readService, writeService } from '../../base/engine-client/services.ts';
+import type { Reporter } from './reporter.ts';
 
 const maxAttempts = 3;
 
-/** The stack that a command changes. A dry run only says what would change. */
-export class Target {
-  readonly context: Context;
+type Kind = 'network' | 'secret' | 'config' | 'service';
+
+/** The stack that is changed, and the swarm that it runs in. */
+export interface Target {
   readonly stack: string;
+  readonly client: EngineClient;
+  readonly reporter: Reporter;
+  readonly signal: AbortSignal;
+  /** A dry run only says what would change. */
   readonly isDryRun: boolean;
+}
 
-  constructor(context: Context, stack: string, isDryRun: boolean) {
-    this.context = context;
-    this.stack = stack;
-    this.isDryRun = isDryRun;
-  }
+/** @returns the daemon's answer, or undefined in a dry run. */
+export async function create<Created extends Kind>(
+  { client, reporter, isDryRun }: Target,
+  kind: Created,
+  body: PostRoutes[`/${Created}s/create`]['body'],
+  headers = {},
+): Promise<PostRoutes[`/${Created}s/create`]['answer'] | undefined> {
+  reporter.say(`${isDryRun ? 'Would create' : 'Creating'} ${kind} ${body.Name}`);
+  if (isDryRun) return undefined;
+  return await failing(`create ${kind} ${body.Name}`, client.post(`/${kind}s/create`, { body, headers }));
+}
 
-  /** @returns undefined if the object does not exist. */
-  async find(path: string): Promise<Json | undefined> {
+export async function remove(
+  { client, reporter, isDryRun }: Target,
+  kind: Kind,
+  name: string,
+  id: string,
+): Promise<void> {
+  reporter.say(`${isDryRun ? 'Would remove' : 'Removing'} ${kind} ${name}`);
+  if (!isDryRun) await client.text('DELETE', `/${kind}s/${id}`);
+}
+
+/**
+ * Writes a service's spec. Its version also grows when only its status changes, so it is read just before, and again
+ * if the manager was faster. @returns the daemon's warnings.
+ */
+export async function updateService(
+  { client }: Target,
+  id: string,
+  spec: ServiceSpec,
+  options: Pick<CallOptions, 'query' | 'headers'>,
+): Promise<string[]> {
+  for (let attempt = 1; ; attempt++) {
     try {
-      return await this.context.client.json('GET', path);
+      return await writeService(client, await readService(client, id), spec, options);
     } catch (error) {
-      if (error instanceof EngineError && error.status === 404) return undefined;
-      throw error;
+      const isStale = error instanceof EngineError && error.reason.includes('update out of sequence');
+      if (!isStale || attempt === maxAttempts) throw error;
     }
   }
+}
 
-  /** Creates a network, secret, config or service. @returns the daemon's answer, which is null in a dry run. */
-  async create(kind: string, name: string, body: Json, headers = {}): Promise<Json> {
-    this.say(`${this.isDryRun ? 'Would create' : 'Creating'} ${kind} ${name}`);
-    if (this.isDryRun) return null;
-    return await failing(
-      `create ${kind} ${name}`,
-      this.context.client.json('POST', `/${kind}s/create`, { body, headers }),
-    );
-  }
-
-  /**
-   * Writes a service's spec. Its version also grows when only its status changes, so it is read just before, and again
-   * if the manager was faster. @returns the daemon's warnings.
-   */
-  async writeService(id: string, spec: JsonObject, options: Parameters<typeof writeService>[3]): Promise<string[]> {
-    for (let attempt = 1; ; attempt++) {
-      try {
-        return await writeService(this.context, await readService(this.context, id), spec, options);
-      } catch (error) {
-        const isStale = error instanceof EngineError && error.reason.includes('update out of sequence');
-        if (!isStale || attempt === maxAttempts) throw error;
-      }
-    }
-  }
-
-  async remove(kind: string, name: string, id: string): Promise<void> {
-    this.say(`${this.isDryRun ? 'Would remove' : 'Removing'} ${kind} ${name}`);
-    if (!this.isDryRun) await this.context.client.text('DELETE', `/${kind}s/${id}`);
-  }
-
-  say(line: string): void {
-    this.context.out.write(`${line}\n`);
-  }
-
-  warn(line: string): void {
-    this.context.err.write(`${line}\n`);
+/** @returns undefined if the object or the route does not exist. */
+export async function ifFound<Result>(answer: Promise<Result>): Promise<Result | undefined> {
+  try {
+    return await answer;
+  } catch (error) {
+    if (error instanceof EngineError && error.status === 404) return undefined;
+    throw error;
   }
 }
 

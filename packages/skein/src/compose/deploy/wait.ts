@@ -1,19 +1,13 @@
 import { CommandError } from '../../base/command-error.ts';
-import type { Context } from '../../cli/command/command.ts';
-import { waitForService } from '../../cli/commands/service/progress.ts';
 import type { Failures } from './failures.ts';
+import type { Target } from './target.ts';
 
 /** Waits for one service after the other, as docker does. @throws CommandError that names those that failed. */
-export async function waitForAll(
-  context: Context,
-  services: readonly string[],
-  failures: Failures,
-  quiet: boolean,
-): Promise<void> {
+export async function waitForAll({ reporter }: Target, services: readonly string[], failures: Failures): Promise<void> {
   const errors: string[] = [];
   for (const service of services) {
     try {
-      await waitForService(context, service, quiet, failures.observe);
+      await reporter.follow(service, failures.observe);
     } catch (error) {
       if (!(error instanceof CommandError)) throw error;
       errors.push(`${service}: ${error.message}`);

@@ -1,16 +1,12 @@
-/** Loads the files of `--compose-file`: parses, interpolates, validates, resolves and merges them into one stack. */
+/** Loads Compose files: parses, interpolates, validates, resolves and merges them into one stack. */
 import { basename, dirname, join, resolve } from 'node:path';
-import { addAbortSignal } from 'node:stream';
-import { buffer } from 'node:stream/consumers';
 import { CommandError } from '../../base/command-error.ts';
 import { readTextFile, textOf } from '../../base/input/files.ts';
 import { asText } from '../../base/json.ts';
-import type { Context } from '../../cli/command/command.ts';
-import type { LoadOptions } from '../../cli/commands/stack/flags.ts';
 import { adapted } from './adapt.ts';
 import { interpolate } from './interpolate.ts';
 import { Project, parseSource, type Source } from './project.ts';
-import { Reading } from './reading.ts';
+import { type LoadOptions, Reading, type Surroundings } from './reading.ts';
 import type { ComposeFile } from './schema.ts';
 import { selectServices } from './selection.ts';
 import type { Lookup } from './template.ts';
@@ -25,11 +21,13 @@ export interface Stack extends ComposeFile {
   readonly inactive: readonly string[];
 }
 
-/**
- * Loads the stack, and warns on standard error about options without effect. @throws CommandError in docker's words.
- */
-export async function loadStack(context: Context, paths: readonly string[], options: LoadOptions = {}): Promise<Stack> {
-  const reading = new Reading(context, options);
+/** Loads the stack, and warns about options without effect. @throws CommandError in docker's words. */
+export async function loadStack(
+  surroundings: Surroundings,
+  paths: readonly string[],
+  options: LoadOptions = {},
+): Promise<Stack> {
+  const reading = new Reading(surroundings, options);
   try {
     const stack = await load(reading, paths.length > 0 ? paths : defaultFiles(reading));
     if (!options.skipInterpolation)
@@ -42,22 +40,20 @@ export async function loadStack(context: Context, paths: readonly string[], opti
 }
 
 async function load(reading: Reading, paths: readonly string[]): Promise<Stack> {
-  const { context, options, compose } = reading;
+  const { options, compose } = reading;
+  const { environment, readInput, warn } = reading.surroundings;
   const [first = '-'] = paths;
   const directory = first === '-' && paths.length === 1 ? process.cwd() : dirname(resolve(first));
   const sources: Source[] = [];
   for (const path of paths) {
     const name = path === '-' ? 'standard input' : path;
-    const text =
-      path === '-'
-        ? textOf(context, name, await buffer(addAbortSignal(context.signal, context.stdin)))
-        : readTextFile(context, path);
+    const text = path === '-' ? textOf(name, await readInput(), warn) : readTextFile(path, warn);
     const parse = () => parseSource(reading, name, text);
     // Docker's words do not say which of several files is wrong.
     sources.push(paths.length === 1 ? parse() : inFile(name, parse));
   }
   if (!compose) checkVersions(sources);
-  const own = projectVariables(reading, directory, options.envFiles ?? [], lookupIn(context.environment));
+  const own = projectVariables(reading, directory, options.envFiles ?? [], lookupIn(environment));
   const name = options.stack ?? projectName(reading, sources, directory, own);
   const variables: Lookup = (key) => (compose && key === 'COMPOSE_PROJECT_NAME' ? name : own(key));
   const project = new Project(reading, directory, variables);
@@ -76,7 +72,7 @@ function defaultFiles(reading: Reading): string[] {
   const [found, ...others] = find(fileNames);
   const missing = 'Specify a Compose file (with --compose-file)';
   if (!reading.compose) throw new CommandError(found ? `${missing}, or use --compose to read ${found}` : missing);
-  const environment = lookupIn(reading.context.environment);
+  const environment = lookupIn(reading.surroundings.environment);
   const variables = projectVariables(reading, directory, reading.options.envFiles ?? [], environment);
   const listed = variables('COMPOSE_FILE');
   if (listed) return listed.split(variables('COMPOSE_PATH_SEPARATOR') || ':');

@@ -99,7 +99,7 @@ export class Project {
   #read(path: string): Source {
     const source =
       this.#sources.get(path) ??
-      inFile(path, () => parseSource(this.#reading, path, readTextFile(this.#reading.context, path)));
+      inFile(path, () => parseSource(this.#reading, path, readTextFile(path, this.#reading.surroundings.warn)));
     this.#sources.set(path, source);
     return source;
   }

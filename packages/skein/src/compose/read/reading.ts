@@ -1,27 +1,43 @@
-import { warnerFor } from '../../base/input/files.ts';
-import type { Context } from '../../cli/command/command.ts';
-import type { LoadOptions } from '../../cli/commands/stack/flags.ts';
+import { fileWarning, type Warn } from '../../base/input/files.ts';
 import { deprecatedOptions, explained, unsupportedOptions } from './options.ts';
+
+export interface LoadOptions {
+  /** Turns on everything that would change a stack which `docker stack deploy` accepts. */
+  readonly compose?: boolean;
+  readonly envFiles?: readonly string[];
+  readonly profiles?: readonly string[];
+  /** Takes precedence over the project's `name`. */
+  readonly stack?: string | undefined;
+  readonly skipInterpolation?: boolean;
+}
+
+/** What the loader takes from its caller, apart from files. */
+export interface Surroundings {
+  readonly environment: Readonly<Record<string, string | undefined>>;
+  /** Reads the file `-`. */
+  readonly readInput: () => Promise<Buffer>;
+  readonly warn: Warn;
+}
 
 /** One run of the loader: its options, and the parts of the files that it has left out. */
 export class Reading {
-  readonly context: Context;
+  readonly surroundings: Surroundings;
   readonly options: LoadOptions;
   readonly compose: boolean;
   readonly #warned = new Set<string>();
   readonly #withheld = new Set<string>();
   readonly #ignored = new Set<string>();
 
-  constructor(context: Context, options: LoadOptions) {
-    this.context = context;
+  constructor(surroundings: Surroundings, options: LoadOptions) {
+    this.surroundings = surroundings;
     this.options = options;
     this.compose = options.compose ?? false;
   }
 
-  /** Prints each warning once, although `extends` reads a service many times. */
+  /** Gives each warning once, although `extends` reads a service many times. */
   warn(subject: string, message: string): void {
     const key = `${subject}: ${message}`;
-    if (!this.#warned.has(key)) warnerFor(this.context, subject)(message);
+    if (!this.#warned.has(key)) this.surroundings.warn(fileWarning(subject, message));
     this.#warned.add(key);
   }
 
@@ -35,15 +51,14 @@ export class Reading {
     this.#ignored.add(option);
   }
 
-  /** Prints the notes. */
+  /** Passes the notes on as warnings. */
   report(): void {
-    const { err } = this.context;
+    const { warn } = this.surroundings;
     const unsupported = unsupportedOptions.filter((option) => this.#ignored.has(option)).sort();
     const deprecated = Object.keys(deprecatedOptions).filter((option) => this.#ignored.has(option));
-    if (unsupported.length > 0) err.write(`Ignoring unsupported options: ${unsupported.join(', ')}\n\n`);
-    if (deprecated.length > 0)
-      err.write(`Ignoring deprecated options:\n\n${explained(deprecated, deprecatedOptions)}\n\n`);
+    if (unsupported.length > 0) warn(`Ignoring unsupported options: ${unsupported.join(', ')}\n`);
+    if (deprecated.length > 0) warn(`Ignoring deprecated options:\n\n${explained(deprecated, deprecatedOptions)}\n`);
     if (this.#withheld.size > 0)
-      err.write(`WARNING: use --compose to apply these as well: ${[...this.#withheld].sort().join(', ')}\n`);
+      warn(`WARNING: use --compose to apply these as well: ${[...this.#withheld].sort().join(', ')}`);
   }
 }

@@ -1,7 +1,6 @@
 /** The variables of a project, and the environment of its services. */
 import { existsSync, statSync } from 'node:fs';
 import { join } from 'node:path';
-import { Writable } from 'node:stream';
 import { CommandError } from '../../base/command-error.ts';
 import { readEnvironmentFile, readTextFile } from '../../base/input/files.ts';
 import { keyValues } from '../../base/input/words.ts';
@@ -32,7 +31,7 @@ export const isFile = (path: string): boolean => existsSync(path) && statSync(pa
 function readDotenv(reading: Reading, paths: readonly string[], outer: Lookup): Map<string, string> {
   const values = new Map<string, string>();
   for (const path of paths) {
-    const text = readTextFile(reading.context, path);
+    const text = readTextFile(path, reading.surroundings.warn);
     const known: Lookup = (name) => outer(name) ?? values.get(name);
     const own = inFile(path, () => parseDotenv(text, known, (message) => reading.warn(path, message)));
     for (const [name, value] of own) values.set(name, value);
@@ -64,7 +63,7 @@ export function projectVariables(
 /** The file only serves a warning here, so it may be unreadable or belong to another program. */
 function namesIn(path: string): Set<string> {
   try {
-    const text = readTextFile({ err: new Writable({ write: (_chunk, _encoding, done) => done() }) }, path);
+    const text = readTextFile(path, () => undefined);
     return new Set(text.split('\n').flatMap((line) => /^\s*(?:export\s+)?(\w+)\s*[=:]/.exec(line)?.[1] ?? []));
   } catch (error) {
     if (error instanceof CommandError) return new Set();
@@ -105,7 +104,7 @@ function withValue(line: string, variables: Lookup): string[] {
 }
 
 function readRaw(reading: Reading, path: string, format: string | undefined): string[] {
-  const lines = readEnvironmentFile(reading.context, path);
+  const lines = readEnvironmentFile(path, reading.surroundings.warn);
   const names = lines.flatMap((line) => /^([^=]+)=(?:(["']).*\2\s*$|.* #)/.exec(line)?.[1] ?? []);
   if (names.length > 0 && format !== 'raw')
     reading.warn(path, `quotes and comments are part of the value of ${names.join(', ')}, unless you use --compose`);

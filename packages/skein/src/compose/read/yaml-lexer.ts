@@ -3,7 +3,7 @@ import { Lexer } from 'yaml';
 
 type Step = Generator<string, string | null>;
 
-/** Members that the package does not publish. The tests of stack files fail if they change. */
+/** Members that the package does not publish; it has no option for this. yaml.test.ts fails if they change. */
 interface Internals extends Pick<Lexer, 'lex'> {
   /** The indentation that a continued line needs. */
   indentNext: number;

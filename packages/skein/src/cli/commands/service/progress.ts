@@ -1,8 +1,8 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { CommandError } from '../../../base/command-error.ts';
+import type { Service } from '../../../base/engine-api/index.ts';
 import { filterQuery } from '../../../base/engine-client/filters.ts';
-import { readProgress } from '../../../base/engine-client/progress.ts';
-import { asList, asNumber, asObject, asText, at, type Json, type JsonObject } from '../../../base/json.ts';
+import { activeNodes, readProgress } from '../../../base/engine-client/progress.ts';
 import type { Context } from '../../command/command.ts';
 import { program } from '../../program.ts';
 import { ProgressBoard } from './progress-board.ts';
@@ -14,7 +14,7 @@ const defaultMonitorNanos = 5e9;
 const nanosPerMs = 1e6;
 
 /** Runs with each poll. It may add to the board, or throw to end the waiting. */
-export type Observer = (service: JsonObject, board: ProgressBoard) => Promise<void>;
+export type Observer = (service: Service, board: ProgressBoard) => Promise<void>;
 
 /** Shows progress until all tasks have been running for the monitoring period. Ctrl-C ends the command, but not the change. */
 export async function waitForService(
@@ -51,10 +51,10 @@ class Watch {
 
   async run(observe?: Observer): Promise<void> {
     for (;;) {
-      const service = await this.#get(`/services/${encodeURIComponent(this.#name)}`);
-      await observe?.(asObject(service), this.#board);
+      const service = await this.#context.client.get(`/services/${encodeURIComponent(this.#name)}`);
+      await observe?.(service, this.#board);
       if (this.#updateEnded(service)) return;
-      const monitor = asNumber(at(service, 'Spec', 'UpdateConfig', 'Monitor')) || defaultMonitorNanos;
+      const monitor = Number(service.Spec?.UpdateConfig?.Monitor) || defaultMonitorNanos;
       const left =
         this.#convergedAt === undefined ? undefined : monitor / nanosPerMs - (performance.now() - this.#convergedAt);
       if (left !== undefined && left <= 0) return this.#finish();
@@ -65,21 +65,15 @@ class Watch {
     }
   }
 
-  async #get(path: string, query = {}): Promise<Json> {
-    return await this.#context.client.json('GET', path, { query });
-  }
-
   /** Follows the state of an update. @returns whether it has ended, successfully or not. */
-  #updateEnded(service: Json): boolean {
-    const state = asText(at(service, 'UpdateStatus', 'State'));
-    const message = asText(at(service, 'UpdateStatus', 'Message'));
-    switch (state) {
+  #updateEnded(service: Service): boolean {
+    const message = service.UpdateStatus?.Message ?? '';
+    switch (service.UpdateStatus?.State) {
       case 'updating':
         this.#rollback = false;
         return false;
       case 'completed':
-        if (this.#convergedAt !== undefined) return false;
-        return true;
+        return this.#convergedAt === undefined;
       case 'paused':
         throw new CommandError(`service update paused: ${message}`);
       case 'rollback_paused':
@@ -102,14 +96,11 @@ class Watch {
     if (this.#closing) this.#board.show('rollback', this.#closing);
   }
 
-  async #show(service: Json): Promise<{ converged: boolean; complete: boolean }> {
-    const [tasks, nodes] = await Promise.all([
-      this.#get('/tasks', {
-        filters: filterQuery([], { service: [asText(at(service, 'ID'))], '_up-to-date': ['true'] }),
-      }),
-      this.#get('/nodes'),
-    ]);
-    const progress = readProgress(asObject(service), asList(tasks).map(asObject), activeNodes(nodes));
+  async #show(service: Service): Promise<{ converged: boolean; complete: boolean }> {
+    const { client } = this.#context;
+    const filters = filterQuery([], { service: [service.ID ?? ''], '_up-to-date': ['true'] });
+    const [tasks, nodes] = await Promise.all([client.list('/tasks', { query: { filters } }), client.list('/nodes')]);
+    const progress = readProgress(service, tasks, activeNodes(nodes));
     this.#board.showProgress(progress, this.#rollback);
     const complete = progress.kind === 'job' && progress.running === progress.wanted;
     if (complete) this.#board.show('', 'job complete');
@@ -130,12 +121,4 @@ class Watch {
       this.#convergedAt = undefined;
     }
   }
-}
-
-/** @returns the host names of all nodes that are not down, by ID. */
-export function activeNodes(nodes: Json): ReadonlyMap<string, string> {
-  const active = asList(nodes)
-    .map(asObject)
-    .filter((node: JsonObject) => at(node, 'Status', 'State') !== 'down');
-  return new Map(active.map((node) => [asText(node.ID), asText(at(node, 'Description', 'Hostname'))]));
 }

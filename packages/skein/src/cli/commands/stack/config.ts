@@ -2,7 +2,7 @@
 
 import { CommandError } from '../../../base/command-error.ts';
 import { command } from '../../command/command.ts';
-import { fileFlags, loadOptions } from './flags.ts';
+import { fileFlags, readStack } from './flags.ts';
 
 export const configCommand = command(
   'config [OPTIONS] [STACK]',
@@ -17,15 +17,9 @@ export const configCommand = command(
   async (context, flags, [name]) => {
     const format = flags.text('format');
     if (format !== 'yaml' && format !== 'json') throw new CommandError(`invalid format ${format}: use yaml or json`);
-    // The parser for Compose files is loaded for the commands that read them only.
-    const [{ loadStack }, { stackDocument, yamlText }, { checkServices }] = await Promise.all([
-      import('../../../compose/read/load.ts'),
-      import('../../../compose/read/print.ts'),
-      import('../../../compose/convert/check.ts'),
-    ]);
+    const { checkServices, stackDocument, yamlText } = await import('../../../compose/index.ts');
     const skipInterpolation = flags.on('skip-interpolation');
-    const options = { ...loadOptions(flags), stack: name, skipInterpolation };
-    const stack = await loadStack(context, flags.list('compose-file'), options);
+    const stack = await readStack(context, flags, { stack: name, skipInterpolation });
     if (!skipInterpolation) checkServices(stack);
     if (flags.on('quiet')) return;
     const document = stackDocument(stack, !skipInterpolation);

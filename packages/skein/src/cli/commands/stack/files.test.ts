@@ -5,10 +5,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { at } from '../../../base/json.ts';
-import { readYaml } from '../../../compose/read/yaml.ts';
 import { RecordingEngine } from './testing.ts';
 
-const read = (text: string) => readYaml(text, (warning) => assert.fail(warning)).source;
 const withEnvironment = (text: string): string => `services:\n  a:\n    image: x\n    environment: ${text}\n`;
 const utf16 = (text: string): Buffer => Buffer.from(text, 'utf16le');
 
@@ -31,7 +29,6 @@ test('a number keeps its value, and a changed spelling is named', async () => {
   const { env, stderr } = await deploy(withEnvironment('{A: 123456789012345678, B: 12e456, C: .inf, D: 1.10, E: 80}'));
   assert.deepEqual(env, ['A=123456789012345678', 'B=12e456', 'C=.inf', 'D=1.1', 'E=80']);
   assert.equal(stderr, 'WARNING: s.yml: line 4: 1.10 is read as the number 1.1: write "1.10" to keep it as it is\n');
-  assert.deepEqual(read('mode: 0440'), { mode: 0o440 });
 });
 
 test('files may be UTF-16, and have any line ends', async () => {
@@ -68,42 +65,6 @@ test('quotes and comments stay in the values of an env file, and are named', asy
     env: ['A="x y"', 'B=z # c', 'C=a#"b"'],
     stderr: 'WARNING: v.env: quotes and comments are part of the value of A, B, unless you use --compose\n',
   });
-});
-
-test('YAML is read as leniently as Docker reads it', () => {
-  const cases: [string, unknown][] = [
-    ['a:\n  b: [\n  "x",\ny, {c:\n1}\n  ]\n  d: 2', { a: { b: ['x', 'y', { c: 1 }], d: 2 } }],
-    [`a:\n  b: "x\n  y"\n  c: 'x\ny'\n  d: |\n    "z\n  e: 1`, { a: { b: 'x y', c: 'x y', d: '"z\n', e: 1 } }],
-    ['a: "x"# c\nb: [1]# c', { a: 'x', b: [1] }],
-    [String.raw`a: "it\'s \\'"`, { a: String.raw`it's \'` }],
-    ['---\na: 1\n---\n# nothing\n', { a: 1 }],
-    ['a: &a {x: 1, y: 1}\nb: {y: 2, <<: [*a, {x: 3, z: 3}]}', { a: { x: 1, y: 1 }, b: { x: 1, y: 2, z: 3 } }],
-  ];
-  for (const [text, expected] of cases) assert.deepEqual(read(text), expected, text);
-  assert.throws(() => read('a: 1\n---\nb: 2'), /line 2: only the first YAML document is read/);
-  const services = Array.from({ length: 2_000 }, (_, number) => `s${number}: {<<: *w}`);
-  const shared = read(['l: &l {a: 1}', 'd: &d {log: *l}', 'w: &w {<<: *d}', ...services].join('\n'));
-  assert.deepEqual(shared.s1999, { log: { a: 1 } });
-});
-
-test('cyclic, deep and exploding YAML is refused with its line', () => {
-  const chain = (first: string, count: number, next: (alias: string) => string): string =>
-    [`a0: &a0 ${first}`, ...Array.from({ length: count }, (_, n) => `a${n + 1}: &a${n + 1} ${next(`*a${n}`)}`)].join(
-      '\n',
-    );
-  const cases: [string, RegExp][] = [
-    ['a: 1\nb: &b [*b]', /line 2: anchor 'b' value contains itself/],
-    ['a: &a {<<: *a}', /contains itself/],
-    ['a: *none', /line 1: unknown anchor 'none' referenced/],
-    ['a: 1\na: 2', /line 2: mapping key "a" already defined/],
-    ['a: {<<: 1}', /map merge requires map/],
-    [`a: ${'['.repeat(100_000)}`, /line 1: .* more than 100 levels deep/],
-    [`a:\n ${'- '.repeat(100_000)}x`, /line 2: .* more than 100 levels deep/],
-    [chain('x', 200, (alias) => `[${alias}]`), /line 102: .* more than 100 levels deep/],
-    [chain('x', 50, (alias) => `[${alias}, ${alias}]`), /line 20: .* more than 1000000 values/],
-    [chain('x'.repeat(100_000), 12, (alias) => `[${alias}, ${alias}]`), /line 11: .* 64 MiB of text/],
-  ];
-  for (const [text, message] of cases) assert.throws(() => read(text), message);
 });
 
 test('keys without effect are named, and the file deploys', async () => {

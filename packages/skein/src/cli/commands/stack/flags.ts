@@ -1,5 +1,14 @@
-/** The flags with which `stack deploy` and `stack config` choose their files. */
+/** Turns the flags of the `stack` commands into the options of compose/. */
+import { addAbortSignal } from 'node:stream';
+import { buffer } from 'node:stream/consumers';
+import { parseDuration } from '../../../base/input/units.ts';
+import type { Target } from '../../../compose/deploy/target.ts';
+import type { Stack } from '../../../compose/read/load.ts';
+import type { LoadOptions } from '../../../compose/read/reading.ts';
+import { checkedName } from '../../../compose/stack-objects.ts';
+import type { Context } from '../../command/command.ts';
 import type { Flags } from '../../command/flags.ts';
+import { StackReporter } from './reporter.ts';
 
 export const fileFlags = `
   --compose                   Read the files as "docker compose" does: with .env, build, depends_on, devices and more
@@ -8,16 +17,25 @@ export const fileFlags = `
   --profile strings           Include the services of this profile
 `;
 
-export interface LoadOptions {
-  /** Turns on everything that would change a stack which `docker stack deploy` accepts. */
-  readonly compose?: boolean;
-  readonly envFiles?: readonly string[];
-  readonly profiles?: readonly string[];
-  /** Takes precedence over the project's `name`. */
-  readonly stack?: string | undefined;
-  readonly skipInterpolation?: boolean;
+/** Reads the stack that `fileFlags` choose. */
+export async function readStack(context: Context, flags: Flags, options: LoadOptions): Promise<Stack> {
+  const { loadStack } = await import('../../../compose/index.ts');
+  const surroundings = {
+    environment: context.environment,
+    readInput: () => buffer(addAbortSignal(context.signal, context.stdin)),
+    warn: (line: string) => context.err.write(`${line}\n`),
+  };
+  const files = { compose: flags.on('compose'), envFiles: flags.list('env-file'), profiles: flags.list('profile') };
+  return await loadStack(surroundings, flags.list('compose-file'), { ...files, ...options });
 }
 
-export function loadOptions(flags: Flags): LoadOptions {
-  return { compose: flags.on('compose'), envFiles: flags.list('env-file'), profiles: flags.list('profile') };
+export const timeoutFlag = '--wait-timeout duration  Fail if the services have not converged after this time';
+
+export const timeoutMsOf = (flags: Flags): number =>
+  flags.changed('wait-timeout') ? parseDuration(flags.text('wait-timeout')) / 1e6 : 0;
+
+/** A dry run shows no progress. */
+export function targetOf(context: Context, name: string, { isQuiet = false, isDryRun = false } = {}): Target {
+  const reporter = new StackReporter(context, isQuiet || isDryRun);
+  return { stack: checkedName(name), client: context.client, signal: context.signal, reporter, isDryRun };
 }

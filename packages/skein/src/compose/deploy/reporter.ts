@@ -1,0 +1,15 @@
+import type { Readable } from 'node:stream';
+import type { Service } from '../../base/engine-api/index.ts';
+
+/** Tells the user what happens to a stack. */
+export interface Reporter {
+  /** A step that is taken. */
+  say(line: string): void;
+  warn(line: string): void;
+  /** The state of a service, in place of its earlier one. */
+  status(service: string, text: string): void;
+  /** Shows a service's tasks until they are stable. `observe` runs with each poll, and may throw to end the waiting. */
+  follow(id: string, observe: (service: Service) => Promise<void>): Promise<void>;
+  /** Shows the daemon's messages about a build. @returns the image's ID. @throws CommandError if the build fails. */
+  build(messages: Readable): Promise<string>;
+}
