@@ -1,92 +1,55 @@
-/** Decides which test files belong to which tier, and how many of them run at a time. */
-import { globSync, statSync } from 'node:fs';
+/** Decides which test files a command runs, in which order, and how many at a time. Folders and names alone say so. */
+import { globSync, readFileSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
-import { resolve } from 'node:path';
+import { join } from 'node:path';
+import { readDurations } from './durations.ts';
 
-/** `npm test` runs the quick tier, and `npm run test:full` runs the rest. */
-export type Tier = 'quick' | 'full';
-export const isTier = (text: string): text is Tier => text === 'quick' || text === 'full';
+export const tiers = ['unit', 'quick', 'full', 'long'] as const;
+export type Tier = (typeof tiers)[number];
+export const isTier = (text: string): text is Tier => tiers.some((tier) => tier === text);
 
-interface Group {
-  readonly tier: Tier;
-  readonly atOnce: number;
-  /** Patterns of paths. Files start in the order of the patterns, so the slowest come first. */
-  readonly patterns: readonly string[];
-  /** The group only gets the files that no other group names, and that no earlier rest has taken. */
-  readonly isRest?: true;
+const allFiles = '{packages/*/src,scripts,e2e}/**/*.{test,long}.ts';
+/** More than three labs overload two processors. */
+const labsAtOnce = 3;
+
+/** @returns the first tier that has the file. The quick tier includes the unit tier. */
+function tierOf(file: string): Tier {
+  if (file.endsWith('.long.ts')) return 'long';
+  if (file.startsWith('e2e/')) return file.startsWith('e2e/quick/') ? 'quick' : 'full';
+  if (file.endsWith('.slow.test.ts')) return 'full';
+  return file.endsWith('.host.test.ts') ? 'quick' : 'unit';
 }
 
-const e2e = (...names: string[]): string[] => names.map((name) => `e2e/${name}.test.ts`);
-const skein = (...names: string[]): string[] => names.map((name) => `packages/skein/src/${name}.test.ts`);
-const processors = availableParallelism();
+function belongsTo(tier: Tier | undefined, root: string, file: string): boolean {
+  const own = tierOf(file);
+  if (tier === undefined) return own !== 'long';
+  if (tier === 'quick' && own === 'unit') return true;
+  return own === tier || (tier === 'long' && /\bisLong\b/.test(readFileSync(join(root, file), 'utf8')));
+}
 
-const groups: readonly Group[] = [
-  // The labs, and many of the others, mostly wait.
-  {
-    tier: 'quick',
-    atOnce: processors + 1,
-    patterns: [...e2e('walkthrough', 'confinement'), '{packages/*/src,scripts}/**/*.test.ts'],
-    isRest: true,
-  },
-  // Emulated machines, and tests of packages that take more than about ten seconds.
-  {
-    tier: 'full',
-    atOnce: Math.min(processors, 3),
-    patterns: [
-      ...e2e('vm/daemons', 'vm/*'),
-      'packages/gossip/src/simulation/{thousand,cluster}.test.ts',
-      ...skein('swarm/node/{managers,locked-managers,audit,node,root-rotation}', 'swarm/store/store'),
-      ...skein('swarm/replication/{chaos,replication,election}', 'swarm/manager/server/flood'),
-      ...skein(
-        'container/{runtime,shared-shims,hostile}',
-        'network/{driver,fast-path/fast-path,guard/guard,egress/egress}',
-      ),
-      ...skein('lab/faults/faults', 'traffic/{history,kernel/counters}', 'migration/swarm/large-log'),
-    ],
-  },
-  // Each file builds a lab. More than three labs overload two processors.
-  {
-    tier: 'full',
-    atOnce: 3,
-    patterns: e2e('interop-*', 'migrat*', 'package', 'hosts', 'upgrade-*', 'managers*', '**/*'),
-    isRest: true,
-  },
-  // These count lost requests and packets, or have deadlines.
-  {
-    tier: 'full',
-    atOnce: 2,
-    patterns: e2e('real-stack', 'compose-project', 'application', 'lifecycle', 'services', 'restart', 'lookups'),
-  },
-  // These compare the state of the whole machine, or measure time.
-  { tier: 'full', atOnce: 1, patterns: e2e('soak', 'leftovers', 'kills', 'deaths', 'support/load') },
-];
-
-export interface Batch {
+export interface Plan {
+  /** The longest come first, so that none runs alone at the end. */
   readonly files: readonly string[];
   readonly atOnce: number;
+  /** For each file. */
+  readonly timeoutMs: number;
 }
 
 /**
- * @param tier undefined selects both.
+ * @param tier undefined selects all but the long tier.
  * @param parts selects the files whose path contains one of these. Empty selects all.
- * @returns batches of files, to be run one after the other.
  */
-export function planTests(root: string, tier: Tier | undefined, parts: readonly string[]): Batch[] {
-  const size = (file: string): number => statSync(resolve(root, file)).size;
-  const find = (pattern: string): string[] => {
-    const files = globSync(pattern, { cwd: root });
-    if (files.length === 0) throw new Error(`no test file matches ${pattern}: correct scripts/test/plan.ts`);
-    // Large files tend to take longest. They start first, so that none runs alone at the end.
-    return files.sort().sort((a, b) => size(b) - size(a));
-  };
-  const filesOf = (group: Group): string[] => {
-    const others = groups.filter((other, index) => group.isRest && (!other.isRest || index < groups.indexOf(group)));
-    const taken = new Set(others.flatMap(({ patterns }) => patterns.flatMap(find)));
-    return [...new Set(group.patterns.flatMap(find))].filter((file) => !taken.has(file));
-  };
-  const isWanted = (file: string): boolean => parts.length === 0 || parts.some((part) => file.includes(part));
-  return groups
-    .filter((group) => tier === undefined || group.tier === tier)
-    .map((group) => ({ files: filesOf(group).filter(isWanted), atOnce: group.atOnce }))
-    .filter(({ files }) => files.length > 0);
+export function planTests(root: string, tier: Tier | undefined, parts: readonly string[]): Plan {
+  const durations = readDurations();
+  const seconds = (file: string): number => durations[file] ?? 0;
+  const files = globSync(allFiles, { cwd: root })
+    .filter((file) => parts.length === 0 || parts.some((part) => file.includes(part)))
+    .filter((file) => belongsTo(tier, root, file))
+    .sort()
+    .sort((a, b) => seconds(b) - seconds(a));
+  // Long tests may load the machine, and measure time.
+  if (tier === 'long') return { files, atOnce: 1, timeoutMs: 2 * 60 * 60_000 };
+  // Most tests of packages wait for a part of their time.
+  const atOnce = tier === 'unit' || tier === 'quick' ? 2 * availableParallelism() : labsAtOnce;
+  return { files, atOnce, timeoutMs: 15 * 60_000 };
 }

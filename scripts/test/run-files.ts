@@ -4,11 +4,9 @@ import { resolve } from 'node:path';
 import type { Writable } from 'node:stream';
 import { run } from 'node:test';
 import { spec } from 'node:test/reporters';
+import type { Plan } from './plan.ts';
 import type { FileResult } from './results.ts';
 import { isListedSkip } from './skips.ts';
-
-/** An end-to-end file builds a cluster and plays a story in it. */
-const fileTimeoutMs = 15 * 60_000;
 
 /** `file` may be a helper that defines the test. Node's types lack `entryFile`, the test file. */
 interface Location {
@@ -27,13 +25,8 @@ function reasonOf(error: unknown): string {
   return text && `\n  ${text.slice(0, longestReason)}`;
 }
 
-/** @param files relative to `root`. They start in this order. @param report receives each test's outcome. */
-export async function runFiles(
-  root: string,
-  files: readonly string[],
-  atOnce: number,
-  report: Writable,
-): Promise<FileResult[]> {
+/** @param root the files are relative to it. @param report receives each test's outcome. */
+export async function runFiles(root: string, { files, atOnce, timeoutMs }: Plan, report: Writable): Promise<FileResult[]> {
   const results = new Map<string, FileResult>(
     files.map((file) => [resolve(root, file), { file, passed: 0, failures: [], skipped: 0, milliseconds: 0 }]),
   );
@@ -45,7 +38,7 @@ export async function runFiles(
   const stream = run({
     files: [...results.keys()],
     concurrency: atOnce,
-    timeout: fileTimeoutMs,
+    timeout: timeoutMs,
     execArgv: ['--conditions=source', `--import=${import.meta.resolve('./seed-properties.ts')}`],
   });
   stream.on('test:pass', (event) => {

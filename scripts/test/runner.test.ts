@@ -4,7 +4,8 @@ import { mkdtempDisposableSync, readFileSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { test } from 'node:test';
-import { planTests } from './plan.ts';
+import { readDurations } from './durations.ts';
+import { planTests, type Tier } from './plan.ts';
 
 const root = resolve(import.meta.dirname, '../..');
 
@@ -16,7 +17,7 @@ function runTest(body: string) {
   writeFileSync(join(directory.path, 'a.test.mjs'), `${header}\n${body}`);
   const runner = `import { runFiles } from '${import.meta.resolve('./run-files.ts')}';
     import { closingLines, hasPassed } from '${import.meta.resolve('./results.ts')}';
-    const results = await runFiles('.', ['a.test.mjs'], 1, process.stderr);
+    const results = await runFiles('.', { files: ['a.test.mjs'], atOnce: 1, timeoutMs: 60000 }, process.stderr);
     console.log(closingLines(results).join('\\n').trim());
     process.exitCode = hasPassed(results) ? 0 : 1;`;
   writeFileSync(join(directory.path, 'runner.mjs'), runner);
@@ -62,13 +63,30 @@ test('property tests have a fixed seed', () => {
   assert.deepEqual({ lines, status }, { lines: ['1 passed, 0 failed, 0 skipped'], status: 0 });
 });
 
-test('each test file of the repository is in exactly one tier', () => {
+const filesOf = (tier: Tier, ...parts: string[]) => planTests(root, tier, parts).files;
+
+test('the gate runs each test file of the repository once', () => {
   const listing = ['ls-files', '--cached', '--others', '--exclude-standard', '*.test.ts', '*.test.tsx'];
   const all = execFileSync('git', listing, { cwd: root, encoding: 'utf8' }).trim().split('\n');
-  const [quick, full] = (['quick', 'full'] as const).map((tier) =>
-    planTests(root, tier, []).flatMap(({ files }) => files),
+  assert.deepEqual([...filesOf('quick'), ...filesOf('full')].sort(), all.sort());
+  assert.ok(filesOf('quick').includes('e2e/quick/walkthrough.test.ts'));
+  assert.ok(filesOf('unit').includes('scripts/manual.test.ts'));
+  assert.deepEqual(filesOf('unit', 'e2e/', '.host.', '.slow.'), []);
+});
+
+test('the long run has the long files, and the files of the gate that have a long form', () => {
+  assert.deepEqual(filesOf('long', 'vm/debian', 'vm/kernel', 'walkthrough').toSorted(), [
+    'e2e/vm/debian.long.ts',
+    'e2e/vm/kernel.test.ts',
+  ]);
+});
+
+test('the longest files start first', () => {
+  const durations = readDurations();
+  const seconds = filesOf('full').map((file) => durations[file] ?? 0);
+  assert.ok(Number(seconds[0]) > Number(seconds.at(-1)));
+  assert.deepEqual(
+    seconds,
+    seconds.toSorted((a, b) => b - a),
   );
-  assert.deepEqual([quick, full].flat().sort(), all.sort());
-  for (const file of ['e2e/quick/walkthrough.test.ts', 'e2e/quick/confinement.test.ts'])
-    assert.ok(quick?.includes(file), file);
 });
