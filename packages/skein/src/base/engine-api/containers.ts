@@ -1,5 +1,5 @@
 import type { Driver, Empty, Int64, Labels, Sparse } from './common.ts';
-import type { EndpointSettings } from './networks.ts';
+import type { EndpointAddresses, EndpointSettings } from './networks.ts';
 
 export type Healthcheck = Sparse<{
   Test: string[];
@@ -55,6 +55,7 @@ export type ContainerConfig = Sparse<{
   Labels: Labels;
   StopSignal: string;
   StopTimeout: number;
+  MacAddress: string;
 }>;
 
 /** The part of a `HostConfig` that can be changed later. */
@@ -79,6 +80,11 @@ export type HostConfig = ContainerUpdate &
     Tmpfs: Labels;
     LogConfig: { Type: string; Config: Labels };
     NetworkMode: string;
+    PidMode: string;
+    IpcMode: string;
+    UTSMode: string;
+    Links: string[];
+    VolumesFrom: string[];
     PortBindings: PortMap;
     PublishAllPorts: boolean;
     AutoRemove: boolean;
@@ -100,17 +106,51 @@ export type HostConfig = ContainerUpdate &
 export type ContainerCreate = ContainerConfig &
   Sparse<{ HostConfig: HostConfig; NetworkingConfig: { EndpointsConfig: Record<string, EndpointSettings> } }>;
 
-export type MountPoint = Sparse<{ Type: string; Name: string; Source: string; Destination: string; Driver: string }>;
+export type MountPoint = Sparse<{
+  Type: string;
+  Name: string;
+  Source: string;
+  Destination: string;
+  Driver: string;
+  RW: boolean;
+}>;
+
+export type NetworkSettings = Sparse<{
+  SandboxID: string;
+  SandboxKey: string;
+  Ports: PortMap;
+  Networks: Record<string, EndpointSettings>;
+  /** Before API 1.52, as are the members of the default network's endpoint. */
+  Bridge: string;
+  HairpinMode: boolean;
+  LinkLocalIPv6Address: string;
+  LinkLocalIPv6PrefixLen: number;
+  SecondaryIPAddresses: never;
+  SecondaryIPv6Addresses: never;
+}> &
+  EndpointAddresses;
 
 export type Container = Sparse<{
   Id: string;
+  Created: string;
+  SizeRw: Int64;
   Name: string;
   Image: string;
-  State: { Status: string; Running: boolean; Paused: boolean; Restarting: boolean; ExitCode: number };
+  State: {
+    Status: string;
+    Running: boolean;
+    Paused: boolean;
+    Restarting: boolean;
+    ExitCode: number;
+    Error: string;
+    StartedAt: string;
+  };
   Config: ContainerConfig;
   HostConfig: HostConfig;
   Mounts: MountPoint[];
-  NetworkSettings: { Ports: PortMap; Networks: Record<string, EndpointSettings> };
+  NetworkSettings: NetworkSettings;
+  /** Since API 1.48. */
+  ImageManifestDescriptor: { platform: { os: string; architecture: string; variant: string } };
 }>;
 
 export type ListedPort = Sparse<{ IP: string; PrivatePort: number; PublicPort: number; Type: string }>;
@@ -128,28 +168,52 @@ export type ContainerSummary = Sparse<{
   Labels: Labels;
   State: string;
   Status: string;
+  Health: { Status: string; FailingStreak: number };
+  HostConfig: Pick<HostConfig, 'NetworkMode'>;
   Mounts: MountPoint[];
   NetworkSettings: { Networks: Record<string, EndpointSettings> };
 }>;
 
 type CpuStats = Sparse<{
-  cpu_usage: { total_usage: Int64; percpu_usage: Int64[] };
+  cpu_usage: { total_usage: Int64; percpu_usage: Int64[]; usage_in_kernelmode: Int64; usage_in_usermode: Int64 };
   system_cpu_usage: Int64;
   online_cpus: number;
+  throttling_data: { periods: Int64; throttled_periods: Int64; throttled_time: Int64 };
 }>;
+
+type BlockCounter =
+  | `io_${'service_bytes' | 'serviced' | 'queue' | 'service_time' | 'wait_time' | 'merged' | 'time'}`
+  | 'sectors';
 
 export type ContainerStats = Sparse<{
   id: string;
   name: string;
+  read: string;
+  preread: string;
+  os_type: string;
+  num_procs: number;
+  storage_stats: Empty;
   cpu_stats: CpuStats;
   precpu_stats: CpuStats;
-  memory_stats: { usage: Int64; limit: Int64; stats: Record<string, Int64> };
-  blkio_stats: { io_service_bytes_recursive: { op: string; value: Int64 }[] };
+  memory_stats: { usage: Int64; max_usage: Int64; limit: Int64; stats: Record<string, Int64> };
+  blkio_stats: Record<`${BlockCounter}_recursive`, { op: string; value: Int64 }[]>;
   pids_stats: { current: Int64 };
   networks: Record<string, { rx_bytes: Int64; tx_bytes: Int64 }>;
 }>;
 
 export type ContainerExit = Sparse<{ StatusCode: number; Error: { Message: string } }>;
+
+export type Exec = Sparse<
+  {
+    ID: string;
+    ContainerID: string;
+    Running: boolean;
+    ExitCode: number;
+    Pid: number;
+    DetachKeys: string;
+    ProcessConfig: { tty: boolean; entrypoint: string; arguments: string[]; privileged: boolean; user: string };
+  } & Record<'OpenStdin' | 'OpenStdout' | 'OpenStderr' | 'CanRemove', boolean>
+>;
 
 export type ExecCreate = Pick<
   ContainerConfig,

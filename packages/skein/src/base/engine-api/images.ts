@@ -12,13 +12,20 @@ export type ImageSummary = Sparse<{
   Containers: number;
 }>;
 
-export type Image = Sparse<{ Id: string; RepoTags: string[]; RepoDigests: string[]; Config: ContainerConfig }>;
+export type Image = Sparse<{
+  Id: string;
+  RepoTags: string[];
+  RepoDigests: string[];
+  Config: ContainerConfig;
+  Size: Int64;
+  RootFS: { Layers: string[] };
+}>;
 export type ImageLayer = Sparse<{ Id: string; Created: number; CreatedBy: string; Size: Int64; Comment: string }>;
 export type ImageDeletion = Sparse<{ Untagged: string; Deleted: string }>;
 
 /** A registry's description of an image. */
 export type Distribution = Sparse<{
-  Descriptor: { digest: string; annotations: Labels };
+  Descriptor: { digest: string; mediaType: string; annotations: Labels };
   Platforms: { architecture: string; os: string }[];
 }>;
 

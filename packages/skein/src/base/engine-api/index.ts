@@ -1,5 +1,6 @@
 export * from './client.ts';
 export * from './common.ts';
+export type * from './conformance.ts';
 export type * from './containers.ts';
 export type * from './images.ts';
 export type * from './networks.ts';

@@ -1,4 +1,4 @@
-import type { Labels, Sparse } from './common.ts';
+import type { Int64, Labels, Sparse } from './common.ts';
 
 export type IpamConfig = Sparse<{ Subnet: string; IPRange: string; Gateway: string; AuxiliaryAddresses: Labels }>;
 
@@ -19,16 +19,39 @@ export type NetworkCreate = Sparse<{
   Labels: Labels;
 }>;
 
-export type Network = NetworkCreate & Sparse<{ Id: string; Created: string }>;
+export type NetworkMember = Sparse<
+  Record<'Name' | 'EndpointID' | 'MacAddress' | 'IPv4Address' | 'IPv6Address', string>
+>;
+export type SubnetStatus = Sparse<{ IPsInUse: Int64; DynamicIPsAvailable: Int64 }>;
+export type NetworkTask = Sparse<{ Name: string; EndpointID: string; EndpointIP: string; Info: Labels }>;
+export type NetworkService = Sparse<{ VIP: string; Ports: string[]; LocalLBIndex: number; Tasks: NetworkTask[] }>;
+
+export type Network = NetworkCreate &
+  Sparse<{
+    Id: string;
+    Created: string;
+    Containers: Record<string, NetworkMember>;
+    Peers: { Name: string; IP: string }[];
+    Services: Record<string, NetworkService>;
+    Status: { IPAM: { Subnets: Record<string, SubnetStatus> } };
+    /** Skein's own. */
+    Encryption: { Protocol: string; Cipher: string; KeySince: string };
+  }>;
+
+export type EndpointAddresses = Sparse<
+  Record<'EndpointID' | 'MacAddress' | 'IPAddress' | 'Gateway' | 'GlobalIPv6Address' | 'IPv6Gateway', string> &
+    Record<'IPPrefixLen' | 'GlobalIPv6PrefixLen', number>
+>;
 
 /** A container's place in one network. */
-export type EndpointSettings = Sparse<{
-  IPAMConfig: { IPv4Address: string; IPv6Address: string; LinkLocalIPs: string[] };
-  Links: string[];
-  Aliases: string[];
-  DriverOpts: Labels;
-  GwPriority: number;
-  MacAddress: string;
-  NetworkID: string;
-  IPAddress: string;
-}>;
+export type EndpointSettings = Sparse<
+  EndpointAddresses & {
+    IPAMConfig: { IPv4Address: string; IPv6Address: string; LinkLocalIPs: string[] };
+    Links: string[];
+    Aliases: string[];
+    DriverOpts: Labels;
+    GwPriority: number;
+    NetworkID: string;
+    DNSNames: string[];
+  }
+>;

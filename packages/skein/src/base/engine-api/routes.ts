@@ -18,7 +18,7 @@ export interface ObjectRoutes {
   [path: `/containers/${string}/json`]: containers.Container;
   [path: `/containers/${string}/stats`]: containers.ContainerStats;
   [path: `/containers/${string}/top`]: Sparse<{ Titles: string[]; Processes: string[][] }>;
-  [path: `/exec/${string}/json`]: Sparse<{ Running: boolean; ExitCode: number }>;
+  [path: `/exec/${string}/json`]: containers.Exec;
   [path: `/images/${string}/json`]: Image;
   [path: `/distribution/${string}/json`]: Distribution;
   [path: `/volumes/${string}`]: Volume;
@@ -45,8 +45,18 @@ export interface ListRoutes {
   [path: `/images/${string}/history`]: ImageLayer;
 }
 
+/** The answer to `GET Path`; unknown for a route that the model lacks. */
+export type AnswerOf<Path> = Path extends keyof ListRoutes
+  ? ListRoutes[Path][]
+  : Path extends keyof ObjectRoutes
+    ? ObjectRoutes[Path]
+    : unknown;
+
 type Post<Body, Answer = unknown> = { body: Sparse<Body>; answer: Sparse<Answer> };
 type ContainerAction = 'start' | 'stop' | 'restart' | 'kill' | 'pause' | 'unpause' | 'rename' | 'resize';
+
+/** The answer to `POST Path`; unknown for a route that the model lacks. */
+export type PostAnswer<Path> = Path extends keyof PostRoutes ? PostRoutes[Path]['answer'] : unknown;
 
 /** The POST routes, but for those that stream. */
 export interface PostRoutes {
@@ -78,6 +88,7 @@ export interface PostRoutes {
   [path: `/services/${string}/update`]: Post<ServiceSpec, { Warnings: string[] }>;
   [path: `/nodes/${string}/update`]: Post<NodeSpec>;
   [path: `/${'secrets' | 'configs'}/${string}/update`]: Post<DataSpec>;
-  [path: `/skein/networks/${string}/labels`]: Post<{ Add: Labels; Remove: string[] }>;
-  [path: `/skein/networks/${string}/subnets`]: Post<{ Config: IpamConfig[] }>;
+  [path: `/skein/networks/${string}/labels`]: Post<{ Add: Labels; Remove: string[] }, { Labels: Labels }>;
+  [path: `/skein/networks/${string}/subnets`]: Post<{ Config: IpamConfig[] }, { Subnets: string[] }>;
+  [path: `/skein/images/${string}/digests`]: Post<{ Digests: string[] }>;
 }

@@ -1,5 +1,6 @@
 import type { Annotations, Driver, Empty, Int64, Labels, Meta, Platform, Sparse } from './common.ts';
 import type { Healthcheck, Mount, Ulimit } from './containers.ts';
+import type { Network } from './networks.ts';
 
 export type FileTarget = Sparse<{ Name: string; UID: string; GID: string; Mode: number }>;
 export type SecretReference = Sparse<{ File: FileTarget; SecretID: string; SecretName: string }>;
@@ -53,6 +54,7 @@ export type NetworkAttachment = Sparse<{ Target: string; Aliases: string[]; Driv
 
 export type TaskSpec = Sparse<{
   ContainerSpec: ContainerSpec;
+  NetworkAttachmentSpec: { ContainerID: string };
   Resources: {
     Limits: { NanoCPUs: Int64; MemoryBytes: Int64; Pids: Int64 };
     Reservations: Resources;
@@ -116,24 +118,40 @@ export type Service = Meta &
     Endpoint: { Spec: EndpointSpec; Ports: PortConfig[]; VirtualIPs: { NetworkID: string; Addr: string }[] };
     UpdateStatus: { State: string; StartedAt: string; CompletedAt: string; Message: string };
     ServiceStatus: { RunningTasks: Int64; DesiredTasks: Int64; CompletedTasks: Int64 };
-    JobStatus: { JobIteration: { Index: Int64 } };
+    JobStatus: { JobIteration: { Index: Int64 }; LastExecution: string };
   }>;
+
+type SwarmIpam = { Driver: Driver; Configs: { Subnet: string; Range: string; Gateway: string }[] };
+/** A network in swarmkit's form. */
+type TaskNetwork = Meta & {
+  Spec: Annotations &
+    Pick<Network, 'Scope' | 'Internal' | 'Attachable' | 'Ingress' | 'ConfigFrom'> & {
+      DriverConfiguration: Driver;
+      IPv6Enabled: boolean;
+      IPAMOptions: SwarmIpam;
+    };
+  DriverState: Driver;
+  IPAMOptions: SwarmIpam;
+};
 
 export type Task = Meta &
   Annotations &
   Sparse<{
     Spec: TaskSpec;
     ServiceID: string;
-    Slot: number;
+    Slot: Int64;
     NodeID: string;
     Status: {
       Timestamp: string;
       State: string;
       Message: string;
       Err: string;
-      ContainerStatus: { ContainerID: string; ExitCode: number };
+      ContainerStatus: { ContainerID: string; PID: number; ExitCode: number };
       PortStatus: { Ports: PortConfig[] };
     };
     DesiredState: string;
+    NetworksAttachments: { Network: TaskNetwork; Addresses: string[]; IPv6Addresses: string[] }[];
+    GenericResources: GenericResource[];
+    Volumes: { ID: string; Source: string; Target: string }[];
     JobIteration: { Index: Int64 };
   }>;

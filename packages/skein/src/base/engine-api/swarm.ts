@@ -13,6 +13,12 @@ export type SwarmNode = Meta &
       Resources: Resources;
       Engine: { EngineVersion: string; Labels: Labels; Plugins: { Type: string; Name: string }[] };
       TLSInfo: TlsInfo;
+      CSIInfo: {
+        PluginName: string;
+        NodeID: string;
+        MaxVolumesPerNode: Int64;
+        AccessibleTopology: { Segments: Labels };
+      }[];
     };
     Status: { State: string; Message: string; Addr: string };
     ManagerStatus: { Leader: boolean; Reachability: string; Addr: string };
@@ -23,8 +29,15 @@ export type ExternalCa = Sparse<{ Protocol: string; URL: string; Options: Labels
 export type SwarmSpec = Annotations &
   Sparse<{
     Orchestration: { TaskHistoryRetentionLimit: Int64 };
-    Raft: { SnapshotInterval: Int64; KeepOldSnapshots: Int64; ElectionTick: number; HeartbeatTick: number };
+    Raft: {
+      SnapshotInterval: Int64;
+      KeepOldSnapshots: Int64;
+      LogEntriesForSlowFollowers: Int64;
+      ElectionTick: number;
+      HeartbeatTick: number;
+    };
     Dispatcher: { HeartbeatPeriod: Int64 };
+    TaskDefaults: { LogDriver: Driver };
     CAConfig: {
       NodeCertExpiry: Int64;
       ExternalCAs: ExternalCa[];

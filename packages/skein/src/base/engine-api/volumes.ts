@@ -7,6 +7,8 @@ export type Volume = Sparse<{
   Driver: string;
   Mountpoint: string;
   Scope: string;
+  CreatedAt: string;
+  Status: Labels;
   Labels: Labels;
   Options: Labels;
   UsageData: { Size: Int64; RefCount: number };
