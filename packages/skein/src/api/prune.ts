@@ -22,7 +22,7 @@ export async function pruneOne(logger: Logger, name: string, remove: () => Promi
 }
 
 /** Skein's addition to the answer. The status stays 200, because `docker system prune` would stop at an error. */
-export const failuresOf = (failures: readonly string[]) => (failures.length > 0 ? { Failures: failures } : {});
+export const failuresOf = (failures: string[]) => (failures.length > 0 ? { Failures: failures } : {});
 
 /** Publishes the event that ends a prune. @param space in bytes. */
 export function publishPrune(events: EventBus, type: string, space: number): void {

@@ -170,11 +170,12 @@ export type StreamWriter = (response: ServerResponse, signal: AbortSignal) => Pr
 /** Uses a connection that has left HTTP. */
 export type RawSession = (connection: Duplex, signal: AbortSignal) => Promise<void>;
 
-export type Reply =
+/** `Answer` is the type of its JSON. */
+export type Reply<Answer = unknown> =
   | {
       readonly kind: 'json';
       readonly status: number;
-      readonly value: unknown;
+      readonly value: Answer;
       readonly headers?: Record<string, string>;
     }
   /** The leader's answer. */
@@ -196,7 +197,7 @@ export type Reply =
       readonly failure: StreamFailure;
     };
 
-export type Handler = (call: Call) => Reply | Promise<Reply>;
+export type Handler<Answer = unknown> = (call: Call) => Reply<Answer> | Promise<Reply<Answer>>;
 
 export interface Route {
   readonly method: 'GET' | 'POST' | 'PUT' | 'DELETE' | 'HEAD';

@@ -2,6 +2,7 @@
 import 'reflect-metadata';
 import { clone, create } from '@bufbuild/protobuf';
 import { X509Certificate } from '@peculiar/x509';
+import type * as api from '../../base/engine-api/index.ts';
 import { type Cluster, ClusterSchema } from '../../base/swarmkit/gen/objects_pb.js';
 import { type ClusterSpec, ClusterSpecSchema } from '../../base/swarmkit/gen/specs_pb.js';
 import {
@@ -20,8 +21,8 @@ import {
   TaskDefaultsSchema,
 } from '../../base/swarmkit/gen/types_pb.js';
 import { defaultAddressPools } from '../../swarm/manager/index.ts';
-import { isObject, type JsonObject, member } from '../json.ts';
-import { always, type Field, field, optional, struct, table } from './codec.ts';
+import { isObject, member } from '../json.ts';
+import { always, field, optional, struct, table, writeOnly } from './codec.ts';
 import { annotations, driver, meta } from './common.ts';
 import { bytesAsText, duration, flag, int64, list, map, text, uint32, uint64, words } from './values.ts';
 
@@ -40,13 +41,6 @@ const externalCa = table(ExternalCASchema, [
   field('Options', 'options', map),
   always('CACert', 'caCert', bytesAsText),
 ]);
-
-/**
- * Read from requests but never sent: the key is secret, and a certificate sent back without its key would undo itself.
- */
-function writeOnly<M>(taken: Field<M>): Field<M> {
-  return { encode: () => {}, decode: taken.decode };
-}
 
 const clusterSpec = table(ClusterSpecSchema, [
   annotations,
@@ -81,6 +75,7 @@ const clusterSpec = table(ClusterSpecSchema, [
     table(CAConfigSchema, [
       optional('NodeCertExpiry', 'nodeCertExpiry', duration),
       field('ExternalCAs', 'externalCas', list(externalCa)),
+      // The key is secret, and a certificate sent back without its key would undo itself.
       writeOnly(field('SigningCACert', 'signingCaCert', bytesAsText)),
       writeOnly(field('SigningCAKey', 'signingCaKey', bytesAsText)),
       field('ForceRotate', 'forceRotate', uint64),
@@ -163,12 +158,12 @@ const clusterTable = table(ClusterSchema, [
 ]);
 
 /** @returns Docker's ClusterInfo, as `docker info` shows it. */
-export function clusterInfo(cluster: Cluster): JsonObject {
+export function clusterInfo(cluster: Cluster) {
   return {
-    ...(clusterTable.encode(cluster) as JsonObject),
+    ...clusterTable.encode(cluster),
     TLSInfo: tlsInfo(cluster.rootCa),
     RootRotationInProgress: cluster.rootCa?.rootRotation !== undefined,
-    DefaultAddrPool: cluster.defaultAddressPool.length > 0 ? cluster.defaultAddressPool : defaultAddressPools,
+    DefaultAddrPool: cluster.defaultAddressPool.length > 0 ? cluster.defaultAddressPool : [...defaultAddressPools],
     SubnetSize: cluster.subnetSize || defaultSubnetSize,
     DataPathPort: cluster.vxlanUdpPort || defaultDataPathPort,
     ...(cluster.wireguard && { DataPath: 'wireguard' }),
@@ -176,7 +171,7 @@ export function clusterInfo(cluster: Cluster): JsonObject {
 }
 
 /** @returns Docker's Swarm: the ClusterInfo with the join tokens. */
-export function swarm(cluster: Cluster): JsonObject {
+export function swarm(cluster: Cluster) {
   const tokens = cluster.rootCa?.joinTokens;
   return {
     ...clusterInfo(cluster),
@@ -188,7 +183,7 @@ export function swarm(cluster: Cluster): JsonObject {
  * The root certificate, and the subject and public key of the CA that signs as base64 DER. During a root rotation, that is
  * the new root, and `docker swarm ca --rotate` counts the nodes with its certificates.
  */
-function tlsInfo(rootCa: RootCA | undefined): JsonObject {
+function tlsInfo(rootCa: RootCA | undefined): api.TlsInfo {
   const [trustRoot, issuer] = [rootCa?.caCert ?? [], rootCa?.rootRotation?.caCert ?? rootCa?.caCert ?? []].map(
     (certificate) => Buffer.from(certificate).toString('utf8'),
   );

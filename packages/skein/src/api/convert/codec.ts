@@ -7,26 +7,33 @@ import { create, type DescMessage, type MessageShape } from '@bufbuild/protobuf'
 import { isObject, type JsonObject, member, typeError } from '../json.ts';
 import type { Value } from './values.ts';
 
-/** Members of a JSON object and the fields of a message that hold them. */
-export interface Field<M> {
-  readonly encode: (message: M, json: JsonObject) => void;
+/** The members `J` of a JSON object, and the fields of a message that hold them. */
+export interface Field<M, J> {
+  readonly encode: (message: M, json: J) => void;
   readonly decode: (message: M, json: JsonObject, path: string) => void;
 }
 
-/** A message and its JSON object. */
-export interface Table<M> extends Value<M> {
-  readonly fields: readonly Field<M>[];
-}
+export type Member<Name extends string, J> = { [P in Name]?: J };
+export type JsonOf<V extends Pick<Value<never, unknown>, 'encode'>> = ReturnType<V['encode']>;
+export type Unset<K extends string, T> = { [P in K]?: T | undefined };
+type Fields<D extends DescMessage> = readonly Field<MessageShape<D>, never>[];
+/** The members of all these fields together. */
+type MembersOf<F extends readonly unknown[]> = F extends readonly [Field<never, infer J>, ...infer Rest]
+  ? J & MembersOf<Rest>
+  : object;
 
-/** Converts between a message and a JSON object. */
+/** Converts between a message and a JSON object. The routes check the object's type against the model (`reply.ts`). */
+export function table<D extends DescMessage, const F extends Fields<D>>(
+  schema: D,
+  fields: F,
+): Value<MessageShape<D>, MembersOf<F>>;
 export function table<D extends DescMessage>(
   schema: D,
-  fields: readonly Field<MessageShape<D>>[],
-): Table<MessageShape<D>> {
+  fields: readonly Field<MessageShape<D>, object>[],
+): Value<MessageShape<D>, object> {
   return {
-    fields,
     encode: (message) => {
-      const json: JsonObject = {};
+      const json = {};
       for (const each of fields) each.encode(message, json);
       return json;
     },
@@ -41,7 +48,11 @@ export function table<D extends DescMessage>(
 }
 
 /** A member that is omitted if it is zero. */
-export function field<K extends string, T>(name: string, key: K, value: Value<T>): Field<Record<K, T>> {
+export function field<N extends string, K extends string, T, J>(
+  name: N,
+  key: K,
+  value: Value<T, J>,
+): Field<Record<K, T>, Member<N, J>> {
   return {
     encode: (message, json) => {
       if (!value.isZero(message[key])) json[name] = value.encode(message[key]);
@@ -54,7 +65,11 @@ export function field<K extends string, T>(name: string, key: K, value: Value<T>
 }
 
 /** A member that Docker always sends. */
-export function always<K extends string, T>(name: string, key: K, value: Value<T>): Field<Record<K, T>> {
+export function always<N extends string, K extends string, T, J>(
+  name: N,
+  key: K,
+  value: Value<T, J>,
+): Field<Record<K, T>, Member<N, J>> {
   return {
     encode: (message, json) => {
       json[name] = value.encode(message[key]);
@@ -64,11 +79,11 @@ export function always<K extends string, T>(name: string, key: K, value: Value<T
 }
 
 /** A message or wrapped value that may be unset (a pointer in Go): sent whenever it is set, even if it is zero. */
-export function optional<K extends string, T>(
-  name: string,
+export function optional<N extends string, K extends string, T, J>(
+  name: N,
   key: K,
-  value: Value<T>,
-): Field<{ [P in K]?: T | undefined }> {
+  value: Value<T, J>,
+): Field<Unset<K, T>, Member<N, J>> {
   return {
     encode: (message, json) => {
       const present = message[key];
@@ -82,12 +97,12 @@ export function optional<K extends string, T>(
 }
 
 /** A message that is a plain struct in Go: always sent, as `{}` if it is not set. */
-export function struct<K extends string, D extends DescMessage>(
-  name: string,
+export function struct<N extends string, K extends string, D extends DescMessage, J>(
+  name: N,
   key: K,
   schema: D,
-  value: Value<MessageShape<D>>,
-): Field<{ [P in K]?: MessageShape<D> | undefined }> {
+  value: Value<MessageShape<D>, J>,
+): Field<Unset<K, MessageShape<D>>, Member<N, J>> {
   return {
     encode: (message, json) => {
       json[name] = value.encode(message[key] ?? create(schema));
@@ -97,11 +112,16 @@ export function struct<K extends string, D extends DescMessage>(
 }
 
 /** A message whose members are part of the outer object (an embedded struct in Go). */
+export function inline<K extends string, D extends DescMessage, const F extends Fields<D>>(
+  key: K,
+  schema: D,
+  fields: F,
+): Field<Unset<K, MessageShape<D>>, MembersOf<F>>;
 export function inline<K extends string, D extends DescMessage>(
   key: K,
   schema: D,
-  fields: readonly Field<MessageShape<D>>[],
-): Field<{ [P in K]?: MessageShape<D> | undefined }> {
+  fields: readonly Field<MessageShape<D>, object>[],
+): Field<Unset<K, MessageShape<D>>, object> {
   return {
     encode: (message, json) => {
       const inner = message[key] ?? create(schema);
@@ -116,11 +136,11 @@ export function inline<K extends string, D extends DescMessage>(
 }
 
 /** A plain value in Go that may be unset in swarmkit: zero is the same as unset, so the default applies. */
-export function unlessZero<K extends string, T>(
-  name: string,
+export function unlessZero<N extends string, K extends string, T, J>(
+  name: N,
   key: K,
-  value: Value<T>,
-): Field<{ [P in K]?: T | undefined }> {
+  value: Value<T, J>,
+): Field<Unset<K, T>, Member<N, J>> {
   const plain = optional(name, key, value);
   const isSet = (present: T | undefined): boolean => present !== undefined && !value.isZero(present);
   return {
@@ -131,5 +151,19 @@ export function unlessZero<K extends string, T>(
       plain.decode(message, json, path);
       if (!isSet(message[key])) delete message[key];
     },
+  };
+}
+
+/** A member that is read from requests, but never sent. */
+export const writeOnly = <M, J>({ decode }: Field<M, J>): Field<M, J> => ({ encode: () => {}, decode });
+
+/** A member that is sent unless `read` returns undefined, and ignored in requests. */
+export function readOnly<N extends string, M, J>(name: N, read: (message: M) => J | undefined): Field<M, Member<N, J>> {
+  return {
+    encode: (message, json) => {
+      const value = read(message);
+      if (value !== undefined) json[name] = value;
+    },
+    decode: () => {},
   };
 }

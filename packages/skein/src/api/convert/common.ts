@@ -1,5 +1,7 @@
 /** Members that several objects share: version and times, name and labels, drivers, platforms, resources. */
+
 import { create } from '@bufbuild/protobuf';
+import type * as api from '../../base/engine-api/index.ts';
 import type { Meta } from '../../base/swarmkit/gen/objects_pb.js';
 import { MetaSchema } from '../../base/swarmkit/gen/objects_pb.js';
 import {
@@ -13,7 +15,7 @@ import {
   VersionSchema,
 } from '../../base/swarmkit/gen/types_pb.js';
 import { isObject, member, typeError } from '../json.ts';
-import { always, type Field, field, inline, struct, table } from './codec.ts';
+import { always, field, inline, readOnly, struct, table } from './codec.ts';
 import { formatTime, int64, map, text, uint64, type Value } from './values.ts';
 
 export const version = table(VersionSchema, [field('Index', 'index', uint64)]);
@@ -21,18 +23,9 @@ export const version = table(VersionSchema, [field('Index', 'index', uint64)]);
 /** Version, CreatedAt and UpdatedAt: present in answers, ignored in requests. */
 export const meta = inline('meta', MetaSchema, [
   struct('Version', 'version', VersionSchema, version),
-  sentTime('CreatedAt', (message) => message.createdAt),
-  sentTime('UpdatedAt', (message) => message.updatedAt),
+  readOnly('CreatedAt', ({ createdAt }: Meta) => formatTime(createdAt)),
+  readOnly('UpdatedAt', ({ updatedAt }: Meta) => formatTime(updatedAt)),
 ]);
-
-function sentTime(name: string, read: (message: Meta) => Meta['createdAt']): Field<Meta> {
-  return {
-    encode: (message, json) => {
-      json[name] = formatTime(read(message));
-    },
-    decode: () => {},
-  };
-}
 
 /** Name and Labels of a spec. */
 export const annotations = inline('annotations', AnnotationsSchema, [
@@ -48,7 +41,7 @@ const named = table(NamedGenericResourceSchema, [field('Kind', 'kind', text), fi
 const discrete = table(DiscreteGenericResourceSchema, [field('Kind', 'kind', text), field('Value', 'value', int64)]);
 
 /** Docker's GenericResource: either NamedResourceSpec or DiscreteResourceSpec. */
-export const genericResource: Value<GenericResource> = {
+export const genericResource: Value<GenericResource, api.GenericResource> = {
   encode: ({ resource }) => {
     if (resource.case === 'namedResourceSpec') return { NamedResourceSpec: named.encode(resource.value) };
     if (resource.case === 'discreteResourceSpec') return { DiscreteResourceSpec: discrete.encode(resource.value) };

@@ -1,6 +1,8 @@
 /** Docker's ContainerSpec ↔ swarmkit's (moby daemon/cluster/convert/container.go). */
+
 import { create } from '@bufbuild/protobuf';
 import { type Duration, DurationSchema } from '@bufbuild/protobuf/wkt';
+import type * as api from '../../base/engine-api/index.ts';
 import { SkeinError } from '../../base/index.ts';
 import {
   ContainerSpec_DNSConfigSchema,
@@ -10,7 +12,6 @@ import {
 } from '../../base/swarmkit/gen/specs_pb.js';
 import {
   Privileges_AppArmorOpts_AppArmorMode as AppArmorMode,
-  type ConfigReference,
   ConfigReferenceSchema,
   type Privileges_CredentialSpec as CredentialSpec,
   FileTargetSchema,
@@ -24,13 +25,26 @@ import {
   Privileges_SeccompOpts_SeccompMode as SeccompMode,
   SecretReferenceSchema,
 } from '../../base/swarmkit/gen/types_pb.js';
-import { isObject, type JsonObject, member, typeError } from '../json.ts';
-import { always, type Field, field, optional, table, unlessZero } from './codec.ts';
+import { isObject, member, typeError } from '../json.ts';
+import {
+  always,
+  type Field,
+  field,
+  type JsonOf,
+  type Member,
+  optional,
+  table,
+  type Unset,
+  unlessZero,
+} from './codec.ts';
 import { mount } from './mount.ts';
 import { bytes, duration, flag, int32, int64, list, map, strings, text, uint32, type Value, words } from './values.ts';
 
 /** Shown unless it is zero, but always stored, as in dockerd. After a move, dockerd compares the stored specs. */
-function healthDuration<K extends string>(name: string, key: K): Field<{ [P in K]?: Duration | undefined }> {
+function healthDuration<N extends string, K extends string>(
+  name: N,
+  key: K,
+): Field<Unset<K, Duration>, Member<N, api.Int64>> {
   const { encode, decode } = unlessZero(name, key, duration);
   return {
     encode,
@@ -75,37 +89,36 @@ const secretReference = table(SecretReferenceSchema, [
   always('SecretName', 'secretName', text),
 ]);
 
-const configReference: Value<ConfigReference> = {
-  ...table(ConfigReferenceSchema, [
-    {
-      encode: ({ target }, json) => {
-        if (target.case === 'file') json.File = fileTarget.encode(target.value);
-        if (target.case === 'runtime') json.Runtime = {};
-      },
-      decode: (message, json, path) => {
-        const file = member(json, 'File');
-        const runtime = member(json, 'Runtime');
-        if (file === undefined && runtime === undefined) refuse('invalid Config: either File or Runtime should be set');
-        if (file !== undefined && runtime !== undefined) refuse('invalid Config: cannot specify both File and Runtime');
-        message.target =
-          file !== undefined
-            ? { case: 'file', value: fileTarget.decode(file, `${path}.File`) }
-            : { case: 'runtime', value: create(RuntimeTargetSchema) };
-      },
+const configReference = table(ConfigReferenceSchema, [
+  {
+    encode: ({ target }, json: { File?: JsonOf<typeof fileTarget>; Runtime?: api.Empty }) => {
+      if (target.case === 'file') json.File = fileTarget.encode(target.value);
+      if (target.case === 'runtime') json.Runtime = {};
     },
-    always('ConfigID', 'configId', text),
-    always('ConfigName', 'configName', text),
-  ]),
-};
+    decode: (message, json, path) => {
+      const file = member(json, 'File');
+      const runtime = member(json, 'Runtime');
+      if (file === undefined && runtime === undefined) refuse('invalid Config: either File or Runtime should be set');
+      if (file !== undefined && runtime !== undefined) refuse('invalid Config: cannot specify both File and Runtime');
+      message.target =
+        file !== undefined
+          ? { case: 'file', value: fileTarget.decode(file, `${path}.File`) }
+          : { case: 'runtime', value: create(RuntimeTargetSchema) };
+    },
+  },
+  always('ConfigID', 'configId', text),
+  always('ConfigName', 'configName', text),
+]);
 
 const credentialKinds = { Config: 'config', File: 'file', Registry: 'registry' } as const;
 
 /** Exactly one of Config, File and Registry; Docker sends '' for the other two. */
-const credentialSpec: Value<CredentialSpec> = {
-  encode: ({ source }) =>
-    Object.fromEntries(
-      Object.entries(credentialKinds).map(([name, kind]) => [name, source.case === kind ? source.value : '']),
-    ),
+const credentialSpec: Value<CredentialSpec, Record<keyof typeof credentialKinds, string>> = {
+  encode: ({ source }) => ({
+    Config: source.case === 'config' ? source.value : '',
+    File: source.case === 'file' ? source.value : '',
+    Registry: source.case === 'registry' ? source.value : '',
+  }),
   decode: (json, path) => {
     if (!isObject(json)) throw typeError(json, path, 'swarm.CredentialSpec');
     const given = Object.entries(credentialKinds).flatMap(([name, kind]) => {
@@ -161,11 +174,14 @@ const privileges = table(PrivilegesSchema, [
 ]);
 
 /** A pointer without omitempty: Docker sends null when it is not set. */
-function nullable<K extends string, T>(name: string, key: K, value: Value<T>) {
-  const plain = optional(name, key, value);
+function nullable<N extends string, K extends string, T, J>(
+  name: N,
+  key: K,
+  value: Value<T, J>,
+): Field<Unset<K, T>, Member<N, J | null>> {
   return {
-    ...plain,
-    encode: (message: { [P in K]?: T | undefined }, json: JsonObject) => {
+    decode: optional(name, key, value).decode,
+    encode: (message, json) => {
       const present: T | undefined = message[key];
       json[name] = present === undefined ? null : value.encode(present);
     },

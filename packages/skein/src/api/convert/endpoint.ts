@@ -1,11 +1,7 @@
 /** A service's endpoint: resolution mode, published ports, virtual IPs. */
 
 import { SkeinError } from '../../base/index.ts';
-import {
-  type Endpoint_VirtualIP,
-  Endpoint_VirtualIPSchema,
-  EndpointSchema,
-} from '../../base/swarmkit/gen/objects_pb.js';
+import { type Endpoint, Endpoint_VirtualIPSchema, EndpointSchema } from '../../base/swarmkit/gen/objects_pb.js';
 import {
   type EndpointSpec,
   EndpointSpecSchema,
@@ -18,7 +14,7 @@ import {
 } from '../../base/swarmkit/gen/types_pb.js';
 import { allPorts } from '../../swarm/spec/index.ts';
 
-import { type Field, field, struct, table } from './codec.ts';
+import { type Field, field, type JsonOf, type Member, optional, readOnly, struct, table } from './codec.ts';
 import { list, text, uint32, type Value, words } from './values.ts';
 
 /** The highest port number. dockerd accepts larger ones, but the port never works. */
@@ -55,7 +51,7 @@ export const portConfig = table(PortConfigSchema, [
 
 const plainPorts = field('Ports', 'ports', list(portConfig));
 /** Docker's API has one list. The service's labels show the scopes, and the manager derives them again from there. */
-const ports: Field<Pick<EndpointSpec, 'ports' | 'scopedPorts'>> = {
+const ports: Field<Pick<EndpointSpec, 'ports' | 'scopedPorts'>, Member<'Ports', JsonOf<typeof portConfig>[]>> = {
   encode: (message, json) => plainPorts.encode({ ports: allPorts(message) }, json),
   decode: plainPorts.decode,
 };
@@ -71,32 +67,22 @@ export const endpointSpec = table(EndpointSpecSchema, [
 
 const virtualIp = table(Endpoint_VirtualIPSchema, [field('NetworkID', 'networkId', text), field('Addr', 'addr', text)]);
 
+const plainIps = list(virtualIp);
 /** Traefik takes the last virtual IP of a network, and many servers listen on IPv4 only. So IPv6 comes first. */
-const virtualIps: Value<Endpoint_VirtualIP[]> = {
-  ...list(virtualIp),
-  encode: (all) =>
-    list(virtualIp).encode(all.toSorted((a, b) => Number(b.addr.includes(':')) - Number(a.addr.includes(':')))),
+const virtualIps: typeof plainIps = {
+  ...plainIps,
+  encode: (all) => plainIps.encode(all.toSorted((a, b) => Number(b.addr.includes(':')) - Number(a.addr.includes(':')))),
 };
 
 /** Docker prints an endpoint without a spec as `"Spec": {}`. */
 const optionalSpec = {
-  encode: (
-    message: { spec?: Parameters<typeof endpointSpec.encode>[0] | undefined },
-    json: Record<string, unknown>,
-  ) => {
-    json.Spec = message.spec === undefined ? {} : endpointSpec.encode(message.spec);
-  },
-  decode: struct('Spec', 'spec', EndpointSpecSchema, endpointSpec).decode,
+  ...readOnly('Spec', ({ spec }: Endpoint) => (spec === undefined ? {} : endpointSpec.encode(spec))),
+  decode: optional('Spec', 'spec', endpointSpec).decode,
 };
 
-const endpointTable = table(EndpointSchema, [optionalSpec, ports, field('VirtualIPs', 'virtualIps', virtualIps)]);
-
-export const endpoint = {
-  encode: (
-    message: { endpoint?: Parameters<typeof endpointTable.encode>[0] | undefined },
-    json: Record<string, unknown>,
-  ) => {
-    json.Endpoint = message.endpoint === undefined ? { Spec: {} } : endpointTable.encode(message.endpoint);
-  },
-  decode: struct('Endpoint', 'endpoint', EndpointSchema, endpointTable).decode,
-};
+export const endpoint = struct(
+  'Endpoint',
+  'endpoint',
+  EndpointSchema,
+  table(EndpointSchema, [optionalSpec, ports, field('VirtualIPs', 'virtualIps', virtualIps)]),
+);

@@ -38,7 +38,7 @@ const mountType = words(
 );
 
 /** Omitted if it is the default, as in dockerd's conversion for the swarm. */
-const consistency: Value<Consistency> = {
+const consistency: Value<Consistency, string> = {
   ...words(
     {
       default: Consistency.DEFAULT,
@@ -52,8 +52,8 @@ const consistency: Value<Consistency> = {
 };
 
 /** swarmkit stores this list of lists as JSON text (convert/container.go tmpfsOptionsToGRPC). */
-const tmpfsOptions: Value<string> = {
-  encode: (value) => JSON.parse(value) as unknown,
+const tmpfsOptions: Value<string, string[][]> = {
+  encode: (value) => JSON.parse(value),
   decode: (json, path) => JSON.stringify(list(strings).decode(json, path)),
   isZero: (value) => value === '' || value === 'null' || value === '[]',
 };
@@ -65,7 +65,7 @@ const tmpfs = table(Mount_TmpfsOptionsSchema, [
 ]);
 
 /** swarmkit has no image mounts. */
-const noImageOptions: Field<unknown> = {
+const noImageOptions: Field<unknown, object> = {
   encode: () => undefined,
   decode: (_message, json) => {
     if (member(json, 'ImageOptions'))

@@ -10,8 +10,9 @@ import {
   IPAMConfigSchema,
   IPAMOptionsSchema,
 } from '../../base/swarmkit/gen/types_pb.js';
-import { always, type Field, field, optional, struct, table } from './codec.ts';
+import { always, type Field, field, type Member, optional, readOnly, struct, table } from './codec.ts';
 import { annotations, driver, meta } from './common.ts';
+import type { IpamConfig, NetworkCreateBody } from './node-network.ts';
 import { flag, list, strings, text } from './values.ts';
 
 const ipamConfig = table(IPAMConfigSchema, [
@@ -25,14 +26,6 @@ const ipam = table(IPAMOptionsSchema, [
   field('Configs', 'configs', list(ipamConfig)),
 ]);
 
-const configFromAndScope: Field<NetworkSpec> = {
-  encode: ({ configFrom }, json) => {
-    if (configFrom.case === 'network') json.ConfigFrom = { Network: configFrom.value };
-    json.Scope = 'swarm';
-  },
-  decode: () => {},
-};
-
 const networkSpec = table(NetworkSpecSchema, [
   annotations,
   optional('DriverConfiguration', 'driverConfig', driver),
@@ -41,7 +34,10 @@ const networkSpec = table(NetworkSpecSchema, [
   field('Attachable', 'attachable', flag),
   field('Ingress', 'ingress', flag),
   optional('IPAMOptions', 'ipam', ipam),
-  configFromAndScope,
+  readOnly('ConfigFrom', ({ configFrom }: NetworkSpec) =>
+    configFrom.case === 'network' ? { Network: configFrom.value } : undefined,
+  ),
+  readOnly('Scope', () => 'swarm'),
 ]);
 
 const network = table(NetworkSchema, [
@@ -56,7 +52,7 @@ const network = table(NetworkSchema, [
  * Docker shows one address for each attachment. Clients take the first or, like Traefik, the last one, and many servers
  * listen on IPv4 only. So IPv6 addresses have a member of their own.
  */
-const addresses: Field<{ addresses: string[] }> = {
+const addresses: Field<{ addresses: string[] }, Member<'Addresses' | 'IPv6Addresses', string[]>> = {
   encode: (message, json) => {
     const { ipv4, ipv6 } = Object.groupBy(message.addresses, (address) => (address.includes(':') ? 'ipv6' : 'ipv4'));
     if (message.addresses.length > 0) json.Addresses = ipv4 ?? ipv6;
@@ -71,33 +67,8 @@ export const networkAttachment = table(NetworkAttachmentSchema, [
   addresses,
 ]);
 
-/** The validated body of a POST /networks/create for a swarm network. */
-export interface NetworkCreate {
-  readonly Name: string;
-  readonly Driver: string;
-  readonly EnableIPv6: boolean;
-  readonly Internal: boolean;
-  readonly Attachable: boolean;
-  readonly Ingress: boolean;
-  readonly IPAM: NetworkCreateIpam | undefined;
-  readonly Options: Readonly<Record<string, string>>;
-  readonly Labels: Readonly<Record<string, string>>;
-  /** The config-only network that each node takes the settings from. */
-  readonly ConfigFrom?: { readonly Network: string } | undefined;
-}
-export interface NetworkCreateIpam {
-  readonly Driver: string;
-  readonly Options: Readonly<Record<string, string>>;
-  readonly Config: readonly {
-    readonly Subnet: string;
-    readonly IPRange: string;
-    readonly Gateway: string;
-    readonly AuxiliaryAddresses: Readonly<Record<string, string>>;
-  }[];
-}
-
 /** @returns the spec for the manager (convert.BasicNetworkCreateToGRPC). */
-export function networkCreateToSpec(body: NetworkCreate): NetworkSpec {
+export function networkCreateToSpec(body: Omit<NetworkCreateBody, 'Scope' | 'ConfigOnly'>): NetworkSpec {
   return create(NetworkSpecSchema, {
     annotations: { name: body.Name, labels: { ...body.Labels } },
     driverConfig: { name: body.Driver, options: { ...body.Options } },
@@ -114,7 +85,7 @@ export function networkCreateToSpec(body: NetworkCreate): NetworkSpec {
 }
 
 /** @returns the spec of one requested subnet. */
-export function ipamConfigToSpec(config: NetworkCreateIpam['Config'][number]): IPAMConfig {
+export function ipamConfigToSpec(config: IpamConfig): IPAMConfig {
   return create(IPAMConfigSchema, {
     subnet: config.Subnet,
     range: config.IPRange,

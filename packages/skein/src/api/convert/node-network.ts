@@ -31,7 +31,7 @@ export const networkCreateBody = goStruct({
 });
 
 export type NetworkCreateBody = Omit<z.infer<typeof networkCreateBody>, 'EnableIPv6'> & { EnableIPv6: boolean };
-type IpamConfig = NonNullable<NetworkCreateBody['IPAM']>['Config'][number];
+export type IpamConfig = NonNullable<NetworkCreateBody['IPAM']>['Config'][number];
 
 /** Docker's default for networks that do not say whether they have IPv6. */
 const ipv6Option = 'com.docker.network.enable_ipv6';

@@ -1,15 +1,13 @@
 /** Docker's Secret and Config ↔ swarmkit's. A secret's data is accepted but never sent. */
 import { ConfigSchema, SecretSchema } from '../../base/swarmkit/gen/objects_pb.js';
 import { ConfigSpecSchema, SecretSpecSchema } from '../../base/swarmkit/gen/specs_pb.js';
-import { always, field, optional, struct, table } from './codec.ts';
+import { always, field, optional, struct, table, writeOnly } from './codec.ts';
 import { annotations, driver, meta } from './common.ts';
 import { bytes, text } from './values.ts';
 
-const dataTaken = { ...field('Data', 'data', bytes), encode: () => {} };
-
 export const secretSpec = table(SecretSpecSchema, [
   annotations,
-  dataTaken,
+  writeOnly(field('Data', 'data', bytes)),
   optional('Driver', 'driver', driver),
   optional('Templating', 'templating', driver),
 ]);

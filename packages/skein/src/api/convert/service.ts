@@ -1,5 +1,7 @@
 /** Docker's Service and ServiceSpec ↔ swarmkit's (moby daemon/cluster/convert/service.go). */
+
 import { create } from '@bufbuild/protobuf';
+import type * as api from '../../base/engine-api/index.ts';
 import { SkeinError } from '../../base/index.ts';
 import { ServiceSchema } from '../../base/swarmkit/gen/objects_pb.js';
 import {
@@ -13,6 +15,7 @@ import {
 } from '../../base/swarmkit/gen/specs_pb.js';
 import {
   UpdateConfig_FailureAction as FailureAction,
+  type JobStatus,
   JobStatusSchema,
   UpdateConfigSchema,
   UpdateConfig_UpdateOrder as UpdateOrder,
@@ -21,7 +24,7 @@ import {
   VersionSchema,
 } from '../../base/swarmkit/gen/types_pb.js';
 import { isObject, type JsonObject, member, typeError } from '../json.ts';
-import { always, type Field, field, optional, struct, table, unlessZero } from './codec.ts';
+import { always, type Field, field, type Member, optional, readOnly, struct, table, unlessZero } from './codec.ts';
 import { annotations, meta, version } from './common.ts';
 import { endpoint, endpointSpec } from './endpoint.ts';
 import { networkAttachmentConfig, taskTemplate } from './task-spec.ts';
@@ -57,18 +60,9 @@ const replicatedJob = table(ReplicatedJobSchema, [
 ]);
 
 /** One of four modes; the default is one replica. */
-const mode: Field<ServiceSpec> = {
+const mode: Field<ServiceSpec, Member<'Mode', api.ServiceMode>> = {
   encode: ({ mode }, json) => {
-    json.Mode =
-      mode.case === 'replicated'
-        ? { Replicated: replicated.encode(mode.value) }
-        : mode.case === 'global'
-          ? { Global: {} }
-          : mode.case === 'replicatedJob'
-            ? { ReplicatedJob: replicatedJob.encode(mode.value) }
-            : mode.case === 'globalJob'
-              ? { GlobalJob: {} }
-              : {};
+    json.Mode = encodeMode(mode);
   },
   decode: (spec, json, path) => {
     const given = member(json, 'Mode') ?? {};
@@ -76,6 +70,12 @@ const mode: Field<ServiceSpec> = {
     spec.mode = decodeMode(given, `${path}.Mode`);
   },
 };
+
+function encodeMode(mode: ServiceSpec['mode']): api.ServiceMode {
+  if (mode.case === 'replicated') return { Replicated: replicated.encode(mode.value) };
+  if (mode.case === 'replicatedJob') return { ReplicatedJob: replicatedJob.encode(mode.value) };
+  return mode.case === 'global' ? { Global: {} } : mode.case === 'globalJob' ? { GlobalJob: {} } : {};
+}
 
 function decodeMode(given: JsonObject, path: string): ServiceSpec['mode'] {
   const kinds = ['Replicated', 'Global', 'ReplicatedJob', 'GlobalJob'] as const;
@@ -103,13 +103,10 @@ function decodeMode(given: JsonObject, path: string): ServiceSpec['mode'] {
 }
 
 /** `Networks` of the service itself, used by API versions before 1.25. */
-const oldNetworks: Field<ServiceSpec> = {
+const oldNetworks: Field<ServiceSpec, Member<'TaskTemplate', Pick<api.TaskSpec, 'Networks'>>> = {
   encode: ({ task, networks }, json) => {
     if (networks.length > 0 && (task?.networks.length ?? 0) === 0) {
-      json.TaskTemplate = {
-        ...(json.TaskTemplate as JsonObject),
-        Networks: list(networkAttachmentConfig).encode(networks),
-      };
+      json.TaskTemplate = { ...json.TaskTemplate, Networks: list(networkAttachmentConfig).encode(networks) };
     }
   },
   decode: (spec, json, path) => {
@@ -123,7 +120,7 @@ export const serviceSpec = table(ServiceSpecSchema, [
   annotations,
   {
     ...struct('TaskTemplate', 'task', TaskSpecSchema, taskTemplate),
-    decode: (spec, json, path) => {
+    decode: (spec: ServiceSpec, json: JsonObject, path: string) => {
       spec.task = taskTemplate.decode(member(json, 'TaskTemplate') ?? {}, `${path}.TaskTemplate`);
     },
   },
@@ -158,9 +155,7 @@ const updateStatus = table(UpdateStatusSchema, [
 const jobStatus = table(JobStatusSchema, [
   struct('JobIteration', 'jobIteration', VersionSchema, version),
   {
-    encode: ({ lastExecution }, json) => {
-      json.LastExecution = formatTime(lastExecution);
-    },
+    ...readOnly('LastExecution', ({ lastExecution }: JobStatus) => formatTime(lastExecution)),
     decode: optional('LastExecution', 'lastExecution', time).decode,
   },
 ]);

@@ -1,3 +1,4 @@
+import type * as api from '../../base/engine-api/index.ts';
 import { SkeinError } from '../../base/index.ts';
 import { type ContainerSpec, type TaskSpec, TaskSpecSchema } from '../../base/swarmkit/gen/specs_pb.js';
 import {
@@ -10,8 +11,8 @@ import {
   RestartPolicySchema,
   SpreadOverSchema,
 } from '../../base/swarmkit/gen/types_pb.js';
-import { isObject, type JsonObject, member } from '../json.ts';
-import { always, type Field, field, optional, table } from './codec.ts';
+import { isObject, member } from '../json.ts';
+import { always, type Field, field, type JsonOf, type Member, optional, readOnly, table } from './codec.ts';
 import { driver, genericResource, platform } from './common.ts';
 import { containerSpec } from './container.ts';
 import { duration, int64, list, map, strings, text, uint64, wide, words } from './values.ts';
@@ -38,13 +39,14 @@ const resources = table(ResourceRequirementsSchema, [
 ]);
 
 /** Resources, including Limits.Pids, which swarmkit keeps in the container spec. */
-const resourcesWithPids: Field<TaskSpec> = {
+const resourcesWithPids: Field<
+  TaskSpec,
+  Member<'Resources', JsonOf<typeof resources> & { Limits?: { Pids?: api.Int64 } }>
+> = {
   encode: (spec, json) => {
     if (spec.resources !== undefined) json.Resources = resources.encode(spec.resources);
     const pids = containerOf(spec)?.pidsLimit ?? 0n;
-    if (pids === 0n) return;
-    const outer = (json.Resources ?? {}) as JsonObject;
-    json.Resources = { ...outer, Limits: { ...(outer.Limits as JsonObject | undefined), Pids: wide(pids) } };
+    if (pids !== 0n) json.Resources = { ...json.Resources, Limits: { ...json.Resources?.Limits, Pids: wide(pids) } };
   },
   decode: (spec, json, path) => {
     const found = member(json, 'Resources');
@@ -68,7 +70,7 @@ function containerOf(spec: TaskSpec): ContainerSpec | undefined {
 
 const restartPolicy = table(RestartPolicySchema, [
   {
-    encode: ({ condition }, json) => {
+    encode: ({ condition }, json: Member<'Condition', string>) => {
       json.Condition = restartWords.encode(condition);
     },
     decode: (message, json, path) => {
@@ -103,7 +105,10 @@ export const networkAttachmentConfig = table(NetworkAttachmentConfigSchema, [
 ]);
 
 /** The container spec. Plugin and attachment runtimes are rejected: Skein runs containers only. */
-const runtime: Field<TaskSpec> = {
+const runtime: Field<
+  TaskSpec,
+  Member<'ContainerSpec', JsonOf<typeof containerSpec>> & Pick<api.TaskSpec, 'NetworkAttachmentSpec'>
+> = {
   encode: (spec, json) => {
     if (spec.runtime.case === 'container') json.ContainerSpec = containerSpec.encode(spec.runtime.value);
     if (spec.runtime.case === 'attachment') {
@@ -120,7 +125,7 @@ const runtime: Field<TaskSpec> = {
   },
 };
 
-const taskFields: readonly Field<TaskSpec>[] = [
+const taskFields = [
   runtime,
   resourcesWithPids,
   optional('RestartPolicy', 'restart', restartPolicy),
@@ -128,27 +133,19 @@ const taskFields: readonly Field<TaskSpec>[] = [
   field('Networks', 'networks', list(networkAttachmentConfig)),
   optional('LogDriver', 'logDriver', driver),
   always('ForceUpdate', 'forceUpdate', uint64),
-];
+] as const;
 
 /** A task's own spec, as inspecting a task shows it. */
 export const taskSpec = table(TaskSpecSchema, [
   ...taskFields,
-  {
-    encode: ({ runtime }, json) => {
-      if (runtime.case === 'attachment') json.Runtime = 'attachment';
-    },
-    decode: () => {},
-  },
+  readOnly('Runtime', ({ runtime }: TaskSpec) => (runtime.case === 'attachment' ? runtime.case : undefined)),
 ]);
 
 /** A service's task template, which also names its runtime (convert.serviceSpecFromGRPC). */
 export const taskTemplate = table(TaskSpecSchema, [
   ...taskFields,
-  {
-    encode: ({ runtime }, json) => {
-      if (runtime.case === 'container') json.Runtime = 'container';
-      if (runtime.case === 'generic') json.Runtime = runtime.value.kind;
-    },
-    decode: () => {},
-  },
+  readOnly('Runtime', ({ runtime }: TaskSpec) => {
+    if (runtime.case === 'generic') return runtime.value.kind;
+    return runtime.case === 'container' ? runtime.case : undefined;
+  }),
 ]);

@@ -5,11 +5,11 @@ import {
   ContainerStatusSchema,
   PortStatusSchema,
   TaskState,
+  type TaskStatus,
   TaskStatusSchema,
-  VersionSchema,
   VolumeAttachmentSchema,
 } from '../../base/swarmkit/gen/types_pb.js';
-import { always, field, optional, struct, table } from './codec.ts';
+import { always, field, optional, readOnly, struct, table } from './codec.ts';
 import { annotations, genericResource, meta, version } from './common.ts';
 import { portConfig } from './endpoint.ts';
 import { networkAttachment } from './network.ts';
@@ -42,12 +42,7 @@ const containerStatus = table(ContainerStatusSchema, [
 ]);
 
 const status = table(TaskStatusSchema, [
-  {
-    encode: ({ timestamp }, json) => {
-      json.Timestamp = formatTime(timestamp);
-    },
-    decode: () => {},
-  },
+  readOnly('Timestamp', ({ timestamp }: TaskStatus) => formatTime(timestamp)),
   field('State', 'state', state),
   field('Message', 'message', text),
   field('Err', 'err', text),
@@ -72,7 +67,7 @@ export const task = table(TaskSchema, [
   field('DesiredState', 'desiredState', state),
   field('NetworksAttachments', 'networks', list(networkAttachment)),
   field('GenericResources', 'assignedGenericResources', list(genericResource)),
-  optional('JobIteration', 'jobIteration', table(VersionSchema, version.fields)),
+  optional('JobIteration', 'jobIteration', version),
   field(
     'Volumes',
     'volumes',

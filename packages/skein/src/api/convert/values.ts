@@ -1,12 +1,13 @@
 /** Converters for single values: Docker's JSON ↔ the field of a swarmkit message. */
 import { create } from '@bufbuild/protobuf';
 import { type Duration, DurationSchema, type Timestamp, TimestampSchema } from '@bufbuild/protobuf/wkt';
+import type { Int64 } from '../../base/engine-api/index.ts';
 import { SkeinError } from '../../base/index.ts';
 import { isObject, typeError } from '../json.ts';
 
-/** A converter. `path` names the value in errors: `ServiceSpec.TaskTemplate.ForceUpdate`. */
-export interface Value<T> {
-  readonly encode: (value: T) => unknown;
+/** Converts between `T` and JSON of the type `J`. `path` names the value in errors: `ServiceSpec.TaskTemplate.ForceUpdate`. */
+export interface Value<T, J = T> {
+  readonly encode: (value: T) => J;
   readonly decode: (json: unknown, path: string) => T;
   /** Whether this is Go's zero value, which is omitted unless the field is `always` sent. */
   readonly isZero: (value: T) => boolean;
@@ -56,7 +57,7 @@ export const float: Value<number> = {
   isZero: (value) => value === 0,
 };
 
-function long(goType: string, lowest: bigint, highest: bigint): Value<bigint> {
+function long(goType: string, lowest: bigint, highest: bigint): Value<bigint, Int64> {
   return {
     encode: wide,
     decode: (json, path) => {
@@ -71,13 +72,13 @@ export const uint64 = long('uint64', 0n, 2n ** 64n - 1n);
 export const int64 = long('int64', -(2n ** 63n), 2n ** 63n - 1n);
 
 /** @returns a number if it is exact, else the bigint (`stringify` prints all its digits). */
-export function wide(value: bigint): number | bigint {
+export function wide(value: bigint): Int64 {
   const number = Number(value);
   return Number.isSafeInteger(number) ? number : value;
 }
 
 /** google.protobuf.Duration ↔ nanoseconds (Go's time.Duration). */
-export const duration: Value<Duration> = {
+export const duration: Value<Duration, Int64> = {
   encode: (value) => wide(value.seconds * nanosecondsPerSecond + BigInt(value.nanos)),
   decode: (json, path) => {
     const nanoseconds = int64.decode(json, path);
@@ -93,7 +94,7 @@ export const duration: Value<Duration> = {
 export const zeroTime = '0001-01-01T00:00:00Z';
 
 /** google.protobuf.Timestamp ↔ RFC 3339 with up to nine decimals, without trailing zeros. */
-export const time: Value<Timestamp> = {
+export const time: Value<Timestamp, string> = {
   encode: formatTime,
   decode: (json, path) => {
     const match = /^(.*:\d{2})(?:\.(\d{1,9}))?(Z|[-+]\d{2}:\d{2})$/.exec(text.decode(json, path));
@@ -115,7 +116,7 @@ export function formatTime(value: Timestamp | undefined): string {
 }
 
 /** bytes ↔ base64, as Go encodes []byte. */
-export const bytes: Value<Uint8Array> = {
+export const bytes: Value<Uint8Array, string> = {
   encode: (value) => Buffer.from(value).toString('base64'),
   decode: (json, path) => {
     const encoded = text.decode(json, path);
@@ -132,7 +133,7 @@ export const bytes: Value<Uint8Array> = {
 const withoutPadding = (base64: string): string => base64.replace(/(?<!=)=+$/, '');
 
 /** bytes ↔ UTF-8 text (PEM). */
-export const bytesAsText: Value<Uint8Array> = {
+export const bytesAsText: Value<Uint8Array, string> = {
   encode: (value) => Buffer.from(value).toString('utf8'),
   decode: (json, path) => new Uint8Array(Buffer.from(text.decode(json, path))),
   isZero: (value) => value.length === 0,
@@ -148,7 +149,7 @@ export const map: Value<{ [key: string]: string }> = {
   isZero: (value) => Object.keys(value).length === 0,
 };
 
-export function list<T>(element: Value<T>): Value<T[]> {
+export function list<T, J>(element: Value<T, J>): Value<T[], J[]> {
   return {
     encode: (value) => value.map((member) => element.encode(member)),
     decode: (json, path) =>
@@ -169,7 +170,7 @@ export const strings: Value<string[]> = {
 export function words<E extends number>(
   table: Readonly<Record<string, E>>,
   complaint: (word: string) => string,
-): Value<E> {
+): Value<E, string> {
   const byNumber = new Map(Object.entries(table).map(([word, number]) => [number, word]));
   return {
     encode: (value) => byNumber.get(value) ?? '',

@@ -1,5 +1,7 @@
 /** `docker cp`, `docker diff` and `docker stats`. */
+
 import { setTimeout as sleep } from 'node:timers/promises';
+import type * as api from '../../base/engine-api/index.ts';
 import { jsonText } from '../../base/index.ts';
 import type { ContainerStats } from '../../runtime/container/types.ts';
 import { invalid } from '../errors.ts';
@@ -59,14 +61,14 @@ function pathOf(call: Call): string {
 }
 
 /** Without `stream` there is one answer. It compares two samples unless `one-shot` is set. */
-async function stats({ runtime }: Engine, id: string, call: Call): Promise<Reply> {
+async function stats({ runtime }: Engine, id: string, call: Call): Promise<Reply<api.ContainerStats>> {
   const follows = flagParameter(call, 'stream', true);
   if (follows && flagParameter(call, 'one-shot')) throw invalid('cannot have stream=true and one-shot=true');
   const look = async () => {
     const [container, stats] = [await runtime.inspect(id), await runtime.stats(id)];
-    const json = (before?: ContainerStats) => ({
+    const json = (before?: ContainerStats): api.ContainerStats => ({
       ...statsJson(container, stats, before),
-      ...(call.apiVersion >= api52 && { os_type: 'linux' }),
+      os_type: call.apiVersion >= api52 ? 'linux' : undefined,
     });
     return { stats, json };
   };

@@ -1,5 +1,7 @@
 /** /containers: list, inspect, create, start, stop and other actions. */
+
 import type { Writable } from 'node:stream';
+import type * as api from '../../base/engine-api/index.ts';
 import { jsonText, loadExisting, SkeinError } from '../../base/index.ts';
 import { signalNumber } from '../../runtime/container/index.ts';
 import type { LogEntry, WaitCondition } from '../../runtime/container/types.ts';
@@ -111,7 +113,7 @@ export function containerRoutes(engine: Engine): Route[] {
   ];
 }
 
-async function createContainer(engine: Engine, call: Call): Promise<Reply> {
+async function createContainer(engine: Engine, call: Call): Promise<Reply<api.PostAnswer<'/containers/create'>>> {
   const { standalone, runtime } = engine;
   const body = await call.json();
   const outside = ['hostconfig', 'networkingconfig'];
@@ -141,7 +143,7 @@ async function createContainer(engine: Engine, call: Call): Promise<Reply> {
 }
 
 /** Removes stopped containers, also those of tasks that have ended. */
-async function prune({ runtime, standalone, logger, events }: Engine, call: Call): Promise<Reply> {
+async function prune({ runtime, standalone, logger, events }: Engine, call: Call): Promise<Reply<api.Pruned>> {
   const filters = parseFilters(call.query.get('filters'), pruneFilters);
   const until = untilOf(filters);
   const deleted: string[] = [];
@@ -199,7 +201,11 @@ const updateBody = goStruct({
 const pidsLimitSince = 40;
 
 /** Values that are zero or empty stay unchanged, except for `PidsLimit` (moby container/container_unix.go: UpdateContainer). */
-async function update({ runtime, standalone }: Engine, id: string, call: Call): Promise<Reply> {
+async function update(
+  { runtime, standalone }: Engine,
+  id: string,
+  call: Call,
+): Promise<Reply<api.PostAnswer<'/containers/:id/update'>>> {
   if (!standalone.has(id)) throw taskContainerError(id, '--limit-cpu and --limit-memory');
   const body = await call.json();
   rejectUnsupportedFields('container update', body);
@@ -250,14 +256,15 @@ export function terminalSize(call: Call): { rows: number; columns: number } {
 }
 
 /** The headers are sent at once to tell the client that the wait has begun. */
-function wait({ runtime, standalone }: Engine, id: string, call: Call): Reply {
+function wait({ runtime, standalone }: Engine, id: string, call: Call): Reply<never> {
   const condition = call.query.get('condition') || 'not-running';
   if (!isWaitCondition(condition)) throw invalid(`invalid condition: "${condition}"`);
   return stream('application/json', async (response, signal) => {
     const { exitCode, error } = await runtime.wait(id, condition, signal);
     await standalone.released(id);
     if (signal.aborted) return;
-    response.write(`${jsonText({ StatusCode: exitCode, ...(error === '' ? {} : { Error: { Message: error } }) })}\n`);
+    const exit: api.ContainerExit = { StatusCode: exitCode, Error: error === '' ? undefined : { Message: error } };
+    response.write(`${jsonText(exit)}\n`);
   });
 }
 

@@ -1,4 +1,5 @@
 /** /images and /distribution. */
+import type * as api from '../../base/engine-api/index.ts';
 import { errorText, SkeinError } from '../../base/index.ts';
 import { bestPlatform, decodeRegistryAuth } from '../../runtime/container/index.ts';
 import type { CommitOptions, ImageSummary, RegistryAuth } from '../../runtime/container/types.ts';
@@ -104,7 +105,7 @@ function splitAction(call: Call): [name: string, action: string] {
   return at < 0 ? ['', rest] : [rest.slice(0, at), rest.slice(at + 1)];
 }
 
-async function readImage({ runtime }: Engine, call: Call): Promise<Reply> {
+async function readImage({ runtime }: Engine, call: Call): Promise<Reply<api.Image | api.ImageLayer[]>> {
   const [name, action] = splitAction(call);
   const platform = platformParameter(call);
   if (platform !== '' && ['json', 'history'].includes(action)) await runtime.images.requirePlatform(name, platform);
@@ -136,7 +137,7 @@ async function pushImage(runtime: Engine['runtime'], name: string, call: Call): 
   return await progress(runtime.images.push(reference, { signal: call.signal, ...(auth && { auth }) }));
 }
 
-async function commit({ runtime }: Engine, call: Call): Promise<Reply> {
+async function commit({ runtime }: Engine, call: Call): Promise<Reply<api.PostAnswer<'/commit'>>> {
   const body = await call.json();
   const text = (name: string): string => call.query.get(name) ?? '';
   const Id = await runtime.commit(runtime.find(text('container')), {
@@ -158,7 +159,11 @@ function imageConfig(body: object): NonNullable<CommitOptions['config']> {
   return { ...containerConfig(decodeBody(containerCreateBody, body, 'Config')), OnBuild };
 }
 
-async function saveImages({ runtime }: Pick<Engine, 'runtime'>, call: Call, names: readonly string[]): Promise<Reply> {
+async function saveImages(
+  { runtime }: Pick<Engine, 'runtime'>,
+  call: Call,
+  names: readonly string[],
+): Promise<Reply<never>> {
   for (const platform of platformParameters(call))
     for (const name of names) await runtime.images.requirePlatform(name, platform);
   // `base` is Skein's own, for the way back of a migration.
@@ -213,7 +218,7 @@ async function writeImage(engine: Engine, call: Call): Promise<Reply> {
 }
 
 /** Removes untagged images, or with `dangling=false` all images without a container. Services keep their local images. */
-async function pruneImages({ runtime, imagePins, events }: Engine, call: Call): Promise<Reply> {
+async function pruneImages({ runtime, imagePins, events }: Engine, call: Call): Promise<Reply<api.Pruned>> {
   const filters = parseFilters(call.query.get('filters'), [...pruneFilters, 'dangling']);
   const until = untilOf(filters);
   const all = booleanFilter(filters, 'dangling') === false;

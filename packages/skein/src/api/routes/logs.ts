@@ -112,7 +112,7 @@ async function* clusterLines(
   }
 }
 
-function lines(call: Call, query: LogQuery, tty: boolean, shown: AsyncIterable<LogLine>): Reply {
+function lines(call: Call, query: LogQuery, tty: boolean, shown: AsyncIterable<LogLine>): Reply<never> {
   const writeLines: StreamWriter = async (response, signal) => {
     try {
       for await (const line of shown) {

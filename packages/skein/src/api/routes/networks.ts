@@ -1,5 +1,6 @@
 /** /networks: list, inspect, create, remove, connect, disconnect and prune. */
 
+import type * as api from '../../base/engine-api/index.ts';
 import { SkeinError } from '../../base/index.ts';
 import type { EndpointRequest, NodeDriverName } from '../../net/sandbox/types.ts';
 import type { Filters } from '../../runtime/container/types.ts';
@@ -7,7 +8,7 @@ import { leaderTimeoutMs, NotLeader } from '../../swarm/manager/index.ts';
 import { rejectUnsupportedFields } from '../compatibility/reject.ts';
 import { endpointSettings } from '../convert/container-body.ts';
 import { endpointRequest } from '../convert/container-create.ts';
-import { type NetworkCreate, networkCreateToSpec } from '../convert/network.ts';
+import { networkCreateToSpec } from '../convert/network.ts';
 import {
   checkConfigReferences,
   checkSubnets,
@@ -48,8 +49,10 @@ const gatewayName = 'docker_gwbridge';
 const workerCreates =
   'Cannot create a multi-host network from a worker node. Please create the network from a manager node.';
 
+type Created = api.PostAnswer<'/networks/create'>;
+
 export function networkRoutes(engine: Engine): Route[] {
-  const list = async (call: Call): Promise<Reply> => {
+  const list = async (call: Call): Promise<Reply<api.Network[]>> => {
     const filters = parseFilters(call.query.get('filters'), networkFilters);
     const [hasId, isNamed] = await Promise.all([nameMatcher(filters, 'id'), nameMatcher(filters, 'name')]);
     return json(
@@ -60,7 +63,7 @@ export function networkRoutes(engine: Engine): Route[] {
   };
   return [
     get('/networks', list),
-    get('/networks/', list),
+    { ...get('/networks', list), path: '/networks/' },
     get('/networks/:id', (call) => inspect(engine, call)),
     post('/networks/create', (call) => createNetwork(engine, call)),
     // Another manager never means a network of this host, which may have the same name.
@@ -147,7 +150,7 @@ async function disconnect(engine: Engine, call: Call): Promise<Reply> {
 }
 
 /** Removes unused networks: those of this host, and on a manager those of the swarm. */
-async function prune(engine: Engine, call: Call): Promise<Reply> {
+async function prune(engine: Engine, call: Call): Promise<Reply<api.Pruned>> {
   const filters = parseFilters(call.query.get('filters'), pruneFilters);
   const until = untilOf(filters);
   const deleted: string[] = [];
@@ -198,7 +201,7 @@ function typeMatches(view: NetworkView, type: string): boolean {
   throw unclassified(`invalid filter: 'type'='${type}'`);
 }
 
-function inspect(engine: Engine, call: Call): Reply {
+function inspect(engine: Engine, call: Call): Reply<api.Network> {
   const scope = call.query.get('scope') ?? '';
   const verbose = flagParameter(call, 'verbose');
   const term = pathParameter(call, 'id');
@@ -206,7 +209,7 @@ function inspect(engine: Engine, call: Call): Reply {
   const view = ofSwarm ?? findNetwork(engine, term, scope);
   return json({
     ...networkDetails(view),
-    ...(call.apiVersion >= api52 && { Status: networkStatus(engine, view) }),
+    Status: call.apiVersion >= api52 ? networkStatus(engine, view) : undefined,
     ...encryptionDetails(engine, view),
     ...(verbose && view.scope === 'swarm' && networkServices(engine, view.id)),
   });
@@ -227,7 +230,7 @@ function findNetwork(engine: Engine, term: string, scope = ''): NetworkView {
   return found;
 }
 
-async function createNetwork(engine: Engine, call: Call): Promise<Reply> {
+async function createNetwork(engine: Engine, call: Call): Promise<Reply<Created>> {
   const given = await call.json();
   rejectUnsupportedFields('network create', given);
   const body = withIpv6(decodeBody(networkCreateBody, given, 'NetworkCreateRequest'));
@@ -270,7 +273,11 @@ async function createNetwork(engine: Engine, call: Call): Promise<Reply> {
 const hasConfig = ({ nodeNetworks }: Engine, wanted: string): boolean =>
   nodeNetworks.configs.list().some(({ name }) => name === wanted);
 
-async function createNodeNetwork(engine: Engine, body: NetworkCreateBody, driver: NodeDriverName): Promise<Reply> {
+async function createNodeNetwork(
+  engine: Engine,
+  body: NetworkCreateBody,
+  driver: NodeDriverName,
+): Promise<Reply<Created>> {
   if (body.Ingress) throw new SkeinError('PermissionDenied', 'Ingress network can only be global scope network');
   const request = {
     ...nodeNetworkConfig(body),
@@ -285,7 +292,7 @@ async function createNodeNetwork(engine: Engine, body: NetworkCreateBody, driver
   return json({ Id: id, Warning: idleSettings(body, driver) }, 201);
 }
 
-function createSwarmNetwork(engine: Engine, body: NetworkCreate): Reply {
+function createSwarmNetwork(engine: Engine, body: NetworkCreateBody): Reply<Created> {
   const { localNodeState, controlAvailable } = engine.swarm.status();
   if (localNodeState === 'active' && !controlAvailable) throw new SkeinError('PermissionDenied', workerCreates);
   const network = managerOf(engine).createNetwork(networkCreateToSpec(body));

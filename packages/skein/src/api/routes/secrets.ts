@@ -5,6 +5,7 @@ import type { ConfigSpec, SecretSpec } from '../../base/swarmkit/gen/specs_pb.js
 import type { Filters } from '../../runtime/container/types.ts';
 import type { Control } from '../../swarm/manager/types.ts';
 import { rejectUnsupportedFields } from '../compatibility/reject.ts';
+import type { JsonOf } from '../convert/codec.ts';
 import { config, configSpec, secret, secretSpec } from '../convert/secret.ts';
 import type { Value } from '../convert/values.ts';
 import { matches, matchesLabels, parseFilters } from '../filters.ts';
@@ -14,12 +15,12 @@ import type { Call, Engine, Route } from '../types.ts';
 
 /** The differences between secrets and configs. */
 interface Kind<O extends Secret | Config, S extends SecretSpec | ConfigSpec> {
-  readonly path: string;
+  readonly path: '/secrets' | '/configs';
   /** In the list of fields. */
   readonly request: string;
   readonly specName: string;
-  readonly object: Value<O>;
-  readonly spec: Value<S>;
+  readonly object: Value<O, JsonOf<typeof secret | typeof config>>;
+  readonly spec: Value<S, unknown>;
   list(control: Control): O[];
   find(control: Control, reference: string): O;
   create(control: Control, spec: S): O;

@@ -1,5 +1,6 @@
 /** /services, except for their logs. */
 
+import type * as api from '../../base/engine-api/index.ts';
 import { generateName, SkeinError } from '../../base/index.ts';
 import type { Service } from '../../base/swarmkit/gen/objects_pb.js';
 import type { ServiceSpec } from '../../base/swarmkit/gen/specs_pb.js';
@@ -11,7 +12,6 @@ import { service, serviceSpec } from '../convert/service.ts';
 import { duration } from '../convert/values.ts';
 import { invalid } from '../errors.ts';
 import { matches, matchesLabels, parseFilters } from '../filters.ts';
-import type { JsonObject } from '../json.ts';
 import { flagParameter, pathParameter, versionParameter } from '../parameters.ts';
 import { empty, get, json, post, remove } from '../reply.ts';
 import type { Call, Engine, Reply, Route } from '../types.ts';
@@ -56,7 +56,7 @@ export function serviceRoutes(engine: Engine): Route[] {
   ];
 }
 
-function listServices({ swarm }: Engine, call: Call): Reply {
+function listServices({ swarm }: Engine, call: Call) {
   const filters = parseFilters(call.query.get('filters'), serviceFilters);
   const withStatus = flagParameter(call, 'status');
   const list = swarm.control().store.view((transaction) =>
@@ -64,7 +64,7 @@ function listServices({ swarm }: Engine, call: Call): Reply {
       .list('service')
       .filter((each) => serviceMatches(each, filters))
       .map((each) => {
-        const shown = service.encode(each) as JsonObject;
+        const shown = service.encode(each);
         return withStatus
           ? { ...shown, ServiceStatus: serviceStatus(each, transaction.tasksByService(each.id)) }
           : shown;
@@ -85,7 +85,10 @@ function serviceMatches({ id, spec }: Service, filters: Filters): boolean {
   );
 }
 
-async function updateService({ swarm, ...engine }: Engine, call: Call): Promise<Reply> {
+async function updateService(
+  { swarm, ...engine }: Engine,
+  call: Call,
+): Promise<Reply<api.PostAnswer<'/services/:id/update'>>> {
   const body = await call.json();
   const version = versionParameter(call);
   const control = swarm.control();

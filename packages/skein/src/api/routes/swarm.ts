@@ -94,7 +94,7 @@ export function swarmRoutes(engine: Engine): Route[] {
   ];
 }
 
-async function initialise(engine: Engine, call: Call): Promise<Reply> {
+async function initialise(engine: Engine, call: Call): Promise<Reply<string>> {
   const given = await call.json();
   rejectUnsupportedFields('swarm init', given);
   const body = decodeBody(initBody, given, 'InitRequest');

@@ -1,5 +1,7 @@
 /** /volumes: list, inspect, create, remove and prune. */
+
 import * as z from 'zod';
+import type * as api from '../../base/engine-api/index.ts';
 import type { Filters, Volume } from '../../runtime/container/types.ts';
 import { unsupportedError } from '../errors.ts';
 import { booleanFilter, matches, matchesLabels, nameMatcher, parseFilters } from '../filters.ts';
@@ -58,7 +60,7 @@ function volumeMatches({ runtime }: Engine, volume: Volume, filters: Filters): b
 }
 
 /** Since API 1.42 only anonymous volumes are pruned, unless `all` is set. */
-async function prune({ runtime, logger, events }: Engine, call: Call): Promise<Reply> {
+async function prune({ runtime, logger, events }: Engine, call: Call): Promise<Reply<api.Pruned>> {
   const { volumes } = runtime;
   const filters = parseFilters(call.query.get('filters'), pruneFilters);
   const all = call.apiVersion < 42 || booleanFilter(filters, 'all') === true;

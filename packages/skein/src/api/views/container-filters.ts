@@ -106,8 +106,8 @@ function portsMatch(
   { publish, expose }: Readonly<Record<'publish' | 'expose', readonly PortRange[]>>,
 ): boolean {
   if (publish.length === 0 && expose.length === 0) return true;
-  const isAmong = (ranges: readonly PortRange[], port: number | undefined, type: string): boolean =>
-    port !== undefined &&
+  const isAmong = (ranges: readonly PortRange[], port?: number | null, type?: string | null): boolean =>
+    typeof port === 'number' &&
     ranges.some(({ first, last, protocol }) => protocol === type && port >= first && port <= last);
   return portList(engine, container).some(
     ({ PrivatePort, PublicPort, Type }) => isAmong(publish, PublicPort, Type) || isAmong(expose, PrivatePort, Type),

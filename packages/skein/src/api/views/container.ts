@@ -1,11 +1,11 @@
 /** Containers as lists and inspections show them: the runtime's facts combined with those of the networks. */
 
+import type * as api from '../../base/engine-api/index.ts';
 import { humanDuration } from '../../base/index.ts';
 import type { EndpointState, OverlayContainer } from '../../net/overlay/types.ts';
 import type { ContainerInspect, ContainerState } from '../../runtime/container/types.ts';
 import type { StandaloneNetworking } from '../../runtime/standalone/types.ts';
 import { zeroTime } from '../convert/values.ts';
-import type { JsonObject } from '../json.ts';
 import type { Engine } from '../types.ts';
 import { predefinedId } from './network.ts';
 
@@ -18,8 +18,8 @@ export function containerSummary(
   engine: Engine,
   container: ContainerInspect,
   options: { size: boolean; health?: boolean },
-): JsonObject {
-  const summary: JsonObject = {
+): api.ContainerSummary {
+  const summary: api.ContainerSummary = {
     Id: container.Id,
     Names: [container.Name],
     Image: container.Config.Image,
@@ -30,7 +30,7 @@ export function containerSummary(
     Labels: container.Config.Labels,
     State: container.State.Status,
     Status: statusText(container.State, Date.now()),
-    HostConfig: { NetworkMode: container.HostConfig.NetworkMode ?? 'default' },
+    HostConfig: { NetworkMode: String(container.HostConfig.NetworkMode ?? 'default') },
     NetworkSettings: { Networks: networksOf(engine, container, plainAliasesSince) },
     Mounts: container.Mounts,
   };
@@ -71,14 +71,14 @@ function healthText({ Health }: ContainerState): string {
 }
 
 /** @returns GET /containers/{id}/json. */
-export function containerDetails(engine: Engine, container: ContainerInspect, apiVersion: number): JsonObject {
+export function containerDetails(engine: Engine, container: ContainerInspect, apiVersion: number): api.Container {
   const { given: _ours, ...shown } = container;
   // Docker reports a container that waits for its restart as running.
   const State = container.State.Restarting ? { ...container.State, Running: true } : container.State;
   return { ...shown, State, NetworkSettings: networkSettings(engine, container, apiVersion) };
 }
 
-function networkSettings(engine: Engine, container: ContainerInspect, apiVersion: number): JsonObject {
+function networkSettings(engine: Engine, container: ContainerInspect, apiVersion: number): api.NetworkSettings {
   const id = container.Id;
   const sandbox = engine.containerNetwork.sandbox(id);
   const standalone = engine.standalone.networking(id);
@@ -106,11 +106,8 @@ function networkSettings(engine: Engine, container: ContainerInspect, apiVersion
   };
 }
 
-type EndpointSettings = JsonObject & { readonly NetworkID: string };
-type PortMap = Record<string, { HostIp: string; HostPort: string }[] | null>;
-
 /** Ports keyed by container port: `{"80/tcp": [{"HostIp": "0.0.0.0", "HostPort": "8080"}], "443/tcp": null}`. */
-function portMap(engine: Engine, { Id, Config }: ContainerInspect): PortMap {
+function portMap(engine: Engine, { Id, Config }: ContainerInspect): api.PortMap {
   const standalone = engine.standalone.networking(Id);
   const isOnBridge =
     standalone === undefined
@@ -118,7 +115,7 @@ function portMap(engine: Engine, { Id, Config }: ContainerInspect): PortMap {
       : standalone.endpoints.some(({ endpoint }) => endpoint !== undefined);
   // Docker lists exposed ports only for containers on a bridge, where they could be published.
   const exposed = isOnBridge ? Object.keys(Config.ExposedPorts ?? {}) : [];
-  const map: PortMap = Object.fromEntries(exposed.map((key) => [key, null]));
+  const map: api.PortMap = Object.fromEntries(exposed.map((key) => [key, null]));
   for (const { protocol, containerPort, hostAddress, hostPort } of standalone?.ports ??
     engine.containerNetwork.ports(Id)) {
     const key = `${containerPort}/${protocol}`;
@@ -127,24 +124,19 @@ function portMap(engine: Engine, { Id, Config }: ContainerInspect): PortMap {
   return map;
 }
 
-/** A port in GET /containers/json; one that is only exposed has no `PublicPort`. */
-export type ShownPort = JsonObject & {
-  readonly PrivatePort: number;
-  readonly PublicPort?: number;
-  readonly Type: string;
-};
-
 /** @returns the ports that a container exposes or publishes. */
-export function portList(engine: Engine, container: ContainerInspect): ShownPort[] {
+export function portList(engine: Engine, container: ContainerInspect): api.ListedPort[] {
   return Object.entries(portMap(engine, container)).flatMap(([key, bindings]) => {
     const [port, Type = 'tcp'] = key.split('/');
     const exposed = { PrivatePort: Number(port), Type };
     return (
-      bindings?.map(({ HostIp, HostPort }) => ({
-        IP: HostIp,
-        ...exposed,
-        ...(HostPort !== '' && { PublicPort: Number(HostPort) }),
-      })) ?? [exposed]
+      bindings?.map(
+        ({ HostIp, HostPort }): api.ListedPort => ({
+          IP: HostIp,
+          ...exposed,
+          PublicPort: HostPort === '' ? undefined : Number(HostPort),
+        }),
+      ) ?? [exposed]
     );
   });
 }
@@ -152,12 +144,16 @@ export function portList(engine: Engine, container: ContainerInspect): ShownPort
 /** @returns whether the container is on a network, given by name or ID. */
 export function isOnNetwork(engine: Engine, container: ContainerInspect, network: string): boolean {
   return Object.entries(networksOf(engine, container, plainAliasesSince)).some(
-    ([name, settings]) => name === network || settings.NetworkID.startsWith(network),
+    ([name, settings]) => name === network || settings.NetworkID?.startsWith(network),
   );
 }
 
 /** Go writes the keys of a map in sorted order, and clients take "the first network" from it. */
-function networksOf(engine: Engine, container: ContainerInspect, apiVersion: number): Record<string, EndpointSettings> {
+function networksOf(
+  engine: Engine,
+  container: ContainerInspect,
+  apiVersion: number,
+): Record<string, api.EndpointSettings> {
   const networks = Object.entries(unsortedNetworksOf(engine, container, apiVersion));
   return Object.fromEntries(networks.sort(([a], [b]) => (a < b ? -1 : 1)));
 }
@@ -166,7 +162,7 @@ function unsortedNetworksOf(
   engine: Engine,
   { Id: id, HostConfig }: ContainerInspect,
   apiVersion: number,
-): Record<string, EndpointSettings> {
+): Record<string, api.EndpointSettings> {
   const attached = engine.networking.container(id);
   const standalone = engine.standalone.networking(id);
   if (standalone !== undefined) return standaloneNetworks(engine, standalone, id, apiVersion);
@@ -184,12 +180,12 @@ function unsortedNetworksOf(
 function nodeEndpointsOf(
   { containerNetwork, nodeNetworks }: Engine,
   containerId: string,
-): [string, EndpointSettings][] {
+): [string, api.EndpointSettings][] {
   return nodeNetworks.list().flatMap((network) =>
     containerNetwork
       .nodeEndpoints(network.id)
       .filter((each) => each.containerId === containerId)
-      .map(({ endpoint }): [string, EndpointSettings] => [
+      .map(({ endpoint }): [string, api.EndpointSettings] => [
         network.name,
         {
           ...unplaced(network.id),
@@ -211,7 +207,7 @@ function standaloneNetworks(
   standalone: StandaloneNetworking,
   id: string,
   apiVersion: number,
-): Record<string, EndpointSettings> {
+): Record<string, api.EndpointSettings> {
   if (standalone.mode === 'none' || standalone.mode === 'host')
     return { [standalone.mode]: unplaced(predefinedId(engine, standalone.mode)) };
   return Object.fromEntries(
@@ -222,7 +218,7 @@ function standaloneNetworks(
         apiVersion < plainAliasesSince && networkName !== 'bridge'
           ? [...requested.aliases, shortId]
           : requested.aliases;
-      const settings: EndpointSettings = {
+      const settings: api.EndpointSettings = {
         ...unplaced(networkId),
         IPAMConfig: ipamConfig(requested.ipv4Address, requested.ipv6Address),
         Aliases: aliases.length > 0 ? [...new Set(aliases)] : null,
@@ -241,17 +237,17 @@ function standaloneNetworks(
   );
 }
 
-function ipamConfig(ipv4: string, ipv6 = ''): JsonObject | null {
+function ipamConfig(ipv4: string, ipv6 = ''): api.EndpointSettings['IPAMConfig'] {
   if (ipv4 === '' && ipv6 === '') return null;
-  return { ...(ipv4 !== '' && { IPv4Address: ipv4 }), ...(ipv6 !== '' && { IPv6Address: ipv6 }) };
+  return { IPv4Address: ipv4 || undefined, IPv6Address: ipv6 || undefined };
 }
 
-function globalIpv6(cidr: string | undefined): JsonObject {
+function globalIpv6(cidr: string | undefined): api.EndpointAddresses {
   const [address = '', prefix = '0'] = cidr?.split('/') ?? [];
   return { GlobalIPv6Address: address, GlobalIPv6PrefixLen: Number(prefix) };
 }
 
-function unplaced(networkId: string): EndpointSettings {
+function unplaced(networkId: string): api.EndpointSettings {
   return {
     IPAMConfig: null,
     Links: null,
@@ -276,7 +272,7 @@ function endpointSettings(
   endpoint: EndpointState,
   attached: OverlayContainer | undefined,
   apiVersion: number,
-): EndpointSettings {
+): api.EndpointSettings {
   const [address = '', prefix = '0'] = endpoint.address.split('/');
   const shortId = attached?.containerId.slice(0, shortIdLength) ?? '';
   return {

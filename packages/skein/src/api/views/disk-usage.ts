@@ -1,68 +1,66 @@
 /** GET /system/df: the sizes of images, containers and volumes. There is no build cache. */
+import type * as api from '../../base/engine-api/index.ts';
 import { loadExisting } from '../../base/index.ts';
 import { invalid } from '../errors.ts';
-import type { JsonObject } from '../json.ts';
 import type { Engine } from '../types.ts';
 import { api52 } from './api-1.52.ts';
 import { containerSummary } from './container.ts';
 
 /** The objects of one type, with sizes in bytes. */
-interface Usage {
-  readonly items: readonly { readonly json: JsonObject; readonly isActive: boolean; readonly size: number }[];
+interface Usage<Item> {
+  readonly items: readonly { readonly json: Item; readonly isActive: boolean; readonly size: number }[];
   /** Only for images, which share layers. */
   readonly totalSize?: number;
 }
 
-/** Value of the parameter `type` → the list's name before API 1.52, and the summary's since. */
-const kinds = {
-  image: { list: 'Images', summary: 'ImageUsage', measure: imageUsage },
-  container: { list: 'Containers', summary: 'ContainerUsage', measure: containerUsage },
-  volume: { list: 'Volumes', summary: 'VolumeUsage', measure: volumeUsage },
-  'build-cache': {
-    list: 'BuildCache',
-    summary: 'BuildCacheUsage',
-    measure: async (): Promise<Usage> => ({ items: [] }),
-  },
-};
+const knownTypes = ['image', 'container', 'volume', 'build-cache'];
 
 /** @param options.types none means all. @param options.verbose moves the lists into the summaries of API 1.52. */
 export async function diskUsage(
   engine: Engine,
   apiVersion: number,
   { types, verbose }: { types: readonly string[]; verbose: boolean },
-): Promise<JsonObject> {
-  const unknown = types.find((type) => !Object.hasOwn(kinds, type));
+): Promise<api.DiskUsage> {
+  const unknown = types.find((type) => !knownTypes.includes(type));
   if (unknown !== undefined) throw invalid(`unknown object type: ${unknown}`);
-  const lists: JsonObject = {
-    LayersSize: 0,
-    Images: null,
-    Containers: null,
-    Volumes: null,
+  const wants = (type: string): boolean => types.length === 0 || types.includes(type);
+  const images = wants('image') ? await imageUsage(engine) : undefined;
+  const containers = wants('container') ? await containerUsage(engine, apiVersion) : undefined;
+  const volumes = wants('volume') ? await volumeUsage(engine) : undefined;
+  const lists: api.DiskUsage = {
+    LayersSize: images?.totalSize ?? 0,
+    Images: listOf(images),
+    Containers: listOf(containers),
+    Volumes: listOf(volumes),
     BuildCache: null,
     BuilderSize: 0,
   };
-  const summaries: JsonObject = {};
-  for (const [type, { list, summary, measure }] of Object.entries(kinds)) {
-    if (types.length > 0 && !types.includes(type)) continue;
-    const { items, totalSize } = await measure(engine, apiVersion);
-    const Items = items.map(({ json }) => json);
-    if (type !== 'build-cache') lists[list] = Items;
-    if (totalSize !== undefined) lists.LayersSize = totalSize;
-    const idle = items.filter(({ isActive }) => !isActive);
-    summaries[summary] = {
-      ActiveCount: items.length - idle.length,
-      TotalCount: items.length,
-      Reclaimable: sizeOf(idle),
-      TotalSize: totalSize ?? sizeOf(items),
-      ...(verbose && { Items }),
-    };
-  }
-  return apiVersion < api52 ? lists : { ...(!verbose && lists), ...summaries };
+  if (apiVersion < api52) return lists;
+  return {
+    ...(!verbose && lists),
+    ImageUsage: images && summaryOf(images, verbose),
+    ContainerUsage: containers && summaryOf(containers, verbose),
+    VolumeUsage: volumes && summaryOf(volumes, verbose),
+    BuildCacheUsage: wants('build-cache') ? summaryOf<never>({ items: [] }, verbose) : undefined,
+  };
 }
 
-const sizeOf = (items: Usage['items']): number => items.reduce((sum, { size }) => sum + size, 0);
+const listOf = <Item>(usage: Usage<Item> | undefined): Item[] | null => usage?.items.map(({ json }) => json) ?? null;
+const sizeOf = (items: Usage<unknown>['items']): number => items.reduce((sum, { size }) => sum + size, 0);
 
-async function imageUsage({ runtime }: Engine): Promise<Usage> {
+function summaryOf<Item>(usage: Usage<Item>, verbose: boolean): api.Usage<Item> {
+  const { items, totalSize } = usage;
+  const idle = items.filter(({ isActive }) => !isActive);
+  return {
+    ActiveCount: items.length - idle.length,
+    TotalCount: items.length,
+    Reclaimable: sizeOf(idle),
+    TotalSize: totalSize ?? sizeOf(items),
+    Items: verbose ? listOf(usage) : undefined,
+  };
+}
+
+async function imageUsage({ runtime }: Engine): Promise<Usage<api.ImageSummary>> {
   const { images, layersSize } = await runtime.images.usage();
   const containers = await runtime.list();
   const items = images.map((image) => {
@@ -73,7 +71,7 @@ async function imageUsage({ runtime }: Engine): Promise<Usage> {
   return { items, totalSize: layersSize };
 }
 
-async function containerUsage(engine: Engine, apiVersion: number): Promise<Usage> {
+async function containerUsage(engine: Engine, apiVersion: number): Promise<Usage<api.ContainerSummary>> {
   const { runtime } = engine;
   const containers = await loadExisting(await runtime.list(), ({ Id }) => runtime.inspect(Id, { size: true }));
   return {
@@ -85,7 +83,7 @@ async function containerUsage(engine: Engine, apiVersion: number): Promise<Usage
   };
 }
 
-async function volumeUsage({ runtime: { volumes } }: Engine): Promise<Usage> {
+async function volumeUsage({ runtime: { volumes } }: Engine): Promise<Usage<api.Volume>> {
   const items = await loadExisting(await volumes.list(), async (volume) => {
     const [RefCount, Size] = [volumes.users(volume.Name).length, await volumes.size(volume.Name)];
     return { json: { ...volume, UsageData: { RefCount, Size } }, isActive: RefCount > 0, size: Math.max(Size, 0) };

@@ -1,6 +1,6 @@
 /** How overlay networks are encrypted, for GET /info and GET /networks/{id}. */
+import type * as api from '../../base/engine-api/index.ts';
 import type { EncryptionReport } from '../../net/overlay/types.ts';
-import type { JsonObject } from '../json.ts';
 import type { Engine } from '../types.ts';
 import { type NetworkView, networkViews } from './network.ts';
 
@@ -35,12 +35,10 @@ function encryptionOf(
 }
 
 /** @returns a member of Skein's own for an encrypted network, and nothing for others. */
-export function encryptionDetails(engine: Engine, view: NetworkView): JsonObject {
+export function encryptionDetails(engine: Engine, view: NetworkView): Pick<api.Network, 'Encryption'> {
   const { protocol, cipher, keySince } = encryptionOf(engine.networking.encryption(), view) ?? {};
   if (protocol === undefined) return {};
-  return {
-    Encryption: { Protocol: protocol, Cipher: cipher, ...(keySince && { KeySince: keySince.toISOString() }) },
-  };
+  return { Encryption: { Protocol: protocol, Cipher: cipher, KeySince: keySince?.toISOString() } };
 }
 
 /** @returns a line of `docker info` for each encrypted network, in the form of its security options. */

@@ -1,8 +1,8 @@
 /** Events in the JSON of GET /events. */
+import type * as api from '../../base/engine-api/index.ts';
 import type { EngineEvent } from '../../base/index.ts';
 import type { Filters } from '../../runtime/container/types.ts';
 import { matches, matchesLabels } from '../filters.ts';
-import type { JsonObject } from '../json.ts';
 
 const nanosecondsPerSecond = 1_000_000_000n;
 
@@ -13,9 +13,9 @@ const objectFilters = ['config', 'container', 'daemon', 'network', 'node', 'plug
 export const eventFilters = [...objectFilters, 'event', 'image', 'label', 'scope', 'type'];
 
 /** @param isLegacy events of containers and images also have the members status, id and from, as before API 1.52. */
-export function eventJson(event: EngineEvent, isLegacy = true): JsonObject {
+export function eventJson(event: EngineEvent, isLegacy = true): api.EngineEvent {
   const { id, attributes } = event.actor;
-  const old: JsonObject = {};
+  const old: api.EngineEvent = {};
   if (isLegacy && (event.type === 'container' || event.type === 'image')) {
     old.status = event.action;
     old.id = id;

@@ -1,6 +1,8 @@
 /** Facts about the host, read from /proc, /sys and /etc/os-release. */
+
 import { existsSync, readFileSync } from 'node:fs';
 import { cpus, release, totalmem } from 'node:os';
+import type * as api from '../../base/engine-api/index.ts';
 
 /** Node's architecture names → Go's. */
 const goArchitectures: Readonly<Record<string, string>> = { x64: 'amd64', ia32: '386', loong64: 'loong64' };
@@ -45,7 +47,7 @@ function readOsRelease(): Record<string, string> {
 }
 
 /** The limits that the kernel's cgroup controllers support, as members of /info. */
-export function readLimits(cgroupVersion: '1' | '2'): Record<string, boolean> {
+export function readLimits(cgroupVersion: '1' | '2'): api.KernelFeatures {
   const has = cgroupVersion === '2' ? unifiedControllers() : legacyControllers();
   return {
     MemoryLimit: has('memory'),

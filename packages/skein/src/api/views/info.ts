@@ -1,11 +1,12 @@
 /** GET /info and GET /version. */
+
 import { readdirSync } from 'node:fs';
+import type * as api from '../../base/engine-api/index.ts';
 import { errorText } from '../../base/index.ts';
 import { NodeRole } from '../../base/swarmkit/gen/types_pb.js';
 import { logDrivers } from '../../runtime/container/index.ts';
 import { unlockKeyOf } from '../../swarm/manager/index.ts';
 import { clusterInfo } from '../convert/cluster.ts';
-import type { JsonObject } from '../json.ts';
 import { apiVersion, minApiVersion } from '../router.ts';
 import type { Engine, EngineSettings } from '../types.ts';
 import { encryptionOptions } from './encryption.ts';
@@ -16,13 +17,13 @@ const goVersion = `none (Node.js ${process.version})`;
 /** Docker Hub's index, the default registry of image references. */
 const indexServer = 'https://index.docker.io/v1/';
 
-export async function systemInfo(engine: Engine, eventListeners: number): Promise<JsonObject> {
+export async function systemInfo(engine: Engine, eventListeners: number): Promise<api.Info> {
   const { host, runtime, version } = engine;
   const { settings } = host;
   const facts = await runtime.info();
   const machine = readMachine();
   const warnings = [...engine.diagnosis.warnings(), ...lockWarnings(engine)];
-  const commit = (id: string): JsonObject => ({ ID: id, Expected: id });
+  const commit = (id: string): api.Commit => ({ ID: id, Expected: id });
   return {
     ID: host.id,
     Containers: facts.containers.total,
@@ -36,7 +37,7 @@ export async function systemInfo(engine: Engine, eventListeners: number): Promis
       Volume: ['local'],
       Network: ['bridge', 'host', 'ipvlan', 'macvlan', 'null', 'overlay'],
       Authorization: null,
-      Log: logDrivers,
+      Log: [...logDrivers],
     },
     ...readLimits(facts.cgroupVersion),
     Debug: host.debug,
@@ -62,7 +63,7 @@ export async function systemInfo(engine: Engine, eventListeners: number): Promis
     HttpsProxy: settings.httpsProxy,
     NoProxy: settings.noProxy,
     Name: host.hostname,
-    Labels: host.labels,
+    Labels: [...host.labels],
     ExperimentalBuild: false,
     ServerVersion: version.version,
     Runtimes: {
@@ -81,7 +82,7 @@ export async function systemInfo(engine: Engine, eventListeners: number): Promis
     InitCommit: commit(''),
     SecurityOptions: [...facts.securityOptions, ...encryptionOptions(engine)],
     FirewallBackend: { Driver: 'nftables', Info: [['Fast Path', engine.networking.fastPath]] },
-    CDISpecDirs: settings.cdiDirectories ?? [],
+    CDISpecDirs: [...(settings.cdiDirectories ?? [])],
     Warnings: warnings.length > 0 ? warnings : null,
   };
 }
@@ -96,29 +97,32 @@ function lockWarnings({ swarm }: Engine): string[] {
 }
 
 /** Registries on loopback may do without TLS. */
-function registryConfig({ mirrors, insecureRegistries }: EngineSettings): JsonObject {
+function registryConfig({ mirrors, insecureRegistries }: EngineSettings): api.RegistryConfig {
   const hosts = insecureRegistries.filter((entry) => !entry.includes('/'));
-  const insecure = hosts.map((Name) => [Name, { Name, Mirrors: [], Secure: false, Official: false }]);
+  const insecure = hosts.map((Name): [string, api.RegistryIndex] => [
+    Name,
+    { Name, Mirrors: [], Secure: false, Official: false },
+  ]);
   return {
     AllowNondistributableArtifactsCIDRs: [],
     AllowNondistributableArtifactsHostnames: [],
     InsecureRegistryCIDRs: ['::1/128', '127.0.0.0/8', ...insecureRegistries.filter((entry) => entry.includes('/'))],
     IndexConfigs: {
-      'docker.io': { Name: 'docker.io', Mirrors: mirrors, Secure: true, Official: true },
+      'docker.io': { Name: 'docker.io', Mirrors: [...mirrors], Secure: true, Official: true },
       ...Object.fromEntries(insecure),
     },
-    Mirrors: mirrors,
+    Mirrors: [...mirrors],
   };
 }
 
 /** The `Swarm` member of /info: this node's state, and on a manager the cluster. */
-export async function swarmInfo(engine: Engine): Promise<JsonObject> {
+export async function swarmInfo(engine: Engine): Promise<api.SwarmInfo> {
   const group = engine.swarm.managerGroup();
   const failure = await group?.current(new AbortController().signal, { isOptional: true }).catch(errorText);
   // The role may have changed meanwhile, so everything is read from here on.
   if (engine.swarm.managerGroup() !== group) return swarmInfo(engine);
   const status = engine.swarm.status();
-  const info: JsonObject = {
+  const info: api.SwarmInfo = {
     NodeID: status.nodeId,
     NodeAddr: status.nodeAddress,
     LocalNodeState: status.localNodeState,
@@ -143,7 +147,7 @@ export function swarmHeader(engine: Engine): string {
   return localNodeState === 'active' ? `active/${controlAvailable ? 'manager' : 'worker'}` : localNodeState;
 }
 
-export async function systemVersion(engine: Engine): Promise<JsonObject> {
+export async function systemVersion(engine: Engine): Promise<api.Version> {
   const { version, gitCommit, buildTime } = engine.version;
   const facts = await engine.runtime.info();
   const machine = readMachine();

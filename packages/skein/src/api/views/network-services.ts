@@ -1,13 +1,13 @@
 /**
  * The `Services` member of a verbose network inspect: each service's virtual IP and tasks, from the manager's store.
  */
+import type * as api from '../../base/engine-api/index.ts';
 import type { Task } from '../../base/swarmkit/gen/objects_pb.js';
 import { TaskState } from '../../base/swarmkit/gen/types_pb.js';
-import type { JsonObject } from '../json.ts';
 import type { Engine } from '../types.ts';
 
 /** @returns `{ Services }` on a manager, `{}` on a worker. */
-export function networkServices({ swarm, networking }: Engine, networkId: string): JsonObject {
+export function networkServices({ swarm, networking }: Engine, networkId: string): Pick<api.Network, 'Services'> {
   if (!swarm.status().controlAvailable) return {};
   const ours = new Map(
     networking
@@ -25,11 +25,11 @@ export function networkServices({ swarm, networking }: Engine, networkId: string
         .filter((task) => task.status?.state === TaskState.RUNNING && addressOn(task, networkId) !== undefined);
       if (tasks.length === 0) return [];
       const virtualIp = service.endpoint?.virtualIps.find((each) => each.networkId === networkId)?.addr ?? '';
-      const entry = {
+      const entry: api.NetworkService = {
         VIP: plain(virtualIp),
         Ports: [],
         LocalLBIndex: 0,
-        Tasks: tasks.map((task) => {
+        Tasks: tasks.map((task): api.NetworkTask => {
           const name = `${service.spec?.annotations?.name}.${task.slot > 0n ? task.slot : task.nodeId}.${task.id}`;
           return {
             Name: name,

@@ -1,23 +1,16 @@
 /** `Status` of GET /networks/{id}: how many addresses of each subnet are used and free. */
+import type * as api from '../../base/engine-api/index.ts';
 import { contains, familyOf, lastAddress, parseAddress, parseSubnet, type Subnet } from '../../base/subnet.ts';
-import type { JsonObject } from '../json.ts';
 import type { Engine } from '../types.ts';
 import type { NetworkView } from './network.ts';
 
 /** Docker's counters end here. */
 const largestCount = 2n ** 64n - 1n;
 
-interface Pool {
-  readonly Subnet?: string;
-  readonly IPRange?: string;
-  readonly Gateway?: string;
-  readonly AuxiliaryAddresses?: Readonly<Record<string, string>>;
-}
-
-export function networkStatus(engine: Engine, view: NetworkView): JsonObject {
-  const endpoints = Object.values(view.containers) as { IPv4Address: string; IPv6Address: string }[];
+export function networkStatus(engine: Engine, view: NetworkView): api.Network['Status'] {
+  const endpoints = Object.values(view.containers);
   const assigned = [
-    ...endpoints.flatMap(({ IPv4Address, IPv6Address }) => [IPv4Address, IPv6Address]),
+    ...endpoints.flatMap(({ IPv4Address, IPv6Address }) => [IPv4Address ?? '', IPv6Address ?? '']),
     ...(view.fromStore ? assignedInSwarm(engine, view.id) : []),
   ];
   const subnets = poolsOf(view).flatMap((pool) => {
@@ -31,12 +24,12 @@ export function networkStatus(engine: Engine, view: NetworkView): JsonObject {
 export function isOutside(view: NetworkView, text: string): boolean {
   const address = parseAddress(text);
   if (address === undefined) return false;
-  const subnets = poolsOf(view).flatMap(({ Subnet = '' }) => parseSubnet(Subnet) ?? []);
+  const subnets = poolsOf(view).flatMap(({ Subnet }) => parseSubnet(Subnet ?? '') ?? []);
   const ofFamily = subnets.filter(({ base }) => familyOf(base) === familyOf(address));
   return ofFamily.length > 0 && !ofFamily.some((subnet) => contains(subnet, address));
 }
 
-const poolsOf = ({ ipam }: NetworkView) => (ipam.Config ?? []) as readonly Pool[];
+const poolsOf = ({ ipam }: NetworkView) => ipam.Config ?? [];
 
 function assignedInSwarm({ swarm }: Engine, networkId: string): string[] {
   return swarm.control().store.view((transaction) => [
@@ -57,17 +50,17 @@ function assignedInSwarm({ swarm }: Engine, networkId: string): string[] {
 /** The subnet's first address counts as used, and with IPv4 its last one. */
 function poolStatus(
   subnet: Subnet,
-  { IPRange = '', Gateway = '', AuxiliaryAddresses = {} }: Pool,
+  { IPRange, Gateway, AuxiliaryAddresses }: api.IpamConfig,
   assigned: readonly string[],
-): JsonObject {
-  const given = [Gateway, ...Object.values(AuxiliaryAddresses), ...assigned].flatMap(
+): api.SubnetStatus {
+  const given = [Gateway ?? '', ...Object.values(AuxiliaryAddresses ?? {}), ...assigned].flatMap(
     (text) => parseAddress(text.split('/')[0] ?? '') ?? [],
   );
   const used = [
     ...new Set([subnet.base, ...(familyOf(subnet.base) === 'IPv4' ? [lastAddress(subnet)] : []), ...given]),
   ];
   const countIn = (range: Subnet): number => used.filter((address) => contains(range, address)).length;
-  const dynamic = parseSubnet(IPRange) ?? subnet;
+  const dynamic = parseSubnet(IPRange ?? '') ?? subnet;
   const free = lastAddress(dynamic) - dynamic.base + 1n - BigInt(countIn(dynamic));
   return { IPsInUse: countIn(subnet), DynamicIPsAvailable: free < largestCount ? free : largestCount };
 }

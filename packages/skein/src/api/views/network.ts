@@ -2,12 +2,13 @@
  * The networks that this node shows: on a manager all of the swarm's, on a worker those that its containers use, its own,
  * docker_gwbridge, and Docker's predefined `bridge`, `host` and `none`.
  */
+
 import { createHash } from 'node:crypto';
+import type * as api from '../../base/engine-api/index.ts';
 import type { Network } from '../../base/swarmkit/gen/objects_pb.js';
 import type { GatewayNetwork, LocalNetwork } from '../../net/overlay/types.ts';
 import type { ConfigNetwork, NodeNetwork, NodeSubnet } from '../../net/sandbox/types.ts';
 import { formatTime } from '../convert/values.ts';
-import type { JsonObject } from '../json.ts';
 import type { Engine } from '../types.ts';
 
 type Texts = Readonly<Record<string, string>>;
@@ -20,16 +21,16 @@ export interface NetworkView {
   readonly scope: 'swarm' | 'local';
   readonly driver: string;
   readonly ipv6: boolean;
-  readonly ipam: JsonObject;
+  readonly ipam: NonNullable<api.Network['IPAM']>;
   readonly internal: boolean;
   readonly attachable: boolean;
   readonly ingress: boolean;
   readonly options: Texts | null;
   readonly labels: Texts;
   /** The endpoints on this host, by container ID. */
-  readonly containers: JsonObject;
+  readonly containers: Record<string, api.NetworkMember>;
   /** The other hosts on an overlay network that this host has joined. */
-  readonly peers?: readonly JsonObject[];
+  readonly peers?: api.Network['Peers'];
   /** One of Docker's built-in networks, which cannot be created or removed. */
   readonly predefined: boolean;
   /** Whether a container of this node or a service uses it. */
@@ -60,10 +61,10 @@ const defaults = {
   fromStore: false,
   configFrom: '',
   configOnly: false,
-} as const;
+} satisfies Partial<NetworkView>;
 
 /** @returns the answer of GET /networks/{id}. */
-export function networkDetails(network: NetworkView): JsonObject {
+export function networkDetails(network: NetworkView): api.Network {
   return {
     Name: network.name,
     Id: network.id,
@@ -81,12 +82,12 @@ export function networkDetails(network: NetworkView): JsonObject {
     Containers: network.containers,
     Options: network.options,
     Labels: network.labels,
-    ...(network.peers && { Peers: network.peers }),
+    Peers: network.peers,
   };
 }
 
 /** @returns an element of GET /networks. */
-export function networkSummary(network: NetworkView): JsonObject {
+export function networkSummary(network: NetworkView): api.Network {
   const { Peers: _peers, ...members } = networkDetails(network);
   return network.fromStore
     ? { ...members, Containers: null, Labels: emptyAsNull(network.labels) }
@@ -163,12 +164,14 @@ function storedView(network: Network, local: LocalNetwork | undefined, usedBySer
       Driver: ipam?.driver?.name ?? '',
       Options: emptyAsNull(ipam?.driver?.options ?? {}),
       Config:
-        ipam?.configs.map(({ subnet, range, gateway, reserved }) => ({
-          Subnet: subnet,
-          ...(range && { IPRange: range }),
-          ...(gateway && { Gateway: gateway }),
-          ...(Object.keys(reserved).length > 0 && { AuxiliaryAddresses: reserved }),
-        })) ?? null,
+        ipam?.configs.map(
+          ({ subnet, range, gateway, reserved }): api.IpamConfig => ({
+            Subnet: subnet,
+            IPRange: range || undefined,
+            Gateway: gateway || undefined,
+            AuxiliaryAddresses: emptyAsNull(reserved) ?? undefined,
+          }),
+        ) ?? null,
     },
     internal: spec?.internal ?? false,
     attachable: spec?.attachable ?? false,
@@ -243,7 +246,7 @@ function nodeNetworkView(engine: Engine, network: NodeNetwork): NetworkView {
   };
 }
 
-function nodeContainers({ containerNetwork }: Engine, networkId: string): JsonObject {
+function nodeContainers({ containerNetwork }: Engine, networkId: string): NetworkView['containers'] {
   const endpoints = containerNetwork.nodeEndpoints(networkId);
   return Object.fromEntries(
     endpoints.map(({ containerId, name, endpoint }) => containerEntry(containerId, name, endpoint)),
@@ -288,15 +291,17 @@ export function predefinedId({ host }: { readonly host: Pick<Engine['host'], 'id
   return createHash('sha256').update(`${host.id}/${name}`).digest('hex');
 }
 
-const ipamOf = (subnets: readonly Partial<NodeSubnet>[]): JsonObject => ({
+const ipamOf = (subnets: readonly Partial<NodeSubnet>[]): NetworkView['ipam'] => ({
   Driver: 'default',
   Options: null,
-  Config: subnets.map(({ subnet, gateway, ipRange, reserved }) => ({
-    ...(subnet && { Subnet: subnet }),
-    ...(ipRange && { IPRange: ipRange }),
-    ...(gateway && { Gateway: gateway }),
-    ...(reserved && { AuxiliaryAddresses: reserved }),
-  })),
+  Config: subnets.map(
+    ({ subnet, gateway, ipRange, reserved }): api.IpamConfig => ({
+      Subnet: subnet || undefined,
+      IPRange: ipRange || undefined,
+      Gateway: gateway || undefined,
+      AuxiliaryAddresses: reserved,
+    }),
+  ),
 });
 
 /** @returns a member of `Containers`, by its key. */
@@ -304,7 +309,7 @@ function containerEntry(
   id: string,
   name: string,
   endpoint: { id: string; mac: string; address: string; ipv6Address?: string | undefined },
-): [string, JsonObject] {
+): [string, api.NetworkMember] {
   return [
     id,
     {

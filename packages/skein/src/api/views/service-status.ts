@@ -2,13 +2,7 @@
 import type { Service, Task } from '../../base/swarmkit/gen/objects_pb.js';
 import { TaskState } from '../../base/swarmkit/gen/types_pb.js';
 
-export interface ServiceStatus {
-  RunningTasks: number;
-  DesiredTasks: number;
-  CompletedTasks: number;
-}
-
-export function serviceStatus(service: Service, tasks: readonly Task[]): ServiceStatus {
+export function serviceStatus(service: Service, tasks: readonly Task[]) {
   const mode = service.spec?.mode;
   const job = mode?.case === 'replicatedJob' || mode?.case === 'globalJob';
   const iteration = service.jobStatus?.jobIteration?.index;

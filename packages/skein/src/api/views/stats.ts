@@ -1,7 +1,7 @@
 /** GET /containers/{id}/stats in Docker's JSON. */
+import type * as api from '../../base/engine-api/index.ts';
 import type { ContainerInspect, ContainerStats } from '../../runtime/container/types.ts';
 import { zeroTime } from '../convert/values.ts';
-import type { JsonObject } from '../json.ts';
 
 /**
  * @param stats undefined if the container does not run: all values are zero.
@@ -11,7 +11,7 @@ export function statsJson(
   container: ContainerInspect,
   stats: ContainerStats | undefined,
   before?: ContainerStats,
-): JsonObject {
+): api.ContainerStats {
   return {
     name: container.Name,
     id: container.Id,
@@ -31,11 +31,11 @@ export function statsJson(
           limit: stats.memory.limit,
         }
       : {},
-    ...(stats && { networks: stats.networks }),
+    networks: stats?.networks,
   };
 }
 
-function cpu(stats: ContainerStats | undefined): JsonObject {
+function cpu(stats: ContainerStats | undefined): api.ContainerStats['cpu_stats'] {
   const usage = stats?.cpu;
   return {
     cpu_usage: {
@@ -43,7 +43,8 @@ function cpu(stats: ContainerStats | undefined): JsonObject {
       usage_in_kernelmode: usage?.kernel ?? 0,
       usage_in_usermode: usage?.user ?? 0,
     },
-    ...(usage && { system_cpu_usage: usage.system, online_cpus: usage.online }),
+    system_cpu_usage: usage?.system,
+    online_cpus: usage?.online,
     throttling_data: {
       periods: usage?.periods ?? 0,
       throttled_periods: usage?.throttledPeriods ?? 0,
@@ -52,7 +53,7 @@ function cpu(stats: ContainerStats | undefined): JsonObject {
   };
 }
 
-function blockIo(stats: ContainerStats | undefined): JsonObject {
+function blockIo(stats: ContainerStats | undefined): api.ContainerStats['blkio_stats'] {
   return {
     io_service_bytes_recursive: stats && stats.blockIo.length > 0 ? stats.blockIo : null,
     io_serviced_recursive: null,
