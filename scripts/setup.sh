@@ -1,29 +1,31 @@
 #!/bin/sh
 # Installs what this project needs and the machine lacks: Debian packages (apt) and npm packages, Node 24 among them.
-# Usage: scripts/setup.sh [--demo | --test | --full | --vm | --bench | --packages | --fresh | --build]   Says what it installs; installs nothing that is there.
+# Usage: scripts/setup.sh [--unit | --build | --demo | --test | --full | --long | --bench | --fresh]   Says what it installs; installs nothing that is there.
 set -eu
 cd "$(dirname "$0")/.."
 purpose="${1:---build}"
 case "$purpose" in
-  --demo | --test | --full | --vm | --bench | --packages | --fresh | --build) ;;
-  *) echo "skein setup: unknown option '$purpose'; use --demo, --test, --full, --vm, --bench, --packages, --fresh or --build" >&2 && exit 2 ;;
+  --unit | --build | --demo | --test | --full | --long | --bench | --fresh) ;;
+  *) echo "skein setup: unknown option '$purpose'; use --unit, --build, --demo, --test, --full, --long, --bench or --fresh" >&2 && exit 2 ;;
 esac
 
 # Debian lacks these programs, and micromamba, which installs them. Without it, e2e/support/conda.ts skips their tests.
 case "$purpose" in
-  --full) conda_package=traefik=3 ;;
-  --packages) conda_package=actionlint=1 ;;
-  *) conda_package="" ;;
+  --full) conda_packages=traefik=3 ;;
+  --long) conda_packages="traefik=3 actionlint=1" ;;
+  *) conda_packages="" ;;
 esac
-conda_program="${conda_package%=*}"
-conda_prefix="node_modules/.cache/$conda_program"
-if [ -n "$conda_package" ] && ! command -v micromamba >/dev/null 2>&1; then
-  if [ ! -x "$conda_prefix/bin/$conda_program" ]; then
-    echo "skein setup: micromamba is missing, so the one test that needs $conda_program will be skipped." >&2
-    echo "skein setup: to run it, put micromamba on the PATH, or $conda_program ${conda_package#*=} at $conda_prefix/bin/$conda_program." >&2
+from_conda=""
+for package in $conda_packages; do
+  program="${package%=*}"
+  path="node_modules/.cache/$program/bin/$program"
+  if command -v micromamba >/dev/null 2>&1; then
+    from_conda="$from_conda $package"
+  elif [ ! -x "$path" ]; then
+    echo "skein setup: micromamba is missing, so the one test that needs $program will be skipped." >&2
+    echo "skein setup: to run it, put micromamba on the PATH, or $program ${package#*=} at $path." >&2
   fi
-  conda_package=""
-fi
+done
 
 # Compose v2: where Debian's package has it, and where this script unpacks it.
 compose=/usr/libexec/docker/cli-plugins/docker-compose
@@ -37,11 +39,11 @@ need_command git git
 if [ "$purpose" = "--fresh" ]; then
   need_command debootstrap debootstrap
   need_file /usr/share/keyrings/debian-archive-keyring.gpg debian-archive-keyring
-else
+elif [ "$purpose" != "--unit" ]; then
   need_command clang clang
   need_file "/usr/include/linux/bpf.h" linux-libc-dev
 fi
-if [ "$purpose" != "--build" ] && [ "$purpose" != "--fresh" ]; then
+if [ "$purpose" != "--unit" ] && [ "$purpose" != "--build" ] && [ "$purpose" != "--fresh" ]; then
   need_command containerd containerd
   need_command runc runc
   need_command docker docker.io
@@ -61,23 +63,11 @@ if [ "$purpose" = "--bench" ]; then
   need_command wrk wrk
   need_command ethtool ethtool
 fi
-if [ "$purpose" = "--packages" ]; then
+if [ "$purpose" = "--long" ]; then
   need_command lintian lintian
-  # The packages are tried on the servers of the full tests.
-  purpose=--full
-fi
-if [ "$purpose" = "--vm" ]; then
-  # They build the kernel and the disks of test machines, and run them.
-  need_command gcc gcc
-  need_command make make
-  need_command flex flex
-  need_command bison bison
-  need_command bc bc
-  need_command xz xz-utils
-  need_file /usr/include/stdio.h libc6-dev
+  # They make the disks of test machines.
   need_command debootstrap debootstrap
   need_command mkfs.ext4 e2fsprogs
-  # The machines run some of the other tests.
   purpose=--full
 fi
 if [ "$purpose" = "--full" ]; then
@@ -203,8 +193,11 @@ if [ "$purpose" = "--full" ]; then
   unpack unstable dockerd-unstable docker.io containerd
   sh e2e/vm/stock-kernel.sh
 fi
-if [ -n "$conda_package" ] && [ ! -x "$conda_prefix/bin/$conda_program" ]; then
-  echo "skein setup: installing conda-forge's $conda_program in $conda_prefix"
-  micromamba create --quiet --yes --prefix "$PWD/$conda_prefix" --override-channels --channel conda-forge "$conda_package" >/dev/null
-fi
+for package in $from_conda; do
+  program="${package%=*}"
+  prefix="node_modules/.cache/$program"
+  [ ! -x "$prefix/bin/$program" ] || continue
+  echo "skein setup: installing conda-forge's $program in $prefix"
+  micromamba create --quiet --yes --prefix "$PWD/$prefix" --override-channels --channel conda-forge "$package" >/dev/null
+done
 echo "skein setup: ready (node $(node_modules/.bin/node --version))"

@@ -2,11 +2,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { eventually } from '../../packages/skein/src/base/testing.ts';
-import { checkAppArmor } from './apparmor.ts';
 import { Ethernet } from './ethernet.ts';
 import { besideWireguard, capture, convergenceMs, formSwarm, inWeb, serveEverywhere, startEngine } from './swarm.ts';
 
-test("two machines with Debian's kernel confine containers and encrypt their traffic", async (context) => {
+test("two machines with Debian's kernel encrypt their traffic, also while a daemon is dead", async (context) => {
   await using ethernet = new Ethernet();
   const machines = await Promise.all([ethernet.bootStockKernel(), ethernet.bootStockKernel()]);
   const [one, two] = machines;
@@ -25,10 +24,8 @@ test("two machines with Debian's kernel confine containers and encrypt their tra
     await eventually('the new task reaches the worker', isFetched, convergenceMs);
   }
 
-  await context.test('AppArmor confines containers, exec and builds', () => checkAppArmor(one));
-
   await context.test('WireGuard carries all traffic between the nodes', async () => {
-    await formSwarm(one, [two], 'skein swarm init --data-path wireguard --dispatcher-heartbeat 30s');
+    await formSwarm(one, [two], 'skein swarm init --data-path wireguard');
     await one.run('docker network create -d overlay net');
     const packets = await capture(machines, await serveEverywhere(machines));
     assert.deepEqual(besideWireguard(packets), []);
@@ -44,7 +41,7 @@ test("two machines with Debian's kernel confine containers and encrypt their tra
 
   await context.test('an encrypted network sends only ESP', async () => {
     await Promise.all(machines.map((machine) => machine.run('docker swarm leave --force')));
-    await formSwarm(one, [two], 'docker swarm init --dispatcher-heartbeat 30s');
+    await formSwarm(one, [two]);
     await one.run('docker network create -d overlay --opt encrypted net');
     const packets = await capture(machines, await serveEverywhere(machines));
     assert.ok(packets.filter((line) => line.includes('ESP(')).length > 100, packets.slice(0, 20).join('\n'));

@@ -15,6 +15,8 @@ function compress(file: string, folder: string): string {
 }
 
 test('a Debian 12 manager and a Debian 13 worker live with the package', async () => {
+  for (const release of ['bookworm', 'trixie'])
+    execFileSync('sh', [join(import.meta.dirname, 'debian.sh'), release], { stdio: 'inherit' });
   await using ethernet = new Ethernet();
   const { folder } = ethernet;
   const { current, released, image } = await buildServerFiles(folder);

@@ -1,7 +1,7 @@
 #!/bin/sh
 # Installs a Debian release with its own kernel on a disk image for debian.ts. Usage: debian.sh bookworm|trixie
 # Does so once, and again after changes of this script or of the package's dependencies. Takes a few minutes and 2 GB.
-# `scripts/setup.sh --vm` installs the tools.
+# `scripts/setup.sh --long` installs the tools.
 set -eu
 release=$1
 here=$(dirname "$(readlink -f "$0")")

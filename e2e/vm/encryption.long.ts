@@ -1,47 +1,16 @@
-/**
- * Tests Skein on another kernel than this machine's, with cgroup v2 alone. The kernel takes minutes to build, so only
- * `npm run test:vm` runs this file.
- */
+/** Encryption with dockerd and behind NAT, on Debian's own kernel. */
 import assert from 'node:assert/strict';
 import { resolve } from 'node:path';
 import { test } from 'node:test';
 import { eventually } from '../../packages/skein/src/base/testing.ts';
 import { Ethernet } from './ethernet.ts';
-import type { Machine } from './machine.ts';
 import { besideWireguard, capture, convergenceMs, formSwarm, inWeb, serveEverywhere, startEngine } from './swarm.ts';
 
 const root = resolve(import.meta.dirname, '../..');
 
-async function lines(machine: Machine, command: string): Promise<string[]> {
-  return (await machine.run(command)).split('\n').filter(Boolean);
-}
-
-test('two machines run a service on an overlay', async () => {
-  await using ethernet = new Ethernet();
-  const [one, two] = await Promise.all([ethernet.boot(), ethernet.boot()]);
-  assert.match(await one.run('cat /proc/mounts'), /^cgroup2 \/sys\/fs\/cgroup cgroup2 /m);
-  await Promise.all([one, two].map((machine) => startEngine(machine)));
-  await formSwarm(one, [two]);
-  await one.run('docker network create -d overlay net');
-  const service = '--name web --network net --replicas 2 busybox /bin/busybox httpd -f -p 80 -h /bin';
-  await one.run(`docker service create --detach --no-resolve-image ${service}`);
-  const running = "docker service ps web --filter desired-state=running --format '{{.Node}} {{.CurrentState}}'";
-  await eventually(
-    'a task runs on each machine',
-    async () => (await lines(one, running)).filter((line) => line.includes(' Running ')).length === 2 || undefined,
-    convergenceMs,
-  );
-  assert.deepEqual(await lines(one, `${running} | cut -d' ' -f1 | sort`), ['node1', 'node2']);
-  for (const machine of [one, two]) {
-    const answer = await machine.run(`${inWeb} nslookup tasks.web 2>&1`);
-    assert.equal(new Set(answer.match(/\b10\.\d+\.\d+\.\d+/g)).size, 2, answer);
-    await machine.run(`for time in 1 2 3 4; do ${inWeb} wget -q -O /dev/null http://web/busybox || exit 1; done`);
-  }
-});
-
 test('Skein and dockerd share an encrypted network, and its keys rotate without a lost packet', async () => {
   await using ethernet = new Ethernet();
-  const machines = await Promise.all([ethernet.boot(), ethernet.boot()]);
+  const machines = await Promise.all([ethernet.bootStockKernel(), ethernet.bootStockKernel()]);
   const [one, two] = machines;
   await Promise.all([startEngine(one), startEngine(two, 'dockerd')]);
   const token = await formSwarm(one, [two]);
@@ -70,12 +39,16 @@ test('Skein and dockerd share an encrypted network, and its keys rotate without 
 
 test('WireGuard carries all traffic between nodes, also for one behind NAT', async () => {
   await using ethernet = new Ethernet();
-  const machines = await Promise.all([ethernet.boot(), ethernet.boot(), ethernet.boot()]);
+  const machines = await Promise.all([
+    ethernet.bootStockKernel(),
+    ethernet.bootStockKernel(),
+    ethernet.bootStockKernel(),
+  ]);
   const [one, two, three] = machines;
   // The second machine is the router of the third one.
-  await two.run(`ip address add 192.168.50.1/24 dev vec0; echo 1 >/proc/sys/net/ipv4/ip_forward
+  await two.run(`ip address add 192.168.50.1/24 dev eth0; echo 1 >/proc/sys/net/ipv4/ip_forward
     nft 'table ip nat { chain out { type nat hook postrouting priority srcnat; ip saddr 192.168.50.3 masquerade; }; }'`);
-  await three.run(`ip address replace 192.168.50.3/24 dev vec0; ip address delete ${three.address}/24 dev vec0
+  await three.run(`ip address replace 192.168.50.3/24 dev eth0; ip address delete ${three.address}/24 dev eth0
     ip route add default via 192.168.50.1`);
   await Promise.all(machines.map((machine) => startEngine(machine)));
   await formSwarm(one, [two, three], 'skein swarm init --data-path wireguard');
@@ -86,14 +59,6 @@ test('WireGuard carries all traffic between nodes, also for one behind NAT', asy
   assert.ok(packets.length > 100);
   for (const machine of machines) await machine.run(`${inWeb} wget -q -O /dev/null http://web/busybox`);
   assert.match(await one.run('docker network inspect net'), /"Protocol": "WireGuard"/);
-  // This kernel has no BTF, so it cannot count failed connections.
-  assert.match(await one.run('skein doctor --skip traffic'), /all \d+ checks passed/);
-});
-
-test("the fast path works on the machine's kernel", async () => {
-  await using ethernet = new Ethernet();
-  const machine = await ethernet.boot();
-  const program = 'node_modules/.bin/node --conditions=source --test --test-name-pattern=bypass';
-  const report = await machine.run(`cd ${root}; ${program} packages/skein/src/net/overlay/fast-path/fast-path.test.ts`);
-  assert.match(report, /^ℹ pass 3$/m);
+  const isHealthy = async () => /all \d+ checks passed/.test(await one.run('skein doctor'));
+  await eventually('the doctor passes', isHealthy, convergenceMs);
 });

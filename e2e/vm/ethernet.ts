@@ -8,7 +8,6 @@ import { Container } from './container.ts';
 import { type DebianRelease, DebianServer } from './debian.ts';
 import type { Machine } from './machine.ts';
 import { StockKernelMachine } from './stock-kernel.ts';
-import { UserModeMachine } from './user-mode.ts';
 
 type Member = AsyncDisposable & { readonly name: string };
 
@@ -24,12 +23,7 @@ export class Ethernet implements AsyncDisposable {
     route.links.create({ kind: 'bridge', name: 'br0', up: true });
   }
 
-  /** Boots the next machine: node1 with the address 10.99.0.1, and so on. */
-  boot(): Promise<UserModeMachine> {
-    return this.#start((name, address) => new UserModeMachine(name, address, this.#namespace));
-  }
-
-  /** Boots Debian's kernel with this machine's files. */
+  /** Boots Debian's kernel with this machine's files. The first machine is node1 with the address 10.99.0.1, and so on. */
   bootStockKernel(): Promise<StockKernelMachine> {
     return this.#start((name, address) => new StockKernelMachine(name, address, this.#namespace));
   }

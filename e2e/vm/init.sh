@@ -17,20 +17,13 @@ for folder in dev/shm run tmp var/lib/skein var/lib/skein-lab var/lib/containerd
 mkdir tmp/share
 # The new /tmp hides a checkout that lies there.
 [ -d ".$checkout" ] || mount --mkdir --bind "$checkout" ".$checkout"
-if [ -n "$modules" ]; then
-  link=eth0
-  mount -t 9p -o trans=virtio,msize=512000 share tmp/share
-  mount --mkdir --bind "$modules" usr/lib/modules
-  mount -t securityfs securityfs sys/kernel/security
-else
-  link=vec0
-  # Linux 6.12 names the option, and Linux 6.1 does not.
-  mount -t hostfs -o "hostfs=$share" share tmp/share || mount -t hostfs -o "$share" share tmp/share
-fi
+mount -t 9p -o trans=virtio,msize=512000 share tmp/share
+mount --mkdir --bind "$modules" usr/lib/modules
+mount -t securityfs securityfs sys/kernel/security
 hostname "$name"
 ip link set lo up
-ip address add "$address" dev $link
-ip link set $link up
+ip address add "$address" dev eth0
+ip link set eth0 up
 # Processes that enter a container's mount namespace would find the first root, if it were not replaced.
 mount --move . /
 # Compiling the same modules again would cost an emulated processor much time.

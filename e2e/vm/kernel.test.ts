@@ -1,22 +1,43 @@
-/** Runs the tests that this machine's kernel may skip (ESP, WireGuard, VLAN, ipvlan) on Debian's own kernel. */
+/** What this machine's kernel may lack (ESP, WireGuard, VLAN, ipvlan, AppArmor, cgroup v2 alone), on Debian's own kernel. */
 import assert from 'node:assert/strict';
-import { resolve } from 'node:path';
+import { execFileSync } from 'node:child_process';
+import { join, resolve } from 'node:path';
 import { test } from 'node:test';
+import { isLong } from '../../packages/skein/src/base/testing.ts';
+import { checkAppArmor } from './apparmor.ts';
 import { Ethernet } from './ethernet.ts';
 import { kernelFeatureTests } from './kernel-features.ts';
+import { formSwarm, inWeb, serveEverywhere, startEngine } from './swarm.ts';
 
 const root = resolve(import.meta.dirname, '../..');
+const node = ['node_modules/.bin/node', '--conditions=source', '--test-reporter=tap'];
 
-test("tests that need features of the kernel pass on Debian's", async (context) => {
+test("the kernel's features work on Debian's", async (context) => {
   await using ethernet = new Ethernet();
   const machine = await ethernet.bootStockKernel();
-  for (const [file, names] of Object.entries(kernelFeatureTests))
+
+  for (const [file, { all, inGate = all }] of Object.entries(kernelFeatureTests)) {
+    const names = isLong ? all : inGate;
+    if (names === false) continue;
     await context.test(file, async () => {
+      // Stripping types and compiling would take an emulated processor longer than most of the tests.
+      const env = { ...process.env, NODE_COMPILE_CACHE: join(machine.share, 'compiled'), NODE_TEST_CONTEXT: undefined };
+      execFileSync('env', [...node, '--test-name-pattern=^$', file], { cwd: root, env });
       const pattern = `'${names.source.replaceAll("'", "'\\''")}'`;
-      // Without --test, the file runs in this process. Each process costs an emulated machine seconds.
-      const options = `--conditions=source --test-reporter=tap --test-name-pattern=${pattern}`;
-      const report = await machine.run(`cd ${root}; node_modules/.bin/node ${options} ${file}`);
+      const report = await machine.run(`cd ${root}
+        NODE_COMPILE_CACHE=/tmp/share/compiled ${node.join(' ')} --test-name-pattern=${pattern} ${file}`);
       assert.match(report, /^# pass [1-9]/m);
       assert.match(report, /^# skipped 0$/m);
     });
+  }
+
+  await startEngine(machine);
+  await context.test('AppArmor confines containers, exec and builds', () => checkAppArmor(machine));
+  await context.test('a swarm with WireGuard runs a service', async () => {
+    await formSwarm(machine, [], 'skein swarm init --data-path wireguard');
+    await machine.run('docker network create -d overlay net');
+    await serveEverywhere([machine]);
+    await machine.run(`${inWeb} wget -q -O /dev/null http://web/busybox`);
+    assert.match(await machine.run('docker network inspect net'), /"Protocol": "WireGuard"/);
+  });
 });

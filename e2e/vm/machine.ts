@@ -17,7 +17,8 @@ export class Machine implements AsyncDisposable {
   readonly address: string;
   /** Resolves when the machine accepts commands. */
   readonly booted: Promise<void>;
-  readonly #share = mkdtempSync(join(tmpdir(), 'skein-vm-share-'));
+  /** The machine sees this folder as `/tmp/share`. */
+  readonly share = mkdtempSync(join(tmpdir(), 'skein-vm-share-'));
   readonly #process: ChildProcessWithoutNullStreams;
   /** Resolvers by line of the console: `ready`, and `done NUMBER` with the exit code. */
   readonly #awaited = new Map<string, (exitCode: number) => void>();
@@ -33,7 +34,7 @@ export class Machine implements AsyncDisposable {
     this.address = address;
     this.give(join(import.meta.dirname, 'commands.sh'), 'commands.sh');
     // The machine ends with this process.
-    const start = ['--pdeathsig', 'KILL', 'nsenter', `--net=${ethernet}`, ...command(this.#share)];
+    const start = ['--pdeathsig', 'KILL', 'nsenter', `--net=${ethernet}`, ...command(this.share)];
     this.#process = spawn('setpriv', start);
     this.#process.stdin.on('error', () => undefined);
     for (const output of [this.#process.stdout, this.#process.stderr])
@@ -43,7 +44,7 @@ export class Machine implements AsyncDisposable {
 
   /** Makes a file available as `/tmp/share/NAME`. */
   give(file: string, name: string): void {
-    copyFileSync(file, join(this.#share, name));
+    copyFileSync(file, join(this.share, name));
   }
 
   /** Resolves when the machine accepts commands. */
@@ -54,7 +55,7 @@ export class Machine implements AsyncDisposable {
   /** Runs a shell script. @returns its output. @throws Error with the output if it fails. */
   async run(script: string, timeoutMs = commandTimeoutMs): Promise<string> {
     const number = ++this.#commands;
-    writeFileSync(join(this.#share, `${number}.sh`), script);
+    writeFileSync(join(this.share, `${number}.sh`), script);
     this.#process.stdin.write(`${number}\n`);
     const exitCode = await this.#next(`done ${number}`, timeoutMs).catch((cause: unknown) => {
       throw new Error(`${this.name}$ ${script}\n${this.#output(number)}`, { cause });
@@ -64,7 +65,7 @@ export class Machine implements AsyncDisposable {
   }
 
   #output(number: number): string {
-    const file = join(this.#share, `${number}.out`);
+    const file = join(this.share, `${number}.out`);
     return existsSync(file) ? readFileSync(file, 'utf8') : '';
   }
 
@@ -97,6 +98,6 @@ export class Machine implements AsyncDisposable {
       await ended;
       clearTimeout(timer);
     }
-    rmSync(this.#share, { recursive: true, force: true });
+    rmSync(this.share, { recursive: true, force: true });
   }
 }

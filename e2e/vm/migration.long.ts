@@ -1,4 +1,4 @@
-/** `npm run test:migration`: `skein migrate` with the package and systemd, there, back, and there for good. */
+/** `skein migrate` with the package and systemd, there, back, and there for good. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { apt, bootDockerServer, untilClocksRun } from './docker-server.ts';

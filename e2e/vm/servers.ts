@@ -1,7 +1,7 @@
 /** The life of Skein's package on two fresh servers: installation, a swarm, upgrade, reboot and removal. */
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
-import { eventually } from '../../packages/skein/src/base/testing.ts';
+import { eventually, isLong } from '../../packages/skein/src/base/testing.ts';
 import { buildPackage } from '../support/package.ts';
 import { releasePackage } from '../support/releases.ts';
 import { writeUbuntuRootfs } from '../support/ubuntu.ts';
@@ -192,8 +192,10 @@ export async function liveOnServers(
   await first.run('docker rm -f proxy');
   await untilRunning(first, names, pace);
   log('the socket survived the upgrade and a restart');
-  await changeVersion('released.deb', '--allow-downgrades');
-  await changeVersion('skein.deb');
+  if (isLong) {
+    await changeVersion('released.deb', '--allow-downgrades');
+    await changeVersion('skein.deb');
+  }
 
   await second.run(request(pauseMs));
   await first.reboot();

@@ -1,6 +1,6 @@
 /**
- * Debian 13's own kernel under QEMU, with its modules and AppArmor. Like user-mode Linux, it sees this machine's files under
- * a layer in memory. It is slower, but nothing has to be compiled: `stock-kernel.sh` unpacks it.
+ * Debian 13's own kernel under QEMU, with its modules and AppArmor. It sees this machine's files under a layer in
+ * memory. `stock-kernel.sh` unpacks it.
  */
 import { join, resolve } from 'node:path';
 import { Machine, systemPath } from './machine.ts';

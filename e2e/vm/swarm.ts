@@ -21,7 +21,9 @@ export async function formSwarm(
   workers: readonly Machine[],
   init = 'docker swarm init',
 ): Promise<string> {
-  const [token = ''] = /SWMTKN\S+/.exec(await manager.run(`${init} --advertise-addr ${manager.address}`)) ?? [];
+  // An emulated machine may pause for longer than the usual heartbeats allow.
+  const created = await manager.run(`${init} --dispatcher-heartbeat 30s --advertise-addr ${manager.address}`);
+  const [token = ''] = /SWMTKN\S+/.exec(created) ?? [];
   for (const worker of workers) await worker.run(`docker swarm join --token ${token} ${manager.address}:2377`);
   return token;
 }
@@ -49,8 +51,8 @@ export async function serveEverywhere(machines: readonly Machine[]): Promise<str
 export async function capture(machines: readonly Machine[], addresses: readonly string[]): Promise<string[]> {
   const [first] = machines;
   const file = '/tmp/capture.pcap';
-  await first?.run(`rm -f ${file}; link=$(ls /sys/class/net | grep -E '^(vec|eth)0$')
-    tcpdump --immediate-mode -Z root -i $link -w ${file} >/dev/null 2>&1 & echo $! >/tmp/tcpdump
+  await first?.run(`rm -f ${file}
+    tcpdump --immediate-mode -Z root -i eth0 -w ${file} >/dev/null 2>&1 & echo $! >/tmp/tcpdump
     until [ -e ${file} ]; do kill -0 $! || exit 1; sleep 0.2; done`);
   for (const [own, machine] of machines.entries())
     for (const address of addresses.toSpliced(own, 1))

@@ -10,6 +10,9 @@ step() {
 "
 }
 
+# First, and in a clone of its own, so that it has neither root nor any package that the other commands install.
+step 'git clone --quiet . /home/user; cp /root/.npmrc /home/user; chown -R nobody /home/user; cd /home/user
+  HOME=$PWD setpriv --reuid=nobody --regid=nogroup --clear-groups npm run test:unit'
 step 'npm run demo'
 step 'npm test'
 install=$(sed -n "s|^\(npm install .*git+file://\)/path/to/skein$|\1$PWD|p" docs/start/installation.md)

@@ -12,5 +12,5 @@ const otherSkips: Readonly<Record<string, RegExp>> = {
 };
 
 export function isListedSkip(file: string, name: string): boolean {
-  return [kernelFeatureTests, otherSkips].some((list) => list[file]?.test(name));
+  return [kernelFeatureTests[file]?.all, otherSkips[file]].some((names) => names?.test(name));
 }

@@ -1,10 +1,12 @@
 import assert from 'node:assert/strict';
+import { generateKeyPairSync } from 'node:crypto';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
-import { NetworkNamespace, RouteSocket, udpSocketIn, Wireguard } from '@skein/netlink';
+import { NetworkNamespace, PacketSocket, RouteSocket, udpSocketIn, Wireguard } from '@skein/netlink';
 import { silentLogger } from '../../../base/index.ts';
+import { reaches } from '../testing.ts';
 import type { TunnelSpec } from '../types.ts';
 import { tunnelNamespaceName, Underlay } from './underlay.ts';
 
@@ -100,4 +102,32 @@ test('the tunnel is created, repaired, taken over by the next daemon, and remove
   assert.equal(NetworkNamespace.exists(join(directory, tunnelNamespaceName)), false);
   next.apply(spec);
   assert.deepEqual(peersOf(next)?.sort(), expected);
+});
+
+test('the tunnel carries packets between two hosts, and the wire shows none of them', { skip }, async (t) => {
+  using left = NetworkNamespace.temporary();
+  using right = NetworkNamespace.temporary();
+  using route = RouteSocket.open(left);
+  route.links.create({ kind: 'veth', name: 'eth0', up: true, peer: { name: 'eth0', up: true, namespace: right } });
+  const hosts = [left, right].map((namespace, index) => {
+    const { d = '', x = '' } = generateKeyPairSync('x25519').privateKey.export({ format: 'jwk' });
+    const peer = { ...node(index + 1), publicKey: Buffer.from(x, 'base64url') };
+    return { namespace, peer, privateKey: Buffer.from(d, 'base64url') };
+  });
+  using opened = new DisposableStack();
+  const [sender, receiver] = hosts.map(({ namespace, peer, privateKey }) => {
+    using own = RouteSocket.open(namespace);
+    own.addresses.add({ index: own.links.get('eth0')?.index ?? 0, address: peer.endpoint.address, prefixLength: 24 });
+    const { directory } = testHost(t);
+    const underlay = opened.use(new Underlay(namespace, directory, silentLogger()));
+    const peers = hosts.map((host) => host.peer).filter((other) => other !== peer);
+    underlay.apply({ privateKey, address: peer.address, port: 4789, outerAddress: peer.endpoint.address, peers });
+    return join(directory, tunnelNamespaceName);
+  });
+  using capture = PacketSocket.open(right, 'eth0');
+  assert.ok(await reaches(String(sender), String(receiver), node(2).address));
+  const frames = capture.drain().map(({ data }) => Buffer.from(data));
+  // After the headers of Ethernet, IPv4 and UDP, WireGuard's type 4 marks data.
+  assert.ok(frames.some((frame) => frame.length > 42 && frame.readUInt16BE(36) === 4789 && frame[42] === 4));
+  assert.ok(frames.every((frame) => !frame.includes('knock')));
 });
