@@ -3,7 +3,6 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
 import { CommandError } from '../base/command-error.ts';
-import { at, type Json } from '../base/json.ts';
 import { parseDotenv } from './read/dotenv.ts';
 import type { LoadOptions } from './read/reading.ts';
 import { expand } from './read/template.ts';
@@ -15,8 +14,8 @@ const web = (fields: string, more = '') => `services: {web: {image: a, ${fields}
 async function load(text: string, options: LoadOptions = {}, files: Readonly<Record<string, string>> = {}) {
   using folder = new ProjectFolder({ 'compose.yaml': text, ...files });
   const loaded = await folder.load(['compose.yaml'], options);
-  const task = (...path: string[]): Json | undefined => at(loaded.effect, 'services', 'web', 'TaskTemplate', ...path);
-  return { ...loaded, task, container: (...path: string[]) => task('ContainerSpec', ...path), path: folder.path };
+  const task = loaded.effect.services.web?.TaskTemplate;
+  return { ...loaded, task, container: task?.ContainerSpec, path: folder.path };
 }
 
 test('a file that deploys without --compose keeps its meaning, and the warning names the flag', async () => {
@@ -46,13 +45,13 @@ test('keys that were refused need no flag', async () => {
     { envFiles: ['v.env'], stack: undefined },
     { 'v.env': 'U="ann"', '.env': 'U=bob' },
   );
-  assert.deepEqual(task('Resources'), {
+  assert.deepEqual(task?.Resources, {
     Limits: { NanoCPUs: 5e8, MemoryBytes: 2 ** 30, Pids: 9 },
     Reservations: { MemoryBytes: 1024 },
   });
-  assert.deepEqual(at(effect, 'services', 'web', 'Mode'), { Replicated: { Replicas: 0 } });
+  assert.deepEqual(effect.services.web?.Mode, { Replicated: { Replicas: 0 } });
   assert.deepEqual(
-    [container('User'), container('Hostname'), stack.name, stack.inactive, warnings],
+    [container?.User, container?.Hostname, stack.name, stack.inactive, warnings],
     [
       'ann',
       'h',
@@ -72,17 +71,17 @@ test('devices, GPUs and privileges become labels, and memory becomes mounts', as
       deploy: {resources: {reservations: {devices: ${requests}}}}`),
     compose,
   );
-  assert.deepEqual(container('Labels'), {
+  assert.deepEqual(container?.Labels, {
     'com.docker.stack.namespace': 'app',
     'skein.devices':
       '/dev/a:/dev/b:r,/dev/c:/dev/c:rw,nvidia.com/gpu=all,nvidia.com/gpu=0,nvidia.com/gpu=1,a.example/b=c',
     'skein.privileged': 'true',
   });
-  assert.deepEqual(container('Mounts'), [
+  assert.deepEqual(container?.Mounts, [
     { Type: 'tmpfs', Target: '/t', TmpfsOptions: { Options: [['size', '1m'], ['exec']] } },
     { Type: 'tmpfs', Target: '/dev/shm', TmpfsOptions: { SizeBytes: 2 ** 20 } },
   ]);
-  assert.deepEqual(container('Privileges'), { NoNewPrivileges: true, Seccomp: { Mode: 'unconfined' } });
+  assert.deepEqual(container?.Privileges, { NoNewPrivileges: true, Seccomp: { Mode: 'unconfined' } });
 });
 
 test('a project gets the names, networks and jobs that it needs in a swarm', async () => {
@@ -95,8 +94,8 @@ test('a project gets the names, networks and jobs that it needs in a swarm', asy
     compose,
     { '.env': '' },
   );
-  assert.deepEqual(task('Networks'), [{ Target: 'app_n', Aliases: ['shop', 'web'] }]);
-  assert.deepEqual(container('Env'), ['OWN={{"{{"}}.Name}}', 'SLOT={{.Task.Slot}}']);
+  assert.deepEqual(task?.Networks, [{ Target: 'app_n', Aliases: ['shop', 'web'] }]);
+  assert.deepEqual(container?.Env, ['OWN={{"{{"}}.Name}}', 'SLOT={{.Task.Slot}}']);
   assert.deepEqual(
     stack.services.web?.volumes?.map(({ bind }) => bind?.create_host_path),
     [true, false, false],
@@ -108,14 +107,14 @@ test('a project gets the names, networks and jobs that it needs in a swarm', asy
     environment: {},
     deploy: { mode: 'replicated-job', restart_policy: { condition: 'none' } },
   });
-  assert.equal(at(effect, 'networks', 'n', 'Driver'), 'overlay');
-  assert.equal(at(effect, 'networks', 'network-mode-none-alone', 'Internal'), true);
+  assert.equal(effect.networks.n?.Driver, 'overlay');
+  assert.equal(effect.networks['network-mode-none-alone']?.Internal, true);
 });
 
 test('a secret from a variable is deployed, but not printed', async () => {
   const text = `${web('secrets: [s]')}\nsecrets: {s: {environment: S}}`;
   const { effect, printed } = await load(text, compose, { '.env': 'S=hunter2' });
-  assert.equal(at(effect, 'secrets', 's', 'Data'), Buffer.from('hunter2').toString('base64'));
+  assert.equal(effect.secrets.s?.spec?.Data, Buffer.from('hunter2').toString('base64'));
   assert.doesNotMatch(printed, /hunter2/);
   await assert.rejects(load(text, compose), /s: set the variable S/);
 });

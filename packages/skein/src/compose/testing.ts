@@ -3,7 +3,6 @@
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
-import type { JsonObject } from '../base/json.ts';
 import { checkServices } from './convert/check.ts';
 import { fileSpec, networkRequest, usedNetworks } from './convert/objects.ts';
 import { serviceSpec } from './convert/service.ts';
@@ -55,9 +54,11 @@ export class ProjectFolder implements Disposable {
   }
 }
 
-function effectOf(stack: Stack): JsonObject {
+function effectOf(stack: Stack) {
   const files = (kind: 'secrets' | 'configs') =>
-    mapValues(stack[kind], (item, key) => (item.external?.external ? item : fileSpec(stack.name, key, item)));
+    mapValues(stack[kind], (item, key) =>
+      item.external?.external ? { external: item } : { spec: fileSpec(stack.name, key, item) },
+    );
   const effect = {
     services: mapValues(stack.services, ({ build, depends_on, secrets, configs }, name) => ({
       ...serviceSpec(stack.name, name, stack),
@@ -69,5 +70,7 @@ function effectOf(stack: Stack): JsonObject {
     secrets: files('secrets'),
     configs: files('configs'),
   };
-  return JSON.parse(JSON.stringify(effect));
+  // As in a request, undefined members are left out.
+  const sent: typeof effect = JSON.parse(JSON.stringify(effect));
+  return sent;
 }

@@ -1,5 +1,5 @@
-import type { Mount, SecretReference, Service, ServiceSpec, Ulimit } from '../../base/engine-api/index.ts';
 /** Compares service specs as the manager does: a default equals its absence, and some lists have no order. */
+import type { Mount, SecretReference, Service, ServiceSpec, Ulimit } from '../../base/engine-api/index.ts';
 
 /** Label with the number of the deployment that last wrote the service. */
 export const deploymentLabel = 'skein.stack.deployment';
@@ -43,9 +43,10 @@ const unordered = new Set([
   'Groups',
 ]);
 
-function keyOf(item: string | (Mount & SecretReference & Ulimit), list: string): string {
-  if (typeof item !== 'string') return item.Target ?? item.File?.Name ?? item.Name ?? '';
-  return list === 'Env' ? (item.split('=', 1)[0] ?? '') : item;
+function keyOf(item: unknown, list: string): string {
+  if (typeof item === 'string') return list === 'Env' ? (item.split('=', 1)[0] ?? '') : item;
+  const { Target, File, Name }: Mount & SecretReference & Ulimit = item ?? {};
+  return Target ?? File?.Name ?? Name ?? '';
 }
 
 type Spec = ServiceSpec | null | undefined;
@@ -84,7 +85,8 @@ function valuesOf(spec: Spec, networkNames: ReadonlyMap<string, string>): Map<st
   const values = new Map<string, string>([['Mode', modeOf(spec)]]);
   const visit = (value: unknown, path: string, field: string): void => {
     if (Array.isArray(value)) {
-      for (const [index, item] of value.entries()) {
+      const items: readonly unknown[] = value;
+      for (const [index, item] of items.entries()) {
         const itemPath = `${path}[${unordered.has(field) ? keyOf(item, field) : index}]`;
         if (typeof item === 'string') values.set(itemPath, item);
         else visit(item, itemPath, '');
@@ -94,9 +96,7 @@ function valuesOf(spec: Spec, networkNames: ReadonlyMap<string, string>): Map<st
         if (userMaps.has(field)) values.set(`${path}[${key}]`, String(item ?? ''));
         else if (!skipped.has(key)) visit(item, path ? `${path}.${key}` : key, key);
     } else if (
-      value
-        ? !defaults[field]?.includes(String(value))
-        : value !== null && value !== undefined && significantZero.test(path)
+      value ? !defaults[field]?.includes(String(value)) : (value ?? null) !== null && significantZero.test(path)
     ) {
       values.set(path, String(value));
     }

@@ -1,4 +1,4 @@
-/** Reports the tasks that fail during the waiting, with their last log lines. */
+/** Reports the tasks that fail while a deployment waits, with their last log lines. */
 
 import { text as readText } from 'node:stream/consumers';
 import { CommandError } from '../../base/command-error.ts';

@@ -4,7 +4,7 @@ import { cpSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, describe, it } from 'node:test';
-import { asObject, at, type Json, type JsonObject } from '../../../base/json.ts';
+import type { Json } from '../../../base/json.ts';
 import { type Ending, RecordingEngine } from './testing.ts';
 
 const application = join(import.meta.dirname, '../../../../../../e2e/faults/application');
@@ -22,7 +22,7 @@ const outer = {
 
 interface Deployed {
   readonly endings: readonly Ending[];
-  readonly requests: readonly { readonly line: string; readonly body: JsonObject }[];
+  readonly requests: RecordingEngine['requests'];
 }
 
 /** Deploys files from one directory, `times` times. @returns the recorded requests and results. */
@@ -59,10 +59,8 @@ function comparable({ endings, requests }: Deployed): string {
         .sort(),
     })),
     requests: requests
-      .map(({ line, body }) => ({ line, body: withoutEmpty(body) }))
-      .sort((left, right) =>
-        key({ ...left, body: asObject(left.body) }) < key({ ...right, body: asObject(right.body) }) ? -1 : 1,
-      ),
+      .toSorted((left, right) => (key(left) < key(right) ? -1 : 1))
+      .map(({ line, body }) => ({ line, body: withoutEmpty(body) })),
   };
   return JSON.stringify(value, undefined, 1);
 }
@@ -300,18 +298,9 @@ WARNING: use --compose to apply these as well: "restart: no", build, container_n
 `,
     );
     const spec = requests.find(({ body }) => body.Name === 'app_a')?.body ?? {};
-    const container = at(spec, 'TaskTemplate', 'ContainerSpec');
-    assert.deepEqual(at(container, 'Args'), ['echo', '$HOME', '1', 'deflt', 'soft', 'hd', 'some', 'text']);
-    assert.deepEqual(at(container, 'Env'), [
-      'A=1',
-      'B=3',
-      'EMPTY=',
-      'FLOAT=1.5',
-      'NOTHING',
-      'NUM=3',
-      'ONE=1',
-      'SHARED=yes',
-    ]);
+    const container = spec?.TaskTemplate?.ContainerSpec;
+    assert.deepEqual(container?.Args, ['echo', '$HOME', '1', 'deflt', 'soft', 'hd', 'some', 'text']);
+    assert.deepEqual(container?.Env, ['A=1', 'B=3', 'EMPTY=', 'FLOAT=1.5', 'NOTHING', 'NUM=3', 'ONE=1', 'SHARED=yes']);
     assert.deepEqual(spec.Labels, {
       FOO: 'BAR',
       N: '3',
@@ -351,19 +340,19 @@ WARNING: use --compose to apply these as well: "restart: no", build, container_n
         environment,
         `services: { web: { image: ${image} } }`,
       );
-      return at(engine.requests.at(-1)?.body, 'TaskTemplate');
+      return engine.requests.at(-1)?.body.TaskTemplate;
     };
     const kept = await deployed('web');
-    assert.equal(at(kept, 'ContainerSpec', 'Image'), 'web:latest@sha256:abc');
-    assert.equal(at(kept, 'ForceUpdate'), 3);
-    assert.equal(at(await deployed('web:2'), 'ContainerSpec', 'Image'), 'web:2');
+    assert.equal(kept?.ContainerSpec?.Image, 'web:latest@sha256:abc');
+    assert.equal(kept?.ForceUpdate, 3);
+    assert.equal((await deployed('web:2'))?.ContainerSpec?.Image, 'web:2');
   });
 
   it('uses the value of the later file, even if it is false, zero or empty', async () => {
     const first = web('tty: true, user: a, init: true, stop_grace_period: 5s, healthcheck: { test: a, retries: 3 }');
     const second = web('tty: false, user: "", init: false, stop_grace_period: 0s, healthcheck: { test: b }');
     const { requests } = await deploy({ 'a.yml': first, 'b.yml': second });
-    const container = at(requests.at(-1)?.body, 'TaskTemplate', 'ContainerSpec');
+    const container = requests.at(-1)?.body.TaskTemplate?.ContainerSpec;
     assert.deepEqual(container, {
       Image: 'a:latest',
       Labels: { 'com.docker.stack.namespace': 'app' },

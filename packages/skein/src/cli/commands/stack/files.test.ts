@@ -4,7 +4,6 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { at } from '../../../base/json.ts';
 import { RecordingEngine } from './testing.ts';
 
 const withEnvironment = (text: string): string => `services:\n  a:\n    image: x\n    environment: ${text}\n`;
@@ -19,7 +18,7 @@ async function deploy(stack: string | Buffer, variables: string | Buffer = '') {
     await using engine = await RecordingEngine.start(directory);
     const { stderr } = await engine.skein(['deploy', '--detach=true', `-c${directory}/s.yml`, 'app'], {});
     const spec = engine.requests.find(({ line }) => line === 'POST /services/create')?.body;
-    return { env: at(spec, 'TaskTemplate', 'ContainerSpec', 'Env'), stderr: stderr.replaceAll(`${directory}/`, '') };
+    return { env: spec?.TaskTemplate?.ContainerSpec?.Env, stderr: stderr.replaceAll(`${directory}/`, '') };
   } finally {
     rmSync(directory, { recursive: true });
   }

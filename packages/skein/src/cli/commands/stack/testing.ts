@@ -1,10 +1,11 @@
 /** An engine that records requests, to compare what Docker's client and Skein's send for `stack deploy`. */
+
 import { execFile } from 'node:child_process';
 import { createServer, type IncomingMessage, type Server } from 'node:http';
 import { join } from 'node:path';
 import { PassThrough, Readable } from 'node:stream';
 import { text as readText } from 'node:stream/consumers';
-import { asText, at, type JsonObject, parseJson } from '../../../base/json.ts';
+import { type Network, parseAnswer, type Service, type ServiceSpec } from '../../../base/engine-api/index.ts';
 import { run } from '../../index.ts';
 
 /** The result of a command. */
@@ -16,8 +17,11 @@ export interface Ending {
 
 interface Request {
   readonly line: string;
-  readonly body: JsonObject;
+  /** Tests read only the members of services. */
+  readonly body: ServiceSpec;
 }
+
+type Stored = Service & Network;
 
 const kinds = ['networks', 'secrets', 'configs', 'services'];
 
@@ -25,7 +29,7 @@ const kinds = ['networks', 'secrets', 'configs', 'services'];
 export class RecordingEngine implements AsyncDisposable {
   /** Requests that create or change something, in order. */
   readonly requests: Request[] = [];
-  readonly #objects = new Map<string, JsonObject[]>(kinds.map((kind) => [kind, []]));
+  readonly #objects = new Map<string, Stored[]>(kinds.map((kind) => [kind, []]));
   readonly #server: Server;
   readonly #socketPath: string;
 
@@ -40,10 +44,7 @@ export class RecordingEngine implements AsyncDisposable {
   }
 
   /** @param objects initial objects, by kind. */
-  static async start(
-    directory: string,
-    objects: Readonly<Record<string, JsonObject[]>> = {},
-  ): Promise<RecordingEngine> {
+  static async start(directory: string, objects: Readonly<Record<string, Stored[]>> = {}): Promise<RecordingEngine> {
     const engine = new RecordingEngine(join(directory, 'engine.sock'));
     for (const [kind, items] of Object.entries(objects)) engine.#objects.get(kind)?.push(...items);
     await new Promise<void>((resolve) => engine.#server.listen(engine.#socketPath, resolve));
@@ -52,7 +53,7 @@ export class RecordingEngine implements AsyncDisposable {
 
   async #answer(request: IncomingMessage): Promise<[status: number, value: unknown]> {
     const path = new URL(request.url ?? '/', 'http://engine').pathname.replace(/^\/v[\d.]+/, '');
-    const body = parseJson((await readText(request)) || '{}') as JsonObject;
+    const body = parseAnswer<ServiceSpec>(await readText(request)) ?? {};
     if (path === '/_ping') return [200, 'OK'];
     if (path === '/info') return [200, { Swarm: { ControlAvailable: true } }];
     const [, kind = '', name, verb] = path.split('/');
@@ -60,7 +61,7 @@ export class RecordingEngine implements AsyncDisposable {
     if (request.method !== 'GET') this.requests.push({ line: `${request.method} ${path}`, body });
     if (objects && name === undefined) return [200, objects];
     if (objects && name === 'create') return [201, this.#create(kind, objects, body)];
-    const found = objects?.find((item) => [item.ID, item.Id, item.Name, at(item, 'Spec', 'Name')].includes(name ?? ''));
+    const found = objects?.find((item) => [item.ID, item.Id, item.Name, item.Spec?.Name].includes(name ?? ''));
     if (found && request.method === 'GET') return [200, found];
     if (found && objects && request.method === 'DELETE') {
       objects.splice(objects.indexOf(found), 1);
@@ -73,8 +74,8 @@ export class RecordingEngine implements AsyncDisposable {
     return [404, { message: `${kind.replace(/s$/, '')} ${name} not found` }];
   }
 
-  #create(kind: string, objects: JsonObject[], body: JsonObject): JsonObject {
-    const id = `${kind}-${asText(body.Name)}`;
+  #create(kind: string, objects: Stored[], body: ServiceSpec): Stored {
+    const id = `${kind}-${body.Name}`;
     objects.push(
       kind === 'networks'
         ? { ...body, Id: id, Scope: 'swarm' }
