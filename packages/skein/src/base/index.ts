@@ -34,6 +34,7 @@ export { compileGlob, compilePattern, type TextMatcher } from './patterns.ts';
 export { printable, requirePrintable } from './printable.ts';
 export { makePrivateDirectory } from './private-directory.ts';
 export { RepeatedMessages } from './repeats.ts';
+export { Backoff, backoffMs, type Pace, paces, retryMs } from './retry.ts';
 export { KeyedQueue, SerialQueue } from './serial-queue.ts';
 export { sizeOf } from './size.ts';
 export { decodeText } from './text-file.ts';

@@ -2,15 +2,12 @@
 
 import { type ChildProcess, spawn } from 'node:child_process';
 import { existsSync } from 'node:fs';
-import { errorText, type Logger } from '../../base/index.ts';
+import { Backoff, errorText, type Logger, paces } from '../../base/index.ts';
 import { ownCommand } from '../../base/own-processes.ts';
 import { keeperFiles } from './files.ts';
 
 /** systemd brings a daemon back sooner than this, and each change of places costs a round of gossip. In milliseconds. */
 const startDelayMs = 2_000;
-/** Pause after a failure, in milliseconds. It doubles each time. */
-const minimumBackoffMs = 1_000;
-const maximumBackoffMs = 60_000;
 
 export class GossipProcess {
   readonly #dataRoot: string;
@@ -20,7 +17,7 @@ export class GossipProcess {
   /** By `performance.now()`. Infinite while a daemon has the networks, or nothing is left to do. */
   #dueMs = Number.POSITIVE_INFINITY;
   #isWanted = false;
-  #backoffMs = minimumBackoffMs;
+  readonly #backoff = new Backoff(paces.patient);
 
   constructor(dataRoot: string, execRoot: string, logger: Logger) {
     this.#dataRoot = dataRoot;
@@ -60,7 +57,6 @@ export class GossipProcess {
     this.#running = undefined;
     if (!this.#isWanted || reason === undefined) return;
     this.#logger.warn({ reason }, 'the keeper does not follow the gossip: trying again');
-    this.#dueMs = performance.now() + this.#backoffMs;
-    this.#backoffMs = Math.min(this.#backoffMs * 2, maximumBackoffMs);
+    this.#dueMs = performance.now() + this.#backoff.next();
   }
 }

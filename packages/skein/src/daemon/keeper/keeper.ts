@@ -5,7 +5,7 @@ import { closeSync, lstatSync, openSync, rmSync, statSync } from 'node:fs';
 import type { Socket } from 'node:net';
 import { resolve } from 'node:path';
 import { copyDescriptor, unixListener } from '@skein/netlink';
-import { errorText, type Logger, makePrivateDirectory } from '../../base/index.ts';
+import { backoffMs, errorText, type Logger, makePrivateDirectory, paces } from '../../base/index.ts';
 import { ownCommand } from '../../base/own-processes.ts';
 import { writeCache } from '../../base/state/index.ts';
 import {
@@ -24,9 +24,6 @@ import { ask, FormerKeeper } from './former.ts';
 const standby = `read -r line <&${descriptors.parent}; exec "$@"`;
 /** A stopping daemon waits this long until its keeper answers lookups, in milliseconds. */
 const wakeTimeoutMs = 5_000;
-/** Pause before a keeper is started again, in milliseconds. It doubles while that fails. */
-const minimumBackoffMs = 200;
-const maximumBackoffMs = 60_000;
 /** A new keeper empties a larger log. */
 const maximumLogBytes = 1024 * 1024;
 
@@ -48,7 +45,7 @@ export class Keeper implements Disposable {
   #isSocketNew = false;
   #link: Socket | undefined;
   #restart: NodeJS.Timeout | undefined;
-  #backoffMs = minimumBackoffMs;
+  #failures = 0;
   #isLeaving = false;
 
   private constructor(options: KeeperOptions, former: FormerKeeper | undefined) {
@@ -144,10 +141,9 @@ export class Keeper implements Disposable {
       this.#link = undefined;
       if (this.#isLeaving) return;
       this.#options.logger.warn({ reason }, 'the keeper does not run: starting it again');
-      if (performance.now() - startedMs > this.#backoffMs) this.#backoffMs = minimumBackoffMs;
+      if (performance.now() - startedMs > backoffMs(paces.persistent, this.#failures + 1)) this.#failures = 0;
       clearTimeout(this.#restart);
-      this.#restart = setTimeout(() => this.#keepRunning(), this.#backoffMs).unref();
-      this.#backoffMs = Math.min(this.#backoffMs * 2, maximumBackoffMs);
+      this.#restart = setTimeout(() => this.#keepRunning(), backoffMs(paces.persistent, ++this.#failures)).unref();
     };
     try {
       this.#spawn(again);

@@ -1,5 +1,5 @@
 import { setImmediate as turn } from 'node:timers/promises';
-import { errorText, type Logger } from '../../base/index.ts';
+import { errorText, type Logger, retryMs } from '../../base/index.ts';
 import { onSuspicion } from './ruleset.ts';
 
 /**
@@ -7,8 +7,6 @@ import { onSuspicion } from './ruleset.ts';
  * second. Checking a table in an unchanged namespace takes about 70 µs.
  */
 const settleMs = 250;
-/** Time from a repair that failed to the next attempt. */
-const retryMs = 500;
 /** Time between two checks without a reason. */
 const auditMs = 30_000;
 /** Longest time without a pause for other work. */
@@ -109,7 +107,7 @@ export class TableWatch implements Disposable {
         this.#logger.error({ error: text }, `cannot restore the nft table ${what}`);
       }
       this.#errors.set(table, text);
-      this.#auditSoon(retryMs);
+      this.#auditSoon(retryMs.prompt);
     }
   }
 }

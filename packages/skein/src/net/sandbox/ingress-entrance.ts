@@ -1,4 +1,4 @@
-import { errorText, type Logger, SerialQueue } from '../../base/index.ts';
+import { errorText, type Logger, retryMs, SerialQueue } from '../../base/index.ts';
 import type { EntranceAddresses, LoadBalancer } from '../balancer/types.ts';
 import { plainAddress } from '../links/index.ts';
 import type { OverlayContainer, OverlayDriver } from '../overlay/types.ts';
@@ -9,8 +9,6 @@ import type { NodeAttachment } from './types.ts';
 /** Docker's names in `network inspect ingress`: the key of the entry, and the endpoint's name. */
 export const ingressSandboxId = 'ingress-sbox';
 const ingressSandboxName = 'ingress-endpoint';
-/** Delay after a failure. */
-const retryMs = 5000;
 
 /**
  * This node's entrance to the routing mesh: a namespace on the ingress network and on docker_gwbridge. Every node has one,
@@ -88,7 +86,7 @@ export class IngressEntrance implements AsyncDisposable {
           'cannot open the entrance to the routing mesh; retrying',
         );
         told = reason;
-        await delay(retryMs, signal);
+        await delay(retryMs.slow, signal);
       }
     }
   }

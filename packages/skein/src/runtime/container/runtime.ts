@@ -3,7 +3,7 @@
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fromBinary } from '@bufbuild/protobuf';
-import { SkeinError } from '../../base/index.ts';
+import { retryMs, SkeinError } from '../../base/index.ts';
 import { commitContainer } from './commit.ts';
 import { hostAppArmor } from './confinement/apparmor.ts';
 import { containerdNamespace, noTimeout, snapshotter, unlessNotFound } from './containerd/client.ts';
@@ -53,8 +53,6 @@ import type {
   WaitCondition,
 } from './types.ts';
 
-/** Pause before subscribing to containerd's events again. */
-const reconnectMs = 500;
 /** Total time that adopting containers waits for unresponsive shims, in milliseconds. */
 const adoptionMs = 15_000;
 
@@ -162,7 +160,7 @@ export class Runtime implements ContainerRuntime {
         closed.throwIfAborted();
         this.#context.logger.debug({ err: error }, 'lost the connection to containerd’s events; subscribing again');
       }
-      await sleep(reconnectMs, undefined, { signal: closed, ref: false });
+      await sleep(retryMs.prompt, undefined, { signal: closed, ref: false });
     }
   }
 

@@ -1,11 +1,9 @@
 /** Repairs the networks of running containers that the daemon could not repair at its start, for example without a manager. */
-import { errorText, type Logger } from '../../base/index.ts';
+import { Backoff, errorText, type Logger, paces } from '../../base/index.ts';
 import type { ContainerRuntime } from '../container/types.ts';
 import type { StandaloneRecord } from './record.ts';
 import type { Register } from './register.ts';
 import type { Starter } from './starter.ts';
-
-const pauseMs = { first: 1_000, longest: 60_000 } as const;
 
 interface ReconnectorParts {
   readonly runtime: ContainerRuntime;
@@ -23,7 +21,7 @@ export class Reconnector implements Disposable {
   }
 
   /** Resolves after the first attempt. More follow, until one works or the container stops. */
-  async connect(record: StandaloneRecord, pause: number = pauseMs.first): Promise<void> {
+  async connect(record: StandaloneRecord, backoff = new Backoff(paces.patient)): Promise<void> {
     const { runtime, register, starter, logger } = this.#parts;
     const id = record.containerId;
     try {
@@ -34,7 +32,7 @@ export class Reconnector implements Disposable {
     } catch (error) {
       const failure = { container: record.name, error: errorText(error) };
       logger.warn(failure, 'could not connect a running container to its networks; retrying');
-      setTimeout(() => void this.connect(record, Math.min(2 * pause, pauseMs.longest)), pause).unref();
+      setTimeout(() => void this.connect(record, backoff), backoff.next()).unref();
     }
   }
 

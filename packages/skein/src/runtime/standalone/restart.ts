@@ -1,8 +1,9 @@
 /** Whether and when restart policies restart a container (moby restartmanager). */
+import { Backoff } from '../../base/index.ts';
 import type { RestartPolicy } from '../container/types.ts';
 
-/** Delay before the first restart. It doubles with each short run, up to `last`. */
-const pauseMs = { first: 100, last: 60_000 } as const;
+/** The delay before a restart doubles with each short run. */
+const pace = { firstMs: 100, longestMs: 60_000 };
 /** A run of at least this length resets the delay. */
 const lastingMs = 10_000;
 
@@ -32,7 +33,7 @@ export function restarts(
 
 /** The delays between the restarts of one container. */
 export class RestartBackoff {
-  #nextMs: number = pauseMs.first;
+  readonly #backoff = new Backoff(pace);
   #timer: NodeJS.Timeout | undefined;
 
   get isScheduled(): boolean {
@@ -42,13 +43,11 @@ export class RestartBackoff {
   /** @param ranMs how long the container has run. */
   schedule(ranMs: number, start: () => void): void {
     this.cancel();
-    if (ranMs >= lastingMs) this.#nextMs = pauseMs.first;
-    const pause = this.#nextMs;
-    this.#nextMs = Math.min(2 * pause, pauseMs.last);
+    if (ranMs >= lastingMs) this.#backoff.reset();
     this.#timer = setTimeout(() => {
       this.#timer = undefined;
       start();
-    }, pause);
+    }, this.#backoff.next());
   }
 
   cancel(): void {

@@ -1,5 +1,13 @@
 import { clone, equals } from '@bufbuild/protobuf';
-import { type Clock, delay, errorText, type Logger, RepeatedMessages, SkeinError } from '../../base/index.ts';
+import {
+  backoffMs,
+  type Clock,
+  delay,
+  errorText,
+  type Logger,
+  RepeatedMessages,
+  SkeinError,
+} from '../../base/index.ts';
 import { type NodeDescription, NodeDescriptionSchema } from '../../base/swarmkit/gen/types_pb.js';
 import type { NodeIdentity } from '../identity/index.ts';
 import type { KnownManagers } from './managers.ts';
@@ -13,7 +21,7 @@ import type { Worker } from './worker.ts';
  * Longest pause before a new session, of which a random part. It doubles from 100 ms to 8 s while no manager answers (swarmkit
  * agent/agent.go), and to half a second while one does: it looks for the new leader, or cannot keep a session.
  */
-const backoffMs = { first: 100, longest: 8_000, longestIfAnswered: 500 } as const;
+const pace = { unanswered: { firstMs: 100, longestMs: 8_000 }, answered: { firstMs: 100, longestMs: 500 } };
 /** A session that lasts this long ends a series of failures. */
 const stableMs = 5_000;
 /** How often the node's description is compared (swarmkit agent/agent.go: nodeUpdatePeriod), and failed settings retried. */
@@ -98,9 +106,7 @@ export class SessionLoop {
       if (clock.elapsed() - began > stableMs) [failures, rounds] = [0, 0];
       failures++;
       if (managers.allFailed) rounds++;
-      const longest = managers.allFailed
-        ? pauseMs(rounds, backoffMs.longest)
-        : pauseMs(failures, backoffMs.longestIfAnswered);
+      const longest = managers.allFailed ? backoffMs(pace.unanswered, rounds) : backoffMs(pace.answered, failures);
       await delay(clock, longest * Math.random(), signal).catch(() => {});
     }
     this.#enter({ state: 'disconnected', error: this.error });
@@ -194,9 +200,4 @@ export class SessionLoop {
     description.tlsInfo = this.#options.identity.tlsInfo();
     return description;
   }
-}
-
-/** @returns the longest pause after a number of failures in a row. */
-function pauseMs(failures: number, longest: number): number {
-  return Math.min(backoffMs.first * 2 ** (failures - 1), longest);
 }

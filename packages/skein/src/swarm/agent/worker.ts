@@ -1,6 +1,6 @@
 import { clone, create } from '@bufbuild/protobuf';
 import { timestampFromMs } from '@bufbuild/protobuf/wkt';
-import { type Clock, delay, errorText, type Logger, RepeatedMessages } from '../../base/index.ts';
+import { Backoff, type Clock, delay, errorText, type Logger, paces, RepeatedMessages } from '../../base/index.ts';
 import {
   type AssignmentChange,
   AssignmentChange_AssignmentAction,
@@ -11,9 +11,6 @@ import { TaskState, type TaskStatus, TaskStatusSchema } from '../../base/swarmki
 import type { TaskDatabase } from './task-database.ts';
 import { TaskManager } from './task-manager.ts';
 import type { Dependencies, Executor, TaskController } from './types.ts';
-
-/** Pause between attempts to remove a task. It doubles from the first to the longest. */
-const removalPauseMs = { first: 1_000, longest: 60_000 } as const;
 
 export interface WorkerOptions {
   readonly executor: Executor;
@@ -253,7 +250,8 @@ export class Worker implements Dependencies {
     if (!(controller instanceof Error))
       controller.update(Object.assign(clone(TaskSchema, task), { desiredState: TaskState.REMOVE }));
     await manager?.close();
-    for (let pauseMs: number = removalPauseMs.first; !signal.aborted; ) {
+    for (const backoff = new Backoff(paces.patient); !signal.aborted; ) {
+      const pauseMs = backoff.next();
       try {
         if (controller instanceof Error) throw controller;
         await controller.shutdown(signal);
@@ -267,7 +265,6 @@ export class Worker implements Dependencies {
         );
       }
       await delay(clock, pauseMs, signal).catch(() => {});
-      pauseMs = Math.min(2 * pauseMs, removalPauseMs.longest);
     }
   }
 }

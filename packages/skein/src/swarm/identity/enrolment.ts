@@ -1,5 +1,5 @@
 import { type Client, createClient } from '@connectrpc/connect';
-import { type Clock, delay, RpcError, SkeinError } from '../../base/index.ts';
+import { Backoff, type Clock, delay, RpcError, SkeinError } from '../../base/index.ts';
 import { CA, NodeCA } from '../../base/swarmkit/gen/ca_pb.js';
 import type { NodeSpec_Availability } from '../../base/swarmkit/gen/specs_pb.js';
 import { IssuanceStatus_State } from '../../base/swarmkit/gen/types_pb.js';
@@ -12,7 +12,7 @@ import { verifyRootCa } from './verification.ts';
 const attempts = 5;
 const pauseMs = 2_000;
 const callTimeoutMs = 5_000;
-const pollBackoffMs = { base: 1_000, cap: 30_000 } as const;
+const pollPace = { firstMs: 1_000, longestMs: 30_000 };
 
 export interface RemoteOptions {
   /** Managers as `host:port`, tried in turn. */
@@ -99,10 +99,10 @@ async function awaitIssuance(
   csr: Buffer,
 ): Promise<string> {
   const client = createClient(NodeCA, connection.transport);
-  for (let backoffMs: number = pollBackoffMs.base; ; backoffMs = Math.min(2 * backoffMs, pollBackoffMs.cap)) {
+  for (const backoff = new Backoff(pollPace); ; ) {
     const certificate = await pollStatus(client, connection, nodeId, csr, options.signal);
     if (certificate !== undefined) return certificate;
-    await delay(options.clock, backoffMs, options.signal);
+    await delay(options.clock, backoff.next(), options.signal);
   }
 }
 

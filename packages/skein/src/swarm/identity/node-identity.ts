@@ -1,5 +1,15 @@
 import { create } from '@bufbuild/protobuf';
-import { type Clock, errorText, type Logger, RpcError, SerialQueue, SkeinError, type Timer } from '../../base/index.ts';
+import {
+  Backoff,
+  type Clock,
+  errorText,
+  type Logger,
+  RpcError,
+  retryMs,
+  SerialQueue,
+  SkeinError,
+  type Timer,
+} from '../../base/index.ts';
 import type { NodeSpec_Availability } from '../../base/swarmkit/gen/specs_pb.js';
 import { type NodeTLSInfo, NodeTLSInfoSchema } from '../../base/swarmkit/gen/types_pb.js';
 import type { Sealer } from '../keys/index.ts';
@@ -30,9 +40,7 @@ import {
 const renewalWindow = { from: 0.5, to: 0.8 } as const;
 /** The manager's CA needs a moment until it knows the new role (swarmkit ca/renewer.go). */
 const forcedRenewalPauseMs = 500;
-/** Pause after a renewal that still had the former role. */
-const roleRetryMs = 1_000;
-const renewalBackoffMs = { base: 1_000, cap: 5 * 60_000 } as const;
+const renewalPace = { firstMs: 1_000, longestMs: 5 * 60_000 };
 /** Timers do not follow the date, so it is read again after this time. */
 export const dateCheckMs = 30_000;
 /** Pause if a new certificate is already due, because this host's clock is ahead of the leader's. */
@@ -83,7 +91,7 @@ export class NodeIdentity implements Disposable {
   readonly #writes = new SerialQueue("this node's identity");
   #timer: Timer | undefined;
   #renewing: Promise<void> | undefined;
-  #failures = 0;
+  readonly #backoff = new Backoff(renewalPace);
   /** Chooses the point in `renewalWindow`. */
   #random = Math.random();
   #expectedRole: CertificateRole | undefined;
@@ -273,17 +281,17 @@ export class NodeIdentity implements Disposable {
     );
     try {
       await this.renew(AbortSignal.any([timeout.signal, this.#closing.signal]));
-      this.#failures = 0;
+      this.#backoff.reset();
       this.#random = Math.random();
       logger.info({ notAfter: new Date(this.#credentials.notAfter) }, 'node certificate renewed');
       const hasRole = this.#expectedRole === undefined || this.#expectedRole === this.#credentials.role;
-      if (!hasRole) this.#schedule(roleRetryMs);
+      if (!hasRole) this.#schedule(retryMs.steady);
       else if (this.#regularDelay() > 0) this.#awaitDue();
       else this.#after(stillDuePauseMs, () => this.#awaitDue());
     } catch (error) {
       if (this.#closing.signal.aborted) return;
       logger.error({ error: errorText(error) }, 'node certificate renewal failed');
-      this.#schedule(Math.min(renewalBackoffMs.base * 2 ** this.#failures++, renewalBackoffMs.cap));
+      this.#schedule(this.#backoff.next());
     } finally {
       clock.clearTimeout(timer);
     }

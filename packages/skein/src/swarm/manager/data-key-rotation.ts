@@ -1,4 +1,4 @@
-import { errorText, type Logger } from '../../base/index.ts';
+import { Backoff, errorText, type Logger } from '../../base/index.ts';
 import { Wakeup } from '../identity/index.ts';
 import type { ManagerKeys } from '../keys/index.ts';
 import type { ReplicationMember } from '../replication/index.ts';
@@ -7,7 +7,7 @@ import type { KeyExchange } from './group/index.ts';
 import { type DataKeyPhase, dataKeyOf, unlockKeyOf, withDataKey } from './unlock-key.ts';
 
 /** Pause before the managers are asked again, or a failed step is repeated. It starts short, because a client waits. */
-const retryMs = { first: 10, longest: 500 } as const;
+const pace = { firstMs: 10, longestMs: 500 };
 
 export interface DataKeyRotationOptions {
   readonly store: Store;
@@ -29,7 +29,7 @@ export class DataKeyRotation implements AsyncDisposable {
   readonly #unwatch: () => void;
   readonly #running: Promise<void>;
   #timer: NodeJS.Timeout | undefined;
-  #pauseMs: number = retryMs.first;
+  readonly #backoff = new Backoff(pace);
 
   constructor(options: DataKeyRotationOptions) {
     this.#options = options;
@@ -50,7 +50,7 @@ export class DataKeyRotation implements AsyncDisposable {
   async #run(): Promise<void> {
     while (await this.#wakeup.next(this.#closing.signal)) {
       try {
-        if (await this.#step()) this.#pauseMs = retryMs.first;
+        if (await this.#step()) this.#backoff.reset();
         else this.#later();
       } catch (error) {
         if (this.#closing.signal.aborted) return;
@@ -65,8 +65,7 @@ export class DataKeyRotation implements AsyncDisposable {
 
   #later(): void {
     clearTimeout(this.#timer);
-    if (!this.#closing.signal.aborted) this.#timer = setTimeout(() => this.#wakeup.notify(), this.#pauseMs);
-    this.#pauseMs = Math.min(2 * this.#pauseMs, retryMs.longest);
+    if (!this.#closing.signal.aborted) this.#timer = setTimeout(() => this.#wakeup.notify(), this.#backoff.next());
   }
 
   /** Takes the next step. Recording it wakes this loop again. @returns false if the step has to wait. */

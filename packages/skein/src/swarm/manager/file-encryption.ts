@@ -1,13 +1,11 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { type Logger, SkeinError, unlessAborted } from '../../base/index.ts';
+import { type Logger, retryMs, SkeinError, unlessAborted } from '../../base/index.ts';
 import { type NodeIdentity, Wakeup } from '../identity/index.ts';
 import type { ManagerKeys } from '../keys/index.ts';
 import type { Store } from '../store/index.ts';
 import type { KeyExchange } from './group/index.ts';
 import { dataKeyOf, unlockKeyOf } from './unlock-key.ts';
 
-/** Pause before the other managers are asked again for a key. */
-const retryMs = 500;
 /** Longest wait until the cluster object is safe. */
 const settleTimeoutMs = 3_000;
 /** Longest wait of a request for a changed lock, and the pause between its checks. */
@@ -77,7 +75,7 @@ export class FileEncryption implements AsyncDisposable {
     this.#timer ??= setTimeout(() => {
       this.#timer = undefined;
       this.#wakeup.notify();
-    }, retryMs);
+    }, retryMs.prompt);
   }
 
   async #apply(): Promise<void> {

@@ -1,9 +1,5 @@
-import type { Clock, Logger, Timer } from '../../base/index.ts';
+import { Backoff, type Clock, type Logger, paces, type Timer } from '../../base/index.ts';
 import type { Store, StoreEvent } from '../store/index.ts';
-
-/** Pause after a failed run. It doubles up to the maximum. */
-const firstRetryMs = 250;
-const maxRetryMs = 30_000;
 
 /** Shared by all of the manager's loops. */
 export interface LoopContext {
@@ -34,7 +30,7 @@ export class Loop implements AsyncDisposable {
   #stopWatching: (() => void) | undefined;
   /** `isNow`: the timer was already due when it was set. */
   #timer: { readonly handle: Timer; readonly at: number; readonly isNow: boolean } | undefined;
-  #retryMs = firstRetryMs;
+  readonly #backoff = new Backoff(paces.persistent);
 
   constructor(context: LoopContext, task: LoopTask) {
     this.#context = context;
@@ -71,12 +67,12 @@ export class Loop implements AsyncDisposable {
     this.#timer = undefined;
     try {
       const again = this.#task.run();
-      this.#retryMs = firstRetryMs;
+      this.#backoff.reset();
       if (again !== undefined) this.#wakeAt(again);
     } catch (error) {
-      this.#context.logger.error({ err: error }, `${this.#task.name}: failed, next try in ${this.#retryMs} ms`);
-      this.#wakeAt(this.#context.clock.date() + this.#retryMs);
-      this.#retryMs = Math.min(this.#retryMs * 2, maxRetryMs);
+      const pauseMs = this.#backoff.next();
+      this.#context.logger.error({ err: error }, `${this.#task.name}: failed, next try in ${pauseMs} ms`);
+      this.#wakeAt(this.#context.clock.date() + pauseMs);
     }
   }
 }

@@ -1,7 +1,7 @@
 import { rm } from 'node:fs/promises';
 import type { Duplex } from 'node:stream';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { errorText, SerialQueue, SkeinError, systemClock } from '../../base/index.ts';
+import { Backoff, errorText, paces, SerialQueue, SkeinError, systemClock } from '../../base/index.ts';
 import type { AttachmentRequest } from '../agent/types.ts';
 import { managerRole, NodeIdentity } from '../identity/index.ts';
 import { isNotPromoted, type TunnelOffer } from '../manager/index.ts';
@@ -49,8 +49,7 @@ const sessionPollMs = 50;
 /** Time for an unlocked manager to reach the others. */
 const majorityTimeoutMs = 5_000;
 /** Delays between attempts to start a node (moby daemon/cluster: reconnect delays). */
-const restartBackoffMs = { base: 1000, cap: 30_000 } as const;
-const roleBackoffCapMs = 5_000;
+const restartPace = { firstMs: 1_000, longestMs: 30_000 };
 
 /** A `locked` manager waits for its key. A `stopped` node is about to start, or its start has failed. */
 type Phase =
@@ -417,7 +416,7 @@ class Node implements SwarmNode {
 
   /** Becomes a manager, or stops being one, until that has worked or the node leaves. */
   async #keepAdjusting(membership: Membership): Promise<void> {
-    let pause: number = restartBackoffMs.base;
+    const backoff = new Backoff(paces.urgent);
     while (this.#phase.membership === membership && membership.needsAnotherRole && !this.#closing.signal.aborted) {
       try {
         await this.#changes.run(async () => {
@@ -428,8 +427,7 @@ class Node implements SwarmNode {
         if (this.#phase.membership !== membership || this.#closing.signal.aborted) return;
         // A demoted manager is removed before it gets a worker's certificate.
         if (!isNotPromoted(error)) this.#failed(error);
-        await sleep(pause, undefined, { signal: this.#closing.signal }).catch(() => {});
-        pause = Math.min(2 * pause, roleBackoffCapMs);
+        await sleep(backoff.next(), undefined, { signal: this.#closing.signal }).catch(() => {});
       }
     }
     // Perhaps it shall no longer have the role that it could not get.
@@ -443,9 +441,8 @@ class Node implements SwarmNode {
   }
 
   async #keepStarting(state: MembershipState): Promise<void> {
-    const { base, cap } = restartBackoffMs;
-    for (let pause: number = base; this.#phase.state === state; pause = Math.min(2 * pause, cap)) {
-      const isOpen = await sleep(pause, true, { signal: this.#closing.signal }).catch(() => false);
+    for (const backoff = new Backoff(restartPace); this.#phase.state === state; ) {
+      const isOpen = await sleep(backoff.next(), true, { signal: this.#closing.signal }).catch(() => false);
       if (!isOpen) return;
       try {
         await this.#changes.run(async () => {

@@ -1,4 +1,4 @@
-import { delay, errorText, type Logger, systemClock } from '../../base/index.ts';
+import { Backoff, delay, errorText, type Logger, systemClock } from '../../base/index.ts';
 import { campaign } from './campaign.ts';
 import { type EtcdMember, peerSocket } from './etcd-client.ts';
 import type { StatusResponse } from './gen/rpc_pb.js';
@@ -11,8 +11,8 @@ const probeMs = 250;
 const goneMs = 2_000;
 /** Time for another manager to say whether it has a leader, and for etcd to take a message. */
 const answerMs = 2_000;
-/** Pauses before the others are asked again. They double. */
-const askAgainMs = { first: 50, longest: 1_000 } as const;
+/** Pauses before the others are asked again. */
+const askPace = { firstMs: 50, longestMs: 1_000 };
 /** Candidates take turns, because one that lacks the last write cannot win. */
 const turnMs = 400;
 /** Time for an election that is under way. It doubles with each attempt, so that slow hosts can finish one. */
@@ -91,7 +91,7 @@ export class Election implements AsyncDisposable {
   }
 
   async #elect(): Promise<void> {
-    let askMs: number = askAgainMs.first;
+    const asking = new Backoff(askPace);
     let waitMs = electingMs;
     // Without any leader, etcd is probably in the middle of an election.
     if (this.#status?.leader === 0n) await this.#pause(waitMs);
@@ -102,10 +102,7 @@ export class Election implements AsyncDisposable {
         waitMs *= 2;
         for (const end = performance.now() + waitMs; this.#isNeeded && performance.now() < end; )
           await this.#pause(probeMs);
-      } else {
-        await this.#pause(askMs);
-        askMs = Math.min(2 * askMs, askAgainMs.longest);
-      }
+      } else await this.#pause(asking.next());
     }
   }
 

@@ -5,7 +5,7 @@ import { getPriority } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { errorText, type Logger } from '../../base/index.ts';
+import { backoffMs, errorText, type Logger, paces } from '../../base/index.ts';
 import { processFile, signalProcess } from '../../base/processes.ts';
 import { peerSocket, peerUrl } from './etcd-client.ts';
 import { environment, findEtcd } from './etcd-program.ts';
@@ -17,9 +17,7 @@ export const clientSocket = 'client:2379';
 /** Time for etcd to end after SIGTERM, and after SIGKILL. In milliseconds. */
 const stopTimeoutMs = 3_000;
 const killTimeoutMs = 5_000;
-/** Pauses before the next start. They double while etcd ends within `stableMs`. */
-const firstPauseMs = 200;
-const longestPauseMs = 5_000;
+/** A run of this length ends a series of failures. */
 const stableMs = 10_000;
 /** Lines of etcd's log that explain its end. */
 const rememberedLines = 5;
@@ -96,7 +94,7 @@ export class EtcdProcess implements AsyncDisposable {
       times = performance.now() - started > stableMs ? 1 : times + 1;
       logger.error({ reason, times }, 'etcd has ended and is started again');
       onExit(times, reason);
-      const pause = Math.min(firstPauseMs * 2 ** (times - 1), longestPauseMs);
+      const pause = backoffMs(paces.urgent, times);
       await sleep(pause, undefined, { signal: this.#ended.signal }).catch(() => undefined);
     }
   }

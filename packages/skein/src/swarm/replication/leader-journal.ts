@@ -1,4 +1,4 @@
-import { type Clock, delay, errorText, type Logger, RpcError } from '../../base/index.ts';
+import { type Clock, delay, errorText, type Logger, RpcError, retryMs } from '../../base/index.ts';
 import type { Sealer } from '../keys/index.ts';
 import { type Commit, type Journal, NotLeader, type ReplicaStore } from '../store/index.ts';
 import {
@@ -18,8 +18,6 @@ const maxBatchChanges = 500;
 const maxBatchBytes = 1024 * 1024;
 /** Limit of what waits for etcd. Beyond it, the store refuses new transactions. */
 const maxWaitingBytes = 16 * 1024 * 1024;
-/** Pause before a failed call is repeated, in milliseconds. */
-const retryMs = 50;
 
 export interface LeaderJournalOptions {
   readonly store: ReplicaStore;
@@ -244,7 +242,7 @@ export class LeaderJournal implements Journal {
       const head = await this.#attempt(async () => ({ entry: await keyValues.readHead(signal) }));
       if (head?.entry && Buffer.from(changes[0]?.value ?? []).equals(head.entry.value)) return head.entry.revision;
       if (head && (head.entry?.revision ?? 0n) !== after) return undefined;
-      await delay(clock, retryMs, signal);
+      await delay(clock, retryMs.immediate, signal);
     }
   }
 

@@ -1,4 +1,4 @@
-import { type Clock, delay, type Logger, unlessAborted, withTimeout } from '../../base/index.ts';
+import { type Clock, delay, type Logger, retryMs, unlessAborted, withTimeout } from '../../base/index.ts';
 import type { Sealer } from '../keys/index.ts';
 import { type Journal, NotLeader, type ReplicaStore } from '../store/index.ts';
 import { decodeHead, type Head } from './entries.ts';
@@ -8,8 +8,6 @@ import type { LeaderServices } from './leader-services.ts';
 import { Replica } from './replica.ts';
 import { SharedCall } from './shared-call.ts';
 
-/** Pause before a read is repeated, in milliseconds. */
-const retryMs = 100;
 /** Time after which a read fails if the store cannot be written. */
 const failureMs = 3_000;
 /** Without a leader, a read has no answer. One that takes this long is a sign of that, until a while after its end. In milliseconds. */
@@ -126,7 +124,7 @@ export class Leadership implements AsyncDisposable {
       } catch {
         if (attempt.aborted && this.replica.failure) throw this.replica.failure;
         signal.throwIfAborted();
-        await delay(this.#options.clock, retryMs, signal).catch(() => undefined);
+        await delay(this.#options.clock, retryMs.quick, signal).catch(() => undefined);
       }
     }
   }

@@ -1,4 +1,4 @@
-import { delay, errorText, type Logger, SkeinError, systemClock } from '../../base/index.ts';
+import { delay, errorText, type Logger, retryMs, SkeinError, systemClock } from '../../base/index.ts';
 import type { ReplicaStore } from '../store/index.ts';
 import type { Head } from './entries.ts';
 import { type EtcdBeginning, EtcdProcess, removeEtcdData } from './etcd-process.ts';
@@ -12,7 +12,6 @@ import type { Invitation } from './types.ts';
 const doubtMs = 3_000;
 /** etcd has ended this often in a row when its data counts as damaged. */
 const damagedAfter = 3;
-const retryMs = 100;
 const damaged =
   'etcd cannot start with its data, so this manager needs a copy from the others. If they have no majority without it, run ' +
   '"docker swarm init --force-new-cluster" on one that works';
@@ -101,7 +100,7 @@ export class OwnMember implements AsyncDisposable {
           logger.debug({ nodeId, error: errorText(error) }, 'not a full member yet');
         }
       }
-      await delay(systemClock, retryMs, stop);
+      await delay(systemClock, retryMs.quick, stop);
     }
   }
 

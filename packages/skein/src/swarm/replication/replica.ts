@@ -1,11 +1,8 @@
-import { type Clock, delay, errorText, type Logger, RepeatedMessages } from '../../base/index.ts';
+import { type Clock, delay, errorText, type Logger, RepeatedMessages, retryMs } from '../../base/index.ts';
 import type { Sealer } from '../keys/index.ts';
 import type { ReplicaChanges, ReplicaStore } from '../store/index.ts';
 import { type Changes, ContentDigest, decodeChanges, decodeHead, type Head, type KeyChange } from './entries.ts';
 import { type KeyValues, NoHistory, type Revision } from './key-values.ts';
-
-/** Pause before the replica tries to follow again, in milliseconds. */
-const retryMs = 100;
 
 export interface ReplicaOptions {
   readonly store: ReplicaStore;
@@ -62,7 +59,7 @@ export class Replica {
         if (error instanceof NoHistory || error instanceof Diverged) complete = false;
         logger.debug({ error: errorText(error), complete }, 'the replica of the cluster store starts again');
       }
-      await delay(clock, retryMs, signal).catch(() => undefined);
+      await delay(clock, retryMs.quick, signal).catch(() => undefined);
     }
   }
 

@@ -1,5 +1,5 @@
 /** From one manager to several, and from what is left of several to one. */
-import { type Clock, delay, errorText, systemClock } from '../../base/index.ts';
+import { type Clock, delay, errorText, retryMs, systemClock } from '../../base/index.ts';
 import { campaign } from './campaign.ts';
 import { ContentDigest, encodeChanges, encodeHead, type Head, inParts, type KeyChange } from './entries.ts';
 import { EtcdClient, peerSocket } from './etcd-client.ts';
@@ -14,7 +14,6 @@ import { Replica } from './replica.ts';
 const growTimeoutMs = 30_000;
 /** Longest time to read what a former member knew, after it has elected itself. */
 const recoverTimeoutMs = 15_000;
-const retryMs = 50;
 /** Time for the only member to elect itself, before it is told again. */
 const electedMs = 500;
 
@@ -90,7 +89,7 @@ async function repeat<T>(clock: Clock, signal: AbortSignal, call: () => Promise<
       return await call();
     } catch (error) {
       if (signal.aborted) throw error;
-      await delay(clock, retryMs, signal).catch(() => undefined);
+      await delay(clock, retryMs.immediate, signal).catch(() => undefined);
     }
   }
 }

@@ -1,7 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { isDeepStrictEqual } from 'node:util';
 import { create } from '@bufbuild/protobuf';
-import { errorText, type Logger, type RepeatedMessages, SkeinError, unlessAborted } from '../../base/index.ts';
+import { errorText, type Logger, type RepeatedMessages, retryMs, SkeinError, unlessAborted } from '../../base/index.ts';
 import type { Task } from '../../base/swarmkit/gen/objects_pb.js';
 import type { ContainerSpec } from '../../base/swarmkit/gen/specs_pb.js';
 import { type PortStatus, PortStatusSchema } from '../../base/swarmkit/gen/types_pb.js';
@@ -43,8 +43,6 @@ import { checkBindSources } from './task-mounts.ts';
 import { openedPorts, taskNetworkSpec } from './task-network.ts';
 import type { TaskPulls } from './task-pulls.ts';
 
-/** Delay between attempts to connect a running task. */
-const serveRetryMs = 1000;
 /** How long a new task waits for the host to be in the gossip (moby executor/container/controller.go waits 30 s too). */
 const joinTimeoutMs = 30_000;
 /** How often the result of the health check is read. */
@@ -319,7 +317,7 @@ export class ContainerController implements TaskController {
           { err: error, task: this.#task.id },
           'could not connect a running task to its networks; retrying',
         );
-        await sleep(serveRetryMs, undefined, { signal }).catch(() => undefined);
+        await sleep(retryMs.steady, undefined, { signal }).catch(() => undefined);
       }
     }
   }

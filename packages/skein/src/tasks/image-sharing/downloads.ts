@@ -1,5 +1,14 @@
 /** A node's side: gets the image of a task from whichever manager has it. */
-import { type Clock, delay, errorText, KeyedQueue, type Logger, SkeinError, systemClock } from '../../base/index.ts';
+import {
+  type Clock,
+  delay,
+  errorText,
+  KeyedQueue,
+  type Logger,
+  retryMs,
+  SkeinError,
+  systemClock,
+} from '../../base/index.ts';
 import type { ImageBlob, ImageExchange } from '../../runtime/container/index.ts';
 import type { Channel, NodeChannels, NodeQueries } from '../../swarm/rpc/index.ts';
 import { frames, imageChannel, offerShape } from './protocol.ts';
@@ -9,7 +18,6 @@ const patienceMs: Readonly<Record<string, number>> = {
   Unavailable: 20_000,
   ResourceExhausted: 1_800_000,
 };
-const pauseMs = 1_000;
 
 export interface ImageDownloadsOptions {
   readonly queries: Pick<NodeQueries, 'nodes'> & Pick<NodeChannels, 'open'>;
@@ -46,7 +54,7 @@ export class ImageDownloads {
     };
     // The list is read in each round, because managers come and go.
     for (let left = await managers(); left.length > 0; left = (await managers()).filter(isWorthAsking)) {
-      if (failures.size > 0) await delay(clock, pauseMs, signal);
+      if (failures.size > 0) await delay(clock, retryMs.steady, signal);
       for (const nodeId of left) {
         try {
           return await this.#turns.run('', () => this.#transfer(nodeId, id, signal));

@@ -1,7 +1,7 @@
 /** The ports of the routing mesh on this host. They lead to this node's entrance. */
 import { isIPv6 } from 'node:net';
 import type { NetworkNamespace } from '@skein/netlink';
-import { errorText, type Logger, SerialQueue } from '../../../base/index.ts';
+import { errorText, type Logger, retryMs, SerialQueue } from '../../../base/index.ts';
 import { anyAddress, ipv6Loopback, type PortPlace, placeKey } from '../ports/port-place.ts';
 import { PortTable } from '../ports/port-table.ts';
 import type { Reservations } from '../ports/reservations.ts';
@@ -32,9 +32,6 @@ interface Mesh {
   readonly scopes: ReadonlyMap<ServiceKey, readonly PortScope[]>;
   readonly ipv6: Ipv6Mesh | undefined;
 }
-
-/** Time until a port that another program has is tried again. The kernel does not report that it is free. */
-const retryMs = 500;
 
 export class MeshPorts implements Disposable {
   readonly #logger: Logger;
@@ -119,12 +116,13 @@ export class MeshPorts implements Disposable {
       });
   }
 
+  /** The kernel does not report that another program has freed a port. */
   #retrySoon(): void {
     if (this.#watches.disposed) return;
     this.#retry ??= setTimeout(() => {
       this.#retry = undefined;
       this.#synchronizeSoon();
-    }, retryMs).unref();
+    }, retryMs.prompt).unref();
   }
 
   async #synchronize(): Promise<void> {

@@ -2,6 +2,7 @@
  * The kernel side of an overlay network on this host: a namespace with a bridge and a VXLAN device for each subnet. Every
  * function can be repeated and repairs what differs.
  */
+
 import { setTimeout as sleep } from 'node:timers/promises';
 import {
   familyOf,
@@ -14,6 +15,7 @@ import {
   type VxlanSpec,
   writeSysctl,
 } from '@skein/netlink';
+import { retryMs } from '../../../base/index.ts';
 import {
   bridgeName,
   ensureIpv6Address,
@@ -46,7 +48,6 @@ export interface NamespacePlan extends TunnelEnd {
  * this often.
  */
 const vniRetries = 40;
-const vniRetryDelayMs = 50;
 const anyAddress = { ipv4: '0.0.0.0', ipv6: '::' } as const;
 const bridgeFilters = ['net.bridge.bridge-nf-call-iptables', 'net.bridge.bridge-nf-call-ip6tables'];
 const forwarding = 'net.ipv4.ip_forward';
@@ -196,7 +197,7 @@ async function createVxlan(host: NetworkNamespace, spec: VxlanSpec): Promise<voi
         });
       }
     }
-    await sleep(vniRetryDelayMs);
+    await sleep(retryMs.immediate);
   }
 }
 

@@ -9,7 +9,15 @@ import { type FileHandle, mkdir, open, readFile, rename, rm } from 'node:fs/prom
 import { connect } from 'node:net';
 import { dirname, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { errorText, type Logger, makePrivateDirectory, SkeinError, untilTick } from '../../../base/index.ts';
+import {
+  Backoff,
+  errorText,
+  type Logger,
+  makePrivateDirectory,
+  paces,
+  SkeinError,
+  untilTick,
+} from '../../../base/index.ts';
 import { processFile, processLink, signalProcess } from '../../../base/processes.ts';
 import { writeDurably } from '../../../base/state/index.ts';
 
@@ -29,10 +37,8 @@ const pollMs = 50;
 const maximumLogBytes = 10 * 1024 * 1024;
 /** Length of sockaddr_un's sun_path (unix(7)) without the final zero byte and the suffix of the ttrpc socket. */
 const maximumSocketBytes = 107 - '.ttrpc'.length;
-/** Interval of the liveness check, and limits of the pause before a restart, in milliseconds. */
+/** Interval of the liveness check, in milliseconds. */
 const watchIntervalMs = 1_000;
-const minimumBackoffMs = 500;
-const maximumBackoffMs = 30_000;
 /** While the same process runs the same program, its socket is tried only this often: each connection wakes containerd. */
 const socketIntervalMs = 15_000;
 
@@ -166,14 +172,14 @@ export class ContainerdSupervisor implements Disposable {
 
   async #watch(): Promise<void> {
     const { signal } = this.#ended;
-    let backoffMs = minimumBackoffMs;
+    const backoff = new Backoff(paces.persistent);
     let isUnchanged = (): boolean => false;
     while (!signal.aborted) {
       await sleep(untilTick(watchIntervalMs), undefined, { signal, ref: false });
       if (isUnchanged()) continue;
       await this.#stopReplaced();
       if (await isListening(this.#paths.socket)) {
-        backoffMs = minimumBackoffMs;
+        backoff.reset();
         isUnchanged = cheapCheck(await readPid(this.#paths));
         continue;
       }
@@ -183,8 +189,7 @@ export class ContainerdSupervisor implements Disposable {
         await start(this.#paths, signal);
       } catch (error) {
         this.#logger.error(`could not restart containerd: ${errorText(error)}`);
-        await sleep(backoffMs, undefined, { signal, ref: false });
-        backoffMs = Math.min(backoffMs * 2, maximumBackoffMs);
+        await sleep(backoff.next(), undefined, { signal, ref: false });
       }
     }
   }

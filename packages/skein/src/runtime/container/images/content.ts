@@ -3,7 +3,7 @@ import { createHash, randomUUID } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { create } from '@bufbuild/protobuf';
 import { Code } from '@connectrpc/connect';
-import { SkeinError } from '../../../base/index.ts';
+import { retryMs, SkeinError } from '../../../base/index.ts';
 import {
   applyTimeoutMs,
   type Containerd,
@@ -21,7 +21,6 @@ import { type Descriptor, maximumDocumentBytes } from './manifest.ts';
 /** Bytes per write, well below containerd's gRPC limit of 16 MiB. */
 const writeChunkBytes = 1024 * 1024;
 const abortAttempts = 10;
-const abortPauseMs = 50;
 /** First bytes of a blob, which identify its compression. */
 const headBytes = 8;
 /** An abandoned lease expires after this many hours. */
@@ -168,7 +167,7 @@ async function abortWrite(containerd: Containerd, ref: string): Promise<void> {
       (error: unknown) => !hasCode(error, Code.Unknown),
     );
     if (done) return;
-    await sleep(abortPauseMs);
+    await sleep(retryMs.immediate);
   }
 }
 

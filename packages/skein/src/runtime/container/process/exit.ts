@@ -1,6 +1,8 @@
 /** Waits for the exit of processes. None is missed, because the shim keeps the exit code until the process is deleted. */
+
 import { setTimeout as sleep } from 'node:timers/promises';
 import { ConnectError } from '@connectrpc/connect';
+import { retryMs } from '../../../base/index.ts';
 import { type Containerd, isNotFound, noTimeout, unlessNotFound } from '../containerd/client.ts';
 import type { Context } from '../context.ts';
 import { nowNanoseconds, timestampNanoseconds } from '../time.ts';
@@ -15,7 +17,6 @@ export interface Exit {
 
 /** Docker's exit code for a process whose exit nobody saw, because its shim is gone. */
 const unknownExitCode = 255;
-const retryMs = 500;
 
 /**
  * Resolves when the process has exited. Asks again if the connection is lost or containerd restarts. A containerd that has
@@ -40,7 +41,7 @@ export async function waitForExit(
       if (isNotFound(error) && !isAlive())
         return { exitCode: unknownExitCode, exitedAt: nowNanoseconds(), isLost: true };
       if (!(error instanceof ConnectError)) throw error;
-      await sleep(retryMs, undefined, { signal });
+      await sleep(retryMs.prompt, undefined, { signal });
     }
   }
 }

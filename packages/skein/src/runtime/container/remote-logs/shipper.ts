@@ -5,7 +5,7 @@
 import { createHash } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { errorText, type RepeatedMessages } from '../../../base/index.ts';
+import { Backoff, errorText, paces, type RepeatedMessages, retryMs } from '../../../base/index.ts';
 import { writeCache } from '../../../base/state/index.ts';
 import { maximumLineBytes } from '../process/json-log.ts';
 import { nowNanoseconds, parseTime } from '../time.ts';
@@ -13,8 +13,6 @@ import type { LogEntry, LogOptions as ReadOptions } from '../types.ts';
 import { type LogTarget, type OpenDatagrams, openTarget } from './target.ts';
 import type { LogDriver, LogMessage, LogOptions, LogOrigin } from './types.ts';
 
-/** Pause after a failed attempt. It doubles up to the maximum. In milliseconds. */
-const retryMs = { first: 500, longest: 30_000 } as const;
 /** How often the position is stored, in milliseconds. A killed daemon sends the lines since then again. */
 const storeIntervalMs = 1_000;
 /** Codes of errors for a message that no attempt could send. */
@@ -109,9 +107,10 @@ export class LogShipper {
   async #send(message: LogMessage): Promise<void> {
     const { driver, options, origin, openDatagrams, signal } = this.#options;
     const delivery = driver.delivery?.(options) ?? {};
-    const { retryMs: firstMs = retryMs.first, reconnectMs = Number.POSITIVE_INFINITY } = delivery;
+    const { retryMs: firstMs = retryMs.prompt, reconnectMs = Number.POSITIVE_INFINITY } = delivery;
     if (performance.now() - this.#openedMs > reconnectMs) this.#disconnect();
-    for (let pauseMs = firstMs; ; pauseMs = Math.min(pauseMs * 2, Math.max(firstMs, retryMs.longest))) {
+    const backoff = new Backoff({ firstMs, longestMs: Math.max(firstMs, paces.persistent.longestMs) });
+    for (;;) {
       try {
         if (this.#target === undefined) this.#openedMs = performance.now();
         this.#target ??= await openTarget(driver.address(options), openDatagrams, delivery);
@@ -122,7 +121,7 @@ export class LogShipper {
           return this.#report(error, 'dropped a line of a container: it is too long for the log server');
         this.#disconnect();
         this.#report(error, 'cannot send the log of a container; trying again');
-        await sleep(pauseMs, undefined, { signal, ref: false });
+        await sleep(backoff.next(), undefined, { signal, ref: false });
       }
     }
   }

@@ -1,5 +1,5 @@
 import { clone, create, equals } from '@bufbuild/protobuf';
-import { type Clock, errorText, type Logger, RepeatedMessages, type Timer } from '../../../base/index.ts';
+import { type Clock, errorText, type Logger, RepeatedMessages, retryMs, type Timer } from '../../../base/index.ts';
 import { type Node, type Task, TaskSchema } from '../../../base/swarmkit/gen/objects_pb.js';
 import {
   type NodeDescription,
@@ -21,9 +21,6 @@ import {
   unknownGracePeriods,
 } from './constants.ts';
 import type { WatchedNode } from './host-watch.ts';
-
-/** Pause before a status is written again. */
-const retryMs = 1_000;
 
 /**
  * Maintains the status of each Node object. UNKNOWN nodes that never connect become DOWN, and the tasks of a node that
@@ -185,7 +182,7 @@ export class NodeStatuses {
     } catch (error) {
       const details = { node: nodeId, error: errorText(error) };
       this.#repeats.warn(details.node + details.error, details, 'failed to write the node status; retrying');
-      this.#after(nodeId, retryMs, action);
+      this.#after(nodeId, retryMs.steady, action);
     }
   }
 

@@ -1,13 +1,11 @@
 /** The calls with which a manager joins and leaves. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Client, createClient } from '@connectrpc/connect';
-import { RpcError } from '../../../base/index.ts';
+import { RpcError, retryMs } from '../../../base/index.ts';
 import { Managers } from '../../../base/swarmkit/gen/managers_pb.js';
 import { connectManager, managerRole, type NodeIdentity } from '../../identity/index.ts';
 import type { Invitation } from '../../replication/index.ts';
 
-/** Pause before the next attempt to join. */
-const retryMs = 500;
 /** Errors that another attempt may overcome: another manager is joining, or nobody leads for a moment. */
 const temporary = ['Unavailable', 'Aborted', 'Unknown', 'Canceled', 'DeadlineExceeded'];
 
@@ -47,7 +45,7 @@ export async function requestInvitation(call: GroupCall, advertise: string): Pro
       failure = error;
       if (!(error instanceof RpcError) || !temporary.includes(error.code)) break;
     }
-    await sleep(retryMs, undefined, { signal: call.signal }).catch(() => {});
+    await sleep(retryMs.prompt, undefined, { signal: call.signal }).catch(() => {});
   }
   throw failure;
 }

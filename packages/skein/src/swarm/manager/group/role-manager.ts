@@ -1,12 +1,10 @@
 import { clone } from '@bufbuild/protobuf';
-import { errorText, type Logger, unlessAborted } from '../../../base/index.ts';
+import { errorText, type Logger, retryMs, unlessAborted } from '../../../base/index.ts';
 import { type Node, NodeSchema } from '../../../base/swarmkit/gen/objects_pb.js';
 import { NodeRole } from '../../../base/swarmkit/gen/types_pb.js';
 import { Wakeup } from '../../identity/index.ts';
 import type { Replication } from '../../replication/index.ts';
 
-/** Pause before a role change is tried again. */
-const retryMs = 1_000;
 /** Time limit for removing a manager. */
 const removalTimeoutMs = 30_000;
 
@@ -59,7 +57,7 @@ export class RoleManager implements AsyncDisposable {
     } catch (error) {
       if (this.#stopping.signal.aborted) return;
       this.#logger.warn({ node: nodeId, error: errorText(error) }, 'failed to change the role of a node; retrying');
-      setTimeout(() => this.#wakeup.notify(), retryMs).unref();
+      setTimeout(() => this.#wakeup.notify(), retryMs.steady).unref();
     }
   }
 

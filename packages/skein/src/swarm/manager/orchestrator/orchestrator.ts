@@ -1,5 +1,5 @@
 import { equals } from '@bufbuild/protobuf';
-import { errorText } from '../../../base/index.ts';
+import { errorText, retryMs } from '../../../base/index.ts';
 import type { Node, Service, Task } from '../../../base/swarmkit/gen/objects_pb.js';
 import { NodeSpecSchema } from '../../../base/swarmkit/gen/specs_pb.js';
 import { NodeDescriptionSchema, NodeStatus_State } from '../../../base/swarmkit/gen/types_pb.js';
@@ -11,9 +11,6 @@ import { releaseTasks, restartTasks, settleReplacements } from './restart.ts';
 import { Rollouts } from './rollout.ts';
 import { endEarlierIterations, removeTasks, scale } from './scale.ts';
 import { isGlobal } from './slots.ts';
-
-/** Pause before a failed service is reconciled again. */
-const retryMs = 5_000;
 
 /** The loop that keeps each service's tasks in line with its spec. */
 export class Orchestrator implements LoopTask {
@@ -78,7 +75,7 @@ export class Orchestrator implements LoopTask {
     } catch (error) {
       this.#rollouts.forget(id);
       this.#context.logger.error({ err: error, service: id }, `cannot reconcile a service: ${errorText(error)}`);
-      return now + retryMs;
+      return now + retryMs.slow;
     }
   }
 

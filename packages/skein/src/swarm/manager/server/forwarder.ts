@@ -9,7 +9,7 @@ import {
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { TLSSocket } from 'node:tls';
 import { Code } from '@connectrpc/connect';
-import { errorText, type Logger, SkeinError } from '../../../base/index.ts';
+import { errorText, type Logger, retryMs, SkeinError } from '../../../base/index.ts';
 import { managerRole } from '../../identity/index.ts';
 import { leaderTimeoutMs } from '../../replication/index.ts';
 import { forwardedIdentity, isForwarded } from './authorization.ts';
@@ -17,8 +17,6 @@ import { managerWindowBytes } from './connections.ts';
 import { type Caller, type CallHandler, withinBudget } from './grpc-calls.ts';
 import { peerKey } from './peer.ts';
 
-/** Pause after a leader could not be reached. */
-const retryMs = 100;
 /** One connection carries the calls of all nodes that are connected to this manager. */
 const sessionMemoryMegabytes = 512;
 const mostStreams = 20_000;
@@ -94,7 +92,7 @@ export class Forwarder implements CallHandler, Disposable {
         return await this.#session(target.nodeId);
       } catch (error) {
         this.#options.logger.debug({ leader: target.nodeId, error: errorText(error) }, 'cannot reach the leader');
-        await sleep(retryMs);
+        await sleep(retryMs.quick);
       }
     }
   }
