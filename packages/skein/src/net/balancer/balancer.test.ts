@@ -18,7 +18,7 @@ import {
 import { silentLogger } from '../../base/index.ts';
 import { eventually } from '../../base/testing.ts';
 import { createLoadBalancer } from './balancer.ts';
-import { Pace } from './pace.ts';
+import { Pace } from './cpu-budget.ts';
 import { ServiceTable } from './services/service-table.ts';
 import { entranceOf, greeting, networkId, TestCgroup, TestSegment, ToldGossip, virtualIp } from './testing.ts';
 import { sendInit } from './testing-sctp.ts';

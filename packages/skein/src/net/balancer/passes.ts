@@ -1,5 +1,5 @@
 /** Collects changes of networks and programs them together, in passes that leave the process time for other work. */
-import { Pace } from './pace.ts';
+import { Pace } from './cpu-budget.ts';
 
 /** Changes within this time are programmed together. */
 const collectMs = 20;

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Pace } from './pace.ts';
+import { Pace } from './cpu-budget.ts';
 
 test('single short passes do not wait', () => {
   const pace = new Pace();
