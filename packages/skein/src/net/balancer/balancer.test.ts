@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
+import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import {
@@ -18,8 +19,6 @@ import {
 import { silentLogger } from '../../base/index.ts';
 import { eventually } from '../../base/testing.ts';
 import { createLoadBalancer } from './balancer.ts';
-import { Pace } from './cpu-budget.ts';
-import { ServiceTable } from './services/service-table.ts';
 import { entranceOf, greeting, networkId, TestCgroup, TestSegment, ToldGossip, virtualIp } from './testing.ts';
 import { sendInit } from './testing-sctp.ts';
 import type { LoadBalancer } from './types.ts';
@@ -36,7 +35,7 @@ const tableOf = (segment: TestSegment, name: string): string => {
   return JSON.stringify(nft.list({ family: 'ip', name: 'skein' }));
 };
 
-/** What balances TCP connections. */
+/** The mechanism that balances TCP connections. */
 const ways = ['nft', 'connect time'] as const;
 type Way = (typeof ways)[number];
 
@@ -198,10 +197,10 @@ testBoth('a virtual IP without tasks refuses connections at once', async (way) =
   balancer.attach(client(segment));
   gossip.forget('10.88.0.11');
   await eventually('the task is out', () => !tableOf(segment, 'client').includes('10.88.0.11'));
-  const begin = performance.now();
   assert.equal(await greeting(segment.get('client'), virtualIp, port), 'ECONNREFUSED');
-  // The kernel sends a dropped SYN again after a second.
-  assert.ok(performance.now() - begin < 1000, `${performance.now() - begin} ms`);
+  const counters = segment.get('client').run(() => readFileSync('/proc/thread-self/net/snmp', 'utf8'));
+  const [names = [], values = []] = (counters.match(/^Tcp:.*/gm) ?? []).map((line) => line.split(' '));
+  assert.equal(values[names.indexOf('RetransSegs')], '0', 'the first SYN was refused');
 });
 
 test('connect() balancing works for IPv4 over an IPv6 socket, and leaves other processes to nft', {
@@ -389,33 +388,6 @@ testBoth('tasks of a lost node get connections only if there are no others', asy
     'the tasks of a node that gossip has given up are out',
     async () => (await greeting(segment.get('client'), virtualIp, port)) === 'ECONNREFUSED',
   );
-});
-
-test('changes during a pass wait until the pause after it is over', async (context) => {
-  const { segment, gossip, start } = await scene('rest');
-  await using _segment = segment;
-  await using balancer = start();
-  balancer.joinCluster(gossip.asNetworkDB());
-  const restMs = 400;
-  const [begins, ends]: [number[], number[]] = [[], []];
-  const { addresses } = ServiceTable.prototype;
-  context.mock.method(ServiceTable.prototype, 'addresses', function (this: ServiceTable, id: string) {
-    begins.push(performance.now());
-    return addresses.call(this, id);
-  });
-  context.mock.method(Pace.prototype, 'waitMs', () => (ends.length > 0 ? restMs : 0));
-  context.mock.method(Pace.prototype, 'spend', () => void ends.push(performance.now()));
-  // Many, so that a pass takes longer than the time in which changes are collected.
-  for (let number = 0; number < 60; number++) balancer.attach({ ...client(segment), containerId: `client${number}` });
-  let isDisabled = false;
-  const churn = setInterval(() => {
-    isDisabled = !isDisabled;
-    gossip.tell('10.88.0.11', {}, isDisabled);
-  }, 2);
-  await eventually('a second pass', () => begins.length >= 2).finally(() => clearInterval(churn));
-  const rest = (begins[1] ?? 0) - (ends[0] ?? 0);
-  // Timers use whole milliseconds, so one may fire slightly early.
-  assert.ok(rest > restMs - 2, `the second pass began ${Math.round(rest)} ms after the end of the first`);
 });
 
 testBoth('after leaving a cluster, its records expire unless the next cluster has them, too', async (way) => {

@@ -8,7 +8,7 @@ const creditMs = 400;
 const maximumRestMs = 1000;
 
 /** All times are in milliseconds and from the same clock. */
-export class Pace {
+export class CpuBudget {
   /** When the postponed rest will be over. */
   #owesUntil = 0;
 

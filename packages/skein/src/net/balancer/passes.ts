@@ -1,5 +1,5 @@
 /** Collects changes of networks and programs them together, in passes that leave the process time for other work. */
-import { Pace } from './cpu-budget.ts';
+import { CpuBudget } from './cpu-budget.ts';
 
 /** Changes within this time are programmed together. */
 const collectMs = 20;
@@ -9,7 +9,7 @@ export class Passes implements AsyncDisposable {
   readonly #program: (networks: ReadonlySet<string>) => Promise<number>;
   /** Networks whose changes are not programmed yet. BOUNDED by the networks of this host. */
   readonly #changed = new Set<string>();
-  readonly #pace = new Pace();
+  readonly #budget = new CpuBudget();
   /** Set from the first change until the pass that programs it has ended. */
   #timer: NodeJS.Timeout | undefined;
   #running: Promise<void> = Promise.resolve();
@@ -38,7 +38,7 @@ export class Passes implements AsyncDisposable {
 
   #scheduleNext(): void {
     if (this.#isClosed) return;
-    const delayMs = Math.max(collectMs, this.#pace.waitMs(performance.now()));
+    const delayMs = Math.max(collectMs, this.#budget.waitMs(performance.now()));
     this.#timer ??= setTimeout(() => {
       this.#running = this.#run().finally(() => {
         this.#timer = undefined;
@@ -51,6 +51,6 @@ export class Passes implements AsyncDisposable {
     const networks = new Set(this.#changed);
     this.#changed.clear();
     const busyMs = await this.#program(networks);
-    this.#pace.spend(busyMs, performance.now());
+    this.#budget.spend(busyMs, performance.now());
   }
 }

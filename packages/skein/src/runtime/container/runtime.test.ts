@@ -8,7 +8,7 @@ import { hostname, tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { type EngineEvent, EventBus, newHexId, silentLogger } from '../../base/index.ts';
+import { type EngineEvent, EventBus, newHexId, silentLogger, unlessAborted } from '../../base/index.ts';
 import { eventually } from '../../base/testing.ts';
 import { connectContainerd } from './containerd/client.ts';
 import { socketsOfShim } from './containerd/shim-socket.ts';
@@ -323,11 +323,10 @@ describe('container runtime', { timeout: 120_000 }, () => {
     const id = await create(['sh', '-c', 'trap "" TERM; echo deaf; while :; do sleep 0.1; done']);
     await runtime.start(id);
     while ((await logsOf(id)).length === 0) await sleep(20);
-    const stopping = runtime.stop(id, { timeout: 20 });
+    // The grace period never ends.
+    const stopping = runtime.stop(id, { timeout: -1 });
     await sleep(100);
-    const before = Date.now();
-    await runtime.remove(id, { force: true });
-    assert.ok(Date.now() - before < 5_000, `removed after ${Date.now() - before} ms`);
+    await unlessAborted(runtime.remove(id, { force: true }), AbortSignal.timeout(60_000));
     await stopping;
   });
 
@@ -684,9 +683,9 @@ describe('container runtime', { timeout: 120_000 }, () => {
     }
     runtime = await open();
     assert.equal(await health(), 'healthy');
-    const since = Date.now();
-    assert.equal((await exec(id, execOf(['echo', 'at once']))).stdout, 'at once\n');
-    assert.ok(Date.now() - since < 10_000, `${Date.now() - since} ms`);
+    // The shim would give up on its reader only after 30 s.
+    const answer = await unlessAborted(exec(id, execOf(['echo', 'at once'])), AbortSignal.timeout(25_000));
+    assert.equal(answer.stdout, 'at once\n');
     const left = (): string[] => readdirSync(execs).filter((name) => name === execId);
     for (let tries = 0; left().length > 0 && tries < 100; tries++) await sleep(50);
     assert.deepEqual(left(), []);

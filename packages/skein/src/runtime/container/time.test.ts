@@ -21,13 +21,15 @@ test('times can be formatted and parsed back', () => {
   );
 });
 
-test('the clock follows the wall clock and never goes back', () => {
-  const times = Array.from({ length: 100 }, nowNanoseconds);
-  assert.deepEqual(
-    times,
-    times.toSorted((a, b) => (a < b ? -1 : 1)),
-  );
-  assert.ok(Math.abs(Number(nowNanoseconds() / 1_000_000n) - Date.now()) < 100);
+test('the clock counts nanoseconds, and follows the wall clock when that is set', (t) => {
+  let [wallMs, counter] = [1_000_000, 7n];
+  t.mock.method(Date, 'now', () => wallMs);
+  t.mock.method(process.hrtime, 'bigint', () => counter);
+  assert.equal(nowNanoseconds(), 1_000_000_000_000n);
+  counter += 1_500_001n;
+  wallMs += 1;
+  assert.equal(nowNanoseconds(), 1_000_001_500_001n, "the wall clock's rounding does not take it back");
+  for (wallMs of [2_000_000, 500_000]) assert.equal(nowNanoseconds(), BigInt(wallMs) * 1_000_000n);
 });
 
 test('signals have names with and without SIG, and numbers', () => {

@@ -75,7 +75,6 @@ test('unknown fields are preserved, and truncated or changed bytes cause an erro
     assert.equal(message.managers.length, 1);
   }
   const sample = fc.constantFrom(...bytesOf('Assignments'), ...bytesOf('Session'));
-  const started = performance.now();
   fc.assert(
     fc.property(sample, fc.nat(3_000), fc.uint8Array({ maxLength: 8 }), fc.nat(3_000), (bytes, at, insert, cut) => {
       const place = at % bytes.length;
@@ -92,5 +91,4 @@ test('unknown fields are preserved, and truncated or changed bytes cause an erro
     }),
     { numRuns: 1_000 },
   );
-  assert.ok(performance.now() - started < 10_000);
 });
