@@ -92,7 +92,7 @@ export interface Access {
   readonly other: Verdict;
 }
 
-/** @returns what `decide` answers for every protocol and port. */
+/** @returns the answer of `decide` for every protocol and port. */
 export function accessOf(rules: RuleSet, networkId: string, client: Member, server: Member): Access {
   const found = checksOf(rules, networkId, client, server);
   const checks = typeof found === 'string' ? [] : found;

@@ -6,7 +6,7 @@ import koffi from 'koffi';
 const flock = koffi.load(null).func('int flock(int descriptor, int operation)');
 /** sys/file.h: LOCK_EX and LOCK_NB. */
 const exclusiveAtOnce = 2 | 4;
-/** Whoever can open a file can lock it. */
+/** Any process that can open a file can lock it. */
 const privateMode = 0o600;
 
 /**

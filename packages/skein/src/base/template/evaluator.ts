@@ -9,7 +9,7 @@ import { isList, isObject, isTrue, printValue, sortedKeys, type Value } from './
 export interface FieldPolicy {
   /** The text of Go's error after `at <.Field>: `. */
   missing(field: string, of: Value): string;
-  /** Tells which objects are Go maps, where a missing key is no error. */
+  /** Tells which objects are Go maps, where a missing key is not an error. */
   readonly isMap?: ((value: Value) => boolean) | undefined;
   /** Changes the text of each printed value. The template's own text stays. */
   readonly filter?: ((text: string) => string) | undefined;

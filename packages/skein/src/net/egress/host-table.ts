@@ -99,7 +99,7 @@ function serviceObjects(service: string, { mode, entries }: Rule): NftObject[] {
           ...families.map((family) => rule(internet, lookUp(field(family, 'daddr'), `nodes-${family}`))),
           ...toInternet.flatMap((entry) => allow(internet, entry)),
         ]),
-    // A late packet of a forgotten connection is new, too, but it is no attempt.
+    // A late packet of a forgotten connection is new, too, but it does not count as an attempt.
     ...families.flatMap((family) => [
       rule(own, isNew, isOpening, count(family, 'tcp')),
       rule(own, isNew, transport('tcp', '!='), count(family, 'th')),

@@ -14,7 +14,7 @@ const startMs = 120_000;
 const youngMs = 30_000;
 /** A loop of crashes has ended when a task has run twice as long as its predecessor, and this much longer. */
 const calmMs = 10_000;
-/** Failures that are further apart are no loop. */
+/** Failures that are further apart do not count as a loop. */
 const longestLoopMs = 600_000;
 /** A service that is restarted this late after exit code 0 does periodic work. */
 const periodicSeconds = 10n;

@@ -1,4 +1,4 @@
-/** What the manager's store knows about names. */
+/** Looks up names in the manager's store. */
 
 import type { Task } from '../../base/swarmkit/gen/objects_pb.js';
 import { NodeStatus_State, TaskState } from '../../base/swarmkit/gen/types_pb.js';

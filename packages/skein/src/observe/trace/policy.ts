@@ -1,4 +1,4 @@
-/** The verdict of policy rules on a traced connection. It comes first, because the probes are no real connections. Pure. */
+/** The verdict of policy rules on a traced connection. It comes first, because the probes are not real connections. Pure. */
 import {
   accessOf,
   commandFor,

@@ -20,7 +20,7 @@ import { similarNames } from './resolve.ts';
 import { traceFrom } from './run.ts';
 import type { KnownName, TracedTask, TraceReport, TraceRequest } from './types.ts';
 
-/** The sandbox of the routing mesh's entrance is no container. */
+/** The sandbox of the routing mesh's entrance is not a container. */
 const entrance = 'ingress-sbox';
 /** A source that stands for clients of the routing mesh. */
 const outside = 'outside';

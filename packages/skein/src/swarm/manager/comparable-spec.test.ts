@@ -41,7 +41,7 @@ test('an order that has a meaning restarts the tasks', async () => {
   assert.equal(await restarts({ mounts: [a, z] }, { mounts: [{ ...z, readOnly: true }, a] }), true);
 });
 
-/** What dockerd 28 stores for a request, and what earlier releases of Skein store for the same one. */
+/** The specs that dockerd 28 and earlier releases of Skein store for the same request. */
 const forms: readonly (readonly [Container, Container])[] = [
   [
     {

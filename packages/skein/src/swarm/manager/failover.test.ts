@@ -13,7 +13,7 @@ import {
 import { stateOf } from './tasks.ts';
 import { serviceSpec, setImage, TestCluster } from './testing/cluster.ts';
 
-/** What the dispatcher writes for a host that is gone, and when the node has missed its heartbeats as well. */
+/** The dispatcher's writes for a host that is gone, and when the node has missed its heartbeats as well. */
 const silent = 'host does not answer';
 const missed = 'heartbeat failure';
 

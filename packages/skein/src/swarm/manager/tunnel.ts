@@ -15,7 +15,7 @@ const prefix = 'fd73:6b65:696e';
 /** 80 bits of a hash follow the prefix. */
 const hashDigits = 20;
 
-/** What a node tells the managers about its end of the tunnels. */
+/** A node's end of the tunnels, as it reports it to the managers. */
 export interface TunnelOffer {
   readonly publicKey: Uint8Array;
   /** '' for the address that the managers see. */

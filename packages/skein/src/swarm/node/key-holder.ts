@@ -14,7 +14,7 @@ export class KeyHolder {
     return this.#keys === undefined && isLocked(this.#directory);
   }
 
-  /** @throws SkeinError InvalidArgument for what is no key, Unauthenticated for a wrong one. */
+  /** @throws SkeinError InvalidArgument for a malformed key, Unauthenticated for a wrong one. */
   unlock(key: string): void {
     this.#keys = ManagerKeys.open(this.#directory, parseUnlockKey(key));
   }

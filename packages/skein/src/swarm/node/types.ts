@@ -105,7 +105,7 @@ export interface SwarmNode extends AsyncDisposable {
   control(): Control;
   /** @throws NotLeader on a manager that does not lead. */
   logs(): ClusterLogs;
-  /** undefined on a node that is no manager. */
+  /** undefined on a node that is not a manager. */
   managerGroup(): ManagerGroup | undefined;
   /** Calls `listener` for each connection from another manager's engine. */
   onEngineConnection(listener: (connection: Duplex) => void): void;

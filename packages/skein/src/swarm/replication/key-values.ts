@@ -1,4 +1,4 @@
-/** What the managers' common journal needs of etcd. Tests replace it with one that loses responses. */
+/** The part of etcd that the managers' common journal needs. Tests replace it with one that loses responses. */
 import type { KeyChange } from './entries.ts';
 
 export interface KeyEntry {

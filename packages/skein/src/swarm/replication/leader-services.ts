@@ -3,7 +3,7 @@ import { errorText, type Logger } from '../../base/index.ts';
 /** Longest time for what only the leader runs to end, in milliseconds. Its writes fail anyway by then. */
 const closeTimeoutMs = 5_000;
 
-/** What only the leader runs. */
+/** The services that only the leader runs. */
 export class LeaderServices {
   readonly #logger: Logger;
   #lead: (() => Promise<AsyncDisposable>) | undefined;

@@ -3,7 +3,7 @@ import * as z from 'zod';
 import { json, readStored, writeDurablySync } from '../../base/state/index.ts';
 
 /**
- * What a manager does after a restart. `alone`: its own file has everything. `joining`: its etcd does not vote yet. `replicated`:
+ * Decides how a manager restarts. `alone`: its own file has everything. `joining`: its etcd does not vote yet. `replicated`:
  * etcd has everything, and the file trails it.
  */
 export interface SavedState {

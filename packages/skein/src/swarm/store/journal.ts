@@ -1,4 +1,4 @@
-/** What makes the commits of several managers safe. A single manager has none: its file is enough. */
+/** A journal makes the commits of several managers safe. A single manager has none: its file is enough. */
 import type { StoredChange } from './file.ts';
 import type { Note, Store, StoreEvent } from './types.ts';
 

@@ -180,7 +180,7 @@ test("nodes' own builds come first until a manager builds the name again", async
   assert.equal(swarm.yields, false);
 });
 
-test("a migrated name is no new build: it restarts nothing, and hides neither a node's build nor a registry's", async () => {
+test("a migrated name is not a new build: it restarts nothing, and hides neither a node's build nor a registry's", async () => {
   await using swarm = new Swarm();
   await swarm.create();
   swarm.images.n2 = { ...build(2), taggedMs: 0 };

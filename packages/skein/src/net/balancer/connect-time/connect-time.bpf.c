@@ -90,7 +90,7 @@ INLINE void set_ipv6(struct bpf_sock_addr *context, const struct address *addres
 	context->user_ip6[3] = address->words[3];
 }
 
-/* Chooses the next task. Returns NULL if the address is no virtual IP, or has no tasks. */
+/* Chooses the next task. Returns NULL if the address is not a virtual IP, or has no tasks. */
 INLINE struct address *next_task(struct service *service, const struct service_key *to, int is_datagram)
 {
 	struct task_key key = {.service = *to};

@@ -6,7 +6,7 @@ import { isSkeinDaemon } from '../../../base/own-processes.ts';
 import { allProcesses, processLink } from '../../../base/processes.ts';
 import { isOurAlias } from '../../links/index.ts';
 
-/** A port of docker_gwbridge whose owner is no container: the entrance of the routing mesh, which nothing else removes. */
+/** A port of docker_gwbridge whose owner is not a container: the entrance of the routing mesh, which nothing else removes. */
 const entrancePort = /^skein:gateway:(?![0-9a-f]{64}$)/;
 
 export const isSkeinBridge = ({ kind, alias }: Link): boolean => kind === 'bridge' && isOurAlias(alias);

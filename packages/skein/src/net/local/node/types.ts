@@ -51,7 +51,7 @@ export interface NodeNetwork extends NodeSubnet {
   readonly created: string;
 }
 
-/** What a network and a config-only network can both specify. */
+/** The settings that a network and a config-only network can both specify. */
 export interface NetworkConfig {
   /** CIDR. Undefined = one that this host does not use yet. */
   readonly subnet?: string | undefined;

@@ -7,7 +7,7 @@ const keys = [7n, 8n, 9n].map((lamportTime) => ({ key: Buffer.alloc(16, Number(l
 const own = { vtep: '10.99.0.1', dataPathPort: 4789 };
 const desired = associationsWith(own, ['10.99.0.1', '10.99.0.2', '10.99.0.3'], keys);
 
-/** What the kernel lists after `desired` was applied. */
+/** The kernel's list after `desired` was applied. */
 const applied = {
   states: desired.states.map(
     (state): XfrmState => ({ ...state, protocol: 50, packets: 5, bytes: 500, added: 1, integrityErrors: 0 }),

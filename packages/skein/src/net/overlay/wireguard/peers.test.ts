@@ -12,7 +12,7 @@ const node = (number: number) => ({
 const nodes = [node(1), node(2)];
 const nothing = { set: [], remove: [] };
 
-/** What the kernel lists after everything was applied, with a working tunnel to each peer. */
+/** The kernel's list after everything was applied, with a working tunnel to each peer. */
 const peers = changesTo(nodes, [], now).set.map(
   (spec): WireguardPeer => ({ ...spec, lastHandshake: new Date(now - 60_000), receivedBytes: 1, sentBytes: 1 }),
 );

@@ -1,4 +1,4 @@
-/** What differs between the peers of a WireGuard device and the nodes of the swarm. Pure. */
+/** The differences between the peers of a WireGuard device and the nodes of the swarm. Pure. */
 import { isDeepStrictEqual } from 'node:util';
 import type { WireguardPeer, WireguardPeerSpec } from '@skein/netlink';
 import type { TunnelPeer } from '../types.ts';

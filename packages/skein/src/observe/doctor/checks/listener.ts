@@ -59,7 +59,7 @@ const isLoopback = (address: string): boolean => address.startsWith('127.') || a
 
 /**
  * Programs open the ports of a range on demand: FTP for each passive transfer, RTP for each call. Two neighbours, such as
- * 8080 and 8081, are no range.
+ * 8080 and 8081, are not a range.
  */
 function isInRange({ protocol, targetPort }: PublicationFacts, all: readonly PublicationFacts[]): boolean {
   const has = (distance: number): boolean =>

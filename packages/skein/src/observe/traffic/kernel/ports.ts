@@ -15,7 +15,7 @@ export interface CountedNetwork {
   readonly ports: readonly string[];
 }
 
-/** What an endpoint has sent to a peer since the last reading. */
+/** The traffic that an endpoint has sent to a peer since the last reading. */
 export interface PairCount extends PairValue {
   readonly key: PairKey;
   readonly networkId: string;
@@ -25,7 +25,7 @@ export interface PairCount extends PairValue {
   readonly total: Counts;
 }
 
-/** What was counted since the last reading. */
+/** The counts since the last reading. */
 export interface Reading {
   /** Pairs with packets. */
   readonly pairs: readonly PairCount[];

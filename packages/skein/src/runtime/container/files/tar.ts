@@ -5,7 +5,7 @@ import type { FileHandle } from 'node:fs/promises';
 import { Readable } from 'node:stream';
 import { SkeinError } from '../../../base/index.ts';
 
-/** Exit code of tar(1) for files that changed or vanished meanwhile. That is no error, because the container may run. */
+/** Exit code of tar(1) for files that changed or vanished meanwhile. That is not an error, because the container may run. */
 const filesChanged = 1;
 /** An archive ends with two empty blocks, and is padded to a record of twenty. */
 const endBytes = 22 * 512;

@@ -142,7 +142,7 @@ export interface Images {
   /** @throws SkeinError NotFound `No such image: X:latest`. */
   inspect(reference: string): Promise<ImageInspect>;
   history(reference: string): Promise<Record<string, unknown>[]>;
-  /** @param options.isMigrated the image had this name in another engine, so it is no new build of that name. */
+  /** @param options.isMigrated the image had this name in another engine, so it is not a new build of that name. */
   tag(source: string, target: string, options?: { isMigrated?: boolean }): Promise<void>;
   /** Records under which `repository@sha256:…` another engine has pulled the image. Archives do not tell. */
   addDigests(image: string, digests: readonly string[]): Promise<void>;

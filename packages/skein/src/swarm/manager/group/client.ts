@@ -16,7 +16,7 @@ export interface GroupCall {
   readonly signal: AbortSignal;
 }
 
-/** What a new manager gets from the leader. */
+/** The leader's answer to a manager that joins. */
 export interface Welcome {
   readonly invitation: Invitation;
   readonly managers: readonly { readonly nodeId: string; readonly address: string }[];

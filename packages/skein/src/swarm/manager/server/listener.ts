@@ -22,7 +22,7 @@ export interface ListenerOptions {
   readonly identity: NodeIdentity;
   readonly calls: CallHandler;
   readonly isMember: (subject: CertificateSubject) => boolean;
-  /** What other managers may open besides gRPC, by ALPN name. */
+  /** The protocols that other managers may open besides gRPC, by ALPN name. */
   readonly streams?: ManagerStreams | undefined;
   readonly refusals: RefusalLog;
   readonly logger: Logger;

@@ -3,7 +3,7 @@ import { setImmediate as turn } from 'node:timers/promises';
 import { headKey, type KeyChange } from '../entries.ts';
 import type { KeyEntry, KeyValues, Revision } from '../key-values.ts';
 
-/** What happens to a call. */
+/** The outcome of a call. */
 export type Fault = 'none' | 'lost request' | 'lost response' | 'slow';
 
 export class FakeEtcd {
