@@ -93,8 +93,9 @@ async function startProxy(t: TestContext, manager: string) {
   return {
     address: `127.0.0.1:${(proxy.address() as AddressInfo).port}`,
     connections: () => sockets.length / 2,
+    /** Stops the first connection. On a busy machine, a late heartbeat may already have opened another. */
     freeze: () => {
-      for (const socket of sockets) socket.pause();
+      for (const socket of sockets.slice(0, 2)) socket.pause();
     },
   };
 }
