@@ -43,11 +43,6 @@ export function asText(value: Json | undefined): string {
   return value === null || value === undefined ? '' : typeof value === 'object' ? jsonText(value) : String(value);
 }
 
-/** @returns the value if it is a number, else 0. */
-export function asNumber(value: Json | undefined): number {
-  return typeof value === 'number' || typeof value === 'bigint' ? Number(value) : 0;
-}
-
 /** @returns the value at a path of keys, or undefined if any of them is missing. */
 export function at(value: Json | undefined, ...path: readonly string[]): Json | undefined {
   let here = value;
@@ -56,9 +51,4 @@ export function at(value: Json | undefined, ...path: readonly string[]): Json | 
     here = here[key];
   }
   return here;
-}
-
-/** @returns the value as a map of strings (labels, options). */
-export function asTexts(value: Json | undefined): Record<string, string> {
-  return Object.fromEntries(Object.entries(asObject(value)).map(([key, item]) => [key, asText(item)]));
 }

@@ -30,6 +30,9 @@ export type Mount = Sparse<{
 }>;
 
 export type Ulimit = Sparse<{ Name: string; Soft: Int64; Hard: Int64 }>;
+export type Device = Sparse<{ PathOnHost: string; PathInContainer: string; CgroupPermissions: string }>;
+type DeviceRate = { Path: string; Rate: Int64 };
+export type RestartPolicy = Sparse<{ Name: string; MaximumRetryCount: number }>;
 export type PortBinding = Sparse<{ HostIp: string; HostPort: string }>;
 /** By `PORT/PROTOCOL`. */
 export type PortMap = Record<string, PortBinding[] | null>;
@@ -60,7 +63,7 @@ export type ContainerConfig = Sparse<{
 
 /** The part of a `HostConfig` that can be changed later. */
 export type ContainerUpdate = Sparse<{
-  RestartPolicy: { Name: string; MaximumRetryCount: number };
+  RestartPolicy: RestartPolicy;
   Memory: Int64;
   MemoryReservation: Int64;
   MemorySwap: Int64;
@@ -71,6 +74,7 @@ export type ContainerUpdate = Sparse<{
   CpusetCpus: string;
   CpusetMems: string;
   PidsLimit: Int64;
+  BlkioWeight: number;
 }>;
 
 export type HostConfig = ContainerUpdate &
@@ -101,6 +105,25 @@ export type HostConfig = ContainerUpdate &
     Sysctls: Labels;
     Ulimits: Ulimit[];
     Init: boolean;
+    Annotations: Labels;
+    BlkioWeightDevice: { Path: string; Weight: number }[];
+    BlkioDeviceReadBps: DeviceRate[];
+    BlkioDeviceWriteBps: DeviceRate[];
+    BlkioDeviceReadIOps: DeviceRate[];
+    BlkioDeviceWriteIOps: DeviceRate[];
+    CgroupParent: string;
+    CgroupnsMode: string;
+    CpuRealtimePeriod: Int64;
+    CpuRealtimeRuntime: Int64;
+    DeviceCgroupRules: string[];
+    Devices: Device[];
+    MaskedPaths: string[];
+    ReadonlyPaths: string[];
+    ShmSize: Int64;
+    MemorySwappiness: Int64;
+    OomKillDisable: boolean;
+    OomScoreAdj: number;
+    VolumeDriver: string;
   }>;
 
 export type ContainerCreate = ContainerConfig &
@@ -201,6 +224,9 @@ export type ContainerStats = Sparse<{
   networks: Record<string, { rx_bytes: Int64; tx_bytes: Int64 }>;
 }>;
 
+/** The header `X-Docker-Container-Path-Stat`. `mode` is Go's `fs.FileMode`. */
+export type PathStat = Sparse<{ mode: number; linkTarget: string }>;
+
 export type ContainerExit = Sparse<{ StatusCode: number; Error: { Message: string } }>;
 
 export type Exec = Sparse<
@@ -219,4 +245,4 @@ export type ExecCreate = Pick<
   ContainerConfig,
   'User' | 'Tty' | 'AttachStdin' | 'AttachStdout' | 'AttachStderr' | 'Env' | 'WorkingDir' | 'Cmd'
 > &
-  Sparse<{ Privileged: boolean; DetachKeys: string }>;
+  Sparse<{ Privileged: boolean; DetachKeys: string; ConsoleSize: number[] }>;

@@ -53,7 +53,7 @@ export type AnswerOf<Path> = Path extends keyof ListRoutes
     : unknown;
 
 type Post<Body, Answer = unknown> = { body: Sparse<Body>; answer: Sparse<Answer> };
-type ContainerAction = 'start' | 'stop' | 'restart' | 'kill' | 'pause' | 'unpause' | 'rename' | 'resize';
+export type ContainerAction = 'start' | 'stop' | 'restart' | 'kill' | 'pause' | 'unpause' | 'rename' | 'resize';
 
 /** The answer to `POST Path`; unknown for a route that the model lacks. */
 export type PostAnswer<Path> = Path extends keyof PostRoutes ? PostRoutes[Path]['answer'] : unknown;
@@ -80,6 +80,7 @@ export interface PostRoutes {
   [path: `/containers/${string}/${ContainerAction}`]: Post<never>;
   [path: `/containers/${string}/wait`]: Post<never, containers.ContainerExit>;
   [path: `/containers/${string}/update`]: Post<containers.ContainerUpdate, { Warnings: string[] }>;
+  [path: `/skein/services/${string}/exec`]: Post<containers.ExecCreate, { Id: string; TaskID: string; NodeID: string }>;
   [path: `/containers/${string}/exec`]: Post<containers.ExecCreate, { Id: string }>;
   [path: `/exec/${string}/start`]: Post<{ Detach: boolean; Tty: boolean }>;
   [path: `/exec/${string}/resize` | `/images/${string}/tag`]: Post<never>;

@@ -52,6 +52,8 @@ export type GenericResource = Sparse<{
 export type Resources = Sparse<{ NanoCPUs: Int64; MemoryBytes: Int64; GenericResources: GenericResource[] }>;
 export type NetworkAttachment = Sparse<{ Target: string; Aliases: string[]; DriverOpts: Labels }>;
 
+export type PlacementPreference = Sparse<{ Spread: { SpreadDescriptor: string } }>;
+
 export type TaskSpec = Sparse<{
   ContainerSpec: ContainerSpec;
   NetworkAttachmentSpec: { ContainerID: string };
@@ -64,7 +66,7 @@ export type TaskSpec = Sparse<{
   RestartPolicy: { Condition: string; Delay: Int64; MaxAttempts: Int64; Window: Int64 };
   Placement: {
     Constraints: string[];
-    Preferences: { Spread: { SpreadDescriptor: string } }[];
+    Preferences: PlacementPreference[];
     MaxReplicas: Int64;
     Platforms: Platform[];
   };

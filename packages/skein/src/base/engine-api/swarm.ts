@@ -26,6 +26,14 @@ export type SwarmNode = Meta &
 
 export type ExternalCa = Sparse<{ Protocol: string; URL: string; Options: Labels; CACert: string }>;
 
+export type CaConfig = Sparse<{
+  NodeCertExpiry: Int64;
+  ExternalCAs: ExternalCa[];
+  SigningCACert: string;
+  SigningCAKey: string;
+  ForceRotate: Int64;
+}>;
+
 export type SwarmSpec = Annotations &
   Sparse<{
     Orchestration: { TaskHistoryRetentionLimit: Int64 };
@@ -37,14 +45,8 @@ export type SwarmSpec = Annotations &
       HeartbeatTick: number;
     };
     Dispatcher: { HeartbeatPeriod: Int64 };
+    CAConfig: CaConfig;
     TaskDefaults: { LogDriver: Driver };
-    CAConfig: {
-      NodeCertExpiry: Int64;
-      ExternalCAs: ExternalCa[];
-      SigningCACert: string;
-      SigningCAKey: string;
-      ForceRotate: Int64;
-    };
     EncryptionConfig: { AutoLockManagers: boolean };
   }>;
 

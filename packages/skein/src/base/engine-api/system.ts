@@ -85,10 +85,7 @@ export type Info = Sparse<
   }
 >;
 
-export type Version = Sparse<{
-  Platform: { Name: string };
-  Components: { Name: string; Version: string; Details: Labels }[];
-  Version: string;
+export type VersionDetails = Sparse<{
   ApiVersion: string;
   MinAPIVersion: string;
   Os: string;
@@ -97,7 +94,15 @@ export type Version = Sparse<{
   GoVersion: string;
   KernelVersion: string;
   BuildTime: string;
+  Experimental: string | boolean;
 }>;
+
+export type Version = VersionDetails &
+  Sparse<{
+    Platform: { Name: string };
+    Version: string;
+    Components: { Name: string; Version: string; Details: Labels }[];
+  }>;
 
 export type EngineEvent = Sparse<{
   Type: string;

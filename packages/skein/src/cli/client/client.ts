@@ -6,7 +6,6 @@ import type { CallOptions, EngineClient, PostOptions, Query, Reply } from '../..
 import { parseAnswer } from '../../base/engine-api/common.ts';
 import type { ListRoutes, ObjectRoutes, PostRoutes } from '../../base/engine-api/routes.ts';
 import { EngineError } from '../../base/engine-client/errors.ts';
-import { type Json, parseJson } from '../../base/json.ts';
 import { jsonText } from '../../base/json-text.ts';
 import { clientApiVersion } from '../version.ts';
 import type { Host } from './host.ts';
@@ -99,11 +98,6 @@ export class Client implements EngineClient, Disposable {
 
   async send<Path extends keyof PostRoutes>(path: Path, options?: PostOptions<Path>): Promise<void> {
     await this.text('POST', path, options);
-  }
-
-  /** Sends a request. @returns the reply's JSON, or null if the body is empty. */
-  async json(method: string, path: string, options: CallOptions = {}): Promise<Json> {
-    return parseJson((await this.text(method, path, options)) || 'null');
   }
 
   /** Sends a request. @returns the reply's body as text. */

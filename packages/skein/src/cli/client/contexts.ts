@@ -2,7 +2,7 @@
 import { existsSync, readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { CommandError } from '../../base/command-error.ts';
-import { asText, at, type JsonObject } from '../../base/json.ts';
+import { asObject, asText, type JsonObject } from '../../base/json.ts';
 import { type Host, parseHost } from './host.ts';
 import { type Environment, readSettings, settingsPath, writeSettings, writeUserFile } from './settings.ts';
 
@@ -16,6 +16,11 @@ export type TlsFiles = Partial<Record<TlsPart, string>>;
 export function tlsFilesIn(directory: string): TlsFiles {
   const files = tlsParts.map((part) => [part, join(directory, `${part}.pem`)] as const);
   return Object.fromEntries(files.filter(([, path]) => existsSync(path)));
+}
+
+export function dockerEndpoint(metadata: JsonObject): { host: string; skipsVerify: boolean } {
+  const { Host, SkipTLSVerify } = asObject(asObject(metadata.Endpoints).docker);
+  return { host: asText(Host), skipsVerify: SkipTLSVerify === true };
 }
 
 export class ContextStore {
@@ -62,11 +67,11 @@ export class ContextStore {
 
   /** @throws CommandError */
   host(name: string): Host {
-    const endpoint = at(this.metadata(name), 'Endpoints', 'docker');
+    const endpoint = dockerEndpoint(this.metadata(name));
     const files = this.tlsFiles(name);
-    const verify = at(endpoint, 'SkipTLSVerify') !== true;
+    const verify = !endpoint.skipsVerify;
     const tls = !verify || Object.keys(files).length > 0 ? { verify, ...files } : undefined;
-    return parseHost(asText(at(endpoint, 'Host')), tls);
+    return parseHost(endpoint.host, tls);
   }
 
   /** The metadata comes last, so that a context never lacks its TLS files. */

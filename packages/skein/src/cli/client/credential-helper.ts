@@ -1,5 +1,7 @@
 /** Runs Docker's credential helpers: programs named `docker-credential-NAME` that keep passwords in a keychain. */
+
 import { CommandError } from '../../base/command-error.ts';
+import type { RegistryAuth } from '../../base/engine-api/index.ts';
 import { asObject, asText, type JsonObject, parseJson } from '../../base/json.ts';
 import type { Environment } from './settings.ts';
 
@@ -23,8 +25,8 @@ export class CredentialHelper {
     this.#environment = environment;
   }
 
-  /** @returns the members of an AuthConfig. @throws CommandError */
-  get(server: string): JsonObject | undefined {
+  /** @throws CommandError */
+  get(server: string): RegistryAuth | undefined {
     const text = this.#run('get', server);
     if (text === undefined) return undefined;
     let answer: JsonObject;

@@ -1,5 +1,6 @@
 import { CommandError } from '../../base/command-error.ts';
-import { asObject, asText, at, type JsonObject } from '../../base/json.ts';
+import type { RegistryAuth } from '../../base/engine-api/index.ts';
+import { asObject, asText, type JsonObject } from '../../base/json.ts';
 import { CredentialHelper, type Login } from './credential-helper.ts';
 import { type Environment, readSettings, settingsPath, writeSettings } from './settings.ts';
 
@@ -39,8 +40,7 @@ export class CredentialStore {
     this.#path = settingsPath(environment, 'config.json');
   }
 
-  /** @returns the members of an AuthConfig. */
-  get(server: string): JsonObject | undefined {
+  get(server: string): RegistryAuth | undefined {
     const { entry, own, general } = this.#read(server);
     if (own) return own.get(server);
     if (entry && secrets.some((name) => asText(entry[name]) !== '')) return login(entry, server, this.#path);
@@ -79,7 +79,7 @@ export class CredentialStore {
     const entries = Object.entries(asObject(config.auths));
     const found = entries.find(([name]) => hostOf(name) === hostOf(server));
     const helper = (name: string) => (name ? new CredentialHelper(name, this.#environment) : undefined);
-    const named = (key: string) => asText(at(config.credHelpers, key));
+    const named = (key: string) => asText(asObject(config.credHelpers)[key]);
     return {
       config,
       entry: found && asObject(found[1]),
@@ -91,7 +91,7 @@ export class CredentialStore {
 }
 
 /** `auth` is the base64 of `user:password`; an identity token replaces the password. */
-function login(found: JsonObject, registry: string, path: string): JsonObject {
+function login(found: JsonObject, registry: string, path: string): RegistryAuth {
   const text = Buffer.from(asText(found.auth), 'base64').toString('utf8');
   const colon = text.indexOf(':');
   const given = ['username', 'password', 'identitytoken', 'registrytoken'].filter((name) => asText(found[name]) !== '');

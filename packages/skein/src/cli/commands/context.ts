@@ -2,9 +2,9 @@
 
 import { CommandError } from '../../base/command-error.ts';
 import { keyValues, parseBoolean } from '../../base/input/words.ts';
-import { asText, at, type JsonObject } from '../../base/json.ts';
+import { asObject, asText, type JsonObject } from '../../base/json.ts';
 import { naturalOrder } from '../../base/natural-order.ts';
-import { ContextStore, defaultContext, type TlsPart, tlsParts } from '../client/contexts.ts';
+import { ContextStore, defaultContext, dockerEndpoint, type TlsPart, tlsParts } from '../client/contexts.ts';
 import { parseHost } from '../client/host.ts';
 import { type Environment, readSettings, readUserFile, settingsPath } from '../client/settings.ts';
 import {
@@ -40,11 +40,8 @@ const listing: Listing<Row> = {
   quiet: 'Name',
   columns: {
     Current: { header: '', value: ({ isCurrent }) => isCurrent },
-    Description: { header: 'DESCRIPTION', value: ({ metadata }) => asText(at(metadata, 'Metadata', 'Description')) },
-    DockerEndpoint: {
-      header: 'DOCKER ENDPOINT',
-      value: ({ metadata }) => asText(at(metadata, 'Endpoints', 'docker', 'Host')),
-    },
+    Description: { header: 'DESCRIPTION', value: ({ metadata }) => asText(asObject(metadata.Metadata).Description) },
+    DockerEndpoint: { header: 'DOCKER ENDPOINT', value: ({ metadata }) => dockerEndpoint(metadata).host },
     Name: { header: 'NAME', value: ({ metadata }) => asText(metadata.Name) },
   },
 };
@@ -122,9 +119,8 @@ function optionsOf(environment: Environment, name: string): Record<string, strin
     return { host: defaultAddress(environment), ...files };
   }
   const store = new ContextStore(environment);
-  const endpoint = at(store.metadata(name), 'Endpoints', 'docker');
-  const skips = String(at(endpoint, 'SkipTLSVerify') === true);
-  return { host: asText(at(endpoint, 'Host')), 'skip-tls-verify': skips, ...store.tlsFiles(name) };
+  const { host, skipsVerify } = dockerEndpoint(store.metadata(name));
+  return { host, 'skip-tls-verify': String(skipsVerify), ...store.tlsFiles(name) };
 }
 
 function endpointOf(options: Readonly<Record<string, string>>): {

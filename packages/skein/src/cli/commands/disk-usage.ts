@@ -1,5 +1,5 @@
-import { asList, asNumber, asObject, asText, at, type Json, type JsonObject, parseJson } from '../../base/json.ts';
-import type { Value } from '../../base/template/index.ts';
+import type { ContainerSummary, DiskUsage, ImageSummary, Volume } from '../../base/engine-api/index.ts';
+import { type Json, parseJson } from '../../base/json.ts';
 import { command } from '../command/command.ts';
 import {
   alignTabs,
@@ -53,32 +53,27 @@ export const diskUsage = command(
   -v, --verbose  Show detailed information on space usage
   `,
   async (context, flags) => {
-    const found = await context.client.json('GET', '/system/df');
+    const found = await context.client.get('/system/df');
     const format = flags.text('format');
     if (flags.on('verbose')) context.out.write(details(found, format));
     else printList(context.out, listing, usages(found), { format });
   },
 );
 
-const listOf = (found: Json, name: string): JsonObject[] => asList(at(found, name)).map(asObject);
 const sum = <Item>(items: readonly Item[], sizeOf: (item: Item) => number): number =>
   items.reduce((total, item) => total + Math.max(0, sizeOf(item)), 0);
 
 /** The lines of `system df`, with docker's notion of "in use" (docker/cli formatter: DiskUsageContext). */
-function usages(found: Json): Usage[] {
-  const [images, containers, volumes] = [
-    listOf(found, 'Images'),
-    listOf(found, 'Containers'),
-    listOf(found, 'Volumes'),
-  ];
-  const layers = asNumber(at(found, 'LayersSize'));
-  const usedImages = images.filter((image) => asNumber(image.Containers) > 0);
-  const ownSize = (image: JsonObject): number =>
-    asNumber(image.SharedSize) < 0 ? 0 : asNumber(image.Size) - asNumber(image.SharedSize);
-  const isActive = ({ State }: JsonObject): boolean => ['running', 'paused', 'restarting'].includes(asText(State));
-  const written = ({ SizeRw }: JsonObject): number => asNumber(SizeRw);
-  const held = ({ UsageData }: JsonObject): number => asNumber(at(UsageData, 'Size'));
-  const isUsed = ({ UsageData }: JsonObject): boolean => asNumber(at(UsageData, 'RefCount')) > 0;
+function usages(found: DiskUsage): Usage[] {
+  const [images, containers, volumes] = [found.Images ?? [], found.Containers ?? [], found.Volumes ?? []];
+  const layers = Number(found.LayersSize ?? 0);
+  const usedImages = images.filter((image) => (image.Containers ?? 0) > 0);
+  const ownSize = (image: ImageSummary): number =>
+    (image.SharedSize ?? 0) < 0 ? 0 : Number(image.Size ?? 0) - Number(image.SharedSize ?? 0);
+  const isActive = ({ State }: ContainerSummary): boolean => ['running', 'paused', 'restarting'].includes(State ?? '');
+  const written = ({ SizeRw }: ContainerSummary): number => Number(SizeRw ?? 0);
+  const held = ({ UsageData }: Volume): number => Number(UsageData?.Size ?? 0);
+  const isUsed = ({ UsageData }: Volume): boolean => (UsageData?.RefCount ?? 0) > 0;
   return [
     {
       type: 'Images',
@@ -107,20 +102,20 @@ function usages(found: Json): Usage[] {
         held,
       ),
     },
-    { type: buildCacheType, total: listOf(found, 'BuildCache').length, active: 0, size: 0, reclaimable: 0 },
+    { type: buildCacheType, total: (found.BuildCache ?? []).length, active: 0, size: 0, reclaimable: 0 },
   ];
 }
 
 /** `system df -v`: every image, container and volume. */
-function details(found: Json, format: string): string {
+function details(found: DiskUsage, format: string): string {
   const isTable = format === '' || format === 'table';
-  const images = listOf(found, 'Images').flatMap((image) => rowsOf(image, !isTable, false).slice(0, 1));
-  const containers = listOf(found, 'Containers').map((container) => ({
+  const images = (found.Images ?? []).flatMap((image) => rowsOf(image, !isTable, false).slice(0, 1));
+  const containers = (found.Containers ?? []).map((container) => ({
     // Only the size of the container's own layer, without its image.
     container: { ...container, SizeRootFs: 0 },
     full: !isTable,
   }));
-  const volumes = listOf(found, 'Volumes');
+  const volumes = found.Volumes ?? [];
   if (!isTable) {
     const objects = <Row>(kind: Listing<Row>, rows: readonly Row[]): Json[] =>
       renderList(kind, rows, { format: 'json' }).split('\n').filter(Boolean).map(parseJson);
@@ -130,13 +125,13 @@ function details(found: Json, format: string): string {
       Volumes: objects(volumeListing, volumes),
       BuildCache: [],
     };
-    return `${applyTemplate(readTemplate(format === 'json' ? '{{json .}}' : format), data as Value)}\n`;
+    return `${applyTemplate(readTemplate(format === 'json' ? '{{json .}}' : format), data)}\n`;
   }
   const tables: [string, string][] = [
     ['Images space usage:', table(imageListing, imageColumns, images)],
     ['Containers space usage:', table(containerListing, containerColumns, containers)],
     ['Local Volumes space usage:', table(volumeListing, ['Name', 'Links', 'Size'], volumes)],
-    [`Build cache usage: ${humanSize(asNumber(at(found, 'BuilderSize')))}`, alignTabs(buildCacheHeader)],
+    [`Build cache usage: ${humanSize(Number(found.BuilderSize ?? 0))}`, alignTabs(buildCacheHeader)],
   ];
   return tables.map(([title, text]) => `${title}\n\n${text}`).join('\n');
 }

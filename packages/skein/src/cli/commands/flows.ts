@@ -4,7 +4,6 @@ import { CommandError } from '../../base/command-error.ts';
 import { filterQuery } from '../../base/engine-client/filters.ts';
 import { jsonText } from '../../base/index.ts';
 import { parseDuration } from '../../base/input/units.ts';
-import { parseJson } from '../../base/json.ts';
 import type { Denial, Flow, FlowsReport } from '../../observe/traffic/types.ts';
 import { type Context, command } from '../command/command.ts';
 import type { Flags } from '../command/flags.ts';
@@ -55,7 +54,7 @@ async function follow({ client, out, err }: Context, flags: Flags): Promise<void
   const { body } = await client.call('GET', '/skein/flows', { query });
   let missing = '';
   for await (const line of createInterface({ input: body })) {
-    const report = printableData(parseJson(line)) as unknown as FlowsReport;
+    const report: FlowsReport = printableData(JSON.parse(line));
     if (missing !== missingText(report)) err.write(missingText(report));
     missing = missingText(report);
     if (flags.text('format') === 'json') out.write(`${line}\n`);

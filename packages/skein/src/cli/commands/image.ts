@@ -2,10 +2,11 @@ import { createReadStream } from 'node:fs';
 import { stat } from 'node:fs/promises';
 import type { Writable } from 'node:stream';
 import { CommandError } from '../../base/command-error.ts';
+import { parseAnswer } from '../../base/engine-api/common.ts';
+import type { ImageDeletion, ImageLayer, ImageSummary, Pruned } from '../../base/engine-api/index.ts';
 import { copy } from '../../base/engine-client/demultiplex.ts';
 import { filterQuery } from '../../base/engine-client/filters.ts';
 import { familiarImage } from '../../base/engine-client/images.ts';
-import { asList, asNumber, asObject, asText, asTexts, at, type Json, type JsonObject } from '../../base/json.ts';
 import { type Context, command } from '../command/command.ts';
 import { ago, ellipsis, humanSize, inspectAll, type Listing, printList, shortId, unixTime } from '../output/index.ts';
 import { filterFlag, formatFlag, inspectFlag } from './flags.ts';
@@ -15,7 +16,7 @@ import { printDeleted, pruneCommand } from './prune.ts';
 import { credentialHeaders } from './service/image.ts';
 
 export interface ImageRow {
-  readonly image: JsonObject;
+  readonly image: ImageSummary;
   readonly full: boolean;
   readonly repository: string;
   readonly tag: string;
@@ -24,7 +25,7 @@ export interface ImageRow {
 
 const secondMs = 1000;
 const isoOf = (seconds: number) => new Date(seconds * secondMs).toISOString();
-const imagePath = (name: string) => `/images/${name.split('/').map(encodeURIComponent).join('/')}`;
+const imagePath = (name: string) => `/images/${name.split('/').map(encodeURIComponent).join('/')}` as const;
 /** The daemon reports -1 for a size that was not computed. */
 const optionalSize = (value: number) => (value === -1 ? 'N/A' : humanSize(value));
 
@@ -33,41 +34,37 @@ export const imageListing: Listing<ImageRow> = {
   table: ['Repository', 'Tag', 'ID', 'CreatedSince', 'Size'],
   quiet: 'ID',
   columns: {
-    ID: { header: 'IMAGE ID', value: ({ image, full }) => (full ? asText(image.Id) : shortId(asText(image.Id))) },
+    ID: { header: 'IMAGE ID', value: ({ image, full }) => (full ? (image.Id ?? '') : shortId(image.Id ?? '')) },
     Repository: { header: 'REPOSITORY', value: ({ repository }) => repository },
     Tag: { header: 'TAG', value: ({ tag }) => tag },
     Digest: { header: 'DIGEST', value: ({ digest }) => digest },
     CreatedSince: {
       header: 'CREATED',
-      value: ({ image }) => (asNumber(image.Created) > 0 ? ago(isoOf(asNumber(image.Created))) : 'N/A'),
+      value: ({ image }) => ((image.Created ?? 0) > 0 ? ago(isoOf(image.Created ?? 0)) : 'N/A'),
     },
-    CreatedAt: { header: 'CREATED AT', value: ({ image }) => unixTime(asNumber(image.Created)) },
-    Size: { header: 'SIZE', value: ({ image }) => humanSize(asNumber(image.Size), 3) },
+    CreatedAt: { header: 'CREATED AT', value: ({ image }) => unixTime(image.Created ?? 0) },
+    Size: { header: 'SIZE', value: ({ image }) => humanSize(Number(image.Size ?? 0), 3) },
     Containers: {
       header: 'CONTAINERS',
-      value: ({ image }) => (asNumber(image.Containers) < 0 ? 'N/A' : String(asNumber(image.Containers))),
+      value: ({ image }) => ((image.Containers ?? 0) < 0 ? 'N/A' : String(image.Containers ?? 0)),
     },
-    SharedSize: { header: 'SHARED SIZE', value: ({ image }) => optionalSize(asNumber(image.SharedSize)) },
+    SharedSize: { header: 'SHARED SIZE', value: ({ image }) => optionalSize(Number(image.SharedSize ?? 0)) },
     UniqueSize: {
       header: 'UNIQUE SIZE',
       value: ({ image }) =>
-        asNumber(image.SharedSize) < 0 ? 'N/A' : humanSize(asNumber(image.Size) - asNumber(image.SharedSize)),
+        (image.SharedSize ?? 0) < 0 ? 'N/A' : humanSize(Number(image.Size ?? 0) - Number(image.SharedSize ?? 0)),
     },
-    VirtualSize: { header: 'VIRTUAL SIZE', value: ({ image }) => humanSize(asNumber(image.Size)) },
+    VirtualSize: { header: 'VIRTUAL SIZE', value: ({ image }) => humanSize(Number(image.Size ?? 0)) },
   },
 };
 
 /**
  * Creates a row per tag; an image without tags has one row, `<none>`. With `--digests` there is also a row per digest.
  */
-export function rowsOf(image: JsonObject, full: boolean, withDigests: boolean): ImageRow[] {
+export function rowsOf(image: ImageSummary, full: boolean, withDigests: boolean): ImageRow[] {
   const none = '<none>';
-  const tags = asList(image.RepoTags)
-    .map(asText)
-    .filter((tag) => tag !== '<none>:<none>');
-  const digests = asList(image.RepoDigests)
-    .map(asText)
-    .filter((digest) => digest !== '<none>@<none>');
+  const tags = (image.RepoTags ?? []).filter((tag) => tag !== '<none>:<none>');
+  const digests = (image.RepoDigests ?? []).filter((digest) => digest !== '<none>@<none>');
   const digestOf = (repository: string) =>
     digests.find((digest) => digest.startsWith(`${repository}@`))?.split('@')[1] ?? none;
   const rows = tags.map((name) => {
@@ -100,9 +97,8 @@ const list = command(
   `,
   async (context, flags, [reference]) => {
     const filters = filterQuery(flags.list('filter'), reference ? { reference: [reference] } : {});
-    const found = await context.client.json('GET', '/images/json', { query: { all: flags.on('all'), filters } });
-    const images = asList(found).map(asObject);
-    images.sort((left, right) => asNumber(right.Created) - asNumber(left.Created));
+    const images = await context.client.list('/images/json', { query: { all: flags.on('all'), filters } });
+    images.sort((left, right) => (right.Created ?? 0) - (left.Created ?? 0));
     const rows = images.flatMap((image) => rowsOf(image, flags.on('no-trunc'), flags.on('digests')));
     const table = flags.on('digests')
       ? ['Repository', 'Tag', 'Digest', 'ID', 'CreatedSince', 'Size']
@@ -276,7 +272,7 @@ const tag = command(
   '',
   async (context, _flags, [source = '', target = '']) => {
     const match = /^(.+?)(?::([\w][\w.-]*))?$/.exec(target);
-    await context.client.text('POST', `${imagePath(source)}/tag`, {
+    await context.client.send(`${imagePath(source)}/tag`, {
       query: { repo: match?.[1] ?? target, tag: match?.[2] ?? 'latest' },
     });
   },
@@ -294,8 +290,8 @@ const remove = command(
     for (const name of names) {
       try {
         const query = { force: flags.on('force'), noprune: flags.on('no-prune') };
-        for (const item of asList(await context.client.json('DELETE', imagePath(name), { query }))) {
-          const { Deleted, Untagged } = asTexts(item);
+        const answer = await context.client.text('DELETE', imagePath(name), { query });
+        for (const { Deleted, Untagged } of parseAnswer<ImageDeletion[]>(answer) ?? []) {
           context.out.write(Deleted ? `Deleted: ${Deleted}\n` : `Untagged: ${Untagged}\n`);
         }
       } catch (error) {
@@ -309,30 +305,30 @@ const remove = command(
 );
 
 const historyLimit = 45;
-const historyListing: Listing<{ readonly layer: JsonObject; readonly full: boolean; readonly human: boolean }> = {
+const historyListing: Listing<{ readonly layer: ImageLayer; readonly full: boolean; readonly human: boolean }> = {
   goType: '*image.historyContext',
   table: ['ID', 'CreatedSince', 'CreatedBy', 'Size', 'Comment'],
   quiet: 'ID',
   columns: {
-    ID: { header: 'IMAGE', value: ({ layer, full }) => (full ? asText(layer.Id) : shortId(asText(layer.Id))) },
-    CreatedAt: { header: 'CREATED AT', value: ({ layer }) => isoOf(asNumber(layer.Created)).replace(/\.\d+Z$/, 'Z') },
+    ID: { header: 'IMAGE', value: ({ layer, full }) => (full ? (layer.Id ?? '') : shortId(layer.Id ?? '')) },
+    CreatedAt: { header: 'CREATED AT', value: ({ layer }) => isoOf(layer.Created ?? 0).replace(/\.\d+Z$/, 'Z') },
     CreatedSince: {
       header: 'CREATED',
       value: ({ layer, human }) =>
-        human ? ago(isoOf(asNumber(layer.Created))) : isoOf(asNumber(layer.Created)).replace(/\.\d+Z$/, 'Z'),
+        human ? ago(isoOf(layer.Created ?? 0)) : isoOf(layer.Created ?? 0).replace(/\.\d+Z$/, 'Z'),
     },
     CreatedBy: {
       header: 'CREATED BY',
       value: ({ layer, full }) => {
-        const text = asText(layer.CreatedBy).replaceAll('\t', ' ');
+        const text = (layer.CreatedBy ?? '').replaceAll('\t', ' ');
         return full ? text : ellipsis(text, historyLimit);
       },
     },
     Size: {
       header: 'SIZE',
-      value: ({ layer, human }) => (human ? humanSize(asNumber(layer.Size), 3) : String(asNumber(layer.Size))),
+      value: ({ layer, human }) => (human ? humanSize(Number(layer.Size ?? 0), 3) : String(Number(layer.Size ?? 0))),
     },
-    Comment: { header: 'COMMENT', value: ({ layer }) => asText(layer.Comment) },
+    Comment: { header: 'COMMENT', value: ({ layer }) => layer.Comment ?? '' },
   },
 };
 
@@ -346,7 +342,7 @@ const history = command(
   -q, --quiet            Only show image IDs
   `,
   async (context, flags, [name = '']) => {
-    const layers = asList(await context.client.json('GET', `${imagePath(name)}/history`)).map(asObject);
+    const layers = await context.client.list(`${imagePath(name)}/history`);
     const rows = layers.map((layer) => ({ layer, full: flags.on('no-trunc'), human: flags.on('human') }));
     printList(context.out, historyListing, rows, { format: flags.text('format'), quiet: flags.on('quiet') });
   },
@@ -361,13 +357,12 @@ const prune = pruneCommand({
 });
 
 /** Removes unused images and prints them. @returns the daemon's answer. */
-export async function pruneImages(context: Context, filters: readonly string[], all: boolean): Promise<Json> {
+export async function pruneImages(context: Context, filters: readonly string[], all: boolean): Promise<Pruned> {
   const query = { filters: filterQuery(filters, { dangling: [String(!all)] }) };
-  const pruned = await context.client.json('POST', '/images/prune', { query });
-  const lines = asList(at(pruned, 'ImagesDeleted')).map((item) => {
-    const { Deleted, Untagged } = asTexts(item);
-    return Deleted ? `deleted: ${Deleted}` : `untagged: ${Untagged}`;
-  });
+  const pruned = await context.client.post('/images/prune', { query });
+  const lines = (pruned.ImagesDeleted ?? []).map(({ Deleted, Untagged }) =>
+    Deleted ? `deleted: ${Deleted}` : `untagged: ${Untagged}`,
+  );
   printDeleted(context, 'Images', lines);
   return pruned;
 }

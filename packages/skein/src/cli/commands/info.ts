@@ -1,113 +1,106 @@
+import type { Info, RegistryConfig, Swarm, SwarmInfo } from '../../base/engine-api/index.ts';
 import { humanDuration } from '../../base/index.ts';
-import { asList, asNumber, asObject, asText, at, type Json, type JsonObject } from '../../base/json.ts';
 import { bytesSize } from '../output/index.ts';
 
 const nanosPerMs = 1e6;
 
 /** `info`: formats the daemon's system information as docker does. */
-export function infoText(info: JsonObject): string {
-  const text = (field: string) => asText(info[field]);
+export function infoText(info: Info): string {
   return [
-    ` Containers: ${asNumber(info.Containers)}`,
-    `  Running: ${asNumber(info.ContainersRunning)}`,
-    `  Paused: ${asNumber(info.ContainersPaused)}`,
-    `  Stopped: ${asNumber(info.ContainersStopped)}`,
-    ` Images: ${asNumber(info.Images)}`,
-    ...optional(' Server Version', text('ServerVersion')),
-    ...optional(' Storage Driver', text('Driver')),
-    ...asList(info.DriverStatus).map(pairText),
-    ...optional(' Logging Driver', text('LoggingDriver')),
-    ...optional(' Cgroup Driver', text('CgroupDriver')),
-    ...optional(' Cgroup Version', text('CgroupVersion')),
+    ` Containers: ${info.Containers ?? 0}`,
+    `  Running: ${info.ContainersRunning ?? 0}`,
+    `  Paused: ${info.ContainersPaused ?? 0}`,
+    `  Stopped: ${info.ContainersStopped ?? 0}`,
+    ` Images: ${info.Images ?? 0}`,
+    ...optional(' Server Version', info.ServerVersion),
+    ...optional(' Storage Driver', info.Driver),
+    ...(info.DriverStatus ?? []).map(pairText),
+    ...optional(' Logging Driver', info.LoggingDriver),
+    ...optional(' Cgroup Driver', info.CgroupDriver),
+    ...optional(' Cgroup Version', info.CgroupVersion),
     ' Plugins:',
-    `  Volume: ${names(info, 'Volume')}`,
-    `  Network: ${names(info, 'Network')}`,
-    ...optional('  Log', names(info, 'Log')),
-    ...swarmLines(asObject(info.Swarm)),
-    ...optional(' Runtimes', Object.keys(asObject(info.Runtimes)).join(' ')),
-    ...optional(' Default Runtime', text('DefaultRuntime')),
-    ` Init Binary: ${text('InitBinary')}`,
-    ` containerd version: ${asText(at(info, 'ContainerdCommit', 'ID'))}`,
-    ` runc version: ${asText(at(info, 'RuncCommit', 'ID'))}`,
-    ` init version: ${asText(at(info, 'InitCommit', 'ID'))}`,
-    ...securityLines(asList(info.SecurityOptions).map(asText)),
-    ...optional(' Kernel Version', text('KernelVersion')),
-    ...optional(' Operating System', text('OperatingSystem')),
-    ...optional(' OSType', text('OSType')),
-    ...optional(' Architecture', text('Architecture')),
-    ` CPUs: ${asNumber(info.NCPU)}`,
-    ` Total Memory: ${bytesSize(asNumber(info.MemTotal))}`,
-    ...optional(' Name', text('Name')),
-    ...optional(' ID', text('ID')),
-    ` Docker Root Dir: ${text('DockerRootDir')}`,
+    `  Volume: ${info.Plugins?.Volume?.join(' ') ?? ''}`,
+    `  Network: ${info.Plugins?.Network?.join(' ') ?? ''}`,
+    ...optional('  Log', info.Plugins?.Log?.join(' ')),
+    ...swarmLines(info.Swarm ?? {}),
+    ...optional(' Runtimes', Object.keys(info.Runtimes ?? {}).join(' ')),
+    ...optional(' Default Runtime', info.DefaultRuntime),
+    ` Init Binary: ${info.InitBinary ?? ''}`,
+    ` containerd version: ${info.ContainerdCommit?.ID ?? ''}`,
+    ` runc version: ${info.RuncCommit?.ID ?? ''}`,
+    ` init version: ${info.InitCommit?.ID ?? ''}`,
+    ...securityLines(info.SecurityOptions ?? []),
+    ...optional(' Kernel Version', info.KernelVersion),
+    ...optional(' Operating System', info.OperatingSystem),
+    ...optional(' OSType', info.OSType),
+    ...optional(' Architecture', info.Architecture),
+    ` CPUs: ${info.NCPU ?? 0}`,
+    ` Total Memory: ${bytesSize(Number(info.MemTotal ?? 0))}`,
+    ...optional(' Name', info.Name),
+    ...optional(' ID', info.ID),
+    ` Docker Root Dir: ${info.DockerRootDir ?? ''}`,
     ` Debug Mode: ${info.Debug === true}`,
-    ...(asList(info.Labels).length > 0
-      ? [' Labels:', ...asList(info.Labels).map((label) => `  ${asText(label)}`)]
-      : []),
+    ...section(' Labels:', info.Labels ?? []),
     ` Experimental: ${info.ExperimentalBuild === true}`,
-    ...registryLines(asObject(info.RegistryConfig)),
-    ...optional(' Firewall Backend', asText(at(info, 'FirewallBackend', 'Driver'))),
-    ...asList(at(info, 'FirewallBackend', 'Info')).map(pairText),
+    ...registryLines(info.RegistryConfig ?? {}),
+    ...optional(' Firewall Backend', info.FirewallBackend?.Driver),
+    ...(info.FirewallBackend?.Info ?? []).map(pairText),
     ` Live Restore Enabled: ${info.LiveRestoreEnabled === true}`,
     '',
   ].join('\n');
 }
 
-function optional(name: string, value: string): string[] {
+function optional(name: string, value: string | null | undefined): string[] {
   return value ? [`${name}: ${value}`] : [];
 }
 
-const pairText = (pair: Json): string => `  ${asText(asList(pair)[0])}: ${asText(asList(pair)[1])}`;
+const section = (heading: string, items: readonly string[]): string[] =>
+  items.length > 0 ? [heading, ...items.map((item) => `  ${item}`)] : [];
 
-function names(info: JsonObject, type: string): string {
-  return asList(at(info, 'Plugins', type))
-    .map(asText)
-    .join(' ');
-}
+const pairText = ([name = '', value = '']: string[]): string => `  ${name}: ${value}`;
 
-function swarmLines(swarm: JsonObject): string[] {
-  const state = asText(swarm.LocalNodeState);
+function swarmLines(swarm: SwarmInfo): string[] {
+  const state = swarm.LocalNodeState ?? '';
   const lines = [` Swarm: ${state}`];
   if (state === 'inactive' || state === 'locked' || state === '') return lines;
-  lines.push(`  NodeID: ${asText(swarm.NodeID)}`);
-  if (asText(swarm.Error)) lines.push(`  Error: ${asText(swarm.Error)}`);
+  lines.push(`  NodeID: ${swarm.NodeID ?? ''}`);
+  if (swarm.Error) lines.push(`  Error: ${swarm.Error}`);
   lines.push(`  Is Manager: ${swarm.ControlAvailable === true}`);
-  const cluster = asObject(swarm.Cluster);
-  if (swarm.ControlAvailable === true && asText(cluster.ID) && !asText(swarm.Error))
-    lines.push(...clusterLines(swarm, cluster));
-  lines.push(`  Node Address: ${asText(swarm.NodeAddr)}`);
-  const managers = asList(swarm.RemoteManagers).map((manager) => asText(at(manager, 'Addr')));
+  const cluster = swarm.Cluster ?? {};
+  if (swarm.ControlAvailable && cluster.ID && !swarm.Error) lines.push(...clusterLines(swarm, cluster));
+  lines.push(`  Node Address: ${swarm.NodeAddr ?? ''}`);
+  const managers = (swarm.RemoteManagers ?? []).map((manager) => manager.Addr ?? '');
   if (managers.length > 0) lines.push('  Manager Addresses:', ...managers.sort().map((address) => `   ${address}`));
   return lines;
 }
 
-function clusterLines(swarm: JsonObject, cluster: JsonObject): string[] {
-  const spec = asObject(cluster.Spec);
-  const pools = asList(cluster.DefaultAddrPool).map(asText);
+function clusterLines(swarm: SwarmInfo, cluster: Swarm): string[] {
+  const spec = cluster.Spec ?? {};
+  const pools = cluster.DefaultAddrPool ?? [];
   const words = (nanos: number) => humanDuration(nanos / nanosPerMs);
   const lines = [
-    `  ClusterID: ${asText(cluster.ID)}`,
-    `  Managers: ${asNumber(swarm.Managers)}`,
-    `  Nodes: ${asNumber(swarm.Nodes)}`,
+    `  ClusterID: ${cluster.ID ?? ''}`,
+    `  Managers: ${swarm.Managers ?? 0}`,
+    `  Nodes: ${swarm.Nodes ?? 0}`,
   ];
   if (pools.length > 0)
-    lines.push(`  Default Address Pool: ${pools.join('  ')}  `, `  SubnetSize: ${asNumber(cluster.SubnetSize)}`);
-  if (asNumber(cluster.DataPathPort) > 0) lines.push(`  Data Path Port: ${asNumber(cluster.DataPathPort)}`);
+    lines.push(`  Default Address Pool: ${pools.join('  ')}  `, `  SubnetSize: ${cluster.SubnetSize ?? 0}`);
+  if ((cluster.DataPathPort ?? 0) > 0) lines.push(`  Data Path Port: ${cluster.DataPathPort ?? 0}`);
   return [
     ...lines,
     '  Orchestration:',
-    `   Task History Retention Limit: ${asNumber(at(spec, 'Orchestration', 'TaskHistoryRetentionLimit'))}`,
+    `   Task History Retention Limit: ${spec.Orchestration?.TaskHistoryRetentionLimit ?? 0}`,
     '  Raft:',
-    `   Snapshot Interval: ${asNumber(at(spec, 'Raft', 'SnapshotInterval'))}`,
-    `   Number of Old Snapshots to Retain: ${asNumber(at(spec, 'Raft', 'KeepOldSnapshots'))}`,
-    `   Heartbeat Tick: ${asNumber(at(spec, 'Raft', 'HeartbeatTick'))}`,
-    `   Election Tick: ${asNumber(at(spec, 'Raft', 'ElectionTick'))}`,
+    `   Snapshot Interval: ${spec.Raft?.SnapshotInterval ?? 0}`,
+    `   Number of Old Snapshots to Retain: ${spec.Raft?.KeepOldSnapshots ?? 0}`,
+    `   Heartbeat Tick: ${spec.Raft?.HeartbeatTick ?? 0}`,
+    `   Election Tick: ${spec.Raft?.ElectionTick ?? 0}`,
     '  Dispatcher:',
-    `   Heartbeat Period: ${words(asNumber(at(spec, 'Dispatcher', 'HeartbeatPeriod')))}`,
+    `   Heartbeat Period: ${words(Number(spec.Dispatcher?.HeartbeatPeriod ?? 0))}`,
     '  CA Configuration:',
-    `   Expiry Duration: ${words(asNumber(at(spec, 'CAConfig', 'NodeCertExpiry')))}`,
-    `   Force Rotate: ${asNumber(at(spec, 'CAConfig', 'ForceRotate'))}`,
-    `  Autolock Managers: ${at(spec, 'EncryptionConfig', 'AutoLockManagers') === true}`,
+    `   Expiry Duration: ${words(Number(spec.CAConfig?.NodeCertExpiry ?? 0))}`,
+    `   Force Rotate: ${spec.CAConfig?.ForceRotate ?? 0}`,
+    `  Autolock Managers: ${spec.EncryptionConfig?.AutoLockManagers === true}`,
     `  Root Rotation In Progress: ${cluster.RootRotationInProgress === true}`,
   ];
 }
@@ -126,16 +119,12 @@ function securityLines(options: readonly string[]): string[] {
   return [' Security Options:', ...lines];
 }
 
-function registryLines(registry: JsonObject): string[] {
+function registryLines(registry: RegistryConfig): string[] {
   const insecure = [
-    ...Object.entries(asObject(registry.IndexConfigs))
-      .filter(([, index]) => at(index, 'Secure') === false)
+    ...Object.entries(registry.IndexConfigs ?? {})
+      .filter(([, index]) => index.Secure === false)
       .map(([name]) => name),
-    ...asList(registry.InsecureRegistryCIDRs).map(asText),
+    ...(registry.InsecureRegistryCIDRs ?? []),
   ];
-  const mirrors = asList(registry.Mirrors).map(asText);
-  return [
-    ...(insecure.length > 0 ? [' Insecure Registries:', ...insecure.map((name) => `  ${name}`)] : []),
-    ...(mirrors.length > 0 ? [' Registry Mirrors:', ...mirrors.map((name) => `  ${name}`)] : []),
-  ];
+  return [...section(' Insecure Registries:', insecure), ...section(' Registry Mirrors:', registry.Mirrors ?? [])];
 }

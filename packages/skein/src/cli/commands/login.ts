@@ -3,7 +3,6 @@ import { createInterface } from 'node:readline';
 import { addAbortSignal } from 'node:stream';
 import { text as readText } from 'node:stream/consumers';
 import { CommandError } from '../../base/command-error.ts';
-import { asText, at } from '../../base/json.ts';
 import { CredentialStore, serverOf } from '../client/credentials.ts';
 import { type Context, command } from '../command/command.ts';
 import type { Flags } from '../command/flags.ts';
@@ -24,7 +23,7 @@ export const login = command(
     if (stored) {
       context.out.write('Authenticating with existing credentials...\n');
       try {
-        await context.client.json('POST', '/auth', { body: { ...stored, serveraddress } });
+        await context.client.send('/auth', { body: { ...stored, serveraddress } });
         context.out.write('Login Succeeded\n');
         return;
       } catch (error) {
@@ -35,8 +34,8 @@ export const login = command(
     const username = flags.text('username').trim() || (await ask(context, 'Username', true)).trim();
     if (username.includes(':')) throw new CommandError(`invalid username ${username}: it cannot contain a colon`);
     const password = given || (await ask(context, 'Password', false));
-    const answer = await context.client.json('POST', '/auth', { body: { username, password, serveraddress } });
-    const identitytoken = asText(at(answer, 'IdentityToken'));
+    const answer = await context.client.post('/auth', { body: { username, password, serveraddress } });
+    const identitytoken = answer.IdentityToken;
     const plain = store.save(serveraddress, {
       username,
       ...(identitytoken ? { password: '', identitytoken } : { password }),
@@ -45,7 +44,7 @@ export const login = command(
       context.err.write(
         `WARNING! Your credentials are stored unencrypted in '${plain}'.\nConfigure a credential helper to remove this warning.\n`,
       );
-    context.out.write(`${asText(at(answer, 'Status')) || 'Login Succeeded'}\n`);
+    context.out.write(`${answer.Status || 'Login Succeeded'}\n`);
   },
 );
 

@@ -1,8 +1,9 @@
 import { createInterface } from 'node:readline';
 import type { Readable, Writable } from 'node:stream';
 import { CommandError } from '../../base/command-error.ts';
+import { parseAnswer } from '../../base/engine-api/common.ts';
+import type { StreamMessage } from '../../base/engine-api/index.ts';
 import { printable } from '../../base/index.ts';
-import { asNumber, asObject, asText, at, type JsonObject, parseJson } from '../../base/json.ts';
 import { verbatim } from '../output/terminal.ts';
 
 /**
@@ -14,26 +15,26 @@ import { verbatim } from '../output/terminal.ts';
 export async function showMessages(
   source: Readable,
   out: Writable,
-  onResult?: (aux: JsonObject) => void,
+  onResult?: (aux: NonNullable<StreamMessage['aux']>) => void,
 ): Promise<void> {
   const isTerminal = (out as NodeJS.WriteStream).isTTY === true;
   const rows: string[] = [];
   for await (const line of createInterface({ input: source, crlfDelay: Number.POSITIVE_INFINITY })) {
     if (line.trim() === '') continue;
-    const message = asObject(parseJson(line));
-    const error = asText(at(message, 'errorDetail', 'message')) || asText(message.error);
+    const message = parseAnswer<StreamMessage>(line) ?? {};
+    const error = message.errorDetail?.message || message.error;
     if (error) throw new CommandError(error);
     if (onResult && message.aux !== undefined) {
-      onResult(asObject(message.aux));
+      onResult(message.aux ?? {});
       continue;
     }
     const bar = progressText(message);
     if (bar && !isTerminal) continue;
-    const id = asText(message.id);
+    const id = message.id ?? '';
     const text =
       message.stream === undefined
-        ? `${id && `${id}: `}${asText(message.status)}${bar && ` ${bar}`}\n`
-        : asText(message.stream);
+        ? `${id && `${id}: `}${message.status ?? ''}${bar && ` ${bar}`}\n`
+        : (message.stream ?? '');
     if (!isTerminal || id === '') {
       out.write(text);
       continue;
@@ -51,11 +52,11 @@ export async function showMessages(
 
 const barWidth = 50;
 
-function progressText(message: JsonObject): string {
-  const current = asNumber(at(message, 'progressDetail', 'current'));
-  const total = asNumber(at(message, 'progressDetail', 'total'));
+function progressText(message: StreamMessage): string {
+  const current = Number(message.progressDetail?.current ?? 0);
+  const total = Number(message.progressDetail?.total ?? 0);
   if (current === 0 && total === 0) return '';
-  if (total === 0) return asText(message.progress) || `${current}B`;
+  if (total === 0) return message.progress || `${current}B`;
   const filled = Math.min(barWidth, Math.floor((barWidth * current) / total));
-  return asText(message.progress) || `[${'='.repeat(filled)}>${' '.repeat(barWidth - filled)}]`;
+  return message.progress || `[${'='.repeat(filled)}>${' '.repeat(barWidth - filled)}]`;
 }

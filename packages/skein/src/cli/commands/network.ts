@@ -1,12 +1,13 @@
 import { CommandError } from '../../base/command-error.ts';
+import type { IpamConfig, Network, NetworkCreate, Pruned } from '../../base/engine-api/index.ts';
 import { EngineError } from '../../base/engine-client/errors.ts';
 import { filterQuery } from '../../base/engine-client/filters.ts';
 import { keyValues } from '../../base/input/words.ts';
-import { asList, asText, asTexts, at, type Json, type JsonObject } from '../../base/json.ts';
 import { naturalOrder } from '../../base/natural-order.ts';
 import { overlapsText, parseSubnet } from '../../base/subnet.ts';
 import { type Context, command } from '../command/command.ts';
 import type { Flags } from '../command/flags.ts';
+import { givenFlags } from '../command/given.ts';
 import { goTime, inspectAll, type Listing, printList, shortId } from '../output/index.ts';
 import { confirm } from './confirm.ts';
 import { labelText } from './each.ts';
@@ -14,7 +15,7 @@ import { formatFlag, inspectFlag } from './flags.ts';
 import { printDeleted, pruneCommand } from './prune.ts';
 
 interface Row {
-  readonly network: JsonObject;
+  readonly network: Network;
   readonly full: boolean;
 }
 
@@ -25,23 +26,23 @@ const listing: Listing<Row> = {
   columns: {
     ID: {
       header: 'NETWORK ID',
-      value: ({ network, full }) => (full ? asText(network.Id) : shortId(asText(network.Id))),
+      value: ({ network, full }) => (full ? (network.Id ?? '') : shortId(network.Id ?? '')),
     },
-    Name: { header: 'NAME', value: ({ network }) => asText(network.Name) },
-    Driver: { header: 'DRIVER', value: ({ network }) => asText(network.Driver) },
-    Scope: { header: 'SCOPE', value: ({ network }) => asText(network.Scope) },
+    Name: { header: 'NAME', value: ({ network }) => network.Name ?? '' },
+    Driver: { header: 'DRIVER', value: ({ network }) => network.Driver ?? '' },
+    Scope: { header: 'SCOPE', value: ({ network }) => network.Scope ?? '' },
     IPv4: { header: 'IPV4', value: ({ network }) => String(network.EnableIPv4 === true) },
     IPv6: { header: 'IPV6', value: ({ network }) => String(network.EnableIPv6 === true) },
     Internal: { header: 'INTERNAL', value: ({ network }) => String(network.Internal === true) },
-    Labels: { header: 'LABELS', value: ({ network }) => labelText(asTexts(network.Labels)) },
+    Labels: { header: 'LABELS', value: ({ network }) => labelText(network.Labels ?? {}) },
     Label: {
       header: 'LABEL',
       value:
         ({ network }) =>
         (key) =>
-          asTexts(network.Labels)[String(key)] ?? '',
+          network.Labels?.[String(key)] ?? '',
     },
-    CreatedAt: { header: 'CREATED AT', value: ({ network }) => goTime(asText(network.Created)) },
+    CreatedAt: { header: 'CREATED AT', value: ({ network }) => goTime(network.Created ?? '') },
   },
 };
 
@@ -55,10 +56,10 @@ const list = command(
   -q, --quiet          Only display network IDs
   `,
   async (context, flags) => {
-    const found = (await context.client.json('GET', '/networks', {
+    const found = await context.client.list('/networks', {
       query: { filters: filterQuery(flags.list('filter')) },
-    })) as JsonObject[];
-    const byName = found.sort((left, right) => naturalOrder(asText(left.Name), asText(right.Name)));
+    });
+    const byName = found.sort((left, right) => naturalOrder(left.Name ?? '', right.Name ?? ''));
     const rows = byName.map((network) => ({ network, full: flags.on('no-trunc') }));
     printList(context.out, listing, rows, { format: flags.text('format'), quiet: flags.on('quiet') });
   },
@@ -88,17 +89,14 @@ const create = command(
   --subnet strings            Subnet in CIDR format that represents a network segment
   `,
   async (context, flags, [name = '']) => {
-    const created = await context.client.json('POST', '/networks/create', { body: createRequest(name, flags) });
-    const warning = asText(at(created, 'Warning'));
-    if (warning) context.err.write(`WARNING: ${warning}\n`);
-    context.out.write(`${asText(at(created, 'Id'))}\n`);
+    const created = await context.client.post('/networks/create', { body: createRequest(name, flags) });
+    if (created.Warning) context.err.write(`WARNING: ${created.Warning}\n`);
+    context.out.write(`${created.Id ?? ''}\n`);
   },
 );
 
-function createRequest(name: string, flags: Flags): JsonObject {
-  const optional: JsonObject = {};
-  if (flags.changed('ipv4')) optional.EnableIPv4 = flags.on('ipv4');
-  if (flags.changed('ipv6')) optional.EnableIPv6 = flags.on('ipv6');
+function createRequest(name: string, flags: Flags): NetworkCreate {
+  const given = givenFlags(flags);
   return {
     Name: name,
     CheckDuplicate: true,
@@ -116,12 +114,13 @@ function createRequest(name: string, flags: Flags): JsonObject {
     Options: keyValues(flags.list('opt')),
     Labels: keyValues(flags.list('label')),
     ConfigFrom: flags.changed('config-from') ? { Network: flags.text('config-from') } : null,
-    ...optional,
+    EnableIPv4: given.on('ipv4'),
+    EnableIPv6: given.on('ipv6'),
   };
 }
 
 /** Assigns ranges, gateways and auxiliary addresses to the subnets that contain them. */
-function addressPools(flags: Flags, subnets: readonly string[]): Json[] {
+function addressPools(flags: Flags, subnets: readonly string[]): IpamConfig[] {
   const ranges = flags.list('ip-range');
   const gateways = flags.list('gateway');
   const auxiliary = Object.entries(keyValues(flags.list('aux-address')));
@@ -169,10 +168,9 @@ const update = command(
       flags,
       subnets.filter((subnet) => subnet !== 'auto'),
     );
-    const path = `/skein/networks/${encodeURIComponent(name)}`;
-    if (changesLabels) await context.client.json('POST', `${path}/labels`, { body: labels });
-    if (subnets.length > 0)
-      await context.client.json('POST', `${path}/subnets`, { body: { Config: [...named, ...free] } });
+    const path = `/skein/networks/${encodeURIComponent(name)}` as const;
+    if (changesLabels) await context.client.send(`${path}/labels`, { body: labels });
+    if (subnets.length > 0) await context.client.send(`${path}/subnets`, { body: { Config: [...named, ...free] } });
     context.out.write(`${name}\n`);
   },
 );
@@ -204,10 +202,10 @@ const ingressWarning =
 async function removeNetworks(context: Context, flags: Flags, names: readonly string[]): Promise<void> {
   let failed = false;
   for (const name of names) {
-    const path = `/networks/${encodeURIComponent(name)}`;
+    const path = `/networks/${encodeURIComponent(name)}` as const;
     try {
-      const network = await context.client.json('GET', path);
-      if (at(network, 'Ingress') === true && !(await confirm(context, ingressWarning))) continue;
+      const network = await context.client.get(path);
+      if (network.Ingress && !(await confirm(context, ingressWarning))) continue;
       await context.client.text('DELETE', path);
       context.out.write(`${name}\n`);
     } catch (error) {
@@ -234,7 +232,7 @@ const connect = command(
   --link-local-ip strings  Add a link-local address for the container
   `,
   async (context, flags, [network = '', container = '']) => {
-    await context.client.text('POST', `/networks/${encodeURIComponent(network)}/connect`, {
+    await context.client.send(`/networks/${encodeURIComponent(network)}/connect`, {
       body: {
         Container: container,
         EndpointConfig: {
@@ -258,7 +256,7 @@ const disconnect = command(
   'Disconnect a container from a network',
   '-f, --force  Force the container to disconnect from a network',
   async (context, flags, [network = '', container = '']) => {
-    await context.client.text('POST', `/networks/${encodeURIComponent(network)}/disconnect`, {
+    await context.client.send(`/networks/${encodeURIComponent(network)}/disconnect`, {
       body: { Container: container, Force: flags.on('force') },
     });
   },
@@ -272,10 +270,9 @@ const prune = pruneCommand({
 });
 
 /** Removes unused networks and prints them. */
-export async function pruneNetworks(context: Context, filters: readonly string[]): Promise<Json> {
-  const pruned = await context.client.json('POST', '/networks/prune', { query: { filters: filterQuery(filters) } });
-  const names = asList(at(pruned, 'NetworksDeleted')).map(asText);
-  printDeleted(context, 'Networks', names);
+export async function pruneNetworks(context: Context, filters: readonly string[]): Promise<Pruned> {
+  const pruned = await context.client.post('/networks/prune', { query: { filters: filterQuery(filters) } });
+  printDeleted(context, 'Networks', pruned.NetworksDeleted ?? []);
   return pruned;
 }
 

@@ -1,7 +1,7 @@
 import { CommandError } from '../../base/command-error.ts';
+import type { NodeSpec, SwarmNode } from '../../base/engine-api/index.ts';
 import { filterQuery } from '../../base/engine-client/filters.ts';
 import { keyValues } from '../../base/input/words.ts';
-import { asList, asObject, asText, asTexts, at, type JsonObject } from '../../base/json.ts';
 import { type Context, command } from '../command/command.ts';
 import { inspectAll, type Listing, printList } from '../output/index.ts';
 import { printableData } from '../output/terminal.ts';
@@ -11,7 +11,7 @@ import { prettyNode } from './node-pretty.ts';
 import { printTasks, taskFlags } from './tasks.ts';
 
 interface Row {
-  readonly node: JsonObject;
+  readonly node: SwarmNode;
   readonly self: string;
   readonly trustRoot: string;
 }
@@ -20,13 +20,11 @@ interface Row {
 const title = (text: string) => text.charAt(0).toUpperCase() + text.slice(1);
 
 function managerStatus({ node }: Row): string {
-  const status = asObject(node.ManagerStatus);
-  if (status.Leader === true) return 'Leader';
-  return title(asText(status.Reachability));
+  return node.ManagerStatus?.Leader ? 'Leader' : title(node.ManagerStatus?.Reachability ?? '');
 }
 
 function tlsStatus({ node, trustRoot }: Row): string {
-  const own = asText(at(node, 'Description', 'TLSInfo', 'TrustRoot'));
+  const own = node.Description?.TLSInfo?.TrustRoot ?? '';
   if (own === '' || trustRoot === '') return 'Unknown';
   return own === trustRoot ? 'Ready' : 'Needs Rotation';
 }
@@ -37,16 +35,16 @@ const listing: Listing<Row> = {
   cells: { ID: '{{.ID}} {{if .Self}}*{{else}} {{end}}' },
   quiet: 'ID',
   columns: {
-    ID: { header: 'ID', value: ({ node }) => asText(node.ID) },
-    Self: { header: '', value: ({ node, self }) => asText(node.ID) === self },
-    Hostname: { header: 'HOSTNAME', value: ({ node }) => asText(at(node, 'Description', 'Hostname')) },
-    Status: { header: 'STATUS', value: ({ node }) => title(asText(at(node, 'Status', 'State'))) },
-    Availability: { header: 'AVAILABILITY', value: ({ node }) => title(asText(at(node, 'Spec', 'Availability'))) },
+    ID: { header: 'ID', value: ({ node }) => node.ID ?? '' },
+    Self: { header: '', value: ({ node, self }) => (node.ID ?? '') === self },
+    Hostname: { header: 'HOSTNAME', value: ({ node }) => node.Description?.Hostname ?? '' },
+    Status: { header: 'STATUS', value: ({ node }) => title(node.Status?.State ?? '') },
+    Availability: { header: 'AVAILABILITY', value: ({ node }) => title(node.Spec?.Availability ?? '') },
     ManagerStatus: { header: 'MANAGER STATUS', value: managerStatus },
     TLSStatus: { header: 'TLS STATUS', value: tlsStatus },
     EngineVersion: {
       header: 'ENGINE VERSION',
-      value: ({ node }) => asText(at(node, 'Description', 'Engine', 'EngineVersion')),
+      value: ({ node }) => node.Description?.Engine?.EngineVersion ?? '',
     },
   },
 };
@@ -60,34 +58,32 @@ const list = command(
   -q, --quiet  Only display IDs
   `,
   async (context, flags) => {
-    const found = await context.client.json('GET', '/nodes', { query: { filters: filterQuery(flags.list('filter')) } });
-    const info =
-      found === null || flags.on('quiet') ? {} : asObject(at(await context.client.json('GET', '/info'), 'Swarm'));
-    const nodes = asList(found).map(asObject);
+    const nodes = await context.client.list('/nodes', { query: { filters: filterQuery(flags.list('filter')) } });
+    const info = flags.on('quiet') ? undefined : (await context.client.get('/info')).Swarm;
     nodes.sort((left, right) => compareText(hostname(left), hostname(right)));
-    const trustRoot = asText(at(info, 'Cluster', 'TLSInfo', 'TrustRoot'));
-    const rows = nodes.map((node) => ({ node, self: asText(info.NodeID), trustRoot }));
+    const trustRoot = info?.Cluster?.TLSInfo?.TrustRoot ?? '';
+    const rows = nodes.map((node) => ({ node, self: info?.NodeID ?? '', trustRoot }));
     printList(context.out, listing, rows, { format: flags.text('format'), quiet: flags.on('quiet') });
   },
   { aliases: ['list'] },
 );
 
-const hostname = (node: JsonObject) => asText(at(node, 'Description', 'Hostname'));
+const hostname = (node: SwarmNode) => node.Description?.Hostname ?? '';
 const compareText = (left: string, right: string) => (left < right ? -1 : left > right ? 1 : 0);
 
 /** @returns the node's ID or name; `self` stands for the current node. */
 export async function nodeReference(context: Context, name: string): Promise<string> {
   if (name !== 'self') return name;
-  const id = asText(at(await context.client.json('GET', '/info'), 'Swarm', 'NodeID'));
-  if (id === '') {
+  const id = (await context.client.get('/info')).Swarm?.NodeID;
+  if (!id) {
     // Outside a swarm, any request for nodes returns an error that explains it.
-    await context.client.json('GET', '/nodes');
+    await context.client.list('/nodes');
     throw new CommandError('node ID not found in /info');
   }
   return id;
 }
 
-const nodePath = (name: string) => `/nodes/${encodeURIComponent(name)}`;
+const nodePath = (name: string) => `/nodes/${encodeURIComponent(name)}` as const;
 
 const inspect = command(
   'inspect [OPTIONS] self|NODE [NODE...]',
@@ -99,10 +95,11 @@ const inspect = command(
   async (context, flags, names) => {
     if (flags.on('pretty') && flags.changed('format'))
       throw new CommandError('--format is incompatible with human friendly format');
-    const fetch = async (name: string) =>
-      await context.client.text('GET', nodePath(await nodeReference(context, name)));
+    const pathOf = async (name: string) => nodePath(await nodeReference(context, name));
+    const fetch = async (name: string) => await context.client.text('GET', await pathOf(name));
     if (!flags.on('pretty')) return await inspectAll(context, names, flags.text('format'), fetch);
-    for (const name of names) context.out.write(prettyNode(printableData(asObject(JSON.parse(await fetch(name))))));
+    for (const name of names)
+      context.out.write(prettyNode(printableData(await context.client.get(await pathOf(name)))));
   },
 );
 
@@ -112,15 +109,15 @@ const ps = command(
   taskFlags,
   async (context, flags, names) => {
     const wanted = await Promise.all((names.length > 0 ? names : ['self']).map((name) => nodeReference(context, name)));
-    const nodes = await Promise.all(wanted.map((name) => context.client.json('GET', nodePath(name))));
+    const nodes = await Promise.all(wanted.map((name) => context.client.get(nodePath(name))));
     const tasks = await Promise.all(
       nodes.map((node) =>
-        context.client.json('GET', '/tasks', {
-          query: { filters: filterQuery(flags.list('filter'), { node: [asText(at(node, 'ID'))] }) },
+        context.client.list('/tasks', {
+          query: { filters: filterQuery(flags.list('filter'), { node: [node.ID ?? ''] }) },
         }),
       ),
     );
-    await printTasks(context, flags, tasks.flatMap(asList).map(asObject));
+    await printTasks(context, flags, tasks.flat());
   },
 );
 
@@ -140,15 +137,15 @@ const remove = command(
 async function updateNodes(
   context: Context,
   names: readonly string[],
-  change: (spec: JsonObject, name: string) => JsonObject | undefined,
+  change: (spec: NodeSpec, name: string) => NodeSpec | undefined,
   done: (name: string) => string,
 ): Promise<void> {
   for (const name of names) {
-    const node = await context.client.json('GET', nodePath(name));
-    const spec = change(asObject(at(node, 'Spec')), name);
+    const node = await context.client.get(nodePath(name));
+    const spec = change(node.Spec ?? {}, name);
     if (!spec) continue;
-    await context.client.text('POST', `${nodePath(asText(at(node, 'ID')))}/update`, {
-      query: { version: asText(at(node, 'Version', 'Index')) },
+    await context.client.send(`${nodePath(node.ID ?? '')}/update`, {
+      query: { version: node.Version?.Index ?? undefined },
       body: spec,
     });
     context.out.write(`${done(name)}\n`);
@@ -169,7 +166,7 @@ const update = command(
       context,
       names,
       (spec) => {
-        const labels = { ...asTexts(spec.Labels), ...keyValues(flags.list('label-add')) };
+        const labels = { ...spec.Labels, ...keyValues(flags.list('label-add')) };
         for (const key of flags.list('label-rm')) {
           if (!(key in labels)) throw new CommandError(`key ${key} doesn't exist in node's labels`);
           delete labels[key];

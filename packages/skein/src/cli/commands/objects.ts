@@ -2,9 +2,9 @@ import { readFileSync } from 'node:fs';
 import { addAbortSignal } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
 import { CommandError } from '../../base/command-error.ts';
+import type { DataObject, DataSpec } from '../../base/engine-api/index.ts';
 import { filterQuery } from '../../base/engine-client/filters.ts';
 import { keyValues } from '../../base/input/words.ts';
-import { asList, asObject, asText, asTexts, at, type JsonObject } from '../../base/json.ts';
 import { naturalOrder } from '../../base/natural-order.ts';
 import { type Command, type Context, command } from '../command/command.ts';
 import { ago, goTime, inspectAll, type Listing, printList } from '../output/index.ts';
@@ -12,22 +12,22 @@ import { printableData, valueFilter, verbatim } from '../output/terminal.ts';
 import { forEachName, labelText } from './each.ts';
 import { filterFlag, formatFlag, inspectFlag } from './flags.ts';
 
-const labelsOf = (item: JsonObject) => asTexts(at(item, 'Spec', 'Labels'));
+const labelsOf = (item: DataObject) => item.Spec?.Labels ?? {};
 
-function listingOf(kind: 'secret' | 'config'): Listing<JsonObject> {
+function listingOf(kind: 'secret' | 'config'): Listing<DataObject> {
   const driver = {
-    Driver: { header: 'DRIVER', value: (item: JsonObject) => asText(at(item, 'Spec', 'Driver', 'Name')) },
+    Driver: { header: 'DRIVER', value: (item: DataObject) => item.Spec?.Driver?.Name ?? '' },
   };
   return {
     goType: `*${kind}.${kind}Context`,
     table: ['ID', 'Name', ...(kind === 'secret' ? ['Driver'] : []), 'CreatedAt', 'UpdatedAt'],
     quiet: 'ID',
     columns: {
-      ID: { header: 'ID', value: (item) => asText(item.ID) },
-      Name: { header: 'NAME', value: (item) => asText(at(item, 'Spec', 'Name')) },
+      ID: { header: 'ID', value: (item) => item.ID ?? '' },
+      Name: { header: 'NAME', value: (item) => item.Spec?.Name ?? '' },
       ...(kind === 'secret' ? driver : {}),
-      CreatedAt: { header: 'CREATED', value: (item) => ago(asText(item.CreatedAt)) },
-      UpdatedAt: { header: 'UPDATED', value: (item) => ago(asText(item.UpdatedAt)) },
+      CreatedAt: { header: 'CREATED', value: (item) => ago(item.CreatedAt) },
+      UpdatedAt: { header: 'UPDATED', value: (item) => ago(item.UpdatedAt) },
       Labels: { header: 'LABELS', value: (item) => labelText(labelsOf(item)) },
       Label: { header: 'LABEL', value: (item) => (key) => labelsOf(item)[String(key)] ?? '' },
     },
@@ -50,7 +50,8 @@ async function readData(context: Context, file: string): Promise<Buffer> {
 /** `skein secret …` and `skein config …`, which differ little but in name. */
 export function objectCommands(kind: 'secret' | 'config'): Command[] {
   const NAME = kind.toUpperCase();
-  const path = `/${kind}s`;
+  const path = `/${kind}s` as const;
+  const pathOf = (name: string) => `${path}/${encodeURIComponent(name)}` as const;
   const driverFlag = kind === 'secret' ? '-d, --driver string  Secret driver' : '';
   const create = command(
     `create [OPTIONS] ${NAME} ${kind === 'secret' ? '[file|-]' : 'file|-'}`,
@@ -63,14 +64,14 @@ export function objectCommands(kind: 'secret' | 'config'): Command[] {
     async (context, flags, [name = '', file]) => {
       const driver = kind === 'secret' ? flags.text('driver') : '';
       if (!driver && file === undefined) throw new CommandError('either specify a file or - for STDIN');
-      const body = {
+      const body: DataSpec = {
         Name: name,
         Labels: keyValues(flags.list('label')),
         ...(file !== undefined && { Data: (await readData(context, file)).toString('base64') }),
         ...(driver && { Driver: { Name: driver } }),
         ...(flags.text('template-driver') && { Templating: { Name: flags.text('template-driver') } }),
       };
-      context.out.write(`${asText(at(await context.client.json('POST', `${path}/create`, { body }), 'ID'))}\n`);
+      context.out.write(`${(await context.client.post(`${path}/create`, { body })).ID ?? ''}\n`);
     },
   );
   const list = command(
@@ -82,9 +83,8 @@ export function objectCommands(kind: 'secret' | 'config'): Command[] {
     -q, --quiet  Only display IDs
     `,
     async (context, flags) => {
-      const found = await context.client.json('GET', path, { query: { filters: filterQuery(flags.list('filter')) } });
-      const rows = asList(found).map(asObject);
-      rows.sort((left, right) => naturalOrder(asText(at(left, 'Spec', 'Name')), asText(at(right, 'Spec', 'Name'))));
+      const rows = await context.client.list(path, { query: { filters: filterQuery(flags.list('filter')) } });
+      rows.sort((left, right) => naturalOrder(left.Spec?.Name ?? '', right.Spec?.Name ?? ''));
       printList(context.out, listingOf(kind), rows, { format: flags.text('format'), quiet: flags.on('quiet') });
     },
     { aliases: ['list'] },
@@ -97,10 +97,10 @@ export function objectCommands(kind: 'secret' | 'config'): Command[] {
     --pretty  Print the information in a human friendly format
     `,
     async (context, flags, names) => {
-      const fetch = (name: string) => context.client.text('GET', `${path}/${encodeURIComponent(name)}`);
+      const fetch = (name: string) => context.client.text('GET', pathOf(name));
       if (!flags.on('pretty')) return await inspectAll(context, names, flags.text('format'), fetch);
       for (const name of names) {
-        const page = pretty(printableData(asObject(JSON.parse(await fetch(name)))), kind);
+        const page = pretty(printableData(await context.client.get(pathOf(name))), kind);
         // The page ends with a config's contents.
         context.out.write(verbatim(valueFilter(context.out)(page)));
       }
@@ -112,7 +112,7 @@ export function objectCommands(kind: 'secret' | 'config'): Command[] {
     '',
     (context, _flags, names) =>
       forEachName(context, names, async (name) => {
-        await context.client.text('DELETE', `${path}/${encodeURIComponent(name)}`);
+        await context.client.text('DELETE', pathOf(name));
         return name;
       }),
     { aliases: ['remove'] },
@@ -120,12 +120,12 @@ export function objectCommands(kind: 'secret' | 'config'): Command[] {
   return [create, inspect, list, remove];
 }
 
-function pretty(item: JsonObject, kind: 'secret' | 'config'): string {
+function pretty(item: DataObject, kind: 'secret' | 'config'): string {
   const labels = Object.entries(labelsOf(item)).map(([key, value]) => ` - ${key}${value && `=${value}`}`);
-  const time = (field: string) => goTime(asText(item[field])).toLowerCase();
-  const lines = [`ID:\t\t\t${asText(item.ID)}`, `Name:\t\t\t${asText(at(item, 'Spec', 'Name'))}`];
+  const time = (field: 'CreatedAt' | 'UpdatedAt') => goTime(item[field] ?? '').toLowerCase();
+  const lines = [`ID:\t\t\t${item.ID ?? ''}`, `Name:\t\t\t${item.Spec?.Name ?? ''}`];
   lines.push(...(labels.length > 0 ? ['Labels:', ...labels] : []));
   lines.push(`Created at:            \t${time('CreatedAt')}`, `Updated at:            \t${time('UpdatedAt')}`);
-  if (kind === 'config') lines.push('Data:', Buffer.from(asText(at(item, 'Spec', 'Data')), 'base64').toString());
+  if (kind === 'config') lines.push('Data:', Buffer.from(item.Spec?.Data ?? '', 'base64').toString());
   return `${lines.join('\n')}\n`;
 }

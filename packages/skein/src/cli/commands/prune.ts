@@ -1,7 +1,7 @@
 /** The common part of all `prune` commands. */
 
 import { CommandError } from '../../base/command-error.ts';
-import { asList, asNumber, asText, at, type Json } from '../../base/json.ts';
+import type { Pruned } from '../../base/engine-api/index.ts';
 import { type Command, type Context, command } from '../command/command.ts';
 import { humanSize } from '../output/index.ts';
 import { confirm } from './confirm.ts';
@@ -15,7 +15,7 @@ interface Pruning {
   /** Describes the objects to be removed, as the end of a sentence. */
   readonly what: (all: boolean) => string;
   /** Removes the objects and prints them. @returns the daemon's answer. */
-  readonly remove: (context: Context, filters: readonly string[], all: boolean) => Promise<Json>;
+  readonly remove: (context: Context, filters: readonly string[], all: boolean) => Promise<Pruned>;
 }
 
 export function pruneCommand({ summary, filter, all, what, remove }: Pruning): Command {
@@ -36,10 +36,10 @@ export function pruneCommand({ summary, filter, all, what, remove }: Pruning): C
 }
 
 /** Prints the reclaimed space, if the objects take any. @throws CommandError that names what could not be removed. */
-export function finishPrune({ out }: Context, answers: readonly Json[]): void {
-  const sizes = answers.flatMap((answer) => at(answer, 'SpaceReclaimed') ?? []).map(asNumber);
+export function finishPrune({ out }: Context, answers: readonly Pruned[]): void {
+  const sizes = answers.flatMap((answer) => answer.SpaceReclaimed ?? []).map(Number);
   if (sizes.length > 0) out.write(`Total reclaimed space: ${humanSize(sizes.reduce((sum, size) => sum + size))}\n`);
-  const failures = answers.flatMap((answer) => asList(at(answer, 'Failures')).map(asText));
+  const failures = answers.flatMap((answer) => answer.Failures ?? []);
   if (failures.length > 0) throw new CommandError(failures.join('\n'));
 }
 

@@ -27,7 +27,7 @@ export const prune = command(
     finishPrune(context, [
       await pruneContainers(context, filters),
       await pruneNetworks(context, filters),
-      volumes ? await pruneVolumes(context, filters, false) : null,
+      volumes ? await pruneVolumes(context, filters, false) : {},
       await pruneImages(context, filters, all),
     ]);
   },

@@ -1,10 +1,10 @@
 import { createInterface } from 'node:readline';
 import { CommandError } from '../../base/command-error.ts';
+import { parseAnswer } from '../../base/engine-api/common.ts';
+import type { EngineEvent, Version, VersionDetails } from '../../base/engine-api/index.ts';
 import { EngineError } from '../../base/engine-client/errors.ts';
 import { filterQuery } from '../../base/engine-client/filters.ts';
 import { jsonText, printable } from '../../base/index.ts';
-import { asNumber, asObject, asText, asTexts, at, type Json, type JsonObject, parseJson } from '../../base/json.ts';
-import type { Value } from '../../base/template/index.ts';
 import { currentContext } from '../client/target.ts';
 import { type Context, command } from '../command/command.ts';
 import { inspectAll, printTemplate, readTemplate, timestampOf } from '../output/index.ts';
@@ -18,7 +18,9 @@ import { prune } from './system-prune.ts';
 
 const badTemplateExitCode = 64;
 
-async function clientFacts(context: Context, connected: boolean): Promise<JsonObject> {
+type ClientFacts = Awaited<ReturnType<typeof clientFacts>>;
+
+async function clientFacts(context: Context, connected: boolean) {
   return {
     Version: clientVersion,
     ApiVersion: connected ? await context.client.version() : clientApiVersion,
@@ -31,7 +33,7 @@ async function clientFacts(context: Context, connected: boolean): Promise<JsonOb
 }
 
 /** Requests optional data: on failure the client's own part is still shown. */
-async function orFailure(ask: () => Promise<Json>): Promise<{ value: Json; failure?: CommandError }> {
+async function orFailure<T>(ask: () => Promise<T>): Promise<{ value: T | null; failure?: CommandError }> {
   try {
     return { value: await ask() };
   } catch (error) {
@@ -48,53 +50,48 @@ const version = command(
     const format = flags.text('format');
     const template =
       format && format !== 'json' ? readTemplate(format, 'template parsing error', badTemplateExitCode) : undefined;
-    const { value: server, failure } = await orFailure(() => context.client.json('GET', '/version'));
+    const { value: server, failure } = await orFailure(() => context.client.get('/version'));
     const client = await clientFacts(context, !failure);
     const data = { Client: client, Server: server };
     if (format === 'json') context.out.write(`${jsonText(data, true)}\n`);
-    else if (template) printTemplate(context.out, template, data as Value);
+    else if (template) printTemplate(context.out, template, data);
     else context.out.write(versionText(client, server));
     if (failure) throw failure;
   },
 );
 
-function versionText(client: JsonObject, server: Json): string {
-  const field = (name: string, value: Json | undefined, indent = ' ') =>
-    `${indent}${`${name}:`.padEnd(19 - indent.length + 1)}${asText(value)}`;
-  const own = asText(client.ApiVersion);
-  const newest = asText(client.DefaultAPIVersion);
+function versionText(client: ClientFacts, server: Version | null): string {
+  const field = (name: string, value: string) => ` ${`${name}:`.padEnd(19)}${value}`;
+  const { ApiVersion: own, DefaultAPIVersion: newest } = client;
   const lines = [
     'Client:',
     field('Version', client.Version),
     field('API version', own === newest ? own : `${own} (downgraded from ${newest})`),
     field('Node version', client.NodeVersion),
-    field('OS/Arch', `${asText(client.Os)}/${asText(client.Arch)}`),
+    field('OS/Arch', `${client.Os}/${client.Arch}`),
     field('Context', client.Context),
   ];
-  if (server !== null) lines.push('', ...serverLines(asObject(server)));
+  if (server !== null) lines.push('', ...serverLines(server));
   return `${lines.join('\n')}\n`;
 }
 
-function serverLines(server: JsonObject): string[] {
+function serverLines(server: Version): string[] {
   const line = (name: string, value: string) => `  ${`${name}:`.padEnd(18)}${value}`;
-  const platform = asText(at(server, 'Platform', 'Name'));
-  const components = (server.Components as JsonObject[] | undefined) ?? [
-    { Name: 'Engine', Version: server.Version, Details: server } as JsonObject,
-  ];
-  const lines = [platform ? `Server: ${platform}` : 'Server:'];
-  for (const component of components) {
-    lines.push(` ${asText(component.Name)}:`, line('Version', asText(component.Version)));
-    const details = asTexts(component.Details);
-    if (component.Name === 'Engine') {
+  const components = server.Components ?? [{ Name: 'Engine', Version: server.Version, Details: null }];
+  const lines = [server.Platform?.Name ? `Server: ${server.Platform.Name}` : 'Server:'];
+  for (const { Name, Version, Details } of components) {
+    lines.push(` ${Name ?? ''}:`, line('Version', Version ?? ''));
+    if (Name === 'Engine') {
+      const details: VersionDetails = Details ?? server;
       lines.push(
-        line('API version', `${details.ApiVersion} (minimum version ${details.MinAPIVersion})`),
+        line('API version', `${details.ApiVersion ?? ''} (minimum version ${details.MinAPIVersion ?? ''})`),
         ...(details.GoVersion ? [line('Go version', details.GoVersion)] : []),
         line('Git commit', details.GitCommit ?? ''),
         line('Built', builtText(details.BuildTime ?? '')),
-        line('OS/Arch', `${details.Os}/${details.Arch}`),
-        line('Experimental', details.Experimental || 'false'),
+        line('OS/Arch', `${details.Os ?? ''}/${details.Arch ?? ''}`),
+        line('Experimental', String(details.Experimental || false)),
       );
-    } else lines.push(...Object.entries(details).map(([name, value]) => line(name, value)));
+    } else lines.push(...Object.entries(Details ?? {}).map(([name, value]) => line(name, value)));
   }
   return lines;
 }
@@ -111,18 +108,18 @@ const info = command('info [OPTIONS]', 'Display system-wide information', inspec
   const format = flags.text('format');
   const template =
     format && format !== 'json' ? readTemplate(format, 'template parsing error', badTemplateExitCode) : undefined;
-  const { value, failure } = await orFailure(() => context.client.json('GET', '/info'));
+  const { value, failure } = await orFailure(() => context.client.get('/info'));
   const client = { Version: clientVersion, Context: currentContext(context.environment), Debug: false };
-  if (format === 'json') context.out.write(`${jsonText({ ...asObject(value), ClientInfo: client }, true)}\n`);
+  if (format === 'json') context.out.write(`${jsonText({ ...value, ClientInfo: client }, true)}\n`);
   else if (template) {
     if (failure) throw failure;
-    printTemplate(context.out, template, { ...asObject(value), ClientInfo: client } as Value);
+    printTemplate(context.out, template, { ...value, ClientInfo: client });
   } else {
     context.out.write(
       `Client:\n Version:    ${clientVersion}\n Context:    ${client.Context}\n Debug Mode: false\n\nServer:\n`,
     );
-    if (!failure) context.out.write(`${infoText(printableData(asObject(value)))}\n`);
-    for (const warning of (at(value, 'Warnings') ?? []) as string[]) context.err.write(`${warning}\n`);
+    if (!failure) context.out.write(`${infoText(printableData(value ?? {}))}\n`);
+    for (const warning of value?.Warnings ?? []) context.err.write(`${warning}\n`);
   }
   if (failure) throw failure;
 });
@@ -146,10 +143,10 @@ const events = command(
     try {
       for await (const line of createInterface({ input: body })) {
         if (line.trim() === '') continue;
-        const event = parseJson(line);
+        const event = parseAnswer<EngineEvent>(line);
         if (format === 'json') context.out.write(`${jsonText(event, true)}\n`);
-        else if (template) printTemplate(context.out, template, event as Value);
-        else context.out.write(`${printable(eventText(asObject(event)))}\n`);
+        else if (template) printTemplate(context.out, template, event);
+        else context.out.write(`${printable(eventText(event ?? {}))}\n`);
       }
     } catch (error) {
       // Ctrl-C is the normal way to end this command.
@@ -161,9 +158,9 @@ const events = command(
 const nanosPerSecond = 1_000_000_000n;
 
 /** `2026-11-25T04:04:52.583137018Z container start <id> (image=…, name=…)`. */
-function eventText(event: JsonObject): string {
-  const nanos = BigInt(asText(event.timeNano) || '0');
-  const seconds = nanos > 0n ? Number(nanos / nanosPerSecond) : asNumber(event.time);
+function eventText(event: EngineEvent): string {
+  const nanos = BigInt(event.timeNano ?? 0);
+  const seconds = nanos > 0n ? Number(nanos / nanosPerSecond) : (event.time ?? 0);
   const date = new Date(seconds * 1000);
   const two = (value: number) => String(value).padStart(2, '0');
   const offset = -date.getTimezoneOffset();
@@ -172,12 +169,10 @@ function eventText(event: JsonObject): string {
       ? 'Z'
       : `${offset < 0 ? '-' : '+'}${two(Math.floor(Math.abs(offset) / 60))}:${two(Math.abs(offset) % 60)}`;
   const local = new Date(date.getTime() + offset * 60_000).toISOString().slice(0, 19);
-  const attributes = Object.entries(asTexts(at(event, 'Actor', 'Attributes'))).sort(([left], [right]) =>
-    left < right ? -1 : 1,
-  );
+  const attributes = Object.entries(event.Actor?.Attributes ?? {}).sort(([left], [right]) => (left < right ? -1 : 1));
   const shown = attributes.map(([key, value]) => `${key}=${value}`).join(', ');
   const fraction = String(nanos % nanosPerSecond).padStart(9, '0');
-  const words = [asText(event.Type), asText(event.Action), asText(at(event, 'Actor', 'ID'))].filter(Boolean);
+  const words = [event.Type, event.Action, event.Actor?.ID].filter(Boolean);
   return `${local}.${fraction}${zone} ${words.join(' ')}${shown && ` (${shown})`}`;
 }
 

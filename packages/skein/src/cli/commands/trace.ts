@@ -1,8 +1,9 @@
 /** `skein trace`: finds out why a container cannot reach another one. */
 
 import { CommandError } from '../../base/command-error.ts';
+import type { EngineClient } from '../../base/engine-api/index.ts';
 import { jsonText } from '../../base/index.ts';
-import { asList, asNumber, asObject, asText, type Json, type JsonObject } from '../../base/json.ts';
+import type { Cause, TracedTask, TraceReport, TraceRequest } from '../../observe/trace/types.ts';
 import { command } from '../command/command.ts';
 import { SilentExit } from '../command/errors.ts';
 import { printableData } from '../output/terminal.ts';
@@ -27,14 +28,14 @@ export const trace = command(
     const format = flags.text('format');
     if (!['', 'json'].includes(format))
       throw new CommandError(`invalid --format "${format}": use json`, unableExitCode);
-    const request = {
+    const request: TraceRequest = {
       source,
       ...splitTarget(target),
       protocol: flags.on('udp') ? 'udp' : 'tcp',
       family: flags.on('ipv6') ? 'ipv6' : 'ipv4',
       hops: flags.on('hops'),
     };
-    const report = asObject(await orUnable(() => client.json('POST', '/skein/trace', { body: request })));
+    const report = await runTrace(client, request).catch(unable);
     out.write(format === 'json' ? `${jsonText(report, true)}\n` : reportText(report));
     if (report.state !== 'ok') throw new SilentExit(failedExitCode);
   },
@@ -51,53 +52,49 @@ function splitTarget(text: string): { target: string; port: number } {
   return { target: bracketed ?? plain ?? '', port: Number(port ?? 0) };
 }
 
-async function orUnable(ask: () => Promise<Json>): Promise<Json> {
-  try {
-    return await ask();
-  } catch (error) {
-    if (!(error instanceof CommandError)) throw error;
-    throw new CommandError(error.message, unableExitCode, { cause: error });
-  }
+function unable(error: unknown): never {
+  throw error instanceof CommandError ? new CommandError(error.message, unableExitCode, { cause: error }) : error;
 }
 
-export function reportText(answer: JsonObject): string {
+export async function runTrace(
+  client: EngineClient,
+  body: Partial<TraceRequest>,
+  signal?: AbortSignal,
+): Promise<TraceReport> {
+  return JSON.parse(await client.text('POST', '/skein/trace', { body, signal }));
+}
+
+export function reportText(answer: TraceReport): string {
   const report = printableData(answer);
-  const tasks = asList(report.tasks).map(asObject);
-  const lines = [asText(report.resolution), ...(report.cause ? failureLines('', asObject(report.cause)) : [])];
+  const { tasks } = report;
+  const lines = [report.resolution, ...(report.cause ? failureLines('', report.cause) : [])];
   const working = tasks.filter(({ state }) => state === 'ok');
   if (working.length > 0) lines.push(...tableLines(working));
   for (const task of tasks) {
-    const head = [task.name, task.node, task.problem].map(asText).join('   ');
-    if (task.state !== 'ok') lines.push(...failureLines(head, asObject(task.cause)));
-    else if (asText(task.problem) !== '') {
-      const note = [task.problem, asObject(task.cause).because].map(asText).filter(Boolean).join(', because ');
-      lines.push(...noteLines(`${asText(task.name)}: ${note}`));
-    } else if (task.cause) lines.push(`${indent}${asText(task.name)}`, ...hopLines(asObject(task.cause)));
+    const head = [task.name, task.node, task.problem].join('   ');
+    if (task.state !== 'ok') lines.push(...failureLines(head, task.cause ?? { hops: [] }));
+    else if (task.problem !== '') {
+      const note = [task.problem, task.cause?.because].filter(Boolean).join(', because ');
+      lines.push(...noteLines(`${task.name}: ${note}`));
+    } else if (task.cause) lines.push(`${indent}${task.name}`, ...hopLines(task.cause));
   }
   lines.push(summary(tasks, report));
   return `${lines.filter((line) => line !== '').join('\n')}\n`;
 }
 
-function summary(tasks: readonly JsonObject[], report: JsonObject): string {
+function summary(tasks: readonly TracedTask[], report: TraceReport): string {
   const failed = tasks.filter(({ state }) => state !== 'ok').length;
   if (tasks.length === 0) return '';
-  const what = asText(asObject(report.source).name) === 'outside' ? 'nodes' : 'tasks';
+  const what = report.source.name === 'outside' ? 'nodes' : 'tasks';
   if (failed > 0) return tasks.length > 1 ? `${failed} of ${tasks.length} ${what} cannot be reached.` : '';
   // A policy rule may allow a connection, but no probe.
   if (report.cause || tasks.some(({ replyUs, problem }) => replyUs === null && problem)) return '';
   return `${tasks.length === 1 ? 'The task' : 'All tasks'} replied. No program saw the probes. Add --hops to see each hop.`;
 }
 
-function tableLines(tasks: readonly JsonObject[]): string[] {
-  const time = (value: Json | undefined): string => (typeof value === 'number' ? `${asNumber(value)} us` : '-');
-  const rows = tasks.map((task) => [
-    'ok',
-    asText(task.name),
-    asText(task.node),
-    asText(task.path),
-    time(task.replyUs),
-    time(task.fullSizeUs),
-  ]);
+function tableLines(tasks: readonly TracedTask[]): string[] {
+  const time = (value: number | null): string => (typeof value === 'number' ? `${value} us` : '-');
+  const rows = tasks.map((task) => ['ok', task.name, task.node, task.path, time(task.replyUs), time(task.fullSizeUs)]);
   const all = [['', 'TASK', 'NODE', 'PATH', 'REPLY', 'FULL SIZE'], ...rows];
   const widths = all[0]?.map((_, column) => Math.max(...all.map((row) => row[column]?.length ?? 0))) ?? [];
   const firstNumber = 4;
@@ -110,7 +107,7 @@ function tableLines(tasks: readonly JsonObject[]): string[] {
   });
 }
 
-function failureLines(head: string, cause: JsonObject): string[] {
+function failureLines(head: string, cause: Cause): string[] {
   const [first = '', ...rest] = hopLines(cause);
   const mark = 'FAIL'.padEnd(indent.length);
   return head === ''
@@ -121,25 +118,24 @@ function failureLines(head: string, cause: JsonObject): string[] {
 const noteLines = (text: string): string[] =>
   wrap(text, width - indent.length).map((line, index) => `${(index === 0 ? 'note' : '').padEnd(indent.length)}${line}`);
 
-const remedyLines = (cause: JsonObject): string[] =>
+const remedyLines = (cause: Cause): string[] =>
   (['because', 'fix'] as const).flatMap((name) => {
-    const text = asText(cause[name]);
-    if (text === '') return [];
+    const text = cause[name];
+    if (!text) return [];
     // A command that sets a label can be long, and must survive copying.
     const lines = /^skein \w+ update /.test(text) ? [text] : wrap(text, width - 9);
     return lines.map((line, index) => `${(index === 0 ? name : '').padEnd(9)}${line}`);
   });
 
-function hopLines(cause: JsonObject): string[] {
-  const hops = asList(cause.hops).map(asObject);
-  const size = (name: 'node' | 'place'): number => Math.max(...hops.map((hop) => asText(hop[name]).length));
+function hopLines({ hops }: Cause): string[] {
+  const size = (name: 'node' | 'place'): number => Math.max(...hops.map((hop) => hop[name].length));
   const [node, place] = [size('node'), size('place')];
   const column = indent.length + node + place + 4;
   return hops.flatMap((hop) => {
-    const state = hop.state === 'here' ? 'HERE' : asText(hop.state);
-    const [first = '', ...more] = wrap(asText(hop.text), width - column - state.length - 1);
-    const start = `${indent}${asText(hop.node).padEnd(node)}  ${asText(hop.place).padEnd(place)}  ${first}`;
-    const details = [...more, ...asList(hop.details).flatMap((line) => wrap(asText(line), width - column))];
+    const state = hop.state === 'here' ? 'HERE' : hop.state;
+    const [first = '', ...more] = wrap(hop.text, width - column - state.length - 1);
+    const start = `${indent}${hop.node.padEnd(node)}  ${hop.place.padEnd(place)}  ${first}`;
+    const details = [...more, ...(hop.details ?? []).flatMap((line) => wrap(line, width - column))];
     return [`${start.padEnd(width - state.length)}${state}`, ...details.map((line) => `${' '.repeat(column)}${line}`)];
   });
 }

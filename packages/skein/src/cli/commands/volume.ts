@@ -1,7 +1,7 @@
 import { CommandError } from '../../base/command-error.ts';
+import type { Pruned, Volume, VolumeCreate } from '../../base/engine-api/index.ts';
 import { filterQuery } from '../../base/engine-client/filters.ts';
 import { keyValues } from '../../base/input/words.ts';
-import { asList, asNumber, asObject, asText, asTexts, at, type Json, type JsonObject } from '../../base/json.ts';
 import { naturalOrder } from '../../base/natural-order.ts';
 import { type Context, command } from '../command/command.ts';
 import { humanSize, inspectAll, type Listing, printList } from '../output/index.ts';
@@ -13,26 +13,26 @@ import { printDeleted, pruneCommand } from './prune.ts';
 const unknown = 'N/A';
 
 /** Columns of volume lists; `system df -v` adds links and sizes. */
-export const volumeListing: Listing<JsonObject> = {
+export const volumeListing: Listing<Volume> = {
   goType: '*formatter.volumeContext',
   table: ['Driver', 'Name'],
   quiet: 'Name',
   columns: {
     Availability: { header: 'AVAILABILITY', value: () => unknown },
-    Driver: { header: 'DRIVER', value: (volume) => asText(volume.Driver) },
+    Driver: { header: 'DRIVER', value: (volume) => volume.Driver ?? '' },
     Group: { header: 'GROUP', value: () => unknown },
-    Labels: { header: 'LABELS', value: (volume) => labelText(asTexts(volume.Labels)) },
-    Label: { header: 'LABEL', value: (volume) => (key) => asTexts(volume.Labels)[String(key)] ?? '' },
+    Labels: { header: 'LABELS', value: (volume) => labelText(volume.Labels ?? {}) },
+    Label: { header: 'LABEL', value: (volume) => (key) => volume.Labels?.[String(key)] ?? '' },
     Links: {
       header: 'LINKS',
-      value: ({ UsageData }) => (UsageData ? String(asNumber(at(UsageData, 'RefCount'))) : unknown),
+      value: ({ UsageData }) => (UsageData ? String(UsageData?.RefCount ?? 0) : unknown),
     },
-    Mountpoint: { header: 'MOUNTPOINT', value: (volume) => asText(volume.Mountpoint) },
-    Name: { header: 'VOLUME NAME', value: (volume) => asText(volume.Name) },
-    Scope: { header: 'SCOPE', value: (volume) => asText(volume.Scope) },
+    Mountpoint: { header: 'MOUNTPOINT', value: (volume) => volume.Mountpoint ?? '' },
+    Name: { header: 'VOLUME NAME', value: (volume) => volume.Name ?? '' },
+    Scope: { header: 'SCOPE', value: (volume) => volume.Scope ?? '' },
     Size: {
       header: 'SIZE',
-      value: ({ UsageData }) => (UsageData ? humanSize(asNumber(at(UsageData, 'Size'))) : unknown),
+      value: ({ UsageData }) => (UsageData ? humanSize(Number(UsageData?.Size ?? 0)) : unknown),
     },
     Status: { header: 'STATUS', value: () => unknown },
   },
@@ -50,8 +50,8 @@ const list = command(
   `,
   async (context, flags) => {
     const query = { filters: filterQuery(flags.list('filter')) };
-    const volumes = asList(at(await context.client.json('GET', '/volumes', { query }), 'Volumes')).map(asObject);
-    volumes.sort((left, right) => naturalOrder(asText(left.Name), asText(right.Name)));
+    const volumes = (await context.client.get('/volumes', { query })).Volumes ?? [];
+    volumes.sort((left, right) => naturalOrder(left.Name ?? '', right.Name ?? ''));
     printList(context.out, volumeListing, volumes, { format: flags.text('format'), quiet: flags.on('quiet') });
   },
   { aliases: ['list'] },
@@ -72,13 +72,13 @@ const create = command(
         'conflicting options: cannot specify a volume-name through both --name and as a positional arg',
       );
     }
-    const body = {
+    const body: VolumeCreate = {
       Name: name || flags.text('name'),
       Driver: flags.text('driver'),
       DriverOpts: keyValues(flags.list('opt')),
       Labels: keyValues(flags.list('label')),
     };
-    context.out.write(`${asText(at(await context.client.json('POST', '/volumes/create', { body }), 'Name'))}\n`);
+    context.out.write(`${(await context.client.post('/volumes/create', { body })).Name ?? ''}\n`);
   },
 );
 
@@ -111,11 +111,10 @@ const prune = pruneCommand({
 });
 
 /** Removes unused volumes and prints them. @returns the daemon's answer. */
-export async function pruneVolumes(context: Context, filters: readonly string[], all: boolean): Promise<Json> {
+export async function pruneVolumes(context: Context, filters: readonly string[], all: boolean): Promise<Pruned> {
   const query = { filters: filterQuery(filters, all ? { all: ['true'] } : {}) };
-  const pruned = await context.client.json('POST', '/volumes/prune', { query });
-  const names = asList(at(pruned, 'VolumesDeleted')).map(asText);
-  printDeleted(context, 'Volumes', names);
+  const pruned = await context.client.post('/volumes/prune', { query });
+  printDeleted(context, 'Volumes', pruned.VolumesDeleted ?? []);
   return pruned;
 }
 

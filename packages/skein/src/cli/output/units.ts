@@ -2,9 +2,9 @@ import { humanDuration } from '../../base/index.ts';
 import { parseDuration } from '../../base/input/units.ts';
 
 const secondMs = 1000;
-/** @returns `5 minutes ago` for an ISO time. */
-export function ago(time: string, now = Date.now()): string {
-  return `${humanDuration(now - Date.parse(time))} ago`;
+/** @returns `5 minutes ago` for an ISO time; empty if the engine sent none. */
+export function ago(time: string | null | undefined, now = Date.now()): string {
+  return time ? `${humanDuration(now - Date.parse(time))} ago` : '';
 }
 
 const decimalUnits = ['B', 'kB', 'MB', 'GB', 'TB', 'PB', 'EB'];

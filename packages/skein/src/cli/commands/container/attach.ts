@@ -1,12 +1,12 @@
 import { CommandError } from '../../../base/command-error.ts';
-import { asNumber, at, type Json } from '../../../base/json.ts';
+import type { Container } from '../../../base/engine-api/index.ts';
 import { type Context, command } from '../../command/command.ts';
 import { SilentExit } from '../../command/errors.ts';
 import { signalOf } from '../../command/interruption.ts';
 import { forEachName } from '../each.ts';
 import { requireTerminal, runSession, type SessionEnd } from './session.ts';
 
-const path = (name: string) => `/containers/${encodeURIComponent(name)}`;
+const path = (name: string) => `/containers/${encodeURIComponent(name)}` as const;
 
 export const attach = command(
   'attach [OPTIONS] CONTAINER',
@@ -17,12 +17,10 @@ export const attach = command(
   --sig-proxy bool=true Proxy SIGINT and SIGTERM to the process
   `,
   async (context, flags, [name = '']) => {
-    const container = await context.client.json('GET', `${path(name)}/json`);
-    if (at(container, 'State', 'Running') !== true)
-      throw new CommandError('You cannot attach to a stopped container, start it first');
-    if (at(container, 'State', 'Paused') === true)
-      throw new CommandError('You cannot attach to a paused container, unpause it first');
-    const stdin = !flags.on('no-stdin') && at(container, 'Config', 'OpenStdin') === true;
+    const container = await context.client.get(`${path(name)}/json`);
+    if (!container.State?.Running) throw new CommandError('You cannot attach to a stopped container, start it first');
+    if (container.State?.Paused) throw new CommandError('You cannot attach to a paused container, unpause it first');
+    const stdin = !flags.on('no-stdin') && container.Config?.OpenStdin === true;
     const sigProxy = flags.on('sig-proxy');
     const end = await attachTo(context, name, container, { stdin, sigProxy, detachKeys: flags.text('detach-keys') });
     if (end === 'detached') throw new CommandError('read escape sequence');
@@ -42,18 +40,18 @@ export const start = command(
     const [name = ''] = names;
     if (!flags.on('attach') && !flags.on('interactive')) {
       return await forEachName(context, names, async (container) => {
-        await context.client.text('POST', `${path(container)}/start`);
+        await context.client.send(`${path(container)}/start`);
         return container;
       });
     }
     if (names.length > 1) throw new CommandError('you cannot start and attach multiple containers at once');
-    const container = await context.client.json('GET', `${path(name)}/json`);
-    const stdin = flags.on('interactive') && at(container, 'Config', 'OpenStdin') === true;
+    const container = await context.client.get(`${path(name)}/json`);
+    const stdin = flags.on('interactive') && container.Config?.OpenStdin === true;
     const end = await attachTo(context, name, container, {
       stdin,
       sigProxy: true,
       detachKeys: flags.text('detach-keys'),
-      attached: () => context.client.text('POST', `${path(name)}/start`, { signal: null }),
+      attached: () => context.client.send(`${path(name)}/start`, { signal: null }),
     });
     if (end === 'detached') throw new CommandError('read escape sequence');
     await exitAs(context, name);
@@ -73,10 +71,10 @@ interface Attachment {
 export async function attachTo(
   context: Context,
   name: string,
-  container: Json,
+  container: Container,
   { stdin, detachKeys, sigProxy, attached }: Attachment,
 ): Promise<SessionEnd> {
-  const tty = at(container, 'Config', 'Tty') === true;
+  const tty = container.Config?.Tty === true;
   requireTerminal(context, tty, stdin);
   const { socket } = await context.client.hijack(`${path(name)}/attach`, {
     query: { stream: true, stdin, stdout: true, stderr: true, detachKeys },
@@ -86,23 +84,17 @@ export async function attachTo(
     tty,
     stdin,
     detachKeys,
-    resize: async (h, w) => {
-      await context.client.text('POST', `${path(name)}/resize`, { query: { h, w } });
-    },
+    resize: (h, w) => context.client.send(`${path(name)}/resize`, { query: { h, w } }),
     ...(sigProxy && {
-      interrupt: async () => {
-        await context.client.text('POST', `${path(name)}/kill`, {
-          query: { signal: signalOf(context.signal) },
-          signal: null,
-        });
-      },
+      interrupt: () =>
+        context.client.send(`${path(name)}/kill`, { query: { signal: signalOf(context.signal) }, signal: null }),
     }),
   });
 }
 
 /** Exits with the container's exit code. */
 async function exitAs(context: Context, name: string): Promise<void> {
-  const ended = await context.client.json('POST', `${path(name)}/wait`, { signal: null });
-  const code = asNumber(at(ended, 'StatusCode'));
+  const ended = await context.client.post(`${path(name)}/wait`, { signal: null });
+  const code = ended.StatusCode ?? 0;
   if (code !== 0) throw new SilentExit(code);
 }

@@ -1,6 +1,5 @@
 import { CommandError } from '../../../base/command-error.ts';
 import { copy } from '../../../base/engine-client/demultiplex.ts';
-import { asText, at } from '../../../base/json.ts';
 import { command } from '../../command/command.ts';
 import { saveDownload } from '../output-file.ts';
 
@@ -15,7 +14,7 @@ export const commit = command(
   `,
   async (context, flags, [container = '', reference = '']) => {
     const [, repo = reference, tag] = /^(.+?)(?::([\w][\w.-]*))?$/.exec(reference) ?? [];
-    const made = await context.client.json('POST', '/commit', {
+    const made = await context.client.post('/commit', {
       query: {
         container,
         repo,
@@ -26,7 +25,7 @@ export const commit = command(
         pause: flags.on('pause') ? '1' : '0',
       },
     });
-    context.out.write(`${asText(at(made, 'Id'))}\n`);
+    context.out.write(`${made.Id ?? ''}\n`);
   },
 );
 

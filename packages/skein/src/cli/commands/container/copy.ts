@@ -3,8 +3,9 @@ import { posix, resolve } from 'node:path';
 import { PassThrough, pipeline, type Readable } from 'node:stream';
 import { pipeline as piped } from 'node:stream/promises';
 import { CommandError } from '../../../base/command-error.ts';
+import { parseAnswer } from '../../../base/engine-api/common.ts';
+import type { PathStat } from '../../../base/engine-api/index.ts';
 import { EngineError } from '../../../base/engine-client/errors.ts';
-import { asNumber, asText, at, type Json, parseJson } from '../../../base/json.ts';
 import { type Context, command } from '../../command/command.ts';
 import { humanSize } from '../../output/index.ts';
 import { packLocal, unpackLocal } from './copy-archive.ts';
@@ -130,20 +131,19 @@ async function localEnd(path: string, followsLink = true): Promise<End> {
   }
 }
 
-const kindOf = (found: Json): End['kind'] =>
-  (asNumber(at(found, 'mode')) & goDirectory) !== 0 ? 'directory' : 'other';
+const kindOf = (found: PathStat): End['kind'] => (((found.mode ?? 0) & goDirectory) !== 0 ? 'directory' : 'other');
 
 /** @returns information on a path in the container; `target` is set if it is a link. */
 async function statInside(
   context: Context,
   container: string,
   path: string,
-): Promise<{ found: Json; target: string | undefined } | undefined> {
+): Promise<{ found: PathStat; target: string | undefined } | undefined> {
   try {
     const { headers } = await context.client.call('HEAD', archivePath(container), { query: { path } });
     const found = parseStat(String(headers[statHeader] ?? ''));
-    const isLink = (asNumber(at(found, 'mode')) & goLink) !== 0;
-    const target = posix.resolve(posix.dirname(path), asText(at(found, 'linkTarget')));
+    const isLink = ((found.mode ?? 0) & goLink) !== 0;
+    const target = posix.resolve(posix.dirname(path), found.linkTarget ?? '');
     return { found, target: isLink ? target : undefined };
   } catch (error) {
     // If there is a problem with the container, the request for the archive reports it.
@@ -161,8 +161,8 @@ async function insideEnd(context: Context, container: string, path: string): Pro
   return { path: end, kind: last === undefined ? 'none' : kindOf(last.found) };
 }
 
-function parseStat(header: string): Json {
-  return header === '' ? null : parseJson(Buffer.from(header, 'base64').toString());
+function parseStat(header: string): PathStat {
+  return parseAnswer<PathStat>(Buffer.from(header, 'base64').toString()) ?? {};
 }
 
 /** Counts the bytes that pass through. */

@@ -1,4 +1,3 @@
-import { asList, asNumber, asText, at } from '../../../base/json.ts';
 import { command } from '../../command/command.ts';
 import { printableData } from '../../output/terminal.ts';
 
@@ -10,9 +9,9 @@ export const diff = command(
   "Inspect changes to files or directories on a container's filesystem",
   '',
   async (context, _flags, [name = '']) => {
-    const changes = asList(await context.client.json('GET', `/containers/${encodeURIComponent(name)}/changes`));
+    const changes = await context.client.list(`/containers/${encodeURIComponent(name)}/changes`);
     for (const change of printableData(changes)) {
-      context.out.write(`${kinds[asNumber(at(change, 'Kind'))] ?? '?'} ${asText(at(change, 'Path'))}\n`);
+      context.out.write(`${kinds[change.Kind ?? 0] ?? '?'} ${change.Path ?? ''}\n`);
     }
   },
 );

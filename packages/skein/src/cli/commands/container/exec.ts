@@ -1,5 +1,5 @@
 import { CommandError } from '../../../base/command-error.ts';
-import { asObject, asText, at, type JsonObject } from '../../../base/json.ts';
+import type { ExecCreate } from '../../../base/engine-api/index.ts';
 import { type Context, command } from '../../command/command.ts';
 import { SilentExit } from '../../command/errors.ts';
 import type { Flags } from '../../command/flags.ts';
@@ -27,18 +27,17 @@ export const exec = command(
     // Checked first, so that an unknown container is reported before a missing terminal.
     await context.client.text('GET', `/containers/${encodeURIComponent(container)}/json`);
     if (!detach) requireTerminal(context, session.tty, session.stdin);
-    const body = {
+    const body: ExecCreate = {
       ...execBody(context, flags, words, session),
       Privileged: flags.on('privileged'),
       AttachStdout: !detach,
       AttachStderr: !detach,
       DetachKeys: flags.text('detach-keys'),
     };
-    const created = await context.client.json('POST', `/containers/${encodeURIComponent(container)}/exec`, { body });
-    const id = asText(at(created, 'Id'));
-    if (id === '') throw new CommandError('exec ID empty');
+    const { Id: id } = await context.client.post(`/containers/${encodeURIComponent(container)}/exec`, { body });
+    if (!id) throw new CommandError('exec ID empty');
     if (detach) {
-      await context.client.text('POST', `/exec/${id}/start`, { body: { Detach: true, Tty: session.tty } });
+      await context.client.send(`/exec/${id}/start`, { body: { Detach: true, Tty: session.tty } });
       return;
     }
     await attachExec(context, id, session, flags.text('detach-keys'));
@@ -52,7 +51,7 @@ export function execBody(
   flags: Flags,
   words: readonly string[],
   session: { tty: boolean; stdin: boolean },
-): JsonObject {
+): ExecCreate {
   const size = session.tty ? consoleSize(context) : undefined;
   return {
     User: flags.text('user'),
@@ -81,13 +80,11 @@ export async function attachExec(
   const end = await runSession(context, socket, {
     ...session,
     detachKeys,
-    resize: async (h, w) => {
-      await context.client.text('POST', `/exec/${id}/resize`, { query: { h, w } });
-    },
+    resize: (h, w) => context.client.send(`/exec/${id}/resize`, { query: { h, w } }),
   });
   if (end === 'detached') throw new CommandError('read escape sequence');
-  const { ExitCode, Running } = asObject(await context.client.json('GET', `/exec/${id}/json`));
-  if (Running === true || typeof ExitCode !== 'number')
+  const { ExitCode, Running } = await context.client.get(`/exec/${id}/json`);
+  if (Running || typeof ExitCode !== 'number')
     throw new CommandError('lost the command: the connection ended before it did, and it may still run', 255);
   if (ExitCode !== 0) throw new SilentExit(ExitCode);
 }

@@ -1,5 +1,5 @@
 import { CommandError } from '../../../base/command-error.ts';
-import { asList, asObject, asText, at, type Json } from '../../../base/json.ts';
+import type { PortBinding } from '../../../base/engine-api/index.ts';
 import { command } from '../../command/command.ts';
 import { alignTabs, inspectAll } from '../../output/index.ts';
 import { printableData } from '../../output/terminal.ts';
@@ -27,12 +27,12 @@ export const top = command(
   '',
   async (context, _flags, [name, ...options]) => {
     if (name === undefined) return await (await import('../top/index.ts')).showTraffic(context);
-    const list = await context.client.json('GET', `/containers/${encodeURIComponent(name)}/top`, {
+    const list = await context.client.get(`/containers/${encodeURIComponent(name)}/top`, {
       query: { ps_args: options.join(' ') },
     });
-    const rows = [at(list, 'Titles'), ...asList(at(list, 'Processes'))];
+    const rows = [list.Titles ?? [], ...(list.Processes ?? [])];
     const text = printableData(rows)
-      .map((row) => asList(row).map(asText).join('\t'))
+      .map((row) => row.join('\t'))
       .join('\n');
     context.out.write(`${alignTabs(text, topMinimumWidth)}\n`);
   },
@@ -44,19 +44,20 @@ export const port = command(
   'List port mappings or a specific mapping for the container',
   '',
   async (context, _flags, [name = '', wanted]) => {
-    const container = await context.client.json('GET', `/containers/${encodeURIComponent(name)}/json`);
-    const ports = Object.entries(asObject(at(container, 'NetworkSettings', 'Ports')));
-    const hosts = (bindings: Json | undefined) =>
-      asList(bindings).map((binding) => {
-        const address = asText(at(binding, 'HostIp'));
-        return `${address.includes(':') ? `[${address}]` : address}:${asText(at(binding, 'HostPort'))}`;
+    const container = await context.client.get(`/containers/${encodeURIComponent(name)}/json`);
+    const ports = container.NetworkSettings?.Ports ?? {};
+    const hosts = (bindings?: PortBinding[] | null) =>
+      (bindings ?? []).map((binding) => {
+        const address = binding.HostIp ?? '';
+        return `${address.includes(':') ? `[${address}]` : address}:${binding.HostPort ?? ''}`;
       });
     if (wanted === undefined) {
-      for (const [key, bindings] of ports) for (const host of hosts(bindings)) context.out.write(`${key} -> ${host}\n`);
+      for (const [key, bindings] of Object.entries(ports))
+        for (const host of hosts(bindings)) context.out.write(`${key} -> ${host}\n`);
       return;
     }
     const key = wanted.includes('/') ? wanted : `${wanted}/tcp`;
-    const found = hosts(asObject(at(container, 'NetworkSettings', 'Ports'))[key]);
+    const found = hosts(ports[key]);
     if (found.length === 0) throw new CommandError(`no public port '${key}' published for ${name}`);
     for (const host of found) context.out.write(`${host}\n`);
   },

@@ -1,6 +1,5 @@
+import type { ContainerAction, Pruned, Query } from '../../../base/engine-api/index.ts';
 import { filterQuery } from '../../../base/engine-client/filters.ts';
-import { asList, asNumber, asText, at, type Json } from '../../../base/json.ts';
-import type { Query } from '../../client/client.ts';
 import { type Command, type Context, command } from '../../command/command.ts';
 import type { Flags } from '../../command/flags.ts';
 import { forEachName } from '../each.ts';
@@ -16,10 +15,15 @@ const stopQuery = (flags: Flags): Query => ({
 });
 
 /** Defines a command that sends one request per container and prints its name. */
-function verb(name: string, summary: string, flags: string, query: (flags: Flags) => Query = () => ({})): Command {
+function verb(
+  name: ContainerAction,
+  summary: string,
+  flags: string,
+  query: (flags: Flags) => Query = () => ({}),
+): Command {
   return command(`${name} ${flags && '[OPTIONS] '}CONTAINER [CONTAINER...]`, summary, flags, (context, line, names) =>
     forEachName(context, names, async (container) => {
-      await context.client.text('POST', `/containers/${encodeURIComponent(container)}/${name}`, { query: query(line) });
+      await context.client.send(`/containers/${encodeURIComponent(container)}/${name}`, { query: query(line) });
       return container;
     }),
   );
@@ -59,7 +63,7 @@ export const rename = command(
   'Rename a container',
   '',
   async (context, _flags, [name = '', next = '']) => {
-    await context.client.text('POST', `/containers/${encodeURIComponent(name)}/rename`, { query: { name: next } });
+    await context.client.send(`/containers/${encodeURIComponent(name)}/rename`, { query: { name: next } });
   },
 );
 
@@ -69,8 +73,8 @@ export const wait = command(
   '',
   (context, _flags, names) =>
     forEachName(context, names, async (name) => {
-      const ended = await context.client.json('POST', `/containers/${encodeURIComponent(name)}/wait`);
-      return String(asNumber(at(ended, 'StatusCode')));
+      const ended = await context.client.post(`/containers/${encodeURIComponent(name)}/wait`);
+      return String(ended.StatusCode ?? 0);
     }),
 );
 
@@ -82,9 +86,8 @@ export const prune = pruneCommand({
 });
 
 /** Removes stopped containers and prints them. @returns the daemon's answer. */
-export async function pruneContainers(context: Context, filters: readonly string[]): Promise<Json> {
-  const pruned = await context.client.json('POST', '/containers/prune', { query: { filters: filterQuery(filters) } });
-  const ids = asList(at(pruned, 'ContainersDeleted')).map(asText);
-  printDeleted(context, 'Containers', ids);
+export async function pruneContainers(context: Context, filters: readonly string[]): Promise<Pruned> {
+  const pruned = await context.client.post('/containers/prune', { query: { filters: filterQuery(filters) } });
+  printDeleted(context, 'Containers', pruned.ContainersDeleted ?? []);
   return pruned;
 }

@@ -1,5 +1,5 @@
+import type { ContainerSummary } from '../../../base/engine-api/index.ts';
 import { filterQuery } from '../../../base/engine-client/filters.ts';
-import { asList, asNumber, asObject, asText, asTexts, at, type JsonObject } from '../../../base/json.ts';
 import { command } from '../../command/command.ts';
 import { ago, ellipsis, humanSize, type Listing, printList, shortId, unixTime } from '../../output/index.ts';
 import { labelText } from '../each.ts';
@@ -7,7 +7,7 @@ import { filterFlag, formatFlag } from '../flags.ts';
 import { portsText } from './ports.ts';
 
 export interface ContainerRow {
-  readonly container: JsonObject;
+  readonly container: ContainerSummary;
   readonly full: boolean;
 }
 
@@ -17,40 +17,40 @@ const maxCommandLength = 20;
 const maxMountLength = 15;
 const secondMs = 1000;
 
-const labels = ({ container }: ContainerRow) => asTexts(container.Labels);
-const created = ({ container }: ContainerRow) => asNumber(container.Created);
+const labels = ({ container }: ContainerRow) => container.Labels ?? {};
+const created = ({ container }: ContainerRow) => container.Created ?? 0;
 
 function names({ container, full }: ContainerRow): string {
-  const all = asList(container.Names).map((name) => asText(name).replace(/^\//, ''));
+  const all = (container.Names ?? []).map((name) => name.replace(/^\//, ''));
   // A name with a slash is a link from another container.
   return (full ? all : all.filter((name) => !name.includes('/'))).join(',');
 }
 
 function image({ container, full }: ContainerRow): string {
-  const name = asText(container.Image);
+  const name = container.Image ?? '';
   if (name === '') return '<no image>';
   if (full) return name;
-  const id = asText(container.ImageID);
+  const id = container.ImageID ?? '';
   if (id && shortId(id) === shortId(name)) return shortId(name);
   const digest = /^(.+)@sha256:[0-9a-f]{64}$/.exec(name)?.[1];
   return digest ?? (/^sha256:[0-9a-f]{64}$/.test(name) ? shortId(name) : name);
 }
 
 function mounts({ container, full }: ContainerRow): string {
-  return asList(container.Mounts)
-    .map((mount) => asText(at(mount, 'Name')) || asText(at(mount, 'Source')))
+  return (container.Mounts ?? [])
+    .map((mount) => mount.Name || (mount.Source ?? ''))
     .map((name) => (full ? name : ellipsis(name, maxMountLength)))
     .join(',');
 }
 
 function size({ container }: ContainerRow): string {
-  const own = humanSize(asNumber(container.SizeRw), 3);
-  const root = asNumber(container.SizeRootFs);
+  const own = humanSize(Number(container.SizeRw ?? 0), 3);
+  const root = Number(container.SizeRootFs ?? 0);
   return root > 0 ? `${own} (virtual ${humanSize(root, 3)})` : own;
 }
 
 function commandText({ container, full }: ContainerRow): string {
-  const text = asText(container.Command);
+  const text = container.Command ?? '';
   return JSON.stringify(full ? text : ellipsis(text, maxCommandLength));
 }
 
@@ -62,29 +62,28 @@ export const containerListing: Listing<ContainerRow> = {
   columns: {
     ID: {
       header: 'CONTAINER ID',
-      value: ({ container, full }) => (full ? asText(container.Id) : shortId(asText(container.Id))),
+      value: ({ container, full }) => (full ? (container.Id ?? '') : shortId(container.Id ?? '')),
     },
     Names: { header: 'NAMES', value: names },
     Image: { header: 'IMAGE', value: image },
     Command: { header: 'COMMAND', value: commandText },
     CreatedAt: { header: 'CREATED AT', value: (row) => unixTime(created(row)) },
     RunningFor: { header: 'CREATED', value: (row) => ago(new Date(created(row) * secondMs).toISOString()) },
-    Ports: { header: 'PORTS', value: ({ container }) => portsText(asList(container.Ports).map(asObject)) },
-    State: { header: 'STATE', value: ({ container }) => asText(container.State) },
-    Status: { header: 'STATUS', value: ({ container }) => asText(container.Status) },
+    Ports: { header: 'PORTS', value: ({ container }) => portsText(container.Ports ?? []) },
+    State: { header: 'STATE', value: ({ container }) => container.State ?? '' },
+    Status: { header: 'STATUS', value: ({ container }) => container.Status ?? '' },
     Size: { header: 'SIZE', value: size },
     Labels: { header: 'LABELS', value: (row) => labelText(labels(row)) },
     Label: { header: 'LABEL', value: (row) => (key) => labels(row)[String(key)] ?? '' },
     Mounts: { header: 'MOUNTS', value: mounts },
     LocalVolumes: {
       header: 'LOCAL VOLUMES',
-      value: ({ container }) =>
-        String(asList(container.Mounts).filter((mount) => at(mount, 'Driver') === 'local').length),
+      value: ({ container }) => String((container.Mounts ?? []).filter((mount) => mount.Driver === 'local').length),
     },
     Networks: {
       header: 'NETWORKS',
       value: ({ container }) =>
-        Object.keys(asObject(at(container, 'NetworkSettings', 'Networks')))
+        Object.keys(container.NetworkSettings?.Networks ?? {})
           .sort()
           .join(','),
     },
@@ -109,7 +108,7 @@ export const list = command(
   async (context, flags) => {
     const last = flags.on('latest') ? 1 : flags.number('last');
     const format = flags.text('format');
-    const found = await context.client.json('GET', '/containers/json', {
+    const found = await context.client.list('/containers/json', {
       query: {
         all: flags.on('all'),
         limit: last > 0 ? last : undefined,
@@ -117,7 +116,7 @@ export const list = command(
         filters: filterQuery(flags.list('filter')),
       },
     });
-    const rows = asList(found).map((item) => ({ container: asObject(item), full: flags.on('no-trunc') }));
+    const rows = found.map((container) => ({ container, full: flags.on('no-trunc') }));
     const shown = flags.on('size')
       ? { ...containerListing, table: [...containerListing.table, 'Size'] }
       : containerListing;

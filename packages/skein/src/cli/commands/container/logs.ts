@@ -1,5 +1,4 @@
 import { copy, demultiplex, writeTo } from '../../../base/engine-client/demultiplex.ts';
-import { at } from '../../../base/json.ts';
 import { command } from '../../command/command.ts';
 import { timestampOf } from '../../output/index.ts';
 
@@ -16,8 +15,8 @@ export const logs = command(
   --until string          Show logs before a timestamp (e.g. "2013-01-02T13:23:37Z") or relative (e.g. "42m" for 42 minutes)
   `,
   async (context, flags, [name = '']) => {
-    const path = `/containers/${encodeURIComponent(name)}`;
-    const container = await context.client.json('GET', `${path}/json`);
+    const path = `/containers/${encodeURIComponent(name)}` as const;
+    const container = await context.client.get(`${path}/json`);
     const time = (flag: string) => (flags.text(flag) ? timestampOf(flags.text(flag)) : undefined);
     const { body } = await context.client.call('GET', `${path}/logs`, {
       query: {
@@ -31,7 +30,7 @@ export const logs = command(
         details: flags.on('details'),
       },
     });
-    if (at(container, 'Config', 'Tty') === true) return await copy(body, context.out);
+    if (container.Config?.Tty) return await copy(body, context.out);
     await demultiplex(body, (stream, piece) => writeTo(stream === 'stdout' ? context.out : context.err, piece));
   },
 );

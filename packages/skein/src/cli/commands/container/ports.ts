@@ -1,4 +1,4 @@
-import { asNumber, asText, type JsonObject } from '../../../base/json.ts';
+import type { ListedPort } from '../../../base/engine-api/index.ts';
 
 interface Run {
   readonly address: string;
@@ -12,13 +12,13 @@ interface Run {
  * Formats a container's ports as `docker ps` does, merging consecutive ones into ranges: `0.0.0.0:8080->80/tcp,
  * 443/tcp, 9000-9001/udp`.
  */
-export function portsText(ports: readonly JsonObject[]): string {
+export function portsText(ports: readonly ListedPort[]): string {
   const sorted = [...ports].sort(
     (left, right) =>
-      asNumber(left.PrivatePort) - asNumber(right.PrivatePort) ||
-      compare(asText(left.IP), asText(right.IP)) ||
-      asNumber(left.PublicPort) - asNumber(right.PublicPort) ||
-      compare(asText(left.Type), asText(right.Type)),
+      (left.PrivatePort ?? 0) - (right.PrivatePort ?? 0) ||
+      compare(left.IP ?? '', right.IP ?? '') ||
+      (left.PublicPort ?? 0) - (right.PublicPort ?? 0) ||
+      compare(left.Type ?? '', right.Type ?? ''),
   );
   const runs: Run[] = [];
   for (const port of sorted) {
@@ -30,12 +30,12 @@ export function portsText(ports: readonly JsonObject[]): string {
   return runs.map(runText).join(', ');
 }
 
-function runOf(port: JsonObject): Run {
+function runOf(port: ListedPort): Run {
   return {
-    address: asText(port.IP),
-    protocol: asText(port.Type),
-    publicFirst: asNumber(port.PublicPort),
-    privateFirst: asNumber(port.PrivatePort),
+    address: port.IP ?? '',
+    protocol: port.Type ?? '',
+    publicFirst: port.PublicPort ?? 0,
+    privateFirst: port.PrivatePort ?? 0,
     length: 1,
   };
 }

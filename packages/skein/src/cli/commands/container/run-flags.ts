@@ -1,13 +1,24 @@
 /** The flags of `run` and `create`, and their conversion to the API's request. */
+
 import { readFileSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { CommandError } from '../../../base/command-error.ts';
+import type {
+  ContainerCreate,
+  Device,
+  EndpointSettings,
+  Healthcheck,
+  HostConfig,
+  PortBinding,
+  RestartPolicy,
+} from '../../../base/engine-api/index.ts';
 import { errorText, parseDevice as readDevice } from '../../../base/index.ts';
 import { parseBytes, parseDecimal, parseDuration } from '../../../base/input/units.ts';
 import { keyValues } from '../../../base/input/words.ts';
-import { type JsonObject, parseJson } from '../../../base/json.ts';
+import { parseJson } from '../../../base/json.ts';
 import type { Context } from '../../command/command.ts';
 import type { Flags } from '../../command/flags.ts';
+import { givenFlags } from '../../command/given.ts';
 import { environmentOf } from '../environment.ts';
 import { parseMount, parseUlimit } from '../service/syntax.ts';
 
@@ -102,11 +113,11 @@ export const createFlags = `${limitFlags}
 `;
 
 /** @returns the body of POST /containers/create. */
-export function createBody(context: Context, flags: Flags, image: string, command: readonly string[]): JsonObject {
+export function createBody(context: Context, flags: Flags, image: string, command: readonly string[]): ContainerCreate {
   const { anonymous, binds } = volumes(flags.list('volume'));
   const stdin = flags.on('interactive');
   const labels = keyValues(flags.list('label'));
-  const healthcheck = healthcheckOf(flags);
+  const given = givenFlags(flags);
   return {
     Hostname: flags.text('hostname'),
     Domainname: flags.text('domainname'),
@@ -126,15 +137,15 @@ export function createBody(context: Context, flags: Flags, image: string, comman
     Labels: labels,
     ExposedPorts: Object.fromEntries(flags.list('expose').map((port) => [withProtocol(port), {}])),
     MacAddress: flags.text('mac-address'),
-    ...(healthcheck && { Healthcheck: healthcheck }),
-    ...(flags.changed('stop-signal') && { StopSignal: flags.text('stop-signal') }),
-    ...(flags.changed('stop-timeout') && { StopTimeout: flags.number('stop-timeout') }),
+    Healthcheck: healthcheckOf(flags),
+    StopSignal: given.text('stop-signal'),
+    StopTimeout: given.number('stop-timeout'),
     HostConfig: { Binds: binds, ...hostConfig(flags) },
     NetworkingConfig: { EndpointsConfig: endpoints(flags) },
   };
 }
 
-function hostConfig(flags: Flags): JsonObject {
+function hostConfig(flags: Flags): HostConfig {
   const bytes = (name: string): number => (flags.changed(name) ? parseBytes(flags.text(name)) : 0);
   const swap = flags.text('memory-swap');
   const networks = flags.list('network').map((text) => networkOf(text).name);
@@ -146,11 +157,14 @@ function hostConfig(flags: Flags): JsonObject {
     AutoRemove: flags.on('rm'),
     Annotations: keyValues(flags.list('annotation')),
     BlkioWeight: flags.number('blkio-weight'),
-    BlkioWeightDevice: flags.list('blkio-weight-device').map((text) => ofDevice(text, 'Weight', Number)),
-    BlkioDeviceReadBps: flags.list('device-read-bps').map((text) => ofDevice(text, 'Rate', parseBytes)),
-    BlkioDeviceWriteBps: flags.list('device-write-bps').map((text) => ofDevice(text, 'Rate', parseBytes)),
-    BlkioDeviceReadIOps: flags.list('device-read-iops').map((text) => ofDevice(text, 'Rate', Number)),
-    BlkioDeviceWriteIOps: flags.list('device-write-iops').map((text) => ofDevice(text, 'Rate', Number)),
+    BlkioWeightDevice: flags
+      .list('blkio-weight-device')
+      .map((text) => ofDevice(text, 'weight', Number))
+      .map(({ Path, Rate }) => ({ Path, Weight: Rate })),
+    BlkioDeviceReadBps: flags.list('device-read-bps').map((text) => ofDevice(text, 'rate', parseBytes)),
+    BlkioDeviceWriteBps: flags.list('device-write-bps').map((text) => ofDevice(text, 'rate', parseBytes)),
+    BlkioDeviceReadIOps: flags.list('device-read-iops').map((text) => ofDevice(text, 'rate', Number)),
+    BlkioDeviceWriteIOps: flags.list('device-write-iops').map((text) => ofDevice(text, 'rate', Number)),
     CgroupParent: flags.text('cgroup-parent'),
     CgroupnsMode: flags.text('cgroupns'),
     CpuRealtimePeriod: flags.number('cpu-rt-period'),
@@ -192,7 +206,7 @@ function hostConfig(flags: Flags): JsonObject {
     MemorySwap: swap === '' ? 0 : swap === '-1' ? -1 : parseBytes(swap),
     VolumeDriver: flags.text('volume-driver'),
     VolumesFrom: flags.list('volumes-from'),
-    ...(flags.changed('init') && { Init: flags.on('init') }),
+    Init: flags.choice('init'),
   };
 }
 
@@ -215,8 +229,8 @@ function volumes(list: readonly string[]): { anonymous: string[]; binds: string[
 }
 
 /** Parses `--publish`: `[[address:]host:]container[/protocol]`, with ports or ranges. @throws CommandError. */
-export function portBindings(list: readonly string[]): Record<string, JsonObject[]> {
-  const bindings: Record<string, JsonObject[]> = {};
+export function portBindings(list: readonly string[]): Record<string, PortBinding[]> {
+  const bindings: Record<string, PortBinding[]> = {};
   for (const text of list) {
     const [ports, protocol] = splitOnce(text, '/');
     const match = /^(?:(?:(\[[^\]]+\]|[\d.]*):)?([\d-]*):)?([\d-]+)$/.exec(ports);
@@ -245,7 +259,7 @@ function range(text: string, whole: string): number[] {
   return Array.from({ length: to - from + 1 }, (_none, index) => from + index);
 }
 
-export function parseDevice(text: string): JsonObject {
+export function parseDevice(text: string): Device {
   try {
     return readDevice(text);
   } catch (cause) {
@@ -254,23 +268,22 @@ export function parseDevice(text: string): JsonObject {
 }
 
 /** Parses a limit of a block device: `PATH:VALUE`. */
-function ofDevice(text: string, name: 'Rate' | 'Weight', parse: (value: string) => number): JsonObject {
+function ofDevice(text: string, name: 'rate' | 'weight', parse: (value: string) => number) {
   const [Path, value] = splitOnce(text, ':');
   if (!Path.startsWith('/dev/') || value === '') throw new CommandError(`bad format for path: ${text}`);
   const number = parse(value);
-  if (!Number.isInteger(number) || number < 0)
-    throw new CommandError(`invalid ${name.toLowerCase()} for device: ${text}`);
-  return { Path, [name]: number };
+  if (!Number.isInteger(number) || number < 0) throw new CommandError(`invalid ${name} for device: ${text}`);
+  return { Path, Rate: number };
 }
 
-export function restartPolicy(text: string): JsonObject {
+export function restartPolicy(text: string): RestartPolicy {
   const [Name, count] = splitOnce(text, ':');
   if (count !== '' && !/^\d+$/.test(count)) throw new CommandError('maximum retry count must be an integer');
   return { Name, MaximumRetryCount: Number(count || '0') };
 }
 
 /** The daemon does not know `systempaths=unconfined`: clients send empty lists of paths instead. */
-function security(options: readonly string[]): Record<string, string[]> {
+function security(options: readonly string[]): HostConfig {
   const others = options.filter((option) => option !== 'systempaths=unconfined');
   return {
     SecurityOpt: others.map(securityOption),
@@ -296,7 +309,7 @@ interface NetworkFlag {
   readonly ip6: string;
   readonly mac: string;
   /** Members of EndpointSettings that only the long syntax has. */
-  readonly more: JsonObject;
+  readonly more: EndpointSettings;
 }
 
 /** Parses `--network`: `name`, or `name=…,alias=…,ip=…,ip6=…,mac-address=…,gw-priority=…,driver-opt=…`. */
@@ -319,7 +332,7 @@ function networkOf(text: string): NetworkFlag {
 }
 
 /** `--ip`, `--ip6` and `--network-alias` apply to the first network. */
-function endpoints(flags: Flags): JsonObject {
+function endpoints(flags: Flags): Record<string, EndpointSettings> {
   const aliases = flags.list('network-alias');
   const given = flags.list('network').map(networkOf);
   const named = given.length > 0 ? given : flags.changed('ip') || flags.changed('ip6') ? [networkOf('default')] : [];
@@ -328,7 +341,7 @@ function endpoints(flags: Flags): JsonObject {
       const IPv4Address = ip || (index === 0 ? flags.text('ip') : '');
       const IPv6Address = ip6 || (index === 0 ? flags.text('ip6') : '');
       const wanted = { ...(IPv4Address && { IPv4Address }), ...(IPv6Address && { IPv6Address }) };
-      const settings: JsonObject = {
+      const settings: EndpointSettings = {
         ...(Object.keys(wanted).length > 0 && { IPAMConfig: wanted }),
         Aliases: [...own, ...(index === 0 ? aliases : [])],
         MacAddress: mac,
@@ -339,7 +352,7 @@ function endpoints(flags: Flags): JsonObject {
   );
 }
 
-function healthcheckOf(flags: Flags): JsonObject | undefined {
+function healthcheckOf(flags: Flags): Healthcheck | undefined {
   const given = ['cmd', 'interval', 'retries', 'start-interval', 'start-period', 'timeout'].some((name) =>
     flags.changed(`health-${name}`),
   );

@@ -1,6 +1,6 @@
 import { CommandError } from '../../../base/command-error.ts';
+import type { ContainerExit } from '../../../base/engine-api/index.ts';
 import { EngineError } from '../../../base/engine-client/errors.ts';
-import { asList, asNumber, asText, at, type Json } from '../../../base/json.ts';
 import { type Context, command } from '../../command/command.ts';
 import { SilentExit, usageExitCode } from '../../command/errors.ts';
 import type { Flags } from '../../command/flags.ts';
@@ -37,16 +37,15 @@ export const run = command(
     // Checked before creating a container that nobody would remove.
     if (!flags.on('detach')) requireTerminal(context, flags.on('tty'), flags.on('interactive'));
     const id = await refusedAs(() => createContainer(context, flags, image, words));
-    const start = (): Promise<string> =>
-      refusedAs(() => context.client.text('POST', `/containers/${id}/start`, { signal: null }));
+    const start = () => refusedAs(() => context.client.send(`/containers/${id}/start`, { signal: null }));
     if (flags.on('detach')) {
       await start();
       context.out.write(`${id}\n`);
       return;
     }
-    const container = await context.client.json('GET', `/containers/${id}/json`);
+    const container = await context.client.get(`/containers/${id}/json`);
     const query = { condition: flags.on('rm') ? 'removed' : 'next-exit' };
-    let ended: Promise<Json> | undefined;
+    let ended: Promise<ContainerExit> | undefined;
     // Without it, the program would not exit before the container.
     using detached = new DisposableStack();
     const waiting = detached.adopt(new AbortController(), (each) => each.abort());
@@ -55,13 +54,13 @@ export const run = command(
       sigProxy: flags.on('sig-proxy'),
       detachKeys: flags.text('detach-keys'),
       attached: async () => {
-        ended = context.client.json('POST', `/containers/${id}/wait`, { query, signal: waiting.signal });
+        ended = context.client.post(`/containers/${id}/wait`, { query, signal: waiting.signal });
         ended.catch(() => undefined);
         await start();
       },
     });
     if (end === 'detached') return;
-    const code = asNumber(at(await ended, 'StatusCode'));
+    const code = (await ended)?.StatusCode ?? 0;
     if (code !== 0) throw new SilentExit(code);
   },
   { interspersed: false },
@@ -78,9 +77,9 @@ async function createContainer(
   const query = { name: flags.text('name') };
   const body = createBody(context, flags, image, words);
   const call = async (): Promise<string> => {
-    const created = await context.client.json('POST', '/containers/create', { query, body });
-    for (const warning of asList(at(created, 'Warnings'))) context.err.write(`WARNING: ${asText(warning)}\n`);
-    return asText(at(created, 'Id'));
+    const created = await context.client.post('/containers/create', { query, body });
+    for (const warning of created.Warnings ?? []) context.err.write(`WARNING: ${warning}\n`);
+    return created.Id ?? '';
   };
   if (pull === 'always') await pullImage(context, image, context.err);
   try {

@@ -1,7 +1,8 @@
 import { createInterface } from 'node:readline';
 import { CommandError } from '../../../base/command-error.ts';
+import { parseAnswer } from '../../../base/engine-api/common.ts';
+import type { ContainerStats } from '../../../base/engine-api/index.ts';
 import { EngineError } from '../../../base/engine-client/errors.ts';
-import { asList, asText, at, parseJson } from '../../../base/json.ts';
 import { type Context, command } from '../../command/command.ts';
 import { bytesSize, humanSize, type Listing, printList, renderList, shortId } from '../../output/index.ts';
 import { valueFilter, verbatim } from '../../output/terminal.ts';
@@ -71,9 +72,7 @@ export const stats = command(
     const listed = async (): Promise<string[]> => {
       if (names.length > 0) return names;
       const query = { all: flags.on('all') };
-      return asList(await context.client.json('GET', '/containers/json', { query })).map((each) =>
-        asText(at(each, 'Id')),
-      );
+      return (await context.client.list('/containers/json', { query })).map((each) => each.Id ?? '');
     };
     if (flags.on('no-stream')) {
       const isNamed = names.length > 0;
@@ -90,7 +89,7 @@ export const stats = command(
 /** @returns undefined for a container that was removed after it was listed. If the user named it, that is an error. */
 async function sampleOnce(context: Context, row: Row, isNamed: boolean): Promise<Row | undefined> {
   try {
-    const sample = await context.client.json('GET', `/containers/${encodeURIComponent(row.container)}/stats`, {
+    const sample = await context.client.get(`/containers/${encodeURIComponent(row.container)}/stats`, {
       query: { stream: 'false' },
     });
     return { ...row, usage: usageOf(sample) };
@@ -151,7 +150,7 @@ class Board implements AsyncDisposable {
       signal: AbortSignal.any([this.#context.signal, this.#closed.signal]),
     });
     for await (const line of createInterface({ input: body })) {
-      if (line.trim() !== '') row.usage = usageOf(parseJson(line));
+      if (line.trim() !== '') row.usage = usageOf(parseAnswer<ContainerStats>(line) ?? {});
     }
   }
 

@@ -1,7 +1,7 @@
 /**
  * Computes a container's resource usage from a sample of the daemon's counters (docker/cli container/stats_helpers.go).
  */
-import { asList, asNumber, asObject, asText, at, type Json } from '../../../base/json.ts';
+import type { ContainerStats } from '../../../base/engine-api/index.ts';
 
 export interface Usage {
   readonly id: string;
@@ -16,44 +16,40 @@ export interface Usage {
   readonly processes: number;
 }
 
-export function usageOf(sample: Json): Usage {
-  const networks = Object.values(asObject(at(sample, 'networks')));
-  const sum = (field: string): number => networks.reduce<number>((total, each) => total + asNumber(at(each, field)), 0);
+export function usageOf(sample: ContainerStats): Usage {
+  const networks = Object.values(sample.networks ?? {});
+  const sum = (field: 'rx_bytes' | 'tx_bytes') => networks.reduce((total, each) => total + Number(each[field] ?? 0), 0);
   return {
-    id: asText(at(sample, 'id')),
-    name: asText(at(sample, 'name')).replace(/^\//, ''),
+    id: sample.id ?? '',
+    name: (sample.name ?? '').replace(/^\//, ''),
     cpuPercent: cpuPercent(sample),
-    memory: memoryOf(at(sample, 'memory_stats')),
-    memoryLimit: asNumber(at(sample, 'memory_stats', 'limit')),
+    memory: memoryOf(sample),
+    memoryLimit: Number(sample.memory_stats?.limit ?? 0),
     received: sum('rx_bytes'),
     sent: sum('tx_bytes'),
     blockRead: blockBytes(sample, 'r'),
     blockWritten: blockBytes(sample, 'w'),
-    processes: asNumber(at(sample, 'pids_stats', 'current')),
+    processes: Number(sample.pids_stats?.current ?? 0),
   };
 }
 
 /** Percentage of one CPU since the previous sample. */
-function cpuPercent(sample: Json): number {
-  const since = (...path: string[]): number =>
-    asNumber(at(sample, 'cpu_stats', ...path)) - asNumber(at(sample, 'precpu_stats', ...path));
-  const [own, whole] = [since('cpu_usage', 'total_usage'), since('system_cpu_usage')];
-  const processors =
-    asNumber(at(sample, 'cpu_stats', 'online_cpus')) ||
-    asList(at(sample, 'cpu_stats', 'cpu_usage', 'percpu_usage')).length;
+function cpuPercent({ cpu_stats: now, precpu_stats: before }: ContainerStats): number {
+  const own = Number(now?.cpu_usage?.total_usage ?? 0) - Number(before?.cpu_usage?.total_usage ?? 0);
+  const whole = Number(now?.system_cpu_usage ?? 0) - Number(before?.system_cpu_usage ?? 0);
+  const processors = now?.online_cpus || (now?.cpu_usage?.percpu_usage?.length ?? 0);
   return own > 0 && whole > 0 ? (own / whole) * processors * 100 : 0;
 }
 
 /** Memory without reclaimable cache, whose name differs between cgroup v1 and v2. */
-function memoryOf(memory: Json | undefined): number {
-  const usage = asNumber(at(memory, 'usage'));
-  const cached = at(memory, 'stats', 'total_inactive_file') ?? at(memory, 'stats', 'inactive_file');
-  const inactive = asNumber(cached);
+function memoryOf({ memory_stats: memory }: ContainerStats): number {
+  const usage = Number(memory?.usage ?? 0);
+  const inactive = Number(memory?.stats?.total_inactive_file ?? memory?.stats?.inactive_file ?? 0);
   return inactive < usage ? usage - inactive : usage;
 }
 
-function blockBytes(sample: Json, operation: 'r' | 'w'): number {
-  return asList(at(sample, 'blkio_stats', 'io_service_bytes_recursive'))
-    .filter((entry) => asText(at(entry, 'op')).toLowerCase().startsWith(operation))
-    .reduce<number>((total, entry) => total + asNumber(at(entry, 'value')), 0);
+function blockBytes(sample: ContainerStats, operation: 'r' | 'w'): number {
+  return (sample.blkio_stats?.io_service_bytes_recursive ?? [])
+    .filter((entry) => entry.op?.toLowerCase().startsWith(operation))
+    .reduce((total, entry) => total + Number(entry.value ?? 0), 0);
 }

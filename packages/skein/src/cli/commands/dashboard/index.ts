@@ -3,7 +3,6 @@ import { once } from 'node:events';
 import { hostname } from 'node:os';
 import { fileURLToPath } from 'node:url';
 import { CommandError } from '../../../base/command-error.ts';
-import { asObject, asText, at } from '../../../base/json.ts';
 import { command } from '../../command/command.ts';
 import { readPage } from './page.ts';
 import { DashboardServer } from './server.ts';
@@ -22,16 +21,14 @@ export const dashboard = command(
   async ({ client, out, signal }, flags) => {
     const port = flags.number('port');
     if (port > maximumPort) throw new CommandError(`invalid --port ${port}: use 0 to ${maximumPort}`);
-    const info = asObject(await client.json('GET', '/info', { signal }));
-    const state = asText(at(info, 'Swarm', 'LocalNodeState'));
+    const { Swarm } = await client.get('/info', { signal });
+    const state = Swarm?.LocalNodeState;
     if (state === 'inactive')
       throw new CommandError(
         'This node is not part of a swarm, so there is nothing to show. Use "skein swarm init" or "skein swarm join" to connect this node to swarm and try again.',
       );
     if (state !== 'active')
-      throw new CommandError(
-        asText(at(info, 'Swarm', 'Error')) || 'This node is still connecting to its swarm. Try again in a few seconds.',
-      );
+      throw new CommandError(Swarm?.Error || 'This node is still connecting to its swarm. Try again in a few seconds.');
     const files = await readPage(pageDirectory);
     await using server = await DashboardServer.listen({ client, files, port });
     out.write(`The dashboard is ready. Open this address in a browser:

@@ -1,15 +1,16 @@
 import { CommandError } from '../../../base/command-error.ts';
-import { familiarImage } from '../../../base/engine-client/images.ts';
+import type { ContainerSpec, ServiceMode, ServiceSpec, TaskSpec } from '../../../base/engine-api/index.ts';
+import { familiarImage, resolveDigest } from '../../../base/engine-client/images.ts';
 import { keyValues } from '../../../base/input/words.ts';
-import { asText, at, type JsonObject } from '../../../base/json.ts';
 import { type Context, command } from '../../command/command.ts';
 import type { Flags } from '../../command/flags.ts';
+import { givenFlags } from '../../command/given.ts';
 import { environmentOf } from '../environment.ts';
 import { createFlags } from './flags.ts';
-import { credentialHeaders, resolveDigest } from './image.ts';
-import { resolveFiles, resolveNetworks } from './lookup.ts';
+import { credentialHeaders } from './image.ts';
+import { resolveConfigs, resolveNetworks, resolveSecrets } from './lookup.ts';
 import { waitForService } from './progress.ts';
-import { applyScalars, inside } from './scalars.ts';
+import { applyScalars, unlessEmpty } from './scalars.ts';
 import { hostLine, parseGenericResource, parseMount, parsePorts, parsePreference, parseUlimit } from './syntax.ts';
 
 /** `service create`. */
@@ -20,11 +21,10 @@ export const create = command(
   async (context, flags, [image = '', ...words]) => {
     const spec = await createSpec(context, flags, familiarImage(image), words);
     const headers = flags.on('with-registry-auth') ? credentialHeaders(context, image) : {};
-    const warnings = flags.on('no-resolve-image') ? [] : await resolveDigest(context, spec, headers);
-    const created = await context.client.json('POST', '/services/create', { headers, body: spec });
-    for (const warning of [...warnings, ...((at(created, 'Warnings') ?? []) as string[])])
-      context.err.write(`${warning}\n`);
-    const id = asText(at(created, 'ID'));
+    const warnings = flags.on('no-resolve-image') ? [] : await resolveDigest(context.client, spec, headers);
+    const created = await context.client.post('/services/create', { headers, body: spec });
+    for (const warning of [...warnings, ...(created.Warnings ?? [])]) context.err.write(`${warning}\n`);
+    const id = created.ID ?? '';
     context.out.write(`${id}\n`);
     if (!flags.on('detach')) await waitForService(context, id, flags.on('quiet'));
   },
@@ -36,56 +36,44 @@ async function createSpec(
   flags: Flags,
   image: string,
   words: readonly string[],
-): Promise<JsonObject> {
-  const spec: JsonObject = {
+): Promise<ServiceSpec> {
+  const { list } = givenFlags(flags);
+  const map = (name: string) => (flags.changed(name) ? keyValues(flags.list(name)) : undefined);
+  const Mode = modeOf(flags);
+  const container: ContainerSpec = {
+    Image: image,
+    Args: unlessEmpty([...words]),
+    Init: false,
+    Env: unlessEmpty(environmentOf(context, flags, 'env')),
+    Labels: map('container-label'),
+    Groups: list('group'),
+    Mounts: list('mount')?.map(parseMount),
+    Hosts: list('host')?.map(hostLine),
+    Sysctls: map('sysctl'),
+    Ulimits: list('ulimit')?.map(parseUlimit),
+    DNSConfig: { Nameservers: list('dns'), Search: list('dns-search'), Options: list('dns-option') },
+  };
+  const template: TaskSpec = {
+    ContainerSpec: container,
+    Resources: { Limits: {}, Reservations: { GenericResources: list('generic-resource')?.map(parseGenericResource) } },
+    Placement: { Constraints: list('constraint'), Preferences: list('placement-pref')?.map(parsePreference) },
+    ForceUpdate: 0,
+  };
+  const spec: ServiceSpec = {
     Name: flags.text('name'),
     Labels: keyValues(flags.list('label')),
-    TaskTemplate: {
-      ContainerSpec: { Image: image, ...(words.length > 0 && { Args: [...words] }), Init: false, DNSConfig: {} },
-      Resources: { Limits: {}, Reservations: {} },
-      Placement: {},
-      ForceUpdate: 0,
-    },
-    Mode: modeOf(flags),
-    EndpointSpec: { Mode: flags.text('endpoint-mode') },
+    TaskTemplate: template,
+    Mode,
+    EndpointSpec: { Mode: flags.text('endpoint-mode'), Ports: list('publish')?.flatMap(parsePorts) },
   };
   applyScalars(spec, flags);
-  applyLists(spec, context, flags);
-  const networks = await resolveNetworks(context, flags.list('network'));
-  if (networks.length > 0) inside(spec, 'TaskTemplate').Networks = networks;
-  const container = inside(spec, 'TaskTemplate', 'ContainerSpec');
-  if (flags.changed('secret')) container.Secrets = await resolveFiles(context, flags.list('secret'), 'Secret');
-  if (flags.changed('config')) container.Configs = await resolveFiles(context, flags.list('config'), 'Config');
+  template.Networks = unlessEmpty(await resolveNetworks(context, flags.list('network')));
+  if (flags.changed('secret')) container.Secrets = await resolveSecrets(context, flags.list('secret'));
+  if (flags.changed('config')) container.Configs = await resolveConfigs(context, flags.list('config'));
   return spec;
 }
 
-/** Applies flags that may be repeated. */
-function applyLists(spec: JsonObject, context: Context, flags: Flags): void {
-  const container = inside(spec, 'TaskTemplate', 'ContainerSpec');
-  const environment = environmentOf(context, flags, 'env');
-  if (environment.length > 0) container.Env = environment;
-  if (flags.changed('container-label')) container.Labels = keyValues(flags.list('container-label'));
-  if (flags.changed('group')) container.Groups = flags.list('group');
-  if (flags.changed('mount')) container.Mounts = flags.list('mount').map(parseMount);
-  if (flags.changed('host')) container.Hosts = flags.list('host').map(hostLine);
-  if (flags.changed('sysctl')) container.Sysctls = keyValues(flags.list('sysctl'));
-  if (flags.changed('ulimit')) container.Ulimits = flags.list('ulimit').map(parseUlimit);
-  const names = inside(container, 'DNSConfig');
-  if (flags.changed('dns')) names.Nameservers = flags.list('dns');
-  if (flags.changed('dns-search')) names.Search = flags.list('dns-search');
-  if (flags.changed('dns-option')) names.Options = flags.list('dns-option');
-  const placement = inside(spec, 'TaskTemplate', 'Placement');
-  if (flags.changed('constraint')) placement.Constraints = flags.list('constraint');
-  if (flags.changed('placement-pref')) placement.Preferences = flags.list('placement-pref').map(parsePreference);
-  if (flags.changed('generic-resource')) {
-    inside(spec, 'TaskTemplate', 'Resources', 'Reservations').GenericResources = flags
-      .list('generic-resource')
-      .map(parseGenericResource);
-  }
-  if (flags.changed('publish')) inside(spec, 'EndpointSpec').Ports = flags.list('publish').flatMap(parsePorts);
-}
-
-function modeOf(flags: Flags): JsonObject {
+function modeOf(flags: Flags): ServiceMode {
   const mode = flags.text('mode');
   const replicas = flags.changed('replicas');
   if (mode.startsWith('global')) {

@@ -1,6 +1,5 @@
 import { CommandError } from '../../../base/command-error.ts';
 import { EngineError } from '../../../base/engine-client/errors.ts';
-import { asText, at } from '../../../base/json.ts';
 import { command } from '../../command/command.ts';
 import { attachExec, execBody } from '../container/exec.ts';
 import { requireTerminal } from '../container/session.ts';
@@ -22,9 +21,9 @@ export const exec = command(
     requireTerminal(context, session.tty, session.stdin);
     const body = execBody(context, flags, words, session);
     const created = await context.client
-      .json('POST', `/skein/services/${encodeURIComponent(target)}/exec`, { body })
+      .post(`/skein/services/${encodeURIComponent(target)}/exec`, { body })
       .catch(explain(/page not found/, 'this daemon cannot run commands in tasks: "service exec" needs a newer Skein'));
-    await attachExec(context, asText(at(created, 'Id')), session, '').catch(
+    await attachExec(context, created.Id ?? '', session, '').catch(
       explain(/No such exec instance/, "lost the command: the manager's daemon has restarted", 255),
     );
   },

@@ -1,7 +1,9 @@
 import { CommandError } from '../../../base/command-error.ts';
+import { parseAnswer } from '../../../base/engine-api/common.ts';
+import type { Service } from '../../../base/engine-api/index.ts';
 import { EngineError } from '../../../base/engine-client/errors.ts';
+import { readService, writeService } from '../../../base/engine-client/services.ts';
 import { syntaxError } from '../../../base/input/words.ts';
-import { asList, asObject, asText, at, parseJson } from '../../../base/json.ts';
 import { command } from '../../command/command.ts';
 import { inspectAll } from '../../output/index.ts';
 import { printableData } from '../../output/terminal.ts';
@@ -14,7 +16,7 @@ import { list, ps } from './list.ts';
 import { logs } from './logs.ts';
 import { prettyService } from './pretty.ts';
 import { waitForService } from './progress.ts';
-import { readService, rollback, setReplicas, update, writeService } from './update.ts';
+import { rollback, setReplicas, update } from './update.ts';
 
 const inspect = command(
   'inspect [OPTIONS] SERVICE [SERVICE...]',
@@ -24,21 +26,22 @@ const inspect = command(
   --pretty  Print the information in a human friendly format
   `,
   async (context, flags, names) => {
-    const fetch = async (name: string, query = {}) => {
+    const fetch = async (name: string) => {
       try {
-        return await context.client.text('GET', `/services/${encodeURIComponent(name)}`, { query });
+        return await context.client.text('GET', `/services/${encodeURIComponent(name)}`, {
+          query: { insertDefaults: 'true' },
+        });
       } catch (error) {
         if (!(error instanceof EngineError) || error.status !== 404) throw error;
         throw new NoSuchService(name, error);
       }
     };
-    if (!flags.on('pretty'))
-      return await inspectAll(context, names, flags.text('format'), (name) => fetch(name, { insertDefaults: 'true' }));
+    if (!flags.on('pretty')) return await inspectAll(context, names, flags.text('format'), fetch);
     if (flags.changed('format')) throw new CommandError('--format is incompatible with human friendly format');
-    const networks = asList(await context.client.json('GET', '/networks'));
-    const byId = new Map(networks.map((network) => [asText(at(network, 'Id')), asText(at(network, 'Name'))]));
+    const networks = await context.client.list('/networks');
+    const byId = new Map(networks.map((network) => [network.Id ?? '', network.Name ?? '']));
     for (const name of names) {
-      const service = asObject(parseJson(await fetch(name, { insertDefaults: 'true' })));
+      const service = parseAnswer<Service>(await fetch(name)) ?? {};
       context.out.write(prettyService(printableData(service), byId));
     }
   },
@@ -77,10 +80,10 @@ const scale = command(
     const failures: CommandError[] = [];
     for (const { name, replicas } of wanted) {
       try {
-        const service = await readService(context, name);
-        const spec = structuredClone(asObject(at(service, 'Spec')));
+        const service = await readService(context.client, name);
+        const spec = service.Spec ?? {};
         setReplicas(spec, replicas);
-        for (const warning of await writeService(context, service, spec)) context.err.write(`${warning}\n`);
+        for (const warning of await writeService(context.client, service, spec)) context.err.write(`${warning}\n`);
         context.out.write(`${name} scaled to ${replicas}\n`);
         scaled.push(name);
       } catch (error) {

@@ -1,13 +1,12 @@
 import { CommandError } from '../../../base/command-error.ts';
 import { copy, demultiplex, writeTo } from '../../../base/engine-client/demultiplex.ts';
 import { EngineError } from '../../../base/engine-client/errors.ts';
+import { NameResolver } from '../../../base/engine-client/names.ts';
 import { printable } from '../../../base/index.ts';
-import { asNumber, asObject, asText, at, type Json } from '../../../base/json.ts';
 import { type Context, command } from '../../command/command.ts';
 import type { Flags } from '../../command/flags.ts';
 import { shortId, timestampOf } from '../../output/index.ts';
 import { verbatim } from '../../output/terminal.ts';
-import { NameResolver } from '../tasks.ts';
 
 /**
  * `service logs`: prefixes each line with its task and node: `web.1.<task ID>@node1
@@ -30,7 +29,7 @@ export const logs = command(
   async (context, flags, [name = '']) => {
     const source = await findSource(context, name);
     const raw = flags.on('raw');
-    const { body } = await context.client.call('GET', `/${source.kind}s/${asText(at(source.object, 'ID'))}/logs`, {
+    const { body } = await context.client.call('GET', `/${source.kind}s/${source.id}/logs`, {
       query: {
         stdout: true,
         stderr: true,
@@ -53,7 +52,7 @@ export const logs = command(
 
 interface Source {
   readonly kind: 'service' | 'task';
-  readonly object: Json;
+  readonly id: string;
   readonly tty: boolean;
   /** Number of digits of the highest slot, for padding names. */
   readonly slotWidth: number;
@@ -61,19 +60,19 @@ interface Source {
 
 async function findSource(context: Context, name: string): Promise<Source> {
   try {
-    const service = await context.client.json('GET', `/services/${encodeURIComponent(name)}`);
+    const service = await context.client.get(`/services/${encodeURIComponent(name)}`);
     return {
       kind: 'service',
-      object: service,
-      tty: at(service, 'Spec', 'TaskTemplate', 'ContainerSpec', 'TTY') === true,
-      slotWidth: String(asNumber(at(service, 'Spec', 'Mode', 'Replicated', 'Replicas')) || 1).length,
+      id: service.ID ?? '',
+      tty: service.Spec?.TaskTemplate?.ContainerSpec?.TTY === true,
+      slotWidth: String(service.Spec?.Mode?.Replicated?.Replicas || 1).length,
     };
   } catch (error) {
     if (!(error instanceof EngineError) || error.status !== 404) throw error;
   }
   try {
-    const task = await context.client.json('GET', `/tasks/${encodeURIComponent(name)}`);
-    return { kind: 'task', object: task, tty: at(task, 'Spec', 'ContainerSpec', 'TTY') === true, slotWidth: 1 };
+    const task = await context.client.get(`/tasks/${encodeURIComponent(name)}`);
+    return { kind: 'task', id: task.ID ?? '', tty: task.Spec?.ContainerSpec?.TTY === true, slotWidth: 1 };
   } catch (error) {
     if (!(error instanceof EngineError) || error.status !== 404) throw error;
     throw new CommandError(`no such task or service: ${name}`, 1, { cause: error });
@@ -94,7 +93,7 @@ class LineFormatter {
   constructor(context: Context, flags: Flags, slotWidth: number) {
     this.#context = context;
     this.#flags = flags;
-    this.#names = new NameResolver(context, flags.on('no-resolve'));
+    this.#names = new NameResolver(context.client, flags.on('no-resolve'));
     this.#slotWidth = slotWidth;
   }
 
@@ -133,10 +132,10 @@ class LineFormatter {
   }
 
   async #label(id: string, node: string): Promise<string> {
-    const task = await this.#context.client.json('GET', `/tasks/${encodeURIComponent(id)}`);
-    const name = await this.#names.task(asObject(task));
+    const task = await this.#context.client.get(`/tasks/${encodeURIComponent(id)}`);
+    const name = await this.#names.task(task);
     const shown = this.#flags.on('no-trunc') ? id : shortId(id);
-    const slot = String(asNumber(at(task, 'Slot')) || '');
+    const slot = String(task.Slot || '');
     const label = `${name}${this.#flags.on('no-task-ids') ? '' : `.${shown}`}@${await this.#names.node(node)}`;
     return label + ' '.repeat(Math.max(0, this.#slotWidth - slot.length));
   }

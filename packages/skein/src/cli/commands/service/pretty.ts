@@ -1,33 +1,45 @@
 import { goDuration } from '../../../base/duration.ts';
-import { asList, asNumber, asObject, asText, asTexts, at, type Json, type JsonObject } from '../../../base/json.ts';
+import type {
+  ContainerSpec,
+  Driver,
+  Healthcheck,
+  Int64,
+  Mount,
+  PortConfig,
+  Resources,
+  Service,
+  ServiceMode,
+  TaskSpec,
+  UpdateConfig,
+} from '../../../base/engine-api/index.ts';
 import { ago, bytesSize } from '../../output/index.ts';
 import { imageWithoutDigest } from '../tasks.ts';
 
 const nanosPerCpu = 1e9;
 
 /** Formats `service inspect --pretty`. @param networks names of networks by ID. */
-export function prettyService(service: JsonObject, networks: ReadonlyMap<string, string>): string {
-  const spec = asObject(service.Spec);
-  const template = asObject(spec.TaskTemplate);
+export function prettyService(service: Service, networks: ReadonlyMap<string, string>): string {
+  const spec = service.Spec ?? {};
+  const template = spec.TaskTemplate ?? {};
   return `${[
     '',
-    `ID:\t\t${asText(service.ID)}`,
-    `Name:\t\t${asText(spec.Name)}`,
-    ...labelLines(asTexts(spec.Labels)),
-    ...modeLines(asObject(spec.Mode)),
-    ...updateStatusLines(asObject(service.UpdateStatus)),
-    ...placementLines(asObject(template.Placement)),
+    `ID:\t\t${service.ID ?? ''}`,
+    `Name:\t\t${spec.Name ?? ''}`,
+    ...labelLines(spec.Labels ?? {}),
+    ...modeLines(spec.Mode ?? {}),
+    ...updateStatusLines(service),
+    ...placementLines(template),
     ...rolloutLines('Update', spec.UpdateConfig),
     ...rolloutLines('Rollback', spec.RollbackConfig),
-    ...containerLines(asObject(template.ContainerSpec)),
-    ...logLines(asObject(template.LogDriver)),
+    ...containerLines(template.ContainerSpec ?? {}),
+    ...logLines(template.LogDriver ?? {}),
     'Resources:',
-    ...resourceLines('Reservations', asObject(at(template, 'Resources', 'Reservations'))),
-    ...resourceLines('Limits', asObject(at(template, 'Resources', 'Limits'))),
+    ...resourceLines('Reservations', template.Resources?.Reservations ?? {}),
+    ...resourceLines('Limits', template.Resources?.Limits ?? {}),
     ...networkLines(template, networks),
-    `Endpoint Mode:\t${asText(at(service, 'Endpoint', 'Spec', 'Mode')) || asText(at(spec, 'EndpointSpec', 'Mode'))}`,
-    ...portLines(asList(at(service, 'Endpoint', 'Ports')).map(asObject)),
-    ...healthLines(asObject(at(template, 'ContainerSpec', 'Healthcheck'))),
+    `Endpoint Mode:\t${service.Endpoint?.Spec?.Mode || (spec.EndpointSpec?.Mode ?? '')}`,
+    ...portLines(service.Endpoint?.Ports ?? []),
+    ...healthLines(template.ContainerSpec?.Healthcheck ?? {}),
   ].join('\n')}\n\n`;
 }
 
@@ -36,39 +48,38 @@ function labelLines(labels: Readonly<Record<string, string>>): string[] {
   return lines.length > 0 ? ['Labels:', ...lines] : [];
 }
 
-function modeLines(mode: JsonObject): string[] {
+function modeLines(mode: ServiceMode): string[] {
   if (mode.Global) return ['Service Mode:\tGlobal'];
   if (mode.GlobalJob) return ['Service Mode:\tGlobalJob'];
   if (mode.ReplicatedJob) {
-    const { MaxConcurrent, TotalCompletions } = asObject(mode.ReplicatedJob);
+    const { MaxConcurrent, TotalCompletions } = mode.ReplicatedJob;
     return [
       'Service Mode:\tReplicatedJob',
-      ` Max Concurrent:\t${asNumber(MaxConcurrent)}`,
-      ` Total Completions:\t${asNumber(TotalCompletions)}`,
+      ` Max Concurrent:\t${MaxConcurrent ?? 0}`,
+      ` Total Completions:\t${TotalCompletions ?? 0}`,
     ];
   }
-  return ['Service Mode:\tReplicated', ` Replicas:\t${asNumber(at(mode, 'Replicated', 'Replicas'))}`];
+  return ['Service Mode:\tReplicated', ` Replicas:\t${mode.Replicated?.Replicas ?? 0}`];
 }
 
-function updateStatusLines(status: JsonObject): string[] {
-  if (!asText(status.State)) return [];
-  const when = (name: string, time: Json | undefined) => (asText(time) ? [` ${name}:\t${ago(asText(time))}`] : []);
+function updateStatusLines({ UpdateStatus: status }: Service): string[] {
+  if (!status?.State) return [];
+  const when = (name: string, time?: string | null) => (time ? [` ${name}:\t${ago(time)}`] : []);
   const completed = status.State === 'completed' ? when('Completed', status.CompletedAt) : [];
   return [
     'UpdateStatus:',
-    ` State:\t\t${asText(status.State)}`,
+    ` State:\t\t${status.State}`,
     ...when('Started', status.StartedAt),
     ...completed,
-    ` Message:\t\t${asText(status.Message)}`,
+    ` Message:\t\t${status.Message ?? ''}`,
   ];
 }
 
-function placementLines(placement: JsonObject): string[] {
-  const constraints = asList(placement.Constraints).map(asText);
-  const preferences = asList(placement.Preferences).map(
-    (item) => `spread=${asText(at(item, 'Spread', 'SpreadDescriptor'))}`,
-  );
-  const most = asNumber(placement.MaxReplicas);
+function placementLines(template: TaskSpec): string[] {
+  const placement = template.Placement ?? {};
+  const constraints = placement.Constraints ?? [];
+  const preferences = (placement.Preferences ?? []).map((item) => `spread=${item.Spread?.SpreadDescriptor ?? ''}`);
+  const most = Number(placement.MaxReplicas ?? 0);
   return [
     'Placement:',
     ...(constraints.length > 0 ? [` Constraints:\t[${constraints.join(' ')}]`] : []),
@@ -77,87 +88,80 @@ function placementLines(placement: JsonObject): string[] {
   ];
 }
 
-function rolloutLines(name: 'Update' | 'Rollback', value: Json | undefined): string[] {
-  const config = asObject(value);
-  if (Object.keys(config).length === 0) return [];
-  const delay = asNumber(config.Delay);
+function rolloutLines(name: 'Update' | 'Rollback', config?: UpdateConfig | null): string[] {
+  if (!config || Object.keys(config).length === 0) return [];
+  const delay = Number(config.Delay ?? 0);
   return [
     `${name}Config:`,
-    ` Parallelism:\t${asNumber(config.Parallelism)}`,
+    ` Parallelism:\t${config.Parallelism ?? 0}`,
     ...(delay > 0 ? [` Delay:\t\t${goDuration(delay)}`] : []),
-    ` On failure:\t${asText(config.FailureAction)}`,
-    ...(asNumber(config.Monitor) > 0 ? [` Monitoring Period: ${goDuration(asNumber(config.Monitor))}`] : []),
-    ` Max failure ratio: ${asNumber(config.MaxFailureRatio)}`,
-    ...(asText(config.Order)
-      ? [` ${name} order:      `.replace('Rollback order:      ', 'Rollback order:    ') + asText(config.Order)]
-      : []),
+    ` On failure:\t${config.FailureAction ?? ''}`,
+    ...((config.Monitor ?? 0) > 0 ? [` Monitoring Period: ${goDuration(Number(config.Monitor))}`] : []),
+    ` Max failure ratio: ${config.MaxFailureRatio ?? 0}`,
+    ...(config.Order ? [` ${`${name} order:`.padEnd(19)}${config.Order}`] : []),
   ];
 }
 
-function containerLines(container: JsonObject): string[] {
-  const texts = (field: string) => asList(container[field]).map(asText);
-  const line = (head: string, words: readonly string[]) => (words.length > 0 ? [`${head}${words.join(' ')} `] : []);
-  const heads = (head: string, field: string) =>
-    asText(container[field]) ? [`${head}${asText(container[field])}`] : [];
+function containerLines(container: ContainerSpec): string[] {
+  const line = (head: string, words?: string[] | null) => (words?.length ? [`${head}${words.join(' ')} `] : []);
+  const heads = (head: string, text?: string | null) => (text ? [`${head}${text}`] : []);
   const pairs = (head: string, entries: readonly string[]) => (entries.length > 0 ? [head, ...entries] : []);
   const capabilities = [
-    ...(texts('CapabilityAdd').length > 0 ? [` Add: ${texts('CapabilityAdd').join(', ')}`] : []),
-    ...(texts('CapabilityDrop').length > 0 ? [` Drop: ${texts('CapabilityDrop').join(', ')}`] : []),
+    ...heads(' Add: ', container.CapabilityAdd?.join(', ')),
+    ...heads(' Drop: ', container.CapabilityDrop?.join(', ')),
   ];
-  const ulimits = asList(container.Ulimits).map((item) => {
-    const { Name, Soft, Hard } = asObject(item);
-    return ` ${asText(Name)}: ${asNumber(Soft)}${Soft === Hard ? '' : `:${asNumber(Hard)}`}`;
-  });
+  const ulimits = (container.Ulimits ?? []).map(
+    ({ Name, Soft, Hard }) => ` ${Name ?? ''}: ${Soft ?? 0}${Soft === Hard ? '' : `:${Hard ?? 0}`}`,
+  );
   return [
     'ContainerSpec:',
-    ` Image:\t\t${imageWithoutDigest(asText(container.Image))}`,
-    ...line(' Args:\t\t', texts('Args')),
-    ...line(' Env:\t\t', texts('Env')),
-    ...heads(' Dir:\t\t', 'Dir'),
+    ` Image:\t\t${imageWithoutDigest(container.Image ?? '')}`,
+    ...line(' Args:\t\t', container.Args),
+    ...line(' Env:\t\t', container.Env),
+    ...heads(' Dir:\t\t', container.Dir),
     ...(container.Init === undefined || container.Init === null ? [] : [` Init:\t\t${container.Init}`]),
-    ...heads(' User: ', 'User'),
+    ...heads(' User: ', container.User),
     ...pairs('Capabilities:', capabilities),
     ...pairs(
       'SysCtls:',
-      Object.entries(asTexts(container.Sysctls)).map(([key, value]) => ` ${key}: ${value}`),
+      Object.entries(container.Sysctls ?? {}).map(([key, value]) => ` ${key}: ${value}`),
     ),
     ...pairs('Ulimits:', ulimits),
-    ...pairs('Mounts:', asList(container.Mounts).map(asObject).flatMap(mountLines)),
-    ...pairs('Configs:', fileLines(container, 'Config')),
-    ...pairs('Secrets:', fileLines(container, 'Secret')),
+    ...pairs('Mounts:', (container.Mounts ?? []).flatMap(mountLines)),
+    ...pairs(
+      'Configs:',
+      (container.Configs ?? []).flatMap(({ File, ConfigName }) => fileLines(File?.Name, ConfigName)),
+    ),
+    ...pairs(
+      'Secrets:',
+      (container.Secrets ?? []).flatMap(({ File, SecretName }) => fileLines(File?.Name, SecretName)),
+    ),
   ];
 }
 
-function mountLines(mount: JsonObject): string[] {
+function mountLines(mount: Mount): string[] {
   return [
-    ` Target:\t${asText(mount.Target)}`,
-    `  Source:\t${asText(mount.Source)}`,
+    ` Target:\t${mount.Target ?? ''}`,
+    `  Source:\t${mount.Source ?? ''}`,
     `  ReadOnly:\t${mount.ReadOnly === true}`,
-    `  Type:\t\t${asText(mount.Type)}`,
+    `  Type:\t\t${mount.Type ?? ''}`,
   ];
 }
 
-function fileLines(container: JsonObject, kind: 'Secret' | 'Config'): string[] {
-  return asList(container[`${kind}s`]).flatMap((item) => [
-    ` Target:\t${asText(at(item, 'File', 'Name'))}`,
-    `  Source:\t${asText(at(item, `${kind}Name`))}`,
-  ]);
+function fileLines(target?: string | null, source?: string | null): string[] {
+  return [` Target:\t${target ?? ''}`, `  Source:\t${source ?? ''}`];
 }
 
-function logLines(driver: JsonObject): string[] {
-  if (!asText(driver.Name)) return [];
-  const options = Object.entries(asTexts(driver.Options)).map(([key, value]) => `  ${`${key}:`.padEnd(9)}${value}`);
-  return [
-    'Log Driver:',
-    ` Name:\t\t${asText(driver.Name)}`,
-    ...(options.length > 0 ? [' LogOpts:', ...options, ''] : []),
-  ];
+function logLines(driver: Driver): string[] {
+  if (!driver.Name) return [];
+  const options = Object.entries(driver.Options ?? {}).map(([key, value]) => `  ${`${key}:`.padEnd(9)}${value}`);
+  return ['Log Driver:', ` Name:\t\t${driver.Name}`, ...(options.length > 0 ? [' LogOpts:', ...options, ''] : [])];
 }
 
-function resourceLines(name: string, resources: JsonObject): string[] {
-  const cpus = asNumber(resources.NanoCPUs);
-  const memory = asNumber(resources.MemoryBytes);
-  const processes = asNumber(resources.Pids);
+function resourceLines(name: string, resources: Resources & { Pids?: Int64 | null }): string[] {
+  const cpus = Number(resources.NanoCPUs ?? 0);
+  const memory = Number(resources.MemoryBytes ?? 0);
+  const processes = Number(resources.Pids ?? 0);
   if (cpus === 0 && memory === 0 && processes === 0) return [];
   return [
     ` ${name}:`,
@@ -167,34 +171,34 @@ function resourceLines(name: string, resources: JsonObject): string[] {
   ];
 }
 
-function networkLines(template: JsonObject, networks: ReadonlyMap<string, string>): string[] {
-  const names = asList(template.Networks).map((item) => {
-    const target = asText(at(item, 'Target'));
+function networkLines(template: TaskSpec, networks: ReadonlyMap<string, string>): string[] {
+  const names = (template.Networks ?? []).map((item) => {
+    const target = item.Target ?? '';
     return networks.get(target) ?? target;
   });
   return names.length > 0 ? [`Networks: ${names.join(' ')} `] : [];
 }
 
-function portLines(ports: readonly JsonObject[]): string[] {
+function portLines(ports: readonly PortConfig[]): string[] {
   if (ports.length === 0) return [];
   const lines = ports.flatMap((port) => [
-    ` PublishedPort = ${asNumber(port.PublishedPort)}`,
-    `  Protocol = ${asText(port.Protocol)}`,
-    `  TargetPort = ${asNumber(port.TargetPort)}`,
-    `  PublishMode = ${asText(port.PublishMode)}`,
+    ` PublishedPort = ${port.PublishedPort ?? 0}`,
+    `  Protocol = ${port.Protocol ?? ''}`,
+    `  TargetPort = ${port.TargetPort ?? 0}`,
+    `  PublishMode = ${port.PublishMode ?? ''}`,
   ]);
   return ['Ports:', ...lines.slice(0, -1), `${lines.at(-1)} `];
 }
 
-function healthLines(health: JsonObject): string[] {
+function healthLines(health: Healthcheck): string[] {
   if (Object.keys(health).length === 0) return [];
-  const tests = asList(health.Test).map(asText);
+  const tests = health.Test ?? [];
   return [
     ' Healthcheck:',
-    `  Interval = ${goDuration(asNumber(health.Interval))}`,
-    `  Retries = ${asNumber(health.Retries)}`,
-    `  StartPeriod =\t${goDuration(asNumber(health.StartPeriod))}`,
-    `  Timeout =\t${goDuration(asNumber(health.Timeout))}`,
+    `  Interval = ${goDuration(Number(health.Interval ?? 0))}`,
+    `  Retries = ${health.Retries ?? 0}`,
+    `  StartPeriod =\t${goDuration(Number(health.StartPeriod ?? 0))}`,
+    `  Timeout =\t${goDuration(Number(health.Timeout ?? 0))}`,
     ...(tests.length > 0
       ? ['  Tests:', ...tests.slice(0, -1).map((test) => `\t Test = ${test}`), `\t Test = ${tests.at(-1)} `]
       : []),

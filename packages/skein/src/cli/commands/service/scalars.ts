@@ -1,168 +1,132 @@
 /** Applies flags with a single value to a spec, for `create` and `update`. */
 
 import { CommandError } from '../../../base/command-error.ts';
-import { parseBytes, parseDecimal, parseDuration } from '../../../base/input/units.ts';
+import type { ContainerSpec, ServiceSpec, TaskSpec } from '../../../base/engine-api/index.ts';
 import { capability, keyValues, splitWords } from '../../../base/input/words.ts';
-import { asList, asObject, asText, asTexts, type Json, type JsonObject } from '../../../base/json.ts';
 import type { Flags } from '../../command/flags.ts';
+import { givenFlags, withChanges } from '../../command/given.ts';
 import { parseCredentialSpec } from './syntax.ts';
 
-/** @returns the object at a path in a spec; creates missing ones. */
-export function inside(spec: JsonObject, ...path: readonly string[]): JsonObject {
-  let here = spec;
-  for (const key of path) {
-    const next = asObject(here[key]);
-    here[key] = next;
-    here = next;
-  }
-  return here;
+/** @returns the parts of a spec that most flags change; creates missing ones. */
+export function partsOf(spec: ServiceSpec): { template: TaskSpec; container: ContainerSpec } {
+  spec.TaskTemplate ??= {};
+  spec.TaskTemplate.ContainerSpec ??= {};
+  return { template: spec.TaskTemplate, container: spec.TaskTemplate.ContainerSpec };
 }
 
-type Read = (flags: Flags, name: string) => Json;
-const text: Read = (flags, name) => flags.text(name);
-const number: Read = (flags, name) => flags.number(name);
-const on: Read = (flags, name) => flags.on(name);
-const duration: Read = (flags, name) => parseDuration(flags.text(name));
-const bytes: Read = (flags, name) => parseBytes(flags.text(name));
-const decimal: Read = (flags, name) => parseDecimal(flags.text(name));
-const words: Read = (flags, name) => splitWords(flags.text(name));
-
-const container = ['TaskTemplate', 'ContainerSpec'];
-const limits = ['TaskTemplate', 'Resources', 'Limits'];
-const reservations = ['TaskTemplate', 'Resources', 'Reservations'];
-
-/** Flag → its place in the spec, and its parser. */
-const table: readonly (readonly [string, readonly string[], string, Read])[] = [
-  ['entrypoint', container, 'Command', words],
-  ['hostname', container, 'Hostname', text],
-  ['init', container, 'Init', on],
-  ['isolation', container, 'Isolation', text],
-  ['oom-score-adj', container, 'OomScoreAdj', number],
-  ['read-only', container, 'ReadOnly', on],
-  ['stop-grace-period', container, 'StopGracePeriod', duration],
-  ['stop-signal', container, 'StopSignal', text],
-  ['tty', container, 'TTY', on],
-  ['user', container, 'User', text],
-  ['workdir', container, 'Dir', text],
-  ['limit-cpu', limits, 'NanoCPUs', decimal],
-  ['limit-memory', limits, 'MemoryBytes', bytes],
-  ['limit-pids', limits, 'Pids', number],
-  ['reserve-cpu', reservations, 'NanoCPUs', decimal],
-  ['reserve-memory', reservations, 'MemoryBytes', bytes],
-  ['replicas-max-per-node', ['TaskTemplate', 'Placement'], 'MaxReplicas', number],
-  ['endpoint-mode', ['EndpointSpec'], 'Mode', text],
-];
+/** Docker's client omits empty lists. */
+export const unlessEmpty = <Item>(items: Item[]): Item[] | undefined => (items.length > 0 ? items : undefined);
 
 /** Copies the given flags with a single value into a spec. */
-export function applyScalars(spec: JsonObject, flags: Flags): void {
-  for (const [name, path, field, read] of table) {
-    if (flags.changed(name)) inside(spec, ...path)[field] = read(flags, name);
-  }
-  applyRestart(spec, flags);
-  applyRollout(spec, flags, 'update', 'UpdateConfig');
-  applyRollout(spec, flags, 'rollback', 'RollbackConfig');
-  applyHealth(spec, flags);
-  applyLogging(spec, flags);
-  applyCapabilities(spec, flags);
+export function applyScalars(spec: ServiceSpec, flags: Flags): void {
+  const { template, container } = partsOf(spec);
+  const { text, number, on, duration, bytes, decimal } = givenFlags(flags);
+  const changes = withChanges(container, {
+    Hostname: text('hostname'),
+    Init: on('init'),
+    Isolation: text('isolation'),
+    OomScoreAdj: number('oom-score-adj'),
+    ReadOnly: on('read-only'),
+    StopGracePeriod: duration('stop-grace-period'),
+    StopSignal: text('stop-signal'),
+    TTY: on('tty'),
+    User: text('user'),
+    Dir: text('workdir'),
+  });
+  Object.assign(container, changes);
+  if (flags.changed('entrypoint')) container.Command = splitWords(flags.text('entrypoint'));
+  const { Limits, Reservations } = template.Resources ?? {};
+  template.Resources = withChanges(template.Resources, {
+    Limits: withChanges(Limits, {
+      NanoCPUs: decimal('limit-cpu'),
+      MemoryBytes: bytes('limit-memory'),
+      Pids: number('limit-pids'),
+    }),
+    Reservations: withChanges(Reservations, { NanoCPUs: decimal('reserve-cpu'), MemoryBytes: bytes('reserve-memory') }),
+  });
+  template.Placement = withChanges(template.Placement, { MaxReplicas: number('replicas-max-per-node') });
+  spec.EndpointSpec = withChanges(spec.EndpointSpec, { Mode: text('endpoint-mode') });
+  applyRestart(template, flags);
+  spec.UpdateConfig = rolloutOf(spec.UpdateConfig, flags, 'update');
+  spec.RollbackConfig = rolloutOf(spec.RollbackConfig, flags, 'rollback');
+  applyHealth(container, flags);
+  applyLogging(template, flags);
+  applyCapabilities(container, flags);
   if (flags.changed('credential-spec'))
-    inside(spec, ...container, 'Privileges').CredentialSpec = parseCredentialSpec(flags.text('credential-spec'));
+    container.Privileges = {
+      ...container.Privileges,
+      CredentialSpec: parseCredentialSpec(flags.text('credential-spec')),
+    };
 }
 
-/** Applies a group of flags. If the group is new, flags that were not given take their defaults. */
-function applyGroup(
-  parent: JsonObject,
-  field: string,
-  flags: Flags,
-  members: readonly (readonly [string, string, Read])[],
-): JsonObject | undefined {
-  if (!members.some(([name]) => flags.changed(name))) return undefined;
-  const isNew = parent[field] === undefined || parent[field] === null;
-  const group = inside(parent, field);
-  for (const [name, key, read] of members) {
-    if (flags.changed(name) || (isNew && flags.text(name) !== '')) group[key] = read(flags, name);
-  }
-  return group;
+const hasGroup = (flags: Flags, prefix: string) => flags.given().some((name) => name.startsWith(`${prefix}-`));
+
+/** If a group of settings is new, its flags that were not given take their defaults. */
+const groupFlags = (flags: Flags, isNew: boolean) =>
+  givenFlags(flags, (name) => flags.changed(name) || (isNew && flags.text(name) !== ''));
+
+function applyRestart(template: TaskSpec, flags: Flags): void {
+  if (!hasGroup(flags, 'restart')) return;
+  const { text, number, duration } = groupFlags(flags, !template.RestartPolicy);
+  template.RestartPolicy = withChanges(template.RestartPolicy, {
+    Condition: text('restart-condition'),
+    Delay: duration('restart-delay'),
+    MaxAttempts: number('restart-max-attempts'),
+    Window: duration('restart-window'),
+  });
 }
 
-function applyRestart(spec: JsonObject, flags: Flags): void {
-  applyGroup(inside(spec, 'TaskTemplate'), 'RestartPolicy', flags, [
-    ['restart-condition', 'Condition', text],
-    ['restart-delay', 'Delay', duration],
-    ['restart-max-attempts', 'MaxAttempts', number],
-    ['restart-window', 'Window', duration],
-  ]);
+function rolloutOf(current: ServiceSpec['UpdateConfig'], flags: Flags, prefix: string): ServiceSpec['UpdateConfig'] {
+  if (!hasGroup(flags, prefix)) return current;
+  const { text, number, duration } = groupFlags(flags, !current);
+  const rollout = withChanges(current, {
+    Parallelism: number(`${prefix}-parallelism`),
+    Delay: duration(`${prefix}-delay`),
+    FailureAction: text(`${prefix}-failure-action`),
+    Monitor: duration(`${prefix}-monitor`),
+    MaxFailureRatio: number(`${prefix}-max-failure-ratio`),
+    Order: text(`${prefix}-order`),
+  });
+  return { ...rollout, Delay: rollout?.Delay || undefined };
 }
 
-function applyRollout(spec: JsonObject, flags: Flags, prefix: string, field: string): void {
-  const group = applyGroup(spec, field, flags, [
-    [`${prefix}-parallelism`, 'Parallelism', number],
-    [`${prefix}-delay`, 'Delay', duration],
-    [`${prefix}-failure-action`, 'FailureAction', text],
-    [`${prefix}-monitor`, 'Monitor', duration],
-    [`${prefix}-max-failure-ratio`, 'MaxFailureRatio', number],
-    [`${prefix}-order`, 'Order', text],
-  ]);
-  if (group?.Delay === 0) delete group.Delay;
-}
-
-function applyHealth(spec: JsonObject, flags: Flags): void {
-  const names = ['cmd', 'interval', 'retries', 'start-interval', 'start-period', 'timeout'].map(
-    (name) => `health-${name}`,
-  );
-  const given = names.filter((name) => flags.changed(name));
-  const target = inside(spec, ...container);
+function applyHealth(container: ContainerSpec, flags: Flags): void {
+  const isGiven = hasGroup(flags, 'health');
   if (flags.on('no-healthcheck')) {
-    if (given.length > 0) throw new CommandError('--no-healthcheck conflicts with --health-* options');
-    target.Healthcheck = { Test: ['NONE'] };
-    return;
+    if (isGiven) throw new CommandError('--no-healthcheck conflicts with --health-* options');
+    container.Healthcheck = { Test: ['NONE'] };
   }
-  if (given.length === 0) return;
-  const health = inside(target, 'Healthcheck');
+  if (!isGiven) return;
+  const { number, duration } = givenFlags(flags);
+  const health = { ...container.Healthcheck };
   // A disabled health check is enabled again. Without --health-cmd the image's command applies.
   if (JSON.stringify(health.Test) === '["NONE"]') delete health.Test;
   if (flags.changed('health-cmd'))
     health.Test = flags.text('health-cmd') ? ['CMD-SHELL', flags.text('health-cmd')] : [];
-  if (flags.changed('health-interval')) health.Interval = duration(flags, 'health-interval');
-  if (flags.changed('health-timeout')) health.Timeout = duration(flags, 'health-timeout');
-  if (flags.changed('health-start-period')) health.StartPeriod = duration(flags, 'health-start-period');
-  if (flags.changed('health-start-interval')) health.StartInterval = duration(flags, 'health-start-interval');
-  if (flags.changed('health-retries')) health.Retries = number(flags, 'health-retries');
+  container.Healthcheck = withChanges(health, {
+    Interval: duration('health-interval'),
+    Timeout: duration('health-timeout'),
+    StartPeriod: duration('health-start-period'),
+    StartInterval: duration('health-start-interval'),
+    Retries: number('health-retries'),
+  });
 }
 
-function applyLogging(spec: JsonObject, flags: Flags): void {
-  if (!flags.changed('log-driver') && !flags.changed('log-opt')) return;
-  const template = inside(spec, 'TaskTemplate');
+function applyLogging(template: TaskSpec, flags: Flags): void {
+  if (!hasGroup(flags, 'log')) return;
   template.LogDriver = {
-    Name: flags.changed('log-driver') ? flags.text('log-driver') : asText(asObject(template.LogDriver).Name),
+    Name: flags.changed('log-driver') ? flags.text('log-driver') : (template.LogDriver?.Name ?? ''),
     Options: keyValues(flags.list('log-opt')),
   };
 }
 
-function applyCapabilities(spec: JsonObject, flags: Flags): void {
-  if (!flags.changed('cap-add') && !flags.changed('cap-drop')) return;
-  const target = inside(spec, ...container);
-  const add = new Set(asList(target.CapabilityAdd).map(asText));
-  const drop = new Set(asList(target.CapabilityDrop).map(asText));
+function applyCapabilities(container: ContainerSpec, flags: Flags): void {
+  if (!hasGroup(flags, 'cap')) return;
+  const add = new Set(container.CapabilityAdd);
+  const drop = new Set(container.CapabilityDrop);
   // Adding a dropped capability only removes it from the dropped ones, and vice versa.
   for (const name of flags.list('cap-add').map(capability)) if (!drop.delete(name)) add.add(name);
   for (const name of flags.list('cap-drop').map(capability)) if (!add.delete(name)) drop.add(name);
-  setList(target, 'CapabilityAdd', [...add].sort());
-  setList(target, 'CapabilityDrop', [...drop].sort());
-}
-
-/** Sets a list in a spec, or removes it if it is empty, as Docker's client does. */
-export function setList(spec: JsonObject, field: string, items: Json[]): void {
-  if (items.length > 0) spec[field] = items;
-  else delete spec[field];
-}
-
-/** @returns the labels with some added and some removed. */
-export function changedMap(
-  value: Json | undefined,
-  add: readonly string[],
-  remove: readonly string[],
-): Record<string, string> {
-  const next = { ...asTexts(value), ...keyValues(add) };
-  for (const key of remove) delete next[key];
-  return next;
+  container.CapabilityAdd = unlessEmpty([...add].sort());
+  container.CapabilityDrop = unlessEmpty([...drop].sort());
 }

@@ -52,10 +52,9 @@ test('parses mounts, networks, secrets and ulimits', () => {
     DriverOpts: { a: 'b' },
   });
   assert.throws(() => parseNetwork('foo=bar'), /invalid field key foo/);
-  assert.deepEqual(parseFileReference('source=s,target=/t,mode=0400', 'Secret'), {
+  assert.deepEqual(parseFileReference('source=s,target=/t,mode=0400'), {
     File: { Name: '/t', UID: '0', GID: '0', Mode: 0o400 },
-    SecretID: '',
-    SecretName: 's',
+    source: 's',
   });
   assert.deepEqual(parseUlimit('nofile=10:20'), { Name: 'nofile', Soft: 10, Hard: 20 });
   assert.equal(hostLine('a:1.2.3.4'), '1.2.3.4 a');

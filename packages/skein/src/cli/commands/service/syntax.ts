@@ -4,9 +4,18 @@
  */
 
 import { CommandError } from '../../../base/command-error.ts';
+import type {
+  FileTarget,
+  GenericResource,
+  Mount,
+  NetworkAttachment,
+  PlacementPreference,
+  PortConfig,
+  Privileges,
+  Ulimit,
+} from '../../../base/engine-api/index.ts';
 import { parseBytes } from '../../../base/input/units.ts';
 import { parseBoolean } from '../../../base/input/words.ts';
-import type { JsonObject } from '../../../base/json.ts';
 import { addValueKind } from '../../command/values.ts';
 
 /** Splits `a=1,b,"c=x,y"` into pairs; the value of a field without `=` is undefined. */
@@ -26,12 +35,12 @@ function invalidValue(key: string, value: string): CommandError {
 const maxPort = 65535;
 
 /** Parses `--publish`: `8080:80/tcp`, `9000-9001:90-91`, `published=…,target=…,mode=host`. */
-export function parsePorts(text: string): JsonObject[] {
+export function parsePorts(text: string): PortConfig[] {
   return text.includes('=') ? [longPort(text)] : shortPorts(text);
 }
 
-function longPort(text: string): JsonObject {
-  const port: JsonObject = { Protocol: 'tcp', TargetPort: 0, PublishMode: 'ingress' };
+function longPort(text: string): PortConfig {
+  const port: PortConfig = { Protocol: 'tcp', TargetPort: 0, PublishMode: 'ingress' };
   for (const [key, value] of csvFields(text)) {
     if (value === undefined) throw new CommandError(`invalid field ${key}`);
     if (key === 'protocol') {
@@ -52,7 +61,7 @@ function longPort(text: string): JsonObject {
 
 const isPort = (text: string) => /^\d+$/.test(text) && Number(text) <= maxPort;
 
-function shortPorts(text: string): JsonObject[] {
+function shortPorts(text: string): PortConfig[] {
   const [ports = '', protocol = 'tcp', ...rest] = text.split('/');
   if (rest.length > 0 || !['tcp', 'udp', 'sctp'].includes(protocol.toLowerCase())) {
     throw new CommandError(`invalid proto: ${[protocol, ...rest].join('/')}`);
@@ -83,25 +92,14 @@ function portRange(text: string, what: string): number[] {
 }
 
 /** Parses `--mount`. */
-export function parseMount(text: string): JsonObject {
-  const mount: JsonObject = { Type: 'volume' };
-  const part = (name: string): JsonObject => {
-    const object = (mount[name] ?? {}) as JsonObject;
-    mount[name] = object;
-    return object;
-  };
-  for (const [key, value] of csvFields(text)) setMountField(mount, part, key.toLowerCase(), value, key);
+export function parseMount(text: string): Mount {
+  const mount: Mount = { Type: 'volume' };
+  for (const [key, value] of csvFields(text)) setMountField(mount, key.toLowerCase(), value, key);
   checkMount(mount);
   return mount;
 }
 
-function setMountField(
-  mount: JsonObject,
-  part: (name: string) => JsonObject,
-  key: string,
-  given: string | undefined,
-  field: string,
-): void {
+function setMountField(mount: Mount, key: string, given: string | undefined, field: string): void {
   const flagKeys = ['readonly', 'ro', 'volume-nocopy', 'bind-nonrecursive', 'bind-create-src'];
   if (given === undefined && !flagKeys.includes(key))
     throw new CommandError(`invalid field '${field}' must be a key=value pair`);
@@ -115,7 +113,11 @@ function setMountField(
     const equals = value.indexOf('=');
     return equals < 0 ? [value, ''] : [value.slice(0, equals), value.slice(equals + 1)];
   };
-  const volume = () => part('VolumeOptions');
+  const volume = mount.VolumeOptions;
+  const driver = volume?.DriverConfig ?? {};
+  const setVolume = (options: Mount['VolumeOptions']) => {
+    mount.VolumeOptions = { ...volume, DriverConfig: driver, ...options };
+  };
   switch (key) {
     case 'type':
       mount.Type = value.toLowerCase();
@@ -137,65 +139,59 @@ function setMountField(
       mount.Consistency = value.toLowerCase();
       break;
     case 'bind-propagation':
-      part('BindOptions').Propagation = value.toLowerCase();
+      mount.BindOptions = { ...mount.BindOptions, Propagation: value.toLowerCase() };
       break;
     case 'bind-nonrecursive':
-      part('BindOptions').NonRecursive = flag();
+      mount.BindOptions = { ...mount.BindOptions, NonRecursive: flag() };
       break;
     case 'volume-nocopy':
-      volume().NoCopy = flag();
+      setVolume({ NoCopy: flag() });
       break;
     case 'volume-subpath':
-      volume().Subpath = value;
+      setVolume({ Subpath: value });
       break;
     case 'volume-label':
-      volume().Labels = { ...(volume().Labels as JsonObject | undefined), ...Object.fromEntries([pair()]) };
+      setVolume({ Labels: { ...volume?.Labels, ...Object.fromEntries([pair()]) } });
       break;
     case 'volume-driver':
-      volume().DriverConfig = { ...(volume().DriverConfig as JsonObject | undefined), Name: value };
+      setVolume({ DriverConfig: { ...driver, Name: value } });
       break;
-    case 'volume-opt': {
-      const driver = (volume().DriverConfig ?? {}) as JsonObject;
-      driver.Options = { ...(driver.Options as JsonObject | undefined), ...Object.fromEntries([pair()]) };
-      volume().DriverConfig = driver;
+    case 'volume-opt':
+      setVolume({ DriverConfig: { ...driver, Options: { ...driver.Options, ...Object.fromEntries([pair()]) } } });
       break;
-    }
     case 'tmpfs-size':
-      part('TmpfsOptions').SizeBytes = parseBytes(value);
+      mount.TmpfsOptions = { ...mount.TmpfsOptions, SizeBytes: parseBytes(value) };
       break;
     case 'tmpfs-mode':
       if (!/^[0-7]+$/.test(value)) throw invalidValue(key, value);
-      part('TmpfsOptions').Mode = Number.parseInt(value, 8);
+      mount.TmpfsOptions = { ...mount.TmpfsOptions, Mode: Number.parseInt(value, 8) };
       break;
     default:
       throw new CommandError(`unexpected key '${key}' in '${field}=${value}'`);
   }
 }
 
-function checkMount(mount: JsonObject): void {
+function checkMount(mount: Mount): void {
   if (mount.Type === '') throw new CommandError('type is required');
   if (!mount.Target) throw new CommandError('target is required');
-  const options = { BindOptions: 'bind', VolumeOptions: 'volume', TmpfsOptions: 'tmpfs' };
-  for (const [name, type] of Object.entries(options)) {
-    if (mount[name] && mount.Type !== type)
+  const options = { bind: mount.BindOptions, volume: mount.VolumeOptions, tmpfs: mount.TmpfsOptions };
+  for (const [type, given] of Object.entries(options)) {
+    if (given && mount.Type !== type)
       throw new CommandError(`cannot mix '${type}-*' options with mount type '${mount.Type}'`);
   }
-  if (mount.VolumeOptions && !(mount.VolumeOptions as JsonObject).DriverConfig)
-    (mount.VolumeOptions as JsonObject).DriverConfig = {};
 }
 
 /** Parses `--network`: a name, or `name=…,alias=…,driver-opt=k=v`. The target is still a name, not an ID. */
-export function parseNetwork(text: string): JsonObject {
+export function parseNetwork(text: string): NetworkAttachment {
   if (!text.includes('=')) return { Target: text };
-  const network: JsonObject = { Target: '' };
+  const network: NetworkAttachment = { Target: '' };
   for (const [key, value = ''] of csvFields(text)) {
     if (key === 'name') network.Target = value;
-    else if (key === 'alias')
-      network.Aliases = [...((network.Aliases as string[] | undefined) ?? []), value.toLowerCase()];
+    else if (key === 'alias') network.Aliases = [...(network.Aliases ?? []), value.toLowerCase()];
     else if (key === 'driver-opt') {
       const [name = '', ...rest] = value.split('=');
       if (rest.length === 0) throw new CommandError('invalid key value pair format in driver options');
-      network.DriverOpts = { ...(network.DriverOpts as JsonObject | undefined), [name]: rest.join('=') };
+      network.DriverOpts = { ...network.DriverOpts, [name]: rest.join('=') };
     } else throw new CommandError(`invalid field key ${key}`);
   }
   if (!network.Target) throw new CommandError('network name/id is not specified');
@@ -205,9 +201,9 @@ export function parseNetwork(text: string): JsonObject {
 /** Default mode of the file for a secret or config. */
 const fileMode = 0o444;
 
-/** Parses `--secret` or `--config`: a name, or `source=…,target=…,uid=…,gid=…,mode=…`. The ID is filled in later. */
-export function parseFileReference(text: string, kind: 'Secret' | 'Config'): JsonObject {
-  const file: JsonObject = { Name: '', UID: '0', GID: '0', Mode: fileMode };
+/** Parses `--secret` or `--config`: a name, or `source=…,target=…,uid=…,gid=…,mode=…`. */
+export function parseFileReference(text: string): { source: string; File: FileTarget } {
+  const file: FileTarget = { Name: '', UID: '0', GID: '0', Mode: fileMode };
   let source = '';
   const fields: [string, string | undefined][] = text.includes('=') ? csvFields(text) : [['source', text]];
   for (const [key, value] of fields) {
@@ -223,11 +219,11 @@ export function parseFileReference(text: string, kind: 'Secret' | 'Config'): Jso
   }
   if (source === '') throw new CommandError('source is required');
   if (file.Name === '') file.Name = source;
-  return { File: file, [`${kind}ID`]: '', [`${kind}Name`]: source };
+  return { source, File: file };
 }
 
 /** Parses `--ulimit`: `name=soft[:hard]`. */
-export function parseUlimit(text: string): JsonObject {
+export function parseUlimit(text: string): Ulimit {
   const match = /^([a-z]+)=(-?\d+)(?::(-?\d+))?$/.exec(text);
   if (!match) throw new CommandError(`invalid ulimit argument: ${text}`);
   const soft = Number(match[2]);
@@ -239,7 +235,7 @@ export function parseUlimit(text: string): JsonObject {
 }
 
 /** Parses `--placement-pref`: `spread=node.labels.rack`. */
-export function parsePreference(text: string): JsonObject {
+export function parsePreference(text: string): PlacementPreference {
   const [strategy, ...rest] = text.split('=');
   if (rest.length === 0) throw new CommandError(`placement preference must be of the format "<strategy>=<arg>"`);
   if (strategy !== 'spread')
@@ -257,13 +253,13 @@ export function hostLine(text: string): string {
 addValueKind('port', parsePorts);
 addValueKind('mount', parseMount);
 addValueKind('network', parseNetwork);
-addValueKind('secret', (text) => parseFileReference(text, 'Secret'));
-addValueKind('config', (text) => parseFileReference(text, 'Config'));
+addValueKind('secret', parseFileReference);
+addValueKind('config', parseFileReference);
 addValueKind('ulimit', parseUlimit);
 addValueKind('pref', parsePreference);
 
 /** Parses `--generic-resource`: `gpu=2` is an amount, `gpu=UUID` a named resource. */
-export function parseGenericResource(text: string): JsonObject {
+export function parseGenericResource(text: string): GenericResource {
   const [Kind = '', value = ''] = text.split('=', 2);
   if (!Kind || !value)
     throw new CommandError(`incorrect generic-resource ${text}: it should be of the form NAME=VALUE`);
@@ -273,13 +269,12 @@ export function parseGenericResource(text: string): JsonObject {
 }
 
 /** Parses `--credential-spec file://…`; the daemon rejects it with an explanation. */
-export function parseCredentialSpec(text: string): JsonObject {
-  const kinds: Readonly<Record<string, string>> = { config: 'Config', file: 'File', registry: 'Registry' };
-  const [scheme = '', value = ''] = text.split('://', 2);
-  const kind = kinds[scheme];
-  if (!kind)
-    throw new CommandError(
-      'invalid credential spec: value must be prefixed with "config://", "file://", or "registry://"',
-    );
-  return { [kind]: value };
+export function parseCredentialSpec(text: string): Privileges['CredentialSpec'] {
+  const [scheme, value = ''] = text.split('://', 2);
+  if (scheme === 'config') return { Config: value };
+  if (scheme === 'file') return { File: value };
+  if (scheme === 'registry') return { Registry: value };
+  throw new CommandError(
+    'invalid credential spec: value must be prefixed with "config://", "file://", or "registry://"',
+  );
 }

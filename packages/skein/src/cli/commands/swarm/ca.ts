@@ -2,7 +2,7 @@ import { createHash } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { CommandError } from '../../../base/command-error.ts';
-import { asList, asNumber, asObject, asText, at, type Json, type JsonObject } from '../../../base/json.ts';
+import type { CaConfig, SwarmNode, TlsInfo } from '../../../base/engine-api/index.ts';
 import { type Context, command } from '../../command/command.ts';
 import type { Flags } from '../../command/flags.ts';
 import { program } from '../../program.ts';
@@ -34,8 +34,8 @@ export const certificateAuthority = command(
       if (flags.on('detach')) return;
       await waitForRotation(context, flags.on('quiet'));
     }
-    const root = asText(at(await context.client.json('GET', '/swarm'), 'TLSInfo', 'TrustRoot'));
-    if (root === '') throw new CommandError('No CA information available');
+    const root = (await context.client.get('/swarm')).TLSInfo?.TrustRoot;
+    if (!root) throw new CommandError('No CA information available');
     context.out.write(`${root.trim()}\n`);
   },
 );
@@ -43,11 +43,11 @@ export const certificateAuthority = command(
 async function rotate(context: Context, flags: Flags): Promise<void> {
   const [certificate, key] = ['ca-cert', 'ca-key'].map((name) => readPem(flags.text(name)));
   await updateSwarm(context, (spec) => {
-    const authority = asObject(spec.CAConfig);
-    const root: JsonObject =
+    const authority = spec.CAConfig;
+    const root: CaConfig =
       certificate || key
         ? { SigningCACert: certificate ?? '', SigningCAKey: key ?? '' }
-        : { ForceRotate: asNumber(authority.ForceRotate) + 1 };
+        : { ForceRotate: BigInt(authority?.ForceRotate ?? 0) + 1n };
     return { ...spec, CAConfig: { ...authority, ...certificateSettings(flags, false), ...root } };
   });
 }
@@ -77,15 +77,17 @@ async function waitForRotation(context: Context, quiet: boolean): Promise<void> 
 
 /** @returns whether the rotation is complete. */
 async function showRotation({ client }: Context, board: ProgressBoard): Promise<boolean> {
-  const swarm = await client.json('GET', '/swarm');
-  const nodes = asList(await client.json('GET', '/nodes'));
-  const wanted = asObject(at(swarm, 'TLSInfo'));
-  const same = (node: Json, field: string) => at(node, 'Description', 'TLSInfo', field) === wanted[field];
+  const swarm = await client.get('/swarm');
+  const nodes = await client.list('/nodes');
+  const wanted = swarm.TLSInfo ?? {};
+  const same = (node: SwarmNode, field: keyof TlsInfo) => node.Description?.TLSInfo?.[field] === wanted[field];
   const certificates = nodes.filter((node) => same(node, 'CertIssuerPublicKey') && same(node, 'CertIssuerSubject'));
-  const isRotating = at(swarm, 'RootRotationInProgress') === true;
+  const isRotating = swarm.RootRotationInProgress;
   const roots = isRotating ? [] : nodes.filter((node) => same(node, 'TrustRoot'));
   if (!isRotating) {
-    const digest = createHash('sha256').update(asText(wanted.TrustRoot)).digest('hex');
+    const digest = createHash('sha256')
+      .update(wanted.TrustRoot ?? '')
+      .digest('hex');
     board.show('desired root digest', `sha256:${digest}`);
   }
   board.show('rotated TLS certificates', `${certificates.length}/${nodes.length} nodes`);

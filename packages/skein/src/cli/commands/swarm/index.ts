@@ -1,6 +1,6 @@
 import { isIPv6 } from 'node:net';
 import { CommandError } from '../../../base/command-error.ts';
-import { asText, at, type JsonObject } from '../../../base/json.ts';
+import type { SwarmInit } from '../../../base/engine-api/index.ts';
 import { type Context, command } from '../../command/command.ts';
 import type { Flags } from '../../command/flags.ts';
 import { program } from '../../program.ts';
@@ -27,32 +27,23 @@ const init = command(
   --listen-addr node-addr=0.0.0.0:2377     Listen address (format: "<ip|interface>[:port]")
   ${settingFlags}`,
   async (context, flags) => {
-    const nodeId = await context.client.json('POST', '/swarm/init', { body: initRequest(flags) });
+    const nodeId = await context.client.post('/swarm/init', { body: initRequest(flags) });
     if (flags.text('data-path') === 'wireguard') await requireWireguard(context);
-    context.out.write(`Swarm initialized: current node (${asText(nodeId)}) is now a manager.\n\n`);
-    await printJoinCommand(context, 'worker', asText(nodeId));
+    context.out.write(`Swarm initialized: current node (${nodeId}) is now a manager.\n\n`);
+    await printJoinCommand(context, 'worker', nodeId);
     if (flags.on('autolock')) await printUnlockKey(context);
   },
 );
 
 /** @throws CommandError if the daemon ignored `--data-path`, as dockerd and older versions of Skein do. */
 async function requireWireguard(context: Context): Promise<void> {
-  if (at(await context.client.json('GET', '/swarm'), 'DataPath') === 'wireguard') return;
+  if ((await context.client.get('/swarm')).DataPath === 'wireguard') return;
   throw new CommandError(
     'the swarm was initialized without WireGuard, because this daemon does not support it: install the current Skein, and create the swarm again',
   );
 }
 
-function initRequest(flags: Flags): JsonObject {
-  const spec = {
-    Labels: null,
-    Orchestration: {},
-    Raft: {},
-    Dispatcher: {},
-    CAConfig: {},
-    EncryptionConfig: {},
-    TaskDefaults: {},
-  };
+function initRequest(flags: Flags): SwarmInit {
   return {
     ListenAddr: listenAddress(flags),
     AdvertiseAddr: flags.text('advertise-addr'),
@@ -60,7 +51,7 @@ function initRequest(flags: Flags): JsonObject {
     DataPathPort: flags.number('data-path-port'),
     DataPath: flags.text('data-path'),
     ForceNewCluster: flags.on('force-new-cluster'),
-    Spec: applySettings(spec, flags, true),
+    Spec: applySettings({ Labels: null, TaskDefaults: {} }, flags, true),
     AutoLockManagers: flags.on('autolock'),
     Availability: flags.text('availability'),
     DefaultAddrPool: flags.list('default-addr-pool'),
@@ -76,13 +67,13 @@ function listenAddress(flags: Flags): string {
 }
 
 async function printJoinCommand(context: Context, role: 'worker' | 'manager', ownId?: string): Promise<void> {
-  const id = ownId ?? asText(at(await context.client.json('GET', '/info'), 'Swarm', 'NodeID'));
+  const id = ownId ?? (await context.client.get('/info')).Swarm?.NodeID ?? '';
   const [swarm, node] = await Promise.all([
-    context.client.json('GET', '/swarm'),
-    context.client.json('GET', `/nodes/${encodeURIComponent(id)}`),
+    context.client.get('/swarm'),
+    context.client.get(`/nodes/${encodeURIComponent(id)}`),
   ]);
-  const token = asText(at(swarm, 'JoinTokens', role === 'worker' ? 'Worker' : 'Manager'));
-  const address = asText(at(node, 'ManagerStatus', 'Addr'));
+  const token = swarm.JoinTokens?.[role === 'worker' ? 'Worker' : 'Manager'] ?? '';
+  const address = node.ManagerStatus?.Addr ?? '';
   context.out.write(`To add a ${role} to this swarm, run the following command:\n\n`);
   context.out.write(`    ${program} swarm join --token ${token} ${address}\n\n`);
 }
@@ -98,7 +89,7 @@ const join = command(
   --token string                        Token for entry into the swarm
   `,
   async (context, flags, [remote = '']) => {
-    await context.client.text('POST', '/swarm/join', {
+    await context.client.send('/swarm/join', {
       body: {
         ListenAddr: listenAddress(flags),
         AdvertiseAddr: flags.text('advertise-addr'),
@@ -108,8 +99,8 @@ const join = command(
         Availability: flags.text('availability'),
       },
     });
-    const info = await context.client.json('GET', '/info');
-    const role = at(info, 'Swarm', 'ControlAvailable') === true ? 'manager' : 'worker';
+    const info = await context.client.get('/info');
+    const role = info.Swarm?.ControlAvailable ? 'manager' : 'worker';
     context.out.write(`This node joined a swarm as a ${role}.\n`);
   },
 );
@@ -129,8 +120,8 @@ const joinToken = command(
       if (!flags.on('quiet')) context.out.write(`Successfully rotated ${role} join token.\n\n`);
     }
     if (!flags.on('quiet')) return await printJoinCommand(context, role);
-    const swarm = await context.client.json('GET', '/swarm');
-    context.out.write(`${asText(at(swarm, 'JoinTokens', role === 'worker' ? 'Worker' : 'Manager'))}\n`);
+    const swarm = await context.client.get('/swarm');
+    context.out.write(`${swarm.JoinTokens?.[role === 'worker' ? 'Worker' : 'Manager'] ?? ''}\n`);
   },
 );
 
@@ -139,7 +130,7 @@ const leave = command(
   'Leave the swarm',
   '-f, --force  Force this node to leave the swarm, ignoring warnings',
   async (context, flags) => {
-    await context.client.text('POST', '/swarm/leave', { query: { force: flags.on('force') } });
+    await context.client.send('/swarm/leave', { query: { force: flags.on('force') } });
     context.out.write('Node left the swarm.\n');
   },
 );

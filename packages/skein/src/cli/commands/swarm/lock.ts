@@ -1,13 +1,12 @@
 import { createInterface } from 'node:readline';
 import { Writable } from 'node:stream';
 import { CommandError } from '../../../base/command-error.ts';
-import { asText, at } from '../../../base/json.ts';
 import { type Context, command } from '../../command/command.ts';
 import { program } from '../../program.ts';
 import { updateSwarm } from './settings.ts';
 
 export async function printUnlockKey(context: Context): Promise<void> {
-  const key = asText(at(await context.client.json('GET', '/swarm/unlockkey'), 'UnlockKey'));
+  const key = (await context.client.get('/swarm/unlockkey')).UnlockKey ?? '';
   context.out.write(
     `To unlock a swarm manager after it restarts, run the \`${program} swarm unlock\`\ncommand and provide the following key:\n\n` +
       `    ${key}\n\nRemember to store this key in a password manager, since without it you\nwill not be able to restart the manager.\n`,
@@ -26,7 +25,7 @@ export const unlockKey = command(
       await updateSwarm(context, (spec) => spec, { rotateManagerUnlockKey: true });
       if (!flags.on('quiet')) context.out.write('Successfully rotated manager unlock key.\n\n');
     }
-    const key = asText(at(await context.client.json('GET', '/swarm/unlockkey'), 'UnlockKey'));
+    const key = (await context.client.get('/swarm/unlockkey')).UnlockKey ?? '';
     if (key === '') throw new CommandError('no unlock key is set');
     if (flags.on('quiet')) context.out.write(`${key}\n`);
     else await printUnlockKey(context);
@@ -35,11 +34,11 @@ export const unlockKey = command(
 
 export const unlock = command('unlock', 'Unlock swarm', '', async (context) => {
   const key = await askForKey(context);
-  await context.client.text('POST', '/swarm/unlock', { body: { UnlockKey: key } });
+  await context.client.send('/swarm/unlock', { body: { UnlockKey: key } });
 });
 
 async function askForKey(context: Context): Promise<string> {
-  const state = asText(at(await context.client.json('GET', '/info'), 'Swarm', 'LocalNodeState'));
+  const state = (await context.client.get('/info')).Swarm?.LocalNodeState;
   if (state === 'inactive') throw new CommandError('Error: This node is not part of a swarm');
   if (state !== 'locked') throw new CommandError('Error: swarm is not locked');
   return await readUnlockKey(context, 'no unlock key was entered');

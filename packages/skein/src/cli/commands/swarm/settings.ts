@@ -1,8 +1,9 @@
 import { CommandError } from '../../../base/command-error.ts';
+import type { CaConfig, ExternalCa, SwarmSpec } from '../../../base/engine-api/index.ts';
 import { parseDuration } from '../../../base/input/units.ts';
-import { asNumber, asObject, at, type Json, type JsonObject } from '../../../base/json.ts';
 import type { Context } from '../../command/command.ts';
 import type { Flags } from '../../command/flags.ts';
+import { givenFlags, withChanges } from '../../command/given.ts';
 
 /** The flags of `init` and `update` for the swarm's spec. */
 export const settingFlags = `
@@ -16,30 +17,31 @@ export const settingFlags = `
 `;
 
 /** Copies the given settings into a swarm's spec; with `withDefaults` (`init`) also those not given. */
-export function applySettings(spec: JsonObject, flags: Flags, withDefaults: boolean): JsonObject {
-  const next = structuredClone(spec);
-  const put = (flag: string, section: string, field: string, value: () => Json) => {
-    if (withDefaults || flags.changed(flag)) next[section] = { ...asObject(next[section]), [field]: value() };
+export function applySettings(spec: SwarmSpec, flags: Flags, withDefaults: boolean): SwarmSpec {
+  const { number, duration, on } = givenFlags(flags, (name) => withDefaults || flags.changed(name));
+  return {
+    ...spec,
+    Orchestration: withChanges(spec.Orchestration, { TaskHistoryRetentionLimit: number('task-history-limit') }),
+    Dispatcher: withChanges(spec.Dispatcher, { HeartbeatPeriod: duration('dispatcher-heartbeat') }),
+    Raft: withChanges(spec.Raft, {
+      KeepOldSnapshots: number('max-snapshots'),
+      SnapshotInterval: number('snapshot-interval'),
+    }),
+    EncryptionConfig: withChanges(spec.EncryptionConfig, { AutoLockManagers: on('autolock') }),
+    CAConfig: { ...spec.CAConfig, ...certificateSettings(flags, withDefaults) },
   };
-  put('task-history-limit', 'Orchestration', 'TaskHistoryRetentionLimit', () => flags.number('task-history-limit'));
-  put('dispatcher-heartbeat', 'Dispatcher', 'HeartbeatPeriod', () => parseDuration(flags.text('dispatcher-heartbeat')));
-  put('max-snapshots', 'Raft', 'KeepOldSnapshots', () => flags.number('max-snapshots'));
-  put('snapshot-interval', 'Raft', 'SnapshotInterval', () => flags.number('snapshot-interval'));
-  put('autolock', 'EncryptionConfig', 'AutoLockManagers', () => flags.on('autolock'));
-  next.CAConfig = { ...asObject(next.CAConfig), ...certificateSettings(flags, withDefaults) };
-  return next;
 }
 
 /** @returns the settings of certificates that the flags give; with `withDefaults` also the validity period if not given. */
-export function certificateSettings(flags: Flags, withDefaults: boolean): JsonObject {
-  const settings: JsonObject = {};
+export function certificateSettings(flags: Flags, withDefaults: boolean): CaConfig {
+  const settings: CaConfig = {};
   if (withDefaults || flags.changed('cert-expiry')) settings.NodeCertExpiry = parseDuration(flags.text('cert-expiry'));
   if (flags.changed('external-ca')) settings.ExternalCAs = flags.list('external-ca').map(externalAuthority);
   return settings;
 }
 
 /** Parses `protocol=cfssl,url=https://…[,cacert=file]`. The certificate is not read. */
-function externalAuthority(text: string): Json {
+function externalAuthority(text: string): ExternalCa {
   const fields = Object.fromEntries(text.split(',').map((part) => part.split('=', 2)));
   if (!fields.protocol || !fields.url) {
     throw new CommandError(`invalid external CA ${JSON.stringify(text)}: "protocol" and "url" are required`);
@@ -50,12 +52,12 @@ function externalAuthority(text: string): Json {
 /** Changes the swarm's spec. The update fails if the spec has changed since it was read. */
 export async function updateSwarm(
   context: Context,
-  change: (spec: JsonObject) => JsonObject,
+  change: (spec: SwarmSpec) => SwarmSpec,
   query: Record<string, boolean> = {},
 ): Promise<void> {
-  const swarm = await context.client.json('GET', '/swarm');
-  await context.client.text('POST', '/swarm/update', {
-    query: { version: asNumber(at(swarm, 'Version', 'Index')), ...query },
-    body: change(asObject(at(swarm, 'Spec'))),
+  const swarm = await context.client.get('/swarm');
+  await context.client.send('/swarm/update', {
+    query: { version: swarm.Version?.Index ?? 0, ...query },
+    body: change(swarm.Spec ?? {}),
   });
 }

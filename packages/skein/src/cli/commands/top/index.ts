@@ -1,15 +1,15 @@
 /** `skein top` without a container: the traffic of the cluster, as a page that follows it. */
+
 import { createInterface } from 'node:readline';
 import type { Readable, Writable } from 'node:stream';
 import { CommandError } from '../../../base/command-error.ts';
 import { errorText } from '../../../base/index.ts';
-import { asObject, parseJson } from '../../../base/json.ts';
-import type { DoctorReport } from '../../../observe/doctor/index.ts';
+import { parseExactJson } from '../../../base/json-text.ts';
 import type { FlowsUpdate } from '../../../observe/traffic/types.ts';
 import type { Context } from '../../command/command.ts';
 import { printableData, verbatim } from '../../output/terminal.ts';
 import { reportText } from '../doctor.ts';
-import { reportText as traceText } from '../trace.ts';
+import { runTrace, reportText as traceText } from '../trace.ts';
 import { type Action, type Data, keysIn, type Model, press, start, updateFlows } from './model.ts';
 import { draw, selectedOf } from './screen.ts';
 
@@ -86,7 +86,7 @@ class Screen implements AsyncDisposable {
   }
 
   #take(name: string, text: string): void {
-    const value = printableData(asObject(parseJson(text))) as unknown;
+    const value = printableData(parseExactJson(text));
     if (name === 'cluster') this.#data = { ...this.#data, cluster: value as Data['cluster'] };
     if (name === 'findings') this.#data = { ...this.#data, ...(value as Pick<Data, 'findings'>) };
     if (name === 'flows') {
@@ -119,14 +119,9 @@ class Screen implements AsyncDisposable {
     const { signal } = this.#closed;
     try {
       const text = isDoctor
-        ? reportText((await client.json('POST', '/skein/doctor', { body: {}, signal })) as unknown as DoctorReport)
+        ? reportText(JSON.parse(await client.text('POST', '/skein/doctor', { body: {}, signal })))
         : traceText(
-            asObject(
-              await client.json('POST', '/skein/trace', {
-                body: { source: action.client, target: action.server, port: action.port },
-                signal,
-              }),
-            ),
+            await runTrace(client, { source: action.client, target: action.server, port: action.port }, signal),
           );
       this.#show(title, text);
     } catch (error) {
