@@ -53,7 +53,7 @@ process.on('SIGTERM', () => { console.log(JSON.stringify([...open].sort())); pro
 
 test('published ports and balancing follow the labels of their services', async (context) => {
   await using cluster = await Cluster.start('publishing', 3, { managers: 1 });
-  await changeVersion(cluster, 'node3', '6ed207d');
+  await changeVersion(cluster, 'node3', '0.1.0');
   for (const [host, address] of Object.entries(ipv6))
     shell(cluster, host, `ip address add ${address}/64 dev eth0 nodad`);
   shell(
@@ -128,7 +128,7 @@ test('published ports and balancing follow the labels of their services', async 
     assert.equal(await answers('node2', '127.0.0.1', 8080), 'node2');
     await cluster.lab.startDaemon('node2');
     await assertOpenInside();
-    for (const host of ['node2', 'node1']) await changeVersion(cluster, host, '6ed207d');
+    for (const host of ['node2', 'node1']) await changeVersion(cluster, host, '0.1.0');
     await closes('node2', '127.0.0.1', 8080);
     await eventually(
       'the earlier manager is refused',

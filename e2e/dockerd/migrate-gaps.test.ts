@@ -20,7 +20,7 @@ const slowStop = `trap 'trap "" TERM; if [ -e /data/slow ]; then rm /data/slow; 
 while :; do sleep 0.2; done`;
 
 test('skein migrate names what is missing, and completes the work when it is repeated', async (context) => {
-  const release = releaseBinary('d81713e');
+  const release = releaseBinary('0.2.0');
   await using swarm = await MigratingSwarm.start('migrate-gaps', 1, 1, chosenDockerd('28'), [
     chosenImageStore('classic'),
   ]);

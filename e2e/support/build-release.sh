@@ -1,8 +1,9 @@
 #!/bin/sh
-# build-release.sh COMMIT TARGET: builds an earlier commit, and keeps its bundle and its Debian package in TARGET.
+# build-release.sh COMMIT TARGET PART: builds an earlier commit, and keeps its bundle in TARGET. PART is bin/skein,
+# or skein.deb for the Debian package as well.
 set -eu
-commit=$1 target=$2
-[ ! -e "$target" ] || exit 0
+commit=$1 target=$2 part=$3
+[ ! -e "$target/$part" ] || exit 0
 root=$(realpath "$(dirname "$0")/../..")
 PATH="$root/node_modules/.bin:$PATH"
 # Node runs no TypeScript below node_modules, where TARGET is.
@@ -20,13 +21,19 @@ for workspace in packages/*; do
   ln -s "../../$workspace" node_modules/@skein/
   [ ! -d "$root/$workspace/node_modules" ] || ln -s "$root/$workspace/node_modules" "$workspace/"
 done
-node scripts/build.ts --bundle-only
 
-rm -rf "$target.new"
-mkdir "$target.new"
-cp -a packages/skein/bin packages/skein/dist packages/skein/package.json "$target.new"
-if [ -d packaging ]; then
-  DPKG_DEB_COMPRESSOR_TYPE=none node --conditions=source packaging/build.ts "$(dpkg --print-architecture)"
-  mv dist/*.deb "$target.new/skein.deb"
+if [ -e "$target" ]; then
+  cp -a "$target/dist" packages/skein
+else
+  node scripts/build.ts --bundle-only
+  rm -rf "$target.new"
+  mkdir "$target.new"
+  cp -a packages/skein/bin packages/skein/dist packages/skein/package.json "$target.new"
+  mv "$target.new" "$target"
 fi
-mv "$target.new" "$target"
+
+if [ "$part" = skein.deb ]; then
+  DPKG_DEB_COMPRESSOR_TYPE=none node --conditions=source packaging/build.ts "$(dpkg --print-architecture)"
+  mv dist/*.deb "$target/skein.deb.new"
+  mv "$target/skein.deb.new" "$target/skein.deb"
+fi

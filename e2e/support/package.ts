@@ -1,16 +1,23 @@
-/** Builds the Debian package. */
+/** Builds the Debian package, once for each build of the program. */
 import { execFileSync } from 'node:child_process';
-import { resolve } from 'node:path';
+import { mkdirSync } from 'node:fs';
+import { join, resolve } from 'node:path';
 
 const root = resolve(import.meta.dirname, '../..');
 const architecture = process.arch === 'arm64' ? 'arm64' : 'amd64';
 
+/** `$0` is the package. The rename lets another test go on reading the one before. */
+const script = `
+if [ -e "$0" ] && [ -z "$(find packaging packages/skein/bin packages/skein/dist -newer "$0")" ]; then exit; fi
+built=$(DPKG_DEB_COMPRESSOR_TYPE=none "$1" --conditions=source packaging/build.ts ${architecture})
+mv "$(echo "$built" | tail -n 1)" "$0"`;
+
 /** @returns the package's file. */
 export function buildPackage(): string {
-  const output = execFileSync(process.execPath, ['--conditions=source', 'packaging/build.ts', architecture], {
-    cwd: root,
-    encoding: 'utf8',
-    env: { ...process.env, DPKG_DEB_COMPRESSOR_TYPE: 'none' },
-  });
-  return output.trim().split('\n').at(-1) ?? '';
+  const folder = join(root, 'dist/test');
+  mkdirSync(folder, { recursive: true });
+  const file = join(folder, 'skein.deb');
+  // Several test files may ask at once.
+  execFileSync('flock', [`${file}.lock`, 'sh', '-ec', script, file, process.execPath], { cwd: root, encoding: 'utf8' });
+  return file;
 }

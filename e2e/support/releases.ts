@@ -6,24 +6,24 @@ import { join, resolve } from 'node:path';
 const root = resolve(import.meta.dirname, '../..');
 const cache = join(root, 'node_modules/.cache/releases');
 
-/** The commit of a release. */
-export type Release = '1eadc96' | '6ed207d' | 'd81713e';
+const commits = { preview: '1eadc96', '0.1.0': '6ed207d', '0.2.0': 'd81713e' } as const;
+export type Release = keyof typeof commits;
 
-/** Builds a release, unless an earlier run did. @returns its directory. */
-function buildRelease(release: Release): string {
-  if (spawnSync('git', ['cat-file', '-e', `${release}^{commit}`], { cwd: root }).status !== 0)
-    throw new Error(`this test builds commit ${release}, which this clone lacks: run "git fetch --unshallow"`);
+/** Builds a part of a release, unless an earlier run did. @returns its path. */
+function build(release: Release, part: 'bin/skein' | 'skein.deb'): string {
+  const commit = commits[release];
+  if (spawnSync('git', ['cat-file', '-e', `${commit}^{commit}`], { cwd: root }).status !== 0)
+    throw new Error(`this test builds commit ${commit}, which this clone lacks: run "git fetch --unshallow"`);
   mkdirSync(cache, { recursive: true });
-  const target = join(cache, release);
+  const target = join(cache, commit);
   // Several test files may ask at once.
   const script = join(import.meta.dirname, 'build-release.sh');
-  execFileSync('flock', [`${target}.lock`, 'sh', script, release, target], { encoding: 'utf8' });
-  return target;
+  execFileSync('flock', [`${target}.lock`, 'sh', script, commit, target, part], { encoding: 'utf8' });
+  return join(target, part);
 }
 
 /** @returns the command `skein` of a release. */
-export const releaseBinary = (release: Release): string => join(buildRelease(release), 'bin/skein');
+export const releaseBinary = (release: Release): string => build(release, 'bin/skein');
 
-/** @returns the Debian package of a release. The first one had none. */
-export const releasePackage = (release: Exclude<Release, '1eadc96'>): string =>
-  join(buildRelease(release), 'skein.deb');
+/** @returns the Debian package of a release. The preview had none. */
+export const releasePackage = (release: Exclude<Release, 'preview'>): string => build(release, 'skein.deb');

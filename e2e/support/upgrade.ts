@@ -14,7 +14,7 @@ export type Version = Release | 'current';
 /** The limit of every wait. */
 export const patienceMs = 90_000;
 
-/** Runs `$0` without the two flags of a lab's daemons that commit 1eadc96 does not know. */
+/** Runs `$0` without the two flags of a lab's daemons that the preview does not know. */
 const withoutLaterFlags = `
 for word; do
   shift
@@ -26,7 +26,7 @@ exec "$0" "$@"`;
 /** @returns the command with which a lab starts this version. */
 export function commandOf(version: Version): string[] {
   if (version === 'current') return [skeinBinary];
-  return [...(version === '1eadc96' ? ['sh', '-c', withoutLaterFlags] : []), releaseBinary(version)];
+  return [...(version === 'preview' ? ['sh', '-c', withoutLaterFlags] : []), releaseBinary(version)];
 }
 
 /** Replaces the host's daemon. @throws SkeinError with the end of the log if the new one does not start. */

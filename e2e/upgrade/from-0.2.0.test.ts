@@ -1,12 +1,14 @@
-/** Two managers of commit d81713e are upgraded, and one goes back. Connections stay open, and so does the API's socket. */
+/** Two managers of 0.2.0 are upgraded. Connections stay open, and so does the API's socket. In the long form, one goes back. */
+
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { isLong } from '../../packages/skein/src/base/testing.ts';
 import { Cluster } from '../support/cluster.ts';
 import { commandOf, shell, type Version } from '../support/upgrade.ts';
 import { assertServiceUpdates, startWorkload, watchManagers } from '../support/upgrade-workload.ts';
 
-test('a swarm of d81713e is upgraded', async (context) => {
-  const options = { skein: commandOf('d81713e'), managers: 2, profile: 'jumbo' } as const;
+test('a swarm of 0.2.0 is upgraded', async (context) => {
+  const options = { skein: commandOf('0.2.0'), managers: 2, profile: 'jumbo' } as const;
   await using cluster = await Cluster.start('upgrade-third', 2, options);
   await startWorkload(cluster);
   const assertChanges = await watchManagers(cluster);
@@ -22,7 +24,7 @@ test('a swarm of d81713e is upgraded', async (context) => {
   for (const host of ['node1', 'node2'])
     await context.test(`${host} is upgraded`, () => assertKeepsSocket(host, 'current'));
 
-  await context.test('a new network has the jumbo frames of 6ed207d only with the option', () => {
+  await context.test('a new network has the jumbo frames of 0.1.0 only with the option', () => {
     const mtuWith = (name: string, option: string): string =>
       shell(
         cluster,
@@ -35,6 +37,7 @@ test('a swarm of d81713e is upgraded', async (context) => {
     assert.equal(mtuWith('jumbo', '--opt com.docker.network.driver.mtu=9001'), '8951');
   });
 
-  await context.test('node2 goes back with containers of the new version', () => assertKeepsSocket('node2', 'd81713e'));
-  await context.test('both versions update the old service together', () => assertServiceUpdates(cluster));
+  if (isLong)
+    await context.test('node2 goes back with containers of the new version', () => assertKeepsSocket('node2', '0.2.0'));
+  await context.test('the old service can be updated', () => assertServiceUpdates(cluster));
 });

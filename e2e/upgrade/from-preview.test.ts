@@ -1,8 +1,10 @@
-/** A swarm of the first release, commit 1eadc96, is upgraded. Each host takes another way. */
+/** A swarm of the preview is upgraded. Each host takes another way, and the long form has two more hosts. */
+
 import assert from 'node:assert/strict';
 import { existsSync, mkdirSync, readFileSync, renameSync, rmdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
+import { isLong } from '../../packages/skein/src/base/testing.ts';
 import { digestOf } from '../../packages/skein/src/runtime/container/images/manifest.ts';
 import { busyboxArchive, tarOf } from '../../packages/skein/src/runtime/container/testing/image.ts';
 import { Cluster, eventually } from '../support/cluster.ts';
@@ -47,8 +49,11 @@ async function layeredImage(): Promise<Buffer> {
   return await tarOf({ bottom, top, config, 'manifest.json': JSON.stringify(manifest) });
 }
 
-test('a swarm of 1eadc96 is upgraded', async (context) => {
-  await using cluster = await Cluster.start('upgrade-first', 4, { skein: commandOf('1eadc96'), managers: 1 });
+test('a swarm of the preview is upgraded', async (context) => {
+  await using cluster = await Cluster.start('upgrade-first', isLong ? 4 : 2, {
+    skein: commandOf('preview'),
+    managers: 1,
+  });
   const dataOf = (host: string): string => cluster.lab.host(host).paths.data;
   await startWorkload(cluster);
   shell(cluster, 'node1', otherModes);
@@ -70,7 +75,7 @@ test('a swarm of 1eadc96 is upgraded', async (context) => {
     const state = `nft --stateless list ruleset; ip -br link; ls /run/skein/netns
       find ${dataOf(host)} -name containerd -prune -o -type f -exec sha256sum {} + | sort`;
     const before = shell(cluster, host, state);
-    await assert.rejects(changeVersion(cluster, host, '1eadc96'), /Install the newer version again/);
+    await assert.rejects(changeVersion(cluster, host, 'preview'), /Install the newer version again/);
     assert.equal(shell(cluster, host, state), before);
   }
 
@@ -103,32 +108,35 @@ test('a swarm of 1eadc96 is upgraded', async (context) => {
     });
   });
 
-  await context.test('1eadc96 refuses the data of the upgraded manager before it changes anything', async () => {
-    await assertRefusesDowngrade('node1');
-    await changeVersion(cluster, 'node1', 'current');
-    await assertConnected();
-  });
+  if (isLong)
+    await context.test('the preview refuses the data of the upgraded manager before it changes anything', async () => {
+      await assertRefusesDowngrade('node1');
+      await changeVersion(cluster, 'node1', 'current');
+      await assertConnected();
+    });
 
-  await context.test('a host is upgraded after a power loss', async () => {
-    killHost(cluster, 'node3');
-    shell(cluster, 'node3', loseKernelState);
-    await changeVersion(cluster, 'node3', 'current');
-    await assertServes(cluster, 'node3');
-    assertKeepsData(cluster, 'node3');
-  });
+  if (isLong)
+    await context.test('a host is upgraded after a power loss', async () => {
+      killHost(cluster, 'node3');
+      shell(cluster, 'node3', loseKernelState);
+      await changeVersion(cluster, 'node3', 'current');
+      await assertServes(cluster, 'node3');
+      assertKeepsData(cluster, 'node3');
+    });
 
-  await context.test('containers that 6ed207d has cut off are connected again', async () => {
-    await changeVersion(cluster, 'node4', '6ed207d');
-    assert.doesNotMatch(shell(cluster, 'node4', 'docker network ls'), /user/);
-    const record = join(
-      dataOf('node4'),
-      `sandbox/${shell(cluster, 'node4', 'docker ps -q --no-trunc -f name=^echo')}.json`,
-    );
-    await eventually('6ed207d connects an empty namespace for the task', () => existsSync(record), patienceMs);
-    await changeVersion(cluster, 'node4', 'current');
-    await assertServes(cluster, 'node4');
-    assertKeepsData(cluster, 'node4');
-  });
+  if (isLong)
+    await context.test('containers that 0.1.0 has cut off are connected again', async () => {
+      await changeVersion(cluster, 'node4', '0.1.0');
+      assert.doesNotMatch(shell(cluster, 'node4', 'docker network ls'), /user/);
+      const record = join(
+        dataOf('node4'),
+        `sandbox/${shell(cluster, 'node4', 'docker ps -q --no-trunc -f name=^echo')}.json`,
+      );
+      await eventually('0.1.0 connects an empty namespace for the task', () => existsSync(record), patienceMs);
+      await changeVersion(cluster, 'node4', 'current');
+      await assertServes(cluster, 'node4');
+      assertKeepsData(cluster, 'node4');
+    });
 
   await context.test('the doctor finds nothing, and the old service can be updated', async () => {
     await assertHealthy(cluster.lab, []);
@@ -147,5 +155,5 @@ test('a swarm of 1eadc96 is upgraded', async (context) => {
     assert.equal(shell(cluster, 'node1', "docker run --rm built sh -c 'echo $BUILT $(cat /tmp/*)'"), 'yes new');
   });
 
-  await context.test('the story plays', () => assertStoryPlays(cluster));
+  if (isLong) await context.test('the story plays', () => assertStoryPlays(cluster));
 });

@@ -1,4 +1,4 @@
-/** Installs Skein outside the checkout in each documented way, and lets it run a lab. Run it with `npm run test:packages`. */
+/** Installs Skein outside the checkout in each documented way, and lets it run a lab. Run it with `npm run test:long packages`. */
 import assert from 'node:assert/strict';
 import { execFileSync, spawnSync } from 'node:child_process';
 import { globSync, mkdtempDisposableSync, readFileSync } from 'node:fs';
@@ -80,9 +80,9 @@ test('the Debian package has all licences, passes lintian, and its command works
   await pingAcrossHosts(join(tree.path, 'usr/bin/skein'));
 });
 
-test('two servers change between the packages of d81713e and of this version', async (context) => {
+test('two servers change between the packages of 0.2.0 and of this version', async (context) => {
   await using ethernet = new Ethernet();
-  const files = { ...(await buildServerFiles(ethernet.folder)), released: releasePackage('d81713e') };
+  const files = { ...(await buildServerFiles(ethernet.folder)), released: releasePackage('0.2.0') };
   const servers = [await ethernet.bootContainer(), await ethernet.bootContainer()] as const;
   await liveOnServers(servers, files, (line) => context.diagnostic(line));
 });

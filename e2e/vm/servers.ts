@@ -36,7 +36,7 @@ export interface Pace {
 
 /** Writes the files to a folder. */
 export async function buildServerFiles(folder: string): Promise<ServerFiles> {
-  const files = { current: buildPackage(), released: releasePackage('6ed207d'), image: join(folder, 'ubuntu.tar') };
+  const files = { current: buildPackage(), released: releasePackage('0.1.0'), image: join(folder, 'ubuntu.tar') };
   await writeUbuntuRootfs(files.image);
   return files;
 }
