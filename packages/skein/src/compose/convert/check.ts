@@ -4,16 +4,22 @@ import { serviceSpec } from './service.ts';
 
 /** Finds the errors of a deployment that need no daemon to be found. @throws CommandError */
 export function checkServices(stack: Stack): void {
-  for (const [name, service] of Object.entries(stack.services)) {
-    try {
+  for (const [name, service] of Object.entries(stack.services))
+    inService(name, () => {
       serviceSpec(stack.name, name, stack);
       for (const kind of ['secret', 'config'] as const)
         for (const { source } of service[`${kind}s`] ?? [])
           if (!Object.hasOwn(stack[`${kind}s`], source))
             throw new CommandError(`undefined ${kind} ${JSON.stringify(source)}`);
-    } catch (error) {
-      if (!(error instanceof CommandError)) throw error;
-      throw new CommandError(`service ${name}: ${error.message}`, 1, { cause: error });
-    }
+    });
+}
+
+/** Runs `work`, and puts the name of a service before its errors. */
+export function inService<Result>(name: string, work: () => Result): Result {
+  try {
+    return work();
+  } catch (error) {
+    if (!(error instanceof CommandError)) throw error;
+    throw new CommandError(`service ${name}: ${error.message}`, 1, { cause: error });
   }
 }

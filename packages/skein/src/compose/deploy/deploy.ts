@@ -14,7 +14,6 @@ import { requirePortScopes } from './port-scopes.ts';
 import { describePlanned, type ImageOptions, type PlannedService, planServices, writePlanned } from './services.ts';
 import { remove, type Target } from './target.ts';
 import { Versions } from './versions.ts';
-import { waitForAll } from './wait.ts';
 
 export interface DeployOptions extends ImageOptions, Waiting {
   /** Removes the services that the files do not define. */
@@ -60,5 +59,5 @@ async function deployAtOnce(target: Target, plan: readonly PlannedService[], wai
   const failures = waiting.detach ? undefined : await Failures.watch(target, waiting, longPatienceMs);
   const ids: string[] = [];
   for (const service of plan) ids.push(await writePlanned(target, service));
-  if (failures) await waitForAll(target, ids, failures);
+  await failures?.waitForAll(ids);
 }

@@ -81,13 +81,26 @@ export class Failures {
     return new Failures(target, patienceMs, timeoutMs, new Set(ended.map(({ ID }) => ID)));
   }
 
-  /** For `Reporter.follow`. */
-  readonly observe = async (service: Service): Promise<void> => {
+  /** Waits for one service after the other, as docker does. @throws CommandError that names those that failed. */
+  async waitForAll(ids: readonly string[]): Promise<void> {
+    const errors: string[] = [];
+    for (const id of ids) {
+      try {
+        await this.#target.reporter.follow(id, (service) => this.#observe(service));
+      } catch (error) {
+        if (!(error instanceof CommandError)) throw error;
+        errors.push(`${id}: ${error.message}`);
+      }
+    }
+    if (errors.length > 0) throw new CommandError(errors.join('\n'));
+  }
+
+  async #observe(service: Service): Promise<void> {
     const tasks = await labelled(this.#target.client, '/tasks', this.#target.stack, [`service=${service.ID}`]);
     const problem = await this.check(service, tasks);
     if (problem !== undefined) throw new CommandError(problem);
     this.checkDeadline([nameOf(service)]);
-  };
+  }
 
   /** Reports each new error of a service's tasks once. @returns why more waiting is pointless, if it is. */
   async check(service: Service, tasks: readonly Task[]): Promise<string | undefined> {
@@ -140,12 +153,8 @@ export class Failures {
       this.#target.signal.throwIfAborted();
       return [`  Its log is unavailable: ${errorText(error)}`];
     }
-    return log === ''
-      ? []
-      : log
-          .trimEnd()
-          .split(/\r?\n/)
-          .map((line) => `  | ${line}`);
+    const lines = log === '' ? [] : log.trimEnd().split(/\r?\n/);
+    return lines.map((line) => `  | ${line}`);
   }
 }
 

@@ -6,7 +6,6 @@ import { byName, labelled, nameOf, networkNames } from '../stack-objects.ts';
 import { changesOf, deploymentOf, describe, isJob, latestDeployment } from './changes.ts';
 import { Failures, shortPatienceMs, type Waiting } from './failures.ts';
 import { failing, type Target, updateService } from './target.ts';
-import { waitForAll } from './wait.ts';
 
 export async function rollBackStack(target: Target, waiting: Waiting): Promise<void> {
   const { client, reporter, stack, isDryRun } = target;
@@ -26,8 +25,7 @@ export async function rollBackStack(target: Target, waiting: Waiting): Promise<v
     for (const change of changesOf(service.Spec, service.PreviousSpec, networks)) reporter.say(`  ${describe(change)}`);
     if (!isDryRun) await failing(`roll back service ${name}`, rollBack(target, service));
   }
-  const ids = services.map(({ ID }) => ID ?? '');
-  if (failures) await waitForAll(target, ids, failures);
+  await failures?.waitForAll(services.map(({ ID }) => ID ?? ''));
 }
 
 /** Without `--compose`, a deployment writes every service, and numbers none. */

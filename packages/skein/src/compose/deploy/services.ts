@@ -1,9 +1,8 @@
 /** Plans the services of a deployment, and writes them. */
 
-import { CommandError } from '../../base/command-error.ts';
 import type { Service, ServiceSpec } from '../../base/engine-api/index.ts';
-import { EngineError } from '../../base/engine-client/errors.ts';
 import { familiarImage, resolveDigest } from '../../base/engine-client/images.ts';
+import { inService } from '../convert/check.ts';
 import { imageLabel, serviceSpec } from '../convert/service.ts';
 import type { Stack } from '../read/load.ts';
 import { labelled, nameOf, networkNames } from '../stack-objects.ts';
@@ -55,7 +54,10 @@ function setImage({ TaskTemplate: task }: ServiceSpec, Image: string): void {
 
 /** @returns the services in the order of the file. Each is created or updated, as docker does. */
 export async function planServices(target: Target, stack: Stack, options: PlanOptions): Promise<PlannedService[]> {
-  const specs = Object.keys(stack.services).map((key) => ({ key, spec: specOf(stack, key, options) }));
+  const specs = Object.keys(stack.services).map((key) => ({
+    key,
+    spec: inService(key, () => specOf(stack, key, options)),
+  }));
   const services = await labelled(target.client, '/services', stack.name);
   const networks = await networkNames(target.client);
   const plan: PlannedService[] = [];
@@ -75,13 +77,8 @@ export async function planServices(target: Target, stack: Stack, options: PlanOp
 
 function specOf(stack: Stack, key: string, options: PlanOptions): ServiceSpec {
   const { secrets = [], configs = [] } = stack.services[key] ?? {};
-  try {
-    const references = { Secrets: options.secrets.references(secrets), Configs: options.configs.references(configs) };
-    return serviceSpec(stack.name, key, stack, references);
-  } catch (error) {
-    if (!(error instanceof CommandError) || error instanceof EngineError) throw error;
-    throw new CommandError(`service ${key}: ${error.message}`, 1, { cause: error });
-  }
+  const references = { Secrets: options.secrets.references(secrets), Configs: options.configs.references(configs) };
+  return serviceSpec(stack.name, key, stack, references);
 }
 
 /**

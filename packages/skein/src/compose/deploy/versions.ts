@@ -54,7 +54,6 @@ export class Versions {
   references(files: readonly FileReference[]): (SecretReference & ConfigReference)[] {
     const kind = this.#kind;
     const wanted = files.map(({ source, target, uid, gid, mode }) => {
-      if (!this.#declared[source]) throw new CommandError(`undefined ${kind} ${JSON.stringify(source)}`);
       const file = { Name: target || source, UID: uid || '0', GID: gid || '0', Mode: mode ?? fileMode };
       return { source, name: this.#firstName(source), file };
     });
