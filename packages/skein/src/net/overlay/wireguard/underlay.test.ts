@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { NetworkNamespace, PacketSocket, RouteSocket, udpSocketIn, Wireguard } from '@skein/netlink';
 import { silentLogger } from '../../../base/index.ts';
-import { reaches } from '../testing.ts';
+import { reaches } from '../../links/testing.ts';
 import type { TunnelSpec } from '../types.ts';
 import { tunnelNamespaceName, Underlay } from './underlay.ts';
 
