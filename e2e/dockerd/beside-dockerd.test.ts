@@ -2,21 +2,19 @@
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { eventually } from '../../packages/skein/src/base/testing.ts';
-import { chosenDockerd, unpacked } from '../support/dockerd.ts';
+import { eventually, isLong } from '../../packages/skein/src/base/testing.ts';
+import { unpacked } from '../support/dockerd.ts';
 import { buildPackage } from '../support/package.ts';
 import { writeUbuntuRootfs } from '../support/ubuntu.ts';
 import { Ethernet } from '../vm/ethernet.ts';
 
-test('containers of Skein and of dockerd reach the outside and answer it, also after dockerd restarts', async () => {
+async function runBeside(version: '20.10' | '26.1'): Promise<void> {
   await using ethernet = new Ethernet();
   const image = join(ethernet.folder, 'ubuntu.tar');
   await writeUbuntuRootfs(image);
-  const server = await ethernet.bootContainer();
-  const outside = await ethernet.bootContainer();
+  const [server, outside] = await Promise.all([ethernet.bootContainer(), ethernet.bootContainer()]);
   server.give(buildPackage(), 'skein.deb');
   server.give(image, 'ubuntu.tar');
-  const version = chosenDockerd('26.1');
   // Skein uses the installed containerd, so only dockerd's own programs are replaced.
   for (const program of version === '26.1' ? ['dockerd', 'docker-proxy'] : []) {
     server.give(join(unpacked, 'sbin', program), program);
@@ -28,7 +26,7 @@ test('containers of Skein and of dockerd reach the outside and answer it, also a
   const ports = { default: 8081, skein: 8082 };
   for (const [context, port] of Object.entries(ports)) {
     await server.run(`docker --context ${context} import /tmp/share/ubuntu.tar ubuntu`);
-    const container = `--name web --publish ${port}:80 ubuntu httpd -f -h /bin`;
+    const container = `--name web --publish ${port}:80 --stop-signal KILL ubuntu httpd -f -h /bin`;
     await server.run(`docker --context ${context} run --detach --restart always ${container}`);
   }
   const assertConnected = async (): Promise<void> => {
@@ -46,4 +44,8 @@ test('containers of Skein and of dockerd reach the outside and answer it, also a
   await assertConnected();
   await server.run('apt-get purge -y skein');
   assert.doesNotMatch(await server.run('iptables -S'), /SKEIN/);
-});
+}
+
+for (const version of isLong ? (['26.1', '20.10'] as const) : (['26.1'] as const))
+  test(`containers of Skein and of dockerd ${version} reach the outside and answer it, also after dockerd restarts`, () =>
+    runBeside(version));

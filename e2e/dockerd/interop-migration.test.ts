@@ -1,26 +1,17 @@
 /** Runs docs/operations/migration.md on a Docker swarm: each command as printed there. Around each move, it checks what must not change. */
+
 import assert from 'node:assert/strict';
-import { existsSync, mkdtempDisposableSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
-import { test } from 'node:test';
-import { writeStackImages } from '../faults/real-stack/images.ts';
+import { existsSync } from 'node:fs';
+import { type TestContext, test } from 'node:test';
+import { isLong } from '../../packages/skein/src/base/testing.ts';
 import { eventually } from '../support/cluster.ts';
-import { chosenDockerd, dockerdSocket } from '../support/dockerd.ts';
+import { type DockerdVersion, dockerdSocket } from '../support/dockerd.ts';
 import { followGuide } from '../support/guide.ts';
 import { MigratingSwarm } from '../support/migration.ts';
+import { type Database, postgres, textFile } from './migrate/databases.ts';
 
-const postgres = `chown nobody /data
-if [ ! -e /data/PG_VERSION ]; then
-  su -s /bin/sh nobody -c "PATH=$PATH; initdb -D /data -U shop --no-sync --no-locale -A password --pwfile /run/secrets/password"
-  echo 'host all all all password' >>/data/pg_hba.conf
-fi
-exec su -s /bin/sh nobody -c "PATH=$PATH; exec postgres -D /data -h '*' -k /tmp"`;
-
-async function deploy(swarm: MigratingSwarm): Promise<void> {
-  using directory = mkdtempDisposableSync(join(tmpdir(), 'skein-migration-'));
-  const images = await writeStackImages(directory.path);
-  for (const host of swarm.hosts) for (const archive of Object.values(images)) swarm.docker(host, `load -i ${archive}`);
+async function deploy(swarm: MigratingSwarm, database: Database): Promise<void> {
+  await database.loadImages(swarm);
   // dockerd's default gives a node 15 s, which four of them on a busy machine can miss.
   swarm.docker('node1', 'swarm update --dispatcher-heartbeat 10s');
   swarm.docker('node1', 'node update --label-add disk=ssd node4');
@@ -33,8 +24,11 @@ async function deploy(swarm: MigratingSwarm): Promise<void> {
   };
   // The database begins on the worker. No constraint keeps it there, and all hosts have its image.
   setManagers('pause');
-  const database = '--name database --mount source=data,target=/data --stop-signal SIGINT postgres:1 sh -ec';
-  swarm.docker('node1', [...create, ...database.split(' '), postgres]);
+  swarm.docker('node1', [
+    ...create,
+    ...'--name database --mount source=data,target=/data'.split(' '),
+    ...database.server,
+  ]);
   await swarm.untilRunning('database', 1);
   setManagers('active');
   swarm.docker('node1', [
@@ -44,12 +38,10 @@ async function deploy(swarm: MigratingSwarm): Promise<void> {
   await swarm.untilRunning('web', 4);
 }
 
-/** Asks from a task of `web`, with its secret. Without IPVS, dockerd has no virtual IPs, so this uses the task's name. */
-function query(swarm: MigratingSwarm, host: string, sql: string): string {
+/** Asks from a task of `web`, which has the secret. @returns the number of rows, after adding `row` unless it is there. */
+function countRows(swarm: MigratingSwarm, database: Database, host: string, row: number): string {
   const [web = ''] = swarm.docker(host, 'ps --quiet --filter name=^web').split('\n');
-  const client =
-    'PGPASSWORD=$(cat /run/secrets/password) PGCONNECT_TIMEOUT=5 psql -qAt -h tasks.database -U shop postgres -c "$0"';
-  return swarm.docker(host, ['exec', web, 'sh', '-c', client, sql]);
+  return swarm.docker(host, ['exec', web, 'sh', '-ec', database.client, `${row}`]);
 }
 
 /** @returns what users see of the swarm, apart from the number of replicas, which the guide changes. */
@@ -66,30 +58,28 @@ function describe(swarm: MigratingSwarm): string[] {
   ];
 }
 
-test('a Docker swarm moves to Skein and back, and loses no row', async (context) => {
-  await using swarm = await MigratingSwarm.start('interop-migration', 4, 3, chosenDockerd('26.1'));
-  await deploy(swarm);
-  const ask = (host: string, sql: string): Promise<string> =>
-    eventually(`the database answers ${host}`, () => query(swarm, host, sql), 120_000);
-  await ask('node1', 'create table if not exists moves (number int primary key)');
+async function followMigration(context: TestContext, version: DockerdVersion, database: Database): Promise<void> {
+  await using swarm = await MigratingSwarm.start('interop-migration', 4, 3, version);
+  await deploy(swarm, database);
+  const ask = (host: string, row: number): Promise<string> =>
+    eventually(`the database answers ${host}`, () => countRows(swarm, database, host, row), 120_000, 1_000);
+  await ask('node1', 0);
   const original = describe(swarm);
-  let rows = 0;
+  let rows = 1;
   const move = async (host: string, flags: readonly string[]): Promise<string> => {
-    await ask(host, `insert into moves values (${++rows}) on conflict do nothing`);
+    await ask(host, rows++);
     const others = (): string[][] => swarm.hosts.filter((each) => each !== host).map((each) => swarm.processes(each));
     const tasks = (): string[] => swarm.processes(host).map((line) => line.replace(/ \d+$/, ''));
     const before = { others: others(), tasks: tasks() };
     // A stopping dockerd sometimes leaves such a device. The second one is the user's.
     for (const link of ['vx-00f001-abcde type vxlan id 61441', 'vx-office type vxlan id 7'])
       swarm.cluster.must(host, `ip link add ${link} dstport 4790`);
-    const began = Date.now();
     const output = swarm.migrate(host, flags);
     assert.match(swarm.cluster.must(host, 'ip -br link show type vxlan'), /^vx-office .*\n$/);
     swarm.cluster.must(host, 'ip link delete vx-office');
-    context.diagnostic(`${host} ${flags.join(' ')}: the command took ${Date.now() - began} ms`);
-    for (const each of new Set([host, 'node1'])) assert.equal(await ask(each, 'select count(*) from moves'), `${rows}`);
+    for (const each of new Set([host, 'node1'])) assert.equal(await ask(each, 0), `${rows}`);
     assert.deepEqual({ others: others(), tasks: tasks() }, before);
-    await eventually('the swarm is the same', () => assert.deepEqual(describe(swarm), original) ?? true, 60_000);
+    await eventually('the swarm is the same', () => assert.deepEqual(describe(swarm), original) ?? true, 60_000, 1_000);
     return output;
   };
   await followGuide(context, 'operations/migration.md', {
@@ -103,4 +93,8 @@ test('a Docker swarm moves to Skein and back, and loses no row', async (context)
       return stdout + stderr;
     },
   });
-});
+}
+
+for (const version of isLong ? (['26.1', '20.10'] as const) : (['26.1'] as const))
+  test(`a swarm of dockerd ${version} moves to Skein and back, and loses no row`, (context) =>
+    followMigration(context, version, isLong ? postgres : textFile));

@@ -1,8 +1,10 @@
 /** The files of a locked manager, converted from a real dockerd to Skein and back. Both engines must show the same swarm. */
+
 import assert from 'node:assert/strict';
 import { existsSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
+import { isLong } from '../../packages/skein/src/base/testing.ts';
 import {
   readDockerSwarm,
   readSkeinSwarm,
@@ -11,6 +13,7 @@ import {
 } from '../../packages/skein/src/from-docker/swarm/index.ts';
 import { Cluster, eventually } from '../support/cluster.ts';
 import { dockerdSocket, startDockerd } from '../support/dockerd.ts';
+import { assertHealthy } from '../support/health.ts';
 
 const password = 'correct horse battery staple';
 
@@ -22,8 +25,8 @@ function assertHides(directory: string, ...texts: string[]): void {
   }
 }
 
-for (const current of [false, true]) {
-  test(`a locked manager of dockerd ${current ? '26.1' : '20.10'} becomes Skein's, and returns`, async () => {
+for (const version of isLong ? (['20.10', '26.1'] as const) : (['20.10'] as const)) {
+  test(`a locked manager of dockerd ${version} becomes Skein's, and returns`, async () => {
     await using cluster = await Cluster.start('migrate-files', 1, { daemons: false });
     const { paths } = cluster.lab.host('node1');
     const [dockerSwarm, skeinSwarm] = [join(paths.data, 'docker/swarm'), join(paths.data, 'swarm')];
@@ -65,7 +68,7 @@ for (const current of [false, true]) {
       ].map((command) => docker(command));
     };
 
-    const first = await startDockerd(cluster, 'node1', { current });
+    const first = await startDockerd(cluster, 'node1', { version });
     docker('swarm init --autolock --advertise-addr 172.31.1.5 --snapshot-interval 10');
     const unlockKey = docker('swarm unlock-key -q');
     docker('node update --label-add zone=a node1');
@@ -89,14 +92,15 @@ for (const current of [false, true]) {
     create('three');
     const underSkein = await view();
     assert.equal((await readSkeinSwarm(skeinSwarm, { unlockKey })).objects?.services.length, 3);
+    await assertHealthy(cluster.lab, []);
     await cluster.lab.stopDaemon('node1', 'SIGINT');
-    cluster.skipFinalChecks();
     rmSync(dockerSwarm, { recursive: true });
     await writeDockerSwarm(await readSkeinSwarm(skeinSwarm, { unlockKey }), dockerSwarm);
+    rmSync(skeinSwarm, { recursive: true });
     assertHides(dockerSwarm, password, keyLine);
 
     for (const link of ['docker0', 'docker_gwbridge']) cluster.run('node1', `ip link del ${link}`);
-    const second = await startDockerd(cluster, 'node1', { current });
+    const second = await startDockerd(cluster, 'node1', { version });
     engine = ['docker', '-H', dockerdSocket];
     await unlock();
     assert.deepEqual(await view(), underSkein);

@@ -1,29 +1,28 @@
 /**
  * `skein migrate` exits with 0 only if everything has arrived and runs: with objects that an engine refuses, power cuts, and
- * the journal of a release. SKEIN_ALL_UNDOS=1 also cuts the power before every other step.
+ * the journal of a release. The long form also cuts the power before every other step, with both image stores.
  */
+
 import assert from 'node:assert/strict';
 import { existsSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { test } from 'node:test';
+import { type TestContext, test } from 'node:test';
+import { isLong } from '../../packages/skein/src/base/testing.ts';
 import { eventually } from '../support/cluster.ts';
-import { chosenDockerd, chosenImageStore, dockerdSocket } from '../support/dockerd.ts';
+import { dockerdSocket, type ImageStore } from '../support/dockerd.ts';
 import { MigratingSwarm, migrateTimeoutMs } from '../support/migration.ts';
 import { cutPower } from '../support/power-cut.ts';
 import { releaseBinary } from '../support/releases.ts';
 
 const host = 'node1';
-const isLong = process.env.SKEIN_ALL_UNDOS === '1';
 const idle = '--stop-signal SIGKILL ubuntu sleep infinity';
 /** It needs longer than dockerd's 10 s, and logs more than a pipe holds. */
 const slowStop = `trap 'trap "" TERM; if [ -e /data/slow ]; then rm /data/slow; sleep 12; seq 100000; echo flushed >>/data/log; fi; exit' TERM
 while :; do sleep 0.2; done`;
 
-test('skein migrate names what is missing, and completes the work when it is repeated', async (context) => {
+async function migrateWithGaps(context: TestContext, store: ImageStore): Promise<void> {
   const release = releaseBinary('0.2.0');
-  await using swarm = await MigratingSwarm.start('migrate-gaps', 1, 1, chosenDockerd('28'), [
-    chosenImageStore('classic'),
-  ]);
+  await using swarm = await MigratingSwarm.start('migrate-gaps', 1, 1, '28', [store]);
   const { cluster } = swarm;
   const docker = (command: string, ...more: string[]): string => swarm.docker(host, [...command.split(' '), ...more]);
   const { data } = cluster.lab.host(host).paths;
@@ -175,4 +174,8 @@ test('skein migrate names what is missing, and completes the work when it is rep
     swarm.migrate(host, ['--finish', '--abandon', 'container/backup']);
     assert.ok(!existsSync(record) && !existsSync(journal));
   });
-});
+}
+
+for (const store of isLong ? (['classic', 'containerd'] as const) : (['classic'] as const))
+  test(`skein migrate names what is missing, and completes the work when it is repeated: ${store} store`, (context) =>
+    migrateWithGaps(context, store));

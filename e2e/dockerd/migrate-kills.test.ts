@@ -1,19 +1,23 @@
 /**
- * Kills `skein migrate` in each of its steps, on a worker and on a locked manager. The next run continues or undoes.
- * SKEIN_ALL_UNDOS=1 undoes after each step, instead of after two of them.
+ * Kills `skein migrate` in each of its steps, on a worker and on a locked manager with a random workload. The next run continues
+ * or undoes. The long form has further dockerds, and undoes after each step.
  */
+
 import assert from 'node:assert/strict';
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { test } from 'node:test';
+import { type TestContext, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { isLong, testSeed } from '../../packages/skein/src/base/testing.ts';
 import { eventually } from '../support/cluster.ts';
-import { chosenDockerd, dockerdSocket } from '../support/dockerd.ts';
+import { type DockerdVersion, dockerdSocket, type ImageStore } from '../support/dockerd.ts';
 import { MigratingSwarm } from '../support/migration.ts';
+import { deployRandomWorkload } from './migrate/random-workload.ts';
 
 const stepsThere = 8;
-const isLong = process.env.SKEIN_ALL_UNDOS === '1';
 const undoneSteps = isLong ? [1, 2, 3, 4, 5, 6, 7, 8] : [2, 4];
+/** A manager gives a node up after three heartbeats of at most 5.5 s. */
+const silenceMs = 18_000;
 const secret = 'correct horse battery staple';
 const portOf = (host: string): number => 8000 + Number(host.replace('node', ''));
 
@@ -30,7 +34,7 @@ async function killInEachStep(
 
 async function deploy(swarm: MigratingSwarm): Promise<void> {
   await swarm.cluster.importUbuntu(swarm.hosts, () => ['docker', '-H', dockerdSocket]);
-  swarm.docker('node1', 'swarm update --autolock --dispatcher-heartbeat 10s');
+  swarm.docker('node1', 'swarm update --autolock');
   swarm.docker('node1', 'network create --driver overlay net');
   swarm.docker('node1', 'secret create password -', secret);
   // Nothing ties a service to its node, and an empty volume would show.
@@ -60,8 +64,9 @@ const filesBelow = (directory: string): string[] =>
     .filter((entry) => entry.isFile())
     .map(({ parentPath, name }) => join(parentPath, name));
 
-test('skein migrate continues or undoes after kill -9 in any step', async (context) => {
-  await using swarm = await MigratingSwarm.start('migrate-kills', 2, 1, chosenDockerd('20.10'));
+/** @param store of the manager. The worker has the classic one. */
+async function migrateWithKills(context: TestContext, version: DockerdVersion, store: ImageStore): Promise<void> {
+  await using swarm = await MigratingSwarm.start('migrate-kills', 2, 1, version, [store, 'classic']);
   const { cluster } = swarm;
   await deploy(swarm);
   const key = swarm.docker('node1', 'swarm unlock-key --quiet');
@@ -124,8 +129,12 @@ test('skein migrate continues or undoes after kill -9 in any step', async (conte
       await swarm.killAt('node2', step);
       if (step >= 4)
         assert.match(readFileSync(join(swarm.directory('node2'), 'heartbeats.log'), 'utf8'), /takes the heartbeats/);
-      // Without the stand-in, three missed heartbeats would move the task.
-      if (isLong && step === 4) await sleep(45_000);
+      if (step === 4) {
+        await sleep(silenceMs);
+        assert.equal(swarm.docker('node1', 'node inspect --format {{.Status.State}} node2'), 'ready');
+        // From here on, a slow engine on a busy machine must not lose its tasks.
+        swarm.docker('node1', 'swarm update --dispatcher-heartbeat 20s');
+      }
       swarm.migrate('node2', ['--undo']);
       await assertWhole('node2', 'dockerd');
       await startSkeind('node2');
@@ -137,16 +146,25 @@ test('skein migrate continues or undoes after kill -9 in any step', async (conte
     assert.doesNotMatch(cluster.must('node2', 'iptables-save'), /docker0|br-|:DOCKER /);
     assert.match(cluster.must('node2', 'ip address show skein0'), / 172\.17\.0\.1\/16 /);
   });
-  await context.test('a locked manager arrives, and no file has its secret or key in plain text', async () => {
-    await killInEachStep(swarm, 'node1', [], key);
-    await assertWhole('node1', 'skeind');
-    assert.equal(swarm.docker('node1', 'swarm unlock-key --quiet'), key);
-    for (const path of [swarm.directory('node1'), join(dataOf('node1'), 'swarm')].flatMap(filesBelow))
-      for (const text of [secret, key]) assert.ok(!readFileSync(path).includes(text), path);
-  });
-  await context.test('the manager returns with a secret that Skein has created', async () => {
+  const random = version === '28' ? await deployRandomWorkload(swarm) : undefined;
+  const moveManager = (flags: readonly string[]): Promise<void> => {
+    const move = (): Promise<void> => killInEachStep(swarm, 'node1', flags, key);
+    return random ? random.assertSurvives(move) : move();
+  };
+  await context.test(
+    'a locked manager arrives unchanged, and no file has its secret or key in plain text',
+    async () => {
+      await moveManager([]);
+      await assertWhole('node1', 'skeind');
+      assert.equal(swarm.docker('node1', 'swarm unlock-key --quiet'), key);
+      for (const path of [swarm.directory('node1'), join(dataOf('node1'), 'swarm')].flatMap(filesBelow))
+        for (const text of [secret, key]) assert.ok(!readFileSync(path).includes(text), path);
+    },
+  );
+  await context.test('the manager returns unchanged, with a secret and a service that Skein has created', async () => {
     const id = swarm.docker('node1', 'secret create later -', 'later');
-    await killInEachStep(swarm, 'node1', ['--undo'], key);
+    await random?.addOnSkein();
+    await moveManager(['--undo']);
     await assertWhole('node1', 'dockerd');
     assert.equal(swarm.docker('node1', 'secret inspect --format {{.ID}} later'), id);
   });
@@ -159,4 +177,13 @@ test('skein migrate continues or undoes after kill -9 in any step', async (conte
     await assertWhole('node2', 'skeind');
     assert.match(cluster.run('node2', swarm.migrateCommand('node2', ['--undo'])).stderr, /no migration to undo/);
   });
-});
+}
+
+const further = [
+  ['28', 'classic'],
+  ['26.1', 'classic'],
+  ['20.10', 'classic'],
+] as const;
+for (const [version, store] of [['28', 'containerd'] as const, ...(isLong ? further : [])])
+  test(`skein migrate continues or undoes after kill -9 in any step: dockerd ${version}, ${store} store, SKEIN_SEED=${testSeed()}`, (context) =>
+    migrateWithKills(context, version, store));

@@ -1,14 +1,15 @@
 /** Images, volumes, networks and standalone containers move from a real dockerd to Skein and back, also after kill -9. */
+
 import assert from 'node:assert/strict';
 import { existsSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
+import { isLong } from '../../packages/skein/src/base/testing.ts';
 import { Cluster, eventually } from '../support/cluster.ts';
-import { chosenDockerd, dockerdSocket, startDockerd } from '../support/dockerd.ts';
+import { type DockerdVersion, dockerdSocket, startDockerd } from '../support/dockerd.ts';
 import { writeUbuntuRootfs } from '../support/ubuntu.ts';
 
 const host = 'node1';
-const version = chosenDockerd('26.1');
 const digest = `sha256:${'5'.repeat(64)}`;
 let cluster: Cluster;
 let data: string;
@@ -49,10 +50,6 @@ function steps(names: string, killAt = ''): string {
   assert.equal(exitCode, 0, stdout + stderr);
   assert.doesNotMatch(stdout, /warning/);
   return stdout;
-}
-
-async function start(): Promise<void> {
-  dockerdPid = await startDockerd(cluster, host, { current: version !== '20.10' });
 }
 
 async function stop(): Promise<void> {
@@ -112,13 +109,16 @@ function assertWorks(engine: Docker): void {
   assert.match(engine('inspect --format {{.NetworkSettings.Networks.mesh.IPAddress}} meshed'), /^10\.88\.0\.50$/);
 }
 
-describe(`the objects of dockerd ${version}`, () => {
+function describeObjects(version: DockerdVersion): void {
+  async function start(): Promise<void> {
+    dockerdPid = await startDockerd(cluster, host, { version });
+  }
+
   let expected: ReturnType<typeof facts>;
   let stoppedId: string;
 
   before(async () => {
     cluster = await Cluster.start('objects', 1, { daemons: false });
-    cluster.skipFinalChecks();
     data = cluster.lab.host(host).paths.data;
     await start();
     await cluster.importUbuntu([host], () => ['docker', '-H', dockerdSocket]);
@@ -237,7 +237,10 @@ describe(`the objects of dockerd ${version}`, () => {
     assert.equal(docker('inspect --format {{.Id}} stopped'), stoppedId);
     assert.equal(existsSync(join(data, 'objects')), false);
   });
-});
+}
+
+for (const version of isLong ? (['26.1', '20.10'] as const) : (['26.1'] as const))
+  describe(`the objects of dockerd ${version}`, () => describeObjects(version));
 
 describe("the images of dockerd 28 with containerd's image store", () => {
   const registry = '127.0.0.1:5000';
@@ -249,7 +252,6 @@ describe("the images of dockerd 28 with containerd's image store", () => {
 
   before(async () => {
     cluster = await Cluster.start('store', 1, { image: false });
-    cluster.skipFinalChecks();
     const { paths } = cluster.lab.host(host);
     data = paths.data;
     const settings = {

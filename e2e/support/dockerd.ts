@@ -1,6 +1,8 @@
 /** A real dockerd on a lab host, next to skeinds on the others. */
+
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
+import { callApi } from './api.ts';
 import type { Cluster } from './cluster.ts';
 import { eventually } from './cluster.ts';
 
@@ -11,26 +13,11 @@ export const unpacked = resolve(import.meta.dirname, '../../node_modules/.cache/
 const unpackedUnstable = resolve(import.meta.dirname, '../../node_modules/.cache/dockerd-unstable/usr');
 
 /** The installed dockerd, and the unpacked ones. */
-const versions = ['20.10', '26.1', '28'] as const;
-export type DockerdVersion = (typeof versions)[number];
 const prefixes = { '20.10': undefined, '26.1': unpacked, '28': unpackedUnstable } as const;
+export type DockerdVersion = keyof typeof prefixes;
 
-const imageStores = ['classic', 'containerd'] as const;
 /** dockerd 20.10 has only the classic one. */
-export type ImageStore = (typeof imageStores)[number];
-
-/** @returns the version in `SKEIN_DOCKERD`, or else the test's usual one. */
-export const chosenDockerd = (usual: DockerdVersion): DockerdVersion => chosen('SKEIN_DOCKERD', versions, usual);
-
-/** @returns the store in `SKEIN_IMAGE_STORE`, or else the test's usual one. */
-export const chosenImageStore = (usual: ImageStore): ImageStore => chosen('SKEIN_IMAGE_STORE', imageStores, usual);
-
-function chosen<T extends string>(variable: string, choices: readonly T[], usual: T): T {
-  const wanted = process.env[variable] || usual;
-  const choice = choices.find((each) => each === wanted);
-  if (choice === undefined) throw new Error(`${variable} is "${wanted}": choose ${choices.join(' or ')}`);
-  return choice;
-}
+export type ImageStore = 'classic' | 'containerd';
 
 /** Address of dockerd's socket on the host. */
 export const dockerdSocket = 'unix:///run/docker.sock';
@@ -38,16 +25,16 @@ export const dockerdSocket = 'unix:///run/docker.sock';
 /**
  * Starts Debian's dockerd on a host without a skeind. It ends with the lab. Its log is `dockerd.log` in the lab's
  * directory.
- * @param options.current is short for the version 26.1. The default is the installed dockerd.
+ * @param options.version by default the installed one.
  */
 export async function startDockerd(
   cluster: Cluster,
   name: string,
-  options: { current?: boolean; version?: DockerdVersion; imageStore?: ImageStore } = {},
+  options: { version?: DockerdVersion; imageStore?: ImageStore } = {},
 ): Promise<number> {
   const host = cluster.lab.host(name);
   const log = dockerdLog(cluster, name);
-  const prefix = prefixes[options.version ?? (options.current ? '26.1' : '20.10')];
+  const prefix = prefixes[options.version ?? '20.10'];
   const configFile = join(cluster.lab.paths.data, `${name}-dockerd.json`);
   const features = { 'containerd-snapshotter': options.imageStore === 'containerd' };
   // Without the key, the store depends on the version.
@@ -70,9 +57,9 @@ export async function startDockerd(
   );
   await eventually(
     `dockerd of ${name} answers`,
-    () => {
+    async () => {
       if (!existsSync(`/proc/${pid}`)) throw new Error(`dockerd ended:\n${readFileSync(log, 'utf8').slice(-3000)}`);
-      return cluster.run(name, ['docker', '-H', dockerdSocket, 'version']).exitCode === 0 ? true : undefined;
+      return (await callApi(join(host.paths.run, 'docker.sock'), 'GET', '/version')).status === 200;
     },
     startTimeoutMs,
   );

@@ -1,7 +1,9 @@
 /** Hosts of a lab that have dockerd, and an idle skeind beside it, as after the package's installation. */
+
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
+import { copyFileSync, existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Cluster, eventually, skeinBinary } from './cluster.ts';
@@ -9,6 +11,8 @@ import { type DockerdVersion, dockerdSocket, type ImageStore, startDockerd } fro
 
 /** The command has its own timeouts. */
 export const migrateTimeoutMs = 600_000;
+/** Each probe starts a `docker`. */
+const pollMs = 500;
 
 export class MigratingSwarm implements AsyncDisposable {
   readonly cluster: Cluster;
@@ -29,8 +33,6 @@ export class MigratingSwarm implements AsyncDisposable {
   ): Promise<MigratingSwarm> {
     await using starting = new AsyncDisposableStack();
     const cluster = starting.use(await Cluster.start(name, nodes, { daemons: false }));
-    // The command restarts the daemons, so the lab no longer knows them.
-    cluster.skipFinalChecks();
     const swarm = new MigratingSwarm(cluster);
     await Promise.all(
       swarm.hosts.map(async (host, index) => {
@@ -126,10 +128,15 @@ export class MigratingSwarm implements AsyncDisposable {
 
   async untilRunning(service: string, replicas: number): Promise<void> {
     const shown = (): string => this.docker('node1', `service ls --filter name=${service} --format {{.Replicas}}`);
-    await eventually(`${service} runs`, () => shown() === `${replicas}/${replicas}` || undefined, 120_000);
+    await eventually(`${service} runs`, () => shown() === `${replicas}/${replicas}`, 120_000, pollMs);
   }
 
   [Symbol.asyncDispose](): Promise<void> {
+    // The lab's doctor has to find the daemons that the command has started.
+    for (const host of this.hosts) {
+      const { data, daemonPid } = this.cluster.lab.host(host).paths;
+      if (existsSync(join(data, 'skeind.pid'))) copyFileSync(join(data, 'skeind.pid'), daemonPid);
+    }
     return this.cluster[Symbol.asyncDispose]();
   }
 }

@@ -14,8 +14,6 @@ export async function cutPower(cluster: Cluster, name: string): Promise<void> {
   const { holder } = host;
   if (holder === undefined) throw new Error(`${name} does not run`);
   killHost(cluster, name);
-  // The lab does not know who starts the daemons from now on.
-  cluster.skipFinalChecks();
   cluster.must('underlay', `ip link delete to-${name}`);
   process.kill(holder, 'SIGKILL');
   await eventually(`${name} is off`, () => host.holder === undefined || undefined);

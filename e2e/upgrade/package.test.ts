@@ -9,6 +9,6 @@ import { buildServerFiles, liveOnServers } from '../vm/servers.ts';
 test('two servers install, upgrade and remove the package, and survive a reboot', async (context) => {
   await using ethernet = new Ethernet();
   const files = await buildServerFiles(ethernet.folder);
-  const servers = [await ethernet.bootContainer(), await ethernet.bootContainer()] as const;
+  const servers = await Promise.all([ethernet.bootContainer(), ethernet.bootContainer()]);
   await liveOnServers(servers, files, (line) => context.diagnostic(line));
 });

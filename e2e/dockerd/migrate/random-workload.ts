@@ -1,16 +1,12 @@
-/**
- * Moves a random stack and random containers to Skein and back. Their specs stay equal, and nothing restarts without need.
- * SKEIN_SEED chooses others, and SKEIN_IMAGE_STORE the manager's store.
- */
+/** A random stack and random containers on a manager. SKEIN_SEED chooses others. */
 import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { test } from 'node:test';
 import fc from 'fast-check';
-import { testSeed } from '../../packages/skein/src/base/testing.ts';
-import { eventually } from '../support/cluster.ts';
-import { chosenDockerd, chosenImageStore, dockerdSocket } from '../support/dockerd.ts';
-import { MigratingSwarm } from '../support/migration.ts';
+import { testSeed } from '../../../packages/skein/src/base/testing.ts';
+import { eventually } from '../../support/cluster.ts';
+import { dockerdSocket } from '../../support/dockerd.ts';
+import type { MigratingSwarm } from '../../support/migration.ts';
 
 const one = fc.constantFrom;
 const some = <T>(fields: { [K in keyof T]: fc.Arbitrary<T[K]> }) =>
@@ -101,13 +97,16 @@ function containerFacts({ State, Config, HostConfig, NetworkSettings, Mounts }: 
   };
 }
 
-const seed = testSeed();
+export interface RandomWorkload {
+  /** Adds a service that dockerd has never seen, so that it gets Skein's form of the spec. */
+  addOnSkein(): Promise<void>;
+  /** Asserts that specs stay equal and that nothing restarts without need: in the move of node1, a deployment or scaling. */
+  assertSurvives(move: () => Promise<void>): Promise<void>;
+}
 
-test(`random services and containers move there and back unchanged (SKEIN_SEED=${seed})`, async (context) => {
-  await using swarm = await MigratingSwarm.start('migrate-random', 2, 1, chosenDockerd('28'), [
-    chosenImageStore('containerd'),
-    'classic',
-  ]);
+/** Needs the image `ubuntu` on the manager node1 and on the worker node2. */
+export async function deployRandomWorkload(swarm: MigratingSwarm): Promise<RandomWorkload> {
+  const seed = testSeed();
   const docker = (command: string, ...more: string[]): string =>
     swarm.docker('node1', [...command.split(' '), ...more]);
   const lines = (text: string): string[] =>
@@ -115,8 +114,6 @@ test(`random services and containers move there and back unchanged (SKEIN_SEED=$
       .split('\n')
       .map((line) => line.trim())
       .sort();
-  await swarm.cluster.importUbuntu(swarm.hosts, () => ['docker', '-H', dockerdSocket]);
-  docker('swarm update --dispatcher-heartbeat 10s');
 
   const stackFile = join(swarm.cluster.lab.paths.data, 'stack.yml');
   const idle = { image: 'ubuntu', command: ['sleep', 'infinity'], stop_signal: 'SIGKILL' };
@@ -160,7 +157,6 @@ test(`random services and containers move there and back unchanged (SKEIN_SEED=$
     containers: JSON.parse(docker('inspect', ...containers.map(({ name }) => name))).map(containerFacts),
     worker: swarm.processes('node2'),
   });
-  /** dockerd has never seen this one, so it gets Skein's form of the spec. */
   const addOnSkein = async (): Promise<void> => {
     const mount = '--mount type=tmpfs,dst=/scratch,tmpfs-size=1m';
     const flags = `--replicas 2 --stop-signal SIGKILL --health-cmd true --health-interval 2s ${mount}`;
@@ -169,34 +165,29 @@ test(`random services and containers move there and back unchanged (SKEIN_SEED=$
     await untilAllRun();
   };
 
-  for (const flags of [[], ['--undo']]) {
-    if (flags.length > 0) await addOnSkein();
+  const assertSurvives = async (move: () => Promise<void>): Promise<void> => {
     const original = facts();
-    await context.test(
-      `"${['migrate', ...flags].join(' ')}" changes nothing, and neither does a deployment or scaling after it`,
-      async () => {
-        swarm.migrate('node1', flags);
-        await untilAllRun();
-        assert.deepEqual(facts(), original);
-        for (const { name } of containers.filter(({ writes }) => writes))
-          assert.match(
-            swarm.cluster.must('node1', ['sh', '-c', `docker -H ${dockerdSocket} cp ${name}:/written - | tar -xO`]),
-            new RegExp(`^${name}\n$`),
-          );
-        const processes = swarm.processes('node1');
-        deploy();
-        // Scaling by nothing writes the spec again, as any scaling does.
-        docker('service scale --detach', ...names.map((name) => `${name}=2`));
-        // A manager handles its changes in order, so it has judged the others once this one is done.
-        docker('service create --detach --no-resolve-image --name marker --mode replicated-job ubuntu true');
-        await eventually(
-          'the marker has run',
-          () => /^Complete/.test(docker('service ps --format {{.CurrentState}} marker')) || undefined,
-          120_000,
-        );
-        docker('service rm marker');
-        assert.deepEqual({ ...facts(), processes: swarm.processes('node1') }, { ...original, processes });
-      },
+    await move();
+    await untilAllRun();
+    assert.deepEqual(facts(), original);
+    for (const { name } of containers.filter(({ writes }) => writes))
+      assert.match(
+        swarm.cluster.must('node1', ['sh', '-c', `docker -H ${dockerdSocket} cp ${name}:/written - | tar -xO`]),
+        new RegExp(`^${name}\n$`),
+      );
+    const processes = swarm.processes('node1');
+    deploy();
+    // Scaling by nothing writes the spec again, as any scaling does.
+    docker('service scale --detach', ...names.map((name) => `${name}=2`));
+    // A manager handles its changes in order, so it has judged the others once this one is done.
+    docker('service create --detach --no-resolve-image --name marker --mode replicated-job ubuntu true');
+    await eventually(
+      'the marker has run',
+      () => /^Complete/.test(docker('service ps --format {{.CurrentState}} marker')) || undefined,
+      120_000,
     );
-  }
-});
+    docker('service rm marker');
+    assert.deepEqual({ ...facts(), processes: swarm.processes('node1') }, { ...original, processes });
+  };
+  return { addOnSkein, assertSurvives };
+}
