@@ -1,53 +1,71 @@
-/** Clients get the same answers from Skein as from a current dockerd, which runs beside it. */
-import assert from 'node:assert/strict';
-import { test } from 'node:test';
-import { isDeepStrictEqual } from 'node:util';
+/**
+ * Clients get the same answers from Skein as from dockerd 26.1, whose answers are in `recorded/`. The long form asks a live one.
+ * `SKEIN_PART=text` runs the parts whose title contains the text.
+ */
+import { type TestContext, test } from 'node:test';
+import { isLong } from '../../packages/skein/src/base/testing.ts';
 import { Cluster } from '../support/cluster.ts';
-import { dockerdSocket, startDockerd } from '../support/dockerd.ts';
-import { Engine, isolated, type Seen } from './clients/engine.ts';
+import { compareEmptyFields } from './clients/empty-fields.ts';
+import { isolated } from './clients/engine.ts';
 import { eventStreams } from './clients/events.ts';
 import { checkDataRootBind, files } from './clients/files.ts';
 import { answersToHttp } from './clients/http.ts';
+import { receivedLogs } from './clients/log-drivers.ts';
+import { Pair } from './clients/pair.ts';
+import { checkPaths, networkOrder } from './clients/paths.ts';
 import { checkSlowReaders, prefixes, states, streams } from './clients/processes.ts';
-import { answersToRequests, isSameOutcome } from './clients/requests.ts';
+import { answersToRequests, dependsOnMachine, isSameOutcome } from './clients/requests.ts';
 import { checkVersions } from './clients/versions.ts';
+import { comparePart } from './differential/part.ts';
+import { parts } from './differential/parts.ts';
 
-test('clients get the same answers as from dockerd', { timeout: 900_000 }, async (context) => {
-  await using cluster = await Cluster.start('clients', 2, { daemons: false });
-  await Promise.all([cluster.lab.startDaemon('node1'), startDockerd(cluster, 'node2', { current: true })]);
-  await cluster.importUbuntu(['node1', 'node2'], (host) => [
-    'docker',
-    ...(host === 'node2' ? ['-H', dockerdSocket] : []),
-  ]);
-  const engines = [new Engine(cluster, 'node1', 'skeind'), new Engine(cluster, 'node2', 'dockerd')] as const;
-  const compare = (
-    name: string,
-    observe: (engine: Engine) => Promise<Seen>,
-    isSame = (_key: string, a: unknown, b: unknown) => isDeepStrictEqual(a, b),
-  ) =>
-    context.test(name, async () => {
-      const both = [observe(engines[0]), observe(engines[1])] as const;
-      await Promise.allSettled(both);
-      const [actual, expected] = await Promise.all(both);
-      const differences = Object.keys(expected)
-        .filter((key) => !isSame(key, actual[key], expected[key]))
-        .map((key) => `${key}\n  Skein:   ${JSON.stringify(actual[key])}\n  dockerd: ${JSON.stringify(expected[key])}`);
-      assert.ok(differences.length === 0, differences.join('\n'));
-    });
-  await compare('ID prefixes of one character', prefixes);
-  await compare('event streams', eventStreams);
-  await compare('states', states);
-  for (const engine of engines) {
+test('clients get the same answers as from dockerd', async (context) => {
+  await using cluster = await Cluster.start('clients', isLong ? 2 : 1, { daemons: false });
+  // No server answers queries for outside names here.
+  cluster.skipFinalChecks('names');
+  const pair = await Pair.start(cluster);
+  const { skein } = pair;
+  const part = async (title: string, body: (context: TestContext) => Promise<unknown>): Promise<void> => {
+    if (title.includes(process.env.SKEIN_PART ?? ''))
+      await context.test(title, { concurrency: true }, async (inner) => void (await body(inner)));
+  };
+
+  await part('an engine that does nothing else', async (context) => {
+    await pair.compare(context, 'ID prefixes of one character', prefixes);
+    await pair.compare(context, 'event streams', eventStreams);
+    await pair.compare(context, 'states', states);
+    await context.test('API 1.52 has other fields than 1.51', () => checkVersions(skein));
+  });
+  // The pauses between its restarts grow until the invalid requests need it.
+  for (const engine of pair.running) {
     const HostConfig = { NetworkMode: 'none', RestartPolicy: { Name: 'always' } };
     await engine.run('restarting', { ...isolated, Cmd: ['false'], HostConfig });
   }
-  await compare('streams', streams);
-  await context.test('slow readers lose no output', () => checkSlowReaders(engines[0]));
-  await compare('files', files);
-  await compare('HTTP', answersToHttp);
-  await context.test('API 1.52 has other fields than 1.51', () => checkVersions(engines[0]));
-  await context.test('a bind of the data root follows the host', () => checkDataRootBind(engines[0]));
-  for (const engine of engines)
-    await engine.must('POST /swarm/init', { ListenAddr: '0.0.0.0:2377', AdvertiseAddr: 'eth0' });
-  await compare('invalid requests', answersToRequests, isSameOutcome);
+  await part('containers', (context) =>
+    Promise.all([
+      pair.compare(context, 'streams', streams),
+      pair.compare(context, 'files', files),
+      pair.compare(context, 'HTTP', answersToHttp),
+      pair.compare(context, 'log drivers', receivedLogs),
+      context.test('slow readers lose no output', () => checkSlowReaders(skein)),
+      context.test('a bind of the data root follows the host', () => checkDataRootBind(skein)),
+    ]),
+  );
+
+  // dockerd would take the subnet after the last one that it has given out, and Skein takes the first free one.
+  const gateway = ['name=docker_gwbridge', 'enable_icc=false'].map(
+    (option) => `-o com.docker.network.bridge.${option}`,
+  );
+  await pair.dockerd?.docker(`network create --subnet 172.18.0.0/16 ${gateway.join(' ')} docker_gwbridge`);
+  for (const engine of pair.running) await engine.docker('swarm init --advertise-addr eth0');
+  await part('requests', (context) =>
+    pair.compare(context, 'invalid requests', answersToRequests, { isSame: isSameOutcome, dependsOnMachine }),
+  );
+  for (const each of parts) await part(each.title, (context) => comparePart(context, pair, each));
+  await part('paths', async (context) => {
+    await pair.compare(context, 'the order of networks', networkOrder);
+    await checkPaths(context, skein);
+  });
+  // It pauses the node, and locks the swarm.
+  await part('absent, null, zero and empty values', (context) => compareEmptyFields(context, pair));
 });

@@ -1,6 +1,8 @@
 /** The conventions of a Docker host that people and tools rely on. */
+
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { isLong } from '../../packages/skein/src/base/testing.ts';
 import { Cluster, eventually } from '../support/cluster.ts';
 import { dockerd, startDockerd } from '../support/dockerd.ts';
 import { assertServed, deployWeb, webOn } from '../support/host-story.ts';
@@ -78,13 +80,13 @@ test("Docker's conventions hold on a manager that advertises a foreign address, 
   });
 });
 
-test('with jumbo frames, a network has the same MTU on Skein and dockerd, whichever manages', async () => {
+test('with jumbo frames, a network has the same MTU on Skein and dockerd', async () => {
   await using cluster = await Cluster.start('hosts-dockerd', 2, { profile: 'jumbo', daemons: false });
-  cluster.skipFinalChecks();
-  await Promise.all([cluster.lab.startDaemon('node1'), startDockerd(cluster, 'node2', { current: true })]);
+  await Promise.all([cluster.lab.startDaemon('node1'), startDockerd(cluster, 'node2', { version: '26.1' })]);
   const docker = (host: string, command: string) =>
     cluster.must(host, host === 'node1' ? `docker ${command}` : dockerd(command)).trim();
   await cluster.importUbuntu(['node1', 'node2'], (host) => (host === 'node1' ? ['docker'] : dockerd('').slice(0, -1)));
+  // In the long form, dockerd manages too.
   for (const [manager, worker, address] of [
     ['node1', 'node2', '172.31.1.5'],
     ['node2', 'node1', '172.31.1.6'],
@@ -111,7 +113,7 @@ test('with jumbo frames, a network has the same MTU on Skein and dockerd, whiche
       () => docker('node1', 'exec box ping -c 1 -W 2 -s 8000 10.9.0.102'),
       90_000,
     );
-    if (manager === 'node2') break;
+    if (manager === 'node2' || !isLong) break;
     for (const host of [worker, manager]) docker(host, 'rm -f box');
     for (const host of [worker, manager]) docker(host, 'swarm leave --force');
   }

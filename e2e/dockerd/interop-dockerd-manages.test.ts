@@ -1,5 +1,6 @@
 /** Skein workers in a swarm that dockerd manages. */
-import { chosenDockerd } from '../support/dockerd.ts';
+import { isLong } from '../../packages/skein/src/base/testing.ts';
 import { testMixedSwarm } from '../support/interop-story.ts';
 
-testMixedSwarm('dockerd', chosenDockerd('20.10'));
+testMixedSwarm('dockerd', '20.10');
+if (isLong) testMixedSwarm('dockerd', '26.1');

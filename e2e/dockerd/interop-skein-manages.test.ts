@@ -1,5 +1,6 @@
 /** dockerd workers in a swarm that Skein manages. */
-import { chosenDockerd } from '../support/dockerd.ts';
+import { isLong } from '../../packages/skein/src/base/testing.ts';
 import { testMixedSwarm } from '../support/interop-story.ts';
 
-testMixedSwarm('skeind', chosenDockerd('26.1'));
+testMixedSwarm('skeind', '26.1');
+if (isLong) testMixedSwarm('skeind', '20.10');

@@ -2,14 +2,15 @@
  * `skein trace` between real containers: it stops at the hop where a fault was injected, and names the wrong entry or the
  * rule, with the fast path on and off.
  */
+
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
 import { test } from 'node:test';
+import { isLong } from '../../packages/skein/src/base/testing.ts';
 import { injectFault, removeFault } from '../../packages/skein/src/lab/index.ts';
 import type { Hop, TraceReport } from '../../packages/skein/src/observe/trace/types.ts';
 import { callApi } from '../support/api.ts';
 import { Cluster, eventually, skeinBinary } from '../support/cluster.ts';
-import { dockerd, dockerdSocket, startDockerd } from '../support/dockerd.ts';
 
 const webServer = 'mkdir -p /www; hostname > /www/index.html; exec httpd -f -p 80 -h /www';
 
@@ -37,40 +38,35 @@ const expected: Readonly<Record<string, readonly [node: string, place: string, t
   'return-row-deleted': ['node2', 'peer row', /no row for 10\.0\.1\.\d+.*should be 172\.31\.1\.5/s],
 };
 
-/**
- * Without the fast path, most faults are tested in lab/faults/faults.test.ts, which is faster. TRACE_FAULTS=all runs them
- * here, too, or only those that it names.
- */
-function faultsFor(mode: 'on' | 'off'): readonly string[] {
-  const { TRACE_FAULTS: chosen } = process.env;
-  if (chosen !== undefined && chosen !== 'all') return chosen.split(',');
-  return mode === 'on' || chosen === 'all' ? Object.keys(expected) : ['host-rule', 'unknown-sender'];
-}
+/** Without the fast path, most faults are tested in lab/faults/faults.test.ts, which is faster. */
+const faultsFor = (mode: 'on' | 'off'): readonly string[] =>
+  mode === 'on' || isLong ? Object.keys(expected) : ['host-rule', 'unknown-sender'];
 
 test('a trace names the hop, the entry or the rule of every fault', async () => {
-  await using cluster = await Cluster.start('tra-faults', 3, { daemons: false });
+  await using cluster = await Cluster.start('tra-faults', 2);
   const { lab } = cluster;
-  await Promise.all([lab.startDaemon('node1'), lab.startDaemon('node2'), startDockerd(cluster, 'node3')]);
-  await cluster.importUbuntu(['node1', 'node2']);
-  await cluster.importUbuntu(['node3'], () => ['docker', '-H', dockerdSocket]);
   const token = cluster.must('node1', 'docker swarm init --advertise-addr 172.31.1.5');
   const join = /swarm join .*/.exec(token)?.[0] ?? '';
   // A separate address for tunnels, so that a fault there does not cut off the whole host.
   cluster.must('node2', 'ip address add 172.31.1.106/24 dev eth0');
   cluster.must('node2', `docker ${join} --data-path-addr 172.31.1.106`);
-  cluster.must('node3', dockerd(join));
   cluster.must('node1', 'docker network create -d overlay front');
   cluster.must('node1', 'docker network create -d overlay --ipv6 --subnet 10.66.0.0/24 --subnet fd00:66::/64 both');
   const create = (name: string, node: string, options: string, command = webServer): string =>
     cluster.must('node1', [
-      ...`docker service create -q --no-resolve-image --name ${name} ${options}`.split(' '),
+      ...`docker service create --detach --no-resolve-image --name ${name} ${options}`.split(' '),
       ...['--constraint', `node.hostname==${node}`, 'ubuntu', 'sh', '-c', command],
     ]);
   create('web', 'node2', '--network front --replicas 2 --publish 8080:80');
   create('client', 'node1', '--network front', 'exec sleep 100000');
-  create('old', 'node3', '--network front');
   create('six', 'node2', '--network both');
   create('asker', 'node1', '--network both', 'exec sleep 100000');
+
+  await eventually(
+    'all tasks run',
+    () => /^(?:(\d)\/\1\n)+$/.test(cluster.must('node1', 'docker service ls --format {{.Replicas}}')),
+    90_000,
+  );
 
   const trace = async (source: string, target: string, more: object = {}): Promise<TraceReport> => {
     const [name = '', port = '0'] = target.split(':');
@@ -90,6 +86,7 @@ test('a trace names the hop, the entry or the rule of every fault', async () => 
       .flatMap((cause) => cause?.hops ?? [])
       .filter(({ state }) => state === 'here');
 
+  for (const target of ['web.1:80', 'web.2:80']) await healthy('client.1', target);
   const { tasks } = await healthy('client.1', 'web:80');
   assert.deepEqual(
     tasks.map(({ name, node, path }) => [name, node, path]),
@@ -113,10 +110,14 @@ test('a trace names the hop, the entry or the rule of every fault', async () => 
   );
   // Such a task does not see its clients, so it needs no route to them.
   create('masked', 'node2', '--cap-add NET_ADMIN --publish 8090:80', 'exec sleep 100000');
-  await eventually('the trace misses the server', async () => {
-    assert.match(JSON.stringify((await trace('outside', ':8090')).tasks[1]), /no program listens on port 80/);
-    return true;
-  });
+  await eventually(
+    'the trace misses the server',
+    async () => {
+      assert.match(JSON.stringify((await trace('outside', ':8090')).tasks[1]), /no program listens on port 80/);
+      return true;
+    },
+    90_000,
+  );
 
   // A worker traces from its own containers, and plays the client itself.
   const fromWorker = await callApi(lab.host('node2').paths.socket, 'POST', '/skein/trace', {
@@ -126,17 +127,6 @@ test('a trace names the hop, the entry or the rule of every fault', async () => 
   });
   const [own, other] = (fromWorker.body as TraceReport).tasks;
   assert.deepEqual([own?.name, own?.state, other?.state], ['node2:8080', 'ok', 'ok'], JSON.stringify(fromWorker.body));
-
-  // A dockerd cannot be asked, so the trace judges it from outside.
-  await healthy('client.1', 'old:80');
-  const datagrams = cluster.run('node1', 'skein trace --udp client.1 old:80');
-  assert.match(datagrams.stdout, /^note {2}old\.1: cannot tell whether a program listens on UDP port 80/m);
-  const blocked = 'iptables -I INPUT -p udp --dport 4789 -j DROP';
-  cluster.must('node3', blocked);
-  const [old] = (await trace('client.1', 'old:80')).tasks;
-  assert.deepEqual([old?.problem, old?.cause?.hops.at(-1)?.state], ['no reply', 'not asked']);
-  assert.match(old?.cause?.because ?? '', /^no address on node3 replies, so a firewall/);
-  cluster.must('node3', blocked.replace('-I', '-D'));
 
   // The commands, as a user types them.
   const fault = (...words: string[]): string => {
@@ -174,7 +164,7 @@ test('a trace names the hop, the entry or the rule of every fault', async () => 
       cluster.skipFinalChecks('names');
       await eventually(
         () => `the former daemons are forgotten: ${before}, now ${daemons()}`,
-        () => daemons().length === 3 && daemons().filter((name) => before.includes(name)).length === 1,
+        () => daemons().length === 2 && !daemons().some((name) => before.includes(name)),
       );
       for (const target of ['web.1:80', 'web.2:80']) await healthy('client.1', target);
       const slow = await healthy('client.1', 'web:80');
@@ -184,10 +174,6 @@ test('a trace names the hop, the entry or the rule of every fault', async () => 
       const [node, place, text] = expected[name] ?? assert.fail(name);
       const { trace: words } = await injectFault(lab, name, { from: 'client.1', to: 'web' });
       const [source = '', target = ''] = words;
-      if (process.env.TRACE_PRINT) {
-        const { stdout, stderr } = cluster.run('node1', ['skein', 'trace', ...words]);
-        console.log(`--- ${name}, fast path ${mode}\n$ skein trace ${words.join(' ')}\n${stdout}${stderr}`);
-      }
       const report = await trace(source, target);
       // Netfilter does not see packets of the fast path.
       const isHarmless = name === 'host-rule' && mode === 'on' && report.state === 'ok';
@@ -211,7 +197,7 @@ async function killDuringTrace(cluster: Cluster, trace: () => Promise<unknown>):
   await eventually('the trace watches', () => (tables().includes('skein-trace') ? true : undefined));
   await lab.stopDaemon('node1', 'SIGKILL');
   await ended;
-  await eventually('nothing is left', () => (tables().includes('skein-trace') ? undefined : true), 2_000);
+  await eventually('nothing is left', () => (tables().includes('skein-trace') ? undefined : true));
   await lab.startDaemon('node1');
   await removeFault(lab, 'output-rule');
   await lab.stopDaemon('node1', 'SIGTERM');

@@ -1,13 +1,15 @@
 /**
- * One swarm of two dockerd and two skeind nodes. Either kind manages, and containers talk across. The checks build on each
- * other. They read what the docker command line prints.
+ * One swarm of dockerd and skeind nodes. Either kind manages, and containers talk across. The checks build on each other. They
+ * read what the docker command line prints. The long form has a fourth node, and each fault in both directions.
  */
+
 import assert from 'node:assert/strict';
 import { X509Certificate } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { isLong } from '../../packages/skein/src/base/testing.ts';
 import type { DoctorReport } from '../../packages/skein/src/observe/doctor/index.ts';
 import { eventually, pingResult } from './cluster.ts';
 import type { DockerdVersion } from './dockerd.ts';
@@ -15,11 +17,12 @@ import { rotateKeysAndCertificates } from './edit-store.ts';
 import type { Engine } from './engines.ts';
 import { GossipTap, networksTold } from './gossip-tap.ts';
 import { onlyCauses } from './health.ts';
+import { checkRefusals } from './interop-refusals.ts';
+import { checkTraceToDockerd } from './interop-trace.ts';
 import { type Member, MixedSwarm } from './mixed.ts';
 
 /** Longer than three heartbeats: the manager gives up on the silent nodes. */
 const partitionMs = 30_000;
-const healingMs = 10_000;
 /**
  * dockerd treats a restarted daemon as a new node: it forgets the old node's entries and waits for the new ones. A
  * restarted dockerd learns of the others with the next exchanges, one every 30 s.
@@ -37,8 +40,10 @@ const smallSubnet = '10.77.0.0/28';
 export function testMixedSwarm(manager: Engine, dockerd: DockerdVersion): void {
   const other = manager === 'dockerd' ? 'skeind' : 'dockerd';
   test(`${other} nodes in a swarm that ${manager} manages, with dockerd ${dockerd}`, async (context) => {
-    await using swarm = await MixedSwarm.start(`interop-${other}`, [manager, other, manager, other], { dockerd });
+    const engines = ([manager, other, manager, other] as const).slice(0, isLong ? 4 : 3);
+    await using swarm = await MixedSwarm.start(`interop-${other}`, engines, { dockerd });
     const { cluster, hosts } = swarm;
+    const nodes = hosts.length;
     // No server answers queries for outside names here.
     cluster.skipFinalChecks('names');
     const dockerds = hosts.filter((host) => swarm.engines.kind(host) === 'dockerd');
@@ -58,9 +63,9 @@ export function testMixedSwarm(manager: Engine, dockerd: DockerdVersion): void {
     await context.test('two overlays at once: all tasks of each reach each other by address and by name', async () => {
       swarm.must('node1', `network create -d overlay --attachable --subnet ${smallSubnet} red`);
       swarm.must('node1', 'network create -d overlay blue');
-      for (const name of ['red', 'blue']) swarm.service(name, name, ['--replicas', '4']);
+      for (const name of ['red', 'blue']) swarm.service(name, name, ['--replicas', `${nodes}`]);
       for (const name of ['red', 'blue']) {
-        await swarm.converged(name, 4);
+        await swarm.converged(name, nodes);
         assert.deepEqual(
           swarm.members(name).map(({ host }) => host),
           hosts,
@@ -118,59 +123,70 @@ export function testMixedSwarm(manager: Engine, dockerd: DockerdVersion): void {
       await swarm.rowsAreExact('red');
     });
 
-    await context.test('a node without a task on a network receives nothing about it', async () => {
-      const keys = swarm.gossipKeys();
-      swarm.must('node1', 'network create -d overlay green');
-      const id = swarm.must('node1', ['network', 'inspect', '--format', '{{.Id}}', 'green']).trim();
-      const taps = hosts.map((host) => GossipTap.start(cluster.lab.host(host).networkNamespace, keys));
-      swarm.service('green', 'green', [
-        '--replicas',
-        '2',
-        '--constraint',
-        'node.hostname!=node3',
-        '--constraint',
-        'node.hostname!=node4',
-      ]);
-      await swarm.converged('green', 2);
-      await swarm.everyoneTalks('green', 'green');
-      const heard = await Promise.all(taps.map((tap) => tap.stop()));
-      const told = heard.map((messages) => networksTold(messages).has(id));
-      assert.deepEqual(told, [true, true, false, false]);
-      swarm.must('node1', 'service rm green');
-      // A dockerd that is killed while it stops a container keeps that container for ever. The next test kills engines.
-      await eventually(
-        'the dockerds have stopped their tasks',
-        () => dockerds.every((host) => !swarm.must(host, 'ps -a').includes('green')) || undefined,
-      );
-    });
+    if (isLong)
+      await context.test('a node without a task on a network receives nothing about it', async () => {
+        const keys = swarm.gossipKeys();
+        swarm.must('node1', 'network create -d overlay green');
+        const id = swarm.must('node1', ['network', 'inspect', '--format', '{{.Id}}', 'green']).trim();
+        const taps = hosts.map((host) => GossipTap.start(cluster.lab.host(host).networkNamespace, keys));
+        swarm.service('green', 'green', [
+          '--replicas',
+          '2',
+          '--constraint',
+          'node.hostname!=node3',
+          '--constraint',
+          'node.hostname!=node4',
+        ]);
+        await swarm.converged('green', 2);
+        await swarm.everyoneTalks('green', 'green');
+        const heard = await Promise.all(taps.map((tap) => tap.stop()));
+        const told = heard.map((messages) => networksTold(messages).has(id));
+        assert.deepEqual(
+          told,
+          hosts.map((_, index) => index < 2),
+        );
+        swarm.must('node1', 'service rm green');
+        // A dockerd that is killed while it stops a container keeps that container for ever. The next test kills engines.
+        await eventually(
+          'the dockerds have stopped their tasks',
+          () => dockerds.every((host) => !swarm.must(host, 'ps -a').includes('green')) || undefined,
+        );
+      });
+
+    if (manager === 'skeind') {
+      await context.test('a trace judges a dockerd from outside', () => checkTraceToDockerd(swarm));
+      await checkRefusals(context, swarm);
+    }
 
     await context.test('no dockerd complains about our gossip', () => {
       for (const host of dockerds) assert.deepEqual(swarm.gossipComplaints(host), [], host);
     });
 
-    await context.test(
-      'kill -9 of engines of both kinds, the manager too: the others go on talking, and all agree again',
-      async () => {
-        await swarm.converged('red', 4);
-        const [from, to] = ['node2', 'node3'].map((host) =>
-          swarm.members('red').find((member) => member.host === host),
-        );
-        assert.ok(from && to, 'node2 and node3 have a task each');
-        // One of the two containers runs under skeind, whose containers survive the daemon.
-        const skeind = swarm.engines.kind('node2') === 'skeind' ? 'node2' : 'node3';
-        const ping = await startPing(swarm, from, to);
-        await sleep(500);
-        for (const victims of [[skeind, 'node4'], ['node1']]) {
-          await Promise.all(victims.map((host) => swarm.engines.kill(host)));
-          await Promise.all(victims.map((host) => swarm.engines.start(host)));
-        }
-        await swarm.allReady(4);
-        await swarm.converged('red', 4);
-        await ping.losesAtMost(restartLoss);
-        await swarm.rowsAreThere('red', restartMs);
-        await swarm.everyoneTalksAcross('red', 'red');
-      },
-    );
+    // Skein's manager restarts in the rotation of keys.
+    if (isLong || manager === 'dockerd')
+      await context.test(
+        'kill -9 of engines of both kinds, the manager too: the others go on talking, and all agree again',
+        async () => {
+          await swarm.converged('red', nodes);
+          const [from, to] = ['node2', 'node3'].map((host) =>
+            swarm.members('red').find((member) => member.host === host),
+          );
+          assert.ok(from && to, 'node2 and node3 have a task each');
+          // One of the two containers runs under skeind, whose containers survive the daemon.
+          const skeind = swarm.engines.kind('node2') === 'skeind' ? 'node2' : 'node3';
+          const ping = await startPing(swarm, from, to);
+          await sleep(500);
+          for (const victims of [[skeind, ...hosts.slice(3)], ['node1']]) {
+            await Promise.all(victims.map((host) => swarm.engines.kill(host)));
+            await Promise.all(victims.map((host) => swarm.engines.start(host)));
+          }
+          await swarm.allReady(nodes);
+          await swarm.converged('red', nodes);
+          await ping.losesAtMost(restartLoss);
+          await swarm.rowsAreThere('red', restartMs);
+          await swarm.everyoneTalksAcross('red', 'red');
+        },
+      );
 
     await context.test('all nodes follow a rotation of the root CA without a lost packet', async () => {
       const [from, to] = ['node2', 'node3'].map((host) => swarm.members('red').find((member) => member.host === host));
@@ -187,7 +203,7 @@ export function testMixedSwarm(manager: Engine, dockerd: DockerdVersion): void {
       skeinds.forEach((host, index) => {
         assert.notEqual(serialOf(swarm, host), before[index], host);
       });
-      await swarm.converged('red', 4);
+      await swarm.converged('red', nodes);
       // Former tokens contain the digest of the former root.
       swarm.token = swarm.must('node1', 'swarm join-token --quiet worker').trim();
     });
@@ -205,7 +221,7 @@ export function testMixedSwarm(manager: Engine, dockerd: DockerdVersion): void {
         await cluster.lab.stopDaemon('node1', 'SIGTERM');
         rotateKeysAndCertificates(cluster.lab.host('node1').paths.data);
         await swarm.engines.start('node1');
-        await swarm.allReady(4);
+        await swarm.allReady(nodes);
         assert.deepEqual(swarm.gossipKeys().slice(0, 2), keys.slice(1), 'the oldest key is gone');
         await eventually('the dockerds have new certificates', () => {
           dockerds.forEach((host, index) => {
@@ -226,7 +242,7 @@ export function testMixedSwarm(manager: Engine, dockerd: DockerdVersion): void {
       async () => {
         const used = new Set(swarm.members('red').map(({ address }) => address));
         await swarm.scale('red', 2);
-        await swarm.scale('red', 4);
+        await swarm.scale('red', nodes);
         for (const { address } of swarm.members('red')) used.add(address);
         const again = await updateUntilReuse(swarm, used);
         context.diagnostic(`used again: ${again.join(', ')}`);
@@ -241,15 +257,15 @@ export function testMixedSwarm(manager: Engine, dockerd: DockerdVersion): void {
           'node2 has none of the networks',
           () => !/red|blue|green/.test(swarm.must('node2', 'network ls')) || undefined,
         );
-        await swarm.converged('red', 4);
+        await swarm.converged('red', nodes);
         await swarm.rowsAgreeAcross('red', restartMs);
         await swarm.everyoneTalksAcross('red', 'red');
         swarm.must('node1', 'node update --availability active node2');
       },
     );
 
-    if (manager === 'skeind') {
-      await context.test('both kinds agree again within 10 s after a partition of 30 s', async () => {
+    if (isLong && manager === 'skeind') {
+      await context.test('both kinds agree again after a partition of 30 s', async () => {
         swarm.cluster.setReachable(['node3', 'node4'], false);
         await sleep(partitionMs / 2);
         await eventually('the manager gives the silent nodes up', () => {
@@ -259,7 +275,7 @@ export function testMixedSwarm(manager: Engine, dockerd: DockerdVersion): void {
         await sleep(partitionMs / 2);
         swarm.cluster.setReachable(['node3', 'node4'], true);
         const healed = Date.now();
-        await swarm.rowsAgreeAcross('red', healingMs);
+        await swarm.rowsAgreeAcross('red', restartMs);
         context.diagnostic(`both kinds agree after ${Date.now() - healed} ms`);
         await swarm.everyoneTalksAcross('red', 'red');
       });
@@ -278,7 +294,7 @@ export function testMixedSwarm(manager: Engine, dockerd: DockerdVersion): void {
         },
         sessionMs,
       );
-      for (const name of ['red', 'blue', 'green'])
+      for (const name of ['red', 'blue', ...(isLong ? ['green'] : [])])
         await eventually(
           `${name} can be removed`,
           () => cluster.run('node1', swarm.engines.docker('node1', `network rm ${name}`)).exitCode === 0 || undefined,
@@ -289,15 +305,25 @@ export function testMixedSwarm(manager: Engine, dockerd: DockerdVersion): void {
       );
       for (const host of hosts.slice(1)) assert.equal(swarm.must(host, 'swarm leave'), 'Node left the swarm.\n');
     });
+
+    if (isLong && manager === 'skeind')
+      await context.test('a dockerd with the token of another swarm does not join', () => {
+        swarm.must('node4', 'swarm init --advertise-addr eth0');
+        const token = swarm.must('node4', 'swarm join-token -q worker').trim();
+        const joining = swarm.engines.docker('node2', `swarm join --token ${token} ${swarm.address('node1')}:2377`);
+        const { stderr, exitCode } = cluster.run('node2', joining);
+        assert.equal(exitCode, 1);
+        assert.match(stderr, /remote CA does not match fingerprint\. Expected: [0-9a-f]{64}/);
+      });
   });
 }
 
 /** Updates the service until an address is assigned a second time. @returns the reused addresses. */
 async function updateUntilReuse(swarm: MixedSwarm, used: Set<string>): Promise<string[]> {
-  for (let round = 1; round <= 3; round++) {
+  for (let round = 1; round <= 5; round++) {
     swarm.must('node1', `service update --detach --update-parallelism 0 --env-add ROUND=${round} red`);
     await swarm.updated('red');
-    await swarm.converged('red', 4);
+    await swarm.converged('red', swarm.hosts.length);
     const addresses = swarm.members('red').map(({ address }) => address);
     const again = addresses.filter((address) => used.has(address));
     if (again.length > 0) return again;

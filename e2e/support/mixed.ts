@@ -10,6 +10,8 @@ import { type DockerdVersion, dockerdLog } from './dockerd.ts';
 import { type Engine, Engines } from './engines.ts';
 
 const managerAddress = '172.31.1.5';
+/** For probes that run several commands on each host. */
+const pollMs = 1_000;
 
 /** A running container on a network, with what others need to reach it. */
 export interface Member {
@@ -102,7 +104,7 @@ export class MixedSwarm implements AsyncDisposable {
   /** Creates a service whose tasks sleep and end immediately when they are stopped. */
   service(name: string, network: string, options: readonly string[] = []): void {
     this.must('node1', [
-      ...'service create --detach --no-resolve-image --stop-grace-period 1s --update-monitor 1s --restart-delay 1s'.split(
+      ...'service create --detach --no-resolve-image --stop-signal SIGKILL --update-monitor 1s --restart-delay 1s'.split(
         ' ',
       ),
       ...['--name', name, '--network', network, ...options],
@@ -123,6 +125,7 @@ export class MixedSwarm implements AsyncDisposable {
         );
       },
       timeoutMs,
+      pollMs,
     );
   }
 
@@ -315,6 +318,7 @@ export class MixedSwarm implements AsyncDisposable {
         return true;
       },
       timeoutMs,
+      pollMs,
     );
   }
 

@@ -4,14 +4,13 @@ import { connect } from 'node:net';
 import { asText, at, type Json } from '../../../packages/skein/src/base/json.ts';
 import { type Answer, callApi } from '../../support/api.ts';
 import type { Cluster } from '../../support/cluster.ts';
-import { dockerdSocket } from '../../support/dockerd.ts';
+import { dockerdSocket, startDockerd } from '../../support/dockerd.ts';
 
 /** The newest version that both engines speak. */
 const version = '/v1.45';
 const timeoutMs = 120_000;
 
-/** Name → what a client saw. */
-export type Seen = Record<string, unknown>;
+export type EngineName = 'skein' | 'dockerd';
 
 /** A container that stops at once when it is asked to. */
 export const sleeper = { Image: 'ubuntu', Cmd: ['sleep', '1000'], StopSignal: 'KILL' };
@@ -19,18 +18,33 @@ export const isolated = { ...sleeper, HostConfig: { NetworkMode: 'none' } };
 
 export class Engine {
   readonly socket: string;
-  readonly kind: 'skeind' | 'dockerd';
-  readonly #cluster: Cluster;
-  readonly #host: string;
+  readonly name: EngineName;
+  readonly cluster: Cluster;
+  readonly host: string;
   readonly #address: string;
 
-  constructor(cluster: Cluster, host: string, kind: 'skeind' | 'dockerd') {
+  private constructor(cluster: Cluster, name: EngineName, host: string) {
     const { paths } = cluster.lab.host(host);
-    this.socket = kind === 'skeind' ? paths.socket : `${paths.run}/docker.sock`;
-    this.#address = kind === 'skeind' ? 'unix:///run/skein.sock' : dockerdSocket;
-    this.kind = kind;
-    this.#cluster = cluster;
-    this.#host = host;
+    this.socket = name === 'skein' ? paths.socket : `${paths.run}/docker.sock`;
+    this.#address = name === 'skein' ? 'unix:///run/skein.sock' : dockerdSocket;
+    this.name = name;
+    this.cluster = cluster;
+    this.host = host;
+  }
+
+  /** Starts the engine on a host without one, and gives it the image `ubuntu`. */
+  static async start(cluster: Cluster, name: EngineName, host: string): Promise<Engine> {
+    if (name === 'skein') await cluster.lab.startDaemon(host);
+    else await startDockerd(cluster, host, { version: '26.1' });
+    const engine = new Engine(cluster, name, host);
+    await cluster.importUbuntu([host], () => ['docker', '-H', engine.#address]);
+    return engine;
+  }
+
+  /** `words` is split at spaces, `more` is not. @returns the trimmed output. @throws CommandError if the command fails. */
+  async docker(words: string, ...more: string[]): Promise<string> {
+    const command = ['docker', '-H', this.#address, ...words.split(' ').filter(Boolean), ...more];
+    return (await this.cluster.mustAsync(this.host, command)).trim();
   }
 
   /** @param request method and path, such as `GET /info`. */
@@ -82,7 +96,7 @@ export class Engine {
       '-c',
       `exec 2>&1; ${script}`,
     ];
-    return withoutIds((await this.#cluster.start(this.#host, words).finished).stdout);
+    return withoutIds((await this.cluster.start(this.host, words).finished).stdout);
   }
 
   /**

@@ -1,7 +1,9 @@
 /** The events of a container's life. */
+
 import { asObject, asText, at, type Json } from '../../../packages/skein/src/base/json.ts';
 import { eventually } from '../../support/cluster.ts';
-import { type Engine, type Seen, sleeper, withoutIds } from './engine.ts';
+import type { Seen } from '../../support/recorded.ts';
+import { type Engine, sleeper, withoutIds } from './engine.ts';
 
 /** @param since in seconds. */
 async function eventsSince(engine: Engine, since: number, filters: object = {}): Promise<string[]> {

@@ -1,6 +1,8 @@
 /** `docker cp`, `diff` and `export`. */
+
 import assert from 'node:assert/strict';
-import { type Engine, isolated, type Seen } from './engine.ts';
+import type { Seen } from '../../support/recorded.ts';
+import { type Engine, isolated } from './engine.ts';
 
 export async function files(engine: Engine): Promise<Seen> {
   await engine.run('base');

@@ -1,5 +1,6 @@
 /** Uses of HTTP in which Node's defaults differ from Go's. */
-import { type Engine, type Seen, withoutIds } from './engine.ts';
+import type { Seen } from '../../support/recorded.ts';
+import { type Engine, withoutIds } from './engine.ts';
 
 const head = (line: string, ...headers: string[]): string =>
   [`${line} HTTP/1.1`, 'Host: docker', ...headers, '', ''].join('\r\n');

@@ -1,7 +1,9 @@
 /** The input and output of processes, and the states that clients see. */
+
 import assert from 'node:assert/strict';
 import { asList, asObject, asText, at } from '../../../packages/skein/src/base/json.ts';
-import { type Engine, isolated, type Seen } from './engine.ts';
+import type { Seen } from '../../support/recorded.ts';
+import { type Engine, isolated } from './engine.ts';
 
 /** Waits in a script until a command succeeds. */
 const until = (command: string): string => `for i in $(seq 300); do ${command} && break; sleep 0.2; done`;

@@ -1,8 +1,10 @@
 /** Requests that an engine should reject, and odd ones that it should accept. */
+
 import { at } from '../../../packages/skein/src/base/json.ts';
 import { eventually } from '../../support/cluster.ts';
+import type { Seen } from '../../support/recorded.ts';
 import { otherStatus, otherWords } from './departures.ts';
-import { type Engine, isolated, type Seen, sleeper } from './engine.ts';
+import { type Engine, isolated, sleeper } from './engine.ts';
 
 type Request = readonly [request: string, body?: object | string];
 
@@ -272,10 +274,14 @@ export async function answersToRequests(engine: Engine): Promise<Seen> {
     seen[name] = await engine.outcome(request, body);
     if (request === 'POST /networks/create' && seen[name] === '201') await engine.must('DELETE /networks/odd');
   }
-  // A frozen process would outlive the lab.
-  for (const name of ['paused', 'restarting']) await engine.must(`DELETE /containers/${name}?force=1`);
+  for (const id of (await engine.docker('ps --all --quiet')).split('\n'))
+    await engine.must(`DELETE /containers/${id}?force=1`);
+  for (const path of ['/services/web', '/networks/net']) await engine.must(`DELETE ${path}`);
   return seen;
 }
+
+/** The answers name this machine's processors or its `ps`, or depend on what its cgroups can limit. */
+export const dependsOnMachine = (request: string): boolean => /NanoCpus|Cpuset|MemorySwap|ps_args/.test(request);
 
 /** @returns whether Skein's outcome of a request is dockerd's, perhaps with a remedy after it, or a known departure. */
 export function isSameOutcome(request: string, skein: unknown, dockerd: unknown): boolean {
@@ -291,7 +297,7 @@ async function untilRestartIsFar(engine: Engine): Promise<void> {
   const isFar = async (): Promise<boolean> => {
     const container = await engine.must('GET /containers/restarting/json');
     // dockerd counts a restart when the wait begins, and Skein when it ends.
-    const earlier = Number(at(container, 'RestartCount')) - (engine.kind === 'dockerd' ? 1 : 0);
+    const earlier = Number(at(container, 'RestartCount')) - (engine.name === 'dockerd' ? 1 : 0);
     const next = Date.parse(String(at(container, 'State', 'FinishedAt'))) + Math.min(100 * 2 ** earlier, 60_000);
     return at(container, 'State', 'Restarting') === true && next > Date.now() + 5000;
   };

@@ -1,6 +1,6 @@
 /** Combinations of networks, ports and options that dockerd runs, although parts of them have no effect. */
 import { eventually } from '../../support/cluster.ts';
-import type { Engine } from './engine.ts';
+import type { Engine } from '../clients/engine.ts';
 import type { Part } from './part.ts';
 
 const taskMs = 90_000;
@@ -25,7 +25,7 @@ async function containers(engine: Engine): Promise<string[]> {
   seen.push(await engine.docker(`run --rm ${options.join(' ')} ubuntu sh -c`, address));
   // Only Compose sends these.
   const HostConfig = { CpuCount: 1, CpuPercent: 50 };
-  const { status } = await engine.api('POST', '/containers/create?name=counted', { Image: 'ubuntu', HostConfig });
+  const { status } = await engine.ask('POST /containers/create?name=counted', { Image: 'ubuntu', HostConfig });
   await engine.docker('rm tagged counted');
   return [...seen, `cpu_count: ${status}`];
 }
@@ -76,6 +76,7 @@ async function bridges(engine: Engine): Promise<string[]> {
 export const combinations: Part = {
   title: 'Combinations of networks, ports and options',
   differences: [],
+  portable: /./,
   async observe(engine) {
     await engine.docker('swarm update --snapshot-interval 5000 --max-snapshots 2');
     return [...(await containers(engine)), ...(await oneAddress(engine)), ...(await bridges(engine))];

@@ -1,5 +1,8 @@
 /** A part of the differential test, and how the observations of both engines are compared. */
-import type { Engine, EngineName } from './engine.ts';
+import assert from 'node:assert/strict';
+import type { TestContext } from 'node:test';
+import type { Engine, EngineName } from '../clients/engine.ts';
+import type { Pair } from '../clients/pair.ts';
 
 /** A difference that is meant to be. docs/reference/differences.md shows it to users. */
 export interface Difference {
@@ -23,6 +26,24 @@ export interface Part {
    */
   observe(engine: Engine): Promise<readonly string[]>;
   readonly differences: readonly Difference[];
+  /** Matches the observations that are recorded: those that are the same on both engines, and on every machine. */
+  readonly portable: RegExp;
+}
+
+/** Compares the portable observations with the recording, and all of them with a live dockerd's if one runs. */
+export async function comparePart(context: TestContext, pair: Pair, part: Part): Promise<void> {
+  const seen: Record<EngineName, readonly string[]> = { skein: [], dockerd: [] };
+  await pair.compare(context, part.title, async (engine) => {
+    seen[engine.name] = await part.observe(engine);
+    return Object.fromEntries(
+      seen[engine.name]
+        .filter((line) => part.portable.test(line))
+        .sort()
+        .map((line) => [line, true]),
+    );
+  });
+  const found = pair.dockerd ? surprises(seen, part.differences) : [];
+  assert.ok(found.length === 0, found.join('\n'));
 }
 
 /** @returns the differences that are not listed, and the listed ones that did not occur. */

@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { eventually } from '../../support/cluster.ts';
-import type { Engine } from './engine.ts';
+import type { Engine } from '../clients/engine.ts';
 import type { Part } from './part.ts';
 import { processDifferences } from './processes-differences.ts';
 
@@ -75,6 +75,7 @@ async function observeTask(engine: Engine, name: string, options: string): Promi
 export const processes: Part = {
   title: 'What a process sees',
   differences: processDifferences,
+  portable: /^[^:]+: (environment|process|links|\/etc\/hostname|status: (Uid|Gid|Groups|NoNewPrivs)):/,
   async observe(engine) {
     await prepare(engine);
     const seen: string[] = [];

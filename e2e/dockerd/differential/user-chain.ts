@@ -1,6 +1,6 @@
-/** Rules in the chain DOCKER-USER close published ports. The client is the other engine's host. */
+/** Rules in the chain DOCKER-USER close published ports. */
 import { eventually } from '../../support/cluster.ts';
-import type { Engine } from './engine.ts';
+import type { Engine } from '../clients/engine.ts';
 import type { Part } from './part.ts';
 
 const server = 'ubuntu httpd -f -p 80 -h /etc';
@@ -17,15 +17,15 @@ const kindsOf = ({ name }: Engine) => Object.entries(ports).filter(([kind]) => n
 export const userChain: Part = {
   title: 'Rules in DOCKER-USER',
   differences: [],
+  portable: /./,
   async observe(engine) {
     const service = 'service create -d --no-resolve-image --stop-grace-period 1s --name';
     await engine.docker(`run -d --name guarded -p ${ports.container}:80 ${server}`);
     await engine.docker(`${service} guarded -p mode=host,published=${ports.host},target=80 ${server}`);
     if (engine.name === 'skein') await engine.docker(`${service} guarded-mesh -p ${ports.mesh}:80 ${server}`);
     const address = await engine.docker('info -f {{.Swarm.NodeAddr}}');
-    const client = engine.host === 'node1' ? 'node2' : 'node1';
     const ask = (port: number) =>
-      onHost(engine, client, `timeout 20 busybox wget -Y off -q -O /dev/null http://${address}:${port}/passwd`);
+      onHost(engine, 'outside', `timeout 20 busybox wget -Y off -q -O /dev/null http://${address}:${port}/passwd`);
     const iptables = (rule: string): string => engine.cluster.must(engine.host, `iptables ${rule}`);
 
     const seen: string[] = [];

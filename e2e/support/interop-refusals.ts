@@ -3,21 +3,21 @@
  * address. The swarm is not disturbed.
  */
 import assert from 'node:assert/strict';
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempDisposableSync, readFileSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { test } from 'node:test';
+import type { TestContext } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { CertificateAuthority } from '../../packages/skein/src/swarm/identity/index.ts';
-import { chosenDockerd } from '../support/dockerd.ts';
-import { rootAuthority } from '../support/edit-store.ts';
-import { GossipTap } from '../support/gossip-tap.ts';
-import { MixedSwarm } from '../support/mixed.ts';
+import { rootAuthority } from './edit-store.ts';
+import { GossipTap } from './gossip-tap.ts';
+import { MixedSwarm } from './mixed.ts';
+import { compareWithDockerd, type Seen } from './recorded.ts';
 
 /** The host from which the attacks come. */
 const stranger = '172.31.1.1';
 /** gRPC status codes. */
-const code = { unimplemented: 12, permissionDenied: 7, invalidArgument: 3, resourceExhausted: 8, notFound: 5 } as const;
+const code = { unimplemented: 12, resourceExhausted: 8 } as const;
 
 interface Refusal {
   readonly code: number;
@@ -40,69 +40,47 @@ interface Outcomes {
   readonly streams: Readonly<Record<string, string>>;
 }
 
-test("attacks are refused with swarmkit's messages, and the swarm is not disturbed", async (context) => {
-  await using swarm = await MixedSwarm.start('interop-hostile', ['skeind', 'dockerd', 'dockerd', 'dockerd'], {
-    members: 2,
-    dockerd: chosenDockerd('26.1'),
-  });
-  const { cluster } = swarm;
-  // node3 is a dockerd with a swarm of its own. node4 brings that swarm's token to ours. docker tries five times.
-  swarm.must('node3', 'swarm init --advertise-addr 172.31.1.7');
-  const otherToken = swarm.must('node3', 'swarm join-token -q worker').trim();
-  const joining = cluster.start(
-    'node4',
-    swarm.engines.docker('node4', `swarm join --token ${otherToken} 172.31.1.5:2377`),
+/** Runs hostile.ts against the swarm's manager, and removes the node that it has joined as. */
+async function attempt(swarm: MixedSwarm, authority?: CertificateAuthority): Promise<Outcomes> {
+  using directory = mkdtempDisposableSync(join(tmpdir(), 'skein-hostile-'));
+  const script = join(import.meta.dirname, 'hostile.ts');
+  const words = [process.execPath, '--conditions=source', '--disable-warning=ExperimentalWarning', script];
+  words.push(swarm.address('node1'), swarm.token, join(directory.path, 'identity'));
+  if (authority) words.push(join(directory.path, 'authority.json'));
+  writeFileSync(join(directory.path, 'authority.json'), JSON.stringify(authority ?? null));
+  const { nodeId, outcomes }: { nodeId: string; outcomes: Outcomes } = JSON.parse(
+    await swarm.cluster.mustAsync('outside', words),
   );
-  const keys = swarm.gossipKeys();
-  const tap = GossipTap.start(cluster.lab.host('node1').networkNamespace, keys);
-  swarm.must('node1', 'network create -d overlay net');
-  swarm.service('web', 'net', ['--replicas', '2']);
-  await swarm.converged('web', 2);
-  const before = swarm.members('web');
-  const packets = (await tap.stop()).filter(({ transport }) => transport === 'udp');
+  swarm.must('node1', `node rm --force ${nodeId}`);
+  return outcomes;
+}
+
+function comparable({ unlockKey, health, anonymous, session, token, oversized, unknown, foreign }: Outcomes): Seen {
+  return { unlockKey, health, anonymous, session, token, oversized: oversized.code, unknown: unknown.code, foreign };
+}
+
+async function askDockerd(): Promise<Seen> {
+  await using swarm = await MixedSwarm.start('interop-refusals', ['dockerd'], { dockerd: '26.1' });
+  return comparable(await attempt(swarm));
+}
+
+/** @param swarm Skein manages it, and the service `blue` has a task on each host. */
+export async function checkRefusals(context: TestContext, swarm: MixedSwarm): Promise<void> {
+  const { cluster } = swarm;
+  const before = swarm.members('blue');
   const log = (): { msg: string; peer?: string; from?: string; cause?: string; reason?: string; method?: string }[] =>
     readFileSync(cluster.lab.host('node1').paths.log, 'utf8')
       .split('\n')
       .filter((line) => line.startsWith('{'))
       .map((line) => JSON.parse(line) as ReturnType<typeof log>[number]);
 
-  const attempt = (address: string, token: string, authority?: CertificateAuthority): Outcomes => {
-    const directory = mkdtempSync(join(tmpdir(), 'skein-hostile-'));
-    try {
-      const script = join(import.meta.dirname, '../support/hostile.ts');
-      const words = [process.execPath, '--conditions=source', '--disable-warning=ExperimentalWarning', script];
-      words.push(address, token, join(directory, 'identity'));
-      if (authority) words.push(join(directory, 'authority.json'));
-      writeFileSync(join(directory, 'authority.json'), JSON.stringify(authority ?? null));
-      const printed = cluster.must('outside', words);
-      return (JSON.parse(printed) as { outcomes: Outcomes }).outcomes;
-    } finally {
-      rmSync(directory, { recursive: true, force: true });
-    }
-  };
-  const ours = attempt('172.31.1.5', swarm.token, rootAuthority(cluster.lab.host('node1').paths.data));
+  const ours = await attempt(swarm, rootAuthority(cluster.lab.host('node1').paths.data));
 
-  await context.test('a dockerd with the token of another swarm does not join', async () => {
-    const { stderr, exitCode } = await joining.finished;
-    assert.equal(exitCode, 1);
-    assert.match(stderr, /remote CA does not match fingerprint\. Expected: [0-9a-f]{64}/);
-  });
-
-  await context.test("a worker that calls a manager's methods gets dockerd's error", () => {
-    const theirs = attempt('172.31.1.7', otherToken);
-    for (const method of ['unlockKey', 'health', 'anonymous', 'session', 'token'] as const)
-      assert.deepEqual(ours[method], theirs[method], method);
-    assert.equal(
-      ours.unlockKey.details,
-      'Permission denied: unauthorized peer role: rpc error: code = PermissionDenied desc = ' +
-        'Permission denied: remote certificate not part of OUs: [swarm-manager]',
-    );
-    for (const method of ['oversized', 'unknown'] as const)
-      assert.equal(ours[method].code, theirs[method].code, method);
+  await context.test("a worker that calls a manager's methods gets dockerd's error", async () => {
+    await compareWithDockerd({ name: 'refusals of a manager', skein: () => comparable(ours), dockerd: askDockerd });
     assert.equal(ours.oversized.code, code.resourceExhausted);
     assert.equal(ours.unknown.code, code.unimplemented);
     assert.notEqual(ours.malformed.code, 0);
-    assert.equal(ours.foreign, theirs.foreign);
   });
 
   await context.test(
@@ -139,10 +117,19 @@ test("attacks are refused with swarmkit's messages, and the swarm is not disturb
       assert.ok(causes.includes(cause), `${cause} is not among ${causes.join(', ')}`);
   });
 
+  await context.test('the tasks still run undisturbed', async () => {
+    assert.deepEqual(swarm.members('blue'), before);
+    await swarm.allReady(swarm.hosts.length);
+  });
+
   await context.test('replayed gossip changes nothing', async () => {
-    swarm.must('node1', 'service scale --detach web=1');
-    await swarm.converged('web', 1);
-    const members = swarm.members('web');
+    const tap = GossipTap.start(cluster.lab.host('node1').networkNamespace, swarm.gossipKeys());
+    await swarm.scale('blue', before.length + 1);
+    await swarm.rowsAreExact('blue');
+    const packets = (await tap.stop()).filter(({ transport }) => transport === 'udp');
+    await swarm.scale('blue', before.length);
+    await swarm.rowsAreExact('blue');
+    const members = swarm.members('blue');
     assert.ok(packets.length > 0);
     // Replays the announcement of the removed task.
     const program =
@@ -153,15 +140,8 @@ test("attacks are refused with swarmkit's messages, and the swarm is not disturb
       input: JSON.stringify(packets.map(({ to, bytes }) => [to, Buffer.from(bytes).toString('hex')])),
     });
     await sleep(1_000);
-    assert.deepEqual(swarm.members('web'), members);
-    await swarm.rowsAreExact('net');
-    await swarm.everyoneTalks('web', 'net');
+    assert.deepEqual(swarm.members('blue'), members);
+    await swarm.rowsAreExact('blue');
+    await swarm.everyoneTalks('blue', 'blue');
   });
-
-  await context.test('the tasks still run undisturbed', async () => {
-    assert.equal(before.length, 2);
-    const shown = swarm.must('node1', ['node', 'ls', '--format', '{{.Hostname}} {{.Status}}']);
-    assert.match(shown, /node1 Ready\nnode2 Ready\n/);
-    assert.deepEqual(swarm.gossipComplaints('node2'), []);
-  });
-});
+}

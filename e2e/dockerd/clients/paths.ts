@@ -1,31 +1,81 @@
-/** Paths that Skein builds differently than Docker lead to the same places. node1 runs Skein, and node2 a dockerd to compare. */
+/** Paths that Skein builds differently than Docker lead to the same places. */
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
-import { test } from 'node:test';
-import { eventually } from '../support/cluster.ts';
-import { MixedSwarm } from '../support/mixed.ts';
+import type { TestContext } from 'node:test';
+import { eventually } from '../../support/cluster.ts';
+import type { Seen } from '../../support/recorded.ts';
+import type { Engine } from './engine.ts';
 
 const node1 = '172.31.1.5';
-const who = [process.execPath, join(import.meta.dirname, '../support/who.ts')];
+const who = [process.execPath, join(import.meta.dirname, '../../support/who.ts')];
 const sleeper = 'ubuntu sleep 100000';
 const patienceMs = 90_000;
 
-test('what works on Docker works with client addresses, virtual IPs at the socket and IPv6', async (context) => {
-  await using swarm = await MixedSwarm.start('paths', ['skeind', 'dockerd'], { members: 1, dockerd: '26.1' });
-  const { cluster } = swarm;
-  // No server answers queries for outside names here.
-  cluster.skipFinalChecks('names');
-  swarm.must('node2', 'swarm init --advertise-addr 172.31.1.6');
-  const docker = (command: string, host = 'node1'): string => swarm.must(host, command).trim();
-  const shell = (host: string, script: string): string => cluster.must(host, ['sh', '-ec', script]).trim();
-  /** @returns the container of the service's task. */
-  const service = (name: string, options: string, host = 'node1'): Promise<string> => {
-    docker(
-      `service create --detach --no-resolve-image --stop-grace-period 1s --name ${name} ${options} ${sleeper}`,
-      host,
-    );
-    return eventually(`${name} runs`, () => docker(`ps -q --filter name=^${name}.1`, host) || undefined, patienceMs);
+/** @returns the container of the service's task. */
+async function startService(engine: Engine, name: string, options: string): Promise<string> {
+  await engine.docker(
+    `service create --detach --no-resolve-image --stop-grace-period 1s --name ${name} ${options} ${sleeper}`,
+  );
+  return eventually(
+    `${name} runs`,
+    async () => (await engine.docker(`ps -q --filter name=^${name}.1`)) || undefined,
+    patienceMs,
+  );
+}
+
+/** The order of names, interfaces, gateways, /etc/hosts and inspect. */
+export async function networkOrder(engine: Engine): Promise<Seen> {
+  const networks = {
+    zoo: '-d overlay --attachable --subnet 10.61.0.0/24',
+    app: '-d overlay --attachable --subnet 10.62.0.0/24',
+    aa: '-d overlay --attachable --internal --subnet 10.63.0.0/24',
+    b2: '--subnet 10.64.0.0/24',
+    a1: '--subnet 10.65.0.0/24',
+    six: '--subnet 10.66.0.0/24 --ipv6 --subnet fd00:66::/64',
   };
+  const script =
+    'ip -o -4 address | cut -d: -f2- | cut -d/ -f1 | sort; ip route | grep default; grep ^10 /etc/hosts | cut -f1; nslookup -type=a db | grep 10.6';
+  const seen: Seen = {};
+  const look = async (label: string, container: string): Promise<void> => {
+    const [{ NetworkSettings }] = JSON.parse(await engine.docker(`inspect ${container}`));
+    const shown = await engine.docker(`exec ${container} sh -c`, script);
+    // Only the networks matter, not the hosts' numbers, nor which pool docker_gwbridge has.
+    const plain = shown
+      .replace(/(\d+\.\d+\.\d+)\.\d+/g, '$1')
+      .replace(/172\.\d+\.0/g, 'GATEWAY')
+      .replace(/ +/g, ' ')
+      .split('\n');
+    // dockerd sometimes adds a second address of the same network. Skein has to answer with one.
+    const isRepeated = (line: string, index: number): boolean =>
+      engine.name === 'dockerd' && line.startsWith('Address: ') && line === plain[index - 1];
+    seen[label] = [...plain.filter((line, index) => !isRepeated(line, index)), Object.keys(NetworkSettings.Networks)];
+  };
+  for (const [name, options] of Object.entries(networks)) await engine.docker(`network create ${options} ${name}`);
+  for (const name of ['zoo', 'app', 'aa', 'b2', 'a1'])
+    await engine.docker(`run -d --network ${name} --network-alias db ${sleeper}`);
+  await look(
+    'task',
+    await startService(engine, 'ordered', '--network zoo --network aa --network app --publish 8080:80'),
+  );
+  for (const [name, others] of Object.entries({ mixed: ['zoo', 'a1'], bridges: ['a1'], dual: ['six'] })) {
+    await engine.docker(`create --name ${name} --network b2 ${sleeper}`);
+    for (const other of others) await engine.docker(`network connect ${other} ${name}`);
+    await engine.docker(`start ${name}`);
+    await look(name, name);
+  }
+  await engine.docker(`run -d --name late --network b2 ${sleeper}`);
+  await engine.docker('network connect a1 late');
+  await look('connected while it runs', 'late');
+  assert.match(`${seen.task}`, /eth0 inet 10\.62\.0,.*Address: 10\.62\.0,/s);
+  return seen;
+}
+
+/** What works on Docker works with client addresses, virtual IPs at the socket and IPv6. */
+export async function checkPaths(context: TestContext, skein: Engine): Promise<void> {
+  const { cluster } = skein;
+  const docker = (command: string): string => cluster.must('node1', `docker ${command}`).trim();
+  const shell = (host: string, script: string): string => cluster.must(host, ['sh', '-ec', script]).trim();
+  const service = (name: string, options: string): Promise<string> => startService(skein, name, options);
   const pidOf = (container: string): string => docker(`inspect --format {{.State.Pid}} ${container}`);
   const inside = (container: string): string[] => ['nsenter', '--net', `--target=${pidOf(container)}`];
   const shellIn = (container: string, script: string) =>
@@ -47,48 +97,6 @@ test('what works on Docker works with client addresses, virtual IPs at the socke
     );
   const assertPublished = (port: number, client: RegExp) => assertSeen('outside', [], `${node1} ${port}`, client);
   const [itself, entrance] = [/^172\.31\.1\.1$/, /^10\.0\.0\.\d+$/];
-
-  await context.test('names, interfaces, gateways, /etc/hosts and inspect have the order of dockerd', async () => {
-    const networks = {
-      zoo: '-d overlay --attachable --subnet 10.61.0.0/24',
-      app: '-d overlay --attachable --subnet 10.62.0.0/24',
-      aa: '-d overlay --attachable --internal --subnet 10.63.0.0/24',
-      b2: '--subnet 10.64.0.0/24',
-      a1: '--subnet 10.65.0.0/24',
-      six: '--subnet 10.66.0.0/24 --ipv6 --subnet fd00:66::/64',
-    };
-    const script =
-      'ip -o -4 address | cut -d: -f2- | cut -d/ -f1 | sort; ip route | grep default; grep ^10 /etc/hosts | cut -f1; nslookup -type=a db | grep 10.6';
-    const observe = async (host: string): Promise<Record<string, string>> => {
-      const seen: Record<string, string> = {};
-      const look = (label: string, container: string): void => {
-        const [{ NetworkSettings }] = JSON.parse(docker(`inspect ${container}`, host));
-        const shown = swarm.must(host, ['exec', container, 'sh', '-c', script]);
-        // Only the networks matter, not the hosts' numbers.
-        const plain = shown.replace(/(\d+\.\d+\.\d+)\.\d+/g, '$1').replace(/ +/g, ' ');
-        seen[label] = `${plain}${Object.keys(NetworkSettings.Networks)}`;
-      };
-      for (const [name, options] of Object.entries(networks)) docker(`network create ${options} ${name}`, host);
-      for (const name of ['zoo', 'app', 'aa', 'b2', 'a1'])
-        docker(`run -d --network ${name} --network-alias db ${sleeper}`, host);
-      look('task', await service('ordered', '--network zoo --network aa --network app --publish 8080:80', host));
-      for (const [name, others] of Object.entries({ mixed: ['zoo', 'a1'], bridges: ['a1'], dual: ['six'] })) {
-        docker(`create --name ${name} --network b2 ${sleeper}`, host);
-        for (const other of others) docker(`network connect ${other} ${name}`, host);
-        docker(`start ${name}`, host);
-        look(name, name);
-      }
-      docker(`run -d --name running --network b2 ${sleeper}`, host);
-      docker('network connect a1 running', host);
-      look('connected while it runs', 'running');
-      return seen;
-    };
-    const [skein, dockerd] = [await observe('node1'), await observe('node2')];
-    assert.match(`${skein.task}`, /eth0 inet 10\.62\.0\n.*Address: 10\.62\.0\n/s);
-    // dockerd sometimes adds a second address of the same network. Skein has to answer with one.
-    for (const [label, text] of Object.entries(dockerd)) dockerd[label] = text.replace(/^(Address: .*\n)\1+/m, '$1');
-    assert.deepEqual(skein, dockerd);
-  });
 
   docker('network create -d overlay --attachable --ipv6 --subnet 10.70.0.0/24 --subnet fd00:70::/64 net');
   const web = await service('web', '--network net --publish 8081:80 --publish 8081:80/udp');
@@ -157,4 +165,4 @@ test('what works on Docker works with client addresses, virtual IPs at the socke
       shellIn(router, 'ip link delete tun0');
     }
   });
-});
+}

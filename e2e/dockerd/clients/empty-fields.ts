@@ -1,14 +1,13 @@
-/** Absent, null, zero and empty values in requests mean the same to Skein as to a current dockerd, which runs beside it. */
+/** Absent, null, zero and empty values in requests mean the same to Skein as to dockerd. */
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { get } from 'node:http';
-import { join } from 'node:path';
-import { test } from 'node:test';
-import { withField } from '../../packages/skein/src/api/compatibility/body.ts';
-import { asList, asObject, asText, at, type Json } from '../../packages/skein/src/base/json.ts';
-import { callApi } from '../support/api.ts';
-import { Cluster } from '../support/cluster.ts';
-import { dockerdSocket, startDockerd } from '../support/dockerd.ts';
+import type { TestContext } from 'node:test';
+import { withField } from '../../../packages/skein/src/api/compatibility/body.ts';
+import { asList, asObject, asText, at, type Json } from '../../../packages/skein/src/base/json.ts';
+import { callApi } from '../../support/api.ts';
+import type { Seen } from '../../support/recorded.ts';
+import type { Pair } from './pair.ts';
 
 /** Path of a field → values to send. Each field is also left out, and sent as null. */
 type Fields = Readonly<Record<string, readonly unknown[]>>;
@@ -53,8 +52,8 @@ const networkFields: Fields = {
 
 class Rejection extends Error {}
 
-/** One of the two engines. */
-class Engine {
+/** A client that throws what its engine rejects. */
+class Client {
   readonly #socket: string;
 
   constructor(socket: string) {
@@ -105,48 +104,45 @@ class Engine {
 
 const sleeper = { Image: 'ubuntu', Cmd: ['sleep', '1000'] };
 
-test('absent, null, zero and empty values mean what they mean to dockerd', { timeout: 480_000 }, async (context) => {
-  await using cluster = await Cluster.start('empty-fields', 2, { daemons: false });
-  await Promise.all([cluster.lab.startDaemon('node1'), startDockerd(cluster, 'node2', { current: true })]);
-  await cluster.importUbuntu(['node1', 'node2'], (host) => [
-    'docker',
-    ...(host === 'node2' ? ['-H', dockerdSocket] : []),
-  ]);
-  const skein = new Engine(cluster.lab.host('node1').paths.socket);
-  const dockerd = new Engine(join(cluster.lab.host('node2').paths.run, 'docker.sock'));
-  for (const engine of [skein, dockerd]) {
+export async function compareEmptyFields(context: TestContext, pair: Pair): Promise<void> {
+  const { cluster } = pair.skein;
+  const skein = new Client(pair.skein.socket);
+  const dockerd = pair.dockerd && new Client(pair.dockerd.socket);
+  const running = dockerd ? [dockerd, skein] : [skein];
+  for (const engine of running) {
     await engine.call('POST', '/containers/create?name=running', sleeper);
     await engine.call('POST', '/containers/running/start');
     const Healthcheck = { Test: ['CMD', 'true'], Interval: 1e9 };
     const settings = { Entrypoint: ['env'], Cmd: ['true'], Env: ['A=image'], Labels: { a: 'image' }, Healthcheck };
     await engine.call('POST', '/commit?container=running&repo=preset', settings);
     await engine.call('POST', '/containers/create?name=preset', { Image: 'preset' });
-    await engine.call('POST', '/swarm/init', { ListenAddr: '0.0.0.0:2377', AdvertiseAddr: 'eth0' });
   }
 
   const compare = (
     name: string,
     fields: Fields,
-    observe: (engine: Engine, field: string, value: unknown) => Promise<unknown>,
+    observe: (engine: Client, field: string, value: unknown) => Promise<unknown>,
   ) =>
-    context.test(name, async () => {
-      const observeAll = async (engine: Engine) => {
-        const seen: Record<string, unknown> = {};
+    pair.compare(
+      context,
+      `empty fields: ${name}`,
+      async ({ socket }) => {
+        const engine = new Client(socket);
+        const seen: Seen = {};
         for (const [field, values] of Object.entries(fields))
           for (const value of [undefined, null, ...values])
             seen[`${field}: ${JSON.stringify(value)}`] = await observe(engine, field, value).catch((error: unknown) => {
               if (!(error instanceof Rejection)) throw error;
               return 'rejected';
             });
+        assert.ok(
+          new Set(Object.values(seen).map((each) => JSON.stringify(each))).size > 1,
+          'the values make a difference',
+        );
         return seen;
-      };
-      const [actual, expected] = await Promise.all([observeAll(skein), observeAll(dockerd)]);
-      assert.ok(
-        new Set(Object.values(expected).map((each) => JSON.stringify(each))).size > 1,
-        'the values make a difference',
-      );
-      assert.deepEqual(actual, expected);
-    });
+      },
+      { dependsOnMachine: (question) => question.includes('MemorySwappiness') },
+    );
 
   await compare('container create', containerFields, async (engine, field, value) => {
     const {
@@ -218,7 +214,7 @@ test('absent, null, zero and empty values mean what they mean to dockerd', { tim
     await skein.update('/nodes/node1', 'Availability', 'pause');
     for (const value of [undefined, null, ''])
       for (const [field, kept] of Object.entries({ Role: 'manager', Availability: 'pause' })) {
-        await assert.rejects(dockerd.update('/nodes/node2', field, value), new RegExp(`invalid ${field}`));
+        if (dockerd) await assert.rejects(dockerd.update('/nodes/node2', field, value), new RegExp(`invalid ${field}`));
         assert.equal(await skein.update('/nodes/node1', field, value), kept);
       }
   });
@@ -234,23 +230,23 @@ test('absent, null, zero and empty values mean what they mean to dockerd', { tim
     );
   });
   await context.test('a swarm update removes labels and sets limits to zero', async () => {
-    for (const engine of [dockerd, skein]) {
+    for (const engine of running) {
       for (const labels of [{ a: 'b' }, {}]) assert.deepEqual(await engine.update('/swarm', 'Labels', labels), labels);
       assert.equal(await engine.update('/swarm', 'Orchestration.TaskHistoryRetentionLimit', 0), 0);
     }
   });
   await context.test('zero is a time for events, and an empty source does not make a pull an import', async () => {
-    for (const engine of [dockerd, skein]) {
+    for (const engine of running) {
       await assert.rejects(engine.call('POST', '/images/create?fromImage=UPPER&fromSrc='), /lowercase/);
       assert.match(await engine.firstChunk('/events?since=0&filters={"event":{"update":true}}'), /"Action":"update"/);
     }
   });
   await context.test("reading the unlock key does not raise the swarm's version", async () => {
-    for (const engine of [dockerd, skein]) {
+    for (const engine of running) {
       await engine.update('/swarm', 'EncryptionConfig.AutoLockManagers', true);
       const version = at(await engine.inspect('/swarm'), 'Version');
       assert.match(asText(await engine.inspect('/swarm/unlockkey')), /SWMKEY-1-/);
       assert.deepEqual(at(await engine.inspect('/swarm'), 'Version'), version);
     }
   });
-});
+}
