@@ -13,10 +13,11 @@ import { durationMs } from '@bufbuild/protobuf/wkt';
 import { createClient } from '@connectrpc/connect';
 import { listListeners } from '@skein/netlink';
 import { errorText } from '../base/index.ts';
-import { ownCommand } from '../base/own-processes.ts';
+import { ownCommand, skeinArguments } from '../base/own-processes.ts';
 import { Dispatcher } from '../base/swarmkit/gen/dispatcher_pb.js';
 import { connectManager, managerRole, type StoredIdentity } from '../swarm/identity/index.ts';
-import { findProcesses, hasEnded, signalProcess } from './host/processes.ts';
+import { hasEnded, signalProcess } from '../base/processes.ts';
+import { findProcesses } from './host/processes.ts';
 import { waitUntil } from './host/wait.ts';
 import { isHostLocked } from './journal.ts';
 import type { Migration } from './migration.ts';
@@ -69,8 +70,7 @@ export async function startHeartbeats(migration: Migration, { identity, managers
 }
 
 export function stopHeartbeats(): void {
-  const isSender = (words: readonly string[]): boolean => words[0] === process.execPath && words.at(-1) === word;
-  for (const pid of findProcesses(isSender)) signalProcess(pid, 'SIGKILL');
+  for (const pid of findProcesses((words) => skeinArguments(words)?.[0] === word)) signalProcess(pid, 'SIGKILL');
 }
 
 /** Ends the process when another engine has joined the gossip, or when the time is up. */

@@ -7,7 +7,8 @@ import { commandLineValues, defaultConfigFile, readConfigFile } from '../daemon/
 import { keys } from '../daemon/configuration/keys.ts';
 import { type Info, infoOf } from './api.ts';
 import { type DaemonName, findDaemon, flagsOf, type Launch, launchOf } from './host/daemon.ts';
-import { commandLineOf, environmentOf } from './host/processes.ts';
+import { commandLineOf } from '../base/processes.ts';
+import { environmentOf } from './host/processes.ts';
 import { hasSystemd, unitProperty } from './host/systemd.ts';
 import type { EngineRecord } from './journal.ts';
 import { Engine } from './objects/index.ts';

@@ -7,7 +7,8 @@ import { Socket } from 'node:net';
 import { join } from 'node:path';
 import { namesIn } from '../base/state/index.ts';
 import { findDaemon } from './host/daemon.ts';
-import { hasEnded, processesOf, signalProcess } from './host/processes.ts';
+import { hasEnded, signalProcess } from '../base/processes.ts';
+import { processesOf } from './host/processes.ts';
 import { waitUntil } from './host/wait.ts';
 import type { Migration } from './migration.ts';
 

@@ -5,15 +5,9 @@ import { closeSync, existsSync, openSync, statSync } from 'node:fs';
 import { basename, join, resolve } from 'node:path';
 import * as z from 'zod';
 import { errorText, SkeinError } from '../../base/index.ts';
-import {
-  commandLineOf,
-  environmentOf,
-  findProcesses,
-  hasEnded,
-  parentOf,
-  processLink,
-  signalProcess,
-} from './processes.ts';
+import { skeinArguments } from '../../base/own-processes.ts';
+import { commandLineOf, hasEnded, parentOf, processLink, signalProcess } from '../../base/processes.ts';
+import { environmentOf, findProcesses } from './processes.ts';
 import { runProgram } from './programs.ts';
 import { hasFailed, serviceOf, startUnits, systemctl, unitProperty } from './systemd.ts';
 import { waitUntil } from './wait.ts';
@@ -41,8 +35,8 @@ const stopTimeoutMs = 600_000;
 /** @returns the daemon's flags; undefined if the command line is another program's. */
 export function flagsOf(name: DaemonName, words: readonly string[]): readonly string[] | undefined {
   if (name === 'dockerd') return basename(words[0] ?? '') === name ? words.slice(1) : undefined;
-  const at = words.indexOf('daemon');
-  return /\/(dist\/main\.js|skein\/src\/main\.ts)$/.test(words[at - 1] ?? '') ? words.slice(at + 1) : undefined;
+  const [command, ...flags] = skeinArguments(words) ?? [];
+  return command === 'daemon' ? flags : undefined;
 }
 
 /** @throws SkeinError FailedPrecondition if there are several. */
