@@ -6,44 +6,18 @@ import { SkeinError } from '../base/index.ts';
 import { certificateDirectory, readMembership } from '../swarm/node/index.ts';
 import { waitUntil } from './host/wait.ts';
 import type { JournalRecord } from './journal.ts';
-import { bridgeNames, type Engine, taskLabel } from './objects/index.ts';
+import { bridgeNames, type Engine, infoShape, listContainers, networkShape, taskLabel } from './objects/index.ts';
 import { nodeOf } from './swarm/state.ts';
 
 const sessionTimeoutMs = 120_000;
 const infoTimeoutMs = 30_000;
 
-const infoShape = z.object({
-  Name: z.string(),
-  ServerVersion: z.string(),
-  DockerRootDir: z.string(),
-  SecurityOptions: z.array(z.string()).nullish(),
-  Swarm: z.object({
-    LocalNodeState: z.string(),
-    ControlAvailable: z.boolean().default(false),
-    NodeID: z.string().default(''),
-    NodeAddr: z.string().default(''),
-    Error: z.string().default(''),
-  }),
-});
 export type Info = z.infer<typeof infoShape>;
 
-export const infoOf = async (engine: Engine): Promise<Info> =>
-  infoShape.parse(await engine.send('GET', '/info', { signal: AbortSignal.timeout(infoTimeoutMs) }));
+export const infoOf = (engine: Engine): Promise<Info> =>
+  engine.get('/info', infoShape, { signal: AbortSignal.timeout(infoTimeoutMs) });
 
 export const isInSwarm = ({ Swarm }: Info): boolean => Swarm.LocalNodeState !== 'inactive';
-
-const labels = z.record(z.string(), z.string()).nullish();
-const containersShape = z.array(
-  z.object({
-    Id: z.string(),
-    Names: z.array(z.string()).nullish(),
-    State: z.string(),
-    Labels: labels,
-    Mounts: z
-      .array(z.object({ Type: z.string(), Name: z.string().default(''), Source: z.string().default('') }))
-      .nullish(),
-  }),
-);
 
 export interface ListedContainer {
   readonly id: string;
@@ -61,19 +35,18 @@ export interface ListedContainer {
 }
 
 export async function containersOf(engine: Engine): Promise<ListedContainer[]> {
-  const listed = await engine.get('/containers/json', containersShape, { all: true });
-  return listed.map(({ Id, Names, State, Labels, Mounts }) => {
-    const taskId = Labels?.[taskLabel];
+  return (await listContainers(engine)).map(({ Id, Names, State, Labels, Mounts }) => {
+    const taskId = Labels[taskLabel];
     const isRunning = State === 'running' || State === 'paused';
     return {
       id: Id,
-      name: (Names?.[0] ?? Id).replace(/^\//, '').replace(`.${taskId}`, ''),
+      name: (Names[0] ?? Id).replace(/^\//, '').replace(`.${taskId}`, ''),
       taskId,
       isRunning,
       isAlive: isRunning || State === 'created',
-      binds: (Mounts ?? []).filter(({ Type }) => Type === 'bind').map(({ Source }) => Source),
-      hasVolume: Mounts?.some(({ Type }) => Type === 'volume') ?? false,
-      hasAnonymousVolume: Mounts?.some(({ Type, Name }) => Type === 'volume' && /^[0-9a-f]{64}$/.test(Name)) ?? false,
+      binds: Mounts.filter(({ Type }) => Type === 'bind').map(({ Source }) => Source),
+      hasVolume: Mounts.some(({ Type }) => Type === 'volume'),
+      hasAnonymousVolume: Mounts.some(({ Type, Name }) => Type === 'volume' && /^[0-9a-f]{64}$/.test(Name)),
     };
   });
 }
@@ -92,7 +65,7 @@ export const runningTasksIn = (containers: readonly ListedContainer[]): NonNulla
 /** Stops the containers of tasks within their grace periods, and removes them. Their volumes stay. */
 export async function removeTaskContainers(engine: Engine): Promise<void> {
   const removals = tasksIn(await containersOf(engine)).map(async ({ id, isRunning }) => {
-    if (isRunning) await engine.send('POST', `/containers/${id}/stop`);
+    if (isRunning) await engine.post(`/containers/${id}/stop`);
     await engine.remove(`/containers/${id}`, { force: true });
   });
   await Promise.all(removals);
@@ -100,11 +73,7 @@ export async function removeTaskContainers(engine: Engine): Promise<void> {
 
 /** @returns the names of the bridges in the host's namespace that belong to dockerd's networks. */
 export async function bridgesOf(dockerd: Engine): Promise<string[]> {
-  const networks = await dockerd.get(
-    '/networks',
-    z.array(z.object({ Id: z.string(), Driver: z.string(), Options: labels })),
-  );
-  return bridgeNames(networks.map((network) => ({ ...network, Options: network.Options ?? {} })));
+  return bridgeNames(await dockerd.get('/networks', z.array(networkShape)));
 }
 
 /** Unlocks the node if it asks for that, and waits until it has a manager. @throws SkeinError Unavailable */
@@ -113,7 +82,7 @@ export async function untilActive(engine: Engine, unlockKey: () => Promise<strin
   const isActive = async (): Promise<boolean> => {
     const { LocalNodeState: state, Error: error } = (await infoOf(engine)).Swarm;
     status = error ? `${state}: ${error}` : state;
-    if (state === 'locked') await engine.send('POST', '/swarm/unlock', { body: { UnlockKey: await unlockKey() } });
+    if (state === 'locked') await engine.post('/swarm/unlock', { body: { UnlockKey: await unlockKey() } });
     return state === 'active';
   };
   if (!(await waitUntil(isActive, sessionTimeoutMs)))

@@ -120,7 +120,7 @@ function checkHost(dockerd: FoundDockerd, skeind: FoundEngine, { needed, free }:
   const [from, to] = [dockerd.record.dataRoot, skeind.record.dataRoot];
   const ownSwarm = layoutOf(to).swarm;
   const elsewhere = `set "data-root" in ${skeind.configFile} to a directory`;
-  const has = (option: string): boolean => dockerd.info.SecurityOptions?.includes(`name=${option}`) ?? false;
+  const has = (option: string): boolean => dockerd.info.SecurityOptions.includes(`name=${option}`);
   const conditions: readonly (readonly [boolean, Finding])[] = [
     [has('userns'), refusal('dockerd has userns-remap, and Skein has no user namespaces: this host cannot move')],
     [

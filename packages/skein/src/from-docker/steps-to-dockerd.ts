@@ -107,10 +107,7 @@ async function handOver(migration: Migration): Promise<void> {
     swarmObjects: swarmObjectsOf(state),
   });
   // A manager needs the heartbeats, too: it keeps scheduling while its own tasks stop.
-  await Promise.all([
-    engine.send('POST', '/swarm/leave', { query: { force: true } }),
-    startHeartbeats(migration, state),
-  ]);
+  await Promise.all([engine.post('/swarm/leave', { query: { force: true } }), startHeartbeats(migration, state)]);
 }
 
 const moveVolumesBack: Step = {

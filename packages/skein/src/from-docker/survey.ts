@@ -3,11 +3,11 @@
 import { join } from 'node:path';
 import { SkeinError } from '../base/index.ts';
 import { ownCommand } from '../base/own-processes.ts';
+import { commandLineOf } from '../base/processes.ts';
 import { commandLineValues, defaultConfigFile, readConfigFile } from '../daemon/configuration/index.ts';
 import { keys } from '../daemon/configuration/keys.ts';
 import { type Info, infoOf } from './api.ts';
 import { type DaemonName, findDaemon, flagsOf, type Launch, launchOf } from './host/daemon.ts';
-import { commandLineOf } from '../base/processes.ts';
 import { environmentOf } from './host/processes.ts';
 import { hasSystemd, unitProperty } from './host/systemd.ts';
 import type { EngineRecord } from './journal.ts';

@@ -4,7 +4,7 @@ import { predefinedLabel } from '../swarm/manager/allocator/index.ts';
 import { containersOf, infoOf, tasksIn } from './api.ts';
 import { absent, type Gap } from './gaps.ts';
 import type { JournalRecord } from './journal.ts';
-import { type Down, type Engine, whyDown } from './objects/index.ts';
+import { type Down, type Engine, idShape, whyDown } from './objects/index.ts';
 import type { SwarmState } from './swarm/index.ts';
 
 type SwarmObject = NonNullable<JournalRecord['swarmObjects']>[number];
@@ -29,14 +29,17 @@ export function swarmObjectsOf({ nodeId, objects }: SwarmState): SwarmObject[] {
   ];
 }
 
-const listShape = z.array(z.object({ ID: z.string().optional(), Id: z.string().optional() }));
+async function idsOf(engine: Engine, kind: SwarmObject['kind']): Promise<string[]> {
+  if (kind === 'network') return (await engine.get('/networks', z.array(idShape))).map(({ Id }) => Id);
+  return (await engine.get(`/${kind}s`, z.array(z.object({ ID: z.string() })))).map(({ ID }) => ID);
+}
 
 export async function swarmGaps(engine: Engine, record: JournalRecord): Promise<Gap[]> {
   const { swarmObjects = [], runningTasks, tasks } = record;
   const { ControlAvailable: isManager, NodeID } = (await infoOf(engine)).Swarm;
-  const present = new Set<string | undefined>([NodeID]);
+  const present = new Set([NodeID]);
   for (const kind of isManager ? new Set(swarmObjects.map((each) => each.kind)) : [])
-    for (const { ID, Id } of await engine.get(`/${kind}s`, listShape)) present.add(ID ?? Id);
+    for (const id of await idsOf(engine, kind)) present.add(id);
   const wanted = runningTasks ?? tasks.map((id) => ({ id, name: id, hasVolume: true }));
   return [
     ...swarmObjects.filter(({ id }) => !present.has(id)).map(({ kind, name }) => absent(kind, name, engine.name)),

@@ -1,5 +1,12 @@
 /** Finds this host's daemons in /proc. */
-import { allProcesses, commandLineOf, hasEnded, processEntries, processFile, processLink } from '../../base/processes.ts';
+import {
+  allProcesses,
+  commandLineOf,
+  hasEnded,
+  processEntries,
+  processFile,
+  processLink,
+} from '../../base/processes.ts';
 
 export function environmentOf(pid: number): Record<string, string> {
   const entries = processFile(pid, 'environ').split('\0').filter(Boolean);

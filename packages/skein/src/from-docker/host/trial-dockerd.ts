@@ -4,6 +4,7 @@ import { once } from 'node:events';
 import { mkdtempDisposableSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import * as z from 'zod';
 import { SkeinError } from '../../base/index.ts';
 import { Engine } from '../objects/engine.ts';
 import { copyOfHostNetwork } from './network-copy.ts';
@@ -56,7 +57,7 @@ export async function startTrialDockerd(options: TrialOptions): Promise<AsyncDis
   const engine = (): Engine => new Engine(socket, 'dockerd');
   const answers = (): Promise<boolean> =>
     engine()
-      .send('GET', '/version', { signal: AbortSignal.timeout(startTimeoutMs) })
+      .get('/version', z.object({ Version: z.string() }), { signal: AbortSignal.timeout(startTimeoutMs) })
       .then(
         () => true,
         () => false,

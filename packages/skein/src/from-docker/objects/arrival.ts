@@ -1,6 +1,6 @@
 /** Creates and starts containers that come from the other engine. */
 import { containerRequest, dependenciesOf, fingerprint, inOrder } from './container-request.ts';
-import { created, findContainer } from './departure.ts';
+import { findContainer } from './departure.ts';
 import { refusal } from './engine.ts';
 import { withImageName } from './images.ts';
 import type { Container } from './inventory.ts';
@@ -41,14 +41,13 @@ export async function createContainer(
   const atOnce = to.name === 'skeind' ? endpoints.length : 1;
   const NetworkingConfig = { EndpointsConfig: Object.fromEntries(endpoints.slice(0, atOnce)) };
   try {
-    const reply = await withImageName(transfer, { id: image, name: container.Config.Image }, (Image) =>
-      to.send('POST', '/containers/create', { query: { name: Name }, body: { ...body, Image, NetworkingConfig } }),
+    const successor = await withImageName(transfer, { id: image, name: container.Config.Image }, (Image) =>
+      to.create('/containers/create', { query: { name: Name }, body: { ...body, Image, NetworkingConfig } }),
     );
-    const successor = created.parse(reply).Id;
-    for (const [network, EndpointConfig] of endpoints.slice(atOnce)) {
-      const path = `/networks/${encodeURIComponent(network)}/connect`;
-      await to.send('POST', path, { body: { Container: successor, EndpointConfig } });
-    }
+    for (const [network, EndpointConfig] of endpoints.slice(atOnce))
+      await to.post(`/networks/${encodeURIComponent(network)}/connect`, {
+        body: { Container: successor, EndpointConfig },
+      });
     await deliverLog(transfer, Id, successor);
     const arrived = await findContainer(to, successor);
     moved.fingerprints[Id] = arrived ? fingerprint(arrived) : '';
@@ -86,8 +85,8 @@ async function start(transfer: Transfer, { Id, Name, State }: Container): Promis
   transfer.progress(`starting container ${Name}`);
   try {
     if (!now.State.Paused) {
-      await to.send('POST', `/containers/${successor}/start`);
-      if (State.Paused) await to.send('POST', `/containers/${successor}/pause`);
+      await to.post(`/containers/${successor}/start`);
+      if (State.Paused) await to.post(`/containers/${successor}/pause`);
     }
     moved.started.push(Id);
     noteSuccess(transfer, 'container', Name);

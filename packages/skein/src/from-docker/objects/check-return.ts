@@ -3,7 +3,7 @@ import { Readable } from 'node:stream';
 import { type Finding, refusal as obstacle } from '../findings.ts';
 import { type GapKind, keyOf } from '../gaps.ts';
 import { containerRequest, inOrder } from './container-request.ts';
-import { created, findContainer } from './departure.ts';
+import { findContainer } from './departure.ts';
 import { type Engine, refusal } from './engine.ts';
 import { readMessages } from './image-archives.ts';
 import type { Container, Inventory } from './inventory.ts';
@@ -25,11 +25,11 @@ export async function checkReturn(
   trial: Engine | undefined,
 ): Promise<ReturnFinding[]> {
   const findings: ReturnFinding[] = [];
-  const refuse = (kind: GapKind, name: string, why: string): void => {
+  const refuse = (kind: GapKind, name: string, why: string): undefined => {
     const key = keyOf(kind, name);
     findings.push({ key, ...obstacle(`${kind} ${name}: ${why}. Correct that, or add --abandon ${key}`) });
   };
-  const ask = (kind: GapKind, name: string, answer: Promise<unknown>): Promise<unknown> =>
+  const ask = <T>(kind: GapKind, name: string, answer: Promise<T>): Promise<T | undefined> =>
     answer.catch((error: unknown) => refuse(kind, name, `dockerd refuses it: ${refusal(error)}`));
   for (const volume of inventory.volumes) {
     const { Name, Labels, Options: DriverOpts } = volume;
@@ -37,7 +37,7 @@ export async function checkReturn(
     if (!hasOptions(volume) && isAtDockerd && !isEmpty(dockerData))
       refuse('volume', Name, `dockerd has other data of this name in ${dockerData}`);
     else if (trial && hasOptions(volume))
-      await ask('volume', Name, trial.send('POST', '/volumes/create', { body: { Name, Labels, DriverOpts } }));
+      await ask('volume', Name, trial.post('/volumes/create', { body: { Name, Labels, DriverOpts } }));
   }
   if (!trial) return findings;
   for (const network of userNetworks(inventory.networks).filter(({ Name }) => Name !== gatewayName))
@@ -47,11 +47,11 @@ export async function checkReturn(
   await readMessages(imported.body);
   const earlier: Container[] = [];
   for (const container of inOrder(inventory.containers)) {
-    const reply = await ask('container', container.Name, create(trial, container, earlier));
-    if (reply === undefined) continue;
+    const id = await ask('container', container.Name, create(trial, container, earlier));
+    if (id === undefined) continue;
     earlier.push(container);
     // dockerd ignores fields that it does not know. Without this one, the container would get the whole volume.
-    if (hasSubpath(container) && !hasSubpath(await findContainer(trial, created.parse(reply).Id)))
+    if (hasSubpath(container) && !hasSubpath(await findContainer(trial, id)))
       refuse('container', container.Name, 'this dockerd cannot mount a subpath');
   }
   return findings;
@@ -60,11 +60,11 @@ export async function checkReturn(
 const hasSubpath = (container: Container | undefined): boolean =>
   /"Subpath":"[^"]/.test(JSON.stringify(container?.HostConfig.Mounts ?? []));
 
-function create(trial: Engine, container: Container, earlier: readonly Container[]): Promise<unknown> {
+function create(trial: Engine, container: Container, earlier: readonly Container[]): Promise<string> {
   const { HostConfig } = container;
   const Mounts = HostConfig.Mounts.map((mount) => (mount.Type === 'image' ? { ...mount, Source: emptyImage } : mount));
   const { body, endpoints } = containerRequest({ ...container, HostConfig: { ...HostConfig, Mounts } }, earlier);
   const NetworkingConfig = { EndpointsConfig: Object.fromEntries(endpoints.slice(0, 1)) };
   const query = { name: container.Name };
-  return trial.send('POST', '/containers/create', { query, body: { ...body, Image: emptyImage, NetworkingConfig } });
+  return trial.create('/containers/create', { query, body: { ...body, Image: emptyImage, NetworkingConfig } });
 }

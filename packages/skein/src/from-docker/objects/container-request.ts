@@ -1,6 +1,7 @@
 /** Turns a container's `inspect` into the request that creates it in another engine. */
 import { createHash } from 'node:crypto';
 import { posix } from 'node:path';
+import type { ContainerCreate, EndpointSettings, HostConfig } from '../../base/engine-api/index.ts';
 import { shortId } from './images.ts';
 import type { Container } from './inventory.ts';
 import { predefinedNetworks } from './networks.ts';
@@ -48,9 +49,9 @@ export function inOrder(all: readonly Container[]): Container[] {
 
 export interface ContainerRequest {
   /** The body of POST /containers/create, without networks. */
-  readonly body: Readonly<Record<string, unknown>>;
+  readonly body: ContainerCreate;
   /** By network. The first one is the container's network mode. */
-  readonly endpoints: readonly (readonly [string, object])[];
+  readonly endpoints: readonly (readonly [string, EndpointSettings])[];
 }
 
 /** @param earlier the containers that exist already, with the same names. */
@@ -66,10 +67,10 @@ export function containerRequest(container: Container, earlier: readonly Contain
   const endpoints = joinsNetwork ? [] : endpointsOf(container, Links);
   const [first = 'none'] = endpoints[0] ?? [];
   const isDefault = first === 'bridge' && host.NetworkMode === 'default';
-  const body = {
+  const body: ContainerCreate = {
     ...Config,
     // With null, the container would get the image's entrypoint, which `--entrypoint ""` has removed.
-    Entrypoint: Config.Entrypoint ?? [],
+    Entrypoint: Array.isArray(Config.Entrypoint) ? Config.Entrypoint : [],
     MacAddress: Config.MacAddress || (endpoints[0]?.[1].MacAddress ?? ''),
     // dockerd shows these, but rejects them in a request.
     ...((joinsNetwork || host.UTSMode === 'host') && { Hostname: '' }),
@@ -101,7 +102,7 @@ function endpointsOf({ Id, State, HostConfig, NetworkSettings }: Container, Link
 }
 
 /** Names each volume, so that anonymous ones keep their data. */
-function mountsOf({ HostConfig: host, Mounts: present }: Container, earlier: readonly Container[]): object {
+function mountsOf({ HostConfig: host, Mounts: present }: Container, earlier: readonly Container[]): HostConfig {
   const volumeAt = (path: string) => present.find(({ Destination }) => cleanPath(Destination) === cleanPath(path));
   const Binds = host.Binds.filter((bind) => bind.includes(':'));
   const given = host.Mounts.map((mount) =>

@@ -1,5 +1,5 @@
 /** Stops an engine's standalone containers, and keeps what is needed to create them elsewhere. */
-import * as z from 'zod';
+import type { ContainerUpdate } from '../../base/engine-api/index.ts';
 import { type Engine, unlessMissing } from './engine.ts';
 import { shortId } from './images.ts';
 import {
@@ -8,18 +8,21 @@ import {
   hasChanges,
   holderLabel,
   type Inventory,
-  listedContainers,
+  listContainers,
   readInventory,
 } from './inventory.ts';
 import { keepLog } from './logs.ts';
 import type { Transfer } from './move.ts';
 
-export const created = z.object({ Id: z.string() });
 export const findContainer = (engine: Engine, reference: string): Promise<Container | undefined> =>
   engine.find(`/containers/${reference}/json`, containerShape);
 
-export async function setRestartPolicy(engine: Engine, id: string, RestartPolicy: object): Promise<void> {
-  await engine.send('POST', `/containers/${id}/update`, { body: { RestartPolicy } });
+export async function setRestartPolicy(
+  engine: Engine,
+  id: string,
+  RestartPolicy: ContainerUpdate['RestartPolicy'],
+): Promise<void> {
+  await engine.post(`/containers/${id}/update`, { body: { RestartPolicy } });
 }
 
 export const restartsItself = ({ HostConfig }: Container): boolean =>
@@ -49,7 +52,7 @@ export async function depart(transfer: Transfer): Promise<Inventory> {
 }
 
 /** An interrupted attempt has stopped containers, changed their restart policies, and thereby removed those with `--rm`. */
-function withEarlierState(now: readonly Container[], earlier: readonly Container[]): Container[] {
+function withEarlierState(now: Inventory['containers'], earlier: Inventory['containers']): Inventory['containers'] {
   const gone = earlier.filter(({ Id, HostConfig }) => HostConfig.AutoRemove && !now.some((each) => each.Id === Id));
   const present = now.map((container) => {
     const before = earlier.find(({ Id }) => Id === container.Id);
@@ -74,10 +77,10 @@ async function stop(transfer: Transfer, container: Container): Promise<void> {
     await holdVolumes(from, container);
     await keepFiles(transfer, container);
   }
-  if (now.State.Paused) await from.send('POST', `/containers/${Id}/unpause`);
-  await from.send('POST', `/containers/${Id}/stop`).catch(unlessMissing);
+  if (now.State.Paused) await from.post(`/containers/${Id}/unpause`);
+  await from.post(`/containers/${Id}/stop`).catch(unlessMissing);
   if (HostConfig.AutoRemove)
-    await from.send('POST', `/containers/${Id}/wait`, { query: { condition: 'removed' } }).catch(unlessMissing);
+    await from.post(`/containers/${Id}/wait`, { query: { condition: 'removed' } }).catch(unlessMissing);
 }
 
 async function keepFiles(transfer: Transfer, container: Container): Promise<void> {
@@ -88,8 +91,7 @@ async function keepFiles(transfer: Transfer, container: Container): Promise<void
   if (await hasChanges(from, container)) {
     transfer.progress(`saving the changed files of container ${Name}`);
     const query = { container: Id, comment: `files of container ${Name}, kept by skein migrate` };
-    const { Id: id } = created.parse(await from.send('POST', '/commit', { query, body: {} }));
-    moved.commits.set(Id, { state: 'done', id });
+    moved.commits.set(Id, { state: 'done', id: await from.create('/commit', { query, body: {} }) });
   } else moved.commits.set(Id, { state: 'unchanged' });
   journal.save();
 }
@@ -102,11 +104,9 @@ async function holdVolumes(engine: Engine, { Id, Image, Mounts }: Container): Pr
   );
   if (Binds.length === 0 || (await findContainer(engine, name))) return;
   const body = { Image, Cmd: ['true'], Labels: { [holderLabel]: '' }, HostConfig: { Binds, NetworkMode: 'none' } };
-  await engine.send('POST', '/containers/create', { query: { name }, body });
+  await engine.post('/containers/create', { query: { name }, body });
 }
 
 export async function removeHolders(engine: Engine): Promise<void> {
-  const query = { all: true, filters: JSON.stringify({ label: [holderLabel] }) };
-  for (const { Id } of await engine.get('/containers/json', listedContainers, query))
-    await engine.remove(`/containers/${Id}`);
+  for (const { Id } of await listContainers(engine, { label: [holderLabel] })) await engine.remove(`/containers/${Id}`);
 }

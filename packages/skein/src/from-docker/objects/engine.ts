@@ -1,12 +1,32 @@
 /** An engine's API, as the steps use it. */
 import { text as readText } from 'node:stream/consumers';
-import type * as z from 'zod';
+import * as z from 'zod';
+import type {
+  AnswerOf,
+  CallOptions,
+  Conforming,
+  ListRoutes,
+  ObjectRoutes,
+  PostOptions,
+  PostRoutes,
+  Query,
+  Reply,
+} from '../../base/engine-api/index.ts';
 import { EngineError } from '../../base/engine-client/errors.ts';
 import { errorText, SkeinError } from '../../base/index.ts';
-import { type CallOptions, Client, type Query, type Reply } from '../../cli/client/client.ts';
+import { Client } from '../../cli/client/client.ts';
 
 /** One request may carry many gigabytes, or wait for a database to stop. */
 const requestTimeoutMs = 6 * 3600_000;
+
+type GetPath = keyof ObjectRoutes | keyof ListRoutes;
+/**
+ * In the model, every member is optional. A migration must not take a missing one for "none", because it would then delete
+ * data or report success. So a shape checks each answer at run time, and the compiler checks the shape against the model.
+ */
+type ShapeOf<Path, Shape> = Shape & Conforming<z.output<Shape>, AnswerOf<Path>>;
+
+export const idShape = z.object({ Id: z.string() });
 
 export class Engine {
   readonly name: 'dockerd' | 'skeind';
@@ -30,24 +50,43 @@ export class Engine {
     }
   }
 
-  /** @returns the reply's JSON, or null if it is empty. */
-  async send(method: string, path: string, options: CallOptions = {}): Promise<unknown> {
+  async #json(method: string, path: string, options?: CallOptions): Promise<unknown> {
     const text = await readText((await this.call(method, path, options)).body);
     return JSON.parse(text || 'null', withinRange);
   }
 
-  async get<T>(path: string, shape: z.ZodType<T>, query: Query = {}): Promise<T> {
-    return shape.parse(await this.send('GET', path, { query }));
+  async get<Path extends GetPath, Shape extends z.ZodType>(
+    path: Path,
+    shape: ShapeOf<Path, Shape>,
+    options?: CallOptions<never>,
+  ): Promise<z.output<Shape>> {
+    return shape.parse(await this.#json('GET', path, options));
   }
 
   /** Like `get`. @returns undefined if there is no such object. */
-  find<T>(path: string, shape: z.ZodType<T>, query: Query = {}): Promise<T | undefined> {
-    return this.get(path, shape, query).catch(unlessMissing);
+  find<Path extends GetPath, Shape extends z.ZodType>(
+    path: Path,
+    shape: ShapeOf<Path, Shape>,
+    options?: CallOptions<never>,
+  ): Promise<z.output<Shape> | undefined> {
+    return this.get<Path, Shape>(path, shape, options).catch(unlessMissing);
+  }
+
+  async post<Path extends keyof PostRoutes>(path: Path, options?: PostOptions<Path>): Promise<void> {
+    await this.#json('POST', path, options);
+  }
+
+  /** @returns the new object's ID. */
+  async create<Path extends '/containers/create' | '/networks/create' | '/commit'>(
+    path: Path,
+    options: PostOptions<Path>,
+  ): Promise<string> {
+    return idShape.parse(await this.#json('POST', path, options)).Id;
   }
 
   /** Removes an object, if it exists. */
   async remove(path: string, query: Query = {}): Promise<void> {
-    await this.send('DELETE', path, { query }).catch(unlessMissing);
+    await this.#json('DELETE', path, { query }).catch(unlessMissing);
   }
 }
 

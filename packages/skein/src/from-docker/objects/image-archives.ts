@@ -5,7 +5,7 @@ import { pipeline } from 'node:stream/promises';
 import { pack } from 'tar-stream';
 import * as z from 'zod';
 import { SkeinError } from '../../base/index.ts';
-import type { Engine } from './engine.ts';
+import { type Engine, idShape } from './engine.ts';
 import type { Contents } from './image-files.ts';
 
 /** @param base an image whose layers the other engine has. Only Skein can leave them out. */
@@ -47,8 +47,7 @@ export async function loadImages(engine: Engine, archive: Readable): Promise<str
     if (found === undefined) throw new SkeinError('Unknown', `${engine.name} found no image in the archive`);
     if (isId) return found;
     // An archive that an earlier release has saved has Skein's ID as its name. The classic store drops that name.
-    const shape = z.object({ Id: z.string() });
-    return (await engine.find(`/images/docker.io/library/${found}/json`, shape))?.Id ?? found;
+    return (await engine.find(`/images/docker.io/library/${found}/json`, idShape))?.Id ?? found;
   } finally {
     archive.destroy();
   }

@@ -163,7 +163,7 @@ export async function loadFromFile(transfer: Transfer, image: Image, path: strin
 async function tagImage(engine: Engine, id: string, name: string): Promise<void> {
   const colon = name.lastIndexOf(':');
   const query = { repo: name.slice(0, colon), tag: name.slice(colon + 1), migrated: engine.name === 'skeind' };
-  await engine.send('POST', `/images/${id}/tag`, { query });
+  await engine.post(`/images/${id}/tag`, { query });
 }
 
 /**
@@ -184,7 +184,7 @@ export async function nameImages({ from, to, moved }: Transfer, images: readonly
     for (const tag of tags) await tagImage(to, present.Id, tag);
     if (to.name !== 'skeind') continue;
     const Digests = (await digestsOf(from, image)).filter((digest) => !present.RepoDigests.includes(digest));
-    if (Digests.length > 0) await to.send('POST', `/skein/images/${present.Id}/digests`, { body: { Digests } });
+    if (Digests.length > 0) await to.post(`/skein/images/${present.Id}/digests`, { body: { Digests } });
   }
 }
 

@@ -50,13 +50,12 @@ const imageSettings = [
 async function createSample(engine: Engine, Image: string): Promise<Sample> {
   const body = { Image, Labels: { [holderLabel]: '' }, HostConfig: { NetworkMode: 'none' } };
   let hasCommand = true;
-  const reply = await engine.send('POST', '/containers/create', { body }).catch((error: unknown) => {
+  const created = await engine.create('/containers/create', { body }).catch((error: unknown) => {
     if (!/no command specified/i.test(refusal(error))) throw error;
     hasCommand = false;
-    return engine.send('POST', '/containers/create', { body: { ...body, Cmd: ['true'] } });
+    return engine.create('/containers/create', { body: { ...body, Cmd: ['true'] } });
   });
-  const path = `/containers/${z.object({ Id: z.string() }).parse(reply).Id}/json`;
-  const { Id: id, Config, ImageManifestDescriptor } = await engine.get(path, sampleShape);
+  const { Id: id, Config, ImageManifestDescriptor } = await engine.get(`/containers/${created}/json`, sampleShape);
   const { [holderLabel]: _own, ...Labels } = Config.Labels;
   const kept = imageSettings.filter((name) => Config[name] && (hasCommand || name !== 'Cmd'));
   const settings = { ...Object.fromEntries(kept.map((name) => [name, Config[name]])), Labels };

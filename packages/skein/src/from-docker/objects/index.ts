@@ -27,8 +27,17 @@ export { type Down, gapsInDockerd, gapsInSkein, reopenInDockerd, reopenInSkein, 
 export { findContainer } from './departure.ts';
 export { restoreDigests } from './digests.ts';
 export { deviceOf, existingPart } from './directories.ts';
-export { Engine } from './engine.ts';
-export { bridgeSettings, type Inventory, inventoryShape, readInventory, taskLabel } from './inventory.ts';
+export { Engine, idShape } from './engine.ts';
+export {
+  bridgeSettings,
+  type Inventory,
+  infoShape,
+  inventoryShape,
+  listContainers,
+  networkShape,
+  readInventory,
+  taskLabel,
+} from './inventory.ts';
 export type { Move } from './move.ts';
 export { bridgeNames } from './networks.ts';
 export { restartContainers } from './returning-containers.ts';

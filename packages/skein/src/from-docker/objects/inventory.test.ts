@@ -12,7 +12,8 @@ import { type Inventory, readInventory } from './inventory.ts';
 async function inventoryOf(answers: Readonly<Record<string, object>>): Promise<Inventory> {
   using directory = mkdtempDisposableSync(join(tmpdir(), 'skein-inventory-'));
   const socket = join(directory.path, 'socket');
-  const all: typeof answers = { info: { DockerRootDir: '/data', Swarm: {} }, volumes: {}, df: {}, ...answers };
+  const info = { Name: 'host', ServerVersion: '29.0.0', DockerRootDir: '/data', Swarm: { LocalNodeState: 'inactive' } };
+  const all: typeof answers = { info, volumes: {}, df: {}, ...answers };
   await using server = createServer(({ url = '' }, response) => {
     response.setHeader('Api-Version', '1.52').setHeader('Connection', 'close');
     response.end(JSON.stringify(all[/(\w+)(\?|$)/.exec(url)?.[1] ?? ''] ?? []));
@@ -24,6 +25,11 @@ async function inventoryOf(answers: Readonly<Record<string, object>>): Promise<I
 test('an engine without images may leave out their size, as Docker 29 does', async () => {
   assert.equal((await inventoryOf({ df: {} })).layerBytes, 0);
   assert.equal((await inventoryOf({ df: { LayersSize: 7 } })).layerBytes, 7);
+});
+
+test('an engine that does not say whether it is in a swarm is an error', async () => {
+  const info = { Name: 'host', ServerVersion: '29.0.0', DockerRootDir: '/data', Swarm: {} };
+  await assert.rejects(inventoryOf({ info }), /LocalNodeState/);
 });
 
 test('an incomplete list of volumes is an error', async () => {

@@ -1,4 +1,4 @@
-/** The objects of an engine, in the API's own words. Reading them changes nothing. */
+/** The objects of an engine, in the API's own words. The journal stores them in these shapes. Reading them changes nothing. */
 import * as z from 'zod';
 import { SkeinError } from '../../base/index.ts';
 import type { Engine } from './engine.ts';
@@ -60,6 +60,7 @@ const endpointShape = z.object({
   GwPriority: z.number().default(0),
 });
 
+/** Journals store a hash of the parsed settings (`fingerprint`), so the members must keep their order. */
 export const containerShape = z.object({
   Id: z.string(),
   Name: z.string().transform((name) => name.replace(/^\//, '')),
@@ -87,7 +88,6 @@ export const containerShape = z.object({
   NetworkSettings: z.object({ Networks: map(endpointShape) }),
   /** Size of its changed files in bytes. */
   SizeRw: z.number().default(0),
-  hasChangedFiles: flag,
 });
 
 /** It contains the containers' environments, so files with it must be private. */
@@ -101,7 +101,7 @@ export const inventoryShape = z.object({
   /** Those of this host only, with `bridge` and `docker_gwbridge`. */
   networks: z.array(networkShape),
   /** Standalone ones only. */
-  containers: z.array(containerShape),
+  containers: z.array(containerShape.extend({ hasChangedFiles: flag })),
   /** Size of all images in bytes. Shared layers count once. */
   layerBytes: z.number(),
 });
@@ -117,9 +117,12 @@ export const taskLabel = 'com.docker.swarm.task.id';
 export const holderLabel = 'skein.migration.holder';
 
 export const infoShape = z.object({
+  Name: z.string(),
+  ServerVersion: z.string(),
   DockerRootDir: z.string(),
   DriverStatus: list(texts),
-  Swarm: z.object({ LocalNodeState: text }),
+  SecurityOptions: texts,
+  Swarm: z.object({ LocalNodeState: z.string(), ControlAvailable: flag, NodeID: text, NodeAddr: text, Error: text }),
 });
 
 /** Docker 29 leaves out a size of 0. */
@@ -131,7 +134,7 @@ export async function readInventory(engine: Engine, { sizes = true } = {}): Prom
   const isDockerd = engine.name === 'dockerd';
   const plugins = isDockerd ? await engine.get('/plugins', list(z.object({ Name: text, Enabled: flag }))) : [];
   const containers = await readContainers(engine, sizes);
-  const usage = sizes ? await engine.get('/system/df', usageShape, { type: 'image' }) : null;
+  const usage = sizes ? await engine.get('/system/df', usageShape, { query: { type: 'image' } }) : null;
   return {
     dataRoot: info.DockerRootDir,
     usesContainerdStore: isDockerd && info.DriverStatus.some(([, type]) => type === 'io.containerd.snapshotter.v1'),
@@ -157,7 +160,7 @@ export async function readNetworks(engine: Engine): Promise<Network[]> {
 }
 
 async function readImages(engine: Engine, containers: readonly Container[]): Promise<Image[]> {
-  const images = await engine.get('/images/json', list(imageShape), { digests: true });
+  const images = await engine.get('/images/json', list(imageShape), { query: { digests: true } });
   // The list leaves out an image without a name that another image is built on.
   for (const id of new Set(containers.map(({ Image }) => Image))) {
     const hidden = images.some(({ Id }) => Id === id) ? undefined : await engine.find(`/images/${id}/json`, imageShape);
@@ -166,13 +169,23 @@ async function readImages(engine: Engine, containers: readonly Container[]): Pro
   return images;
 }
 
-export const listedContainers = list(z.object({ Id: z.string(), Labels: map(z.string()) }));
+const summaryShape = z.object({
+  Id: z.string(),
+  Names: texts,
+  State: z.string(),
+  Labels: map(z.string()),
+  Mounts: list(z.object({ Type: z.string(), Name: text, Source: text })),
+});
 
-async function readContainers(engine: Engine, size: boolean): Promise<Container[]> {
-  const containers: Container[] = [];
-  for (const { Id, Labels } of await engine.get('/containers/json', listedContainers, { all: true })) {
+/** @returns all containers, also stopped ones and those of tasks. */
+export const listContainers = (engine: Engine, filters?: object): Promise<z.infer<typeof summaryShape>[]> =>
+  engine.get('/containers/json', z.array(summaryShape), { query: { all: true, filters: JSON.stringify(filters) } });
+
+async function readContainers(engine: Engine, size: boolean): Promise<Inventory['containers']> {
+  const containers: Inventory['containers'] = [];
+  for (const { Id, Labels } of await listContainers(engine)) {
     if (taskLabel in Labels || holderLabel in Labels) continue;
-    const container = await engine.find(`/containers/${Id}/json`, containerShape, { size });
+    const container = await engine.find(`/containers/${Id}/json`, containerShape, { query: { size } });
     if (container) containers.push({ ...container, hasChangedFiles: size && (await hasChanges(engine, container)) });
   }
   return containers.sort((a, b) => Date.parse(a.Created) - Date.parse(b.Created));

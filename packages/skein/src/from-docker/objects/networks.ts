@@ -1,5 +1,5 @@
 /** Creates the local networks of one engine in the other. */
-import * as z from 'zod';
+import type { NetworkCreate } from '../../base/engine-api/index.ts';
 import type { Engine } from './engine.ts';
 import type { Network } from './inventory.ts';
 
@@ -19,7 +19,7 @@ export const bridgeNames = (networks: readonly Pick<Network, 'Id' | 'Driver' | '
 export const subnetsOf = ({ IPAM }: Network): string => IPAM.Config.map(({ Subnet }) => Subnet).join(', ');
 
 /** @returns the body of POST /networks/create. It names the subnets, so that addresses stay. */
-export function networkRequest(network: Network): object {
+export function networkRequest(network: Network): NetworkCreate {
   const { Name, Driver, Internal, Attachable, ConfigOnly, ConfigFrom, IPAM, Options, Labels } = network;
   const own = { Name, CheckDuplicate: true, ...(ConfigOnly ? { ConfigOnly } : { Driver, Internal, Attachable }) };
   if (ConfigFrom?.Network) return { ...own, ConfigFrom };
@@ -30,7 +30,5 @@ export function networkRequest(network: Network): object {
 }
 
 /** @returns the new network's ID. */
-export async function createNetwork(engine: Engine, network: Network): Promise<string> {
-  const created = await engine.send('POST', '/networks/create', { body: networkRequest(network) });
-  return z.object({ Id: z.string() }).parse(created).Id;
-}
+export const createNetwork = (engine: Engine, network: Network): Promise<string> =>
+  engine.create('/networks/create', { body: networkRequest(network) });

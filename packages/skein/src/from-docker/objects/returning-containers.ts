@@ -49,7 +49,7 @@ export async function restoreContainers(transfer: Transfer): Promise<void> {
   const replaced = originalsOf(transfer).filter(({ Id }) => !reused.includes(Id));
   for (const original of replaced)
     if ((await findNamed(transfer, original.Name))?.Id === original.Id)
-      await to.send('POST', `/containers/${original.Id}/rename`, { query: { name: formerName(original) } });
+      await to.post(`/containers/${original.Id}/rename`, { query: { name: formerName(original) } });
   for (const container of containers) await createInDockerd(transfer, container, containers);
   // The replaced originals stay if one of the new containers is missing.
   if (!containers.every(({ Id }) => moved.containers.idOf(Id))) return;

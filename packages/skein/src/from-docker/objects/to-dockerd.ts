@@ -116,7 +116,7 @@ export async function restoreObjects(move: Move, { images = true } = {}): Promis
 async function restoreVolume(move: Move, volume: Volume): Promise<void> {
   const { Name, Labels, Options } = volume;
   const body = { Name, Labels, DriverOpts: Options };
-  await move.dockerd.send('POST', '/volumes/create', { body });
+  await move.dockerd.post('/volumes/create', { body });
   // For a volume that exists, the answer to that request lacks labels and options.
   const shown = await move.dockerd.get(`/volumes/${Name}`, volumeShape);
   if (!isDeepStrictEqual([shown.Labels, shown.Options], [Labels, Options]))

@@ -1,4 +1,5 @@
 import { request } from 'node:http';
+import type { AnswerOf, ListRoutes, ObjectRoutes } from '../../base/engine-api/index.ts';
 import { SkeinError } from '../../base/errors.ts';
 import type { Host } from '../host.ts';
 
@@ -25,3 +26,8 @@ export function callHost(host: Host, method: string, path: string, body?: object
     call.end(body === undefined ? undefined : JSON.stringify(body));
   });
 }
+
+export const askHost = async <Path extends keyof ObjectRoutes | keyof ListRoutes>(
+  host: Host,
+  path: Path,
+): Promise<AnswerOf<Path>> => (await callHost(host, 'GET', path)) as AnswerOf<Path>;

@@ -1,11 +1,12 @@
 /** Finds the two containers between which a fault is injected. */
 import { join } from 'node:path';
 import { NetworkNamespace, RouteSocket } from '@skein/netlink';
+import type { Container } from '../../base/engine-api/index.ts';
 import { SkeinError } from '../../base/errors.ts';
 import { linkAlias, networkNamespaceName, vxlanName } from '../../net/links/index.ts';
 import type { Host } from '../host.ts';
 import type { Lab } from '../lab.ts';
-import { callHost } from './api.ts';
+import { askHost } from './api.ts';
 
 /** A container of the lab on an overlay network. */
 export interface Place {
@@ -38,18 +39,6 @@ export interface Way {
   readonly to: Place;
 }
 
-interface Inspected {
-  readonly Id: string;
-  readonly Name: string;
-  readonly Config: { readonly Image: string };
-  readonly NetworkSettings: {
-    readonly SandboxKey: string;
-    readonly Networks: Readonly<
-      Record<string, { NetworkID: string; EndpointID: string; IPAddress: string; MacAddress: string }>
-    >;
-  };
-}
-
 /**
  * @param names of the two containers; by default the first two that share a network and are on different hosts.
  * @throws SkeinError NotFound that says what is missing.
@@ -74,22 +63,23 @@ export async function findWay(lab: Lab, names: { from?: string | undefined; to?:
 }
 
 async function placesOn(host: Host): Promise<Place[]> {
-  const list = (await callHost(host, 'GET', '/containers/json')) as { Id: string }[];
-  const containers = await Promise.all(
-    list.map(async ({ Id }) => (await callHost(host, 'GET', `/containers/${Id}/json`)) as Inspected),
-  );
+  const list = await askHost(host, '/containers/json');
+  const containers = await Promise.all(list.map(({ Id }) => askHost(host, `/containers/${Id}/json`)));
   return containers.flatMap((container) => placesOf(host, container)).toSorted((a, b) => a.name.localeCompare(b.name));
 }
 
-function placesOf(host: Host, { Id, Name, Config, NetworkSettings }: Inspected): Place[] {
+function placesOf(host: Host, { Id, Name, Config, NetworkSettings }: Container): Place[] {
+  if (!Id || !Name || !NetworkSettings?.SandboxKey) return [];
+  const { SandboxKey, Networks } = NetworkSettings;
   // The namespace files are mounted only in the host's own mount namespace.
   const root = `/proc/${host.holder}/root`;
-  return Object.entries(NetworkSettings.Networks).flatMap(([networkName, endpoint]): Place[] => {
-    const overlayNamespace = join(root, '/run/skein/netns', networkNamespaceName(endpoint.NetworkID));
+  return Object.entries(Networks ?? {}).flatMap(([networkName, endpoint]): Place[] => {
+    const networkId = endpoint.NetworkID ?? '';
+    const overlayNamespace = join(root, '/run/skein/netns', networkNamespaceName(networkId));
     if (networkName === 'ingress' || !NetworkNamespace.exists(overlayNamespace)) return [];
-    const namespace = join(root, NetworkSettings.SandboxKey);
+    const namespace = join(root, SandboxKey);
     const tunnel = inside(overlayNamespace, (routes) => routes.links.get(vxlanName(0))?.vxlan);
-    const alias = linkAlias(endpoint.NetworkID, Id);
+    const alias = linkAlias(networkId, Id);
     const link = inside(namespace, (routes) => routes.links.list().find((each) => each.alias === alias));
     if (tunnel === undefined || link === undefined) return [];
     return [
@@ -97,14 +87,14 @@ function placesOf(host: Host, { Id, Name, Config, NetworkSettings }: Inspected):
         host,
         name: Name.replace(/^\//, '').replace(/\.[0-9a-z]{25}$/, ''),
         containerId: Id,
-        image: Config.Image,
+        image: Config?.Image ?? '',
         namespace,
         overlayNamespace,
-        networkId: endpoint.NetworkID,
+        networkId,
         networkName,
-        endpointId: endpoint.EndpointID,
-        address: endpoint.IPAddress,
-        mac: endpoint.MacAddress,
+        endpointId: endpoint.EndpointID ?? '',
+        address: endpoint.IPAddress ?? '',
+        mac: endpoint.MacAddress ?? '',
         interfaceName: link.name,
         portName: inside(
           overlayNamespace,

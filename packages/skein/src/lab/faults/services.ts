@@ -2,12 +2,14 @@
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type BpfMap, cgroupPrograms } from '@skein/netlink';
+import type { Service } from '../../base/engine-api/index.ts';
 import { SkeinError } from '../../base/errors.ts';
 import { newHexId, newObjectId } from '../../base/identifiers.ts';
 import { addressValue, taskKey } from '../../net/balancer/connect-time/records.ts';
 import { encodeRecord, endpointTable, recordOf } from '../../net/discovery/records.ts';
+import type { Host } from '../host.ts';
 import { labCgroups } from '../processes.ts';
-import { callHost } from './api.ts';
+import { askHost, callHost } from './api.ts';
 import { inside, type Place, type Way } from './places.ts';
 import { changeRows, removeRoutes, restoreRoutes } from './tables.ts';
 import type { Fault } from './types.ts';
@@ -23,30 +25,17 @@ const elsewhere = 'lab-fault';
 /** An address of the same subnet that no task has. */
 const deadAddress = ({ address }: Place): string => address.replace(/\d+$/, '250');
 
-interface Service {
-  readonly ID: string;
-  readonly Spec: { readonly Name: string };
-  readonly Endpoint: {
-    readonly Ports?: readonly { readonly PublishedPort: number }[];
-    readonly VirtualIPs?: readonly { readonly NetworkID: string; readonly Addr: string }[];
-  };
-}
-
-/** Calls the API of a manager. */
-async function callManager({ lab }: Way, method: string, path: string, body?: object): Promise<unknown> {
-  for (const { name } of lab.hosts()) {
-    const host = lab.host(name);
-    const info = (await callHost(host, 'GET', '/info')) as { Swarm: { ControlAvailable: boolean } };
-    if (info.Swarm.ControlAvailable) return callHost(host, method, path, body);
-  }
+async function managerOf({ lab }: Way): Promise<Host> {
+  for (const { name } of lab.hosts())
+    if ((await askHost(lab.host(name), '/info')).Swarm?.ControlAvailable) return lab.host(name);
   throw new SkeinError('FailedPrecondition', 'no host of this lab manages a swarm: run "docker swarm init" on one');
 }
 
 /** @returns the service of the target. @throws SkeinError if it is a standalone container. */
 async function serviceOf(way: Way): Promise<Service> {
   const name = way.to.name.replace(/\.[^.]+$/, '');
-  const services = (await callManager(way, 'GET', '/services')) as Service[];
-  const found = services.find(({ Spec }) => Spec.Name === name);
+  const services = await askHost(await managerOf(way), '/services');
+  const found = services.find(({ Spec }) => Spec?.Name === name);
   if (found === undefined) throw new SkeinError('InvalidArgument', `${way.to.name} is not a task of a service`);
   return found;
 }
@@ -55,9 +44,9 @@ async function serviceOf(way: Way): Promise<Service> {
 async function withFirstTask<T>(way: Way, action: (tasks: BpfMap, key: Uint8Array) => T): Promise<T> {
   const { from, lab } = way;
   const { Endpoint } = await serviceOf(way);
-  const virtualIp = Endpoint.VirtualIPs?.find(
-    ({ NetworkID, Addr }) => NetworkID === from.networkId && !Addr.includes(':'),
-  )?.Addr.split('/')[0];
+  const virtualIp = Endpoint?.VirtualIPs?.find(
+    ({ NetworkID, Addr }) => NetworkID === from.networkId && !Addr?.includes(':'),
+  )?.Addr?.split('/')[0];
   const cookie = inside(from.namespace, (_, namespace) => namespace.cookie());
   using opened = new DisposableStack();
   for (const directory of labCgroups(join(lab.paths.cgroup, from.host.name))) {
@@ -85,7 +74,7 @@ export const serviceFaults: readonly Fault[] = [
   {
     name: 'mesh-return-route',
     summary: 'the target has lost the route to clients of the routing mesh',
-    trace: async (way) => ['outside', `:${(await serviceOf(way)).Endpoint.Ports?.[0]?.PublishedPort ?? 0}`],
+    trace: async (way) => ['outside', `:${(await serviceOf(way)).Endpoint?.Ports?.[0]?.PublishedPort ?? 0}`],
     inject: ({ to }) => removeRoutes(to.namespace, ({ table }) => table === returnTable),
     remove: ({ to }, saved) => restoreRoutes(to.namespace, saved),
   },
@@ -97,8 +86,9 @@ export const serviceFaults: readonly Fault[] = [
       const { to } = way;
       const { ID, Spec } = await serviceOf(way);
       const [id, address] = [newHexId(), deadAddress(to)];
-      const name = `${Spec.Name}.250.${newObjectId()}`;
-      const described = { id, networkId: to.networkId, name, serviceName: Spec.Name, serviceId: ID };
+      const serviceName = Spec?.Name ?? '';
+      const name = `${serviceName}.250.${newObjectId()}`;
+      const described = { id, networkId: to.networkId, name, serviceName, serviceId: ID ?? '' };
       const record = recordOf(
         { ...described, virtualIp: address, endpointIp: address, ingressPorts: [], aliases: [], taskAliases: [] },
         false,
@@ -147,14 +137,14 @@ export const serviceFaults: readonly Fault[] = [
     summary: `a new service "${elsewhere}" is on another network than the source`,
     trace: ({ from }) => [from.name, elsewhere],
     inject: async (way) => {
-      await callManager(way, 'POST', '/networks/create', { Name: elsewhere, Driver: 'overlay' });
+      await callHost(await managerOf(way), 'POST', '/networks/create', { Name: elsewhere, Driver: 'overlay' });
       const ContainerSpec = { Image: way.from.image, Command: ['sleep', '1000000'] };
       const TaskTemplate = { ContainerSpec, Networks: [{ Target: elsewhere }] };
-      await callManager(way, 'POST', '/services/create', { Name: elsewhere, TaskTemplate });
+      await callHost(await managerOf(way), 'POST', '/services/create', { Name: elsewhere, TaskTemplate });
     },
     remove: async (way) => {
-      await callManager(way, 'DELETE', `/services/${elsewhere}`);
-      await callManager(way, 'DELETE', `/networks/${elsewhere}`);
+      await callHost(await managerOf(way), 'DELETE', `/services/${elsewhere}`);
+      await callHost(await managerOf(way), 'DELETE', `/networks/${elsewhere}`);
     },
   },
 ];
