@@ -70,7 +70,7 @@ module.exports = {
       from: { path: '^packages/dashboard/' },
       to: {
         path: '^packages/(netlink|gossip|skein)/',
-        pathNot: `^${skein}/observe/(traffic|doctor|trace)/types\\.ts$`,
+        pathNot: `^${skein}/(base/engine-api/|observe/(traffic|doctor|trace)/types\\.ts$)`,
       },
     },
     {

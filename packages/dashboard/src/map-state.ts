@@ -1,10 +1,10 @@
-/** What the map shows and where: the chosen boxes, and their places from the worker. */
+/** The map's state: the chosen boxes, and their positions from the layout worker. */
 import { computed, effect, signal } from '@preact/signals';
 import { type Arrangement, edgeKey, type Graph, type Size } from './layout/arrange.ts';
 import { type Box, pictureOf } from './model/picture.ts';
 import { cluster, filter, flowSeconds, flows, problems } from './state.ts';
 
-/** Stacks that are folded (false) or unfolded (true). What was unfolded once stays so until the user folds it. */
+/** Stacks that are folded (false) or unfolded (true). An unfolded stack stays open until the user folds it. */
 export const unfolded = signal<ReadonlyMap<string, boolean>>(new Map());
 
 export function unfold(stack: string, isUnfolded: boolean): void {

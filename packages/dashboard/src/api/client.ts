@@ -1,6 +1,6 @@
 /** Asks the daemon through `skein dashboard`, relative to the page's address, which contains the key. */
 import { eventsIn, type ServerEvent } from './events.ts';
-import type { DoctorReport, FlowsReport, TraceReport, TraceRequest } from './types.ts';
+import type { DoctorReport, ErrorAnswer, FlowsReport, TraceReport, TraceRequest } from './types.ts';
 
 const path = { live: 'skein/live', flows: 'skein/flows', doctor: 'skein/doctor', trace: 'skein/trace' } as const;
 
@@ -22,7 +22,7 @@ async function ask(url: string, options: RequestInit): Promise<Response> {
     throw new ApiError(0, 'The command "skein dashboard" does not answer.', { cause: error });
   });
   if (response.ok) return response;
-  const body = (await response.json().catch(() => ({}))) as { message?: string };
+  const body = (await response.json().catch(() => ({}))) as ErrorAnswer;
   throw new ApiError(response.status, body.message ?? `the daemon answered with status ${response.status}`);
 }
 

@@ -1,4 +1,4 @@
-/** What to trace for a connection, and the hops of a trace by host. Pure. */
+/** Builds the trace request for a connection, and groups a trace's hops by host. Pure. */
 import type { ClusterState, Flow, Hop, TraceRequest } from '../api/types.ts';
 
 export type TraceTarget = Omit<TraceRequest, 'family' | 'hops'>;

@@ -24,7 +24,7 @@ export function Problems() {
 interface FlowsProps {
   readonly title: string;
   readonly flows: readonly Flow[];
-  /** What a row shows; by default both ends. */
+  /** The content of a row; by default both ends. */
   readonly nameOf?: (flow: Flow) => string;
 }
 

@@ -1,4 +1,4 @@
-/** What the selection is about: the map and the hosts dim everything else. */
+/** The objects that belong to the selection. The map and the hosts dim everything else. */
 import { computed } from '@preact/signals';
 import type { Flow } from '../api/types.ts';
 import { cluster, flows, selectedFlow, selectedProblem, subject } from '../state.ts';

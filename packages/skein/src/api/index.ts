@@ -1,6 +1,6 @@
 /**
- * engine: serves the Docker Engine API over HTTP. It owns the socket and Docker's JSON and messages. It never touches
- * the kernel: everything it shows comes from the contracts of `container/`, `network/`, `standalone/` and `swarm/`.
+ * api: serves the Docker Engine API over HTTP. It owns the socket and Docker's messages, and its JSON has the types of
+ * `base/engine-api`. It reads and changes objects through the contracts of `runtime/`, `net/` and `swarm/`.
  *
  * A request passes server.ts (sockets, errors), router.ts (version, path), routes/ (one file per group of endpoints),
  * then convert/ (Docker's JSON ↔ swarmkit's messages) or views/ (answers that combine several components).

@@ -6,12 +6,12 @@ import { type IncomingMessage, request as sendRequest } from 'node:http';
 import type { Duplex } from 'node:stream';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { RpcError, SkeinError, withTimeout } from '../base/index.ts';
+import { retryMs } from '../base/retry.ts';
 import { leaderTimeoutMs, NotLeader, noLeader } from '../swarm/manager/index.ts';
 import type { ManagerGroup, SwarmNode } from '../swarm/node/types.ts';
 import type { RequestBody } from './body.ts';
 import type { Call, Handler, Reply } from './types.ts';
 
-const retryMs = 50;
 /** Marks an answer of a manager that does not lead, and has changed nothing. */
 const notLeader = 'skein-not-leader';
 
@@ -115,7 +115,7 @@ export async function askLeader(
     } catch (error) {
       call.signal.throwIfAborted();
       if (error instanceof RpcError) throw error;
-      await sleep(retryMs);
+      await sleep(retryMs.immediate);
       continue;
     }
     if (connection === undefined) return undefined;
@@ -127,7 +127,7 @@ export async function askLeader(
       call.signal.throwIfAborted();
       if (call.method !== 'GET') throw lostLeadership(error);
     }
-    await sleep(retryMs);
+    await sleep(retryMs.immediate);
   }
   call.signal.throwIfAborted();
   throw noLeader();

@@ -11,6 +11,7 @@ import { createServer as createSecureServer } from 'node:https';
 import type { AddressInfo, Socket } from 'node:net';
 import { type Duplex, Readable, type Writable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
+import type { ErrorAnswer } from '../base/engine-api/index.ts';
 import { errorText, jsonText, SkeinError } from '../base/index.ts';
 import { RequestBody } from './body.ts';
 import { httpStatus } from './errors.ts';
@@ -336,7 +337,7 @@ class Dispatcher {
       response,
       status,
       'application/json',
-      `${jsonText({ message: errorText(error) })}\n`,
+      `${jsonText({ message: errorText(error) } satisfies ErrorAnswer)}\n`,
       notLeaderHeader(error),
     );
   }

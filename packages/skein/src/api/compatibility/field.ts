@@ -1,8 +1,8 @@
-/** What Skein does with one field of a request body of Docker's API. */
+/** How Skein treats one field of a request body of Docker's API. */
 export type Field =
   /** An end-to-end test observes the field's effect (e2e/core/options). */
   | { readonly state: 'supported'; readonly flag: string; readonly note: string }
-  /** Has no effect in the daemon, in Docker neither, for a reason that holds for every value. */
+  /** Has no effect in skeind or in dockerd, whatever its value. */
   | { readonly state: 'harmless'; readonly flag: string; readonly note: string }
   /** Rejected with an explanation. `sample` is a value that Docker would accept. */
   | {

@@ -1,7 +1,7 @@
 /**
- * What Skein does with every field of the request bodies of Docker's API 1.51. docs/reference/compatibility.md is generated from
- * this list (`npm run generate`). Tests compare it with the API's definition, send what it calls rejected, and observe the
- * effect of what it calls supported. The engine rejects fields according to it.
+ * Lists how Skein treats every field of the request bodies of Docker's API 1.51. docs/reference/compatibility.md is generated from
+ * this list (`npm run generate`). Tests compare it with the API's definition, send the rejected fields, and observe the
+ * effect of the supported ones. The server rejects fields according to it.
  */
 import { commit, containerCreate, containerUpdate, execCreate, execStart } from './container.ts';
 import type { Fields } from './field.ts';

@@ -47,7 +47,7 @@ export function withIpv6(body: z.infer<typeof networkCreateBody>): NetworkCreate
   return { ...body, Options, EnableIPv6: body.EnableIPv6 ?? ['true', '1'].includes(option) };
 }
 
-/** @throws SkeinError in dockerd's words for values that are no subnets. */
+/** @throws SkeinError in dockerd's words for values that are not subnets. */
 export function checkSubnets({ IPAM }: NetworkCreateBody): void {
   for (const subnet of (IPAM?.Config ?? []).flatMap(({ Subnet, IPRange }) => [Subnet, IPRange])) {
     if (subnet !== '' && !isCidr(subnet))

@@ -3,7 +3,7 @@ import { NodeStatus_State, TaskState } from '../../base/swarmkit/gen/types_pb.js
 import type { Engine } from '../types.ts';
 import { gauge, gaugeBy, type Metric } from './exposition.ts';
 
-/** On a node that is no manager, all numbers of the manager are 0, as in dockerd. */
+/** On a worker, all of the manager's metrics are 0, as in dockerd. */
 export function swarmMetrics({ swarm }: Engine): Metric[] {
   const { nodeId, controlAvailable } = swarm.status();
   const control = controlAvailable ? swarm.control() : undefined;

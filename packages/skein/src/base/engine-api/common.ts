@@ -20,6 +20,9 @@ export type Sparse<T> = T extends readonly (infer Item)[]
 /** An object whose presence is its whole meaning. */
 export type Empty = Record<string, never>;
 
+/** The body of an answer with a status of 400 or higher. */
+export type ErrorAnswer = Sparse<{ message: string }>;
+
 export type Driver = Sparse<{ Name: string; Options: Labels }>;
 export type Platform = Sparse<{ Architecture: string; OS: string }>;
 

@@ -1,4 +1,4 @@
-/** What the steps work with: both engines, and the same seen from one direction. */
+/** The context of the steps: both engines, either by name or as source and target. */
 import { type GapKind, keyOf } from '../gaps.ts';
 import type { Engine } from './engine.ts';
 import { type Moved, ObjectJournal } from './journal.ts';

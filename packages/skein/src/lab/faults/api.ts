@@ -1,5 +1,5 @@
 import { request } from 'node:http';
-import type { AnswerOf, ListRoutes, ObjectRoutes } from '../../base/engine-api/index.ts';
+import type { AnswerOf, ErrorAnswer, ListRoutes, ObjectRoutes } from '../../base/engine-api/index.ts';
 import { SkeinError } from '../../base/errors.ts';
 import type { Host } from '../host.ts';
 
@@ -18,7 +18,8 @@ export function callHost(host: Host, method: string, path: string, body?: object
       response.once('end', () => {
         const value: unknown = text === '' ? undefined : JSON.parse(text);
         if ((response.statusCode ?? 0) < 400) resolve(value);
-        else reject(new SkeinError('Unknown', (value as { message?: string })?.message ?? `${method} ${path} failed`));
+        else
+          reject(new SkeinError('Unknown', (value as ErrorAnswer | undefined)?.message ?? `${method} ${path} failed`));
       });
     });
     call.once('timeout', () => call.destroy(new Error(`${method} ${path}: no answer in ${timeoutMs} ms`)));
