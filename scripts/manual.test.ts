@@ -105,3 +105,16 @@ test('the changelog begins with the version of this checkout', () => {
   if (version.endsWith('-dev')) assert.ok(heading === 'Unreleased' && firstLine.includes(version), firstLine);
   else assert.ok(heading.startsWith(`${version} - `), `${heading} is not ${version}`);
 });
+
+test('each path of the source or of a test that a page names exists', () => {
+  const forDevelopers = find('docs/{internals,adr}/*.md');
+  const fromRoot = /(?<=`)(e2e|packages|packaging|scripts|bench)\/[\w./*{},-]*(?=`)/g;
+  // Paths in pages for users may be those of the data root. Here, these are the files of stored data and of libnetwork.
+  const any = /(?<=`)[a-z][\w-]*\/[\w./*{},-]*(?<!\.(json|db|go))(?=`)/g;
+  const manual = find('{README,CHANGELOG}.md', 'docs/**/*.md');
+  const missing = [...mentions(manual, fromRoot), ...mentions(forDevelopers, any)].filter((mention) => {
+    const [, path = ''] = mention.split(': ');
+    return find(path, `packages/skein/src/${path}`).length === 0;
+  });
+  assert.deepEqual([...new Set(missing)], []);
+});
