@@ -8,7 +8,7 @@ const otherSkips: Readonly<Record<string, RegExp>> = {
   // Debian has no Traefik. The test skips only on a machine that has neither it nor micromamba.
   'e2e/faults/real-stack.test.ts': /^a real stack loses no request/,
   // This test needs a kernel without WireGuard.
-  'packages/skein/src/net/overlay/wireguard/underlay.test.ts': /^a kernel without WireGuard is refused/,
+  'packages/skein/src/net/overlay/wireguard/underlay.host.test.ts': /^a kernel without WireGuard is refused/,
 };
 
 export function isListedSkip(file: string, name: string): boolean {

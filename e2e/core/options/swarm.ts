@@ -36,7 +36,7 @@ const locks = 'a locked manager keeps its containers, and serves again after doc
 export const swarmInitProbes: Probes<Story> = {
   ...observedBy(autolock, locks, ['Spec.EncryptionConfig.AutoLockManagers']),
   ...observedBy(
-    'packages/skein/src/swarm/node/backup.test.ts',
+    'packages/skein/src/swarm/node/backup.host.test.ts',
     'a backup of a running manager starts on another host, with another address',
     ['ForceNewCluster'],
   ),
@@ -79,7 +79,7 @@ const update = (change: string): string =>
   `found=$(api GET /swarm); api POST "/swarm/update?version=$(printf %s "$found" | jq .Version.Index)" "$(printf %s "$found" | jq '.Spec | ${change}')"`;
 
 const caFields = ['CAConfig.SigningCACert', 'CAConfig.SigningCAKey', 'CAConfig.ForceRotate'];
-const rotation = 'packages/skein/src/swarm/node/root-rotation.test.ts';
+const rotation = 'packages/skein/src/swarm/node/root-rotation.slow.test.ts';
 const rotates = 'the cluster rotates to the CA of an administrator, and back to one of its own';
 
 export const swarmUpdateProbes: Probes<Story> = {
