@@ -20,11 +20,11 @@ const inspect = (format: string): string => `docker inspect -f '${format}' ${spe
 
 export function probesFor(address: string, dir: string): Readonly<Record<keyof Settings, Probe | Elsewhere>> {
   return {
-    'cdi-spec-dirs': 'e2e/core/devices.test.ts',
-    'service-devices': 'e2e/core/devices.test.ts',
-    'service-privileged': 'e2e/core/devices.test.ts',
+    'cdi-spec-dirs': 'e2e/core/stacks/devices.ts',
+    'service-devices': 'e2e/core/stacks/devices.ts',
+    'service-privileged': 'e2e/core/stacks/devices.ts',
     'node-generic-resources': 'e2e/core/service-options.test.ts',
-    'connect-time': 'e2e/core/connect-time.test.ts',
+    'connect-time': 'e2e/core/balancing/connect-time.ts',
     'swarm-raft-election-tick': 'e2e/faults/managers-chaos.test.ts',
     'host-cgroup': {
       value: '/skein-lab/configuration/host',

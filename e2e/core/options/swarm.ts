@@ -30,7 +30,7 @@ const logSettings = (name: string): Story => ({
   prints: '',
 });
 
-const autolock = 'e2e/core/autolock.test.ts';
+const autolock = 'e2e/core/swarm/autolock.ts';
 const locks = 'a locked manager keeps its containers, and serves again after docker swarm unlock';
 
 export const swarmInitProbes: Probes<Story> = {
@@ -46,7 +46,7 @@ export const swarmInitProbes: Probes<Story> = {
     prints: '172.31.1.5:2377',
   },
   ...observedBy(
-    'e2e/core/networks.test.ts',
+    'e2e/core/networks/overlays.ts',
     'the swarm uses the requested pool, mask length, data path address and port',
     ['DataPathAddr', 'DataPathPort', 'DefaultAddrPool', 'SubnetSize'],
   ),
@@ -131,7 +131,7 @@ export const swarmUnlockProbes: Probes<Story> = observedBy(
 
 export const swarmJoinProbes: Probes<Story> = {
   ...observedBy(
-    'e2e/core/networks.test.ts',
+    'e2e/core/networks/overlays.ts',
     'the swarm uses the requested pool, mask length, data path address and port',
     ['DataPathAddr'],
   ),

@@ -4,9 +4,9 @@ import { chmodSync, mkdirSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { writeApplicationImages } from '../faults/application/images.ts';
-import { Cluster, eventually } from '../support/cluster.ts';
-import { composeDirectory } from '../support/compose.ts';
+import { writeApplicationImages } from '../../faults/application/images.ts';
+import { Cluster, eventually } from '../../support/cluster.ts';
+import { composeDirectory } from '../../support/compose.ts';
 
 const stacksAtOnce = 5;
 const checkTimeoutMs = 60_000;
@@ -113,7 +113,7 @@ class Stack {
     this.#name = name;
     this.#environment = [
       `PATH=${composeDirectory()}:${process.env.PATH}`,
-      `COMPOSE_FILE=${join(import.meta.dirname, 'compose', `${name}.yml`)}`,
+      `COMPOSE_FILE=${join(import.meta.dirname, '../compose', `${name}.yml`)}`,
       `SCRATCH=${scratch}`,
       'BLOG_PASSWORD=secret',
     ];

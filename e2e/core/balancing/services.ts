@@ -5,12 +5,12 @@ import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { Cluster, eventually, type Outcome } from '../support/cluster.ts';
-import type { LoadReport } from '../support/load.ts';
-import type { Seen } from '../support/who.ts';
+import { Cluster, eventually, type Outcome } from '../../support/cluster.ts';
+import type { LoadReport } from '../../support/load.ts';
+import type { Seen } from '../../support/who.ts';
 
-const load = join(import.meta.dirname, '../support/load.ts');
-const who = join(import.meta.dirname, '../support/who.ts');
+const load = join(import.meta.dirname, '../../support/load.ts');
+const who = join(import.meta.dirname, '../../support/who.ts');
 /**
  * The response of a healthy task. Tasks are published once they are healthy. Without a health check, this would
  * happen before the server listens.

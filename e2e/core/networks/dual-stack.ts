@@ -5,11 +5,11 @@
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { Cluster, eventually } from '../support/cluster.ts';
-import type { Seen } from '../support/who.ts';
+import { Cluster, eventually } from '../../support/cluster.ts';
+import type { Seen } from '../../support/who.ts';
 
 const hosts = ['node1', 'node2'] as const;
-const who = join(import.meta.dirname, '../support/who.ts');
+const who = join(import.meta.dirname, '../../support/who.ts');
 /** The hosts' IPv6 addresses. The nodes talk to each other over IPv4. */
 const underlay = { node1: 'fd00:31::5', node2: 'fd00:31::6', outside: 'fd00:31::1' } as const;
 const webServer = 'hostname > /tmp/index.html; exec httpd -f -p 80 -h /tmp';

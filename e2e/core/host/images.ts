@@ -1,7 +1,7 @@
 /** Images with the real docker command: saved, exported, committed, without names, and for other platforms. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Cluster, skeinBinary } from '../support/cluster.ts';
+import { Cluster, skeinBinary } from '../../support/cluster.ts';
 
 test('images with the docker command', async (context) => {
   await using cluster = await Cluster.start('images', 1);

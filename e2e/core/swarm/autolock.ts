@@ -1,7 +1,7 @@
 /** `docker swarm init --autolock` and everything after it, as an administrator types it. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Cluster, eventually, pingResult } from '../support/cluster.ts';
+import { Cluster, eventually, pingResult } from '../../support/cluster.ts';
 
 const keyPattern = /SWMKEY-1-\S+/;
 const locked =

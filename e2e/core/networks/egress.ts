@@ -1,7 +1,7 @@
 /** `skein.policy.egress` with real tasks, and what `skein trace` and `skein doctor` say about policy. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Cluster, eventually } from '../support/cluster.ts';
+import { Cluster, eventually } from '../../support/cluster.ts';
 
 const webServer = 'trap "exit 0" TERM; mkdir -p /www; echo hello > /www/index.html; httpd -f -p 80 -h /www & wait';
 const patienceMs = 90_000;

@@ -1,7 +1,7 @@
 /** Debian's keepalived and Avahi on a network with `skein.broadcast=true`. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Cluster, eventually } from '../support/cluster.ts';
+import { Cluster, eventually } from '../../support/cluster.ts';
 
 const floating = { ipv4: '10.88.0.200', ipv6: 'fd00:88::ffff:200' } as const;
 const patienceMs = 60_000;

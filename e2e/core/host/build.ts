@@ -4,9 +4,9 @@ import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'nod
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { test } from 'node:test';
-import { Cluster, eventually } from '../support/cluster.ts';
-import { buildxDirectory } from '../support/compose.ts';
-import { commandsOf } from '../support/guide.ts';
+import { Cluster, eventually } from '../../support/cluster.ts';
+import { buildxDirectory } from '../../support/compose.ts';
+import { commandsOf } from '../../support/guide.ts';
 
 const dockerfile = `
 ARG BASE=ubuntu

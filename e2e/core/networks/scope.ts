@@ -1,8 +1,8 @@
 /** Network-scoped gossip: a node without a task on a network receives nothing about it. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { callApi } from '../support/api.ts';
-import { Cluster, eventually } from '../support/cluster.ts';
+import { callApi } from '../../support/api.ts';
+import { Cluster, eventually } from '../../support/cluster.ts';
 
 interface GossipReport {
   readonly peers: readonly { readonly name: string; readonly address: string; readonly state: string }[];

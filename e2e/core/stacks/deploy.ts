@@ -4,7 +4,7 @@ import { mkdtempDisposableSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { type Client, Cluster, eventually } from '../support/cluster.ts';
+import { type Client, Cluster, eventually } from '../../support/cluster.ts';
 
 const patienceMs = 120_000;
 const common = 'image: ubuntu, stop_signal: SIGKILL';

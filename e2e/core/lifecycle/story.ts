@@ -6,7 +6,7 @@ import { copyFileSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { Cluster, eventually } from '../support/cluster.ts';
+import { Cluster, eventually } from '../../support/cluster.ts';
 
 const quick = ['--no-resolve-image', '--quiet', '--detach', '--stop-grace-period=1s'];
 const forever = ['ubuntu', 'sleep', '10000'];
@@ -332,7 +332,7 @@ test('services, jobs and stacks follow their specification', { timeout: 240_000 
   await context.test('a stack of five services is deployed, changed and removed', async () => {
     const directory = mkdtempSync(join(tmpdir(), 'skein-stack-'));
     try {
-      copyFileSync(join(import.meta.dirname, '../support/stack.yml'), join(directory, 'stack.yml'));
+      copyFileSync(join(import.meta.dirname, '../../support/stack.yml'), join(directory, 'stack.yml'));
       writeFileSync(join(directory, 'web.conf'), 'the page');
       writeFileSync(join(directory, 'password'), 's3cret');
       const deploy = [

@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { Cluster, eventually } from '../support/cluster.ts';
+import { Cluster, eventually } from '../../support/cluster.ts';
 
-const who = [process.execPath, join(import.meta.dirname, '../support/who.ts')];
+const who = [process.execPath, join(import.meta.dirname, '../../support/who.ts')];
 const [node1, node2] = ['172.31.1.5', '172.31.1.6'];
 
 test('10,000 published UDP ports', { timeout: 420_000 }, async (context) => {

@@ -7,7 +7,7 @@ import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'no
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
-import { Cluster, eventually } from '../support/cluster.ts';
+import { Cluster, eventually } from '../../support/cluster.ts';
 
 const client = '/usr/bin/docker';
 const composeFile = `version: "3.8"

@@ -1,7 +1,7 @@
 /** Networks of single hosts, with traffic between two hosts: bridge options, macvlan for services, and static addresses. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Cluster, eventually } from '../support/cluster.ts';
+import { Cluster, eventually } from '../../support/cluster.ts';
 
 type Host = 'node1' | 'node2';
 const hosts: readonly Host[] = ['node1', 'node2'];

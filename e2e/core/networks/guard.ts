@@ -1,7 +1,7 @@
 /** `skein.policy.from` between real containers: through virtual IPs, in both families, and while a daemon is dead. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Cluster, eventually } from '../support/cluster.ts';
+import { Cluster, eventually } from '../../support/cluster.ts';
 
 const webServer = 'trap "exit 0" TERM; mkdir -p /www; echo hello > /www/index.html; httpd -f -p 80 -h /www & wait';
 const patienceMs = 90_000;

@@ -1,15 +1,15 @@
 /** Every field of the requests for networks that docs/reference/compatibility.md calls supported has an effect in the kernel. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { withField } from '../../packages/skein/src/api/compatibility/body.ts';
-import { callApi } from '../support/api.ts';
-import { Cluster } from '../support/cluster.ts';
+import { withField } from '../../../packages/skein/src/api/compatibility/body.ts';
+import { callApi } from '../../support/api.ts';
+import { Cluster } from '../../support/cluster.ts';
 import {
   connectedNetwork,
   networkConnectProbes,
   networkCreateProbes,
   networkDisconnectProbes,
-} from './options/network.ts';
+} from './network.ts';
 
 type Body = Record<string, unknown>;
 

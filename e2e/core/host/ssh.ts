@@ -10,8 +10,8 @@ import { dirname, join } from 'node:path';
 import { buffer, text } from 'node:stream/consumers';
 import { test } from 'node:test';
 import { promisify } from 'node:util';
-import { Cluster, eventually, skeinBinary } from '../support/cluster.ts';
-import { commandsOf } from '../support/guide.ts';
+import { Cluster, eventually, skeinBinary } from '../../support/cluster.ts';
+import { commandsOf } from '../../support/guide.ts';
 
 test('a daemon through ssh', async (context) => {
   await using cluster = await Cluster.start('ssh', 1);

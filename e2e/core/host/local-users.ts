@@ -1,7 +1,7 @@
 /** What the other users of a host can reach of its containers: nothing. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Cluster, eventually } from '../support/cluster.ts';
+import { Cluster, eventually } from '../../support/cluster.ts';
 
 /** Debian's `nobody`, in no group. */
 const asNobody = ['setpriv', '--reuid', '65534', '--regid', '65534', '--clear-groups'];

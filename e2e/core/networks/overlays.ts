@@ -1,8 +1,8 @@
 /** Options of networks and of the swarm's data path, with traffic. A network grows while its tasks run. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Capture, captured } from '../support/capture.ts';
-import { Cluster, eventually } from '../support/cluster.ts';
+import { Capture, captured } from '../../support/capture.ts';
+import { Cluster, eventually } from '../../support/cluster.ts';
 
 const dataPath = { node1: '172.31.1.105', node2: '172.31.1.106' } as const;
 type Host = keyof typeof dataPath;

@@ -4,13 +4,13 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import Dockerode from 'dockerode';
-import { playStory } from '../quick/story.ts';
-import { Cluster } from '../support/cluster.ts';
-import { startOutsideServer } from '../support/outside.ts';
+import { playStory } from '../../quick/story.ts';
+import { Cluster } from '../../support/cluster.ts';
+import { startOutsideServer } from '../../support/outside.ts';
 
 /** The shape of dockerd 20.10's responses: objects by key, lists by their first element, `*` for any key of a map. */
 type Shape = string | readonly Shape[] | { readonly [key: string]: Shape };
-const shapes = JSON.parse(readFileSync(join(import.meta.dirname, '../support/docker-fields.json'), 'utf8')) as Record<
+const shapes = JSON.parse(readFileSync(join(import.meta.dirname, '../../support/docker-fields.json'), 'utf8')) as Record<
   string,
   Shape
 >;

@@ -8,8 +8,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { callApi } from '../support/api.ts';
-import { Cluster, eventually } from '../support/cluster.ts';
+import { callApi } from '../../support/api.ts';
+import { Cluster, eventually } from '../../support/cluster.ts';
 
 const server = 'mkdir /www; hostname > /www/index.html; exec httpd -f -p 80 -h /www';
 

@@ -4,8 +4,8 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { callApi } from '../support/api.ts';
-import { Cluster, eventually } from '../support/cluster.ts';
+import { callApi } from '../../support/api.ts';
+import { Cluster, eventually } from '../../support/cluster.ts';
 
 const forever = ['ubuntu', 'sleep', '1000'];
 const stack = `

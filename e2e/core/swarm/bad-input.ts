@@ -1,8 +1,8 @@
 /** Bad input, on a manager and on a worker. It gets Docker's messages and status codes, and nothing is half created. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { callApi } from '../support/api.ts';
-import { Cluster, eventually } from '../support/cluster.ts';
+import { callApi } from '../../support/api.ts';
+import { Cluster, eventually } from '../../support/cluster.ts';
 
 const worker503 =
   "This node is not a swarm manager. Worker nodes can't be used to view or modify cluster state. Please run this command on a manager node or promote the current node to a manager.";
