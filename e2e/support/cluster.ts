@@ -4,8 +4,9 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { eventually } from '../../packages/skein/src/base/testing.ts';
-import { Lab, type ProfileName, type UnderlayKind } from '../../packages/skein/src/lab/index.ts';
-import type { CheckName } from '../../packages/skein/src/observe/doctor/index.ts';
+import type { ProfileName, UnderlayKind } from '../../packages/skein/src/lab/index.ts';
+import { Lab } from '../../packages/skein/src/lab/lab.ts';
+import { type CheckName, symptomChecks } from '../../packages/skein/src/observe/doctor/types.ts';
 import { assertHealthy } from './health.ts';
 import { importArguments, writeUbuntuRootfs } from './ubuntu.ts';
 
@@ -43,9 +44,10 @@ export class Cluster implements AsyncDisposable {
   readonly lab: Lab;
   readonly #temporary: string;
   /** Undefined: all checks. */
-  #skippedChecks: readonly CheckName[] | undefined = [];
+  #skippedChecks: readonly CheckName[] | undefined;
 
-  private constructor(lab: Lab) {
+  private constructor(lab: Lab, skippedChecks: readonly CheckName[]) {
+    this.#skippedChecks = skippedChecks;
     this.lab = lab;
     this.#temporary = mkdtempSync(join(tmpdir(), 'skein-e2e-'));
   }
@@ -54,6 +56,7 @@ export class Cluster implements AsyncDisposable {
    * Creates a lab with a skeind and the image `ubuntu` on each of `nodes` hosts. Removes leftovers of an earlier lab
    * with this name.
    * @param options.managers creates a swarm with this many managers; the other hosts are its workers.
+   * @param options.symptoms at the end, `skein doctor` also looks for failed services, stopped nodes and failing traffic.
    * @param options.skein the command that starts daemons; by default the built one.
    */
   static async start(
@@ -66,6 +69,7 @@ export class Cluster implements AsyncDisposable {
       underlay?: UnderlayKind;
       profile?: ProfileName;
       managers?: number;
+      symptoms?: boolean;
       daemonFlags?: Readonly<Record<string, readonly string[]>>;
     } = {},
   ): Promise<Cluster> {
@@ -74,7 +78,7 @@ export class Cluster implements AsyncDisposable {
     const lab = new Lab({ name, skein, logLevel: process.env.SKEIN_LOG_LEVEL ?? 'info', daemonFlags });
     await lab.down();
     await lab.up({ nodes, daemons, underlay, profile, managers });
-    const cluster = new Cluster(lab);
+    const cluster = new Cluster(lab, options.symptoms ? [] : symptomChecks);
     if (options.image !== false && daemons) await cluster.importUbuntu(lab.hosts().map((host) => host.name));
     return cluster;
   }
@@ -201,7 +205,7 @@ export class Cluster implements AsyncDisposable {
 
   /** Leaves out checks of `skein doctor` at the end, because they find what the test did on purpose. None = all. */
   skipFinalChecks(...checks: CheckName[]): void {
-    this.#skippedChecks = checks.length === 0 ? undefined : checks;
+    this.#skippedChecks = checks.length === 0 ? undefined : this.#skippedChecks?.concat(checks);
   }
 
   /** Waits until no container of a removed service is left on any host. */

@@ -1,17 +1,17 @@
-/**
- * The end of an end-to-end test: whatever it has done, `skein doctor` may find no cause of failures. Symptoms are left out,
- * because tests leave failed services and stopped nodes on purpose. So are checks that could not run.
- */
+/** The end of an end-to-end test: `skein doctor` may find no problem. A check that could not run is none. */
 import assert from 'node:assert/strict';
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { eventually } from '../../packages/skein/src/base/testing.ts';
 import type { Lab } from '../../packages/skein/src/lab/index.ts';
-import { type CheckName, type DoctorReport, symptomChecks } from '../../packages/skein/src/observe/doctor/index.ts';
+import { type CheckName, type DoctorReport, symptomChecks } from '../../packages/skein/src/observe/doctor/types.ts';
 import { callApi } from './api.ts';
 
 /** The option of `skein doctor` that leaves out the symptoms. */
 export const onlyCauses = `--skip=${symptomChecks.join(',')}`;
+
+/** True of every lab. The doctor says so once containers have asked for a few names that do not exist yet. */
+const noDnsServer = 'no DNS server answers queries for outside names';
 
 /** Tests end with hosts that have just restarted. Gossip compares all records with them within half a minute. */
 const recoveryMs = 60_000;
@@ -37,9 +37,11 @@ export async function assertHealthy(lab: Lab, skip: readonly CheckName[]): Promi
 }
 
 async function examine(socket: string, skip: readonly CheckName[]): Promise<true> {
-  const { status, body } = await callApi(socket, 'POST', '/skein/doctor', { Skip: [...skip, ...symptomChecks] });
+  const { status, body } = await callApi(socket, 'POST', '/skein/doctor', { Skip: skip });
   assert.equal(status, 200, JSON.stringify(body));
-  const findings = (body as DoctorReport).findings.filter(({ severity }) => severity !== 'note');
+  const findings = (body as DoctorReport).findings.filter(
+    ({ severity, subject }) => severity !== 'note' && !subject.endsWith(noDnsServer),
+  );
   assert.deepEqual(
     findings.map(({ check, subject, cause }) => `${check}: ${subject}${cause ? ` (${cause})` : ''}`),
     [],
