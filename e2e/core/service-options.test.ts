@@ -6,29 +6,35 @@ import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { withField } from '../../packages/skein/src/api/compatibility/body.ts';
 import { callApi } from '../support/api.ts';
-import { Cluster, eventually } from '../support/cluster.ts';
+import { type Cluster, eventually } from '../support/cluster.ts';
+import { scope } from './networks/scope.ts';
 import { probes } from './options/index.ts';
-import { groupsOf, isMatch, ownProbes, type Probe, type Probes, type Story } from './options/probe.ts';
+import { inTurns, Observer } from './options/observe.ts';
+import { groupsOf, ownProbes, type Probe, type Probes, type Story } from './options/probe.ts';
 import { serviceProbes } from './options/service.ts';
 import { swarmInit } from './options/swarm.ts';
+import { part, runParts, startLab } from './parts.ts';
 
 type Body = Record<string, unknown>;
 
-/** Time for a script, and until a command prints what is expected. */
-const scriptTimeoutMs = 60_000;
-const scriptsAtOnce = 4;
+interface TaskStatus {
+  readonly State: string;
+  readonly ContainerStatus: { readonly ContainerID: string };
+}
+
+const isManaged = (group: readonly [string, Probe][]): boolean =>
+  group.some(([, { manager }]) => manager !== undefined);
+const servicesAtOnce = 6;
 const isStory = (probe: object): probe is Story => 'see' in probe;
 
 /** Tasks whose container is observed run on node1. */
 function bodyOf(name: string, group: readonly [string, Probe][]): Body {
-  const isManaged = group.some(([, { manager }]) => manager !== undefined);
   const fields = group.flatMap(([field, { value, also }]) => [[field, value] as const, ...Object.entries(also ?? {})]);
   const set = new Map<string, unknown>([['TaskTemplate.ContainerSpec.Args', ['sleep', '1000']], ...fields]);
-  const task = { ContainerSpec: { Image: 'ubuntu' }, RestartPolicy: { Condition: 'none' } };
-  const placement = isManaged ? {} : { Placement: { Constraints: ['node.hostname==node1'] } };
+  const task = { ContainerSpec: { Image: 'ubuntu', StopGracePeriod: 0 }, RestartPolicy: { Condition: 'none' } };
+  const placement = isManaged(group) ? {} : { Placement: { Constraints: ['node.hostname==node1'] } };
   const body = { Name: name, TaskTemplate: { ...task, ...placement } };
   return [...set].reduce<Body>((whole, [path, value]) => withField(whole, path, value), body);
 }
@@ -58,51 +64,53 @@ function preambleOf(cluster: Cluster): string {
   `;
 }
 
-/** Runs scripts on node1, a few at a time. @returns for each what differs from its expectation. */
-class Scripts {
-  readonly #cluster: Cluster;
-  readonly #preamble: string;
-
-  constructor(cluster: Cluster) {
-    this.#cluster = cluster;
-    this.#preamble = preambleOf(cluster);
-  }
-
-  async run(script: string, service = ''): Promise<string> {
-    const command = ['sh', '-c', `service=${service}; ${this.#preamble}\n${script}`];
-    const { finished } = this.#cluster.start('node1', ['timeout', `${scriptTimeoutMs / 1000}`, ...command]);
-    const { stdout, stderr, exitCode } = await finished;
-    return stdout.trim() + (exitCode === 124 ? ' timed out' : '') + (stdout === '' ? stderr : '');
-  }
-
-  async observe({ act = '', see, prints }: Story, service = ''): Promise<string | undefined> {
-    const said = act === '' ? '' : await this.run(act, service);
-    let seen = '';
-    for (const end = Date.now() + scriptTimeoutMs; Date.now() < end; await sleep(500)) {
-      seen = await this.run(see, service);
-      if (isMatch(seen, prints)) return undefined;
-    }
-    return `expected ${prints}, but saw ${seen}; before: ${said}`;
-  }
-
-  async observeAll(
-    stories: readonly { what: string; story: Story; service?: string }[],
-    wrong: string[],
-  ): Promise<void> {
-    const waiting = [...stories];
-    const work = async (): Promise<void> => {
-      for (let next = waiting.shift(); next; next = waiting.shift()) {
-        const difference = await this.observe(next.story, next.service);
-        if (difference !== undefined) wrong.push(`${next.what}: ${difference}`);
-      }
-    };
-    await Promise.all(Array.from({ length: scriptsAtOnce }, work));
-  }
+/** Runs `act` once, and then `see` until it prints what is expected. */
+async function observeStory(
+  observer: Observer,
+  what: string,
+  { act, see, prints }: Story,
+  service = '',
+): Promise<void> {
+  const said = act ? await observer.run(act, `service=${service}`) : '';
+  await observer.until(said ? `${what} (after "${said}")` : what, see, prints, `service=${service}`);
 }
 
-test('fields of services, swarms and their objects have an effect', async (context) => {
+/** Creates a service with the fields of a group, observes them, and removes it. */
+async function observeService(
+  cluster: Cluster,
+  observer: Observer,
+  [group, members]: [string, [string, Probe][]],
+): Promise<void> {
+  const { socket } = cluster.lab.host('node1').paths;
+  const name = `options-${group.replaceAll(/\W+/g, '-')}`;
+  const created = await callApi(socket, 'POST', '/v1.51/services/create', bodyOf(name, members));
+  const { ID } = created.body as { ID?: string };
+  if (ID === undefined) return void observer.wrong.push(`${group}: ${JSON.stringify(created.body)}`);
+  if (isManaged(members)) {
+    for (const [field, { act = '', manager = '', prints }] of members)
+      await observeStory(observer, field, { act, see: manager, prints }, name);
+  } else {
+    const settled = async (): Promise<TaskStatus | undefined> => {
+      const { body } = await callApi(
+        socket,
+        'GET',
+        `/v1.51/tasks?filters=${encodeURIComponent(`{"service":["${ID}"]}`)}`,
+      );
+      return (body as { Status: TaskStatus }[]).find(({ Status }) =>
+        /running|failed|rejected|complete/.test(Status.State),
+      )?.Status;
+    };
+    const status = await eventually(`the task of ${name}`, settled, 120_000);
+    if (status.State === 'running')
+      await observer.container(name, status.ContainerStatus.ContainerID, members, `service=${name}`);
+    else observer.wrong.push(`${name}: ${JSON.stringify(status)}`);
+  }
+  assert.equal((await callApi(socket, 'DELETE', `/v1.51/services/${ID}`)).status, 200);
+}
+
+test('fields of services, swarms and their objects have an effect', { concurrency: true }, async (context) => {
   const daemonFlags = { node2: ['--node-generic-resource', 'SSD=3'] };
-  await using cluster = await Cluster.start('service-options', 3, { daemonFlags });
+  await using cluster = await startLab('service-options', 3, { daemonFlags });
   const must = (script: string) => cluster.must('node1', ['sh', '-c', script]).trim();
   const { socket } = cluster.lab.host('node1').paths;
   const initialised = await callApi(socket, 'POST', '/v1.51/swarm/init', swarmInit(newRoot()));
@@ -120,65 +128,34 @@ test('fields of services, swarms and their objects have an effect', async (conte
     'docker node update --label-add zone=a node1; for n in 2 3; do docker node update --label-add zone=b node$n; done',
   );
   must('docker network create --driver=overlay --attachable options-net');
-  const scripts = new Scripts(cluster);
+  const given = {
+    config: must('printf data | docker config create given -'),
+    secret: must('printf data | docker secret create given -'),
+  };
 
-  await context.test('services', async () => {
-    const given = {
-      config: must('printf data | docker config create given -'),
-      secret: must('printf data | docker secret create given -'),
-    };
-    const wrong: string[] = [];
-    const created: { name: string; members: [string, Probe][] }[] = [];
-    // All tasks start together, which takes half the time.
-    for (const [group, members] of groupsOf(serviceProbes(given))) {
-      for (const prepare of new Set(members.map(([, probe]) => probe.prepare ?? ''))) await scripts.run(prepare);
-      const name = `options-${group.replaceAll(/\W+/g, '-')}`;
-      const { status, body } = await callApi(socket, 'POST', '/v1.51/services/create', bodyOf(name, members));
-      if (status < 400) created.push({ name, members });
-      else wrong.push(`${group}: ${JSON.stringify(body)}`);
-    }
-    const stories = created.flatMap(({ name: service, members }) =>
-      members.flatMap(([what, { act, manager, prints }]) =>
-        manager === undefined ? [] : [{ what, service, story: { ...(act && { act }), see: manager, prints } }],
-      ),
-    );
-    const observing = scripts.observeAll(stories, wrong);
-    for (const { name, members } of created) {
-      if (members.some(([, { manager }]) => manager !== undefined)) continue;
-      const state = await eventually(`the task of ${name}`, () => {
-        const line = must(`docker service ps --no-trunc --format '{{.CurrentState}} {{.Error}}' ${name}`);
-        return /^(Running|Failed|Rejected|Complete)/.test(line) ? line : undefined;
-      });
-      if (!state.startsWith('Running')) {
-        wrong.push(`${name}: ${state}`);
-        continue;
-      }
-      const id = must(`docker ps -q --no-trunc --filter label=com.docker.swarm.service.name=${name}`);
-      const variables = `id=${id}; pid=${must(`docker inspect --format '{{.State.Pid}}' ${id}`)}; `;
-      for (const [field, { run, host, prints }] of members) {
-        const seen =
-          run === undefined
-            ? await scripts.run(`${variables}${host ?? ''}`, name)
-            : await scripts.run(`docker exec ${id} sh -c '${run.replaceAll("'", "'\\''")}'`);
-        if (!isMatch(seen, prints)) wrong.push(`${field}: expected ${prints}, but saw ${seen}`);
-      }
-    }
-    await observing;
-    must('docker service rm $(docker service ls -q) >/dev/null');
-    assert.deepEqual(wrong, [], wrong.join('\n'));
+  const services = part('services', async () => {
+    const observer = new Observer(cluster, preambleOf(cluster));
+    const known = serviceProbes(given);
+    await observer.prepare(ownProbes(known));
+    // The last groups wait longest.
+    await inTurns([...groupsOf(known)].reverse(), servicesAtOnce, (group) => observeService(cluster, observer, group));
+    assert.deepEqual(observer.wrong, [], observer.wrong.join('\n'));
   });
 
-  await context.test('swarms, nodes, networks, volumes, secrets and configs', async () => {
-    const wrong: string[] = [];
+  const swarms = part('swarms, nodes, volumes, secrets and configs', async ({ alone }) => {
+    await alone();
+    // node3 leaves and joins again, so its first entry stays down.
+    cluster.skipFinalChecks('nodes');
+    const observer = new Observer(cluster, preambleOf(cluster));
     // Those of one request one after the other, as later ones use what earlier ones made.
     const observe = async ([request, known]: [string, Probes<object>]): Promise<void> => {
-      for (const [field, story] of ownProbes(known)) {
-        if (!isStory(story)) continue;
-        const difference = await scripts.observe(story);
-        if (difference !== undefined) wrong.push(`${request}, ${field}: ${difference}`);
-      }
+      for (const [field, story] of ownProbes(known))
+        if (isStory(story)) await observeStory(observer, `${request}, ${field}`, story);
     };
     await Promise.all(Object.entries(probes).map(observe));
-    assert.deepEqual(wrong, [], wrong.join('\n'));
+    must('docker service rm $(docker service ls -q)');
+    assert.deepEqual(observer.wrong, [], observer.wrong.join('\n'));
   });
+
+  await runParts(context, cluster, [scope, services, swarms]);
 });

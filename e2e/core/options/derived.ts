@@ -13,11 +13,14 @@ function derived(request: string, prefix: string): Probes {
 /** The fields have the prefix `HostConfig.`, as in a new container. */
 const updates = {
   ...derived('container update', 'HostConfig.'),
-  // The container has failed once when it gets the policy.
+  // The container fails only after it has got the policy.
   'HostConfig.RestartPolicy.Name': {
     value: 'on-failure',
-    also: { 'HostConfig.RestartPolicy.MaximumRetryCount': 2, Cmd: ['sh', '-c', 'sleep 1; false'] },
-    host: "sleep 6; docker inspect --format '{{.RestartCount}} {{.State.Status}}' $id",
+    also: {
+      'HostConfig.RestartPolicy.MaximumRetryCount': 2,
+      Cmd: ['sh', '-c', 'until test -e /go; do sleep 0.2; done; false'],
+    },
+    until: "docker exec $id touch /go 2>/dev/null; docker inspect --format '{{.RestartCount}} {{.State.Status}}' $id",
     prints: '2 exited',
     group: 'restart',
   },

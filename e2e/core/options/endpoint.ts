@@ -25,7 +25,7 @@ export const endpointProbes: Probes = {
       'nslookup -type=a nickname | grep -c 172.30.0.77; nslookup -type=a friend | grep -c 172.30.0.66',
     ].join('; '),
     prints: '172.30.0.77/24\nfd00:30::77/64\n02:42:ac:1e:00:99\n1\n1',
-    group: 'endpoint',
+    group: 'set 6',
   },
   [`${prefix}GwPriority`]: {
     value: 1,
@@ -40,7 +40,7 @@ export const endpointProbes: Probes = {
     prepare: create,
     run: 'ip route | grep default; cat /proc/sys/net/ipv4/conf/lan??/log_martians',
     prints: /^default via 172.30.0.1 dev lan\$& *\n1$/,
-    group: 'second endpoint',
+    group: 'set 5',
   },
   [`${prefix}DriverOpts`]: `${prefix}GwPriority`,
   [`${prefix}IPAMConfig.IPv6Address`]: address,

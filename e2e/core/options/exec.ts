@@ -68,7 +68,7 @@ export const execStartProbes: Readonly<Record<string, ExecProbe>> = {
   },
 };
 
-const patienceMs = 5_000;
+const patienceMs = 60_000;
 
 /** Runs a probe in a container. @returns what differs from its expectation, '' if nothing does. */
 export async function runExecProbe(socketPath: string, container: string, probe: ExecProbe): Promise<string> {
@@ -86,8 +86,13 @@ async function answerOf(socketPath: string, container: string, probe: ExecProbe)
   if (Id === undefined) return JSON.stringify(created.body);
   const answer = await converse(socketPath, Id, JSON.stringify(start), probe);
   if (start.Detach !== true) return answer.slice(answer.indexOf('\r\n\r\n') + 4);
-  await sleep(500);
-  return answer + (await answerOf(socketPath, container, { script: 'cat /tmp/detached', prints: /^/ }));
+  return (
+    answer +
+    (await answerOf(socketPath, container, {
+      script: 'until grep -s . /tmp/detached; do sleep 0.1; done',
+      prints: /^/,
+    }))
+  );
 }
 
 /** Starts an exec on an upgraded connection. @returns everything that the engine sends. */

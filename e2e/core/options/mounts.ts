@@ -41,7 +41,7 @@ export const mountProbes: Probes = {
     also: { 'HostConfig.Binds': ['options-driver:/driven'] },
     host: 'docker volume inspect --format {{.Driver}} options-driver',
     prints: 'local',
-    group: 'volume driver',
+    group: 'set 2',
   },
 
   [field('Type')]: {
@@ -50,7 +50,7 @@ export const mountProbes: Probes = {
     prepare: nested,
     run: write,
     prints: 'read-only\nread-only',
-    group: 'bind mount',
+    group: 'set 2',
   },
   [field('Source')]: field('Type'),
   [field('Target')]: field('Type'),
@@ -61,7 +61,7 @@ export const mountProbes: Probes = {
     prepare: nested,
     run: write,
     prints: 'read-only\nread-only',
-    group: 'forced read-only',
+    group: 'set 4',
   },
   [field('BindOptions.ReadOnlyNonRecursive')]: {
     value: true,
@@ -69,7 +69,7 @@ export const mountProbes: Probes = {
     prepare: nested,
     run: write,
     prints: 'read-only\nwritten',
-    group: 'read-only at the top',
+    group: 'set 5',
   },
   [field('BindOptions.NonRecursive')]: {
     value: true,
@@ -77,7 +77,7 @@ export const mountProbes: Probes = {
     prepare: nested,
     run: 'grep -c " /outer" /proc/mounts',
     prints: '1',
-    group: 'not recursive',
+    group: 'set 6',
   },
   [field('BindOptions.Propagation')]: {
     value: 'rslave',
@@ -85,14 +85,14 @@ export const mountProbes: Probes = {
     prepare: nested,
     host: `mkdir -p ${outer}/late; mount -t tmpfs tmpfs ${outer}/late; grep -c " /outer/late " /proc/$pid/mounts; umount ${outer}/late`,
     prints: '1',
-    group: 'propagation',
+    group: 'set 7',
   },
   [field('BindOptions.CreateMountpoint')]: {
     value: true,
     also: mount('bind', '/run/options-made', '/made'),
     host: 'ls -d /run/options-made; rmdir /run/options-made',
     prints: '/run/options-made',
-    group: 'bind mount without a source',
+    group: 'set 11',
   },
   [field('VolumeOptions.Labels')]: {
     value: { who: 'me' },
@@ -103,7 +103,7 @@ export const mountProbes: Probes = {
     },
     host: 'docker volume ls -q --filter label=who=me; docker exec $id grep " /memory " /proc/mounts',
     prints: /^options-memory\ntmpfs \/memory .*size=1024k/,
-    group: 'volume mount',
+    group: 'set 9',
   },
   [field('VolumeOptions.DriverConfig.Name')]: field('VolumeOptions.Labels'),
   [field('VolumeOptions.DriverConfig.Options')]: field('VolumeOptions.Labels'),
@@ -112,7 +112,7 @@ export const mountProbes: Probes = {
     also: mount('volume', 'options-empty', '/etc'),
     run: 'ls /etc/passwd 2>/dev/null || echo empty',
     prints: 'empty',
-    group: 'nocopy',
+    group: 'set 10',
   },
   [field('VolumeOptions.Subpath')]: {
     value: 'deep/er',
@@ -120,7 +120,7 @@ export const mountProbes: Probes = {
     prepare: 'docker run --rm -v options-deep:/v ubuntu sh -c "mkdir -p /v/deep/er; echo found > /v/deep/er/file"',
     run: 'cat /sub/file',
     prints: 'found',
-    group: 'subpath',
+    group: 'set 8',
   },
   [field('TmpfsOptions.SizeBytes')]: {
     value: 1_048_576,
@@ -132,7 +132,7 @@ export const mountProbes: Probes = {
     },
     run: 'grep " /fast " /proc/mounts | grep -v noexec; stat -c "%a %u" /fast',
     prints: /size=1024k[\s\S]*750 12$/,
-    group: 'tmpfs mount',
+    group: 'set 3',
   },
   [field('TmpfsOptions.Mode')]: field('TmpfsOptions.SizeBytes'),
   [field('TmpfsOptions.Options')]: field('TmpfsOptions.SizeBytes'),

@@ -13,7 +13,7 @@ const hasAddress = { host: `${inside('ip -o -4 address show eth0')} | wc -l`, pr
 const mtu = 'com.docker.network.driver.mtu';
 /** Runs a task on the network, then `command`, and removes the service. */
 const withService = (options: string, command: string): string =>
-  `docker service create --quiet --name probed ${options} >/dev/null; ${command}; docker service rm probed >/dev/null`;
+  `docker service create --quiet --update-monitor 100ms --stop-grace-period 0s --name probed ${options} >/dev/null; ${command}; docker service rm probed >/dev/null`;
 const task = '$(docker ps -q --filter label=com.docker.swarm.service.name=probed)';
 
 export const networkCreateProbes: Readonly<Record<string, NetworkProbe | string>> = {
@@ -21,7 +21,7 @@ export const networkCreateProbes: Readonly<Record<string, NetworkProbe | string>
   Driver: {
     value: 'macvlan',
     also: { Options: { parent: 'eth0' }, 'IPAM.Config[].Subnet': '172.31.1.0/24' },
-    host: `docker run --rm --network $net --ip 172.31.1.200 ubuntu ping -c1 -W2 172.31.1.1 | grep -c "1 packets received"`,
+    host: `docker run --rm --network $net --ip 172.31.1.200 ubuntu ping -c1 -W20 172.31.1.1 | grep -c "1 packets received"`,
     prints: '1',
   },
   Scope: {

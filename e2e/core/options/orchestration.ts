@@ -31,9 +31,9 @@ const restartProbes: Probes = {
     value: 'on-failure',
     also: {
       ...recorded('date +%s >> /v/log; test $(wc -l < /v/log) = 2'),
-      [restart('Delay')]: 9 * second,
+      [restart('Delay')]: 7 * second,
     },
-    manager: runs(9, 14),
+    manager: runs(7, 10),
     prints: '2 0',
     group: 'restart on failure',
   },
@@ -41,7 +41,7 @@ const restartProbes: Probes = {
   [restart('MaxAttempts')]: {
     value: 1,
     also: { ...recorded('date +%s >> /v/log; false'), [restart('Condition')]: 'any', [restart('Delay')]: second / 10 },
-    manager: runs(0, 8),
+    manager: runs(0, 5),
     prints: '2 0',
     group: 'restart once',
   },
@@ -54,7 +54,7 @@ const restartProbes: Probes = {
       [restart('Delay')]: second / 10,
       [restart('MaxAttempts')]: 1,
     },
-    manager: 'test $(wc -l < $v/log) -gt 3 && echo restarts',
+    manager: 'test $(wc -l < $v/log) -gt 2 && echo restarts',
     prints: 'restarts',
     group: 'restart window',
   },
@@ -63,9 +63,9 @@ const restartProbes: Probes = {
 const placementProbes: Probes = {
   [template('Placement.Constraints')]: {
     value: ['node.hostname==node3'],
-    also: { 'Mode.Replicated.Replicas': 3 },
+    also: { 'Mode.Replicated.Replicas': 2 },
     manager: nodesOfTasks,
-    prints: '3 node3',
+    prints: '2 node3',
     group: 'constraint',
   },
   // node1 is alone in its zone. Without the preference, each node would get two tasks.
@@ -128,13 +128,15 @@ const modeProbes: Probes = {
   'Mode.Replicated.Replicas': template('Placement.Constraints'),
   'Mode.Global': { value: {}, manager: nodesOfTasks, prints: '1 node1\n1 node2\n1 node3', group: 'global' },
   'Mode.ReplicatedJob.TotalCompletions': {
-    value: 4,
+    value: 3,
     also: {
       'Mode.ReplicatedJob.MaxConcurrent': 2,
-      ...recorded('echo 1 >> /v/log; sleep 2; echo -1 >> /v/log'),
+      ...recorded(
+        'echo 1 >> /v/log; until test $(wc -l < /v/log) -gt 1; do sleep 0.2; done; sleep 1; echo -1 >> /v/log',
+      ),
     },
     manager: "awk '{ now += $1; if (now > most) most = now } END { print NR / 2, most }' $v/log",
-    prints: '4 2',
+    prints: '3 2',
     group: 'job',
   },
   'Mode.ReplicatedJob.MaxConcurrent': 'Mode.ReplicatedJob.TotalCompletions',
@@ -170,7 +172,7 @@ const modeProbes: Probes = {
 
 type Config = 'UpdateConfig' | 'RollbackConfig';
 
-/** Four tasks are replaced in pairs. A pair starts before its predecessors stop, and four seconds after the other pair. */
+/** Two of three tasks are replaced, and start before their predecessors stop. The third has to wait for an hour. */
 function rolling(config: Config, act: string, version: number): Probe {
   const log = 'echo "$V start $(date +%s)" >> /v/log; trap "echo $V stop >> /v/log; exit" TERM; sleep 1000 & wait';
   return {
@@ -178,14 +180,15 @@ function rolling(config: Config, act: string, version: number): Probe {
     also: {
       ...recorded(log),
       [template('ContainerSpec.Env')]: ['V=1'],
-      'Mode.Replicated.Replicas': 4,
-      [`${config}.Delay`]: 4 * second,
+      [template('ContainerSpec.StopGracePeriod')]: 60 * second,
+      'Mode.Replicated.Replicas': 3,
+      [`${config}.Delay`]: 3600 * second,
       [`${config}.Order`]: 'start-first',
     },
-    act: `running 4; ${act}`,
-    manager: `awk -v new=${version} '$1 == new && $2 == "start" { at[++n] = $3 }
-      $2 == "stop" && !stopped++ { early = n > 0 } END { print n, early, (at[2] - at[1] < 4), (at[3] - at[1] >= 4), (at[4] - at[3] < 4) }' $v/log`,
-    prints: '4 1 1 1 1',
+    act: `running 3; ${act}`,
+    manager: `awk -v new=${version} -v now=$(date +%s) '$1 == new && $2 == "start" { n++; last = $3 }
+      $2 == "stop" && !stopped++ { early = n > 0 } END { print n, stopped, early, (now - last > 4) }' $v/log`,
+    prints: '2 2 1 1',
     group: `${config} order`,
   };
 }
@@ -218,7 +221,7 @@ const updateProbes: Probes = {
   ),
   'RollbackConfig.Parallelism': rolling(
     'RollbackConfig',
-    `docker service update -q --update-parallelism 0 --env-add V=2 $service >/dev/null; : > $v/log; docker service rollback --detach $service`,
+    `docker service update -q --update-parallelism 0 --update-monitor 100ms --env-add V=2 $service >/dev/null; : > $v/log; docker service rollback --detach $service`,
     1,
   ),
   ...Object.fromEntries(

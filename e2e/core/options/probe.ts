@@ -2,7 +2,8 @@
  * How tests observe the fields of requests. Every supported field of every request has a probe: `index.ts` lists them.
  *
  * Probes share a container or service, so that a hundred fields take a few seconds. A probe that would disturb others
- * names a group, and shares with that group only.
+ * names a group, and shares with that group only. Each numbered set has probes that get along: they set different
+ * fields, and at most one of them ends the container.
  */
 
 /** One field of a request that creates a container or a service: a value, and what then happens. */
@@ -17,6 +18,8 @@ export interface Probe {
   readonly run?: string;
   /** Shell command on the container's host. `$id` is the container, `$pid` its first process. */
   readonly host?: string;
+  /** Like `host`, but repeated until it prints what is expected. */
+  readonly until?: string;
   /** For services: shell command on a manager that changes the new service. `$service` is its name. */
   readonly act?: string;
   /** For services: shell command on a manager, repeated until it prints what is expected. */

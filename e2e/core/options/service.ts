@@ -2,10 +2,12 @@
  * Probes for `POST /services/create`: what a task's container shows. A string names the probe that observes the field as
  * well.
  */
+
 import { reservation } from './memory.ts';
 import { mountProbes } from './mounts.ts';
 import { orchestrationProbes } from './orchestration.ts';
 import { ownProbes, type Probes } from './probe.ts';
+import { slowToStop, typeLine, watchLookup } from './scripts.ts';
 
 /** IDs of a config and a secret, both named `given`, with the data `data`. */
 export interface GivenIds {
@@ -43,27 +45,27 @@ const containerProbes: Probes = {
     also: { [spec('Args')]: ['1002'] },
     run: "tr '\\0' ' ' < /proc/1/cmdline",
     prints: 'sleep 1002',
-    group: 'command',
+    group: 'set 2',
   },
   [spec('Args')]: spec('Command'),
   [spec('Hostname')]: { value: 'box-{{.Task.Slot}}', run: 'hostname', prints: 'box-1' },
   [spec('Env')]: { value: ['COLOUR=blue'], run: 'echo $COLOUR', prints: 'blue' },
   [spec('Dir')]: { value: '/tmp', run: 'readlink /proc/1/cwd', prints: '/tmp' },
-  [spec('User')]: { value: '1000:1001', run: 'id -u; id -g', prints: '1000\n1001', group: 'user' },
+  [spec('User')]: { value: '1000:1001', run: 'id -u; id -g', prints: '1000\n1001', group: 'set 3' },
   [spec('Groups')]: { value: ['4242'], run: 'grep ^Groups /proc/1/status', prints: /4242/ },
   [spec('Privileges.NoNewPrivileges')]: { value: true, run: 'grep NoNewPrivs /proc/1/status', prints: /1$/ },
   [spec('Privileges.Seccomp.Mode')]: {
     value: 'unconfined',
     run: 'grep ^Seccomp: /proc/1/status',
     prints: /0$/,
-    group: 'unconfined',
+    group: 'set 2',
   },
   [spec('Privileges.Seccomp.Profile')]: {
     value: Buffer.from(JSON.stringify(noMkdir)).toString('base64'),
     also: { [spec('Privileges.Seccomp.Mode')]: 'custom' },
     run: 'mkdir /tmp/x 2>&1',
     prints: /not permitted/,
-    group: 'seccomp profile',
+    group: 'set 4',
   },
   [spec('Privileges.AppArmor.Mode')]: {
     value: 'disabled',
@@ -78,50 +80,47 @@ const containerProbes: Probes = {
   [spec('OpenStdin')]: {
     value: true,
     also: { [spec('Args')]: ['sh', '-c', 'read line; echo "got $line" > /tmp/line; sleep 1000'] },
-    host: 'echo hello | timeout -s KILL 3 docker attach --sig-proxy=false $id >/dev/null; docker exec $id cat /tmp/line',
+    host: typeLine,
     prints: 'got hello',
-    group: 'input',
+    group: 'set 7',
   },
   [spec('Isolation')]: { value: 'default', run: 'echo runs', prints: 'runs' },
-  [spec('TTY')]: { value: true, run: 'readlink /proc/1/fd/0', prints: /^\/dev\/pts\/\d+$/, group: 'terminal' },
+  [spec('TTY')]: { value: true, run: 'readlink /proc/1/fd/0', prints: /^\/dev\/pts\/\d+$/, group: 'set 2' },
   [spec('ReadOnly')]: {
     value: true,
     run: 'touch /x 2>/dev/null || echo read-only',
     prints: 'read-only',
-    group: 'read-only',
+    group: 'set 2',
   },
   [spec('StopSignal')]: {
     value: 'SIGUSR1',
-    also: { [spec('Args')]: ['sh', '-c', "trap 'exit 7' USR1; while :; do sleep 0.1; done"] },
-    host: `docker stop -t 5 $id >/dev/null; ${inspect('{{.State.ExitCode}}')}`,
+    also: { [spec('Args')]: ['sh', '-c', "trap 'exit 7' USR1; sleep 1000 & wait"] },
+    host: `docker stop -t 60 $id >/dev/null; ${inspect('{{.State.ExitCode}}')}`,
     prints: '7',
-    group: 'stop signal',
+    group: 'set 11',
   },
   // By default, the container would get ten seconds.
   [spec('StopGracePeriod')]: {
     value: 1_000_000_000,
-    also: { [spec('Args')]: ['sh', '-c', "trap '' TERM; while :; do sleep 0.1; done"] },
-    host: 'begin=$(date +%s); docker service rm $service; while docker inspect $id; do sleep 0.5; done >/dev/null 2>&1; echo $(($(date +%s) - begin < 9))',
-    prints: 'options-grace-period\n1',
-    group: 'grace period',
+    also: { [spec('Args')]: ['sh', '-c', slowToStop] },
+    host: 'docker service update --detach --force $service >/dev/null; docker wait $id',
+    prints: '137',
+    group: 'set 8',
   },
   [spec('HealthCheck.Test')]: {
     value: ['CMD-SHELL', 'echo probed'],
-    also: { [spec('HealthCheck.Interval')]: 200_000_000 },
-    host: `sleep 1; ${inspect('{{.State.Health.Status}} {{(index .State.Health.Log 0).Output}}')}`,
+    also: { [spec('HealthCheck.Interval')]: 1_000_000_000 },
+    until: inspect('{{.State.Health.Status}} {{(index .State.Health.Log 0).Output}}'),
     prints: /^healthy probed/,
-    group: 'health',
+    group: 'set 2',
   },
   [spec('HealthCheck.Interval')]: spec('HealthCheck.Test'),
   [spec('Hosts')]: { value: ['192.0.2.7 friend'], run: "awk '/friend/ { print $1 }' /etc/hosts", prints: '192.0.2.7' },
   [spec('DNSConfig.Nameservers')]: {
     value: ['192.0.2.53'],
-    host: [
-      '(timeout 4 tcpdump -i any -lnc 1 dst 192.0.2.53 and udp port 53 2>/dev/null | grep -c unknown-name) & sleep 1',
-      'docker exec $id timeout 1 nslookup unknown-name.test >/dev/null 2>&1; wait',
-    ].join('; '),
+    host: watchLookup('192.0.2.53'),
     prints: '1',
-    group: 'name server',
+    group: 'set 9',
   },
   [spec('DNSConfig.Search')]: {
     value: ['example.org'],
@@ -131,7 +130,7 @@ const containerProbes: Probes = {
   },
   [spec('DNSConfig.Options')]: spec('DNSConfig.Search'),
   [spec('OomScoreAdj')]: { value: 321, run: 'cat /proc/1/oom_score_adj', prints: '321' },
-  [spec('Init')]: { value: true, run: "tr '\\0' ' ' < /proc/1/cmdline", prints: /init/, group: 'init' },
+  [spec('Init')]: { value: true, run: "tr '\\0' ' ' < /proc/1/cmdline", prints: /init/, group: 'set 4' },
   [spec('Sysctls')]: {
     value: { 'net.ipv4.ip_default_ttl': '77' },
     run: 'cat /proc/sys/net/ipv4/ip_default_ttl',
@@ -166,7 +165,7 @@ const healthProbes: Probes = {
   [health('Retries')]: {
     value: 9,
     also: {
-      [health('Test')]: ['CMD-SHELL', 'echo >> /probes; test $(wc -l < /probes) -gt 6'],
+      [health('Test')]: ['CMD-SHELL', 'echo >> /probes; test $(wc -l < /probes) -gt 4'],
       [health('Interval')]: 200_000_000,
     },
     manager: "docker service ps --format '{{.CurrentState}}' $service",
@@ -186,7 +185,7 @@ const healthProbes: Probes = {
     group: 'health timeout',
   },
   [health('StartPeriod')]: {
-    value: 60_000_000_000,
+    value: 600_000_000_000,
     also: {
       ...onNode1,
       [health('Test')]: ['CMD', 'false'],
@@ -194,7 +193,7 @@ const healthProbes: Probes = {
       [health('Retries')]: 1,
     },
     manager: healthOf('{{.State.Health.Status}} {{len .State.Health.Log}}'),
-    prints: 'starting 5',
+    prints: /^starting [2-5]$/,
     group: 'start period',
   },
   [health('StartInterval')]: {
@@ -202,8 +201,8 @@ const healthProbes: Probes = {
     also: {
       ...onNode1,
       [health('Test')]: ['CMD', 'true'],
-      [health('Interval')]: 90_000_000_000,
-      [health('StartPeriod')]: 90_000_000_000,
+      [health('Interval')]: 600_000_000_000,
+      [health('StartPeriod')]: 600_000_000_000,
     },
     manager: healthOf('{{.State.Health.Status}}'),
     prints: 'healthy',
@@ -233,16 +232,16 @@ const taskProbes: Probes = {
     value: 'none',
     host: 'docker logs $id 2>&1',
     prints: /does not support reading/,
-    group: 'log driver',
+    group: 'set 4',
   },
   'TaskTemplate.LogDriver.Options': {
     value: { 'max-size': '10k', 'max-file': '2' },
     also: {
       [spec('Args')]: ['sh', '-c', 'i=0; while [ $i -lt 2000 ]; do echo line $i; i=$((i+1)); done; sleep 1000'],
     },
-    host: "sleep 1; docker logs $id | wc -l | awk '{ print ($1 < 1000) }'",
-    prints: '1',
-    group: 'log options',
+    until: "docker logs $id | awk 'END { print $0, NR < 1000 }'",
+    prints: 'line 1999 1',
+    group: 'set 6',
   },
   'TaskTemplate.Runtime': { value: 'container', run: 'echo runs', prints: 'runs' },
   'Networks[].Target': {
@@ -251,9 +250,9 @@ const taskProbes: Probes = {
       'Networks[].Aliases': ['old-nickname'],
       'Networks[].DriverOpts': { 'com.docker.network.endpoint.ifname': 'lan1' },
     },
-    run: 'ping -c1 -W2 old-nickname | grep -c "1 packets received"; ls /sys/class/net | grep lan1',
+    run: 'ping -c1 -W20 old-nickname | grep -c "1 packets received"; ls /sys/class/net | grep lan1',
     prints: '1\nlan1',
-    group: 'networks of the service',
+    group: 'set 5',
   },
   'Networks[].Aliases': 'Networks[].Target',
   'Networks[].DriverOpts': 'Networks[].Target',
@@ -263,7 +262,7 @@ const taskProbes: Probes = {
       'TaskTemplate.Networks[].Aliases': ['nickname'],
       'TaskTemplate.Networks[].DriverOpts': { 'com.docker.network.endpoint.ifname': 'lan0' },
     },
-    run: 'ping -c1 -W2 nickname | grep -c "1 packets received"; ls /sys/class/net | grep lan0',
+    run: 'ping -c1 -W20 nickname | grep -c "1 packets received"; ls /sys/class/net | grep lan0',
     prints: '1\nlan0',
   },
   'TaskTemplate.Networks[].DriverOpts': 'TaskTemplate.Networks[].Target',

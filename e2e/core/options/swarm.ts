@@ -3,6 +3,7 @@ import { observedBy, type Probes, type Story } from './probe.ts';
 
 const second = 1e9;
 const hour = 3600 * second;
+const create = 'docker service create -q --update-monitor 100ms --stop-grace-period 0s';
 
 /** @param ca certificate and key of a root CA, as PEM. @returns the body of `POST /swarm/init`. */
 export const swarmInit = (ca: { readonly certificate: string; readonly key: string }) => ({
@@ -25,7 +26,7 @@ const hoursLeft = [
 ].join(' | ');
 /** The log settings of a task that has none of its own. */
 const logSettings = (name: string): Story => ({
-  act: `docker service create -q --detach --name ${name} --constraint node.hostname==node1 ubuntu sleep 1000`,
+  act: `${create} --detach --name ${name} --constraint node.hostname==node1 ubuntu sleep 1000`,
   see: `docker inspect --format '{{json .HostConfig.LogConfig}}' $(docker ps -q --filter label=com.docker.swarm.service.name=${name})`,
   prints: '',
 });
@@ -46,7 +47,7 @@ export const swarmInitProbes: Probes<Story> = {
     prints: '172.31.1.5:2377',
   },
   ...observedBy(
-    'e2e/core/networks/overlays.ts',
+    'e2e/core/networks/data-path.ts',
     'the swarm uses the requested pool, mask length, data path address and port',
     ['DataPathAddr', 'DataPathPort', 'DefaultAddrPool', 'SubnetSize'],
   ),
@@ -90,8 +91,8 @@ export const swarmUpdateProbes: Probes<Story> = {
   'Orchestration.TaskHistoryRetentionLimit': {
     act: [
       update('.Orchestration.TaskHistoryRetentionLimit = 1'),
-      'docker service create -q --name history ubuntu sleep 1000',
-      'for i in 1 2 3; do docker service update -q --force history; done',
+      `${create} --name history ubuntu sleep 1000`,
+      'for i in 1 2; do docker service update -q --force history; done',
     ].join('; '),
     see: 'docker service ps -q history | wc -l',
     prints: '1',
@@ -110,7 +111,10 @@ export const swarmUpdateProbes: Probes<Story> = {
   'Dispatcher.HeartbeatPeriod': {
     act: [
       update('.Dispatcher.HeartbeatPeriod = 1000000000'),
-      'sleep 7; kill -STOP $daemon2; sleep 9; docker node ls > /run/nodes; kill -CONT $daemon2',
+      'sleep 7; kill -STOP $daemon2',
+      'for i in $(seq 12); do sleep 1; docker node ls | tee /run/nodes | grep -q "node2 *Down" && break; done',
+      update(`.Dispatcher.HeartbeatPeriod = ${6 * second}`),
+      'kill -CONT $daemon2',
     ].join('; '),
     see: 'awk \'$2 == "node2" { print $3 }\' /run/nodes',
     prints: 'Down',
@@ -131,7 +135,7 @@ export const swarmUnlockProbes: Probes<Story> = observedBy(
 
 export const swarmJoinProbes: Probes<Story> = {
   ...observedBy(
-    'e2e/core/networks/overlays.ts',
+    'e2e/core/networks/data-path.ts',
     'the swarm uses the requested pool, mask length, data path address and port',
     ['DataPathAddr'],
   ),
@@ -155,7 +159,7 @@ export const nodeUpdateProbes: Probes<Story> = {
   },
   Labels: 'service create: TaskTemplate.Placement.Preferences[].Spread.SpreadDescriptor',
   Availability: {
-    act: 'docker service create -q --mode global --name leaves ubuntu sleep 1000; docker node update --availability drain node2',
+    act: `${create} --mode global --name leaves ubuntu sleep 1000; docker node update --availability drain node2`,
     see: "docker service ps --filter desired-state=running --format '{{.Node}}' leaves | sort | tr '\\n' ' '",
     prints: 'node1 node3',
   },
@@ -178,7 +182,7 @@ const fileOf = (kind: 'secret' | 'config', data: string): Probes<Story> => ({
   'Templating.Name': {
     act: [
       `printf '{{.Service.Name}}' | docker ${kind} create --template-driver golang template -`,
-      `docker service create -q --name reads-${kind} --constraint node.hostname==node1 --${kind} source=template,target=/made ubuntu sleep 1000`,
+      `${create} --name reads-${kind} --constraint node.hostname==node1 --${kind} source=template,target=/made ubuntu sleep 1000`,
     ].join('; '),
     see: `docker exec $(docker ps -q --filter label=com.docker.swarm.service.name=reads-${kind}) cat /made`,
     prints: `reads-${kind}`,
