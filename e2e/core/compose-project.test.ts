@@ -1,20 +1,28 @@
-/** Follows docs/guides/compose.md on three nodes without a registry. Its Compose file, `.env` and commands come from that page. */
+/** Follows docs/guides/compose.md on nodes without a registry. Its Compose file, `.env` and commands come from that page. */
 import assert from 'node:assert/strict';
 import { appendFileSync, cpSync, mkdtempDisposableSync, readFileSync, utimesSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
+import { isLong } from '../../packages/skein/src/base/testing.ts';
 import { writeStackImages } from '../faults/real-stack/images.ts';
-import { Cluster, eventually, type Outcome, skeinBinary } from '../support/cluster.ts';
+import { eventually, type Outcome, skeinBinary } from '../support/cluster.ts';
 import { commandsOf, fileOf } from '../support/guide.ts';
 import { answered, assertNoFailure, summary, underLoad } from '../support/under-load.ts';
+import { startLab } from './parts.ts';
 
 const [deploy = ''] = commandsOf('docs/guides/compose.md#deploy', 1);
 const [dryRun = '', deployAgain = ''] = commandsOf('docs/guides/compose.md#change-the-code-or-the-secret', 2);
 const [rollBack = ''] = commandsOf('docs/guides/compose.md#roll-back', 1);
 
+const composeFile = fileOf('docs/guides/compose.md', 'yaml');
+/** Spares the health checks of tasks that are healthy, and the watching of each updated task for five seconds. */
+const impatient = composeFile
+  .replaceAll('interval: 2s', 'start_interval: 1s, interval: 1h')
+  .replaceAll('order: start-first', 'order: start-first, monitor: 100ms');
+
 const url = (address: string): string => `http://${address}:8080/cgi-bin/order`;
-const addresses = ['172.31.1.5', '172.31.1.6', '172.31.1.7'];
+const addresses = ['172.31.1.5', '172.31.1.6', ...(isLong ? ['172.31.1.7'] : [])];
 const sources = addresses.map((name) => ({ name, host: 'outside', url: url(name) }));
 const patienceMs = 240_000;
 
@@ -33,11 +41,11 @@ test('a Compose project is deployed, changed and rolled back without a failed re
   const project = join(directory.path, 'project');
   const path = (name: string): string => join(project, name);
   cpSync(join(import.meta.dirname, 'compose-project'), project, { recursive: true });
-  writeFileSync(path('compose.yaml'), fileOf('docs/guides/compose.md', 'yaml'));
+  writeFileSync(path('compose.yaml'), isLong ? composeFile : impatient);
   writeFileSync(path('.env'), fileOf('docs/guides/compose.md', 'ini'));
   writeFileSync(path('api_key.txt'), 'first key');
 
-  await using cluster = await Cluster.start('compose-project', 3, { image: false, managers: 1 });
+  await using cluster = await startLab('compose-project', addresses.length, { image: false, managers: 1 });
   const archives = await writeStackImages(directory.path, {
     name: 'postgres:17',
     config: { Cmd: ['sh', '-ec', postgres] },
@@ -82,10 +90,10 @@ test('a Compose project is deployed, changed and rolled back without a failed re
   assert.match(first, new RegExp(order.map(({ source }) => source).join('.*'), 's'));
   await untilAllAnswer('first code, first key');
   const [database, web] = [tasksOf('db'), tasksOf('web')];
-  assert.equal(new Set(docker('service ps --format={{.Node}} shop_web').split('\n')).size, 3);
+  assert.equal(new Set(docker('service ps --format={{.Node}} shop_web').split('\n')).size, addresses.length);
 
   await context.test('ignored files stay out of the image', () => {
-    const files = docker(`exec ${docker('ps --quiet --filter=name=shop_web')} ls -A /context`);
+    const files = docker(`exec ${docker('ps --quiet --latest --filter=name=shop_web')} ls -A /context`);
     assert.deepEqual(files.split('\n'), ['.dockerignore', 'Dockerfile', 'app']);
   });
 
@@ -129,6 +137,8 @@ test('a Compose project is deployed, changed and rolled back without a failed re
     assert.match(run(rollBack).stderr, /nothing to roll back in stack: shop/);
   });
 
+  if (!isLong) return;
+  cluster.skipFinalChecks('services');
   await context.test('a failed migration shows its log, and the application stays as it is', () => {
     const before = tasksOf('web');
     appendFileSync(path('app/schema.sql'), 'alter table missing add note text;\n');

@@ -11,8 +11,10 @@ import type { Engine, Route } from '../../packages/skein/src/api/types.ts';
 import { asList, asObject, asText, at, type Json } from '../../packages/skein/src/base/json.ts';
 import { isLocked } from '../../packages/skein/src/swarm/keys/index.ts';
 import { type Answer, callApi } from '../support/api.ts';
-import { Cluster, eventually } from '../support/cluster.ts';
+import { eventually } from '../support/cluster.ts';
+import { assertHealthy } from '../support/health.ts';
 import { assertDescribed, assertEventsDescribed } from '../support/openapi.ts';
+import { startLab } from './parts.ts';
 
 /** The router's table, without the routes for a lab's faults. No handler is called in this process. */
 const routes = allRoutes({ runtime: {} } as Engine);
@@ -22,7 +24,7 @@ const hostPath =
   /^\/(auth|build|commit|containers|distribution|exec|grpc|images|plugins|session|system\/df|version|volumes)(\/|$)/;
 
 test('every swarm route works on a follower', { timeout: 480_000 }, async (context) => {
-  await using cluster = await Cluster.start('follower', 3, { managers: 3 });
+  await using cluster = await startLab('follower', 3, { managers: 3 });
   const hosts = cluster.lab.hosts().map(({ name }) => name);
   const tested = new Set<Route>();
   const pathsOf = (host: string) => cluster.lab.host(host).paths;
@@ -236,7 +238,8 @@ test('every swarm route works on a follower', { timeout: 480_000 }, async (conte
   await step(
     'a follower leaves, is removed by the other one, joins through it, and that one continues alone',
     async () => {
-      // The last step splits the swarm.
+      // The swarm is healthy before this step splits it.
+      await assertHealthy(cluster.lab, []);
       cluster.skipFinalChecks();
       const leaver = follower;
       await call('POST', '/swarm/leave?force=1');

@@ -4,10 +4,11 @@ import { mkdtempDisposableSync, readFileSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { test } from 'node:test';
-import { Cluster, CommandError, eventually, skeinBinary } from '../support/cluster.ts';
+import { CommandError, eventually, skeinBinary } from '../support/cluster.ts';
 import { commandsOf, fileOf } from '../support/guide.ts';
 import { layerOf, writeImages } from '../support/images.ts';
 import { writeUbuntuRootfs } from '../support/ubuntu.ts';
+import { startLab } from './parts.ts';
 
 const addresses = { node1: '172.31.1.5', node2: '172.31.1.6', node3: '172.31.1.7' } as const;
 const hosts = Object.keys(addresses);
@@ -38,7 +39,7 @@ test('the README and the short guides', { timeout: 540_000 }, async (context) =>
   const write = (name: string, text: string): void => writeFileSync(join(directory.path, name), text);
   const [daemon = '', scrape = ''] = commandsOf('docs/operations/monitoring.md#metrics-for-prometheus', 2).map(inLab);
   const daemonFlags = { node1: daemon.replace(/^skein daemon /, '').split(' ') };
-  await using cluster = await Cluster.start('guides', 3, { image: false, daemonFlags });
+  await using cluster = await startLab('guides', 3, { image: false, daemonFlags });
 
   const environment = [`PATH=${dirname(skeinBinary)}:${process.env.PATH}`, `HOME=${directory.path}`];
   const type = async (host: string, line: string): Promise<string> => {

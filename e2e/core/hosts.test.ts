@@ -1,9 +1,11 @@
-/** The same service on each of the lab's host profiles. At the end of each lab, `skein doctor` may find nothing wrong. */
+/** The same service on the lab's host profiles, on all of them if `isLong`. At the end of each lab, `skein doctor` may find nothing wrong. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { isLong } from '../../packages/skein/src/base/testing.ts';
 import type { ProfileName } from '../../packages/skein/src/lab/index.ts';
-import { Cluster, eventually } from '../support/cluster.ts';
+import { eventually } from '../support/cluster.ts';
 import { assertServed, deployWeb, webOn } from '../support/host-story.ts';
+import { startLab } from './parts.ts';
 
 /** The hosts' MTU, at most 1500, minus VXLAN's 50 bytes. */
 const containerMtus: readonly (readonly [ProfileName, number])[] = [
@@ -15,9 +17,9 @@ const containerMtus: readonly (readonly [ProfileName, number])[] = [
   ['routed', 1450],
 ];
 
-for (const [profile, mtu] of containerMtus)
+for (const [profile, mtu] of isLong ? containerMtus : containerMtus.slice(0, 1))
   test(`a service with published ports runs on hosts of the profile ${profile}`, async () => {
-    await using cluster = await Cluster.start(`hosts-${profile}`, 2, { profile, managers: 1 });
+    await using cluster = await startLab(`hosts-${profile}`, 2, { profile, managers: 1 });
     cluster.must('node1', 'docker network create -d overlay app');
     deployWeb(cluster);
     const tasks = [await webOn(cluster, 'node1'), await webOn(cluster, 'node2')];
@@ -35,7 +37,7 @@ for (const [profile, mtu] of containerMtus)
   });
 
 test('a worker with a narrower link than an existing network exchanges large packets', async () => {
-  await using cluster = await Cluster.start('hosts-narrow', 2, { profile: 'routed' });
+  await using cluster = await startLab('hosts-narrow', 2, { profile: 'routed' });
   // The router knows that the way to node2 is narrow.
   cluster.must('outside', 'ip route add 192.168.1.6 dev eth0 mtu 1300');
   cluster.must('node2', 'ip link set eth0 mtu 1300');

@@ -23,7 +23,7 @@ skein import "$2/ubuntu.tar" ubuntu >/dev/null
 skein run --name native --log-driver journald --log-opt labels=team --label team=red ubuntu sh -c 'echo one; echo two >&2' >/dev/null 2>&1
 skein run --rm --name old --log-driver syslog --log-opt syslog-address=unix:///run/systemd/journal/dev-log --log-opt tag={{.Name}} ubuntu echo three >/dev/null
 skein logs native 2>/dev/null | sed 's/^/local: /'
-sleep 1
+until [ $(journalctl -q -o cat CONTAINER_NAME=native + SYSLOG_IDENTIFIER=old 2>/dev/null | wc -l) = 3 ]; do sleep 0.2; done
 journalctl --output=json --output-fields=MESSAGE,PRIORITY,TEAM,IMAGE_NAME CONTAINER_NAME=native
 journalctl --output=json --output-fields=MESSAGE SYSLOG_IDENTIFIER=old
 kill $daemon; wait $daemon || true

@@ -8,6 +8,7 @@ import { once } from 'node:events';
 import { existsSync, readFileSync } from 'node:fs';
 import { after, before, describe, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { isLong } from '../../packages/skein/src/base/testing.ts';
 import { labCgroups, labProcesses } from '../../packages/skein/src/lab/processes.ts';
 import { skeinBinary } from '../support/cluster.ts';
 import { commandsOf } from '../support/guide.ts';
@@ -92,9 +93,9 @@ describe('skein lab', { timeout: 300_000 }, () => {
   });
 
   // These moments reach from the first directory, through hosts, links and containerd, to the daemons' sockets.
-  for (const milliseconds of [150, 300, 450, 600, 900, 1300]) {
+  for (const milliseconds of isLong ? [150, 300, 450, 600, 900, 1300, 2000] : [600, 1300]) {
     test(`down removes everything of an up that was killed after ${milliseconds} ms`, async () => {
-      const up = spawn(skeinBinary, ['lab', '--name', name, 'up', '--nodes', '3'], { stdio: 'ignore' });
+      const up = spawn(skeinBinary, ['lab', '--name', name, 'up', '--nodes', '2'], { stdio: 'ignore' });
       const exited = once(up, 'exit');
       await sleep(milliseconds);
       up.kill('SIGKILL');

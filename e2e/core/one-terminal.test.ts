@@ -3,16 +3,15 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
 import { eventually } from '../../packages/skein/src/base/testing.ts';
-import { Cluster, type Outcome, skeinBinary } from '../support/cluster.ts';
+import { type Outcome, skeinBinary } from '../support/cluster.ts';
+import { startLab } from './parts.ts';
 
-const quick = '--detach --stop-grace-period 0s --restart-delay 1s --update-monitor 1s --rollback-monitor 1s';
+const quick = '--detach --stop-grace-period 0s --restart-delay 1s --update-monitor 100ms --rollback-monitor 100ms';
 const patienceMs = 90_000;
 
 test('a swarm without a registry', async (context) => {
   // node1 leads, node2 is the manager that has the images, and node3 is a worker without any.
-  await using cluster = await Cluster.start('terminal', 3, { managers: 2, image: false });
-  // The test ends with two daemons that have just restarted.
-  cluster.skipFinalChecks();
+  await using cluster = await startLab('terminal', 3, { managers: 2, image: false });
   await cluster.importUbuntu(['node2']);
   const shell = (host: string, script: string) => cluster.run(host, ['sh', '-c', script], { timeoutMs: patienceMs });
   const must = (host: string, script: string) =>
@@ -115,7 +114,10 @@ test('a swarm without a registry', async (context) => {
     );
   await eventually(
     'the managers know that the tasks run',
-    () => ['app', 'other.node1', 'other.node2'].every((task) => shell('node2', `${exec} ${task} true`).exitCode === 0),
+    () =>
+      must('node2', 'docker service ps -f desired-state=running --format {{.CurrentState}} app other').match(
+        /^Running/gm,
+      )?.length === 4,
     patienceMs,
   );
 
@@ -139,7 +141,8 @@ test('a swarm without a registry', async (context) => {
   await context.test('a terminal is raw, and follows the size of the window', () => {
     // Only a raw terminal passes Ctrl-C on to the command.
     const inner = `trap "echo interrupted; exit 3" INT; stty size; touch /sized; until [ "$(stty size)" = "30 100" ]; do sleep 0.1; done; touch /resized; while :; do sleep 0.1; done`;
-    const after = (file: string) => `until ${exec} app test -e ${file} </dev/null >/dev/null 2>&1; do sleep 0.2; done`;
+    const pid = must('node3', 'docker inspect -f {{.State.Pid}} $(docker ps -q -f name=^app.)');
+    const after = (file: string) => `until test -e /proc/${pid}/root${file}; do sleep 0.2; done`;
     const session = `stty rows 20 cols 90; (${after('/sized')}; stty rows 30 cols 100 </dev/tty) & exec ${exec} -it app sh -c "$INNER"`;
     const script = `(${after('/resized')}; printf '\\003') | SHELL=/bin/sh INNER="$1" script -qec "$2" /dev/null`;
     const { stdout, exitCode } = cluster.run('node1', ['sh', '-c', script, 'sh', inner, session], {

@@ -1,8 +1,9 @@
 /** Ports on one address or some nodes, and near and sticky balancing, in a swarm with a node of the last release. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Cluster, eventually } from '../support/cluster.ts';
+import { eventually } from '../support/cluster.ts';
 import { changeVersion, patienceMs, shell } from '../support/upgrade.ts';
+import { startLab } from './parts.ts';
 
 const nodes = { node1: '172.31.1.5', node2: '172.31.1.6', node3: '172.31.1.7' } as const;
 const ipv6 = { node1: 'fd00:31::5', node2: 'fd00:31::6', node3: 'fd00:31::7', outside: 'fd00:31::1' } as const;
@@ -52,7 +53,7 @@ process.on('SIGTERM', () => { console.log(JSON.stringify([...open].sort())); pro
 `;
 
 test('published ports and balancing follow the labels of their services', async (context) => {
-  await using cluster = await Cluster.start('publishing', 3, { managers: 1 });
+  await using cluster = await startLab('publishing', 3, { managers: 1 });
   await changeVersion(cluster, 'node3', '0.1.0');
   for (const [host, address] of Object.entries(ipv6))
     shell(cluster, host, `ip address add ${address}/64 dev eth0 nodad`);

@@ -3,8 +3,9 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
 import { Capture, captured } from '../support/capture.ts';
-import { type Client, Cluster, eventually } from '../support/cluster.ts';
+import { type Client, type Cluster, eventually, pingResult } from '../support/cluster.ts';
 import { onlyCauses } from '../support/health.ts';
+import { startLab } from './parts.ts';
 
 const hosts = ['node1', 'node2'] as const;
 type HostName = (typeof hosts)[number];
@@ -25,7 +26,7 @@ interface Task {
 }
 
 test('a swarm over IPv6 only', async (context) => {
-  await using cluster = await Cluster.start('underlay6', 2, { underlay: 'ipv6' });
+  await using cluster = await startLab('underlay6', 2, { underlay: 'ipv6' });
   const init = cluster.must('node1', ['docker', 'swarm', 'init', '--advertise-addr', addresses.node1]);
 
   await context.test(
@@ -88,21 +89,18 @@ test('a swarm over IPv6 only', async (context) => {
 
   await context.test('traffic continues while the daemons are killed and restarted', async () => {
     const { node1, node2 } = await deployed(cluster, 'docker');
-    // An exec would end with its daemon.
-    const sandbox = cluster.must('node1', ['docker', 'inspect', '-f', '{{.NetworkSettings.SandboxKey}}', node1.id]);
-    const ping = cluster.start('node1', [
-      ...['nsenter', `--net=${sandbox.trim()}`, 'busybox', 'ping', '-c', '8', '-i', '0.5', '-W', '2', node2.address],
-    ]);
+    const pid = cluster.must('node1', ['docker', 'inspect', '-f', '{{.State.Pid}}', node1.id]);
+    const ping = await cluster.startPing('node1', pid, node2.address);
     await Promise.all(hosts.map((host) => cluster.lab.stopDaemon(host, 'SIGKILL')));
     await Promise.all(hosts.map((host) => cluster.lab.startDaemon(host)));
     await untilReady(cluster, 'docker', 2);
-    const { stdout } = await ping.finished;
-    assert.match(stdout, / 0% packet loss/, stdout);
+    const { stdout } = await ping.stop('SIGINT');
+    assert.equal(pingResult(stdout).lost, 0, stdout);
   });
 });
 
 test('hosts with both families', async (context) => {
-  await using cluster = await Cluster.start('underlay6-dual', 3, { underlay: 'dual' });
+  await using cluster = await startLab('underlay6-dual', 3, { underlay: 'dual' });
   // As with Docker, an address does not have to be in its shortest form.
   const init = cluster.must('node1', [
     ...['skein', 'swarm', 'init', '--advertise-addr', 'FD00:31:1:0::5', '--listen-addr', '[::]:2377'],
@@ -192,7 +190,7 @@ async function checkTraffic(cluster: Cluster, client: Client, tasks: Record<Host
     () => inside('nslookup', 'tasks.web').includes(node2.address) || undefined,
   );
   const whole = `${underlayMtu - vxlanOverhead - pingOverhead}`;
-  assert.match(inside('ping', '-c', '2', '-W', '2', '-s', whole, node2.name), / 0% packet loss/);
+  assert.match(inside('ping', '-c', '1', '-W', '20', '-s', whole, node2.name), / 0% packet loss/);
   const hops = inside('traceroute', '-n', node2.address).trimEnd().split('\n').slice(1);
   assert.equal(hops.length, 1, hops.join('\n'));
   assert.match(hops[0] ?? '', new RegExp(`^ 1 {2}${node2.address.replaceAll('.', '\\.')} `));

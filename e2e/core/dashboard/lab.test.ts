@@ -1,7 +1,7 @@
 /** The page of `skein dashboard` on a real lab: real traffic, a firewall rule that breaks it, and the trace that finds it. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { injectFault } from '../../../packages/skein/src/lab/index.ts';
+import { injectFault, removeFault } from '../../../packages/skein/src/lab/index.ts';
 import { eventually } from '../../support/cluster.ts';
 import { Dashboard, launchBrowser } from './browser.ts';
 import { startShop } from './shop.ts';
@@ -11,8 +11,6 @@ const waitMs = 90_000;
 
 test('a connection that a firewall rule breaks turns up on the map, and its trace names the rule', async (context) => {
   await using cluster = await startShop('dashboard', 2);
-  // The rule stays.
-  cluster.skipFinalChecks();
   await injectFault(cluster.lab, 'input-rule', { from: 'shop_api', to: 'shop_db' });
   await using dashboard = await Dashboard.start(`unix://${cluster.lab.host('node1').paths.socket}`);
   const browser = await launchBrowser();
@@ -41,4 +39,5 @@ test('a connection that a firewall rule breaks turns up on the map, and its trac
   } finally {
     await browser.close();
   }
+  await removeFault(cluster.lab, 'input-rule');
 });
