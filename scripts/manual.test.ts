@@ -15,7 +15,7 @@ const mentions = (where: readonly string[], pattern: RegExp): string[] =>
   where.flatMap((page) => [...readPage(page).prose.matchAll(pattern)].map(([text]) => `${page}: ${text}`));
 
 test('each command of the README and the guides runs in a test, or has a reason not to', () => {
-  const tests = find('e2e/**/*.test.ts').map(textOf);
+  const tests = find('e2e/**/*.ts').map(textOf);
   const calls = (pattern: RegExp) => tests.flatMap((text) => [...text.matchAll(pattern)]);
   const followed = calls(/followGuide\(context, '([^']+)'/g).map(([, name]) => `docs/${name}#`);
   const taken = calls(/commandsOf\(\s*'([^']+)',\s*(\d+)/g).map(([, place = '', count]) => {

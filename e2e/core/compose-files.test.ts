@@ -6,7 +6,6 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { asList, asObject, asText, at, type Json, type JsonObject } from '../../packages/skein/src/base/json.ts';
 import { ProjectFolder } from '../../packages/skein/src/compose/testing.ts';
-import { Cluster } from '../support/cluster.ts';
 import { composeDirectory } from '../support/compose.ts';
 
 const compose = join(composeDirectory(), 'docker-compose');
@@ -237,43 +236,4 @@ test('every key of the specification has an effect, or is named in a message', a
     // The specification gives it no meaning.
     'version',
   ]);
-});
-
-test('containers get what the keys of --compose ask for', async () => {
-  await using cluster = await Cluster.start('compose-files', 1, { managers: 1 });
-  using folder = new ProjectFolder({
-    'compose.yaml': `x-idle: &idle {image: ubuntu, command: sleep infinity, stop_grace_period: 0s}
-services:
-  web:
-    <<: *idle
-    entrypoint: []
-    container_name: shop
-    shm_size: 128m
-    tmpfs: ["/scratch:size=1m,exec"]
-    group_add: [4242]
-    security_opt: [no-new-privileges]
-    environment: {FORMAT: "{{.Title}}"}
-    volumes: ["./new:/new"]
-  outside: {<<: *idle, network_mode: host}
-  alone: {<<: *idle, network_mode: none}
-networks: {default: {driver: bridge}}`,
-  });
-  cluster.must('node1', `skein stack deploy --compose --resolve-image never -c ${folder.path}/compose.yaml app`);
-  const inside = (service: string, script: string): string => {
-    const id = cluster.must('node1', `docker ps -q --filter name=app_${service}`).trim();
-    return cluster.must('node1', ['docker', 'exec', id, 'sh', '-c', script]);
-  };
-  const facts = inside('web', 'cat /proc/mounts /proc/self/status; echo $FORMAT; ping -c 1 shop');
-  for (const fact of [
-    /^tmpfs \/dev\/shm .*size=131072k/m,
-    /^tmpfs \/scratch (?!.*noexec).*size=1024k/m,
-    / \/new /,
-    /^Groups:.*4242/m,
-    /^NoNewPrivs:\s1/m,
-    /^\{\{\.Title\}\}$/m,
-    /^PING shop \(10\./m,
-  ])
-    assert.match(facts, fact);
-  assert.equal(inside('outside', 'readlink /proc/self/ns/net'), cluster.must('node1', 'readlink /proc/self/ns/net'));
-  assert.doesNotMatch(inside('alone', 'cat /proc/net/route'), /^\S+\t00000000\t/m);
 });

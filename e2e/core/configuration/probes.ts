@@ -11,7 +11,7 @@ export interface Probe {
 }
 
 /** Another end-to-end test observes the effect. The flag goes through the same code. */
-export type Elsewhere = `e2e/${string}.test.ts`;
+export type Elsewhere = `e2e/${string}.ts`;
 
 /** A running container with the settings of the first run, for the probes that only look. */
 export const specimen = 'specimen';
@@ -150,8 +150,9 @@ export function probesFor(address: string, dir: string): Readonly<Record<keyof S
     'default-shm-size': { value: '32m', host: inContainer('df -m /dev/shm'), prints: / 32 / },
     'default-stop-timeout': {
       value: 1,
-      host: 'id=$(docker run -d ubuntu sh -c "trap : TERM; while :; do sleep 1; done"); time -p docker stop $id; docker rm $id',
-      prints: /real [123]\./,
+      // It would exit with 0 just before the usual ten seconds.
+      host: `id=$(docker run -d ubuntu sh -c "trap 'sleep 9; exit 0' TERM; sleep 1000 & wait"); docker stop $id; docker wait $id; docker rm $id`,
+      prints: /^137$/m,
     },
     'default-ulimits': {
       value: { nofile: { Name: 'nofile', Soft: 1234, Hard: 2345 } },

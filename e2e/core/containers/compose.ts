@@ -1,15 +1,17 @@
-/** Debian's Compose v2 deploys ten stacks as people write them. Each one has to do its work and to leave nothing. */
+/** Debian's Compose v2 deploys stacks as people write them. Each one has to do its work and to leave nothing. */
 import assert from 'node:assert/strict';
 import { chmodSync, mkdirSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { test } from 'node:test';
+import { isLong } from '../../../packages/skein/src/base/testing.ts';
 import { writeApplicationImages } from '../../faults/application/images.ts';
-import { Cluster, eventually } from '../../support/cluster.ts';
+import { type Cluster, eventually } from '../../support/cluster.ts';
 import { composeDirectory } from '../../support/compose.ts';
+import { part } from '../parts.ts';
 
-const stacksAtOnce = 5;
-const checkTimeoutMs = 60_000;
+/** Together, they have dependencies, health checks, jobs, one-off commands, IPv6, volumes and secrets. */
+const usualStacks = ['gateway', 'jobs', 'vault'];
+const checkTimeoutMs = 120_000;
 
 /** A shell script on the host, and what it prints at last. It is repeated until then. */
 type Check = readonly [script: string, prints: RegExp];
@@ -82,21 +84,19 @@ const stacks: Readonly<Record<string, readonly Check[]>> = {
   logs: [['docker-compose logs --no-log-prefix shipper', /application: an order.*legacy: a visit/s]],
 };
 
-test('Compose v2 deploys ten stacks', { concurrency: stacksAtOnce }, async (context) => {
-  await using cluster = await Cluster.start('compose', 1);
+export const compose = part('Compose v2 deploys stacks', async ({ cluster, context }) => {
   const directory = mkdtempSync(join(tmpdir(), 'skein-compose-'));
   try {
     mkdirSync(join(directory, 'uploads'));
     chmodSync(join(directory, 'uploads'), 0o777);
-    cluster.must('node1', ['docker', 'load', '--quiet', '--input', await writeApplicationImages(directory)]);
-    cluster.must('node1', 'docker volume create files-archive');
+    await cluster.mustAsync('node1', ['docker', 'load', '--quiet', '--input', await writeApplicationImages(directory)]);
+    await cluster.mustAsync('node1', 'docker volume create files-archive');
+    const chosen = Object.entries(stacks).filter(([name]) => isLong || usualStacks.includes(name));
     await Promise.all(
-      Object.entries(stacks).map(([name, checks]) =>
-        context.test(name, () => new Stack(cluster, name, directory).play(checks)),
-      ),
+      chosen.map(([name, checks]) => context.test(name, () => new Stack(cluster, name, directory).play(checks))),
     );
-    cluster.must('node1', 'docker volume rm files-archive');
-    assert.equal(cluster.must('node1', 'docker volume ls --quiet'), '');
+    await cluster.mustAsync('node1', 'docker volume rm files-archive');
+    assert.equal(await cluster.mustAsync('node1', 'docker volume ls --quiet'), '');
   } finally {
     rmSync(directory, { recursive: true });
   }
@@ -125,7 +125,7 @@ class Stack {
       await this.#must('docker-compose up --detach');
       for (const [script, prints] of checks) await this.#until(script, prints);
     } finally {
-      await this.#must('docker-compose --profile "*" down --volumes --timeout 5');
+      await this.#must('docker-compose --profile "*" down --volumes --timeout 1');
     }
     const filter = `--filter label=com.docker.compose.project=${this.#name}`;
     const left = `docker ps --all --quiet ${filter}; docker network ls ${filter} --quiet; docker volume ls ${filter} --quiet`;

@@ -3,10 +3,10 @@ import assert from 'node:assert/strict';
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
-import { test } from 'node:test';
-import { Cluster, eventually } from '../../support/cluster.ts';
+import { eventually } from '../../support/cluster.ts';
 import { buildxDirectory } from '../../support/compose.ts';
 import { commandsOf } from '../../support/guide.ts';
+import { part } from '../parts.ts';
 
 const dockerfile = `
 ARG BASE=ubuntu
@@ -36,8 +36,8 @@ function writeContext(files: Readonly<Record<string, string>>): string {
   return directory;
 }
 
-test('docker build makes images of this host', async (context) => {
-  await using cluster = await Cluster.start('build', 1);
+export const builds = part('docker build makes images of this host', async ({ cluster, context, alone }) => {
+  await alone();
   const directory = writeContext({
     Dockerfile: dockerfile,
     kept: 'x',

@@ -1,10 +1,10 @@
 /** Images with the real docker command: saved, exported, committed, without names, and for other platforms. */
 import assert from 'node:assert/strict';
-import { test } from 'node:test';
-import { Cluster, skeinBinary } from '../../support/cluster.ts';
+import { skeinBinary } from '../../support/cluster.ts';
+import { part } from '../parts.ts';
 
-test('images with the docker command', async (context) => {
-  await using cluster = await Cluster.start('images', 1);
+export const images = part('images with the docker command', async ({ cluster, context, alone }) => {
+  await alone();
   const shell = (script: string) =>
     cluster.run('node1', ['sh', '-c', `skein=${skeinBinary}; ${script}`], { timeoutMs: 60_000 });
   const must = (script: string): string => {
@@ -61,7 +61,8 @@ test('images with the docker command', async (context) => {
     must(
       'docker run -d --name source -v /data ubuntu sh -c "echo mine > /own; echo secret > /data/x; rm /etc/passwd; sleep 1000"',
     );
-    must('sleep 1; docker export source | docker import -c "CMD cat /own" - copy');
+    must('until docker exec source test ! -e /etc/passwd; do sleep 0.1; done');
+    must('docker export source | docker import -c "CMD cat /own" - copy');
     assert.equal(must('docker run --rm copy'), 'mine');
     assert.equal(
       must('docker run --rm copy sh -c "ls /data; ls /etc/passwd 2>&1 | wc -l; ls -d /.//*own"'),
@@ -71,7 +72,8 @@ test('images with the docker command', async (context) => {
   });
 
   await context.test('a committed container runs with its changes and settings', () => {
-    must('docker run -d --name work -e KEPT=yes ubuntu sh -c "echo new > /made; rm /etc/group; sleep 1000"; sleep 1');
+    must('docker run -d --name work -e KEPT=yes ubuntu sh -c "echo new > /made; rm /etc/group; sleep 1000"');
+    must('until docker exec work test ! -e /etc/group; do sleep 0.1; done');
     const id = must(
       'docker commit -a Somebody -m why -c "CMD echo \\$KEPT; cat /made; ls /etc/group" -c "LABEL a=b" work made:1',
     );
@@ -119,4 +121,5 @@ test('images with the docker command', async (context) => {
     assert.equal(must('docker images --format {{.Repository}}'), 'only-here');
     must('docker swarm leave --force');
   });
+  await cluster.importUbuntu(['node1']);
 });

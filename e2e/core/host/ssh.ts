@@ -8,14 +8,13 @@ import { type AddressInfo, createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { buffer, text } from 'node:stream/consumers';
-import { test } from 'node:test';
 import { promisify } from 'node:util';
-import { Cluster, eventually, skeinBinary } from '../../support/cluster.ts';
+import { eventually, skeinBinary } from '../../support/cluster.ts';
 import { commandsOf } from '../../support/guide.ts';
+import { part } from '../parts.ts';
 
-test('a daemon through ssh', async (context) => {
-  await using cluster = await Cluster.start('ssh', 1);
-  await cluster.importUbuntu(['node1']);
+export const ssh = part('a daemon through ssh', async ({ cluster, context, alone }) => {
+  await alone();
   const socket = join(cluster.lab.host('node1').paths.run, 'skein.sock');
   using temporary = mkdtempDisposableSync(join(tmpdir(), 'skein-ssh-'));
   const file = (name: string): string => join(temporary.path, name);
@@ -95,11 +94,15 @@ SetEnv PATH=${dirname(skeinBinary)}:/usr/bin:/bin SKEIN_HOST=unix://${socket} HO
 
   await context.test('the context of docs/guides/client.md deploys a stack', async () => {
     cluster.must('node1', 'docker swarm init --advertise-addr 172.31.1.5');
-    writeFileSync(file('compose.yaml'), 'services: { web: { image: ubuntu, command: sleep 1000 } }');
+    writeFileSync(
+      file('compose.yaml'),
+      'services: { web: { image: ubuntu, command: sleep 1000, stop_grace_period: 0s } }',
+    );
     const options = { cwd: temporary.path, env, timeout: 120_000 };
     for (const line of commandsOf('docs/guides/client.md#the-command-on-another-machine', 3))
       await promisify(execFile)(skeinBinary, line.replace('ssh://ann@manager1', address).split(' ').slice(1), options);
     assert.equal(cluster.must('node1', 'docker service ls --format {{.Name}}'), 'shop_web\n');
+    cluster.must('node1', 'docker swarm leave --force');
     await promisify(execFile)(skeinBinary, ['context', 'use', 'default'], options);
   });
 

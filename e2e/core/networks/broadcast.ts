@@ -1,7 +1,7 @@
 /** Debian's keepalived and Avahi on a network with `skein.broadcast=true`. */
 import assert from 'node:assert/strict';
-import { test } from 'node:test';
-import { Cluster, eventually } from '../../support/cluster.ts';
+import { eventually } from '../../support/cluster.ts';
+import { part } from '../parts.ts';
 
 const floating = { ipv4: '10.88.0.200', ipv6: 'fd00:88::ffff:200' } as const;
 const patienceMs = 60_000;
@@ -35,73 +35,77 @@ socket.send(Buffer.from([0, 1, 0, 0, 0, 1, 0, 0, 0, 0, 0, 0, ...labels, 0, 0, is
 setTimeout(() => process.exit(), 2000);
 `;
 
-test('a network with broadcast is one Ethernet across hosts', async (context) => {
-  await using cluster = await Cluster.start('broadcast', 2, { managers: 1 });
-  const subnets = '--subnet 10.88.0.0/24 --ip-range 10.88.0.0/25 --ipv6 --subnet fd00:88::/64';
-  cluster.must('node1', `docker network create -d overlay --attachable --label skein.broadcast=true ${subnets} lan`);
-  const server = ['nc', '-ll', '-p', '80', '-e', 'hostname'];
-  const run = (host: string, name: string) => {
-    const options = `--name ${name} --hostname ${name} --network lan --cap-add NET_ADMIN --stop-timeout 0`.split(' ');
-    cluster.must(host, ['docker', 'run', '-d', ...options, 'ubuntu', ...server]);
-    const inspect = (format: string) => cluster.must(host, ['docker', 'inspect', '-f', format, name]).trim();
-    // This machine's programs, in the container's network.
-    const inside = ['nsenter', `--target=${inspect('{{.State.Pid}}')}`, '--net'];
-    return { host, inside, address: inspect('{{.NetworkSettings.Networks.lan.IPAddress}}') };
-  };
-  const [near, far, client] = [run('node1', 'near'), run('node2', 'far'), run('node1', 'client')];
-  /** Starts a daemon with a /run of its own, and its configuration in /run/config. */
-  const start = ({ host, inside }: typeof near, config: string, command: string) => {
-    const script = `mount -t tmpfs none /run && printf '%s\\n' "$0" >/run/config && exec ${command}`;
-    return cluster.start(host, [...inside, 'unshare', '--mount', 'sh', '-c', script, config]);
-  };
-
-  await context.test('keepalived moves addresses of both families between hosts', async () => {
-    const keepalived = 'keepalived --dont-fork --log-console --no-syslog --vrrp --use-file /run/config';
-    const holders = () =>
-      Object.values(floating)
-        .map((address) =>
-          cluster.run('node1', [...client.inside, 'busybox', 'nc', '-w', '1', address, '80'], { input: '' }),
-        )
-        .map(({ stdout }) => stdout.trim())
-        .join();
-    const isAt = (name: string) =>
-      eventually(
-        () => `holders ${holders()}`,
-        () => holders() === `${name},${name}`,
-        patienceMs,
-      );
-    // It ends with the lab, so the doctor's checks at the end see the floating addresses.
-    start(near, keepalivedConfig(100), keepalived);
-    await isAt('near');
-    const master = start(far, keepalivedConfig(200), keepalived);
-    await isAt('far');
-    await eventually('the backup has given the addresses up', () => {
-      const addresses = cluster.must('node1', [...near.inside, 'ip', 'address']);
-      return Object.values(floating).every((address) => !addresses.includes(address));
-    });
-    await cluster.lab.stopDaemon('node2', 'SIGKILL');
-    await isAt('far');
-    await cluster.lab.startDaemon('node2');
-    await master.stop();
-    await isAt('near');
-  });
-
-  await context.test('Avahi answers queries from another host', async () => {
-    const avahi = start(
-      far,
-      avahiConfig('printer'),
-      'avahi-daemon --no-drop-root --no-chroot --no-rlimits -f /run/config',
+export const broadcast = part(
+  'a network with broadcast is one Ethernet across hosts',
+  async ({ cluster, context, alone }) => {
+    const subnets = '--subnet 10.88.0.0/24 --ip-range 10.88.0.0/25 --ipv6 --subnet fd00:88::/64';
+    await cluster.mustAsync(
+      'node1',
+      `docker network create -d overlay --attachable --label skein.broadcast=true ${subnets} ether`,
     );
-    const answerer = (group: string) =>
-      eventually(
-        `an answer from ${group}`,
-        () =>
-          cluster.must('node1', [...client.inside, process.execPath, '-e', mdnsQuery, group, 'printer']).trim() ||
-          undefined,
-        patienceMs,
+    const server = ['nc', '-ll', '-p', '80', '-e', 'hostname'];
+    const run = async (host: string, name: string) => {
+      const options = `--name ${name} --hostname ${name} --network ether --cap-add NET_ADMIN --stop-timeout 0`.split(
+        ' ',
       );
-    assert.equal(await answerer('224.0.0.251'), far.address);
-    assert.match(await answerer('ff02::fb%eth0'), /^(?:fe80|fd00:88):/);
-    await avahi.stop();
-  });
-});
+      await cluster.mustAsync(host, ['docker', 'run', '-d', ...options, 'ubuntu', ...server]);
+      const inspect = async (format: string) =>
+        (await cluster.mustAsync(host, ['docker', 'inspect', '-f', format, name])).trim();
+      // This machine's programs, in the container's network.
+      const inside = ['nsenter', `--target=${await inspect('{{.State.Pid}}')}`, '--net'];
+      return { host, inside, address: await inspect('{{.NetworkSettings.Networks.ether.IPAddress}}') };
+    };
+    const [near, far, client] = [await run('node1', 'near'), await run('node2', 'far'), await run('node1', 'client')];
+    /** Starts a daemon with a /run of its own, and its configuration in /run/config. */
+    const start = ({ host, inside }: { host: string; inside: string[] }, config: string, command: string) => {
+      const script = `mount -t tmpfs none /run && printf '%s\\n' "$0" >/run/config && exec ${command}`;
+      return cluster.start(host, [...inside, 'unshare', '--mount', 'sh', '-c', script, config]);
+    };
+
+    await context.test('Avahi answers queries from another host', async () => {
+      const avahi = start(
+        far,
+        avahiConfig('printer'),
+        'avahi-daemon --no-drop-root --no-chroot --no-rlimits -f /run/config',
+      );
+      const answerer = (group: string) =>
+        eventually(
+          `an answer from ${group}`,
+          async () =>
+            (
+              await cluster.mustAsync('node1', [...client.inside, process.execPath, '-e', mdnsQuery, group, 'printer'])
+            ).trim() || undefined,
+          patienceMs,
+        );
+      assert.equal(await answerer('224.0.0.251'), far.address);
+      assert.match(await answerer('ff02::fb%eth0'), /^(?:fe80|fd00:88):/);
+      await avahi.stop();
+    });
+
+    await context.test('keepalived moves addresses of both families between hosts', async () => {
+      const keepalived = 'keepalived --dont-fork --log-console --no-syslog --vrrp --use-file /run/config';
+      const holders = async (): Promise<string> => {
+        const ask = (address: string) =>
+          cluster.runAsync('node1', [...client.inside, 'busybox', 'nc', '-w', '1', address, '80']);
+        return (await Promise.all(Object.values(floating).map(ask))).map(({ stdout }) => stdout.trim()).join();
+      };
+      const isAt = (name: string) =>
+        eventually(`${name} holds the addresses`, async () => (await holders()) === `${name},${name}`, patienceMs);
+      // It ends with the lab, so the doctor's checks at the end see the floating addresses.
+      start(near, keepalivedConfig(100), keepalived);
+      await isAt('near');
+      const master = start(far, keepalivedConfig(200), keepalived);
+      await isAt('far');
+      await eventually('the backup has given the addresses up', async () => {
+        const addresses = await cluster.mustAsync('node1', [...near.inside, 'ip', 'address']);
+        return Object.values(floating).every((address) => !addresses.includes(address));
+      });
+      await alone();
+      await cluster.lab.stopDaemon('node2', 'SIGKILL');
+      await isAt('far');
+      await cluster.lab.startDaemon('node2');
+      await master.stop();
+      await isAt('near');
+    });
+  },
+);

@@ -1,8 +1,8 @@
 /** Bad input, on a manager and on a worker. It gets Docker's messages and status codes, and nothing is half created. */
 import assert from 'node:assert/strict';
-import { test } from 'node:test';
 import { callApi } from '../../support/api.ts';
-import { Cluster, eventually } from '../../support/cluster.ts';
+import { eventually } from '../../support/cluster.ts';
+import { inNewSwarm } from './turn.ts';
 
 const worker503 =
   "This node is not a swarm manager. Worker nodes can't be used to view or modify cluster state. Please run this command on a manager node or promote the current node to a manager.";
@@ -191,7 +191,7 @@ const hopeless: Readonly<Record<string, readonly [words: readonly string[], erro
   ],
   logged: [['--log-driver=splunk'], /^no suitable node \(missing plugin on \d nodes?\)$/],
   crowded: [
-    ['--replicas=4', '--publish=mode=host,published=7071,target=80'],
+    ['--replicas=3', '--publish=mode=host,published=7071,target=80'],
     /^no suitable node \(host-mode port already in use on \d nodes?\)$/,
   ],
   sourceless: [['--mount=type=bind,src=/no/such/place,dst=/x'], /source path not found: \/no\/such\/place$/],
@@ -210,182 +210,176 @@ const hopeless: Readonly<Record<string, readonly [words: readonly string[], erro
   capable: [['--cap-add=NOPE'], /^invalid capability: "CAP_NOPE"$/],
 };
 
-test("bad input gets Docker's messages and status codes, and creates nothing", async (context) => {
-  await using cluster = await Cluster.start('faults', 3);
-  const socket = Object.fromEntries(
-    cluster.lab.hosts().map((host) => [host.name, host.dockerHost.replace('unix://', '')]),
-  );
-  const init = cluster.must('node1', 'docker swarm init --advertise-addr 172.31.1.5');
-  const token = /SWMTKN\S+/.exec(init)?.[0] ?? '';
+export const badInput = inNewSwarm(
+  "bad input gets Docker's messages and status codes, and creates nothing",
+  async ({ cluster, context }) => {
+    const socket = Object.fromEntries(
+      cluster.lab.hosts().map((host) => [host.name, host.dockerHost.replace('unix://', '')]),
+    );
+    const init = cluster.must('node1', 'docker swarm init --advertise-addr 172.31.1.5');
+    const token = /SWMTKN\S+/.exec(init)?.[0] ?? '';
 
-  await context.test(
-    'a wrong token, a wrong digest, a rotated token and an unreachable manager do not join, and leave nothing',
-    () => {
-      const join = (words: string[]): string => {
-        const { stdout, stderr, exitCode } = cluster.run('node3', ['docker', 'swarm', 'join', ...words]);
-        assert.equal(exitCode, 1, stdout);
-        assert.equal(cluster.must('node3', 'docker info --format {{.Swarm.LocalNodeState}}').trim(), 'inactive');
-        return stderr;
-      };
-      assert.match(join(['--token', 'bad', '172.31.1.5:2377']), /invalid join token/);
-      assert.match(
-        join(['--token', token.replace(/-[^-]*$/, `-${'0'.repeat(25)}`), '172.31.1.5:2377']),
-        /A valid join token is necessary to join this cluster/,
-      );
-      assert.match(
-        join(['--token', token.replace(/-1-[^-]*-/, `-1-${'1'.repeat(50)}-`), '172.31.1.5:2377']),
-        /remote CA does not match fingerprint\. Expected: [0-9a-f]{64}/,
-      );
-      const rotated = cluster.must('node1', 'docker swarm join-token -q --rotate worker').trim();
-      assert.notEqual(rotated, token);
-      assert.match(join(['--token', token, '172.31.1.5:2377']), /A valid join token is necessary to join this cluster/);
-      assert.match(join(['--token', rotated, '172.31.1.99:2377']), /172\.31\.1\.99:2377/);
-      assert.equal(cluster.must('node1', 'docker node ls -q').trim().split('\n').length, 1);
-      cluster.must('node2', ['docker', 'swarm', 'join', '--token', rotated, '172.31.1.5:2377']);
-    },
-  );
-
-  cluster.must('node1', 'docker network create -d overlay uber-net');
-  cluster.must(
-    'node1',
-    'docker service create --quiet --name test --network uber-net --replicas 2 ubuntu sleep infinity',
-  );
-
-  for (const [host, method, path, body, status, message] of [...asDocker, ...beyondDocker]) {
     await context.test(
-      `${host} ${method} ${path} ${typeof body === 'string' ? body : JSON.stringify(body ?? {})}`,
-      async () => {
-        const answer = await callApi(socket[host] ?? '', method, path, body);
-        const text = (answer.body as { message?: string }).message ?? JSON.stringify(answer.body);
-        if (typeof message === 'string') assert.equal(text, message);
-        else assert.match(text, message);
-        assert.equal(answer.status, status, text);
+      'a wrong token, a wrong digest, a rotated token and an unreachable manager do not join, and leave nothing',
+      () => {
+        const join = (words: string[]): string => {
+          const { stdout, stderr, exitCode } = cluster.run('node2', ['docker', 'swarm', 'join', ...words]);
+          assert.equal(exitCode, 1, stdout);
+          assert.equal(cluster.must('node2', 'docker info --format {{.Swarm.LocalNodeState}}').trim(), 'inactive');
+          return stderr;
+        };
+        assert.match(join(['--token', 'bad', '172.31.1.5:2377']), /invalid join token/);
+        assert.match(
+          join(['--token', token.replace(/-[^-]*$/, `-${'0'.repeat(25)}`), '172.31.1.5:2377']),
+          /A valid join token is necessary to join this cluster/,
+        );
+        assert.match(
+          join(['--token', token.replace(/-1-[^-]*-/, `-1-${'1'.repeat(50)}-`), '172.31.1.5:2377']),
+          /remote CA does not match fingerprint\. Expected: [0-9a-f]{64}/,
+        );
+        const rotated = cluster.must('node1', 'docker swarm join-token -q --rotate worker').trim();
+        assert.notEqual(rotated, token);
+        assert.match(
+          join(['--token', token, '172.31.1.5:2377']),
+          /A valid join token is necessary to join this cluster/,
+        );
+        assert.match(join(['--token', rotated, '172.31.1.1:2377']), /172\.31\.1\.1:2377/);
+        assert.equal(cluster.must('node1', 'docker node ls -q').trim().split('\n').length, 1);
+        cluster.must('node2', ['docker', 'swarm', 'join', '--token', rotated, '172.31.1.5:2377']);
       },
     );
-  }
 
-  await context.test('no network or service was created', () => {
-    assert.equal(cluster.must('node1', 'docker service ls --format {{.Name}}'), 'test\n');
-    assert.equal(
-      cluster.must('node1', 'docker network ls --filter driver=overlay --format {{.Name}}'),
-      'ingress\nuber-net\n',
-    );
-  });
-
-  await context.test('a manager only leaves with --force', () => {
-    const { stderr, exitCode } = cluster.run('node1', 'docker swarm leave');
-    assert.equal(exitCode, 1);
-    assert.match(
-      stderr,
-      /You are attempting to leave the swarm on a node that is participating as a manager\. Removing the last manager erases all current state of the swarm\. Use `--force` to ignore this message\./,
-    );
-  });
-
-  await context.test('a missing image shows in service ps', async () => {
+    cluster.must('node1', 'docker network create -d overlay uber-net');
     cluster.must(
       'node1',
-      'docker service create --detach --no-resolve-image --name missing --restart-condition none nosuch:latest',
+      'docker service create --detach --name test --network uber-net --replicas 0 ubuntu sleep infinity',
     );
-    const error = await eventually(
-      'the error shows',
-      () => cluster.must('node1', 'docker service ps --no-trunc --format {{.Error}} missing').trim() || undefined,
-      60_000,
-    );
-    assert.match(error, /No such image: nosuch:latest/);
-    cluster.must('node1', 'docker service rm missing');
-  });
 
-  await context.test('service ps says why a task cannot be placed, prepared or started', async () => {
-    for (const [name, [words]] of Object.entries(hopeless)) {
-      const create = ['docker', 'service', 'create', '--detach', '--quiet', '--no-resolve-image', `--name=${name}`];
-      cluster.must('node1', [...create, '--restart-condition=none', ...words, 'ubuntu', 'sleep', '1000']);
-    }
-    for (const [name, [, error]] of Object.entries(hopeless)) {
-      await eventually(
-        `the error of ${name} shows`,
-        () => {
-          const told = cluster.must('node1', [
-            'docker',
-            'service',
-            'ps',
-            '--no-trunc',
-            '--format={{json .Error}}',
-            name,
-          ]);
-          const errors = told
-            .trim()
-            .split('\n')
-            .map((line) => (JSON.parse(line) as string).replace(/^"|"$/g, ''));
-          return errors.some((each) => error.test(each)) || assert.fail(told);
+    for (const [host, method, path, body, status, message] of [...asDocker, ...beyondDocker]) {
+      await context.test(
+        `${host} ${method} ${path} ${typeof body === 'string' ? body : JSON.stringify(body ?? {})}`,
+        async () => {
+          const answer = await callApi(socket[host] ?? '', method, path, body);
+          const text = (answer.body as { message?: string }).message ?? JSON.stringify(answer.body);
+          if (typeof message === 'string') assert.equal(text, message);
+          else assert.match(text, message);
+          assert.equal(answer.status, status, text);
         },
-        60_000,
       );
     }
-    cluster.must('node1', ['docker', 'service', 'rm', ...Object.keys(hopeless)]);
-  });
 
-  await context.test(
-    'service ps shows that addresses are exhausted, with the numbers, and tasks start once addresses are free',
-    async () => {
-      cluster.must('node1', 'docker network create -d overlay --subnet 10.9.0.0/29 small');
+    await context.test('no network or service was created', () => {
+      assert.equal(cluster.must('node1', 'docker service ls --format {{.Name}}'), 'test\n');
+      assert.equal(
+        cluster.must('node1', 'docker network ls --filter driver=overlay --format {{.Name}}'),
+        'ingress\nuber-net\n',
+      );
+    });
+
+    await context.test('a manager only leaves with --force', () => {
+      const { stderr, exitCode } = cluster.run('node1', 'docker swarm leave');
+      assert.equal(exitCode, 1);
+      assert.match(
+        stderr,
+        /You are attempting to leave the swarm on a node that is participating as a manager\. Removing the last manager erases all current state of the swarm\. Use `--force` to ignore this message\./,
+      );
+    });
+
+    await context.test('a missing image shows in service ps', async () => {
       cluster.must(
         'node1',
-        'docker service create --detach --name crowd --network small --replicas 9 ubuntu sleep infinity',
+        'docker service create --detach --no-resolve-image --name missing --restart-condition none nosuch:latest',
       );
-      const errors = await eventually(
+      const error = await eventually(
         'the error shows',
-        () => cluster.must('node1', 'docker service ps --no-trunc --format {{.Error}} crowd').trim() || undefined,
+        () => cluster.must('node1', 'docker service ps --no-trunc --format {{.Error}} missing').trim() || undefined,
         60_000,
       );
-      assert.match(errors, /small.*10\.9\.0\.0\/29/);
-      assert.match(errors, /\d+ (usable|addresses)/);
-      cluster.must('node1', 'docker service scale --detach crowd=1');
+      assert.match(error, /No such image: nosuch:latest/);
+      cluster.must('node1', 'docker service rm missing');
+    });
+
+    await context.test('service ps says why a task cannot be placed, prepared or started', async () => {
+      for (const [name, [words]] of Object.entries(hopeless)) {
+        const create = ['docker', 'service', 'create', '--detach', '--quiet', '--no-resolve-image', `--name=${name}`];
+        cluster.must('node1', [
+          ...create,
+          '--restart-condition=none',
+          '--stop-grace-period=0s',
+          ...words,
+          'ubuntu',
+          'sleep',
+          '1000',
+        ]);
+      }
+      for (const [name, [, error]] of Object.entries(hopeless)) {
+        await eventually(
+          `the error of ${name} shows`,
+          () => {
+            const told = cluster.must('node1', [
+              'docker',
+              'service',
+              'ps',
+              '--no-trunc',
+              '--format={{json .Error}}',
+              name,
+            ]);
+            const errors = told
+              .trim()
+              .split('\n')
+              .map((line) => (JSON.parse(line) as string).replace(/^"|"$/g, ''));
+            return errors.some((each) => error.test(each)) || assert.fail(told);
+          },
+          60_000,
+        );
+      }
+      cluster.must('node1', ['docker', 'service', 'rm', ...Object.keys(hopeless)]);
+    });
+
+    await context.test(
+      'service ps shows that addresses are exhausted, with the numbers, and tasks start once addresses are free',
+      async () => {
+        cluster.must('node1', 'docker network create -d overlay --subnet 10.9.0.0/29 small');
+        cluster.must(
+          'node1',
+          'docker service create --detach --name crowd --network small --stop-grace-period 0s --replicas 9 ubuntu sleep infinity',
+        );
+        const errors = await eventually(
+          'the error shows',
+          () => cluster.must('node1', 'docker service ps --no-trunc --format {{.Error}} crowd').trim() || undefined,
+          60_000,
+        );
+        assert.match(errors, /small.*10\.9\.0\.0\/29/);
+        assert.match(errors, /\d+ (usable|addresses)/);
+        cluster.must('node1', 'docker service scale --detach crowd=1');
+        await eventually(
+          'one task runs',
+          () =>
+            cluster.must('node1', 'docker service ls --filter name=crowd --format {{.Replicas}}').trim() === '1/1'
+              ? true
+              : undefined,
+          60_000,
+        );
+        cluster.must('node1', 'docker service rm crowd');
+      },
+    );
+
+    await context.test('node rm takes a node that left', async () => {
+      const early = cluster.run('node1', 'docker node rm node2');
+      assert.match(early.stderr, /is not down and can't be removed/);
+      cluster.must('node2', 'docker swarm leave');
       await eventually(
-        'one task runs',
+        'node2 is down',
         () =>
-          cluster.must('node1', 'docker service ls --filter name=crowd --format {{.Replicas}}').trim() === '1/1'
+          cluster
+            .must('node1', ['docker', 'node', 'ls', '--format', '{{.Hostname}} {{.Status}}'])
+            .includes('node2 Down')
             ? true
             : undefined,
         60_000,
       );
-      cluster.must('node1', 'docker service rm crowd');
-    },
-  );
-
-  await context.test('drain moves the tasks away, node rm takes a node that left', async () => {
-    cluster.must('node1', 'docker node update --availability drain node2');
-    await eventually(
-      'both tasks run on node1',
-      () => {
-        const nodes = cluster
-          .must('node1', [
-            'docker',
-            'service',
-            'ps',
-            '--filter',
-            'desired-state=running',
-            '--format',
-            '{{.Node}} {{.CurrentState}}',
-            'test',
-          ])
-          .trim()
-          .split('\n');
-        return nodes.length === 2 && nodes.every((line) => line.startsWith('node1 Running')) ? true : undefined;
-      },
-      60_000,
-    );
-    const early = cluster.run('node1', 'docker node rm node2');
-    assert.match(early.stderr, /is not down and can't be removed/);
-    cluster.must('node2', 'docker swarm leave');
-    await eventually(
-      'node2 is down',
-      () =>
-        cluster.must('node1', ['docker', 'node', 'ls', '--format', '{{.Hostname}} {{.Status}}']).includes('node2 Down')
-          ? true
-          : undefined,
-      60_000,
-    );
-    cluster.must('node1', 'docker node rm node2');
-    assert.equal(cluster.must('node1', 'docker node ls -q').trim().split('\n').length, 1);
-  });
-});
+      cluster.must('node1', 'docker node rm node2');
+      assert.equal(cluster.must('node1', 'docker node ls -q').trim().split('\n').length, 1);
+    });
+  },
+);

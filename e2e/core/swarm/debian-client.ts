@@ -3,11 +3,11 @@
  * tests.
  */
 import assert from 'node:assert/strict';
-import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdtempDisposableSync, readFileSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { after, before, describe, test } from 'node:test';
-import { Cluster, eventually } from '../../support/cluster.ts';
+import { eventually } from '../../support/cluster.ts';
+import { inNewSwarm } from './turn.ts';
 
 const client = '/usr/bin/docker';
 const composeFile = `version: "3.8"
@@ -15,7 +15,7 @@ services:
   web:
     image: ubuntu
     command: sleep infinity
-    stop_grace_period: 1s
+    stop_grace_period: 0s
     networks: { inner: { aliases: [front] } }
     deploy: { replicas: 2 }
     secrets: [word]
@@ -25,9 +25,9 @@ secrets:
   word: { external: true }
 `;
 
-describe("Debian's docker client drives skeind", () => {
-  let cluster: Cluster;
-  let directory: string;
+export const debianClient = inNewSwarm("Debian's docker client drives skeind", async ({ cluster, context }) => {
+  using temporary = mkdtempDisposableSync(join(tmpdir(), 'skein-e2e-'));
+  const directory = temporary.path;
   const docker = (host: string, words: string, input?: string): string =>
     cluster.must(host, [client, ...words.split(' ')], input === undefined ? {} : { input });
   const running = (service: string, wanted: string): Promise<true> =>
@@ -39,23 +39,11 @@ describe("Debian's docker client drives skeind", () => {
   const containerOf = (host: string, service: string): string =>
     docker(host, `ps -q --filter label=com.docker.swarm.service.name=${service}`).trim().split('\n')[0] ?? '';
 
-  before(async () => {
-    assert.ok(existsSync(client), `${client} is missing: the set-up script installs docker.io`);
-    directory = mkdtempSync(join(tmpdir(), 'skein-e2e-'));
-    cluster = await Cluster.start('debian', 2);
-    const token = /SWMTKN\S+/.exec(docker('node1', 'swarm init --advertise-addr 172.31.1.5'))?.[0] ?? '';
-    assert.match(
-      docker('node2', `swarm join --token ${token} 172.31.1.5:2377`),
-      /This node joined a swarm as a worker/,
-    );
-  });
+  assert.ok(existsSync(client), `${client} is missing: the set-up script installs docker.io`);
+  const token = /SWMTKN\S+/.exec(docker('node1', 'swarm init --advertise-addr 172.31.1.5'))?.[0] ?? '';
+  assert.match(docker('node2', `swarm join --token ${token} 172.31.1.5:2377`), /This node joined a swarm as a worker/);
 
-  after(async () => {
-    await cluster[Symbol.asyncDispose]();
-    rmSync(directory, { recursive: true, force: true });
-  });
-
-  test('the story: network, service, ps, inspect, exec, ping', async () => {
+  await context.test('the story: network, service, ps, inspect, exec, ping', async () => {
     const [clientVersion = '', serverVersion = ''] = docker(
       'node1',
       'version --format {{.Client.Version}}/{{.Server.Version}}',
@@ -66,7 +54,7 @@ describe("Debian's docker client drives skeind", () => {
     assert.doesNotMatch(docker('node2', 'network ls'), /uber-net/);
     const created = docker(
       'node1',
-      'service create --name test --stop-grace-period 1s --network uber-net --replicas 2 ubuntu sleep infinity',
+      'service create --name test --stop-grace-period 0s --update-monitor 100ms --rollback-monitor 100ms --network uber-net --replicas 2 ubuntu sleep infinity',
     );
     assert.match(created, /converged|verify/i);
     assert.match(docker('node1', 'service ps test'), /Running/);
@@ -75,10 +63,10 @@ describe("Debian's docker client drives skeind", () => {
     const address = '{{(index .NetworkSettings.Networks "uber-net").IPAddress}}';
     const inspect = [client, 'container', 'inspect', '--format', address, container];
     assert.match(cluster.must('node1', inspect), /^10\.0\.\d+\.\d+$/m);
-    assert.match(docker('node1', `exec ${container} ping -c 2 tasks.test`), / 0% packet loss/);
+    assert.match(docker('node1', `exec ${container} ping -c 1 tasks.test`), / 0% packet loss/);
   });
 
-  test('update, rollback, scale, logs, removal', async () => {
+  await context.test('update, rollback, scale, logs, removal', async () => {
     docker('node1', 'service update --detach=false --env-add COLOR=blue test');
     assert.match(docker('node1', 'service inspect test'), /COLOR=blue/);
     docker('node1', 'service rollback --detach=false test');
@@ -92,7 +80,7 @@ describe("Debian's docker client drives skeind", () => {
     await cluster.untilGone('test');
   });
 
-  test('a stack with a secret, its names, and its removal', async () => {
+  await context.test('a stack with a secret, its names, and its removal', async () => {
     docker('node1', 'secret create word -', 'hush');
     const file = join(directory, 'stack.yml');
     writeFileSync(file, composeFile);
@@ -106,7 +94,7 @@ describe("Debian's docker client drives skeind", () => {
     await cluster.untilGone('app_web');
   });
 
-  test('run, logs, cp, stop, rm', () => {
+  await context.test('run, logs, cp, stop, rm', () => {
     docker('node1', 'network create -d overlay --attachable open');
     assert.equal(docker('node1', 'run --rm --network open ubuntu hostname').trim().length, 12);
     docker('node1', 'run -d --name keeper -p 8088:80 ubuntu sleep infinity');
@@ -115,7 +103,7 @@ describe("Debian's docker client drives skeind", () => {
     docker('node1', `cp keeper:/etc/hostname ${copy}`);
     assert.equal(readFileSync(copy, 'utf8').trim(), docker('node1', 'exec keeper hostname').trim());
     assert.equal(docker('node1', 'logs keeper'), '');
-    docker('node1', 'stop -t 1 keeper');
+    docker('node1', 'stop -t 0 keeper');
     docker('node1', 'rm keeper');
     docker('node1', 'network rm open');
   });

@@ -1,0 +1,12 @@
+/** What one host does with images, builds, remote clients and its other users. */
+import { test } from 'node:test';
+import { builds } from './host/build.ts';
+import { images } from './host/images.ts';
+import { localUsers } from './host/local-users.ts';
+import { ssh } from './host/ssh.ts';
+import { runParts, startLab } from './parts.ts';
+
+test('one host', { concurrency: true }, async (context) => {
+  await using cluster = await startLab('host', 1);
+  await runParts(context, cluster, [images, builds, ssh, localUsers]);
+});
