@@ -42,6 +42,20 @@ function request(url: string): Promise<string> {
   });
 }
 
+/** Yields `total` times, `interval` ms apart. Ticks that a stall has missed come later, at the same pace. */
+export async function* ticks(
+  total: number,
+  interval: number,
+  clock = { now: () => performance.now(), sleep: (ms: number): Promise<void> => sleep(ms) },
+): AsyncGenerator<void> {
+  for (let done = 0, due = clock.now(); done < total; done++) {
+    await clock.sleep(Math.max(0, due - clock.now()));
+    yield;
+    const now = clock.now();
+    due = (now > due + interval ? now : due) + interval;
+  }
+}
+
 async function run(url: string, seconds: number, perSecond: number): Promise<LoadReport> {
   const answers: Record<string, number> = {};
   const failures: Record<string, number> = {};
@@ -62,20 +76,16 @@ async function run(url: string, seconds: number, perSecond: number): Promise<Loa
     }
     slowestMs = Math.max(slowestMs, Math.round(performance.now() - start));
   };
-  const interval = 1000 / perSecond;
-  let due = performance.now();
-  const total = Math.round(seconds * perSecond);
   const ending = new AbortController();
   process.once('SIGTERM', () => ending.abort());
-  for (let sent = 0; sent < total && !ending.signal.aborted; sent++) {
-    await sleep(Math.max(0, due - performance.now()));
+  for await (const _ of ticks(Math.round(seconds * perSecond), 1000 / perSecond)) {
     pending.push(one());
-    const now = performance.now();
-    due = (now > due + interval ? now : due) + interval;
+    if (ending.signal.aborted) break;
   }
   await Promise.all(pending);
   return { sent: pending.length, answers, failures, slowestMs };
 }
 
 const [url, seconds = '1', perSecond = '100'] = process.argv.slice(2);
-if (url !== undefined) console.log(JSON.stringify(await run(url, Number(seconds), Number(perSecond))));
+if (import.meta.main && url !== undefined)
+  console.log(JSON.stringify(await run(url, Number(seconds), Number(perSecond))));
