@@ -1,15 +1,15 @@
-/**
- * A worker's daemon is killed, and tasks that start elsewhere still reach its containers.
- * SKEIN_AWAY_SECONDS makes the outage last that much longer.
- */
+/** A worker's daemon is killed, and tasks that start elsewhere still reach its containers. */
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { Cluster, eventually } from '../support/cluster.ts';
+import { isLong } from '../../packages/skein/src/base/testing.ts';
+import { Cluster } from '../support/cluster.ts';
+import { until } from '../support/patience.ts';
+import { watchPing } from './keeper/observers.ts';
 
-const awaySeconds = Number(process.env.SKEIN_AWAY_SECONDS ?? 0);
+const longOutageMs = 600_000;
 /** Answers with the name of its node. */
 const server = 'mkdir /w; echo $NODE >/w/index.html; exec busybox httpd -f -p 80 -h /w';
 /** Asks its arguments in turn, and prints a line for each answer. */
@@ -29,10 +29,9 @@ test("a dead daemon's containers stay within reach", async (t) => {
     );
   const on = (node: string): string => `--constraint node.hostname==${node}`;
   const container = (node: string, service: string): Promise<string> =>
-    eventually(
+    until(
       `${service} runs on ${node}`,
       () => cluster.must(node, ['docker', 'ps', '-q', '-f', `name=^${service}\\.`]).trim() || undefined,
-      90_000,
     );
   const onNode2 = async (service: string, format: string): Promise<string> =>
     cluster.must('node2', ['docker', 'inspect', '-f', format, await container('node2', service)]).trim();
@@ -60,16 +59,15 @@ test("a dead daemon's containers stay within reach", async (t) => {
   const virtualIp =
     docker('service inspect -f', '{{(index .Endpoint.VirtualIPs 0).Addr}}', 'vault').split('/')[0] ?? '';
   const old = await container('node1', 'old');
-  await eventually(
-    'all servers answer',
-    () => ['db', 'app', 'brief'].every((name) => get(old, name) === 'node2'),
-    60_000,
-  );
+  await until('all servers answer', () => ['db', 'app', 'brief'].every((name) => get(old, name) === 'node2'));
   const warmUp = answers(old).length + 1;
+  const database = await container('node2', 'db');
+  const pid = docker(`inspect -f {{.State.Pid}} ${old}`);
+  const assertNoLoss = await watchPing(cluster, 'node1', pid, await address('db', 'shared'));
 
   await lab.stopDaemon('node2', 'SIGKILL');
   const log = join(lab.host('node2').paths.run, 'skein/keeper/keeper.log');
-  await eventually('the keeper gossips', () => readFileSync(log, 'utf8').includes('follows the gossip'), 60_000);
+  await until('the keeper gossips', () => readFileSync(log, 'utf8').includes('follows the gossip'));
 
   await t.test('a replacement takes over, and the replaced task keeps its own name', async () => {
     await container('node1', 'app');
@@ -77,7 +75,7 @@ test("a dead daemon's containers stay within reach", async (t) => {
       answers(old)
         .filter((line) => line.startsWith('app '))
         .slice(-10);
-    await eventually('only the replacement gets requests', () => last().every((line) => line === 'app node1'), 60_000);
+    await until('only the replacement gets requests', () => last().every((line) => line === 'app node1'));
     assert.equal(get(old, 'member-node2'), 'node2');
   });
 
@@ -87,7 +85,7 @@ test("a dead daemon's containers stay within reach", async (t) => {
     assert.equal(exitCode, 1);
   });
 
-  await sleep(awaySeconds * 1000);
+  if (isLong) await sleep(longOutageMs);
   const targets = ['db', 'tasks.db', db, 'vault', virtualIp, vault];
   let fresh = '';
   let firstAnswers = 0;
@@ -96,7 +94,7 @@ test("a dead daemon's containers stay within reach", async (t) => {
     create('new', `--network lonely --network guarded ${on('node1')}`, client, ...targets);
     fresh = await container('node1', 'new');
     // As with a living daemon, a host that is new on a network needs a moment to get its records.
-    await eventually('each target answers', () => targets.every((name) => get(fresh, name) === 'node2'), 60_000);
+    await until('each target answers', () => targets.every((name) => get(fresh, name) === 'node2'));
     firstAnswers = answers(fresh).length + 1;
   });
 
@@ -107,18 +105,17 @@ test("a dead daemon's containers stay within reach", async (t) => {
 
   await t.test('a container that exits loses its name', async () => {
     process.kill(brief, 'SIGKILL');
-    await eventually(
-      'the name is gone',
-      () => cluster.run('node1', `docker exec ${old} nslookup brief.`).exitCode !== 0,
-      60_000,
-    );
+    await until('the name is gone', () => cluster.run('node1', `docker exec ${old} nslookup brief.`).exitCode !== 0);
   });
 
-  await t.test('no request fails, also while the next daemon takes over', async () => {
+  await t.test('no request or packet is lost, also while the next daemon adopts the containers', async () => {
     await lab.startDaemon('node2');
-    await eventually('node2 is back', () => docker('node inspect -f {{.Status.State}} node2') === 'ready', 60_000);
+    await until('node2 is back', () => docker('node inspect -f {{.Status.State}} node2') === 'ready');
     await container('node2', 'brief');
-    await eventually('the replaced task has stopped', () => get(old, 'member-node2') === '', 60_000);
+    await until('the replaced task has stopped', () => get(old, 'member-node2') === '');
+    assert.equal(await container('node2', 'db'), database);
+    assert.match(cluster.must('node2', `docker exec ${database} nslookup db.`), /^Address: 10\./m);
+    await assertNoLoss();
     const all = [...answers(old).slice(warmUp), ...answers(fresh).slice(firstAnswers)];
     t.diagnostic(`${all.length} requests`);
     assert.deepEqual(

@@ -1,8 +1,4 @@
-/**
- * A host without its daemon: the API's socket keeps its identity, names resolve, and containers keep logging.
- * SKEIN_AWAY_SECONDS makes the outage last that long.
- */
-
+/** A host without its daemon: packets flow, names resolve, containers keep logging, and the API's socket keeps its identity. */
 import assert from 'node:assert/strict';
 import { existsSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
@@ -10,14 +6,16 @@ import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { PeerInfo } from '@skein/gossip';
 import { hasEnded } from '../../packages/skein/src/base/processes.ts';
+import { isLong } from '../../packages/skein/src/base/testing.ts';
 import { callApi } from '../support/api.ts';
-import { Cluster, eventually } from '../support/cluster.ts';
+import { Cluster } from '../support/cluster.ts';
+import { until } from '../support/patience.ts';
+import { watchNames, watchPing } from './keeper/observers.ts';
+import { Printers } from './keeper/printers.ts';
 
-const awaySeconds = Number(process.env.SKEIN_AWAY_SECONDS ?? 0);
-const lines = 100_000;
-/** Prints far more than a pipe holds when it is told to, then the time, and says that it has finished. */
-const printer = `until [ -e /signs/print ]; do sleep 0.1; done
-i=0; while [ $i -lt ${lines} ]; do i=$((i+1)); echo "line $i"; done; echo error >&2; touch /signs/$0; $1`;
+/** Long enough for gossip to declare a silent daemon dead. */
+const awayMs = isLong ? 600_000 : 7_000;
+const sleeper = '--no-resolve-image --stop-signal KILL ubuntu sleep infinity';
 /** A DNS server that answers every question with 192.0.2.7. */
 const upstream = `const socket = require('dgram').createSocket('udp4').bind(53, '127.0.0.53');
 socket.on('message', (query, { port, address }) => {
@@ -37,10 +35,9 @@ test('the daemon is away', async (t) => {
   const keeperPid = (): number => JSON.parse(readFileSync(join(paths.run, 'skein/keeper/keeper.json'), 'utf8')).pid;
   cluster.start('node1', [process.execPath, '-e', upstream]);
   docker('network', 'create', '-d', 'overlay', '--attachable', 'net');
-  cluster.must(
-    'node1',
-    'docker service create --name web --network net --mode global --no-resolve-image ubuntu sleep infinity',
-  );
+  const create = (name: string): string =>
+    cluster.must('node1', `docker service create -d --name ${name} --network net --mode global ${sleeper}`);
+  create('web');
   cluster.must(
     'node1',
     'docker run -d --name proxy --network net -v /var/run/docker.sock:/api.sock:ro ubuntu sleep infinity',
@@ -62,12 +59,38 @@ test('the daemon is away', async (t) => {
     const isThere = peers.some(({ state, networks }) => state === 'alive' && networks.includes(networkId));
     return isThere && lookUp('tasks.web').length === 2;
   };
-  const untilJoined = () => eventually('node1 has all names from gossip', isJoined, 60_000);
+  const untilJoined = () => until('node1 has all names from gossip', isJoined);
   await untilJoined();
   const names = (): string[][] =>
     [['web'], ['tasks.web'], ['+tcp', 'web'], ['example.test']].map((words) => lookUp(...words));
   const known = names();
   assert.deepEqual(known.at(-1), ['192.0.2.7']);
+
+  const printers = new Printers(cluster);
+  const remote = cluster.must('node2', 'docker ps -q').trim();
+  const inspect = (format: string): string => cluster.must('node2', ['docker', 'inspect', '-f', format, remote]).trim();
+  const isKnown = () => cluster.must('node2', `docker exec ${remote} nslookup tasks.web`).match(/^Address: 10\./gm);
+  await until('node2 has all names', () => isKnown()?.length === 2);
+  const observers = [
+    await watchPing(cluster, 'node1', proxy, inspect('{{.NetworkSettings.Networks.net.IPAddress}}')),
+    watchNames(cluster, 'node1', proxy, { web: 1, 'tasks.web': 2 }),
+    watchNames(cluster, 'node2', inspect('{{.State.Pid}}'), { web: 1 }),
+  ];
+  // Only until the kill, after which other hosts use node1's task as a last resort.
+  const assertBothTasks = watchNames(cluster, 'node2', inspect('{{.State.Pid}}'), { 'tasks.web': 2 });
+
+  /** Restarts the manager. Meanwhile names resolve, and a container's request waits for the next daemon. */
+  const restart = async (signal: 'SIGTERM' | 'SIGKILL', meanwhile?: () => Promise<unknown>): Promise<void> => {
+    const former = keeperPid();
+    await lab.stopDaemon('node1', signal);
+    await meanwhile?.();
+    const waiting = ping();
+    assert.deepEqual(names(), known);
+    await lab.startDaemon('node1');
+    assert.equal(await waiting, 200);
+    assert.equal(statSync(paths.socket).ino, statSync(bound).ino);
+    await until('the former keeper has ended', () => hasEnded(former));
+  };
 
   await t.test('a slow restart, of a worker and of the only manager, costs no task and no name', async () => {
     const tasks = (): string => docker('service', 'ps', '--format', '{{.ID}} {{.DesiredState}}', 'web');
@@ -78,134 +101,80 @@ test('the daemon is away', async (t) => {
     await sleep(18_000);
     assert.equal(node2(), 'ready daemon is restarting');
     assert.deepEqual(names(), known);
-    await lab.stopDaemon('node1', 'SIGTERM');
-    await lab.startDaemon('node1');
-    await eventually('the manager still waits', () => node2() === 'ready daemon is restarting');
+    await restart('SIGTERM');
+    await until('the manager still waits', () => node2() === 'ready daemon is restarting');
     await lab.startDaemon('node2');
-    await eventually('node2 is back', () => node2() === 'ready', 60_000);
+    await until('node2 is back', () => node2() === 'ready');
     await untilJoined();
     assert.equal(tasks(), before);
+    await assertBothTasks();
   });
 
-  for (const signal of ['SIGTERM', 'SIGKILL'] as const) {
-    await t.test(`after ${signal}, names resolve, and a container's request waits for the next daemon`, async () => {
-      const former = keeperPid();
-      await lab.stopDaemon('node1', signal);
-      const waiting = ping();
-      assert.deepEqual(names(), known);
-      await lab.startDaemon('node1');
-      assert.equal(await waiting, 200);
-      assert.equal(statSync(paths.socket).ino, statSync(bound).ino);
-      await eventually('the former keeper has ended', () => hasEnded(former));
-      await untilJoined();
+  await t.test('after SIGKILL, no container blocks or loses output, and the next daemon adopts them', async () => {
+    const running = (): string[] => docker('ps', '--no-trunc', '--format={{.Names}} {{.ID}}').split('\n').sort();
+    const before = running().filter((line) => !line.startsWith('exits '));
+    await restart('SIGKILL', async () => {
+      await sleep(awayMs);
+      await printers.print();
+      const memory = readFileSync(`/proc/${keeperPid()}/smaps_rollup`, 'utf8').match(/^(Rss|Pss_Anon):.*/gm);
+      t.diagnostic(memory?.join(', ') ?? '');
     });
-  }
+    printers.assertLogged();
+    assert.deepEqual(running(), before);
+    await untilJoined();
+  });
+
+  await t.test('a service that is created afterwards converges, and its tasks can be reached', async () => {
+    create('later');
+    await until('both tasks have names', () => lookUp('tasks.later').length === 2);
+    for (const address of lookUp('tasks.later')) docker('exec', 'proxy', 'ping', '-c', '1', '-W', '20', address);
+  });
+
+  await t.test('no packet was lost, and no lookup has failed on either host', async () => {
+    await Promise.all(observers.map((verdict) => verdict()));
+  });
 
   await t.test(
     'a killed keeper is replaced; without one, the next daemon gives containers its new socket',
     async () => {
       const killed = keeperPid();
       process.kill(killed, 'SIGKILL');
-      await eventually('another keeper runs', () => keeperPid() !== killed);
+      await until('another keeper runs', () => keeperPid() !== killed);
       await lab.stopDaemon('node1', 'SIGKILL');
       process.kill(keeperPid(), 'SIGKILL');
-      await eventually('the keeper has ended', () => hasEnded(keeperPid()));
+      await until('the keeper has ended', () => hasEnded(keeperPid()));
       await lab.startDaemon('node1');
-      await eventually('the container has the new socket', async () => (await ping()) === 200);
+      await until('the container has the new socket', async () => (await ping()) === 200);
     },
   );
 
-  await t.test('no container blocks or loses output, and lines have their times', async () => {
-    cluster.must('node1', 'mkdir /run/signs');
-    for (const [name = '', last = ''] of [
-      ['stays', 'sleep infinity'],
-      ['exits', 'exit 3'],
-    ])
-      docker(
-        'run',
-        '-d',
-        '--name',
-        name,
-        '--network',
-        'none',
-        '-v',
-        '/run/signs:/signs',
-        'ubuntu',
-        'sh',
-        '-c',
-        printer,
-        name,
-        last,
-      );
-    const logs = ['stays', 'exits'].map((name) => docker('inspect', '-f', '{{.LogPath}}', name));
-    await untilJoined();
-    await lab.stopDaemon('node1', 'SIGKILL');
-    await sleep(awaySeconds * 1000);
-    const toldMs = Date.now();
-    cluster.must('node1', 'touch /run/signs/print');
-    const isLogged = (path: string): boolean =>
-      existsSync(path) && readFileSync(path, 'utf8').includes(`line ${lines}`);
-    await eventually('all output is logged', () => logs.every(isLogged), 120_000);
-    assert.deepEqual(names(), known);
-    t.diagnostic(
-      readFileSync(`/proc/${keeperPid()}/smaps_rollup`, 'utf8')
-        .match(/^(Rss|Pss_Anon):.*/gm)
-        ?.join(', ') ?? '',
-    );
-    const returnMs = Date.now();
-    await lab.startDaemon('node1');
-    assert.equal(docker('wait', 'exits'), '3');
-    for (const name of ['stays', 'exits']) {
-      const { stdout, stderr } = cluster.run('node1', ['docker', 'logs', '--timestamps', name]);
-      const logged = stdout
-        .trim()
-        .split('\n')
-        .map((line) => line.split(' '));
-      assert.equal(logged.length, lines, name);
-      const isWrong = ([time = '', , number]: string[], index: number): boolean =>
-        Number(number) !== index + 1 || Date.parse(time) < toldMs - 1000 || Date.parse(time) > returnMs + 1000;
-      assert.equal(logged.find(isWrong), undefined, name);
-      assert.match(stderr, /^\S+ error\n$/);
+  await t.test('after a stop for good, clients get an error, even from a keeper that wakes up late', async () => {
+    const keeper = keeperPid();
+    process.kill(keeper, 'SIGSTOP');
+    try {
+      await lab.stopDaemon('node1', 'SIGINT');
+    } finally {
+      process.kill(keeper, 'SIGCONT');
     }
+    // A keeper that expects a restart lets the client wait for a minute.
+    assert.match(
+      cluster.run('node1', 'docker ps', { timeoutMs: 45_000 }).stderr,
+      /the Skein daemon is not running: start it with/,
+    );
+    await lab.startDaemon('node1');
     assert.equal(await ping(), 200);
   });
 
-  await t.test(
-    'after a stop for good, clients get an error at once, and the socket still keeps its identity',
-    async () => {
-      await lab.stopDaemon('node1', 'SIGINT');
-      assert.match(cluster.run('node1', 'docker ps').stderr, /the Skein daemon is not running: start it with/);
-      await lab.startDaemon('node1');
-      assert.equal(await ping(), 200);
-    },
-  );
-
-  await t.test(
-    'a keeper that starts only after the daemon has ended still learns that no restart follows',
-    async () => {
-      const keeper = keeperPid();
-      process.kill(keeper, 'SIGSTOP');
-      try {
-        await lab.stopDaemon('node1', 'SIGINT');
-      } finally {
-        process.kill(keeper, 'SIGCONT');
-      }
-      // Otherwise, the client waits for a minute.
-      assert.match(cluster.run('node1', 'docker ps', { timeoutMs: 45_000 }).stderr, /the Skein daemon is not running/);
-      await lab.startDaemon('node1');
-    },
-  );
-
   await t.test('the keeper ends with the last container, and removes the sockets', async () => {
-    cluster.skipFinalChecks();
-    docker('service', 'rm', 'web');
-    await cluster.untilGone('web');
+    docker('service', 'rm', 'web', 'later');
+    await Promise.all([cluster.untilGone('web'), cluster.untilGone('later')]);
     docker('rm', '-f', 'stays');
     const keeper = keeperPid();
     await lab.stopDaemon('node1', 'SIGINT');
     assert.equal(await ping(), 503);
     process.kill(Number(proxy), 'SIGKILL');
-    await eventually('the keeper has ended', () => hasEnded(keeper));
+    await until('the keeper has ended', () => hasEnded(keeper));
     assert.deepEqual([paths.socket, join(paths.run, 'docker.sock')].filter(existsSync), []);
+    await lab.startDaemon('node1');
   });
 });
