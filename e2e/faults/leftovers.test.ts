@@ -1,80 +1,70 @@
 /**
- * After the last task and the network are gone, a host looks as it did before. dockerd 20.10 leaves things behind here.
+ * After containers, tasks and networks are gone, a host looks as it did before, also if its daemon was killed on the way.
+ * dockerd 20.10 leaves things behind here.
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Cluster, eventually } from '../support/cluster.ts';
-import { hostState } from '../support/state.ts';
+import { isLong, testSeed } from '../../packages/skein/src/base/testing.ts';
+import { Cluster } from '../support/cluster.ts';
+import { until } from '../support/patience.ts';
+import { hostState } from './leftovers/host-state.ts';
+import { Kills } from './leftovers/kills.ts';
+import { rememberRemains } from './leftovers/remains.ts';
+import { countingSkein, soak } from './leftovers/soak.ts';
 
-const tasks = 40;
+const containers = isLong ? 1000 : 12;
+const tasks = isLong ? 40 : 8;
+/** Each has seven kills, one for each kind of request. */
+const rounds = isLong ? 15 : 1;
+const seed = testSeed();
+const hosts = ['node1', 'node2'];
+/** A published port of the mesh stays for a minute after a daemon with one of its tasks was lost (balancer: lostGraceMs). */
+const meshPort = /table ip6? skein-ports|(0\.0\.0\.0|::):8081$/;
 
-test(`${tasks} tasks on two nodes, removed, leave no namespace, link, nft table, mount, process or address behind`, async () => {
-  await using cluster = await Cluster.start('leftovers', 2, { managers: 1 });
-  const hosts = ['node1', 'node2'];
+test('nothing is left behind', async (t) => {
+  await using cluster = await Cluster.start('leftovers', hosts.length, { managers: 1, skein: countingSkein });
+  const docker = (words: string): string => cluster.must('node1', `docker ${words}`).trim();
+  const kills = new Kills(cluster, seed);
+  await kills.warmUp();
+  const untilClean = await rememberRemains(cluster, meshPort);
 
-  const cycle = async (replicas: number): Promise<void> => {
-    cluster.must('node1', 'docker network create -d overlay many');
-    cluster.must('node1', [
-      'docker',
-      'service',
-      'create',
-      '--detach',
-      '--name',
-      'many',
-      '--network',
-      'many',
-      '--replicas',
-      String(replicas),
-      'ubuntu',
-      'sleep',
-      'infinity',
-    ]);
-    await eventually(
-      `${replicas} tasks run`,
-      () =>
-        cluster.must('node1', 'docker service ls --format {{.Replicas}}').trim() === `${replicas}/${replicas}`
-          ? true
-          : undefined,
-      180_000,
-    );
-    cluster.must('node1', 'docker service rm many');
-    await eventually(
-      'the containers are gone',
-      () => (hosts.every((host) => cluster.must(host, 'docker ps -aq') === '') ? true : undefined),
-      120_000,
-    );
-    await eventually(
-      'the network can be removed',
-      () => cluster.run('node1', 'docker network rm many').exitCode === 0 || undefined,
-    );
-    await eventually('the network is gone on both', () =>
-      hosts.every((host) => !cluster.must(host, 'docker network ls').includes('many')) ? true : undefined,
-    );
-  };
-
-  // The first cycle creates what stays while the host is in a swarm: docker_gwbridge and its nft table.
-  await cycle(2);
-  const before = hosts.map((host) => hostState(cluster, host));
-  await cycle(tasks);
-  const after = await eventually('both hosts are as before', () => {
-    const now = hosts.map((host) => hostState(cluster, host));
-    assert.deepEqual(now, before);
-    return now;
+  await t.test(`by ${containers} containers that come and go, and the daemon does not grow`, async (step) => {
+    step.diagnostic(await soak(cluster, containers));
+    await untilClean();
   });
-  assert.deepEqual(after, before);
 
-  // The subnet is free again, but quarantined. It is available on request, and others get an unused one.
-  cluster.must('node1', 'docker network create -d overlay other');
-  assert.doesNotMatch(cluster.must('node1', 'docker network inspect other'), /"10\.0\.1\.0\/24"/);
-  cluster.must('node1', 'docker network create -d overlay --subnet 10.0.1.0/24 again');
-  assert.match(cluster.must('node1', 'docker network inspect again'), /"10\.0\.1\.0\/24"/);
+  await t.test(`by ${tasks} tasks and their network, whose subnet is free on request`, async () => {
+    docker('network create -d overlay many');
+    const subnet = (name: string): string =>
+      docker(`network inspect -f {{range.IPAM.Config}}{{.Subnet}}{{end}} ${name}`);
+    docker(`service create -d --name many --network many --replicas ${tasks} --stop-signal KILL ubuntu sleep infinity`);
+    await until(`${tasks} tasks run`, () => docker('service ls --format {{.Replicas}}') === `${tasks}/${tasks}`);
+    const freed = subnet('many');
+    docker('service rm many');
+    await until('the network is removed', () => docker('network rm many'));
+    await untilClean();
+    docker('network create -d overlay other');
+    assert.notEqual(subnet('other'), freed);
+    docker(`network create -d overlay --subnet ${freed} again`);
+    assert.equal(subnet('again'), freed);
+    docker('network rm other again');
+  });
 
-  for (const host of [...hosts].reverse()) cluster.must(host, 'docker swarm leave --force');
-  for (const host of hosts) {
-    const { links = [], nftTables, namespaceFiles } = hostState(cluster, host);
-    assert.deepEqual(links.map((link) => link.replace(/@.*/, '')).sort(), ['eth0', 'lo', 'skein0'], host);
-    // IP forwarding stays on, and so do the rules that keep it to containers, and those of the default network.
-    const tables = nftTables?.filter((table) => !/^table ip6? skein-(guard|local)$/.test(table));
-    assert.deepEqual({ tables, namespaceFiles }, { tables: [], namespaceFiles: [] }, host);
+  for (let round = 1; round <= rounds; round++) {
+    await t.test(`by kills of skeind, and each request takes effect: seed ${seed}, round ${round}`, async (step) => {
+      await kills.play(round, (line) => step.diagnostic(line));
+      await untilClean(isLong && round === rounds ? undefined : meshPort);
+    });
   }
+
+  await t.test('by hosts that leave the swarm', async () => {
+    for (const host of hosts.toReversed()) cluster.must(host, 'docker swarm leave --force');
+    for (const host of hosts) {
+      const { links = [], nftTables, namespaceFiles } = hostState(cluster, host);
+      assert.deepEqual(links.map((link) => link.replace(/@.*/, '')).sort(), ['eth0', 'lo', 'skein0'], host);
+      // IP forwarding stays on, and so do the rules that keep it to containers, and those of the default network.
+      const tables = nftTables?.filter((table) => !/^table ip6? skein-(guard|local)$/.test(table));
+      assert.deepEqual({ tables, namespaceFiles }, { tables: [], namespaceFiles: [] }, host);
+    }
+  });
 });

@@ -2,20 +2,58 @@
  * The state of a host outside of its kernel: containerd's objects, files, cgroups, sockets, gossip and the cluster's
  * tasks.
  */
+import assert from 'node:assert/strict';
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
-import { labCgroups } from '../../packages/skein/src/lab/processes.ts';
-import { callApi } from './api.ts';
-import type { Cluster } from './cluster.ts';
-import { hostState } from './state.ts';
+import { labCgroups } from '../../../packages/skein/src/lab/processes.ts';
+import { callApi } from '../../support/api.ts';
+import type { Cluster } from '../../support/cluster.ts';
+import { until } from '../../support/patience.ts';
+import { hostState } from './host-state.ts';
 
 const containerdSocket = '/run/skein/containerd.sock';
 /** containerd's own files. Its objects are listed through its API. */
 const notListed = new Set(['containerd', 'swarm']);
 
-/** @returns a sorted list for each kind of thing, to compare before and after. */
-export async function hostRemains(cluster: Cluster, host: string): Promise<Record<string, string[]>> {
+/**
+ * Waits until the cluster is at rest without containers, and remembers its state.
+ * @param late things that go later than their containers.
+ * @returns a function that waits until the cluster is in that state again, except for things that match `passing`.
+ */
+export async function rememberRemains(cluster: Cluster, late: RegExp): Promise<(passing?: RegExp) => Promise<true>> {
+  let before = await remains(cluster);
+  await until('the cluster is at rest', async () => {
+    const former = before;
+    before = await remains(cluster);
+    assert.deepEqual(differences(former, before), []);
+    const left = before.filter((thing) => /^\w+ (containers|agentTasks):/.test(thing) || late.test(thing));
+    assert.deepEqual(left, []);
+    return true;
+  });
+  return (passing) =>
+    until('nothing is left over', async () => {
+      const now = (await remains(cluster)).filter((thing) => !passing?.test(thing));
+      assert.deepEqual(differences(before, now), []);
+      return true;
+    });
+}
+
+/** @returns a line for each thing: `node1 links: eth0`. */
+async function remains(cluster: Cluster): Promise<string[]> {
+  const things = ['service', 'network'].flatMap((kind) =>
+    cluster
+      .must('node1', `docker ${kind} ls --format={{.Name}}`)
+      .split('\n')
+      .map((name) => `swarm ${kind}: ${name}`),
+  );
+  for (const { name } of cluster.lab.hosts())
+    for (const [kind, list] of Object.entries(await hostRemains(cluster, name)))
+      things.push(...list.map((thing) => `${name} ${kind}: ${thing}`));
+  return things;
+}
+
+async function hostRemains(cluster: Cluster, host: string): Promise<Record<string, string[]>> {
   const { paths } = cluster.lab.host(host);
   const ctr = (...words: string[]): string[] =>
     cluster
@@ -40,26 +78,14 @@ export async function hostRemains(cluster: Cluster, host: string): Promise<Recor
   };
 }
 
-/**
- * @param isPassing returns whether a thing may exist for now. @returns the differences between two states of a host
- * as text, empty if there are none.
- */
-export function differences(
-  before: Record<string, string[]>,
-  now: Record<string, string[]>,
-  isPassing: (thing: string) => boolean,
-): string[] {
-  return Object.keys(now).flatMap((kind) => {
-    const had = [...(before[kind] ?? [])];
-    const more: string[] = [];
-    for (const each of now[kind] ?? []) {
-      const at = had.indexOf(each);
-      if (at < 0 && !isPassing(each)) more.push(`+ ${each}`);
-      else if (at >= 0) had.splice(at, 1);
-    }
-    const changes = [...had.map((each) => `- ${each}`), ...more];
-    return changes.length === 0 ? [] : [`${kind}: ${changes.join(', ')}`];
-  });
+function differences(before: readonly string[], now: readonly string[]): string[] {
+  const had = [...before];
+  const more: string[] = [];
+  for (const thing of now) {
+    if (had.includes(thing)) had.splice(had.indexOf(thing), 1);
+    else more.push(`+ ${thing}`);
+  }
+  return [...had.map((thing) => `- ${thing}`), ...more];
 }
 
 /** Tasks in the state of the host's agent. */

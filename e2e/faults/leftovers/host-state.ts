@@ -1,8 +1,7 @@
 /** The state of a host in its kernel and on its disk, to compare before and after. */
-
 import { readdirSync, readFileSync, readlinkSync } from 'node:fs';
-import { allProcesses, processFile, processLink } from '../../packages/skein/src/base/processes.ts';
-import type { Cluster } from './cluster.ts';
+import { allProcesses, processFile, processLink } from '../../../packages/skein/src/base/processes.ts';
+import type { Cluster } from '../../support/cluster.ts';
 
 /** @returns a sorted list of a host's namespaces, links, nft tables, mounts and container processes. */
 export function hostState(cluster: Cluster, host: string): Record<string, string[]> {
@@ -30,12 +29,13 @@ function listing(directory: string): string[] {
   }
 }
 
+/** The host's own mounts begin with its /run. Earlier ones are copies of the machine's, which other programs may remove. */
 function mountsOf(pid: number): string[] {
-  return readFileSync(`/proc/${pid}/mounts`, 'utf8')
+  const mounts = readFileSync(`/proc/${pid}/mounts`, 'utf8')
+    .trim()
     .split('\n')
-    .map((line) => line.split(' ').slice(1, 3).join(' '))
-    .filter(Boolean)
-    .sort();
+    .map((line) => line.split(' ').slice(1, 3).join(' '));
+  return mounts.slice(mounts.findLastIndex((mount) => mount.startsWith('/run '))).sort();
 }
 
 /** Names of the processes that share the host's mount namespace (daemon, containerd, shims). */
