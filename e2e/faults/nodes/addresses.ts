@@ -1,11 +1,12 @@
 /** Hosts get new addresses while their daemons run. Their containers keep running, and reach each other again. */
 import assert from 'node:assert/strict';
-import { test } from 'node:test';
-import { Cluster, eventually } from '../support/cluster.ts';
-import { commandsOf } from '../support/guide.ts';
+import type { TestContext } from 'node:test';
+import type { Cluster } from '../../support/cluster.ts';
+import { commandsOf } from '../../support/guide.ts';
+import { until } from '../../support/patience.ts';
 
-test('hosts with new addresses', { timeout: 420_000 }, async (context) => {
-  await using cluster = await Cluster.start('addresses', 2);
+/** node1 was given its address, and node2 has chosen its own. Both run a task of the service `red`. */
+export async function changeAddresses(context: TestContext, cluster: Cluster): Promise<void> {
   const on = (host: string, command: string): string => cluster.must(host, command).trim();
   const info = (host: string, field: string): string => on(host, `docker info --format {{.Swarm.${field}}}`);
   const move = (host: string, from: string, to: string): void => {
@@ -25,42 +26,40 @@ test('hosts with new addresses', { timeout: 420_000 }, async (context) => {
     on('node1', `${create} --name ${added} --network ${added} ubuntu sleep infinity`);
     for (const service of services) {
       const reaches = () => {
-        const format = '{{range .NetworkSettings.Networks}}{{.IPAddress}}{{end}}';
+        const format = `{{.NetworkSettings.Networks.${service}.IPAddress}}`;
         const address = cluster
           .must('node2', ['docker', 'inspect', '--format', format, container('node2', service)])
           .trim();
         return on('node1', `docker exec ${container('node1', service)} ping -c 1 -W 1 ${address}`);
       };
-      await eventually(`the containers of ${service} reach each other`, reaches, 90_000);
+      await until(`the containers of ${service} reach each other`, reaches);
     }
   };
 
-  on('node1', 'docker swarm init --advertise-addr 172.31.1.5 --dispatcher-heartbeat 30s');
-  on('node2', `docker swarm join --token ${on('node1', 'docker swarm join-token --quiet worker')} 172.31.1.5:2377`);
-  await works('first');
-  const before = ['node1', 'node2'].map((host) => container(host, 'first'));
+  on('node1', 'docker swarm update --dispatcher-heartbeat 30s');
+  const before = ['node1', 'node2'].map((host) => container(host, 'red'));
 
   await context.test('a node that chose its address follows the change', async () => {
     move('node2', '172.31.1.6', '172.31.1.56');
     const known = () => on('node1', 'docker node inspect node2 --format {{.Status.Addr}}');
-    await eventually('the manager knows the new address', () => known() === '172.31.1.56', 60_000);
-    await works('second', 'first');
+    await until('the manager knows the new address', () => known() === '172.31.1.56');
+    await works('green', 'red');
   });
 
   await context.test('a node whose address the user chose names the command that fixes it', async () => {
     move('node1', '172.31.1.5', '172.31.1.55');
     const advice = /no longer has the address 172\.31\.1\.5, .*"skein swarm readdress --advertise-addr NEW_ADDRESS"/;
-    await eventually('docker info says so', () => advice.test(info('node1', 'Error')));
+    await until('docker info says so', () => advice.test(info('node1', 'Error')));
     const [onManager = '', onWorker = ''] = commandsOf('docs/operations/managers.md#a-host-has-a-new-address', 2);
     on('node1', onManager.replace('1.58', '1.55'));
     on('node2', onWorker.replace('1.58', '1.55'));
     assert.deepEqual([info('node1', 'NodeAddr'), info('node1', 'Error')], ['172.31.1.55', '']);
-    await works('third', 'first');
+    await works('blue', 'red');
   });
 
   assert.deepEqual(
-    ['node1', 'node2'].map((host) => container(host, 'first')),
+    ['node1', 'node2'].map((host) => container(host, 'red')),
     before,
     'no container was replaced',
   );
-});
+}
