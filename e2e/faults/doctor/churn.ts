@@ -1,5 +1,5 @@
 /** Changes of a running cluster, as its users make them all day. */
-import { type Cluster, eventually } from './cluster.ts';
+import { type Cluster, eventually } from '../../support/cluster.ts';
 
 const most = { replicas: 5, networks: 3, containers: 3 } as const;
 const server = ['ubuntu', 'httpd', '-f', '-p', '80'];

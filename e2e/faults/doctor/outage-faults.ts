@@ -1,8 +1,8 @@
-/** Ways to break the application of e2e/faults/symptoms.test.ts. Most of them are unknown to `skein lab fault`. */
+/** Ways to break the application of symptoms.ts. Most of them are unknown to `skein lab fault`. */
 import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { injectFault, removeFault } from '../../packages/skein/src/lab/faults/index.ts';
-import { type Cluster, eventually } from './cluster.ts';
+import { injectFault, removeFault } from '../../../packages/skein/src/lab/faults/index.ts';
+import { type Cluster, eventually } from '../../support/cluster.ts';
 
 export interface Scene {
   readonly cluster: Cluster;
