@@ -1,8 +1,4 @@
-/**
- * Three managers on an overloaded machine: no election, and no failed request. `npm run test:busy` runs it for ten minutes with
- * 40 processes that only compute, half of them in containers. SKEIN_BUSY_SECONDS and SKEIN_BUSY_LOAD set other values.
- * `npm test` leaves it out, because it would starve the other tests.
- */
+/** Three managers on an overloaded machine: no election, and no failed request. */
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { readFileSync } from 'node:fs';
@@ -12,8 +8,9 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { callApi } from '../support/api.ts';
 import { Cluster, eventually } from '../support/cluster.ts';
 
-const seconds = Number(process.env.SKEIN_BUSY_SECONDS ?? 600);
-const load = Number(process.env.SKEIN_BUSY_LOAD ?? 40);
+const seconds = 600;
+/** Processes that only compute, half of them in containers. */
+const load = 40;
 const hosts = ['node1', 'node2', 'node3'];
 const deploymentMs = 180_000;
 const pauseMs = 500;

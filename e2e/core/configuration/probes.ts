@@ -25,7 +25,7 @@ export function probesFor(address: string, dir: string): Readonly<Record<keyof S
     'service-privileged': 'e2e/core/stacks/devices.ts',
     'node-generic-resources': 'e2e/core/service-options.test.ts',
     'connect-time': 'e2e/core/balancing/connect-time.ts',
-    'swarm-raft-election-tick': 'e2e/faults/managers-chaos.test.ts',
+    'swarm-raft-election-tick': 'e2e/faults/managers.test.ts',
     'host-cgroup': {
       value: '/skein-lab/configuration/host',
       host: 'ls -d /sys/fs/cgroup/skein-lab/configuration/host /sys/fs/cgroup/unified/skein-lab/configuration/host',

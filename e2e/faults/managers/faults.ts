@@ -1,7 +1,7 @@
 /** Faults of a manager in a lab: its daemon or its etcd dies or hangs, or its host loses packets of other managers. */
 import { readFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { Cluster } from './cluster.ts';
+import type { Cluster } from '../../support/cluster.ts';
 
 /** A fault lasts for `milliseconds`. Afterwards, the manager can recover by itself. */
 type Fault = (cluster: Cluster, host: string, milliseconds: number) => Promise<void>;

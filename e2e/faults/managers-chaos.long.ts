@@ -1,0 +1,90 @@
+/**
+ * Random faults of managers, one at a time, while clients create, change, read and delete through all of them. No acknowledged
+ * write is lost, no read goes back in time, and no container restarts.
+ */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { seededRandom } from '../../packages/gossip/src/simulation/seeded-random.ts';
+import { testSeed } from '../../packages/skein/src/base/testing.ts';
+import { Cluster, eventually } from '../support/cluster.ts';
+import { ManagerClients } from './managers/clients.ts';
+import { faults } from './managers/faults.ts';
+
+const seconds = 600;
+const seed = testSeed();
+const hosts = ['node1', 'node2', 'node3'];
+/** One that keeps to each manager, and two that change. */
+const clients = hosts.length + 2;
+/** Share of faults that hit the leader. */
+const leaderShare = 0.75;
+/** Longer than the election timeout. */
+const longestFaultMs = 8_000;
+const calmMs = 2_000;
+/** Goal for the longest pause of writes. */
+const goalMs = 6_000;
+
+test(`${seconds} s of faults, seed ${seed}`, { timeout: (seconds + 240) * 1000 }, async (context) => {
+  await using cluster = await Cluster.start('chaos', hosts.length, {
+    managers: hosts.length,
+    daemonFlags: { node3: ['--swarm-raft-election-tick', '3'] },
+  });
+  cluster.must(
+    'node1',
+    'docker service create --quiet --no-resolve-image --name stays --mode global ubuntu sleep infinity',
+  );
+  const containers = (): string[] => hosts.map((host) => cluster.must(host, 'docker ps -q --no-trunc').trim());
+  const before = containers();
+  const random = seededRandom(seed).next;
+  const managers = new ManagerClients(
+    hosts.map((host) => cluster.lab.host(host).paths.socket),
+    seededRandom(seed + 1).next,
+  );
+  using clientsEnd = new DisposableStack();
+  clientsEnd.defer(() => managers.stop());
+  const running = managers.run(clients);
+  const pauses: number[] = [];
+  await sleep(calmMs);
+  for (const end = Date.now() + seconds * 1000; Date.now() < end; ) {
+    const leader = await eventually('a manager knows the leader', () => leaderOf(cluster));
+    const others = hosts.filter((host) => host !== leader);
+    const host = random() < leaderShare ? leader : (others[Math.floor(random() * others.length)] ?? leader);
+    const [name = '', fault] = Object.entries(faults)[Math.floor(random() * Object.keys(faults).length)] ?? [];
+    const started = Date.now();
+    await fault?.(cluster, host, random() * longestFaultMs);
+    await sleep(calmMs);
+    const pause = longestPause(managers.writes, started);
+    pauses.push(pause);
+    context.diagnostic(`${name} ${host}${host === leader ? ', the leader' : ''}: writes paused for ${pause} ms`);
+  }
+  managers.stop();
+  await running;
+  assert.deepEqual(managers.errors, [], `seed ${seed}`);
+  await eventually('all managers have the same configs', async () => {
+    assert.deepEqual(await managers.differences(), [], `seed ${seed}`);
+    return true;
+  });
+  assert.deepEqual(containers(), before, 'no container restarted');
+  const sorted = pauses.toSorted((a, b) => a - b);
+  const [median = 0, longest = 0] = [sorted[Math.floor(sorted.length / 2)], sorted.at(-1)];
+  context.diagnostic(
+    `${managers.writes.length} writes, ${pauses.length} faults, pauses: median ${median} ms, longest ${longest} ms`,
+  );
+  assert.ok(managers.writes.length > seconds, `only ${managers.writes.length} writes`);
+  assert.ok(longest <= goalMs, `median ${median} ms, longest ${longest} ms`);
+});
+
+function leaderOf(cluster: Cluster): string {
+  for (const host of hosts) {
+    const { stdout } = cluster.run(host, ['docker', 'node', 'ls', '--format', '{{.Hostname}} {{.ManagerStatus}}']);
+    const leader = /(\w+) Leader/.exec(stdout)?.[1];
+    if (leader !== undefined) return leader;
+  }
+  throw new Error('no manager knows a leader');
+}
+
+/** @returns the longest time between two acknowledged writes since `start`. */
+function longestPause(writes: readonly number[], start: number): number {
+  const times = [start, ...writes.filter((time) => time > start), Date.now()];
+  return Math.max(...times.slice(1).map((time, index) => time - (times[index] ?? time)));
+}
