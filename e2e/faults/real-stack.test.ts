@@ -4,8 +4,10 @@ import { existsSync, mkdtempDisposableSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { Cluster, eventually } from '../support/cluster.ts';
+import { isLong } from '../../packages/skein/src/base/testing.ts';
+import { Cluster } from '../support/cluster.ts';
 import { condaProgram } from '../support/conda.ts';
+import { until } from '../support/patience.ts';
 import { answered, assertNoFailure, failed, summary, underLoad } from '../support/under-load.ts';
 import { writeStackImages } from './real-stack/images.ts';
 import {
@@ -25,8 +27,8 @@ const names = Object.keys(hosts);
 /** Port 80 leads to the host's own Traefik, and port 8080 through the routing mesh. */
 const entrances = [...Object.values(hosts), `${hosts.node1}:8080`];
 const sources = entrances.map((name) => ({ name, host: 'outside', url: `http://${name}/cgi-bin/order` }));
-const requestsPerSecond = 1;
-const patienceMs = 120_000;
+/** Each request starts three programs. */
+const requestsPerSecond = isLong ? 1 : 0.5;
 
 const get = (cluster: Cluster, url: string): string => cluster.must('outside', `curl -fsS --max-time 10 ${url}`);
 
@@ -42,18 +44,17 @@ function deployFiles(cluster: Cluster, override = 'services: {}'): void {
 async function deploy(cluster: Cluster): Promise<void> {
   using directory = mkdtempDisposableSync(join(tmpdir(), 'skein-real-stack-'));
   const archives = await writeStackImages(directory.path);
-  for (const host of names) cluster.must(host, ['docker', 'load', '--input', archives.base]);
+  await Promise.all(names.map((host) => cluster.mustAsync(host, ['docker', 'load', '--input', archives.base])));
   cluster.must('node1', ['docker', 'load', '--input', archives.postgres]);
   cluster.must('node1', 'docker secret create password -', { input: 'of-this-test' });
   deployFiles(cluster);
-  await eventually(
+  await until(
     () => `all tasks run:\n${cluster.must('node1', 'docker stack ps --no-trunc shop')}`,
     () => runningTasks(cluster).length === 8,
-    patienceMs,
   );
   // Each Traefik takes turns between the three tasks.
   for (const { url } of sources)
-    await eventually(`${url} answers`, () => [1, 2, 3].every(() => get(cluster, url) === 'ordered\n'), patienceMs);
+    await until(`${url} answers`, () => [1, 2, 3].every(() => get(cluster, url) === 'ordered\n'));
 }
 
 function runningTasks(cluster: Cluster): string[] {
@@ -64,15 +65,11 @@ function runningTasks(cluster: Cluster): string[] {
 /** Waits until `through` sees these managers well. @returns the leader. */
 function untilLed(cluster: Cluster, through: string, managers: readonly string[]): Promise<string> {
   const format = '--format={{.Hostname}} {{.Status}} {{.ManagerStatus}}';
-  return eventually(
-    `${managers} are ready, and one of them leads`,
-    () => {
-      const nodes = cluster.must(through, ['docker', 'node', 'ls', format]);
-      for (const name of managers) assert.match(nodes, new RegExp(`^${name} \\w+ (Leader|Reachable)$`, 'm'));
-      return managers.find((name) => nodes.includes(`${name} Ready Leader`));
-    },
-    patienceMs,
-  );
+  return until(`${managers} are ready, and one of them leads`, () => {
+    const nodes = cluster.must(through, ['docker', 'node', 'ls', format]);
+    for (const name of managers) assert.match(nodes, new RegExp(`^${name} \\w+ (Leader|Reachable)$`, 'm'));
+    return managers.find((name) => nodes.includes(`${name} Ready Leader`));
+  });
 }
 
 /** @returns the number of orders in PostgreSQL and in Redis. */
@@ -119,8 +116,8 @@ test('a real stack loses no request while policy begins, daemons restart and the
     await assertDenialExplained(cluster);
   });
 
-  await withoutLoss('each daemon restarts', async () => {
-    for (const name of names) {
+  await withoutLoss(isLong ? 'each daemon restarts' : "the database's daemon restarts", async () => {
+    for (const name of isLong ? names : ['node1']) {
       await lab.stopDaemon(name, 'SIGTERM');
       await lab.startDaemon(name);
       await untilLed(cluster, name, names);
@@ -145,7 +142,7 @@ test('a real stack loses no request while policy begins, daemons restart and the
       ...['base:1', 'sh', '-c', 'echo found >/tmp/late; exec httpd -f -h /tmp'],
     ]);
     for (const address of Object.values(hosts))
-      await eventually(`${address} finds it`, () => get(cluster, `http://${address}/late`) === 'found\n', patienceMs);
+      await until(`${address} finds it`, () => get(cluster, `http://${address}/late`) === 'found\n');
   });
 
   await context.test('the application has logged every order', () => {
@@ -161,7 +158,7 @@ test('a real stack loses no request while policy begins, daemons restart and the
       tasks = runningTasks(cluster);
       return tasks.length === 8 && !tasks.some((id) => old.includes(id));
     };
-    await eventually('only new tasks run', isReplaced, patienceMs);
+    await until('only new tasks run', isReplaced);
     assert.deepEqual(
       tasks.filter((id) => others.includes(id)),
       others,

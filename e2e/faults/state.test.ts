@@ -1,10 +1,12 @@
-/** Each stored file of a busy host is removed, emptied and truncated while the daemon is dead. Nothing may get lost. */
+/** The stored files of a busy host are removed, emptied and truncated while the daemon is dead. Nothing may get lost. */
 import assert from 'node:assert/strict';
 import { existsSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { damage, damages, filesIn } from '../../packages/skein/src/base/state/testing.ts';
-import { Cluster, eventually } from '../support/cluster.ts';
+import { isLong } from '../../packages/skein/src/base/testing.ts';
+import { Cluster } from '../support/cluster.ts';
+import { until } from '../support/patience.ts';
 
 /** Files of containerd and of users, and the lock, which each start replaces. */
 const foreign = /^containerd$|\/_data$|^skeind\.pid$/;
@@ -15,6 +17,9 @@ const dispensable = [
   /volume\.json$|^names\.json$|managers\.json$|store-version\.json$|^network\/(guard|encryption)\/|^containers\/(\.|\w+\/(?!config\.json))/,
 ];
 const server = `ubuntu sh -c 'trap "exit 0" TERM; mkdir -p /www; echo hello >/www/index.html; httpd -p 80 -h /www; sleep 100000 & wait'`;
+
+/** Each damage costs a start of the daemon. So outside of the long run, the files take turns with them. */
+const damagesFor = (turn: number) => damages.filter((_, index) => isLong || index === turn % damages.length);
 
 test('stored state', async (context) => {
   await using cluster = await Cluster.start('state', 1, { managers: 1 });
@@ -38,7 +43,7 @@ test('stored state', async (context) => {
     return log;
   };
   const fetchAll = `for port in 8080 8081; do timeout 5 busybox wget -qO- http://${address}:$port; done`;
-  const serves = () => eventually('both ports answer', () => shell(fetchAll) === 'hello\nhello', 90_000);
+  const serves = () => until('both ports answer', () => shell(fetchAll) === 'hello\nhello');
 
   shell(`docker network create -d overlay --attachable over; docker network create br
     echo hush | docker secret create word -; docker volume create --label keep=yes spare
@@ -47,7 +52,7 @@ test('stored state', async (context) => {
     docker network connect over solo; docker network connect bridge solo
     docker exec solo sh -c 'echo precious >/data/file'`);
   await serves();
-  await eventually('the task runs', () => shell('docker service ls').includes('1/1'));
+  await until('the task runs', () => shell('docker service ls').includes('1/1'));
   const solo = shell('docker inspect -f {{.Id}} solo');
   const record = `containers/${solo}/config.json`;
   const observe = (): string =>
@@ -57,16 +62,12 @@ test('stored state', async (context) => {
       docker network ls; docker service ls; docker secret ls -q
       docker volume inspect -f '{{.Name}} {{.Labels}}' data spare
       docker exec solo sh -ec 'cat /data/file; timeout 5 busybox wget -qO- http://web'; ${fetchAll}`);
-  const expected = await eventually('everything works', observe);
+  const expected = await until('everything works', observe);
   const isWhole = () =>
-    eventually(
-      'nothing is lost',
-      () => {
-        assert.equal(observe(), expected);
-        return true;
-      },
-      60_000,
-    );
+    until('nothing is lost', () => {
+      assert.equal(observe(), expected);
+      return true;
+    });
   // An orderly end moves the store's log into its main file. Afterwards, each of them has something to lose.
   shell('head -c 100000 /dev/zero | docker config create early -');
   await cluster.lab.stopDaemon('node1', 'SIGTERM');
@@ -79,13 +80,19 @@ test('stored state', async (context) => {
   await context.test('an essential file stops the daemon until it is restored', async () => {
     const essential = files.filter((name) => !dispensable.some((kind) => kind.test(name)));
     for (const name of [record, 'swarm/node.json', 'swarm/manager/store.db-wal']) assert.ok(essential.includes(name));
-    for (const name of essential) {
-      for (const how of damages) {
-        if (name === 'format.json' && how === 'removed') continue;
-        const restore = damage(at(name), how);
-        await refuses(name).finally(restore);
-      }
-    }
+    const tryDamage = async (how: (typeof damages)[number], ...names: string[]): Promise<void> => {
+      using restore = new DisposableStack();
+      for (const name of names) restore.defer(damage(at(name), how));
+      await refuses(...names);
+    };
+    // The daemon names all damaged records at once. The checks of the other files depend on each other.
+    const together = essential.filter((name) => !/^format\.json$|^engine-id$|^swarm\//.test(name));
+    await tryDamage('truncated', ...together);
+    const alone = essential.filter((name) => name !== 'format.json' && (isLong || !together.includes(name)));
+    for (const [turn, name] of alone.entries()) for (const how of damagesFor(turn)) await tryDamage(how, name);
+    await tryDamage('removed', record);
+    await tryDamage('emptied', 'format.json');
+    if (isLong) await tryDamage('truncated', 'format.json');
     rmSync(at('format.json'));
     await start();
     shell('docker config inspect early late');
@@ -109,8 +116,8 @@ test('stored state', async (context) => {
   });
 
   await context.test('the daemon runs without the other files, and prunes no volume that it cannot read', async () => {
-    for (const kind of dispensable) {
-      for (const how of damages) {
+    for (const [turn, kind] of dispensable.entries()) {
+      for (const how of damagesFor(turn)) {
         await kill();
         const names = files.filter((name) => kind.test(name));
         const restores = names.map((name) => damage(at(name), how));
@@ -170,7 +177,6 @@ test('stored state', async (context) => {
   });
 
   await context.test('a purge removes everything although all files are damaged', async () => {
-    cluster.skipFinalChecks();
     const pids = shell('docker inspect -f {{.State.Pid}} $(docker ps -q)').split('\n');
     await kill();
     for (const name of filesIn(paths.data, foreign).keys()) damage(at(name), 'truncated');

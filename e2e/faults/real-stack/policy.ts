@@ -1,9 +1,9 @@
 /** The steps that take the real stack from an audit to enforced policy. */
 import assert from 'node:assert/strict';
 import type { PolicyStatus } from '../../../packages/skein/src/base/policy/index.ts';
-import { type Cluster, eventually } from '../../support/cluster.ts';
+import type { Cluster } from '../../support/cluster.ts';
+import { until } from '../../support/patience.ts';
 
-const patienceMs = 120_000;
 const services = ['application', 'cache', 'database', 'proxy'];
 
 export const auditFile = `services:\n${services.map((name) => `  ${name}: { deploy: { labels: { skein.policy.mode: audit } } }\n`).join('')}`;
@@ -37,7 +37,7 @@ export async function openIdleConnection(cluster: Cluster): Promise<void> {
   const cache = containerOf(cluster, 'node2', 'cache');
   cluster.must('node2', ['docker', 'exec', '--detach', cache, 'sh', '-c', script]);
   const isOpen = () => cluster.must('node2', ['docker', 'exec', cache, 'cat', '/tmp/idle']).includes('(1 row)');
-  await eventually('the cache has connected to the database', isOpen, patienceMs);
+  await until('the cache has connected to the database', isOpen);
 }
 
 export async function untilInForce(cluster: Cluster): Promise<void> {
@@ -47,20 +47,16 @@ export async function untilInForce(cluster: Cluster): Promise<void> {
     const { version, nodes } = JSON.parse(text) as PolicyStatus;
     return version !== '' && nodes.every(({ state }) => state === 'current');
   };
-  await eventually(() => `all nodes enforce the rules: ${text}`, isInForce, patienceMs);
+  await until(() => `all nodes enforce the rules: ${text}`, isInForce);
 }
 
 /** @returns the output of `skein policy suggest`, once it has all connections of the stack. */
 export function untilSuggested(cluster: Cluster): Promise<string> {
-  return eventually(
-    'the audit has seen every connection',
-    () => {
-      const file = cluster.must('node3', 'skein policy suggest shop');
-      assert.equal(file.replace(/^# Observed for .* on node1, node2, node3\.\n/, ''), expectedFile);
-      return file;
-    },
-    patienceMs,
-  );
+  return until('the audit has seen every connection', () => {
+    const file = cluster.must('node3', 'skein policy suggest shop');
+    assert.equal(file.replace(/^# Observed for .* on node1, node2, node3\.\n/, ''), expectedFile);
+    return file;
+  });
 }
 
 /** The database has never connected to the cache, so it may not now. */
@@ -88,6 +84,6 @@ export async function assertDenialExplained(cluster: Cluster): Promise<void> {
     answers += cluster.run('node1', ping).stdout;
     return row.test(cluster.must('node1', 'skein flows'));
   };
-  await eventually('skein flows lists the denial', isListed, patienceMs);
+  await until('skein flows lists the denial', isListed);
   assert.equal(answers, '');
 }

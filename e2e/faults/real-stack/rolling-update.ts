@@ -2,10 +2,9 @@
  * Traefik polls for tasks, so an application has to keep serving for a while after its stop signal. A fixed time would
  * be too short on a busy machine. Here the old containers ignore the signal, and end once Traefik has let go of them.
  */
-import { type Cluster, eventually } from '../../support/cluster.ts';
+import type { Cluster } from '../../support/cluster.ts';
+import { until } from '../../support/patience.ts';
 import { containerOf } from './policy.ts';
-
-const patienceMs = 120_000;
 
 export async function updateApplication(cluster: Cluster, hosts: readonly string[]): Promise<void> {
   const proxies = hosts.map((host) => ({ host, id: containerOf(cluster, host, 'proxy') }));
@@ -26,7 +25,7 @@ export async function updateApplication(cluster: Cluster, hosts: readonly string
     }
     return old.size === 0;
   };
-  await eventually(() => `Traefik no longer uses ${JSON.stringify([...old])}`, areGone, patienceMs);
+  await until(() => `Traefik no longer uses ${JSON.stringify([...old])}`, areGone);
 }
 
 function applicationsOn(cluster: Cluster, host: string): { host: string; id: string; address: string }[] {
