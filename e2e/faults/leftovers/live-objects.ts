@@ -3,8 +3,8 @@ import { EventEmitter } from 'node:events';
 import { writeFileSync } from 'node:fs';
 import { queryObjects } from 'node:v8';
 
-/** Whatever waits for something, or listens to it, holds one of these. */
-const classes = [Promise, EventEmitter, EventTarget, Map, Set];
+/** Whatever waits for something, or listens to it, holds one of these. Signals are left out: timeouts keep dozens of them. */
+const classes = [Promise, EventEmitter, Map, Set];
 
 // The daemon's children do not need it.
 delete process.env.NODE_OPTIONS;
