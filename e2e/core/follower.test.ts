@@ -8,11 +8,12 @@ import { test } from 'node:test';
 import { createRouter, parseTarget } from '../../packages/skein/src/api/router.ts';
 import { allRoutes } from '../../packages/skein/src/api/routes/index.ts';
 import type { Engine, Route } from '../../packages/skein/src/api/types.ts';
-import { asList, asObject, asText, at, type Json } from '../../packages/skein/src/base/json.ts';
+import { asList, asObject, asText, type Json } from '../../packages/skein/src/base/json.ts';
 import { isLocked } from '../../packages/skein/src/swarm/keys/index.ts';
 import { type Answer, callApi } from '../support/api.ts';
 import { eventually } from '../support/cluster.ts';
 import { assertHealthy } from '../support/health.ts';
+import { at } from '../support/json.ts';
 import { assertDescribed, assertEventsDescribed } from '../support/openapi.ts';
 import { startLab } from './parts.ts';
 

@@ -38,7 +38,7 @@ const expected: Readonly<Record<string, readonly [node: string, place: string, t
   'return-row-deleted': ['node2', 'peer row', /no row for 10\.0\.1\.\d+.*should be 172\.31\.1\.5/s],
 };
 
-/** Without the fast path, most faults are tested in lab/faults/faults.test.ts, which is faster. */
+/** Without the fast path, most faults are tested in lab/faults/faults.slow.test.ts, which is faster. */
 const faultsFor = (mode: 'on' | 'off'): readonly string[] =>
   mode === 'on' || isLong ? Object.keys(expected) : ['host-rule', 'unknown-sender'];
 

@@ -5,8 +5,9 @@ import { join } from 'node:path';
 import { Ajv2020 } from 'ajv/dist/2020.js';
 import { parse } from 'yaml';
 import type { Route } from '../../packages/skein/src/api/types.ts';
-import { asList, asObject, at, type Json } from '../../packages/skein/src/base/json.ts';
+import { asList, asObject, type Json } from '../../packages/skein/src/base/json.ts';
 import type { Answer } from './api.ts';
+import { at } from './json.ts';
 
 const document: Json = parse(readFileSync(join(import.meta.dirname, '../../docs/openapi.yaml'), 'utf8'));
 const ajv = new Ajv2020({ allErrors: true, keywords: Object.keys(asObject(document)) });

@@ -4,8 +4,9 @@ import { once } from 'node:events';
 import { get } from 'node:http';
 import type { TestContext } from 'node:test';
 import { withField } from '../../../packages/skein/src/api/compatibility/body.ts';
-import { asList, asObject, asText, at, type Json } from '../../../packages/skein/src/base/json.ts';
+import { asList, asObject, asText, type Json } from '../../../packages/skein/src/base/json.ts';
 import { callApi } from '../../support/api.ts';
+import { at } from '../../support/json.ts';
 import type { Seen } from '../../support/recorded.ts';
 import type { Pair } from './pair.ts';
 

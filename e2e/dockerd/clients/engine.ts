@@ -1,10 +1,11 @@
 /** One of the two engines that e2e/dockerd/clients.test.ts compares. */
 import assert from 'node:assert/strict';
 import { connect } from 'node:net';
-import { asText, at, type Json } from '../../../packages/skein/src/base/json.ts';
+import { asText, type Json } from '../../../packages/skein/src/base/json.ts';
 import { type Answer, callApi } from '../../support/api.ts';
 import type { Cluster } from '../../support/cluster.ts';
 import { dockerdSocket, startDockerd } from '../../support/dockerd.ts';
+import { at } from '../../support/json.ts';
 
 /** The newest version that both engines speak. */
 const version = '/v1.45';

@@ -1,7 +1,7 @@
 /** Requests that an engine should reject, and odd ones that it should accept. */
 
-import { at } from '../../../packages/skein/src/base/json.ts';
 import { eventually } from '../../support/cluster.ts';
+import { at } from '../../support/json.ts';
 import type { Seen } from '../../support/recorded.ts';
 import { otherStatus, otherWords } from './departures.ts';
 import { type Engine, isolated, sleeper } from './engine.ts';

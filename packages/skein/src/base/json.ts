@@ -42,13 +42,3 @@ export function asList(value: Json | undefined): Json[] {
 export function asText(value: Json | undefined): string {
   return value === null || value === undefined ? '' : typeof value === 'object' ? jsonText(value) : String(value);
 }
-
-/** @returns the value at a path of keys, or undefined if any of them is missing. */
-export function at(value: Json | undefined, ...path: readonly string[]): Json | undefined {
-  let here = value;
-  for (const key of path) {
-    if (here === null || typeof here !== 'object' || Array.isArray(here)) return undefined;
-    here = here[key];
-  }
-  return here;
-}

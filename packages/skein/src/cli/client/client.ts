@@ -22,8 +22,6 @@ const fallbackApiVersion = '1.24';
 /** How long connecting to the daemon may take. */
 const connectTimeoutMs = 30_000;
 
-export type { CallOptions, Query, Reply };
-
 /** A connection that has left HTTP and carries raw bytes in both directions (exec, attach). */
 export interface Hijacked {
   readonly socket: Duplex;
