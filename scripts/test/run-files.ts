@@ -26,7 +26,11 @@ function reasonOf(error: unknown): string {
 }
 
 /** @param root the files are relative to it. @param report receives each test's outcome. */
-export async function runFiles(root: string, { files, atOnce, timeoutMs }: Plan, report: Writable): Promise<FileResult[]> {
+export async function runFiles(
+  root: string,
+  { files, atOnce, timeoutMs }: Plan,
+  report: Writable,
+): Promise<FileResult[]> {
   const results = new Map<string, FileResult>(
     files.map((file) => [resolve(root, file), { file, passed: 0, failures: [], skipped: 0, milliseconds: 0 }]),
   );
