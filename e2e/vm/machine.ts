@@ -33,8 +33,8 @@ export class Machine implements AsyncDisposable {
     this.name = name;
     this.address = address;
     this.give(join(import.meta.dirname, 'commands.sh'), 'commands.sh');
-    // The machine ends with this process.
-    const start = ['--pdeathsig', 'KILL', 'nsenter', `--net=${ethernet}`, ...command(this.share)];
+    // The machine ends with this process. It has the priority of skeind, because the daemons of other labs would starve it.
+    const start = ['--pdeathsig', 'KILL', 'nice', '-n', '-10', 'nsenter', `--net=${ethernet}`, ...command(this.share)];
     this.#process = spawn('setpriv', start);
     this.#process.stdin.on('error', () => undefined);
     for (const output of [this.#process.stdout, this.#process.stderr])
