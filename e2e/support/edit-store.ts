@@ -17,10 +17,16 @@ import { openStore } from '../../packages/skein/src/swarm/store/index.ts';
 /**
  * Rotates the gossip keys once, and marks the workers' certificates for renewal.
  * @param dataRoot the data root of the manager, which must not be running.
+ * @returns the gossip keys before, oldest first. A running manager may rotate them whenever a node was removed.
  */
-export function rotateKeysAndCertificates(dataRoot: string): void {
+export function rotateKeysAndCertificates(dataRoot: string): Uint8Array[] {
   const sealer = ManagerKeys.open(join(dataRoot, 'swarm'));
   using store = openStore({ path: join(dataRoot, 'swarm/manager/store.db'), logger: silentLogger(), sealer });
+  const before = store
+    .view((transaction) => transaction.list('cluster'))
+    .flatMap(({ networkBootstrapKeys }) => networkBootstrapKeys)
+    .filter(({ subsystem }) => subsystem === 'networking:gossip')
+    .sort((a, b) => Number(a.lamportTime - b.lamportTime));
   store.update((transaction) => {
     for (const stored of transaction.list('cluster')) {
       const cluster = clone(ClusterSchema, stored);
@@ -34,6 +40,7 @@ export function rotateKeysAndCertificates(dataRoot: string): void {
       transaction.update('node', node);
     }
   });
+  return before.map(({ key }) => key);
 }
 
 /**

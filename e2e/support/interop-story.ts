@@ -215,14 +215,14 @@ export function testMixedSwarm(manager: Engine, dockerd: DockerdVersion): void {
         );
         assert.ok(from && to);
         const before = dockerds.map((host) => serialOf(swarm, host));
-        const keys = swarm.gossipKeys();
         const ping = await startPing(swarm, from, to);
         // The manager does this every twelve hours, or when a node's certificate has to be replaced.
         await cluster.lab.stopDaemon('node1', 'SIGTERM');
-        rotateKeysAndCertificates(cluster.lab.host('node1').paths.data);
+        const keys = rotateKeysAndCertificates(cluster.lab.host('node1').paths.data);
         await swarm.engines.start('node1');
         await swarm.allReady(nodes);
-        assert.deepEqual(swarm.gossipKeys().slice(0, 2), keys.slice(1), 'the oldest key is gone');
+        const hex = (list: Uint8Array[]) => list.map((key) => Buffer.from(key).toString('hex'));
+        assert.deepEqual(hex(swarm.gossipKeys().slice(0, 2)), hex(keys.slice(1)), 'the oldest key is gone');
         await eventually('the dockerds have new certificates', () => {
           dockerds.forEach((host, index) => {
             assert.notEqual(serialOf(swarm, host), before[index], host);
