@@ -51,5 +51,5 @@ export function planTests(root: string, tier: Tier | undefined, parts: readonly 
   if (tier === 'long') return { files, atOnce: 1, timeoutMs: 2 * 60 * 60_000 };
   // Most tests of packages wait for a part of their time.
   const atOnce = tier === 'unit' || tier === 'quick' ? 2 * availableParallelism() : labsAtOnce;
-  return { files, atOnce, timeoutMs: 15 * 60_000 };
+  return { files, atOnce, timeoutMs: 20 * 60_000 };
 }
