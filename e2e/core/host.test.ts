@@ -1,4 +1,4 @@
-/** What one host does with images, builds, remote clients and its other users. */
+/** One host serves images, builds and remote clients, and keeps its other users out. */
 import { test } from 'node:test';
 import { builds } from './host/build.ts';
 import { images } from './host/images.ts';

@@ -1,4 +1,4 @@
-/** What this machine's kernel may lack (ESP, WireGuard, VLAN, ipvlan, AppArmor, cgroup v2 alone), on Debian's own kernel. */
+/** Tests ESP, WireGuard, VLAN, ipvlan, AppArmor and cgroup v2 on Debian's kernel, as this machine's may lack them. */
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { join, resolve } from 'node:path';

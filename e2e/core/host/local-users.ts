@@ -1,4 +1,4 @@
-/** What the other users of a host can reach of its containers: nothing. */
+/** The other users of a host can reach nothing of its containers. */
 import assert from 'node:assert/strict';
 import { eventually } from '../../support/cluster.ts';
 import { part } from '../parts.ts';

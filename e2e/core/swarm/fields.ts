@@ -52,7 +52,7 @@ const gone = new Set([
 function missing(shape: Shape, value: unknown, path: string): string[] {
   if (typeof shape === 'string') return [];
   if (Array.isArray(shape)) {
-    if (!Array.isArray(value)) return [`${path} is no list`];
+    if (!Array.isArray(value)) return [`${path} is not a list`];
     const [element] = shape;
     if (element === undefined) return [];
     if (value.length === 0) return [`${path} is empty`];

@@ -70,7 +70,7 @@ export async function networkOrder(engine: Engine): Promise<Seen> {
   return seen;
 }
 
-/** What works on Docker works with client addresses, virtual IPs at the socket and IPv6. */
+/** Client addresses, virtual IPs at the socket and IPv6 break nothing that works on Docker. */
 export async function checkPaths(context: TestContext, skein: Engine): Promise<void> {
   const { cluster } = skein;
   const docker = (command: string): string => cluster.must('node1', `docker ${command}`).trim();

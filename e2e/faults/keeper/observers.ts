@@ -1,4 +1,4 @@
-/** What containers notice while daemons come and go. */
+/** Observers in containers, for the time in which daemons come and go. */
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { type Cluster, pingResult } from '../../support/cluster.ts';

@@ -11,7 +11,7 @@ export interface LoadOptions {
   readonly skipInterpolation?: boolean;
 }
 
-/** What the loader takes from its caller, apart from files. */
+/** The caller's inputs to the loader, apart from files. */
 export interface Surroundings {
   readonly environment: Readonly<Record<string, string | undefined>>;
   /** Reads the file `-`. */
