@@ -7,9 +7,9 @@ import { execFileSync } from 'node:child_process';
 import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
-import { compatibilityTables } from '../packages/skein/src/api/compatibility/page.ts';
-import { configurationTables } from '../packages/skein/src/daemon/configuration/page.ts';
 import { commandSections } from './command-page.ts';
+import { compatibilityTables } from './compatibility-page.ts';
+import { configurationTables } from './configuration-page.ts';
 import { checkTables } from './doctor-page.ts';
 import { openApiDocument, routeTable } from './openapi/document.ts';
 

@@ -6,7 +6,7 @@ import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { withField } from '../../packages/skein/src/api/compatibility/body.ts';
+import { withField } from '../../packages/skein/src/api/testing/fields.ts';
 import { callApi } from '../support/api.ts';
 import { type Cluster, eventually } from '../support/cluster.ts';
 import { scope } from './networks/scope.ts';

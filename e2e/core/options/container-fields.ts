@@ -1,7 +1,7 @@
 /** Runs the probes of standalone containers, their updates and commits, and execs. */
 import assert from 'node:assert/strict';
 import { isDeepStrictEqual } from 'node:util';
-import { withField } from '../../../packages/skein/src/api/compatibility/body.ts';
+import { withField } from '../../../packages/skein/src/api/testing/fields.ts';
 import { callApi } from '../../support/api.ts';
 import { part } from '../parts.ts';
 import { commitProbes, updateProbes } from './derived.ts';

@@ -1,6 +1,6 @@
 /** Every field of the requests for networks that docs/reference/compatibility.md calls supported has an effect in the kernel. */
 import assert from 'node:assert/strict';
-import { withField } from '../../../packages/skein/src/api/compatibility/body.ts';
+import { withField } from '../../../packages/skein/src/api/testing/fields.ts';
 import { callApi } from '../../support/api.ts';
 import { part } from '../parts.ts';
 import { connectedNetwork, networkConnectProbes, networkCreateProbes, networkDisconnectProbes } from './network.ts';

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { TestCluster } from '../swarm/manager/testing/cluster.ts';
-import { withField } from './compatibility/body.ts';
 import { FakeEngine, fakeOverlay } from './testing/fake-engine.ts';
+import { withField } from './testing/fields.ts';
 
 const name = 'a\n192.0.2.1 bank';
 const task = 'TaskTemplate.ContainerSpec';

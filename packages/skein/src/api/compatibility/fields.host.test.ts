@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { TestCluster } from '../../swarm/manager/testing/cluster.ts';
 import { FakeEngine, fakeOverlay } from '../testing/fake-engine.ts';
+import { type Json, withField } from '../testing/fields.ts';
 import definition from './api-1.51.json' with { type: 'json' };
-import { type Json, withField } from './body.ts';
 import { requests } from './index.ts';
 
 /** A request that the engine accepts. Rejected fields are added to its body. */

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { test } from 'node:test';
-import { hasDockerCli } from '../testing/fake-engine.ts';
-import { requests } from './index.ts';
-import { commands } from './page.ts';
+import { requests } from '../packages/skein/src/api/compatibility/index.ts';
+import { hasDockerCli } from '../packages/skein/src/api/testing/fake-engine.ts';
+import { commands } from './compatibility-page.ts';
 
 /** @returns the flags that the installed client has. */
 function flagsOf(command: string): string[] {

@@ -1,8 +1,8 @@
 /** Renders the keys as the tables of docs/reference/configuration.md. */
 import * as z from 'zod';
-import { type DockerKey, dockerKeys } from './docker-keys.ts';
-import { flagOf } from './flags.ts';
-import { type Key, keys } from './keys.ts';
+import { type DockerKey, dockerKeys } from '../packages/skein/src/daemon/configuration/docker-keys.ts';
+import { flagOf } from '../packages/skein/src/daemon/configuration/flags.ts';
+import { type Key, keys } from '../packages/skein/src/daemon/configuration/keys.ts';
 
 function valuesOf(key: DockerKey): string {
   if (key.state === 'rejected') return 'rejected';

@@ -1,5 +1,5 @@
 /** Renders the list of fields as the tables of docs/reference/compatibility.md, by the flags of Docker's commands. */
-import { type Field, requests } from './index.ts';
+import { type Field, requests } from '../packages/skein/src/api/compatibility/index.ts';
 
 /** A command of Docker's, the request that it sends, and the flags that the client handles by itself or sends elsewhere. */
 export interface Command {
