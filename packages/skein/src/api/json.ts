@@ -1,6 +1,7 @@
 /** Reads the JSON of requests as Go's encoding/json does, with limits on its depth and size. */
-import { errorText, SkeinError } from '../base/index.ts';
+import { errorText, type SkeinError } from '../base/index.ts';
 import { parseExactJson } from '../base/json-text.ts';
+import { invalid } from './errors.ts';
 
 export type JsonObject = { [key: string]: unknown };
 
@@ -13,7 +14,7 @@ export function parse(text: string): unknown {
   try {
     return parseExactJson(text);
   } catch (error) {
-    throw new SkeinError('InvalidArgument', errorText(error), { cause: error });
+    throw invalid(errorText(error), error);
   }
 }
 
@@ -33,8 +34,8 @@ function checkShape(text: string): void {
     else if (character === comma) values++;
     else if (character === openBracket || character === openBrace) depth++;
     else if (character === closeBracket || character === closeBrace) depth--;
-    if (depth > maxDepth) throw new SkeinError('InvalidArgument', 'exceeded max depth');
-    if (values > maxValues) throw new SkeinError('InvalidArgument', `more than ${maxValues} values`);
+    if (depth > maxDepth) throw invalid('exceeded max depth');
+    if (values > maxValues) throw invalid(`more than ${maxValues} values`);
   }
 }
 
@@ -84,8 +85,7 @@ export function jsonType(value: unknown): string {
 
 /** @returns the error for a value of a wrong type (Go: json.UnmarshalTypeError). `path` is `Root.Field.Field`. */
 export function typeError(value: unknown, path: string, goType: string): SkeinError {
-  return new SkeinError(
-    'InvalidArgument',
+  return invalid(
     `json: cannot unmarshal ${jsonType(value)} into Go ${path.includes('.') ? `struct field ${path}` : 'value'} of type ${goType}`,
   );
 }

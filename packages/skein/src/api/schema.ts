@@ -3,8 +3,8 @@
  * Go's words.
  */
 import * as z from 'zod';
-import { SkeinError } from '../base/index.ts';
-import { isObject, type JsonObject, jsonType, member } from './json.ts';
+import { invalid } from './errors.ts';
+import { isObject, type JsonObject, member, typeError } from './json.ts';
 
 /**
  * A JSON object read as encoding/json fills a struct: names are case-insensitive, null means missing, unknown members
@@ -28,7 +28,8 @@ export const goString = z.string().default('');
 export const goBool = z.boolean().default(false);
 /** In a list or a map, Go reads null as the empty string. */
 const element = z.preprocess((value) => value ?? '', z.string());
-export const goStrings = z.array(element).default(() => []);
+export const goList = <Item>(item: z.ZodType<Item>) => z.array(item).default(() => []);
+export const goStrings = goList(element);
 export const goMap = z.record(z.string(), element).default(() => ({}));
 export const goUint32 = z
   .number()
@@ -63,9 +64,12 @@ export function decodeBody<T>(schema: z.ZodType<T>, body: unknown, root: string)
     (value, key) => (isObject(value) ? member(value, String(key)) : Array.isArray(value) ? value[Number(key)] : value),
     body,
   );
-  throw new SkeinError(
-    'InvalidArgument',
-    `invalid JSON: json: cannot unmarshal ${jsonType(found ?? null)} into Go ${path.length > 1 ? `struct field ${path.join('.')}` : 'value'} of type ${goType}`,
-    { cause: result.error },
-  );
+  throw invalid(`invalid JSON: ${typeError(found ?? null, path.join('.'), goType).message}`, result.error);
+}
+
+/** For Skein's own routes, whose errors need not be Go's. @throws SkeinError InvalidArgument */
+export function decodeOwnBody<T>(schema: z.ZodType<T>, body: unknown): T {
+  const result = schema.safeParse(body);
+  if (result.success) return result.data;
+  throw invalid(z.prettifyError(result.error));
 }

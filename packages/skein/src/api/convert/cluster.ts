@@ -24,7 +24,7 @@ import { defaultAddressPools } from '../../swarm/manager/index.ts';
 import { isObject, member } from '../json.ts';
 import { always, field, optional, struct, table, writeOnly } from './codec.ts';
 import { annotations, driver, meta } from './common.ts';
-import { bytesAsText, duration, flag, int64, list, map, text, uint32, uint64, words } from './values.ts';
+import { bytesAsText, duration, enumeration, flag, int64, list, map, text, uint32, uint64 } from './values.ts';
 
 /** VXLAN's port unless the cluster has another (IANA). */
 const defaultDataPathPort = 4789;
@@ -32,11 +32,7 @@ const defaultDataPathPort = 4789;
 const defaultSubnetSize = 24;
 
 const externalCa = table(ExternalCASchema, [
-  always(
-    'Protocol',
-    'protocol',
-    words({ cfssl: CAProtocol.CFSSL }, (word) => `invalid protocol: "${word}"`),
-  ),
+  always('Protocol', 'protocol', enumeration(CAProtocol, 'protocol')),
   always('URL', 'url', text),
   field('Options', 'options', map),
   always('CACert', 'caCert', bytesAsText),
@@ -47,13 +43,11 @@ const clusterSpec = table(ClusterSpecSchema, [
   struct(
     'Orchestration',
     'orchestration',
-    OrchestrationConfigSchema,
     table(OrchestrationConfigSchema, [always('TaskHistoryRetentionLimit', 'taskHistoryRetentionLimit', int64)]),
   ),
   struct(
     'Raft',
     'raft',
-    RaftConfigSchema,
     table(RaftConfigSchema, [
       field('SnapshotInterval', 'snapshotInterval', uint64),
       always('KeepOldSnapshots', 'keepOldSnapshots', uint64),
@@ -65,13 +59,11 @@ const clusterSpec = table(ClusterSpecSchema, [
   struct(
     'Dispatcher',
     'dispatcher',
-    DispatcherConfigSchema,
     table(DispatcherConfigSchema, [optional('HeartbeatPeriod', 'heartbeatPeriod', duration)]),
   ),
   struct(
     'CAConfig',
     'caConfig',
-    CAConfigSchema,
     table(CAConfigSchema, [
       optional('NodeCertExpiry', 'nodeCertExpiry', duration),
       field('ExternalCAs', 'externalCas', list(externalCa)),
@@ -81,16 +73,10 @@ const clusterSpec = table(ClusterSpecSchema, [
       field('ForceRotate', 'forceRotate', uint64),
     ]),
   ),
-  struct(
-    'TaskDefaults',
-    'taskDefaults',
-    TaskDefaultsSchema,
-    table(TaskDefaultsSchema, [optional('LogDriver', 'logDriver', driver)]),
-  ),
+  struct('TaskDefaults', 'taskDefaults', table(TaskDefaultsSchema, [optional('LogDriver', 'logDriver', driver)])),
   struct(
     'EncryptionConfig',
     'encryptionConfig',
-    EncryptionConfigSchema,
     table(EncryptionConfigSchema, [always('AutoLockManagers', 'autoLockManagers', flag)]),
   ),
 ]);
@@ -151,11 +137,7 @@ function isGiven(json: unknown, group: string, name: string): boolean {
   return isObject(inner) && member(inner, name) !== undefined;
 }
 
-const clusterTable = table(ClusterSchema, [
-  always('ID', 'id', text),
-  meta,
-  struct('Spec', 'spec', ClusterSpecSchema, clusterSpec),
-]);
+const clusterTable = table(ClusterSchema, [always('ID', 'id', text), meta, struct('Spec', 'spec', clusterSpec)]);
 
 /** @returns Docker's ClusterInfo, as `docker info` shows it. */
 export function clusterInfo(cluster: Cluster) {

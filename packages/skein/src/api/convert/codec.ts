@@ -22,15 +22,18 @@ type MembersOf<F extends readonly unknown[]> = F extends readonly [Field<never, 
   ? J & MembersOf<Rest>
   : object;
 
+/** The converter of a whole message. */
+type Table<M, J> = Value<M, J> & { readonly empty: () => M };
+
 /** Converts between a message and a JSON object. The routes check the object's type against the model (`reply.ts`). */
 export function table<D extends DescMessage, const F extends Fields<D>>(
   schema: D,
   fields: F,
-): Value<MessageShape<D>, MembersOf<F>>;
+): Table<MessageShape<D>, MembersOf<F>>;
 export function table<D extends DescMessage>(
   schema: D,
   fields: readonly Field<MessageShape<D>, object>[],
-): Value<MessageShape<D>, object> {
+): Table<MessageShape<D>, object> {
   return {
     encode: (message) => {
       const json = {};
@@ -44,6 +47,7 @@ export function table<D extends DescMessage>(
       return message;
     },
     isZero: () => false,
+    empty: () => create(schema),
   };
 }
 
@@ -57,10 +61,7 @@ export function field<N extends string, K extends string, T, J>(
     encode: (message, json) => {
       if (!value.isZero(message[key])) json[name] = value.encode(message[key]);
     },
-    decode: (message, json, path) => {
-      const found = member(json, name);
-      if (found !== undefined) message[key] = value.decode(found, `${path}.${name}`);
-    },
+    decode: optional(name, key, value).decode,
   };
 }
 
@@ -97,15 +98,14 @@ export function optional<N extends string, K extends string, T, J>(
 }
 
 /** A message that is a plain struct in Go: always sent, as `{}` if it is not set. */
-export function struct<N extends string, K extends string, D extends DescMessage, J>(
+export function struct<N extends string, K extends string, M, J>(
   name: N,
   key: K,
-  schema: D,
-  value: Value<MessageShape<D>, J>,
-): Field<Unset<K, MessageShape<D>>, Member<N, J>> {
+  value: Table<M, J>,
+): Field<Unset<K, M>, Member<N, J>> {
   return {
     encode: (message, json) => {
-      json[name] = value.encode(message[key] ?? create(schema));
+      json[name] = value.encode(message[key] ?? value.empty());
     },
     decode: optional(name, key, value).decode,
   };

@@ -12,17 +12,18 @@ import {
   GenericResourceSchema,
   NamedGenericResourceSchema,
   PlatformSchema,
+  ResourcesSchema,
   VersionSchema,
 } from '../../base/swarmkit/gen/types_pb.js';
 import { isObject, member, typeError } from '../json.ts';
 import { always, field, inline, readOnly, struct, table } from './codec.ts';
-import { formatTime, int64, map, text, uint64, type Value } from './values.ts';
+import { formatTime, int64, list, map, text, uint64, type Value } from './values.ts';
 
 export const version = table(VersionSchema, [field('Index', 'index', uint64)]);
 
 /** Version, CreatedAt and UpdatedAt: present in answers, ignored in requests. */
 export const meta = inline('meta', MetaSchema, [
-  struct('Version', 'version', VersionSchema, version),
+  struct('Version', 'version', version),
   readOnly('CreatedAt', ({ createdAt }: Meta) => formatTime(createdAt)),
   readOnly('UpdatedAt', ({ updatedAt }: Meta) => formatTime(updatedAt)),
 ]);
@@ -62,3 +63,9 @@ export const genericResource: Value<GenericResource, api.GenericResource> = {
   },
   isZero: () => false,
 };
+
+export const resources = table(ResourcesSchema, [
+  field('NanoCPUs', 'nanoCpus', int64),
+  field('MemoryBytes', 'memoryBytes', int64),
+  field('GenericResources', 'generic', list(genericResource)),
+]);

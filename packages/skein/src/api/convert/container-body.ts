@@ -1,6 +1,6 @@
 /** The body of POST /containers/create. */
 import * as z from 'zod';
-import { goBool, goInt, goMap, goString, goStrings, goStruct } from '../schema.ts';
+import { goBool, goInt, goList, goMap, goString, goStrings, goStruct } from '../schema.ts';
 import { mount } from './container-mounts.ts';
 
 const integer = goInt.default(0);
@@ -9,15 +9,13 @@ const command = z
   .union([z.string().transform((word) => [word]), z.array(z.string())])
   .nullish()
   .transform((words) => words ?? null);
-const strings = goStrings.nullish().transform((list) => list ?? []);
-const map = goMap.nullish().transform((value) => value ?? {});
 const set = z
   .record(z.string(), z.unknown())
   .nullish()
   .transform((keys) => Object.fromEntries(Object.keys(keys ?? {}).map((key) => [key, {}])));
 
 export const healthcheck = goStruct({
-  Test: strings,
+  Test: goStrings,
   Interval: integer,
   Timeout: integer,
   StartPeriod: integer,
@@ -26,50 +24,44 @@ export const healthcheck = goStruct({
 });
 
 const deviceRate = goStruct({ Path: goString, Rate: integer });
-const deviceList = <Item>(item: z.ZodType<Item>) =>
-  z
-    .array(item)
-    .nullish()
-    .transform((list) => list ?? []);
 /** null means Docker's default, and [] means none. */
 const optionalStrings = z.array(z.string()).optional();
 
 const restartPolicy = goStruct({ Name: goString, MaximumRetryCount: integer });
 
 const hostConfig = goStruct({
-  Binds: strings,
-  LogConfig: goStruct({ Type: goString, Config: map }),
+  Binds: goStrings,
+  LogConfig: goStruct({ Type: goString, Config: goMap }),
   NetworkMode: goString,
   PortBindings: z
     .record(z.string(), z.array(goStruct({ HostIp: goString, HostPort: goString })).nullable())
-    .nullish()
-    .transform((ports) => ports ?? {}),
+    .default(() => ({})),
   RestartPolicy: restartPolicy,
   AutoRemove: goBool,
-  VolumesFrom: strings,
+  VolumesFrom: goStrings,
   VolumeDriver: goString,
-  CapAdd: strings,
-  CapDrop: strings,
+  CapAdd: goStrings,
+  CapDrop: goStrings,
   CgroupnsMode: goString,
-  Dns: strings,
-  DnsOptions: strings,
-  DnsSearch: strings,
-  ExtraHosts: strings,
-  GroupAdd: strings,
+  Dns: goStrings,
+  DnsOptions: goStrings,
+  DnsSearch: goStrings,
+  ExtraHosts: goStrings,
+  GroupAdd: goStrings,
   IpcMode: goString,
-  Links: strings,
+  Links: goStrings,
   OomScoreAdj: integer,
   PidMode: goString,
   Privileged: goBool,
   PublishAllPorts: goBool,
   ReadonlyRootfs: goBool,
-  SecurityOpt: strings,
-  StorageOpt: map,
-  Tmpfs: map,
+  SecurityOpt: goStrings,
+  StorageOpt: goMap,
+  Tmpfs: goMap,
   UTSMode: goString,
   UsernsMode: goString,
   ShmSize: integer,
-  Sysctls: map,
+  Sysctls: goMap,
   Runtime: goString,
   CpuShares: integer,
   Memory: integer,
@@ -79,69 +71,47 @@ const hostConfig = goStruct({
   CpusetCpus: goString,
   CpusetMems: goString,
   MemorySwappiness: goInt.nullish().transform((value) => (value === -1 ? undefined : (value ?? undefined))),
-  OomKillDisable: z
-    .boolean()
-    .nullish()
-    .transform((value) => value ?? false),
+  OomKillDisable: goBool,
   CgroupParent: goString,
   BlkioWeight: integer,
-  BlkioWeightDevice: deviceList(goStruct({ Path: goString, Weight: integer })),
+  BlkioWeightDevice: goList(goStruct({ Path: goString, Weight: integer })),
   CpuRealtimePeriod: integer,
   CpuRealtimeRuntime: integer,
-  BlkioDeviceReadBps: deviceList(deviceRate),
-  BlkioDeviceWriteBps: deviceList(deviceRate),
-  BlkioDeviceReadIOps: deviceList(deviceRate),
-  BlkioDeviceWriteIOps: deviceList(deviceRate),
+  BlkioDeviceReadBps: goList(deviceRate),
+  BlkioDeviceWriteBps: goList(deviceRate),
+  BlkioDeviceReadIOps: goList(deviceRate),
+  BlkioDeviceWriteIOps: goList(deviceRate),
   MaskedPaths: optionalStrings,
   ReadonlyPaths: optionalStrings,
-  ConsoleSize: z
-    .array(goInt)
-    .nullish()
-    .transform((size) => size ?? [0, 0]),
-  Annotations: map,
-  DeviceCgroupRules: strings,
-  Devices: z
-    .array(goStruct({ PathOnHost: goString, PathInContainer: goString, CgroupPermissions: goString }))
-    .nullish()
-    .transform((devices) => devices ?? []),
+  ConsoleSize: z.array(goInt).default(() => [0, 0]),
+  Annotations: goMap,
+  DeviceCgroupRules: goStrings,
+  Devices: goList(goStruct({ PathOnHost: goString, PathInContainer: goString, CgroupPermissions: goString })),
   DeviceRequests: z
     .array(
       goStruct({
         Driver: goString,
         Count: integer,
-        DeviceIDs: strings,
-        Capabilities: z
-          .array(strings)
-          .nullish()
-          .transform((sets) => sets ?? []),
+        DeviceIDs: goStrings,
+        Capabilities: goList(goStrings.nullable().transform((words) => words ?? [])),
       }),
     )
     .nullish(),
   MemoryReservation: integer,
   MemorySwap: integer,
-  PidsLimit: z
-    .number()
-    .int()
-    .nullish()
-    .transform((limit) => Math.max(limit ?? 0, 0)),
-  Ulimits: z
-    .array(goStruct({ Name: goString, Soft: integer, Hard: integer }))
-    .nullish()
-    .transform((limits) => limits ?? []),
-  Mounts: z
-    .array(mount)
-    .nullish()
-    .transform((mounts) => mounts ?? []),
+  PidsLimit: integer.transform((limit) => Math.max(limit, 0)),
+  Ulimits: goList(goStruct({ Name: goString, Soft: integer, Hard: integer })),
+  Mounts: goList(mount),
   Init: z.boolean().nullish(),
 });
 
 /** The members of Docker's EndpointSettings that a user may set. */
 export const endpointSettings = goStruct({
   IPAMConfig: goStruct({ IPv4Address: goString, IPv6Address: goString }),
-  Links: strings,
-  Aliases: strings,
+  Links: goStrings,
+  Aliases: goStrings,
   MacAddress: goString,
-  DriverOpts: map,
+  DriverOpts: goMap,
   GwPriority: integer,
 });
 
@@ -156,7 +126,7 @@ export const containerCreateBody = goStruct({
   Tty: goBool,
   OpenStdin: goBool,
   StdinOnce: goBool,
-  Env: strings,
+  Env: goStrings,
   Cmd: command,
   Healthcheck: healthcheck.optional(),
   Image: goString,
@@ -166,15 +136,12 @@ export const containerCreateBody = goStruct({
   MacAddress: goString,
   NetworkDisabled: goBool,
   Shell: command,
-  Labels: map,
+  Labels: goMap,
   StopSignal: goString,
   StopTimeout: goInt.nullish(),
   HostConfig: hostConfig,
   NetworkingConfig: goStruct({
-    EndpointsConfig: z
-      .record(z.string(), endpointSettings.nullable())
-      .nullish()
-      .transform((networks) => networks ?? {}),
+    EndpointsConfig: z.record(z.string(), endpointSettings.nullable()).default(() => ({})),
   }),
 });
 

@@ -5,7 +5,6 @@ import { invalid } from '../errors.ts';
 import { goBool, goInt, goMap, goString, goStruct } from '../schema.ts';
 
 const integer = goInt.default(0);
-const map = goMap.nullish().transform((value) => value ?? {});
 
 /** As Go's omitempty: an option that is not set stays out of `docker inspect`. */
 function options<S extends z.ZodRawShape>(shape: S) {
@@ -34,8 +33,8 @@ export const mount = goStruct({
   }),
   VolumeOptions: options({
     NoCopy: goBool,
-    Labels: map,
-    DriverConfig: options({ Name: goString, Options: map }),
+    Labels: goMap,
+    DriverConfig: options({ Name: goString, Options: goMap }),
     Subpath: goString,
   }),
   TmpfsOptions: options({

@@ -3,7 +3,6 @@
 import { create } from '@bufbuild/protobuf';
 import { type Duration, DurationSchema } from '@bufbuild/protobuf/wkt';
 import type * as api from '../../base/engine-api/index.ts';
-import { SkeinError } from '../../base/index.ts';
 import {
   ContainerSpec_DNSConfigSchema,
   ContainerSpec_Isolation,
@@ -25,6 +24,7 @@ import {
   Privileges_SeccompOpts_SeccompMode as SeccompMode,
   SecretReferenceSchema,
 } from '../../base/swarmkit/gen/types_pb.js';
+import { invalid } from '../errors.ts';
 import { isObject, member, typeError } from '../json.ts';
 import {
   always,
@@ -38,7 +38,20 @@ import {
   unlessZero,
 } from './codec.ts';
 import { mount } from './mount.ts';
-import { bytes, duration, flag, int32, int64, list, map, strings, text, uint32, type Value, words } from './values.ts';
+import {
+  bytes,
+  duration,
+  enumeration,
+  flag,
+  int32,
+  int64,
+  list,
+  map,
+  strings,
+  text,
+  uint32,
+  type Value,
+} from './values.ts';
 
 /** Shown unless it is zero, but always stored, as in dockerd. After a move, dockerd compares the stored specs. */
 function healthDuration<N extends string, K extends string>(
@@ -98,8 +111,10 @@ const configReference = table(ConfigReferenceSchema, [
     decode: (message, json, path) => {
       const file = member(json, 'File');
       const runtime = member(json, 'Runtime');
-      if (file === undefined && runtime === undefined) refuse('invalid Config: either File or Runtime should be set');
-      if (file !== undefined && runtime !== undefined) refuse('invalid Config: cannot specify both File and Runtime');
+      if (file === undefined && runtime === undefined)
+        throw invalid('invalid Config: either File or Runtime should be set');
+      if (file !== undefined && runtime !== undefined)
+        throw invalid('invalid Config: cannot specify both File and Runtime');
       message.target =
         file !== undefined
           ? { case: 'file', value: fileTarget.decode(file, `${path}.File`) }
@@ -127,19 +142,18 @@ const credentialSpec: Value<CredentialSpec, Record<keyof typeof credentialKinds,
     });
     const [source, second] = given;
     if (source === undefined)
-      refuse('invalid CredentialSpec: must either provide "file", "registry", or "config" for credential spec');
+      throw invalid('invalid CredentialSpec: must either provide "file", "registry", or "config" for credential spec');
     if (second !== undefined) {
-      refuse(`invalid CredentialSpec: cannot specify both "${source.case}" and "${second.case}" credential specs`);
+      throw invalid(
+        `invalid CredentialSpec: cannot specify both "${source.case}" and "${second.case}" credential specs`,
+      );
     }
     return create(Privileges_CredentialSpecSchema, { source });
   },
   isZero: () => false,
 };
 
-const appArmorMode = words(
-  { default: AppArmorMode.DEFAULT, disabled: AppArmorMode.DISABLED },
-  (word) => `invalid AppArmorMode: "${word}"`,
-);
+const appArmorMode = enumeration(AppArmorMode, 'AppArmorMode');
 
 const privileges = table(PrivilegesSchema, [
   nullable('CredentialSpec', 'credentialSpec', credentialSpec),
@@ -158,14 +172,7 @@ const privileges = table(PrivilegesSchema, [
     'Seccomp',
     'seccomp',
     table(Privileges_SeccompOptsSchema, [
-      field(
-        'Mode',
-        'mode',
-        words(
-          { default: SeccompMode.DEFAULT, unconfined: SeccompMode.UNCONFINED, custom: SeccompMode.CUSTOM },
-          (word) => `invalid SeccompMode: "${word}"`,
-        ),
-      ),
+      field('Mode', 'mode', enumeration(SeccompMode, 'SeccompMode')),
       field('Profile', 'profile', bytes),
     ]),
   ),
@@ -188,14 +195,7 @@ function nullable<N extends string, K extends string, T, J>(
   };
 }
 
-const isolation = words(
-  {
-    default: ContainerSpec_Isolation.DEFAULT,
-    process: ContainerSpec_Isolation.PROCESS,
-    hyperv: ContainerSpec_Isolation.HYPERV,
-  },
-  (word) => `invalid Isolation: "${word}"`,
-);
+const isolation = enumeration(ContainerSpec_Isolation, 'Isolation');
 
 /**
  * Two fields are converted elsewhere: pidsLimit with Resources.Limits.Pids (task-spec.ts), pullOptions from the
@@ -231,7 +231,3 @@ export const containerSpec = table(ContainerSpecSchema, [
   field('Ulimits', 'ulimits', list(ulimit)),
   field('OomScoreAdj', 'oomScoreAdj', int64),
 ]);
-
-function refuse(message: string): never {
-  throw new SkeinError('InvalidArgument', message);
-}

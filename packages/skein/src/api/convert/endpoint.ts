@@ -1,6 +1,5 @@
 /** A service's endpoint: resolution mode, published ports, virtual IPs. */
 
-import { SkeinError } from '../../base/index.ts';
 import { type Endpoint, Endpoint_VirtualIPSchema, EndpointSchema } from '../../base/swarmkit/gen/objects_pb.js';
 import {
   type EndpointSpec,
@@ -13,9 +12,9 @@ import {
   PortConfig_PublishMode as PublishMode,
 } from '../../base/swarmkit/gen/types_pb.js';
 import { allPorts } from '../../swarm/spec/index.ts';
-
+import { invalid } from '../errors.ts';
 import { type Field, field, type JsonOf, type Member, optional, readOnly, struct, table } from './codec.ts';
-import { list, text, uint32, type Value, words } from './values.ts';
+import { enumeration, list, text, uint32, type Value } from './values.ts';
 
 /** The highest port number. dockerd accepts larger ones, but the port never works. */
 const highestPort = 65_535;
@@ -26,7 +25,7 @@ function port(name: string): Value<number> {
     decode: (json, path) => {
       const number = uint32.decode(json, path);
       if (number > highestPort) {
-        throw new SkeinError('InvalidArgument', `invalid ${name} port ${number}: valid ports are 0 to ${highestPort}`);
+        throw invalid(`invalid ${name} port ${number}: valid ports are 0 to ${highestPort}`);
       }
       return number;
     },
@@ -35,18 +34,10 @@ function port(name: string): Value<number> {
 
 export const portConfig = table(PortConfigSchema, [
   field('Name', 'name', text),
-  field(
-    'Protocol',
-    'protocol',
-    words({ tcp: Protocol.TCP, udp: Protocol.UDP, sctp: Protocol.SCTP }, (word) => `invalid protocol: "${word}"`),
-  ),
+  field('Protocol', 'protocol', enumeration(Protocol, 'protocol')),
   field('TargetPort', 'targetPort', port('target')),
   field('PublishedPort', 'publishedPort', port('published')),
-  field(
-    'PublishMode',
-    'publishMode',
-    words({ ingress: PublishMode.INGRESS, host: PublishMode.HOST }, (word) => `invalid publish mode: "${word}"`),
-  ),
+  field('PublishMode', 'publishMode', enumeration(PublishMode, 'publish mode')),
 ]);
 
 const plainPorts = field('Ports', 'ports', list(portConfig));
@@ -57,11 +48,7 @@ const ports: Field<Pick<EndpointSpec, 'ports' | 'scopedPorts'>, Member<'Ports', 
 };
 
 export const endpointSpec = table(EndpointSpecSchema, [
-  field(
-    'Mode',
-    'mode',
-    words({ vip: ResolutionMode.VIP, dnsrr: ResolutionMode.DNSRR }, (word) => `invalid resolution mode: "${word}"`),
-  ),
+  field('Mode', 'mode', enumeration(ResolutionMode, 'resolution mode')),
   ports,
 ]);
 
@@ -83,6 +70,5 @@ const optionalSpec = {
 export const endpoint = struct(
   'Endpoint',
   'endpoint',
-  EndpointSchema,
   table(EndpointSchema, [optionalSpec, ports, field('VirtualIPs', 'virtualIps', virtualIps)]),
 );

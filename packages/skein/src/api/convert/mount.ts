@@ -12,42 +12,15 @@ import { unsupportedError } from '../errors.ts';
 import { member } from '../json.ts';
 import { type Field, field, optional, table } from './codec.ts';
 import { driver } from './common.ts';
-import { flag, int64, list, map, strings, text, uint32, type Value, words } from './values.ts';
+import { enumeration, flag, int64, list, map, strings, text, uint32, type Value } from './values.ts';
 
-const propagation = words(
-  {
-    rprivate: Propagation.RPRIVATE,
-    private: Propagation.PRIVATE,
-    rshared: Propagation.RSHARED,
-    shared: Propagation.SHARED,
-    rslave: Propagation.RSLAVE,
-    slave: Propagation.SLAVE,
-  },
-  (word) => `invalid MountPropagation: "${word}"`,
-);
+const propagation = enumeration(Propagation, 'MountPropagation');
 
-const mountType = words(
-  {
-    bind: MountType.BIND,
-    volume: MountType.VOLUME,
-    tmpfs: MountType.TMPFS,
-    npipe: MountType.NPIPE,
-    cluster: MountType.CLUSTER,
-  },
-  (word) => `invalid MountType: "${word}"`,
-);
+const mountType = enumeration(MountType, 'MountType');
 
 /** Omitted if it is the default, as in dockerd's conversion for the swarm. */
 const consistency: Value<Consistency, string> = {
-  ...words(
-    {
-      default: Consistency.DEFAULT,
-      consistent: Consistency.CONSISTENT,
-      cached: Consistency.CACHED,
-      delegated: Consistency.DELEGATED,
-    },
-    (word) => `invalid Consistency: "${word}"`,
-  ),
+  ...enumeration(Consistency, 'Consistency'),
   isZero: (value) => value === Consistency.DEFAULT,
 };
 

@@ -4,12 +4,7 @@
 import { create } from '@bufbuild/protobuf';
 import { NetworkAttachmentSchema, NetworkSchema } from '../../base/swarmkit/gen/objects_pb.js';
 import { type NetworkSpec, NetworkSpecSchema } from '../../base/swarmkit/gen/specs_pb.js';
-import {
-  DriverSchema,
-  type IPAMConfig,
-  IPAMConfigSchema,
-  IPAMOptionsSchema,
-} from '../../base/swarmkit/gen/types_pb.js';
+import { type IPAMConfig, IPAMConfigSchema, IPAMOptionsSchema } from '../../base/swarmkit/gen/types_pb.js';
 import { always, type Field, field, type Member, optional, readOnly, struct, table } from './codec.ts';
 import { annotations, driver, meta } from './common.ts';
 import type { IpamConfig, NetworkCreateBody } from './node-network.ts';
@@ -22,7 +17,7 @@ const ipamConfig = table(IPAMConfigSchema, [
 ]);
 
 const ipam = table(IPAMOptionsSchema, [
-  struct('Driver', 'driver', DriverSchema, driver),
+  struct('Driver', 'driver', driver),
   field('Configs', 'configs', list(ipamConfig)),
 ]);
 
@@ -43,8 +38,8 @@ const networkSpec = table(NetworkSpecSchema, [
 const network = table(NetworkSchema, [
   always('ID', 'id', text),
   meta,
-  struct('Spec', 'spec', NetworkSpecSchema, networkSpec),
-  struct('DriverState', 'driverState', DriverSchema, driver),
+  struct('Spec', 'spec', networkSpec),
+  struct('DriverState', 'driverState', driver),
   optional('IPAMOptions', 'ipam', ipam),
 ]);
 
@@ -62,10 +57,7 @@ const addresses: Field<{ addresses: string[] }, Member<'Addresses' | 'IPv6Addres
 };
 
 /** A task's attachment to a network. */
-export const networkAttachment = table(NetworkAttachmentSchema, [
-  struct('Network', 'network', NetworkSchema, network),
-  addresses,
-]);
+export const networkAttachment = table(NetworkAttachmentSchema, [struct('Network', 'network', network), addresses]);
 
 /** @returns the spec for the manager (convert.BasicNetworkCreateToGRPC). */
 export function networkCreateToSpec(body: Omit<NetworkCreateBody, 'Scope' | 'ConfigOnly'>): NetworkSpec {

@@ -5,8 +5,12 @@ import { SkeinError } from '../../base/index.ts';
 import { unknownOptions } from '../../net/local/index.ts';
 import type { NetworkConfig, NodeDriverName, NodeSubnet } from '../../net/sandbox/types.ts';
 import { invalid, unsupportedError } from '../errors.ts';
-import { goBool, goMap, goString, goStruct } from '../schema.ts';
+import { goBool, goList, goMap, goString, goStruct } from '../schema.ts';
 import { refusePolicyLabels } from './policy-labels.ts';
+
+export const ipamConfigs = goList(
+  goStruct({ Subnet: goString, IPRange: goString, Gateway: goString, AuxiliaryAddresses: goMap }),
+);
 
 export const networkCreateBody = goStruct({
   Name: goString,
@@ -22,9 +26,7 @@ export const networkCreateBody = goStruct({
   IPAM: goStruct({
     Driver: goString,
     Options: goMap,
-    Config: z
-      .array(goStruct({ Subnet: goString, IPRange: goString, Gateway: goString, AuxiliaryAddresses: goMap }))
-      .default(() => []),
+    Config: ipamConfigs,
   }).optional(),
   Options: goMap,
   Labels: goMap,

@@ -14,21 +14,16 @@ import {
   NodeStatus_State as NodeState,
   NodeStatusSchema,
   NodeTLSInfoSchema,
-  PlatformSchema,
   PluginDescriptionSchema,
   ManagerStatus_Reachability as Reachability,
-  ResourcesSchema,
   TopologySchema,
 } from '../../base/swarmkit/gen/types_pb.js';
 import { always, field, optional, struct, table } from './codec.ts';
-import { annotations, genericResource, meta, platform } from './common.ts';
-import { bytes, bytesAsText, flag, int64, list, map, text, words } from './values.ts';
+import { annotations, meta, platform, resources } from './common.ts';
+import { bytes, bytesAsText, enumeration, flag, int64, list, map, text } from './values.ts';
 
-const role = words({ worker: NodeRole.WORKER, manager: NodeRole.MANAGER }, (word) => `invalid Role: "${word}"`);
-const availability = words(
-  { active: Availability.ACTIVE, pause: Availability.PAUSE, drain: Availability.DRAIN },
-  (word) => `invalid Availability: "${word}"`,
-);
+const role = enumeration(NodeRole, 'Role');
+const availability = enumeration(Availability, 'Availability');
 
 const nodeSpecTable = table(NodeSpecSchema, [
   annotations,
@@ -58,22 +53,12 @@ const engine = table(EngineDescriptionSchema, [
 
 const description = table(NodeDescriptionSchema, [
   field('Hostname', 'hostname', text),
-  struct('Platform', 'platform', PlatformSchema, platform),
-  struct(
-    'Resources',
-    'resources',
-    ResourcesSchema,
-    table(ResourcesSchema, [
-      field('NanoCPUs', 'nanoCpus', int64),
-      field('MemoryBytes', 'memoryBytes', int64),
-      field('GenericResources', 'generic', list(genericResource)),
-    ]),
-  ),
-  struct('Engine', 'engine', EngineDescriptionSchema, engine),
+  struct('Platform', 'platform', platform),
+  struct('Resources', 'resources', resources),
+  struct('Engine', 'engine', engine),
   struct(
     'TLSInfo',
     'tlsInfo',
-    NodeTLSInfoSchema,
     table(NodeTLSInfoSchema, [
       field('TrustRoot', 'trustRoot', bytesAsText),
       field('CertIssuerSubject', 'certIssuerSubject', bytes),
@@ -99,45 +84,22 @@ const description = table(NodeDescriptionSchema, [
 ]);
 
 const status = table(NodeStatusSchema, [
-  field(
-    'State',
-    'state',
-    words(
-      {
-        unknown: NodeState.UNKNOWN,
-        down: NodeState.DOWN,
-        ready: NodeState.READY,
-        disconnected: NodeState.DISCONNECTED,
-      },
-      (word) => `invalid State: "${word}"`,
-    ),
-  ),
+  field('State', 'state', enumeration(NodeState, 'State')),
   field('Message', 'message', text),
   field('Addr', 'addr', text),
 ]);
 
 const managerStatus = table(ManagerStatusSchema, [
   field('Leader', 'leader', flag),
-  field(
-    'Reachability',
-    'reachability',
-    words(
-      {
-        unknown: Reachability.UNKNOWN,
-        unreachable: Reachability.UNREACHABLE,
-        reachable: Reachability.REACHABLE,
-      },
-      (word) => `invalid Reachability: "${word}"`,
-    ),
-  ),
+  field('Reachability', 'reachability', enumeration(Reachability, 'Reachability')),
   field('Addr', 'addr', text),
 ]);
 
 export const node = table(NodeSchema, [
   always('ID', 'id', text),
   meta,
-  struct('Spec', 'spec', NodeSpecSchema, nodeSpecTable),
-  struct('Description', 'description', NodeDescriptionSchema, description),
-  struct('Status', 'status', NodeStatusSchema, status),
+  struct('Spec', 'spec', nodeSpecTable),
+  struct('Description', 'description', description),
+  struct('Status', 'status', status),
   optional('ManagerStatus', 'managerStatus', managerStatus),
 ]);

@@ -12,11 +12,7 @@ export const secretSpec = table(SecretSpecSchema, [
   optional('Templating', 'templating', driver),
 ]);
 
-export const secret = table(SecretSchema, [
-  always('ID', 'id', text),
-  meta,
-  struct('Spec', 'spec', SecretSpecSchema, secretSpec),
-]);
+export const secret = table(SecretSchema, [always('ID', 'id', text), meta, struct('Spec', 'spec', secretSpec)]);
 
 export const configSpec = table(ConfigSpecSchema, [
   annotations,
@@ -24,8 +20,4 @@ export const configSpec = table(ConfigSpecSchema, [
   optional('Templating', 'templating', driver),
 ]);
 
-export const config = table(ConfigSchema, [
-  always('ID', 'id', text),
-  meta,
-  struct('Spec', 'spec', ConfigSpecSchema, configSpec),
-]);
+export const config = table(ConfigSchema, [always('ID', 'id', text), meta, struct('Spec', 'spec', configSpec)]);

@@ -2,7 +2,6 @@
 
 import { create } from '@bufbuild/protobuf';
 import type * as api from '../../base/engine-api/index.ts';
-import { SkeinError } from '../../base/index.ts';
 import { ServiceSchema } from '../../base/swarmkit/gen/objects_pb.js';
 import {
   GlobalJobSchema,
@@ -11,7 +10,6 @@ import {
   ReplicatedServiceSchema,
   type ServiceSpec,
   ServiceSpecSchema,
-  TaskSpecSchema,
 } from '../../base/swarmkit/gen/specs_pb.js';
 import {
   UpdateConfig_FailureAction as FailureAction,
@@ -21,14 +19,14 @@ import {
   UpdateConfig_UpdateOrder as UpdateOrder,
   UpdateStatus_UpdateState as UpdateState,
   UpdateStatusSchema,
-  VersionSchema,
 } from '../../base/swarmkit/gen/types_pb.js';
+import { invalid } from '../errors.ts';
 import { isObject, type JsonObject, member, typeError } from '../json.ts';
 import { always, type Field, field, type Member, optional, readOnly, struct, table, unlessZero } from './codec.ts';
 import { annotations, meta, version } from './common.ts';
 import { endpoint, endpointSpec } from './endpoint.ts';
 import { networkAttachmentConfig, taskTemplate } from './task-spec.ts';
-import { duration, float, formatTime, list, text, time, uint64, words } from './values.ts';
+import { duration, float, formatTime, list, text, time, uint64, words, wordsOf } from './values.ts';
 
 const updateConfig = table(UpdateConfigSchema, [
   always('Parallelism', 'parallelism', uint64),
@@ -36,10 +34,7 @@ const updateConfig = table(UpdateConfigSchema, [
   field(
     'FailureAction',
     'failureAction',
-    words(
-      { pause: FailureAction.PAUSE, continue: FailureAction.CONTINUE, rollback: FailureAction.ROLLBACK },
-      (word) => `unrecognized update failure action ${word}`,
-    ),
+    words(wordsOf(FailureAction), (word) => `unrecognized update failure action ${word}`),
   ),
   unlessZero('Monitor', 'monitor', duration),
   always('MaxFailureRatio', 'maxFailureRatio', float),
@@ -80,7 +75,7 @@ function encodeMode(mode: ServiceSpec['mode']): api.ServiceMode {
 function decodeMode(given: JsonObject, path: string): ServiceSpec['mode'] {
   const kinds = ['Replicated', 'Global', 'ReplicatedJob', 'GlobalJob'] as const;
   const [kind, second] = kinds.filter((each) => member(given, each) !== undefined);
-  if (second !== undefined) throw new SkeinError('InvalidArgument', 'must specify only one service mode');
+  if (second !== undefined) throw invalid('must specify only one service mode');
   const value = kind === undefined ? {} : member(given, kind);
   if (!isObject(value)) throw typeError(value, `${path}.${kind}`, `swarm.${kind}`);
   switch (kind) {
@@ -119,7 +114,7 @@ const oldNetworks: Field<ServiceSpec, Member<'TaskTemplate', Pick<api.TaskSpec, 
 export const serviceSpec = table(ServiceSpecSchema, [
   annotations,
   {
-    ...struct('TaskTemplate', 'task', TaskSpecSchema, taskTemplate),
+    ...struct('TaskTemplate', 'task', taskTemplate),
     decode: (spec: ServiceSpec, json: JsonObject, path: string) => {
       spec.task = taskTemplate.decode(member(json, 'TaskTemplate') ?? {}, `${path}.TaskTemplate`);
     },
@@ -131,21 +126,13 @@ export const serviceSpec = table(ServiceSpecSchema, [
   optional('EndpointSpec', 'endpoint', endpointSpec),
 ]);
 
+const { unknown: _noWord, ...updateStates } = wordsOf(UpdateState);
+
 const updateStatus = table(UpdateStatusSchema, [
   field(
     'State',
     'state',
-    words<UpdateState>(
-      {
-        updating: UpdateState.UPDATING,
-        paused: UpdateState.PAUSED,
-        completed: UpdateState.COMPLETED,
-        rollback_started: UpdateState.ROLLBACK_STARTED,
-        rollback_paused: UpdateState.ROLLBACK_PAUSED,
-        rollback_completed: UpdateState.ROLLBACK_COMPLETED,
-      },
-      (word) => `invalid UpdateState: "${word}"`,
-    ),
+    words(updateStates, (word) => `invalid UpdateState: "${word}"`),
   ),
   optional('StartedAt', 'startedAt', time),
   optional('CompletedAt', 'completedAt', time),
@@ -153,7 +140,7 @@ const updateStatus = table(UpdateStatusSchema, [
 ]);
 
 const jobStatus = table(JobStatusSchema, [
-  struct('JobIteration', 'jobIteration', VersionSchema, version),
+  struct('JobIteration', 'jobIteration', version),
   {
     ...readOnly('LastExecution', ({ lastExecution }: JobStatus) => formatTime(lastExecution)),
     decode: optional('LastExecution', 'lastExecution', time).decode,
@@ -164,7 +151,7 @@ const jobStatus = table(JobStatusSchema, [
 export const service = table(ServiceSchema, [
   always('ID', 'id', text),
   meta,
-  struct('Spec', 'spec', ServiceSpecSchema, serviceSpec),
+  struct('Spec', 'spec', serviceSpec),
   optional('PreviousSpec', 'previousSpec', serviceSpec),
   endpoint,
   optional('UpdateStatus', 'updateStatus', updateStatus),

@@ -11,29 +11,24 @@ import {
   RestartPolicySchema,
   SpreadOverSchema,
 } from '../../base/swarmkit/gen/types_pb.js';
+import { invalid } from '../errors.ts';
 import { isObject, member } from '../json.ts';
 import { always, type Field, field, type JsonOf, type Member, optional, readOnly, table } from './codec.ts';
-import { driver, genericResource, platform } from './common.ts';
+import { driver, platform, resources } from './common.ts';
 import { containerSpec } from './container.ts';
 import { duration, int64, list, map, strings, text, uint64, wide, words } from './values.ts';
 
 /** dockerd's error when the runtime and the given specs do not match (convert.ErrMismatchedRuntime). */
 const mismatchedRuntime = 'mismatched Runtime and *Spec fields';
 
-const reservations = table(ResourcesSchema, [
-  field('NanoCPUs', 'nanoCpus', int64),
-  field('MemoryBytes', 'memoryBytes', int64),
-  field('GenericResources', 'generic', list(genericResource)),
-]);
-
 const limits = table(ResourcesSchema, [
   field('NanoCPUs', 'nanoCpus', int64),
   field('MemoryBytes', 'memoryBytes', int64),
 ]);
 
-const resources = table(ResourceRequirementsSchema, [
+const requirements = table(ResourceRequirementsSchema, [
   optional('Limits', 'limits', limits),
-  optional('Reservations', 'reservations', reservations),
+  optional('Reservations', 'reservations', resources),
   optional('SwapBytes', 'swapBytes', int64),
   optional('MemorySwappiness', 'memorySwappiness', int64),
 ]);
@@ -41,19 +36,19 @@ const resources = table(ResourceRequirementsSchema, [
 /** Resources, including Limits.Pids, which swarmkit keeps in the container spec. */
 const resourcesWithPids: Field<
   TaskSpec,
-  Member<'Resources', JsonOf<typeof resources> & { Limits?: { Pids?: api.Int64 } }>
+  Member<'Resources', JsonOf<typeof requirements> & { Limits?: { Pids?: api.Int64 } }>
 > = {
   encode: (spec, json) => {
-    if (spec.resources !== undefined) json.Resources = resources.encode(spec.resources);
+    if (spec.resources !== undefined) json.Resources = requirements.encode(spec.resources);
     const pids = containerOf(spec)?.pidsLimit ?? 0n;
     if (pids !== 0n) json.Resources = { ...json.Resources, Limits: { ...json.Resources?.Limits, Pids: wide(pids) } };
   },
   decode: (spec, json, path) => {
     const found = member(json, 'Resources');
     if (found === undefined) return;
-    spec.resources = resources.decode(found, `${path}.Resources`);
+    spec.resources = requirements.decode(found, `${path}.Resources`);
     if (spec.resources.swapBytes !== undefined && (spec.resources.limits?.memoryBytes ?? 0n) === 0n) {
-      throw new SkeinError('InvalidArgument', 'memory swap provided, but no memory-limit was set');
+      throw invalid('memory swap provided, but no memory-limit was set');
     }
     const given = isObject(found) ? member(found, 'Limits') : undefined;
     const pids = isObject(given) ? member(given, 'Pids') : undefined;
@@ -118,9 +113,9 @@ const runtime: Field<
   decode: (spec, json, path) => {
     const kind = text.decode(member(json, 'Runtime') ?? '', `${path}.Runtime`);
     if (kind === 'plugin') throw new SkeinError('Unimplemented', 'Skein does not run plugins as services.');
-    if (kind !== '' && kind !== 'container') throw new SkeinError('InvalidArgument', 'unsupported runtime');
+    if (kind !== '' && kind !== 'container') throw invalid('unsupported runtime');
     const container = member(json, 'ContainerSpec');
-    if (container === undefined) throw new SkeinError('InvalidArgument', mismatchedRuntime);
+    if (container === undefined) throw invalid(mismatchedRuntime);
     spec.runtime = { case: 'container', value: containerSpec.decode(container, `${path}.ContainerSpec`) };
   },
 };

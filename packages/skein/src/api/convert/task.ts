@@ -1,6 +1,5 @@
 /** swarmkit's Task → Docker's (moby daemon/cluster/convert/task.go). */
 import { TaskSchema } from '../../base/swarmkit/gen/objects_pb.js';
-import { TaskSpecSchema } from '../../base/swarmkit/gen/specs_pb.js';
 import {
   ContainerStatusSchema,
   PortStatusSchema,
@@ -14,25 +13,10 @@ import { annotations, genericResource, meta, version } from './common.ts';
 import { portConfig } from './endpoint.ts';
 import { networkAttachment } from './network.ts';
 import { taskSpec } from './task-spec.ts';
-import { formatTime, int32, list, text, uint64, words } from './values.ts';
+import { formatTime, int32, list, text, uint64, words, wordsOf } from './values.ts';
 
 /** Docker's words for the task states. */
-export const taskStates: Readonly<Record<string, TaskState>> = {
-  new: TaskState.NEW,
-  pending: TaskState.PENDING,
-  assigned: TaskState.ASSIGNED,
-  accepted: TaskState.ACCEPTED,
-  preparing: TaskState.PREPARING,
-  ready: TaskState.READY,
-  starting: TaskState.STARTING,
-  running: TaskState.RUNNING,
-  complete: TaskState.COMPLETE,
-  shutdown: TaskState.SHUTDOWN,
-  failed: TaskState.FAILED,
-  rejected: TaskState.REJECTED,
-  remove: TaskState.REMOVE,
-  orphaned: TaskState.ORPHANED,
-};
+export const taskStates = wordsOf(TaskState);
 const state = words(taskStates, (word) => `Invalid filter: 'desired-state=${word}'`);
 
 const containerStatus = table(ContainerStatusSchema, [
@@ -47,23 +31,18 @@ const status = table(TaskStatusSchema, [
   field('Message', 'message', text),
   field('Err', 'err', text),
   optional('ContainerStatus', 'container', containerStatus),
-  struct(
-    'PortStatus',
-    'portStatus',
-    PortStatusSchema,
-    table(PortStatusSchema, [field('Ports', 'ports', list(portConfig))]),
-  ),
+  struct('PortStatus', 'portStatus', table(PortStatusSchema, [field('Ports', 'ports', list(portConfig))])),
 ]);
 
 export const task = table(TaskSchema, [
   always('ID', 'id', text),
   meta,
   annotations,
-  struct('Spec', 'spec', TaskSpecSchema, taskSpec),
+  struct('Spec', 'spec', taskSpec),
   field('ServiceID', 'serviceId', text),
   field('Slot', 'slot', uint64),
   field('NodeID', 'nodeId', text),
-  struct('Status', 'status', TaskStatusSchema, status),
+  struct('Status', 'status', status),
   field('DesiredState', 'desiredState', state),
   field('NetworksAttachments', 'networks', list(networkAttachment)),
   field('GenericResources', 'assignedGenericResources', list(genericResource)),

@@ -2,7 +2,7 @@
 import { create } from '@bufbuild/protobuf';
 import { type Duration, DurationSchema, type Timestamp, TimestampSchema } from '@bufbuild/protobuf/wkt';
 import type { Int64 } from '../../base/engine-api/index.ts';
-import { SkeinError } from '../../base/index.ts';
+import { invalid } from '../errors.ts';
 import { isObject, typeError } from '../json.ts';
 
 /** Converts between `T` and JSON of the type `J`. `path` names the value in errors: `ServiceSpec.TaskTemplate.ForceUpdate`. */
@@ -99,7 +99,7 @@ export const time: Value<Timestamp, string> = {
   decode: (json, path) => {
     const match = /^(.*:\d{2})(?:\.(\d{1,9}))?(Z|[-+]\d{2}:\d{2})$/.exec(text.decode(json, path));
     const milliseconds = match === null ? Number.NaN : Date.parse(`${match[1]}${match[3]}`);
-    if (Number.isNaN(milliseconds)) throw new SkeinError('InvalidArgument', `parsing time "${json}" as RFC 3339`);
+    if (Number.isNaN(milliseconds)) throw invalid(`parsing time "${json}" as RFC 3339`);
     return create(TimestampSchema, {
       seconds: BigInt(milliseconds / 1000),
       nanos: Number((match?.[2] ?? '').padEnd(9, '0')),
@@ -122,7 +122,7 @@ export const bytes: Value<Uint8Array, string> = {
     const encoded = text.decode(json, path);
     const decoded = Buffer.from(encoded, 'base64');
     if (withoutPadding(decoded.toString('base64')) !== withoutPadding(encoded.replace(/[\r\n]/g, ''))) {
-      throw new SkeinError('InvalidArgument', 'illegal base64 data at input byte 0');
+      throw invalid('illegal base64 data at input byte 0');
     }
     return new Uint8Array(decoded);
   },
@@ -177,12 +177,23 @@ export function words<E extends number>(
     decode: (json, path) => {
       const word = text.decode(json, path);
       const value = word === '' ? (0 as E) : table[word.toLowerCase()];
-      if (value === undefined) throw new SkeinError('InvalidArgument', complaint(word));
+      if (value === undefined) throw invalid(complaint(word));
       return value;
     },
     isZero: (value) => !byNumber.has(value),
   };
 }
+
+/** @returns the members of one of swarmkit's enums by their names in lower case. */
+export function wordsOf<Enum extends object>(members: Enum): Record<string, Extract<Enum[keyof Enum], number>> {
+  // An enum also maps each number back to its name.
+  const named = Object.entries(members).filter(([, value]) => typeof value === 'number');
+  return Object.fromEntries(named.map(([name, value]) => [name.toLowerCase(), value]));
+}
+
+/** An enum whose words are those of swarmkit. @param kind names it in the error for an unknown word. */
+export const enumeration = <Enum extends object>(members: Enum, kind: string) =>
+  words(wordsOf(members), (word) => `invalid ${kind}: "${word}"`);
 
 function fail(json: unknown, path: string, goType: string): never {
   throw typeError(json, path, goType);

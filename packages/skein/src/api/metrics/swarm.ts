@@ -1,5 +1,6 @@
 /** Metrics of the swarm, under swarmkit's names (manager/metrics/collector.go, node/node.go). */
 import { NodeStatus_State, TaskState } from '../../base/swarmkit/gen/types_pb.js';
+import { wordsOf } from '../convert/values.ts';
 import type { Engine } from '../types.ts';
 import { gauge, gaugeBy, type Metric } from './exposition.ts';
 
@@ -49,15 +50,9 @@ export function swarmMetrics({ swarm }: Engine): Metric[] {
 }
 
 /** @returns the number of objects in each state, by its name in lower case. */
-function countStates(
-  names: Readonly<Record<string, string | number>>,
-  states: readonly number[],
-): Record<string, number> {
-  const counts = new Map<number, number>();
-  for (const state of states) counts.set(state, (counts.get(state) ?? 0) + 1);
+function countStates(names: object, states: readonly number[]): Record<string, number> {
+  const groups = Map.groupBy(states, (state) => state);
   return Object.fromEntries(
-    Object.entries(names).flatMap(([name, state]) =>
-      typeof state === 'number' ? [[name.toLowerCase(), counts.get(state) ?? 0]] : [],
-    ),
+    Object.entries(wordsOf(names)).map(([name, state]) => [name, groups.get(state)?.length ?? 0]),
   );
 }

@@ -1,17 +1,12 @@
-/** /skein/networks/…: adds subnets to an existing network and changes its labels, which Docker cannot do. */
-import * as z from 'zod';
 import { ipamConfigToSpec } from '../convert/network.ts';
+import { ipamConfigs } from '../convert/node-network.ts';
 import { invalid } from '../errors.ts';
 import { pathParameter } from '../parameters.ts';
 import { json, post } from '../reply.ts';
-import { decodeBody, goMap, goString, goStrings, goStruct } from '../schema.ts';
+import { decodeBody, goMap, goStrings, goStruct } from '../schema.ts';
 import type { Engine, Route } from '../types.ts';
 
-export const growBody = goStruct({
-  Config: z
-    .array(goStruct({ Subnet: goString, IPRange: goString, Gateway: goString, AuxiliaryAddresses: goMap }))
-    .default(() => []),
-});
+export const growBody = goStruct({ Config: ipamConfigs });
 
 export const labelsBody = goStruct({ Add: goMap, Remove: goStrings });
 

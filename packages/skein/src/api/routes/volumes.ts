@@ -14,8 +14,8 @@ import type { Call, Engine, Reply, Route } from '../types.ts';
 const createBody = goStruct({
   Name: goString,
   Driver: goString,
-  DriverOpts: goMap.nullish().transform((options) => options ?? {}),
-  Labels: goMap.nullish().transform((labels) => labels ?? {}),
+  DriverOpts: goMap,
+  Labels: goMap,
   ClusterVolumeSpec: z.unknown().optional(),
 });
 
