@@ -10,11 +10,9 @@ export { claimSocket } from './socket.ts';
 export type {
   Diagnosis,
   EngineOptions,
-  EngineServer,
   EngineSettings,
   HostFacts,
   LabControls,
-  ProductVersion,
   TcpListener,
 } from './types.ts';
 export { predefinedId } from './views/network.ts';

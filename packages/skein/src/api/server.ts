@@ -245,7 +245,7 @@ class Dispatcher {
   ): Promise<void> {
     switch (reply.kind) {
       case 'json':
-        sendWhole(response, reply.status, 'application/json', `${jsonText(reply.value)}\n`, reply.headers);
+        sendWhole(response, reply.status, 'application/json', `${jsonText(reply.value)}\n`);
         return;
       case 'text':
         sendWhole(response, reply.status, 'text/plain; charset=utf-8', reply.text, reply.headers);

@@ -172,12 +172,7 @@ export type RawSession = (connection: Duplex, signal: AbortSignal) => Promise<vo
 
 /** `Answer` is the type of its JSON. */
 export type Reply<Answer = unknown> =
-  | {
-      readonly kind: 'json';
-      readonly status: number;
-      readonly value: Answer;
-      readonly headers?: Record<string, string>;
-    }
+  | { readonly kind: 'json'; readonly status: number; readonly value: Answer }
   /** The leader's answer. */
   | { readonly kind: 'forwarded'; readonly response: IncomingMessage }
   | { readonly kind: 'text'; readonly status: number; readonly text: string; readonly headers?: Record<string, string> }

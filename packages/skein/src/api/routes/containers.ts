@@ -29,7 +29,7 @@ import { joinSession } from './session.ts';
 const defaultPsArguments = '-ef';
 /** A start may have a body such as `{}` or `null`, as with dockerd. */
 const emptyBodyBytes = 7;
-const waitConditions: readonly string[] = ['not-running', 'next-exit', 'removed'] satisfies WaitCondition[];
+const waitConditions: readonly WaitCondition[] = ['not-running', 'next-exit', 'removed'];
 
 export function containerRoutes(engine: Engine): Route[] {
   const { runtime, standalone } = engine;
@@ -257,8 +257,9 @@ export function terminalSize(call: Call): { rows: number; columns: number } {
 
 /** The headers are sent at once to tell the client that the wait has begun. */
 function wait({ runtime, standalone }: Engine, id: string, call: Call): Reply<never> {
-  const condition = call.query.get('condition') || 'not-running';
-  if (!isWaitCondition(condition)) throw invalid(`invalid condition: "${condition}"`);
+  const word = call.query.get('condition') || 'not-running';
+  const condition = waitConditions.find((each) => each === word);
+  if (condition === undefined) throw invalid(`invalid condition: "${word}"`);
   return stream('application/json', async (response, signal) => {
     const { exitCode, error } = await runtime.wait(id, condition, signal);
     await standalone.released(id);
@@ -266,10 +267,6 @@ function wait({ runtime, standalone }: Engine, id: string, call: Call): Reply<ne
     const exit: api.ContainerExit = { StatusCode: exitCode, Error: error === '' ? undefined : { Message: error } };
     response.write(`${jsonText(exit)}\n`);
   });
-}
-
-function isWaitCondition(word: string): word is WaitCondition {
-  return waitConditions.includes(word);
 }
 
 async function attach({ runtime }: Engine, id: string, call: Call): Promise<Reply> {

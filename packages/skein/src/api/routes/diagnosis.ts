@@ -3,6 +3,7 @@ import * as z from 'zod';
 import { builtInFeaturePlugins, SkeinError } from '../../base/index.ts';
 import { selectChecks } from '../../observe/doctor/index.ts';
 import { get, json, post } from '../reply.ts';
+import { decodeOwnBody } from '../schema.ts';
 import type { Engine, Route } from '../types.ts';
 
 export const doctorRequest = z.object({
@@ -13,8 +14,7 @@ export const doctorRequest = z.object({
   Facts: z.boolean().default(false),
 });
 
-export function diagnosisRoutes(engine: Engine): Route[] {
-  const { diagnosis } = engine;
+export function diagnosisRoutes({ diagnosis, tracer }: Engine): Route[] {
   return [
     get('/skein/gossip', () => {
       const report = diagnosis.gossip();
@@ -24,11 +24,10 @@ export function diagnosisRoutes(engine: Engine): Route[] {
     get('/skein/features', () => json(builtInFeaturePlugins.map(({ name }) => name))),
     get('/skein/facts', async () => json(await diagnosis.facts())),
     post('/skein/doctor', async (call) => {
-      const parsed = doctorRequest.safeParse((await call.json()) ?? {});
-      if (!parsed.success) throw new SkeinError('InvalidArgument', z.prettifyError(parsed.error));
-      const { Only, Skip, Facts } = parsed.data;
+      const { Only, Skip, Facts } = decodeOwnBody(doctorRequest, (await call.json()) ?? {});
       const { report, snapshots } = await diagnosis.examine(selectChecks(Only, Skip), call.signal);
       return json({ ...report, ...(Facts && { snapshots }) });
     }),
+    post('/skein/trace', async (call) => json(await tracer.trace(await call.json(), call.signal))),
   ];
 }

@@ -128,10 +128,12 @@ async function readImage({ runtime }: Engine, call: Call): Promise<Reply<api.Ima
   }
 }
 
+/** Appends the parameter `tag`, if there is one. */
+const withTag = (name: string, { query }: Call): string => (query.get('tag') ? `${name}:${query.get('tag')}` : name);
+
 async function pushImage(runtime: Engine['runtime'], name: string, call: Call): Promise<Reply> {
   const platform = platformParameter(call);
-  const tag = call.query.get('tag') ?? '';
-  const reference = tag === '' ? name : `${name}:${tag}`;
+  const reference = withTag(name, call);
   if (platform !== '') await runtime.images.requirePlatform(reference, platform);
   const auth = registryAuth(call);
   return await progress(runtime.images.push(reference, { signal: call.signal, ...(auth && { auth }) }));
@@ -148,7 +150,7 @@ async function commit({ runtime }: Engine, call: Call): Promise<Reply<api.PostAn
     author: text('author'),
     message: text('comment'),
     pause: flagParameter(call, 'pause', true),
-    reference: text('tag') === '' ? text('repo') : `${text('repo')}:${text('tag')}`,
+    reference: withTag(text('repo'), call),
   });
   return json({ Id }, 201);
 }
@@ -201,11 +203,9 @@ async function writeImage(engine: Engine, call: Call): Promise<Reply> {
   const [name, action] = splitAction(call);
   switch (action) {
     case 'tag': {
-      const repository = call.query.get('repo') ?? '';
-      const tag = call.query.get('tag') ?? '';
       // `migrated` is Skein's own.
       const options = { isMigrated: flagParameter(call, 'migrated') };
-      await runtime.images.tag(name, tag === '' ? repository : `${repository}:${tag}`, options);
+      await runtime.images.tag(name, withTag(call.query.get('repo') ?? '', call), options);
       return empty(201);
     }
     case 'push':
@@ -276,12 +276,11 @@ async function importImage({ runtime }: Engine, call: Call): Promise<Reply> {
       'Skein does not support importing from a URL: download the archive, then run docker import FILE.',
     );
   const repository = call.query.get('repo') ?? '';
-  const tag = call.query.get('tag') ?? '';
   const id = await runtime.images.import(call.body(), {
     changes: call.query.getAll('changes'),
     message: call.query.get('message') ?? '',
     platform: platformParameter(call),
-    ...(repository === '' ? {} : { reference: tag === '' ? repository : `${repository}:${tag}` }),
+    ...(repository === '' ? {} : { reference: withTag(repository, call) }),
   });
   return stream('application/json', async (response) => {
     response.write(jsonLine({ status: id }));
@@ -291,7 +290,19 @@ async function importImage({ runtime }: Engine, call: Call): Promise<Reply> {
 /** Streams progress as JSON lines. An error before the first line has an HTTP status, a later one is a line itself. */
 export async function progress(source: AsyncIterable<unknown>): Promise<Reply> {
   const iterator = source[Symbol.asyncIterator]();
-  return progressLines(iterator, await iterator.next());
+  const first = await iterator.next();
+  return stream('application/json', async (response, signal) => {
+    try {
+      for (let step = first; step.done !== true; step = await iterator.next()) {
+        if (!(await write(response, jsonLine(step.value), signal))) break;
+      }
+    } catch (error) {
+      if (signal.aborted) return;
+      await write(response, jsonLine(errorLine(error)), signal);
+    } finally {
+      await iterator.return?.();
+    }
+  });
 }
 
 /** Answers when the work is done, because some clients leave once they have the status. An error is the last line. */
@@ -308,22 +319,6 @@ async function progressAtEnd(source: AsyncIterable<unknown>): Promise<Reply> {
 function errorLine(error: unknown): object {
   const message = errorText(error);
   return { errorDetail: { message }, error: message };
-}
-
-/** Streams progress as JSON lines, and any error as the last one. @param first what was already read. */
-function progressLines<T>(iterator: AsyncIterator<T>, first: IteratorResult<T>): Reply {
-  return stream('application/json', async (response, signal) => {
-    try {
-      for (let step = first; step.done !== true; step = await iterator.next()) {
-        if (!(await write(response, jsonLine(step.value), signal))) break;
-      }
-    } catch (error) {
-      if (signal.aborted) return;
-      await write(response, jsonLine(errorLine(error)), signal);
-    } finally {
-      await iterator.return?.();
-    }
-  });
 }
 
 const registryAuth = (call: Call): RegistryAuth | undefined => decodeRegistryAuth(call.headers['x-registry-auth']);

@@ -17,7 +17,6 @@ import { serviceRoutes } from './services.ts';
 import { swarmRoutes } from './swarm.ts';
 import { systemRoutes } from './system.ts';
 import { taskRoutes } from './tasks.ts';
-import { traceRoutes } from './trace.ts';
 import { trafficRoutes } from './traffic.ts';
 import { unsupportedRoutes } from './unsupported.ts';
 import { volumeRoutes } from './volumes.ts';
@@ -40,7 +39,6 @@ export function allRoutes(engine: Engine): Route[] {
     ...buildRoutes(engine),
     ...volumeRoutes(engine),
     ...diagnosisRoutes(engine),
-    ...traceRoutes(engine),
     ...trafficRoutes(engine),
     ...policyRoutes(engine),
     ...labRoutes(engine),

@@ -1,6 +1,6 @@
 /** Logs of containers, services and tasks, with frames, timestamps and details. */
 
-import type { Service, Task } from '../../base/swarmkit/gen/objects_pb.js';
+import type { Task } from '../../base/swarmkit/gen/objects_pb.js';
 import type { LogEntry, LogOptions } from '../../runtime/container/types.ts';
 import type { ClusterLogs } from '../../swarm/manager/types.ts';
 import { invalid } from '../errors.ts';
@@ -10,21 +10,10 @@ import { frame, outputFailure, outputType, write } from '../streams.ts';
 import type { Call, Engine, Reply, Route, StreamWriter } from '../types.ts';
 
 interface LogQuery {
-  readonly stdout: boolean;
-  readonly stderr: boolean;
-  readonly follow: boolean;
+  /** Selects the lines. */
+  readonly options: LogOptions & { readonly signal: AbortSignal };
   readonly timestamps: boolean;
   readonly details: boolean;
-  readonly since?: bigint;
-  readonly until?: bigint;
-  readonly tail?: number;
-}
-
-interface LogLine {
-  readonly stream: 'stdout' | 'stderr';
-  readonly timestamp: string;
-  readonly data: Uint8Array;
-  readonly attributes: Readonly<Record<string, string>>;
 }
 
 export function logRoutes(engine: Engine): Route[] {
@@ -34,28 +23,18 @@ export function logRoutes(engine: Engine): Route[] {
       const id = engine.runtime.find(pathParameter(call, 'id'));
       const { Config } = await engine.runtime.inspect(id);
       // Opened before the answer begins, so that errors have an HTTP status.
-      const entries = engine.runtime.logs(id, readOptions(call, query));
-      return lines(call, query, Config.Tty, containerLines(entries));
+      const entries = engine.runtime.logs(id, query.options);
+      return lines(call, query, Config.Tty, entries);
     }),
     get('/services/:id/logs', (call) => {
       const query = logQuery(call);
-      const service = engine.swarm.control().findService(pathParameter(call, 'id'));
-      return lines(
-        call,
-        query,
-        hasTty(service.spec?.task),
-        clusterLines(engine.swarm.logs(), { serviceIds: [service.id], taskIds: [] }, readOptions(call, query)),
-      );
+      const { id, spec } = engine.swarm.control().findService(pathParameter(call, 'id'));
+      return lines(call, query, hasTty(spec?.task), clusterLines(engine.swarm.logs(), { serviceIds: [id] }, query));
     }),
     get('/tasks/:id/logs', (call) => {
       const query = logQuery(call);
-      const task = engine.swarm.control().findTask(pathParameter(call, 'id'));
-      return lines(
-        call,
-        query,
-        hasTty(task.spec),
-        clusterLines(engine.swarm.logs(), { serviceIds: [], taskIds: [task.id] }, readOptions(call, query)),
-      );
+      const { id, spec } = engine.swarm.control().findTask(pathParameter(call, 'id'));
+      return lines(call, query, hasTty(spec), clusterLines(engine.swarm.logs(), { taskIds: [id] }, query));
     }),
   ];
 }
@@ -67,40 +46,27 @@ function logQuery(call: Call): LogQuery {
   const since = timeParameter(call, 'since');
   const until = timeParameter(call, 'until');
   const tail = call.query.get('tail') ?? '';
-  return {
+  const options = {
     stdout,
     stderr,
     follow: flagParameter(call, 'follow'),
-    timestamps: flagParameter(call, 'timestamps'),
-    details: flagParameter(call, 'details'),
+    signal: call.signal,
     ...(since === undefined ? {} : { since }),
     ...(until === undefined ? {} : { until }),
     // `all` and anything that is not a number mean all lines.
     ...(/^\d+$/.test(tail) ? { tail: Number(tail) } : {}),
   };
+  return { options, timestamps: flagParameter(call, 'timestamps'), details: flagParameter(call, 'details') };
 }
 
-const hasTty = (spec: Task['spec'] | NonNullable<Service['spec']>['task']): boolean =>
-  spec?.runtime.case === 'container' && spec.runtime.value.tty;
-
-/** The part of the query that selects lines, not their format. */
-function readOptions({ signal }: Call, query: LogQuery): LogOptions & { readonly signal: AbortSignal } {
-  const { timestamps: _shown, details: _more, ...options } = query;
-  return { ...options, signal };
-}
-
-async function* containerLines(entries: AsyncIterable<LogEntry>): AsyncIterable<LogLine> {
-  for await (const { stream, timestamp, line, attributes = {} } of entries) {
-    yield { stream, timestamp, data: line, attributes };
-  }
-}
+const hasTty = (spec: Task['spec']): boolean => spec?.runtime.case === 'container' && spec.runtime.value.tty;
 
 async function* clusterLines(
   logs: ClusterLogs,
-  ids: { serviceIds: string[]; taskIds: string[] },
-  { until: _never, ...options }: ReturnType<typeof readOptions>,
-): AsyncIterable<LogLine> {
-  for await (const message of logs.subscribe({ ...ids, ...options })) {
+  ids: { serviceIds: string[] } | { taskIds: string[] },
+  { options: { until: _never, ...options } }: LogQuery,
+): AsyncIterable<LogEntry> {
+  for await (const message of logs.subscribe({ serviceIds: [], taskIds: [], ...ids, ...options })) {
     // The CLI identifies a line's task by these three attributes (moby daemon/cluster/services.go: ServiceLogs).
     const attributes = {
       ...message.attributes,
@@ -108,16 +74,16 @@ async function* clusterLines(
       'com.docker.swarm.service.id': message.serviceId,
       'com.docker.swarm.task.id': message.taskId,
     };
-    yield { stream: message.stream, timestamp: message.timestamp, data: message.data, attributes };
+    yield { stream: message.stream, timestamp: message.timestamp, line: message.data, attributes };
   }
 }
 
-function lines(call: Call, query: LogQuery, tty: boolean, shown: AsyncIterable<LogLine>): Reply<never> {
+function lines(call: Call, query: LogQuery, tty: boolean, shown: AsyncIterable<LogEntry>): Reply<never> {
   const writeLines: StreamWriter = async (response, signal) => {
     try {
-      for await (const line of shown) {
-        const text = Buffer.concat([Buffer.from(prefix(line, query)), line.data]);
-        if (!(await write(response, tty ? text : frame(line.stream, text), signal))) return;
+      for await (const entry of shown) {
+        const text = Buffer.concat([Buffer.from(prefix(entry, query)), entry.line]);
+        if (!(await write(response, tty ? text : frame(entry.stream, text), signal))) return;
       }
     } catch (error) {
       if (!signal.aborted) throw error;
@@ -128,7 +94,7 @@ function lines(call: Call, query: LogQuery, tty: boolean, shown: AsyncIterable<L
 }
 
 /** The timestamp and details, each followed by a space (moby httputils/logstream). */
-function prefix({ timestamp, attributes }: LogLine, query: LogQuery): string {
+function prefix({ timestamp, attributes = {} }: LogEntry, query: LogQuery): string {
   const time = query.timestamps ? `${fixedTime(timestamp)} ` : '';
   return query.details ? `${time}${detailsText(attributes)} ` : time;
 }

@@ -57,7 +57,7 @@ export function networkRoutes(engine: Engine): Route[] {
     const [hasId, isNamed] = await Promise.all([nameMatcher(filters, 'id'), nameMatcher(filters, 'name')]);
     return json(
       networkViews(engine)
-        .filter((view) => hasId(view.id) && isNamed(view.name) && networkMatches(view, filters))
+        .filter((view) => hasId(view.Id) && isNamed(view.Name) && networkMatches(view, filters))
         .map(networkSummary),
     );
   };
@@ -81,7 +81,7 @@ const connectBody = goStruct({ Container: goString, EndpointConfig: endpointSett
 /** Passes on a name that is unknown here: it may be a swarm network that only the managers know. */
 function networkTarget(engine: Engine, term: string): string {
   try {
-    return findNetwork(engine, term).id;
+    return findNetwork(engine, term).Id;
   } catch (error) {
     if (error instanceof SkeinError && error.code === 'NotFound') return term;
     throw error;
@@ -96,7 +96,7 @@ export function checkEndpoint(
 ): void {
   const wanted = [ipv4Address, ipv6Address].filter((address) => address !== '');
   if (aliases.length + wanted.length === 0) return;
-  const view = networkViews(engine).find(({ id, name }) => id === term || name === term);
+  const view = networkViews(engine).find(({ Id, Name }) => Id === term || Name === term);
   if (view?.predefined && aliases.length > 0)
     throw invalid('invalid endpoint settings:\nnetwork-scoped aliases are only supported for user-defined networks');
   const outside = view && wanted.find((address) => isOutside(view, address));
@@ -106,7 +106,7 @@ export function checkEndpoint(
 /** @returns the ID of a network for its beginning, and a name or anything unknown as it is. */
 export function completeNetworkId(engine: Engine, term: string): string {
   // The runtime resolves IDs as `docker network ls` prints them.
-  if (!/^[0-9a-f]{1,11}$/.test(term) || networkViews(engine).some(({ name }) => name === term)) return term;
+  if (!/^[0-9a-f]{1,11}$/.test(term) || networkViews(engine).some(({ Name }) => Name === term)) return term;
   return networkTarget(engine, term);
 }
 
@@ -145,7 +145,7 @@ async function disconnect(engine: Engine, call: Call): Promise<Reply> {
   const isOn = engine.standalone
     .networking(id)
     ?.endpoints.some(({ networkName, networkId }) => [networkName, networkId].includes(term));
-  await engine.standalone.disconnect(id, isOn ? networkTarget(engine, term) : findNetwork(engine, term).id);
+  await engine.standalone.disconnect(id, isOn ? networkTarget(engine, term) : findNetwork(engine, term).Id);
   return empty(200);
 }
 
@@ -157,13 +157,13 @@ async function prune(engine: Engine, call: Call): Promise<Reply<api.Pruned>> {
   const failures: string[] = [];
   await engine.standalone.released();
   for (const view of networkViews(engine)) {
-    const isOurs = !view.predefined && !view.configOnly && view.id !== engine.networking.gatewayNetwork()?.id;
-    if (!isOurs || view.inUse || view.ingress || !isPrunable(filters, view.labels, Date.parse(view.created), until))
+    const isOurs = !view.predefined && !view.ConfigOnly && view.Id !== engine.networking.gatewayNetwork()?.id;
+    if (!isOurs || view.inUse || view.Ingress || !isPrunable(filters, view.Labels, Date.parse(view.Created), until))
       continue;
-    if (view.scope === 'swarm' && !engine.swarm.status().controlAvailable) continue;
-    const failed = await pruneOne(engine.logger, view.name, async () => {
-      await removeNetwork(engine, view.id).catch((error: unknown) => removeAtLeader(engine, call, view.id, error));
-      deleted.push(view.name);
+    if (view.Scope === 'swarm' && !engine.swarm.status().controlAvailable) continue;
+    const failed = await pruneOne(engine.logger, view.Name, async () => {
+      await removeNetwork(engine, view.Id).catch((error: unknown) => removeAtLeader(engine, call, view.Id, error));
+      deleted.push(view.Name);
     });
     failures.push(...failed);
   }
@@ -187,9 +187,9 @@ async function removeAtLeader(engine: Engine, call: Call, id: string, error: unk
 function networkMatches(view: NetworkView, filters: Filters): boolean {
   const dangling = booleanFilter(filters, 'dangling');
   return (
-    matches(filters, 'driver', (value) => view.driver === value) &&
-    matches(filters, 'scope', (value) => view.scope === value) &&
-    matchesLabels(filters, view.labels) &&
+    matches(filters, 'driver', (value) => view.Driver === value) &&
+    matches(filters, 'scope', (value) => view.Scope === value) &&
+    matchesLabels(filters, view.Labels) &&
     matches(filters, 'type', (value) => typeMatches(view, value)) &&
     (dangling === undefined || dangling === !(view.inUse || view.predefined))
   );
@@ -211,18 +211,18 @@ function inspect(engine: Engine, call: Call): Reply<api.Network> {
     ...networkDetails(view),
     Status: call.apiVersion >= api52 ? networkStatus(engine, view) : undefined,
     ...encryptionDetails(engine, view),
-    ...(verbose && view.scope === 'swarm' && networkServices(engine, view.id)),
+    ...(verbose && view.Scope === 'swarm' && networkServices(engine, view.Id)),
   });
 }
 
 /** Finds a network by ID, then name, then ID prefix, as dockerd's getNetwork does. */
 function findNetwork(engine: Engine, term: string, scope = ''): NetworkView {
-  const views = networkViews(engine).filter((view) => scope === '' || view.scope === scope);
-  const byId = views.find((view) => view.id === term);
+  const views = networkViews(engine).filter((view) => scope === '' || view.Scope === scope);
+  const byId = views.find((view) => view.Id === term);
   if (byId !== undefined) return byId;
-  const byName = views.filter((view) => view.name === term);
+  const byName = views.filter((view) => view.Name === term);
   if (byName.length > 1) throw invalid(`network ${term} is ambiguous (${byName.length} matches found on name)`);
-  const byPrefix = byName.length === 1 ? byName : views.filter((view) => view.id.startsWith(term));
+  const byPrefix = byName.length === 1 ? byName : views.filter((view) => view.Id.startsWith(term));
   if (byPrefix.length > 1)
     throw invalid(`network ${term} is ambiguous (${byPrefix.length} matches found on ID prefix)`);
   const found = byPrefix[0];
@@ -240,7 +240,7 @@ async function createNetwork(engine: Engine, call: Call): Promise<Reply<Created>
   }
   // Another manager has compared the name with the networks of its own host, which count.
   const isManager = engine.swarm.status().controlAvailable;
-  const isTaken = ({ name, scope }: NetworkView): boolean => name === body.Name && (isManager || scope === 'local');
+  const isTaken = ({ Name, Scope }: NetworkView): boolean => Name === body.Name && (isManager || Scope === 'local');
   if (!call.isForwarded && networkViews(engine).some(isTaken)) {
     throw new SkeinError('Conflict', `network with name ${body.Name} already exists`);
   }
@@ -315,26 +315,26 @@ async function removeNetwork(engine: Engine, term: string, scope = ''): Promise<
   await engine.standalone.released();
   const view = findNetwork(engine, term, scope);
   if (view.predefined) {
-    throw new SkeinError('PermissionDenied', `${view.name} is a pre-defined network and cannot be removed`);
+    throw new SkeinError('PermissionDenied', `${view.Name} is a pre-defined network and cannot be removed`);
   }
   const { nodeNetworks, containerNetwork } = engine;
-  if (nodeNetworks.configs.list().some(({ id }) => id === view.id)) {
-    if (nodeNetworks.list().some(({ configFrom }) => configFrom === view.name))
-      throw new SkeinError('PermissionDenied', `configuration network "${view.name}" is in use`);
-    nodeNetworks.configs.remove(view.id);
+  if (nodeNetworks.configs.list().some(({ id }) => id === view.Id)) {
+    if (nodeNetworks.list().some(({ configFrom }) => configFrom === view.Name))
+      throw new SkeinError('PermissionDenied', `configuration network "${view.Name}" is in use`);
+    nodeNetworks.configs.remove(view.Id);
     return empty(204);
   }
-  const own = nodeNetworks.list().find(({ id, isOfSwarm }) => id === view.id && !isOfSwarm);
+  const own = nodeNetworks.list().find(({ id, isOfSwarm }) => id === view.Id && !isOfSwarm);
   if (own !== undefined) {
     const text = `error while removing network: network ${own.name} id ${own.id} has active endpoints`;
     if (containerNetwork.nodeEndpoints(own.id).length > 0) throw new SkeinError('PermissionDenied', text);
     nodeNetworks.remove(own);
     return empty(204);
   }
-  if (view.id === engine.networking.gatewayNetwork()?.id) {
+  if (view.Id === engine.networking.gatewayNetwork()?.id) {
     await engine.networking.removeGateway();
     return empty(204);
   }
-  engine.swarm.control().removeNetwork(view.id);
+  engine.swarm.control().removeNetwork(view.Id);
   return empty(204);
 }

@@ -59,19 +59,15 @@ export function secretRoutes(engine: Engine): Route[] {
   return [...routesOf(engine, secrets), ...routesOf(engine, configs)];
 }
 
-async function specOf<O extends Secret | Config, S extends SecretSpec | ConfigSpec>(
-  { request, spec, specName }: Kind<O, S>,
-  call: Call,
-): Promise<S> {
-  const body = await call.json();
-  rejectUnsupportedFields(request, body);
-  return spec.decode(body, specName);
-}
-
 function routesOf<O extends Secret | Config, S extends SecretSpec | ConfigSpec>(
   { swarm }: Engine,
   kind: Kind<O, S>,
 ): Route[] {
+  const specOf = async (call: Call): Promise<S> => {
+    const body = await call.json();
+    rejectUnsupportedFields(kind.request, body);
+    return kind.spec.decode(body, kind.specName);
+  };
   return [
     get(kind.path, (call) => {
       const filters = parseFilters(call.query.get('filters'), ['id', 'label', 'name', 'names']);
@@ -79,12 +75,12 @@ function routesOf<O extends Secret | Config, S extends SecretSpec | ConfigSpec>(
       return json(all.filter((each) => objectMatches(each, filters)).map((each) => kind.object.encode(each)));
     }),
     post(`${kind.path}/create`, async (call) => {
-      const spec = await specOf(kind, call);
+      const spec = await specOf(call);
       return json({ ID: kind.create(swarm.control(), spec).id }, 201);
     }),
     get(`${kind.path}/:id`, (call) => json(kind.object.encode(kind.find(swarm.control(), pathParameter(call, 'id'))))),
     post(`${kind.path}/:id/update`, async (call) => {
-      const spec = await specOf(kind, call);
+      const spec = await specOf(call);
       const version = versionParameter(call);
       const control = swarm.control();
       kind.update(control, kind.find(control, pathParameter(call, 'id')).id, version, spec);

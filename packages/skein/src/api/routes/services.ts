@@ -85,13 +85,10 @@ function serviceMatches({ id, spec }: Service, filters: Filters): boolean {
   );
 }
 
-async function updateService(
-  { swarm, ...engine }: Engine,
-  call: Call,
-): Promise<Reply<api.PostAnswer<'/services/:id/update'>>> {
+async function updateService(engine: Engine, call: Call): Promise<Reply<api.PostAnswer<'/services/:id/update'>>> {
   const body = await call.json();
   const version = versionParameter(call);
-  const control = swarm.control();
+  const control = engine.swarm.control();
   const current = control.findService(pathParameter(call, 'id'));
   const rollback = call.query.get('rollback') ?? '';
   if (rollback !== '' && rollback !== 'previous') {
@@ -99,7 +96,7 @@ async function updateService(
   }
   rejectUnsupportedFields('service create', body);
   const spec = serviceSpec.decode(body, 'ServiceSpec');
-  prepare({ swarm, ...engine }, control, spec, call, registryAuth(call) || inheritedAuth(call, current));
+  prepare(engine, control, spec, call, registryAuth(call) || inheritedAuth(call, current));
   const warnings = rollback === 'previous' ? [] : await engine.imagePins.pin(spec, current);
   control.updateService(current.id, version, spec, { rollback: rollback === 'previous' ? 'previous' : 'none' });
   return json({ Warnings: warnings.length > 0 ? warnings : null });
@@ -151,7 +148,7 @@ function resolveNetwork(engine: Engine, control: Control, target: string): strin
     return control.findNetwork(target).id;
   } catch (error) {
     if (!(error instanceof SkeinError) || error.code !== 'NotFound') throw error;
-    if (networkViews(engine).some(({ id, name, scope }) => scope === 'local' && [id, name].includes(target))) {
+    if (networkViews(engine).some(({ Id, Name, Scope }) => Scope === 'local' && [Id, Name].includes(target))) {
       throw new SkeinError(
         'PermissionDenied',
         `The network ${target} cannot be used with services. Only networks scoped to the swarm can be used, such as those created with the overlay driver.`,

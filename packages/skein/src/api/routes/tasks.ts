@@ -5,14 +5,13 @@ import { NodeStatus_State } from '../../base/swarmkit/gen/types_pb.js';
 import type { Filters } from '../../runtime/container/types.ts';
 import { isOutdated } from '../../swarm/manager/tasks.ts';
 import type { Control } from '../../swarm/manager/types.ts';
+import type { ReadTransaction } from '../../swarm/store/types.ts';
 import { task, taskStates } from '../convert/task.ts';
 import { unclassified } from '../errors.ts';
 import { booleanFilter, matches, matchesLabels, parseFilters } from '../filters.ts';
 import { pathParameter } from '../parameters.ts';
 import { get, json } from '../reply.ts';
 import type { Engine, Route } from '../types.ts';
-
-type ReadTransaction = Parameters<Parameters<Control['store']['view']>[0]>[0];
 
 const taskFilters = ['name', 'id', 'label', 'service', 'node', 'desired-state', 'runtime', '_up-to-date'];
 

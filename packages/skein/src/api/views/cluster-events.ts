@@ -3,7 +3,7 @@
  * generateClusterEvent).
  */
 import { type EngineEvent, everyTick } from '../../base/index.ts';
-import type { Network, Node, Service } from '../../base/swarmkit/gen/objects_pb.js';
+import type { Service } from '../../base/swarmkit/gen/objects_pb.js';
 import { NodeSpec_Availability as Availability } from '../../base/swarmkit/gen/specs_pb.js';
 import {
   NodeRole,
@@ -12,19 +12,10 @@ import {
   UpdateStatus_UpdateState as UpdateState,
 } from '../../base/swarmkit/gen/types_pb.js';
 import type { Control } from '../../swarm/manager/types.ts';
+import type { StoreEvent, TableName, Tables } from '../../swarm/store/types.ts';
 import type { Engine } from '../types.ts';
 
 type Attributes = Record<string, string>;
-
-/** A change in the manager's store. */
-export type StoreEvent = Parameters<Parameters<Control['store']['watchSettled']>[0]>[0][number];
-
-/** A change in one table. */
-interface Change<O> {
-  readonly action: StoreEvent['action'];
-  readonly object: O;
-  readonly previous: O | undefined;
-}
 
 /** How often the engine checks whether this node is a manager. */
 const followIntervalMs = 500;
@@ -79,46 +70,45 @@ export function clusterEvent(event: StoreEvent): Omit<EngineEvent, 'timeNano'> |
 function attributesOf(event: StoreEvent): Attributes | undefined {
   switch (event.table) {
     case 'node':
-      return nodeAttributes(event as unknown as Change<Node>);
+      return nodeAttributes(event as StoreEvent<'node'>);
     case 'service':
-      return serviceAttributes(event as unknown as Change<Service>);
+      return serviceAttributes(event as StoreEvent<'service'>);
     case 'network':
     case 'secret':
     case 'config':
-      return { name: (event as unknown as Change<Network>).object.spec?.annotations?.name ?? '' };
+      return { name: (event as StoreEvent<'network'>).object.spec?.annotations?.name ?? '' };
     default:
       return undefined;
   }
 }
 
-function nodeAttributes({ action, object, previous }: Change<Node>): Attributes {
-  const attributes: Attributes = { name: object.spec?.annotations?.name || (object.description?.hostname ?? '') };
-  if (action === 'update' && previous !== undefined) {
-    change(attributes, 'availability', previous, object, (node: Node) =>
-      Availability[node.spec?.availability ?? Availability.ACTIVE].toLowerCase(),
-    );
-    change(attributes, 'role', previous, object, (node: Node) => NodeRole[node.role].toLowerCase());
-    change(attributes, 'state', previous, object, (node: Node) =>
-      NodeState[node.status?.state ?? NodeState.UNKNOWN].toLowerCase(),
-    );
-    if (object.managerStatus !== undefined && previous.managerStatus !== undefined) {
-      change(attributes, 'leader', previous, object, (node: Node) => String(node.managerStatus?.leader ?? false));
-      change(attributes, 'reachability', previous, object, (node: Node) =>
-        Reachability[node.managerStatus?.reachability ?? Reachability.UNKNOWN].toLowerCase(),
-      );
-    }
-  }
-  return attributes;
+function nodeAttributes(event: StoreEvent<'node'>): Attributes {
+  const { object, previous } = event;
+  return {
+    name: object.spec?.annotations?.name || (object.description?.hostname ?? ''),
+    ...change(event, 'availability', ({ spec }) =>
+      Availability[spec?.availability ?? Availability.ACTIVE].toLowerCase(),
+    ),
+    ...change(event, 'role', ({ role }) => NodeRole[role].toLowerCase()),
+    ...change(event, 'state', ({ status }) => NodeState[status?.state ?? NodeState.UNKNOWN].toLowerCase()),
+    ...(previous?.managerStatus && {
+      ...change(event, 'leader', ({ managerStatus }) => managerStatus && String(managerStatus.leader)),
+      ...change(
+        event,
+        'reachability',
+        ({ managerStatus }) => managerStatus && Reachability[managerStatus.reachability].toLowerCase(),
+      ),
+    }),
+  };
 }
 
-function serviceAttributes({ action, object, previous }: Change<Service>): Attributes {
-  const attributes: Attributes = { name: object.spec?.annotations?.name ?? '' };
-  if (action === 'update' && previous !== undefined) {
-    change(attributes, 'image', previous, object, imageOf);
-    change(attributes, 'replicas', previous, object, replicasOf);
-    change(attributes, 'updatestate', previous, object, updateStateOf);
-  }
-  return attributes;
+function serviceAttributes(event: StoreEvent<'service'>): Attributes {
+  return {
+    name: event.object.spec?.annotations?.name ?? '',
+    ...change(event, 'image', imageOf),
+    ...change(event, 'replicas', replicasOf),
+    ...change(event, 'updatestate', updateStateOf),
+  };
 }
 
 const imageOf = ({ spec }: Service): string | undefined =>
@@ -128,17 +118,14 @@ const replicasOf = ({ spec }: Service): string | undefined =>
 const updateStateOf = ({ updateStatus }: Service): string | undefined =>
   updateStatus && UpdateState[updateStatus.state].toLowerCase();
 
-/** Adds `name.old` and `name.new` when the value has changed. */
-function change<T>(
-  attributes: Attributes,
+/** @returns `name.old` and `name.new` if an update has changed the value. */
+function change<T extends TableName>(
+  { action, object, previous }: StoreEvent<T>,
   name: string,
-  previous: T,
-  object: T,
-  read: (object: T) => string | undefined,
-): void {
-  const before = read(previous);
-  const after = read(object);
-  if (before === after || after === undefined) return;
-  if (before !== undefined) attributes[`${name}.old`] = before;
-  attributes[`${name}.new`] = after;
+  read: (object: Tables[T]) => string | undefined,
+): Attributes {
+  if (action !== 'update' || previous === undefined) return {};
+  const [before, after] = [read(previous), read(object)];
+  if (before === after || after === undefined) return {};
+  return { ...(before !== undefined && { [`${name}.old`]: before }), [`${name}.new`]: after };
 }

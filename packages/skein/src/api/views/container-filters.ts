@@ -1,5 +1,4 @@
-/** Selects the containers that GET /containers/json lists. */
-import { SkeinError } from '../../base/index.ts';
+import { loadExisting } from '../../base/index.ts';
 import type { ContainerInspect, Filters } from '../../runtime/container/types.ts';
 import { invalid, unclassified } from '../errors.ts';
 import { booleanFilter, matches, matchesLabels, nameMatcher } from '../filters.ts';
@@ -115,18 +114,9 @@ function portsMatch(
 }
 
 /** A reference to an image that does not exist matches no container. */
-async function imageIds(engine: Engine, references: readonly string[]): Promise<ReadonlySet<string>> {
-  const ids = await Promise.all(
-    references.map(async (reference) => {
-      try {
-        return [(await engine.runtime.images.inspect(reference)).Id];
-      } catch (error) {
-        if (error instanceof SkeinError && error.code === 'NotFound') return [];
-        throw error;
-      }
-    }),
-  );
-  return new Set(ids.flat());
+async function imageIds({ runtime }: Engine, references: readonly string[]): Promise<ReadonlySet<string>> {
+  const images = await loadExisting(references, (reference) => runtime.images.inspect(reference));
+  return new Set(images.map(({ Id }) => Id));
 }
 
 function containerMatches(

@@ -276,18 +276,13 @@ function endpointSettings(
   const [address = '', prefix = '0'] = endpoint.address.split('/');
   const shortId = attached?.containerId.slice(0, shortIdLength) ?? '';
   return {
+    ...unplaced(endpoint.network.id),
     IPAMConfig: ipamConfig(address, endpoint.ipv6Address?.split('/')[0]),
-    Links: null,
     Aliases: apiVersion < plainAliasesSince ? [...new Set([...endpoint.aliases, shortId])] : [...endpoint.aliases],
     MacAddress: endpoint.mac,
-    DriverOpts: null,
-    GwPriority: 0,
-    NetworkID: endpoint.network.id,
     EndpointID: endpoint.id,
-    Gateway: '',
     IPAddress: address,
     IPPrefixLen: Number(prefix),
-    IPv6Gateway: '',
     ...globalIpv6(endpoint.ipv6Address),
     DNSNames: [...new Set([attached?.containerName ?? '', ...endpoint.aliases, shortId])].filter((name) => name !== ''),
   };

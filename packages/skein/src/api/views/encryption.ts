@@ -23,15 +23,15 @@ interface Encryption {
 /** @returns undefined for a network that is not encrypted. */
 function encryptionOf(
   { tunnels, keySince }: EncryptionReport,
-  { driver, options }: NetworkView,
+  { Driver, Options }: NetworkView,
 ): Encryption | undefined {
-  if (driver !== 'overlay') return undefined;
+  if (Driver !== 'overlay') return undefined;
   if (tunnels !== undefined) {
     const times = tunnels.flatMap((tunnel) => tunnel.keySince?.getTime() ?? []);
     const oldest = times.length > 0 ? new Date(Math.min(...times)) : undefined;
     return { protocol: 'WireGuard', cipher: 'ChaCha20-Poly1305', keySince: oldest };
   }
-  return asksForEncryption(driver, options) ? { protocol: 'ESP', cipher: 'AES-128-GCM', keySince } : undefined;
+  return asksForEncryption(Driver, Options ?? null) ? { protocol: 'ESP', cipher: 'AES-128-GCM', keySince } : undefined;
 }
 
 /** @returns a member of Skein's own for an encrypted network, and nothing for others. */
@@ -49,7 +49,7 @@ export function encryptionOptions(engine: Engine): string[] {
     const encryption = encryptionOf(report, view);
     if (encryption === undefined) return [];
     const { protocol, cipher, keySince } = encryption;
-    return `name=network ${view.name}: ${protocol} with ${cipher}; ${keySince ? `key in use for ${ageOf(keySince)}` : 'no key yet'}`;
+    return `name=network ${view.Name}: ${protocol} with ${cipher}; ${keySince ? `key in use for ${ageOf(keySince)}` : 'no key yet'}`;
   });
 }
 

@@ -8,10 +8,10 @@ import type { NetworkView } from './network.ts';
 const largestCount = 2n ** 64n - 1n;
 
 export function networkStatus(engine: Engine, view: NetworkView): api.Network['Status'] {
-  const endpoints = Object.values(view.containers);
+  const endpoints = Object.values(view.Containers ?? {});
   const assigned = [
     ...endpoints.flatMap(({ IPv4Address, IPv6Address }) => [IPv4Address ?? '', IPv6Address ?? '']),
-    ...(view.fromStore ? assignedInSwarm(engine, view.id) : []),
+    ...(view.fromStore ? assignedInSwarm(engine, view.Id) : []),
   ];
   const subnets = poolsOf(view).flatMap((pool) => {
     const subnet = parseSubnet(pool.Subnet ?? '');
@@ -29,7 +29,7 @@ export function isOutside(view: NetworkView, text: string): boolean {
   return ofFamily.length > 0 && !ofFamily.some((subnet) => contains(subnet, address));
 }
 
-const poolsOf = ({ ipam }: NetworkView) => ipam.Config ?? [];
+const poolsOf = ({ IPAM }: NetworkView) => IPAM?.Config ?? [];
 
 function assignedInSwarm({ swarm }: Engine, networkId: string): string[] {
   return swarm.control().store.view((transaction) => [

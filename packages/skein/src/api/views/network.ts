@@ -13,24 +13,13 @@ import type { Engine } from '../types.ts';
 
 type Texts = Readonly<Record<string, string>>;
 
-/** A network of the swarm or of this host. */
-export interface NetworkView {
-  readonly id: string;
-  readonly name: string;
-  readonly created: string;
-  readonly scope: 'swarm' | 'local';
-  readonly driver: string;
-  readonly ipv6: boolean;
-  readonly ipam: NonNullable<api.Network['IPAM']>;
-  readonly internal: boolean;
-  readonly attachable: boolean;
-  readonly ingress: boolean;
-  readonly options: Texts | null;
-  readonly labels: Texts;
-  /** The endpoints on this host, by container ID. */
-  readonly containers: Record<string, api.NetworkMember>;
-  /** The other hosts on an overlay network that this host has joined. */
-  readonly peers?: api.Network['Peers'];
+/** A network of the swarm or of this host. `Containers` has the endpoints on this host, and `Peers` the other hosts. */
+export interface NetworkView extends Readonly<api.Network> {
+  readonly Id: string;
+  readonly Name: string;
+  readonly Created: string;
+  readonly Scope: 'swarm' | 'local';
+  readonly Labels: Texts;
   /** One of Docker's built-in networks, which cannot be created or removed. */
   readonly predefined: boolean;
   /** Whether a container of this node or a service uses it. */
@@ -39,58 +28,40 @@ export interface NetworkView {
    * Whether it comes from the manager's store. dockerd lists such a network without containers, and empty maps as null.
    */
   readonly fromStore: boolean;
-  /** Name of the config-only network that it was created from; '' = none. */
-  readonly configFrom: string;
-  /** It only holds settings for other networks. */
-  readonly configOnly: boolean;
 }
 
-/** Values of most networks. */
+/** Values of most networks, in the order of dockerd's answer. */
 const defaults = {
-  scope: 'local',
-  driver: 'bridge',
-  ipv6: false,
-  ipam: { Driver: 'default', Options: null, Config: [] },
-  internal: false,
-  attachable: false,
-  ingress: false,
-  options: {},
-  labels: {},
-  containers: {},
+  Name: '',
+  Id: '',
+  Created: '',
+  Scope: 'local',
+  Driver: 'bridge',
+  EnableIPv4: true,
+  EnableIPv6: false,
+  IPAM: { Driver: 'default', Options: null, Config: [] },
+  Internal: false,
+  Attachable: false,
+  Ingress: false,
+  ConfigFrom: { Network: '' },
+  ConfigOnly: false,
+  Containers: {},
+  Options: {},
+  Labels: {},
   predefined: false,
   fromStore: false,
-  configFrom: '',
-  configOnly: false,
 } satisfies Partial<NetworkView>;
 
 /** @returns the answer of GET /networks/{id}. */
-export function networkDetails(network: NetworkView): api.Network {
-  return {
-    Name: network.name,
-    Id: network.id,
-    Created: network.created,
-    Scope: network.scope,
-    Driver: network.driver,
-    EnableIPv4: true,
-    EnableIPv6: network.ipv6,
-    IPAM: network.ipam,
-    Internal: network.internal,
-    Attachable: network.attachable,
-    Ingress: network.ingress,
-    ConfigFrom: { Network: network.configFrom },
-    ConfigOnly: network.configOnly,
-    Containers: network.containers,
-    Options: network.options,
-    Labels: network.labels,
-    Peers: network.peers,
-  };
+export function networkDetails({ predefined: _p, inUse: _i, fromStore: _f, ...network }: NetworkView): api.Network {
+  return network;
 }
 
 /** @returns an element of GET /networks. */
 export function networkSummary(network: NetworkView): api.Network {
   const { Peers: _peers, ...members } = networkDetails(network);
   return network.fromStore
-    ? { ...members, Containers: null, Labels: emptyAsNull(network.labels) }
+    ? { ...members, Containers: null, Labels: emptyAsNull(network.Labels) }
     : { ...members, Containers: {} };
 }
 
@@ -107,7 +78,7 @@ export function networkViews(engine: Engine): NetworkView[] {
     // This host keeps a removed overlay until its last container has stopped. A manager does not list it.
     ...(isManager ? storedNetworks(engine, overlays) : [...overlays.values()].map(overlayView)),
     // The default bridge is created with its first container, but always listed.
-    ...(own.some(({ name }) => name === 'bridge') ? [] : [predefinedView(engine, 'bridge', 'bridge')]),
+    ...(own.some(({ Name }) => Name === 'bridge') ? [] : [predefinedView(engine, 'bridge', 'bridge')]),
     ...own,
     ...engine.nodeNetworks.configs.list().map(configView),
     predefinedView(engine, 'none', 'null'),
@@ -131,7 +102,7 @@ function storedNetworks(engine: Engine, overlays: ReadonlyMap<string, LocalNetwo
       .filter((network) => !isPredefined(network))
       .map((network) => ({
         ...storedView(network, overlays.get(network.id), used.has(network.id)),
-        ...(!isOverlay(network) && { containers: nodeContainers(engine, network.id) }),
+        ...(!isOverlay(network) && { Containers: nodeContainers(engine, network.id) }),
       }));
   });
 }
@@ -154,13 +125,13 @@ function storedView(network: Network, local: LocalNetwork | undefined, usedBySer
   return {
     ...defaults,
     ...(local && endpointsAndPeers(local)),
-    id,
-    name: spec?.annotations?.name ?? '',
-    created: formatTime(meta?.createdAt),
-    scope: 'swarm',
-    driver: driverState?.name || spec?.driverConfig?.name || '',
-    ipv6: spec?.ipv6Enabled ?? false,
-    ipam: {
+    Id: id,
+    Name: spec?.annotations?.name ?? '',
+    Created: formatTime(meta?.createdAt),
+    Scope: 'swarm',
+    Driver: driverState?.name || spec?.driverConfig?.name || '',
+    EnableIPv6: spec?.ipv6Enabled ?? false,
+    IPAM: {
       Driver: ipam?.driver?.name ?? '',
       Options: emptyAsNull(ipam?.driver?.options ?? {}),
       Config:
@@ -173,14 +144,14 @@ function storedView(network: Network, local: LocalNetwork | undefined, usedBySer
           }),
         ) ?? null,
     },
-    internal: spec?.internal ?? false,
-    attachable: spec?.attachable ?? false,
-    ingress: spec?.ingress ?? false,
-    options: emptyAsNull({ ...spec?.driverConfig?.options, ...withoutDefaultMtu(driverState?.options ?? {}) }),
-    labels: spec?.annotations?.labels ?? {},
+    Internal: spec?.internal ?? false,
+    Attachable: spec?.attachable ?? false,
+    Ingress: spec?.ingress ?? false,
+    Options: emptyAsNull({ ...spec?.driverConfig?.options, ...withoutDefaultMtu(driverState?.options ?? {}) }),
+    Labels: spec?.annotations?.labels ?? {},
     inUse: usedByService || (local?.endpoints.length ?? 0) > 0,
     fromStore: true,
-    configFrom: spec?.configFrom.case === 'network' ? spec.configFrom.value : '',
+    ConfigFrom: { Network: spec?.configFrom.case === 'network' ? spec.configFrom.value : '' },
   };
 }
 
@@ -192,26 +163,26 @@ function overlayView(local: LocalNetwork): NetworkView {
   return {
     ...defaults,
     ...endpointsAndPeers(local),
-    id: network.id,
-    name: network.name,
-    created: created.toISOString(),
-    scope: 'swarm',
-    driver: 'overlay',
-    ipv6: ipv6.length > 0,
-    ipam: ipamOf([...network.subnets, ...ipv6]),
-    internal: network.internal,
-    attachable: network.attachable,
-    ingress: network.ingress,
-    options: {
+    Id: network.id,
+    Name: network.name,
+    Created: created.toISOString(),
+    Scope: 'swarm',
+    Driver: 'overlay',
+    EnableIPv6: ipv6.length > 0,
+    IPAM: ipamOf([...network.subnets, ...ipv6]),
+    Internal: network.internal,
+    Attachable: network.attachable,
+    Ingress: network.ingress,
+    Options: {
       ...withoutDefaultMtu(network.options),
       'com.docker.network.driver.overlay.vxlanid_list': network.subnets.map(({ vni }) => vni).join(','),
     },
-    labels: network.labels,
+    Labels: network.labels,
     inUse: local.endpoints.length > 0,
   };
 }
 
-function endpointsAndPeers(local: LocalNetwork): Pick<NetworkView, 'containers' | 'peers'> {
+function endpointsAndPeers(local: LocalNetwork): Pick<NetworkView, 'Containers' | 'Peers'> {
   const { endpoints, loadBalancer, network, peers } = local;
   const containers = endpoints.map(({ containerId, containerName, endpoint }) =>
     containerEntry(containerId, containerName, endpoint),
@@ -219,8 +190,8 @@ function endpointsAndPeers(local: LocalNetwork): Pick<NetworkView, 'containers' 
   // Docker lists the endpoint of the node's load balancer among the containers.
   if (loadBalancer) containers.push(containerEntry(`lb-${network.name}`, `${network.name}-endpoint`, loadBalancer));
   return {
-    containers: Object.fromEntries(containers),
-    peers: peers.map(({ name, address }) => ({ Name: name, IP: address })),
+    Containers: Object.fromEntries(containers),
+    Peers: peers.map(({ name, address }) => ({ Name: name, IP: address })),
   };
 }
 
@@ -228,25 +199,25 @@ function nodeNetworkView(engine: Engine, network: NodeNetwork): NetworkView {
   const endpoints = engine.containerNetwork.nodeEndpoints(network.id);
   return {
     ...defaults,
-    ...(network.isOfSwarm && { scope: 'swarm' }),
-    id: network.id,
-    name: network.name,
-    created: network.created,
-    driver: network.driver,
-    ipv6: network.ipv6 !== undefined,
-    ipam: ipamOf(network.ipv6 ? [network, network.ipv6] : [network]),
-    internal: network.internal,
-    attachable: network.attachable,
-    options: network.options,
-    labels: network.labels,
-    containers: nodeContainers(engine, network.id),
+    ...(network.isOfSwarm && { Scope: 'swarm' }),
+    Id: network.id,
+    Name: network.name,
+    Created: network.created,
+    Driver: network.driver,
+    EnableIPv6: network.ipv6 !== undefined,
+    IPAM: ipamOf(network.ipv6 ? [network, network.ipv6] : [network]),
+    Internal: network.internal,
+    Attachable: network.attachable,
+    Options: network.options,
+    Labels: network.labels,
+    Containers: nodeContainers(engine, network.id),
     predefined: network.name === 'bridge',
     inUse: endpoints.length > 0,
-    configFrom: network.configFrom ?? '',
+    ConfigFrom: { Network: network.configFrom ?? '' },
   };
 }
 
-function nodeContainers({ containerNetwork }: Engine, networkId: string): NetworkView['containers'] {
+function nodeContainers({ containerNetwork }: Engine, networkId: string): NetworkView['Containers'] {
   const endpoints = containerNetwork.nodeEndpoints(networkId);
   return Object.fromEntries(
     endpoints.map(({ containerId, name, endpoint }) => containerEntry(containerId, name, endpoint)),
@@ -256,8 +227,16 @@ function nodeContainers({ containerNetwork }: Engine, networkId: string): Networ
 /** As in Docker, its driver is `null`. */
 function configView({ id, name, created, labels, options, ipv6, ...ipv4 }: ConfigNetwork): NetworkView {
   const given = [ipv4, ...(ipv6 ? [ipv6] : [])].filter(({ subnet, gateway, ipRange }) => subnet || gateway || ipRange);
-  const common = { ...defaults, id, name, created, labels, options, driver: 'null', configOnly: true };
-  return { ...common, ipv6: ipv6 !== undefined, ipam: ipamOf(given), inUse: false };
+  const named = { Id: id, Name: name, Created: created, Labels: labels, Options: options };
+  return {
+    ...defaults,
+    ...named,
+    Driver: 'null',
+    ConfigOnly: true,
+    EnableIPv6: !!ipv6,
+    IPAM: ipamOf(given),
+    inUse: false,
+  };
 }
 
 const shortIdLength = 12;
@@ -265,14 +244,14 @@ const shortIdLength = 12;
 function gatewayView(gateway: GatewayNetwork): NetworkView {
   return {
     ...defaults,
-    id: gateway.id,
-    name: gateway.name,
-    created: gateway.created.toISOString(),
-    ipv6: gateway.ipv6 !== undefined,
-    ipam: ipamOf(gateway.ipv6 ? [gateway, gateway.ipv6] : [gateway]),
-    options: gateway.options,
-    labels: gateway.labels,
-    containers: Object.fromEntries(
+    Id: gateway.id,
+    Name: gateway.name,
+    Created: gateway.created.toISOString(),
+    EnableIPv6: gateway.ipv6 !== undefined,
+    IPAM: ipamOf(gateway.ipv6 ? [gateway, gateway.ipv6] : [gateway]),
+    Options: gateway.options,
+    Labels: gateway.labels,
+    Containers: Object.fromEntries(
       gateway.endpoints.map(({ containerId, endpoint }) =>
         containerEntry(containerId, `gateway_${containerId.slice(0, shortIdLength)}`, endpoint),
       ),
@@ -281,9 +260,9 @@ function gatewayView(gateway: GatewayNetwork): NetworkView {
   };
 }
 
-function predefinedView(engine: Engine, name: 'bridge' | 'host' | 'none', driver: string): NetworkView {
-  const created = engine.host.started.toISOString();
-  return { ...defaults, id: predefinedId(engine, name), name, created, driver, predefined: true, inUse: true };
+function predefinedView(engine: Engine, name: 'bridge' | 'host' | 'none', Driver: string): NetworkView {
+  const Created = engine.host.started.toISOString();
+  return { ...defaults, Id: predefinedId(engine, name), Name: name, Created, Driver, predefined: true, inUse: true };
 }
 
 /** @returns the ID of a predefined network: the same for the life of this engine. */
@@ -291,7 +270,7 @@ export function predefinedId({ host }: { readonly host: Pick<Engine['host'], 'id
   return createHash('sha256').update(`${host.id}/${name}`).digest('hex');
 }
 
-const ipamOf = (subnets: readonly Partial<NodeSubnet>[]): NetworkView['ipam'] => ({
+const ipamOf = (subnets: readonly Partial<NodeSubnet>[]): NetworkView['IPAM'] => ({
   Driver: 'default',
   Options: null,
   Config: subnets.map(
