@@ -1,11 +1,13 @@
 /**
- * Builds the daemon and the CLI into `packages/skein/dist` (one bundle with lazily loaded parts; koffi stays outside,
- * as it brings a native library), the page of `skein dashboard` beside them, and the two packages that stand alone into their `dist` as ESM with types. BPF
- * programs are compiled beside their source, where a run of the source tree finds them, and copied.
+ * Builds the daemon and the CLI into `packages/skein/dist` (one bundle with lazily loaded parts, and the client's commands
+ * once more as one file; koffi stays outside, as it brings a native library), the page of `skein dashboard` beside them, and
+ * the two packages that stand alone into their `dist` as ESM with types. BPF programs are compiled beside their source, where
+ * a run of the source tree finds them, and copied.
  */
 import { execFileSync } from 'node:child_process';
 import { copyFileSync, cpSync, existsSync, globSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { basename, join, resolve } from 'node:path';
+import type { BuildOptions } from 'esbuild';
 import { bundledLicences, licencesFile } from '../packaging/licences.ts';
 import { buildVersion, versionFile } from '../packaging/version.ts';
 import { compile, programs } from './bpf/compile.ts';
@@ -33,20 +35,16 @@ function requirePackages(): void {
 /** @returns the files that went into the bundle. */
 async function bundleSkein(): Promise<string[]> {
   const outdir = join(root, 'packages/skein/dist');
+  const main = 'packages/skein/src/main.ts';
   const version = buildVersion(root);
   rmSync(outdir, { recursive: true, force: true });
-  const { metafile } = await build({
-    metafile: true,
+  const common = {
     absWorkingDir: root,
-    entryPoints: [join(root, 'packages/skein/src/main.ts')],
-    outdir,
+    entryPoints: [main],
     bundle: true,
-    splitting: true,
     platform: 'node',
     target: 'node24',
-    format: 'esm',
     conditions: ['source'],
-    external: ['koffi'],
     sourcemap: true,
     // The engine keeps the text in memory, at two bytes a character if one comment has a character beyond ASCII.
     minifyWhitespace: true,
@@ -58,10 +56,38 @@ async function bundleSkein(): Promise<string[]> {
       'process.env.SKEIN_BUILD_COMMIT': JSON.stringify(version.gitCommit),
       'process.env.SKEIN_BUILD_TIME': JSON.stringify(version.buildTime),
     },
+  } satisfies BuildOptions;
+  const { metafile } = await build({
+    ...common,
+    metafile: true,
+    outdir,
+    entryNames: '[name]-[hash]',
+    splitting: true,
+    format: 'esm',
+    external: ['koffi'],
     // Some dependencies are CommonJS and call require for Node's own modules.
     banner: {
       js: "import { createRequire as skeinRequire } from 'node:module'; const require = skeinRequire(import.meta.url);",
     },
+  });
+  await build({
+    ...common,
+    outfile: join(outdir, 'client.cjs'),
+    format: 'cjs',
+    // packaging/entry.ts gives these commands to the whole bundle.
+    external: ['./daemon/*', './from-docker/*', './cli/commands/lab.ts', './commands/stack/index.ts'],
+    define: { ...common.define, 'import.meta.dirname': '__dirname' },
+  });
+  const [whole] = Object.entries(metafile.outputs).find(([, output]) => output.entryPoint === main) ?? [];
+  if (whole === undefined) throw new Error(`esbuild has made no file for ${main}`);
+  await build({
+    ...common,
+    entryPoints: ['packaging/entry.ts'],
+    outfile: join(outdir, 'main.js'),
+    format: 'esm',
+    bundle: false,
+    legalComments: 'none',
+    define: { wholeBundle: JSON.stringify(`./${basename(whole)}`) },
   });
   writeFileSync(join(root, versionFile), `${JSON.stringify(version)}\n`);
   for (const program of programs) copyFileSync(`${program}.o`, join(outdir, `${basename(program)}.o`));

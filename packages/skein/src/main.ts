@@ -50,14 +50,20 @@ const interrupt = (signal: InterruptingSignal): void => {
   process.off('SIGINT', interrupt).off('SIGTERM', interrupt);
   interrupted.abort(new Interruption(signal));
 };
-const [word = '', ...rest] = process.argv.slice(2);
-// Only the daemon and its keeper run these, so they have no help.
-if (word === 'keeper' && rest.length >= 2) await (await import('./daemon/keeper/run.ts')).runKeeper(rest);
-if (word === 'keeper-gossip' && rest.length >= 3)
-  await (await import('./daemon/keeper/gossip.ts')).runKeeperGossip(rest);
-if (word === 'keeper-rebind' && rest.length >= 4) (await import('./daemon/keeper/rebind.ts')).rebind(rest);
-// Only `skein migrate` runs this one.
-if (word === 'migrate-stand-in') await (await import('./from-docker/heartbeats.ts')).runHeartbeats();
-// The daemon and the lab handle their signals themselves.
-if (!['daemon', 'lab'].includes(word)) process.on('SIGINT', interrupt).on('SIGTERM', interrupt);
-process.exitCode = await run(process.argv.slice(2), streams, [daemon, lab, migrate]);
+
+async function main(): Promise<void> {
+  const [word = '', ...rest] = process.argv.slice(2);
+  // Only the daemon and its keeper run these, so they have no help.
+  if (word === 'keeper' && rest.length >= 2) await (await import('./daemon/keeper/run.ts')).runKeeper(rest);
+  if (word === 'keeper-gossip' && rest.length >= 3)
+    await (await import('./daemon/keeper/gossip.ts')).runKeeperGossip(rest);
+  if (word === 'keeper-rebind' && rest.length >= 4) (await import('./daemon/keeper/rebind.ts')).rebind(rest);
+  // Only `skein migrate` runs this one.
+  if (word === 'migrate-stand-in') await (await import('./from-docker/heartbeats.ts')).runHeartbeats();
+  // The daemon and the lab handle their signals themselves.
+  if (!['daemon', 'lab'].includes(word)) process.on('SIGINT', interrupt).on('SIGTERM', interrupt);
+  process.exitCode = await run(process.argv.slice(2), streams, [daemon, lab, migrate]);
+}
+
+/** The built entry point waits for this. The client's bundle is CommonJS, which cannot wait at its top level. */
+export const finished = main();

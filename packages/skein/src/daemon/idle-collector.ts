@@ -1,6 +1,8 @@
 /**
  * Returns memory to the kernel when the daemon is idle after a burst of work. V8 alone collects only when it needs space.
  */
+import { setFlagsFromString } from 'node:v8';
+import { runInNewContext } from 'node:vm';
 
 /** Interval of the check, in milliseconds. */
 const defaultIntervalMs = 10_000;
@@ -15,8 +17,8 @@ export interface ProcessReadings {
   cpuMs(): number;
   /** Used heap, including garbage, in bytes. */
   heapBytes(): number;
-  /** Runs a full collection. Undefined if Node was started without `--expose-gc`. */
-  readonly collect: (() => void) | undefined;
+  /** Runs a full collection. */
+  collect(): void;
 }
 
 const thisProcess: ProcessReadings = {
@@ -25,7 +27,13 @@ const thisProcess: ProcessReadings = {
     return (user + system) / 1000;
   },
   heapBytes: () => process.memoryUsage().heapUsed,
-  collect: globalThis.gc && (() => globalThis.gc?.()),
+  collect: () => {
+    // While this flag is set, V8 rejects the compiled code of Node's own modules. So the launcher must not set it.
+    setFlagsFromString('--expose-gc');
+    const gc = runInNewContext('gc') as NodeJS.GCFunction;
+    setFlagsFromString('--no-expose-gc');
+    gc();
+  },
 };
 
 export class IdleCollector implements Disposable {
@@ -49,15 +57,14 @@ export class IdleCollector implements Disposable {
   }
 
   #look(): void {
-    const { collect } = this.#process;
     const cpuMs = this.#process.cpuMs();
     const isIdle = cpuMs - this.#cpuMs < idleShare * this.#intervalMs;
     this.#cpuMs = cpuMs;
     const bytes = this.#process.heapBytes();
     // V8 may have collected on its own.
     this.#keptBytes = Math.min(this.#keptBytes, bytes);
-    if (collect === undefined || !isIdle || bytes - this.#keptBytes < minimumGarbageBytes) return;
-    collect();
+    if (!isIdle || bytes - this.#keptBytes < minimumGarbageBytes) return;
+    this.#process.collect();
     this.#keptBytes = this.#process.heapBytes();
     this.#cpuMs = this.#process.cpuMs();
   }

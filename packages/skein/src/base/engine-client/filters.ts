@@ -1,4 +1,4 @@
-import { jsonText } from '../index.ts';
+import { jsonText } from '../json-text.ts';
 
 /** @returns the API's `filters` parameter, such as `{"name":{"a":true}}`, or undefined without filters. */
 export function filterQuery(

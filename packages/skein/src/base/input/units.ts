@@ -1,5 +1,7 @@
 import { CommandError } from '../command-error.ts';
-import { errorText, parseDuration as parseGoDuration, sizeOf } from '../index.ts';
+import { parseDuration as parseGoDuration } from '../duration.ts';
+import { errorText } from '../errors.ts';
+import { sizeOf } from '../size.ts';
 
 /** Parses a Go duration such as `1m30s`. @returns nanoseconds. @throws CommandError. */
 export function parseDuration(text: string): number {

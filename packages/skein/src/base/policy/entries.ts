@@ -1,6 +1,8 @@
 /** The lists in `skein.policy.from` and `skein.policy.egress`: reading them, and writing their items. */
 import { isIPv6 } from 'node:net';
-import { didYouMean, printable, SkeinError } from '../index.ts';
+import { didYouMean } from '../closest.ts';
+import { SkeinError } from '../errors.ts';
+import { printable } from '../printable.ts';
 import { formatSubnet, parseAddress, parseAddressOrSubnet } from '../subnet.ts';
 import { type Entry, type PortRange, type Protocol, portProtocols } from './types.ts';
 

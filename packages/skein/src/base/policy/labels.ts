@@ -1,5 +1,6 @@
 /** Reads the `skein.policy.*` labels of a service or network. */
-import { didYouMean, SkeinError } from '../index.ts';
+import { didYouMean } from '../closest.ts';
+import { SkeinError } from '../errors.ts';
 import { parseEgress, parseFrom, quoted } from './entries.ts';
 import type { Entry, Labels, Mode, Rule, Rules } from './types.ts';
 

@@ -1,4 +1,4 @@
-import { jsonText } from '../index.ts';
+import { jsonText } from '../json-text.ts';
 import { sprintf } from './printf.ts';
 import {
   compareValues,

@@ -1,7 +1,8 @@
 /** `doctor`: checks all hosts, and prints what is wrong, who notices it, why, and what to do. */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { CommandError } from '../../base/command-error.ts';
-import { errorText, jsonText, SkeinError } from '../../base/index.ts';
+import { errorText, SkeinError } from '../../base/errors.ts';
+import { jsonText } from '../../base/json-text.ts';
 import type { Value } from '../../base/template/index.ts';
 import {
   type DoctorReport,

@@ -1,7 +1,8 @@
 /** `skein policy`: explains the `skein.policy.*` labels. Its commands change nothing. */
 
 import { CommandError } from '../../base/command-error.ts';
-import { humanDuration, jsonText } from '../../base/index.ts';
+import { humanDuration } from '../../base/duration.ts';
+import { jsonText } from '../../base/json-text.ts';
 import {
   commandToSet,
   type PolicyCheck,

@@ -1,6 +1,6 @@
 import type { Writable } from 'node:stream';
 import { CommandError } from '../../base/command-error.ts';
-import { printable } from '../../base/index.ts';
+import { printable } from '../../base/printable.ts';
 import {
   allFunctions,
   headerFunctions,

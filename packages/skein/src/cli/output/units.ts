@@ -1,4 +1,4 @@
-import { humanDuration } from '../../base/index.ts';
+import { humanDuration } from '../../base/duration.ts';
 import { parseDuration } from '../../base/input/units.ts';
 
 const secondMs = 1000;

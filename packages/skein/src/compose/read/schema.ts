@@ -3,7 +3,7 @@
  * syntax to the long one, so that other code handles only the long one.
  */
 import { isIP } from 'node:net';
-import { z } from 'zod';
+import * as z from 'zod';
 import { CommandError } from '../../base/command-error.ts';
 import { listenAddress, type Port, parsePort, parseVolume, publishedPorts, type Volume } from './short-syntax.ts';
 import {

@@ -1,5 +1,5 @@
 /** Types of values in Compose files, with Docker's errors for values of other types. */
-import { z } from 'zod';
+import * as z from 'zod';
 import { CommandError } from '../../base/command-error.ts';
 import { parseBytes, parseDuration } from '../../base/input/units.ts';
 import { splitWords } from '../../base/input/words.ts';

@@ -1,5 +1,5 @@
 /** Keys of dockerd's daemon.json without an effect in Skein: accepted for the values that change nothing, or rejected. */
-import { z } from 'zod';
+import * as z from 'zod';
 
 export type DockerKey =
   /** Accepted for the values of `schema`, for the reason in `note`. */

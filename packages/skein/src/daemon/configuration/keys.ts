@@ -1,6 +1,6 @@
 /** The keys of daemon.json that have an effect, with their flags. */
 import { isIP } from 'node:net';
-import { z } from 'zod';
+import * as z from 'zod';
 import { addressPool, bytes, keyValues, runtimeOf, ulimitOf } from './values.ts';
 
 /** One key. `Value` is what the daemon gets. */

@@ -1,6 +1,6 @@
 /** Values with a form of their own: sizes, address pools, and flags that stand for an object. */
 import { isIP } from 'node:net';
-import { z } from 'zod';
+import * as z from 'zod';
 import { sizeOf } from '../../base/index.ts';
 
 /** A number of bytes, or a text such as `64m` or `1GiB`. */

@@ -3,6 +3,7 @@
 import { readFileSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { CommandError } from '../../../base/command-error.ts';
+import { parseDevice as readDevice } from '../../../base/devices.ts';
 import type {
   ContainerCreate,
   Device,
@@ -12,7 +13,7 @@ import type {
   PortBinding,
   RestartPolicy,
 } from '../../../base/engine-api/index.ts';
-import { errorText, parseDevice as readDevice } from '../../../base/index.ts';
+import { errorText } from '../../../base/errors.ts';
 import { parseBytes, parseDecimal, parseDuration } from '../../../base/input/units.ts';
 import { keyValues } from '../../../base/input/words.ts';
 import { parseJson } from '../../../base/json.ts';

@@ -1,14 +1,14 @@
 /** `skein dashboard`: the cluster in a browser, as long as the command runs. */
 import { once } from 'node:events';
 import { hostname } from 'node:os';
-import { fileURLToPath } from 'node:url';
+import { join } from 'node:path';
 import { CommandError } from '../../../base/command-error.ts';
 import { command } from '../../command/command.ts';
 import { readPage } from './page.ts';
 import { DashboardServer } from './server.ts';
 
 /** The build puts the page of packages/dashboard next to the bundle. */
-const pageDirectory = fileURLToPath(new URL('./dashboard/', import.meta.url));
+const pageDirectory = join(import.meta.dirname, 'dashboard');
 
 const maximumPort = 65_535;
 

@@ -11,7 +11,7 @@ import type { AddressInfo } from 'node:net';
 import { pipeline } from 'node:stream/promises';
 import { CommandError } from '../../../base/command-error.ts';
 import { EngineError } from '../../../base/engine-client/errors.ts';
-import { errorText } from '../../../base/index.ts';
+import { errorText } from '../../../base/errors.ts';
 import type { Client } from '../../client/client.ts';
 import type { PageFile } from './page.ts';
 

@@ -1,8 +1,8 @@
 import { CommandError } from '../../../base/command-error.ts';
 import type { PortConfig, Service } from '../../../base/engine-api/index.ts';
 import { filterQuery } from '../../../base/engine-client/filters.ts';
-import { printable } from '../../../base/index.ts';
 import { naturalOrder } from '../../../base/natural-order.ts';
+import { printable } from '../../../base/printable.ts';
 import { type Context, command } from '../../command/command.ts';
 import type { Flags } from '../../command/flags.ts';
 import { type Listing, printList, shortId } from '../../output/index.ts';

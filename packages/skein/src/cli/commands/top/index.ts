@@ -3,7 +3,7 @@
 import { createInterface } from 'node:readline';
 import type { Readable, Writable } from 'node:stream';
 import { CommandError } from '../../../base/command-error.ts';
-import { errorText } from '../../../base/index.ts';
+import { errorText } from '../../../base/errors.ts';
 import { parseExactJson } from '../../../base/json-text.ts';
 import type { FlowsUpdate } from '../../../observe/traffic/types.ts';
 import type { Context } from '../../command/command.ts';
