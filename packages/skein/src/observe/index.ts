@@ -9,15 +9,11 @@
 export { BackgroundDoctor } from './background.ts';
 export type {
   ClusterFacts,
-  DoctorReport,
   Finding,
   HostFacts,
   NodeFacts,
-  Snapshot,
-  TrafficFacts,
 } from './doctor/index.ts';
-export { selectChecks } from './doctor/index.ts';
-export { type CountedTraffic, Doctor, type Examination } from './examine.ts';
+export { type CountedTraffic, Doctor } from './examine.ts';
 export { clusterFacts, clusterNodes, type NetworkUsage } from './facts/cluster.ts';
 export { collectFacts, type FactSources, type RunningContainer } from './facts/collect.ts';
 export { membershipOf } from './facts/reach.ts';
@@ -25,7 +21,6 @@ export { recordsOf } from './facts/records.ts';
 export {
   type ReadRecords,
   readCatalog,
-  type TracedHost,
   type TracedNode,
   type TraceReport,
   Tracer,

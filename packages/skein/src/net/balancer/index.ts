@@ -9,15 +9,15 @@
  * ports. Both use `tables/` or `connect-time/`, and `ports/` opens the host's ports.
  * docs/adr/0007-load-balancing.md explains why it does not use IPVS.
  */
-export { createLoadBalancer, type LoadBalancerOptions } from './balancer.ts';
+export { createLoadBalancer } from './balancer.ts';
 export { ipv6Listeners } from './clients/listeners.ts';
-export { type ConnectTimeMode, type ConnectTimeOptions, releasePrograms } from './connect-time/index.ts';
+export { releasePrograms } from './connect-time/index.ts';
 export { anyAddress, anyIpv6Address, ipv6Loopback, type PortPlace } from './ports/port-place.ts';
 export { PortTable } from './ports/port-table.ts';
 export { PortHeldError, Reservations } from './ports/reservations.ts';
 export { coveringSubnets, readSubnets } from './services/masqueraded-subnets.ts';
 export { peerAddressesOf, peerTable } from './services/records.ts';
 export { portKey } from './services/service-table.ts';
-export { forgetFlows, forgetUntranslated } from './tables/flows.ts';
+export { forgetFlows } from './tables/flows.ts';
 export type { Publication } from './tables/tables.ts';
 export type * from './types.ts';

@@ -6,7 +6,7 @@
  * forwarded. In each container's namespace it has two sockets, and a BPF program on `lo` or the nft table `skein-dns`.
  * Links, addresses and namespaces belong to `links/`.
  */
-export { createDiscovery, type DiscoveryOptions } from './discovery.ts';
+export { createDiscovery } from './discovery.ts';
 export {
   formatResolvConf,
   type HostsFile,

@@ -7,7 +7,7 @@
  *
  * Every function can be repeated after a crash at any line, and repairs what differs. Nothing here talks to the manager.
  */
-export { createOverlayDriver, type OverlayDriverOptions } from './driver.ts';
+export { createOverlayDriver } from './driver.ts';
 export { decodePeer, peerTable } from './peers/peer-exchange.ts';
 export { overlayRecords } from './state.ts';
 export { subnetsOf } from './subnets.ts';

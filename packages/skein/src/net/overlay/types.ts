@@ -5,7 +5,7 @@ import type { Member, RuleSet } from '../../base/policy/index.ts';
 import type { NodeNetworkCreate, NodeSubnet } from '../local/index.ts';
 import type { GuardReport, VerdictCount } from './guard/types.ts';
 
-export type { GuardReport, Refusals, VerdictCount } from './guard/types.ts';
+export type { GuardReport, VerdictCount } from './guard/types.ts';
 
 /** An overlay network as the manager defines it. */
 export interface OverlayNetwork {

@@ -5,8 +5,8 @@
  * For each task that does not, both hosts watch while the probe is repeated, and read the tables on its way. `verdict.ts`
  * draws the conclusion; it is a pure function.
  */
-export { type Catalog, readCatalog } from './catalog.ts';
+export { readCatalog } from './catalog.ts';
 export type { ReadRecords } from './directory.ts';
-export type { TracedHost, TracedNode, WrongBalance } from './host.ts';
+export type { TracedNode } from './host.ts';
 export { Tracer } from './tracer.ts';
 export type { TraceReport } from './types.ts';

@@ -5,10 +5,9 @@
  * the other nodes for theirs, and puts both halves of each conversation together. `policy/` does the same for
  * the connections that policy rules deny, and keeps the record of audits.
  */
-export type { DroppedPackets } from './dropped.ts';
 export type { Party } from './endpoints.ts';
 export type { Counts } from './kernel/records.ts';
-export { type CountingMode, LocalTraffic, type LocalTrafficOptions } from './local-traffic.ts';
+export { LocalTraffic } from './local-traffic.ts';
 export { type NodePolicyReport, Verdicts } from './policy/verdicts.ts';
 export type { Total } from './totals.ts';
 export { Traffic } from './traffic.ts';

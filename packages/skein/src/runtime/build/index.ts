@@ -5,5 +5,5 @@
  * It owns the directory `build` in the data root, which is buildah's storage and the cache of layers. Steps run in a network
  * namespace on one of the host's bridges.
  */
-export { type BuilderOptions, ImageBuilder } from './builder.ts';
-export type { Builder, BuildOutput, BuildRequest } from './types.ts';
+export { ImageBuilder } from './builder.ts';
+export type { Builder, BuildRequest } from './types.ts';

@@ -25,10 +25,8 @@ export { decompressed } from './images/archive.ts';
 export { chainIds, hostPlatform, parseImageConfig, parseManifest } from './images/manifest.ts';
 export { bestPlatform, runsOnHost } from './images/platform.ts';
 export {
-  familiarName,
   familiarReference,
   parseReference,
-  type Reference,
   withDefaultTag,
 } from './images/references.ts';
 export { validateCreate } from './lifecycle/creation.ts';

@@ -5,6 +5,6 @@
  * attachable networks from a manager, and restarts containers according to their restart policies. It records every
  * change on disk first, so that a killed daemon leaves nothing unknown.
  */
-export { openStandalone, type StandaloneOptions } from './containers.ts';
+export { openStandalone } from './containers.ts';
 export { standaloneRecords } from './register.ts';
 export type * from './types.ts';

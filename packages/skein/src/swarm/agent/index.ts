@@ -2,7 +2,7 @@
  * agent: the worker's side of the swarm. It owns the session with a manager, the state machines of the assigned tasks,
  * and the record of both on disk. The executor behind `types.ts` owns containers and networks.
  */
-export { Agent, type AgentOptions, type AgentStatus } from './agent.ts';
+export { Agent } from './agent.ts';
 export { removeHandover, writeHandover } from './handover.ts';
-export { type KnownManager, KnownManagers, knownManagersPath } from './managers.ts';
+export { KnownManagers, knownManagersPath } from './managers.ts';
 export * from './types.ts';

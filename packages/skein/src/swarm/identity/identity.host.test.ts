@@ -10,16 +10,14 @@ import fc from 'fast-check';
 import {
   createCertificateRequest,
   createRootCa,
-  formatJoinToken,
   generateJoinToken,
-  parseJoinToken,
   readIdentity,
-  renewalDelay,
-  rootDigest,
   signNodeCertificate,
-  verifyNodeCertificate,
   writeIdentity,
 } from './index.ts';
+import { renewalDelay } from './node-identity.ts';
+import { formatJoinToken, parseJoinToken, rootDigest } from './tokens.ts';
+import { verifyNodeCertificate } from './verification.ts';
 
 const now = Date.parse('2026-03-04T05:06:07Z');
 const subject = { organization: 'cluster0', role: 'swarm-manager', nodeId: 'node0' } as const;

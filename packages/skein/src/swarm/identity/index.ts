@@ -4,9 +4,7 @@
  */
 export {
   type CertificateAuthority,
-  type CertificateRequest,
   type CertificateRole,
-  caServerName,
   createCertificateRequest,
   createRootCa,
   crossSignRoot,
@@ -14,18 +12,15 @@ export {
   issuerInfo,
   managerRole,
   minNodeCertificateSeconds,
-  type NodeCertificateSubject,
   replacementSeconds,
   signNodeCertificate,
   workerRole,
 } from './certificates.ts';
 export { clusterRootCa } from './cluster-root.ts';
-export { downloadRootCa, type Proof, type RemoteOptions, requestCertificate } from './enrolment.ts';
 export {
   auditIdentity,
   hasCertificate,
   readIdentity,
-  removeIdentity,
   type StoredIdentity,
   writeIdentity,
 } from './files.ts';
@@ -33,22 +28,16 @@ export {
   type Credentials,
   dateCheckMs,
   type IdentityContext,
-  type JoinOptions,
   NodeIdentity,
-  renewalDelay,
 } from './node-identity.ts';
-export { importSigningKey } from './signing-key.ts';
-export { formatJoinToken, generateJoinToken, type JoinToken, parseJoinToken, rootDigest, sameToken } from './tokens.ts';
-export { codeName, connectCode, connectManager, type ManagerConnection } from './transport.ts';
+export { generateJoinToken, sameToken } from './tokens.ts';
+export { connectCode, connectManager, type ManagerConnection } from './transport.ts';
 export {
   type CertificateSubject,
   certificateRole,
   certificateSubject,
   isEarlyNodeCertificate,
-  parseBundle,
   verifyAuthority,
-  verifyNodeCertificate,
-  verifyRootCa,
   verifyServer,
 } from './verification.ts';
 export { type ConnectionSecurity, connectTls, presentedChain } from './verified-session.ts';

@@ -11,7 +11,6 @@ import { Orchestrator, OrphanKeeper, ReplacementLog, TaskReaper } from './orches
 import { Scheduler } from './scheduler/index.ts';
 
 export type { LocalRoute } from './allocator/index.ts';
-export type { LoopContext } from './loop.ts';
 
 export interface ManagerLoopsOptions extends LoopContext {
   /** Recently allocated and freed values, shared with the control. */

@@ -14,16 +14,9 @@ export {
   tunnelAddress,
 } from './addresses.ts';
 export { auditSwarm } from './audit.ts';
-export { openSwarmNode, type SwarmNodeOptions } from './node.ts';
+export { openSwarmNode } from './node.ts';
 export { agentDirectory, certificateDirectory, managerDirectory, readMembership, writeMembership } from './state.ts';
 export type {
-  Availability,
-  HostExecutor,
   HostExecutorFactory,
-  InitRequest,
-  JoinRequest,
-  LocalNodeState,
-  ManagerGroup,
   SwarmNode,
-  SwarmStatus,
 } from './types.ts';

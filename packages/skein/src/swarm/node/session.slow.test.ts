@@ -14,8 +14,8 @@ import { eventually } from '../../base/testing.ts';
 import { Agent } from '../agent/index.ts';
 import { FakeExecutor } from '../agent/testing.ts';
 import { NodeIdentity, workerRole } from '../identity/index.ts';
-import { startManagerServer } from '../manager/server/index.ts';
 import { startTestCluster, type TestCluster } from '../manager/server/testing/port.ts';
+import { startManagerServer } from '../manager/server/testing/server.ts';
 import type { Store } from '../store/types.ts';
 import { expireCertificate } from './testing.ts';
 

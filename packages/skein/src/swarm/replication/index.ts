@@ -17,5 +17,4 @@ export type {
   Replication,
   ReplicationMember,
   ReplicationOptions,
-  ReplicationState,
 } from './types.ts';

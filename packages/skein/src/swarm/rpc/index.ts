@@ -1,5 +1,5 @@
 /** rpc: the questions that nodes ask each other, and the channels that they open, over the swarm's mutual TLS. */
 export { announcementOf, hostnameIn } from './announcement.ts';
 export { Channel } from './channel.ts';
-export { type QueriedCluster, Queries } from './queries.ts';
+export { Queries } from './queries.ts';
 export type * from './types.ts';

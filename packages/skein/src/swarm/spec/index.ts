@@ -2,7 +2,7 @@
  * spec: the parts of a service's spec that managers check and nodes evaluate: constraints, and the labels for publishing,
  * balancing and broadcast. Pure.
  */
-export { type Balancing, balancingOf, isBalanceLabel } from './balancing.ts';
+export { balancingOf, isBalanceLabel } from './balancing.ts';
 export { parseConstraints, satisfiesConstraints, spreadValue } from './constraints.ts';
 export { prefersOwnBuild } from './image-pin.ts';
 export {

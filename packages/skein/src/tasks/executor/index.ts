@@ -5,8 +5,8 @@
  * container's ID is derived from the task's ID, so that a restarted daemon finds everything again.
  */
 
-export { type Attachment, Attachments } from './attachments.ts';
-export { ContainerExecutor, type ContainerExecutorOptions } from './executor.ts';
+export { Attachments } from './attachments.ts';
+export { ContainerExecutor } from './executor.ts';
 export { parseGenericResource } from './generic-resources.ts';
 export { containerIdOf, taskLabel } from './names.ts';
 export { NodePolicy } from './policy.ts';

@@ -6,7 +6,7 @@
  * more slowly.
  */
 export { type FastPathMode, openFastPath } from './fast-path.ts';
-export { fastPathPeer, openPortMaps, openUnderlayMaps, type PortMaps } from './inspect.ts';
+export { fastPathPeer, openPortMaps, openUnderlayMaps } from './inspect.ts';
 export { planEndpoints, planPeers, takesFastPath, usesLargeSegments } from './plan.ts';
 export { redirectingPrograms } from './programs.ts';
 export { addressKey, peerValue } from './records.ts';

@@ -12,8 +12,6 @@ import { seccompProfileOf, seccompSpec, securityOptions } from './security.ts';
 import type { KernelLimits } from './supported-limits.ts';
 import type { OciBlockIo, OciMount, OciSpec, OciUser } from './types.ts';
 
-export { maskedPaths, readonlyPaths } from './protected-paths.ts';
-
 /** The latest version that runc 1.1 supports completely. */
 const ociVersion = '1.0.2';
 /**

@@ -5,7 +5,7 @@
  * (quarantine.ts).
  */
 
-export { contains, formatSubnet, overlaps, parseAddress, parseSubnet } from '../../../base/subnet.ts';
+export { contains, overlaps, parseAddress, parseSubnet } from '../../../base/subnet.ts';
 export { AddressBook } from './addresses.ts';
 export { Allocator } from './allocator.ts';
 export { allocateNodeFor, attachedNetworks, overlayNetworks } from './attachments.ts';
@@ -24,6 +24,6 @@ export {
 } from './networks.ts';
 export { checkAddressPools, defaultAddressPools, defaultSubnetSize } from './pools.ts';
 export { isIngressPort, publishesThroughIngress } from './ports.ts';
-export { Quarantine, quarantineMs } from './quarantine.ts';
+export { Quarantine } from './quarantine.ts';
 export { attachmentConfigs, virtualIpLabel, wantedVirtualIps } from './services.ts';
 export { vxlanIdsOption } from './vxlan.ts';

@@ -4,4 +4,4 @@ export { issuedDates } from './issued.ts';
 export { OwnCertificate } from './own-certificate.ts';
 export { RootRotation } from './root-rotation.ts';
 export { CertificateService, caService } from './service.ts';
-export { CertificateSigner, type SignerOptions } from './signer.ts';
+export { CertificateSigner } from './signer.ts';

@@ -3,6 +3,4 @@
  * prints them: with `rpc error:` if they come from swarmkit's manager, without if they come from the daemon.
  */
 export { createControl } from './control.ts';
-export { checkNetworkSettings } from './networks.ts';
 export type { ControlOptions } from './options.ts';
-export { checkServiceSpec } from './service-spec.ts';

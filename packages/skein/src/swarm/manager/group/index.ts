@@ -9,9 +9,6 @@ export { ManagerStatuses } from './manager-statuses.ts';
 export { managersService } from './managers-service.ts';
 export { Peers } from './peers.ts';
 export {
-  canLoseManager,
-  checkCanManage,
-  checkJoinMetadata,
   isNotPromoted,
   joinMetadata,
   managerPlugins,

@@ -6,7 +6,6 @@
 export { isManager } from './authorization.ts';
 export { commonServices } from './common-services.ts';
 export type { ManagerStreams } from './connections.ts';
-export { type CallTarget, Forwarder } from './forwarder.ts';
+export { Forwarder } from './forwarder.ts';
 export { LeaderServices } from './leader-services.ts';
 export { ManagerPort } from './manager-port.ts';
-export { type ManagerServer, type ManagerServerOptions, startManagerServer } from './server.ts';

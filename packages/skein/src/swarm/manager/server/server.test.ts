@@ -22,8 +22,8 @@ import { ClusterSchema, NetworkSchema, TaskSchema } from '../../../base/swarmkit
 import { ResourceAllocator } from '../../../base/swarmkit/gen/resource_pb.js';
 import { NodeSpec_Availability } from '../../../base/swarmkit/gen/specs_pb.js';
 import { IssuanceStatus_State, NodeRole } from '../../../base/swarmkit/gen/types_pb.js';
+import { caServerName } from '../../identity/certificates.ts';
 import {
-  caServerName,
   connectManager,
   createCertificateRequest,
   createRootCa,

@@ -17,8 +17,8 @@ import {
 } from '../../../identity/index.ts';
 import { openStore, type ReplicaStore } from '../../../store/index.ts';
 import type { HostWitness } from '../../types.ts';
-import { type ManagerServer, startManagerServer } from '../index.ts';
 import type { ServerLimits } from '../limits.ts';
+import { type ManagerServer, startManagerServer } from './server.ts';
 
 export interface TestCluster {
   readonly store: ReplicaStore;

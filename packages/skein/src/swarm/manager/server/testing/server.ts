@@ -1,11 +1,11 @@
-import type { Clock, Logger } from '../../../base/index.ts';
-import type { NodeIdentity } from '../../identity/index.ts';
-import type { Store } from '../../store/types.ts';
-import type { ClusterLogs, HostWitness } from '../types.ts';
-import { commonServices } from './common-services.ts';
-import { LeaderServices } from './leader-services.ts';
-import type { ServerLimits } from './limits.ts';
-import { ManagerPort } from './manager-port.ts';
+import type { Clock, Logger } from '../../../../base/index.ts';
+import type { NodeIdentity } from '../../../identity/index.ts';
+import type { Store } from '../../../store/types.ts';
+import type { ClusterLogs, HostWitness } from '../../types.ts';
+import { commonServices } from '../common-services.ts';
+import { LeaderServices } from '../leader-services.ts';
+import type { ServerLimits } from '../limits.ts';
+import { ManagerPort } from '../manager-port.ts';
 
 export interface ManagerServerOptions {
   /** Port 0 chooses a free port. */
