@@ -1,6 +1,6 @@
 /** Connects a datagram socket of another process again. */
 import { closeSync, fstatSync, readdirSync, readlinkSync, statSync } from 'node:fs';
-import { hasCode, SystemError } from './errors.ts';
+import { ignoring, SystemError } from './errors.ts';
 import { connect, duplicateFrom } from './kernel/libc.ts';
 import { inetAddress } from './kernel/sockaddr.ts';
 import type { NetworkNamespace } from './namespace.ts';
@@ -82,10 +82,5 @@ function reconnect(pid: number, fd: number, { inode, address, port }: Reconnecti
 
 /** @returns `otherwise` if the process has ended, has closed the descriptor, or is outside this process's reach. */
 function orWithout<T, O>(otherwise: O, action: () => T): T | O {
-  try {
-    return action();
-  } catch (error) {
-    if (hasCode(error, 'ENOENT', 'ESRCH', 'EBADF', 'EACCES', 'EPERM')) return otherwise;
-    throw error;
-  }
+  return ignoring(['ENOENT', 'ESRCH', 'EBADF', 'EACCES', 'EPERM'], action) ?? otherwise;
 }

@@ -1,9 +1,10 @@
 /** Lists the listening sockets of a namespace, and lists and closes its connected ones (linux/inet_diag.h). */
+
+import { ignoring } from './errors.ts';
 import { formatAddress } from './ip.ts';
 import { AF_INET, AF_INET6 } from './kernel/constants.ts';
 import type { NetworkNamespace } from './namespace.ts';
 import { NetlinkConnection } from './route/connection.ts';
-import { ignoring } from './route/links.ts';
 import { struct } from './wire/struct.ts';
 
 // linux/netlink.h, linux/sock_diag.h

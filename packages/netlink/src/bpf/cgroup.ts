@@ -4,7 +4,7 @@
  * identified by name.
  */
 import { closeSync, constants, openSync } from 'node:fs';
-import { hasCode } from '../errors.ts';
+import { ignoring } from '../errors.ts';
 import { call, commands } from './bpf.ts';
 import { BpfProgram, type BpfProgramKind, programKinds } from './program.ts';
 
@@ -48,16 +48,14 @@ export function attachToCgroup(path: string, program: BpfProgram, kind: CgroupPr
 
 /** Detaches the programs of this name, if there are any. Equivalent to `bpftool cgroup detach CGROUP KIND PROGRAM`. */
 export function detachFromCgroup(path: string, name: string, kind: CgroupProgramKind): void {
-  try {
+  // It fails if the cgroup is gone, or the kernel does not support such programs.
+  ignoring(['ENOENT', 'ENODEV', 'EINVAL', 'ENOSYS'], () =>
     withCgroup(path, (fd) => {
       using opened = new DisposableStack();
       const present = programsOf(fd, kind).map((known) => opened.use(known));
       for (const program of present) if (program.name === name) detach(fd, program, kind);
-    });
-  } catch (error) {
-    // The cgroup is gone, or the kernel does not support such programs.
-    if (!hasCode(error, 'ENOENT', 'ENODEV', 'EINVAL', 'ENOSYS')) throw error;
-  }
+    }),
+  );
 }
 
 function withCgroup<T>(path: string, action: (fd: number) => T): T {
@@ -83,9 +81,7 @@ function programsOf(fd: number, kind: CgroupProgramKind): BpfProgram[] {
 
 function detach(fd: number, program: BpfProgram, kind: CgroupProgramKind): void {
   const { attachType } = programKinds[kind];
-  try {
-    call(commands.programDetach, { targetIndex: fd, programFd: program.fd, attachType }, program.name);
-  } catch (error) {
-    if (!hasCode(error, 'ENOENT')) throw error;
-  }
+  ignoring(['ENOENT'], () =>
+    call(commands.programDetach, { targetIndex: fd, programFd: program.fd, attachType }, program.name),
+  );
 }

@@ -5,6 +5,8 @@
  * The qdisc belongs to the link, not to this module: other programs have filters there, too. So it is never deleted. An
  * `ingress` qdisc that is already in its place serves as well.
  */
+
+import { ignoring } from '../errors.ts';
 import { NetlinkConnection } from '../route/connection.ts';
 import {
   CLSACT_HANDLE,
@@ -18,8 +20,7 @@ import {
   TC_H_CLSACT,
   TCA_BPF_FLAG_ACT_DIRECT,
 } from '../route/filter-codec.ts';
-import { ignoring } from '../route/links.ts';
-import { type Message, NLM_F_CREATE, NLM_F_EXCL } from '../wire/message.ts';
+import { NLM_F_CREATE, NLM_F_EXCL } from '../wire/message.ts';
 import type { LinkTarget, ProgramPlace } from './link-target.ts';
 import { BpfProgram } from './program.ts';
 
@@ -78,11 +79,9 @@ export function detachClsact(target: LinkTarget, name: string): void {
 
 function filters(connection: NetlinkConnection, target: LinkTarget): Filter[] {
   const operation = `RTM_GETTFILTER link ${target.index}`;
-  let answers: Message[] = [];
+  const request = { type: RTM_GETTFILTER, payload: encode(target, 0, 0), operation };
   // A kernel without filters (CONFIG_NET_CLS) may still have tcx.
-  ignoring(['EOPNOTSUPP'], () => {
-    answers = connection.dump({ type: RTM_GETTFILTER, payload: encode(target, 0, 0), operation });
-  });
+  const answers = ignoring(['EOPNOTSUPP'], () => connection.dump(request)) ?? [];
   return answers.flatMap(({ payload }) => {
     const { handle, information } = filterHeader.decode(payload);
     const { kind, options } = filterAttributes.decode(payload.subarray(filterHeader.size));

@@ -1,6 +1,6 @@
 /** BPF maps: tables shared between programs in the kernel and processes. Keys and values have fixed sizes. */
 import { closeSync } from 'node:fs';
-import { hasCode } from '../errors.ts';
+import { hasCode, ignoring } from '../errors.ts';
 import { attempt, call, commands, decodeName, encodeName, mapInfo } from './bpf.ts';
 
 /**
@@ -45,34 +45,27 @@ export class BpfMap implements Disposable {
 
   /** Opens a map by its ID. Returns undefined if it is gone, or its type is not supported. */
   static byId(id: number): BpfMap | undefined {
+    const fd = ignoring(['ENOENT'], () => call(commands.mapById, { id }, String(id)).result);
+    if (fd === undefined) return undefined;
     try {
-      const fd = call(commands.mapById, { id }, String(id)).result;
-      try {
-        const spec = specOf(fd);
-        if (spec !== undefined) return new BpfMap(spec, fd);
-      } catch (error) {
-        closeSync(fd);
-        throw error;
-      }
-      closeSync(fd);
-      return undefined;
+      const spec = specOf(fd);
+      if (spec !== undefined) return new BpfMap(spec, fd);
     } catch (error) {
-      if (hasCode(error, 'ENOENT')) return undefined;
+      closeSync(fd);
       throw error;
     }
+    closeSync(fd);
+    return undefined;
   }
 
   /** Returns the value, or undefined if there is no such key. Equivalent to `bpftool map lookup`. */
   get(key: Uint8Array): Uint8Array | undefined {
     const value = new Uint8Array(new ArrayBuffer(this.spec.valueSize));
     const stableKey = this.#key(key);
-    try {
+    return ignoring(['ENOENT'], () => {
       call(commands.mapLookup, { mapFd: this.fd, key: stableKey, value: value }, this.spec.name);
       return value;
-    } catch (error) {
-      if (hasCode(error, 'ENOENT')) return undefined;
-      throw error;
-    }
+    });
   }
 
   /** Adds or replaces an entry. Equivalent to `bpftool map update`. @throws SystemError E2BIG if the map is full. */

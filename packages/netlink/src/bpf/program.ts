@@ -1,6 +1,6 @@
 /** BPF programs for traffic control, which sees each packet of a link, and for cgroups, which see socket calls. */
 import { closeSync } from 'node:fs';
-import { hasCode, SystemError } from '../errors.ts';
+import { hasCode, ignoring, SystemError } from '../errors.ts';
 import { address } from '../kernel/libc.ts';
 import { attempt, call, commands, decodeName, encodeName, programInfo } from './bpf.ts';
 import { BpfMap } from './map.ts';
@@ -119,12 +119,7 @@ export class BpfProgram implements Disposable {
 
   /** Opens a program by its ID. Returns undefined if it is gone. */
   static byId(id: number): BpfProgram | undefined {
-    try {
-      return new BpfProgram(call(commands.programById, { id }, String(id)).result);
-    } catch (error) {
-      if (hasCode(error, 'ENOENT')) return undefined;
-      throw error;
-    }
+    return ignoring(['ENOENT'], () => new BpfProgram(call(commands.programById, { id }, String(id)).result));
   }
 
   /** Opens the maps that the program uses, except those of unsupported types. The caller disposes of them. */

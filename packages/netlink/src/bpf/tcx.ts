@@ -2,7 +2,7 @@
  * BPF programs on a link (tcx, Linux 6.6). They run in order for each packet that the link receives or sends. A program
  * stays attached when this process ends, until the link is deleted. Programs are identified by name.
  */
-import { hasCode } from '../errors.ts';
+import { ignoring } from '../errors.ts';
 import { call, commands } from './bpf.ts';
 import type { LinkTarget, ProgramPlace } from './link-target.ts';
 import { BpfProgram } from './program.ts';
@@ -63,25 +63,21 @@ export function attachTcx(target: LinkTarget, program: BpfProgram, place: Progra
 /** Detaches the programs of this name, if there are any. Equivalent to `bpftool net detach tcx_ingress dev LINK`. */
 export function detachTcx(target: LinkTarget, name: string): void {
   using opened = new DisposableStack();
-  try {
+  // It fails if the link is gone, or the kernel does not support tcx.
+  ignoring(['ENODEV', 'EINVAL', 'EOPNOTSUPP', 'ENOSYS'], () => {
     const present = tcxPrograms(target).map((known) => opened.use(known));
     for (const program of present) if (program.name === name) detach(target, program);
-  } catch (error) {
-    // The link is gone, or the kernel does not support tcx.
-    if (!hasCode(error, 'ENODEV', 'EINVAL', 'EOPNOTSUPP', 'ENOSYS')) throw error;
-  }
+  });
 }
 
 function detach({ namespace, index, direction }: LinkTarget, program: BpfProgram): void {
-  try {
+  ignoring(['ENOENT', 'ENODEV'], () =>
     namespace.run(() =>
       call(
         commands.programDetach,
         { targetIndex: index, programFd: program.fd, attachType: attachTypes[direction] },
         `${program.name} from link ${index}`,
       ),
-    );
-  } catch (error) {
-    if (!hasCode(error, 'ENOENT', 'ENODEV')) throw error;
-  }
+    ),
+  );
 }

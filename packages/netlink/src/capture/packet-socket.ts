@@ -4,7 +4,7 @@
  */
 import { closeSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { hasCode, SystemError } from '../errors.ts';
+import { ignoring, SystemError } from '../errors.ts';
 import { AF_PACKET, MSG_DONTWAIT, MSG_TRUNC, SOCK_CLOEXEC, SOCK_NONBLOCK, SOCK_RAW } from '../kernel/constants.ts';
 import {
   bind,
@@ -125,7 +125,8 @@ export class PacketSocket implements Disposable {
 
   #receive(): CapturedFrame | undefined {
     const address = new Uint8Array(SOCKADDR_LL_SIZE);
-    try {
+    // The kernel reports once that the link went down (packet(7)). The capture continues when it is up again.
+    return ignoring(['EAGAIN', 'ENETDOWN'], () => {
       const length = receiveFrom(this.#fd, this.#buffer, MSG_DONTWAIT | MSG_TRUNC, address);
       const { index, packetType, protocol } = decodePacketAddress(address);
       const data = this.#buffer.slice(0, Math.min(length, this.#buffer.length));
@@ -135,11 +136,7 @@ export class PacketSocket implements Disposable {
       const header = new Uint8Array(ETHERNET_HEADER);
       new DataView(header.buffer).setUint16(ETHERNET_HEADER - 2, protocol);
       return { ...common, data: Buffer.concat([header, data]), length: header.length + length };
-    } catch (error) {
-      // The kernel reports once that the link went down (packet(7)). The capture continues when it is up again.
-      if (hasCode(error, 'EAGAIN', 'ENETDOWN')) return undefined;
-      throw error;
-    }
+    });
   }
 
   #timestamp(): bigint {
@@ -181,11 +178,7 @@ export class PacketSocket implements Disposable {
  * frame yet.
  */
 function enableTimestamps(fd: number): void {
-  try {
-    ioctl(fd, SIOCGSTAMPNS, new Uint8Array(TIMESPEC_SIZE), 'time of a frame');
-  } catch (error) {
-    if (!hasCode(error, 'ENOENT')) throw error;
-  }
+  ignoring(['ENOENT'], () => ioctl(fd, SIOCGSTAMPNS, new Uint8Array(TIMESPEC_SIZE), 'time of a frame'));
 }
 
 /** Enables promiscuous mode. The kernel disables it when the socket is closed. */

@@ -2,10 +2,11 @@
  * Connection tracking (linux/netfilter/nfnetlink_conntrack.h): the flows of a namespace, and the address translation
  * that the kernel has chosen for each.
  */
+
+import { ignoring } from '../errors.ts';
 import { type Family, familyOf } from '../ip.ts';
 import type { NetworkNamespace } from '../namespace.ts';
 import type { NetlinkConnection } from '../route/connection.ts';
-import { ignoring } from '../route/links.ts';
 import { familyName } from '../route/names.ts';
 import { attributes, be16, be32, bytes, type Codec, ip, nested, u8 } from '../wire/attributes.ts';
 import { messageType, nfgenmsg, nfnetlinkPayload, openNetfilter } from './nfnetlink.ts';

@@ -1,4 +1,4 @@
-import { hasCode } from '../errors.ts';
+import { ignoring } from '../errors.ts';
 import type { NetworkNamespace } from '../namespace.ts';
 import type { NftFamily } from '../nftables/schema.ts';
 import type { NetlinkConnection } from '../route/connection.ts';
@@ -52,13 +52,10 @@ export class RulesetGeneration implements Disposable {
     const type = messageType('nftables', NFT_MSG_GETTABLE);
     const header = nfgenmsg.encode({ family: protocols[family] });
     const payload = Buffer.concat([header, tableAttributes.encode({ name })]);
-    try {
+    return ignoring(['ENOENT'], () => {
       const [answer] = this.#connection.request({ type, payload, operation: `NFT_MSG_GETTABLE ${family} ${name}` });
       return answer && (tableAttributes.decode(answer.payload.subarray(nfgenmsg.size)).flags ?? 0);
-    } catch (error) {
-      if (hasCode(error, 'ENOENT')) return undefined;
-      throw error;
-    }
+    });
   }
 
   /** Closes the connection. Safe to call again. */

@@ -1,10 +1,10 @@
+import { ignoring } from '../errors.ts';
 import type { Family } from '../ip.ts';
 import { familyOf } from '../ip.ts';
 import { attributes, ip, string, structure, u32 } from '../wire/attributes.ts';
 import { NLM_F_CREATE, NLM_F_EXCL, NLM_F_REPLACE } from '../wire/message.ts';
 import { struct } from '../wire/struct.ts';
 import type { NetlinkConnection } from './connection.ts';
-import { ignoring } from './links.ts';
 import { familyName, familyNumber, type Scope, scopes } from './names.ts';
 
 export const RTM_NEWADDR = 20;

@@ -1,7 +1,7 @@
+import { ignoring } from '../errors.ts';
 import { AF_BRIDGE } from '../kernel/constants.ts';
 import { NLM_F_APPEND, NLM_F_CREATE, NLM_F_EXCL, NLM_F_REPLACE } from '../wire/message.ts';
 import type { NetlinkConnection } from './connection.ts';
-import { ignoring } from './links.ts';
 import {
   decodeNeighbourMessage,
   encodeNeighbourMessage,

@@ -3,6 +3,7 @@
  * until no CPU uses the former programs.
  */
 import type { BpfProgram } from '../bpf/program.ts';
+import { ignoring } from '../errors.ts';
 import { NLM_F_CREATE, NLM_F_REPLACE } from '../wire/message.ts';
 import type { NetlinkConnection } from './connection.ts';
 import {
@@ -17,7 +18,6 @@ import {
   TC_H_CLSACT,
   TCA_BPF_FLAG_ACT_DIRECT,
 } from './filter-codec.ts';
-import { ignoring } from './links.ts';
 
 const HANDLE = 1;
 /** Priority 1, and ETH_P_IP in network byte order. */
@@ -46,13 +46,11 @@ export class Filters {
 
   /** @returns the ID of the attached program, or undefined if there is none. Equivalent to `tc filter get`. */
   programId(index: number): number | undefined {
-    let id: number | undefined;
     const payload = Buffer.concat([place(index), filterAttributes.encode({ kind: 'bpf' })]);
-    ignoring(missing, () => {
+    return ignoring(missing, () => {
       const [answer] = this.#connection.request({ type: RTM_GETTFILTER, payload, operation: 'RTM_GETTFILTER' });
-      id = answer && filterAttributes.decode(answer.payload.subarray(filterHeader.size)).options?.programId;
+      return answer && filterAttributes.decode(answer.payload.subarray(filterHeader.size)).options?.programId;
     });
-    return id;
   }
 
   /** Detaches the program, if there is one. Equivalent to `tc filter delete`. */

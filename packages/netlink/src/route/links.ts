@@ -1,5 +1,5 @@
 import { randomInt } from 'node:crypto';
-import { hasCode, NetlinkError } from '../errors.ts';
+import { ignoring, NetlinkError } from '../errors.ts';
 import { NLM_F_CREATE, NLM_F_EXCL } from '../wire/message.ts';
 import { NetlinkConnection } from './connection.ts';
 import {
@@ -37,14 +37,11 @@ export class Links {
   /** Returns a link by name or index, or undefined if there is none. Equivalent to `ip -details link show dev LINK`. */
   get(link: number | string): Link | undefined {
     const operation = `RTM_GETLINK ${link}`;
-    try {
+    // ERANGE: the name is too long for a link.
+    return ignoring(['ENODEV', 'ERANGE'], () => {
       const [answer] = this.#connection.request({ type: RTM_GETLINK, payload: encodeLinkSelector(link), operation });
       return answer && decodeLink(answer.payload);
-    } catch (error) {
-      // ERANGE: the name is too long for a link.
-      if (hasCode(error, 'ENODEV', 'ERANGE')) return undefined;
-      throw error;
-    }
+    });
   }
 
   /**
@@ -134,14 +131,5 @@ export class Links {
     }
     const request = { type: RTM_DELLINK, payload: encodeGroupSelector(group), operation: `RTM_DELLINK group ${group}` };
     ignoring(['ENODEV'], () => this.#connection.request(request));
-  }
-}
-
-/** Runs `action` and ignores errors with these codes. */
-export function ignoring(codes: string[], action: () => unknown): void {
-  try {
-    action();
-  } catch (error) {
-    if (!hasCode(error, ...codes)) throw error;
   }
 }

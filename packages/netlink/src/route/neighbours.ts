@@ -1,8 +1,8 @@
+import { ignoring } from '../errors.ts';
 import type { Family } from '../ip.ts';
 import { familyOf } from '../ip.ts';
 import { NLM_F_CREATE, NLM_F_EXCL, NLM_F_REPLACE } from '../wire/message.ts';
 import type { NetlinkConnection } from './connection.ts';
-import { ignoring } from './links.ts';
 import { familyName, familyNumber } from './names.ts';
 import {
   decodeNeighbourMessage,

@@ -1,8 +1,8 @@
-import { hasCode, NetlinkError } from '../errors.ts';
+import { hasCode, ignoring, NetlinkError } from '../errors.ts';
 import type { Family } from '../ip.ts';
 import { NLM_F_CREATE, NLM_F_EXCL, NLM_F_REPLACE } from '../wire/message.ts';
 import type { NetlinkConnection } from './connection.ts';
-import { ignoring, Links } from './links.ts';
+import { Links } from './links.ts';
 import {
   decodeRoute,
   encodeRoute,

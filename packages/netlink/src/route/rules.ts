@@ -1,9 +1,9 @@
+import { ignoring } from '../errors.ts';
 import { type Family, Prefix } from '../ip.ts';
 import { attributes, ip, string, u8, u32 } from '../wire/attributes.ts';
 import { NLM_F_CREATE, NLM_F_EXCL } from '../wire/message.ts';
 import { struct } from '../wire/struct.ts';
 import type { NetlinkConnection } from './connection.ts';
-import { ignoring } from './links.ts';
 import { familyName, familyNumber, Names, type Protocol, protocols } from './names.ts';
 
 export const RTM_NEWRULE = 32;

@@ -1,8 +1,7 @@
-import { hasCode } from '../errors.ts';
+import { ignoring } from '../errors.ts';
 import { familyOf } from '../ip.ts';
 import type { NetworkNamespace } from '../namespace.ts';
 import { NETLINK_XFRM, NetlinkConnection } from '../route/connection.ts';
-import { ignoring } from '../route/links.ts';
 import { NLM_F_CREATE, NLM_F_EXCL } from '../wire/message.ts';
 import {
   decodeBlockedDirections,
@@ -86,13 +85,9 @@ export class Xfrm implements Disposable {
       payload: defaultPolicies.encode({}),
       operation: 'XFRM_MSG_GETDEFAULT',
     };
-    try {
-      return this.#connection.request(request).flatMap(({ payload }) => decodeBlockedDirections(payload));
-    } catch (error) {
-      // Older kernels do not know the request, and have no such setting.
-      if (hasCode(error, 'EINVAL')) return [];
-      throw error;
-    }
+    // EINVAL: older kernels do not know the request, and have no such setting.
+    const answers = ignoring(['EINVAL'], () => this.#connection.request(request)) ?? [];
+    return answers.flatMap(({ payload }) => decodeBlockedDirections(payload));
   }
 
   /** Adds a policy, or replaces that of the same packets without a gap. Equivalent to `ip xfrm policy update`. */

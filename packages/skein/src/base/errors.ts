@@ -54,3 +54,24 @@ export class RpcError extends SkeinError {
 export function errorText(error: unknown): string {
   return withFullDisk(error instanceof Error ? error.message : String(error));
 }
+
+/** @returns whether a system call has failed with one of these codes, such as `ENOENT`. */
+export const hasCode = (error: unknown, ...codes: string[]): boolean =>
+  codes.includes((error as NodeJS.ErrnoException | undefined)?.code ?? '');
+
+/** Runs the synchronous `action`. @returns its result, or undefined if it fails with one of these codes. */
+export function ignoring<T>(codes: readonly string[], action: () => T): T | undefined {
+  try {
+    return action();
+  } catch (error) {
+    if (hasCode(error, ...codes)) return undefined;
+    throw error;
+  }
+}
+
+/** Like `ignoring`, for the `catch` of a promise. */
+export const ifCode =
+  (...codes: string[]) =>
+  (error: unknown): undefined => {
+    if (!hasCode(error, ...codes)) throw error;
+  };

@@ -1,5 +1,6 @@
 /** Reads about this host's processes in /proc (proc(5)). Any process may end at any moment, and then has no content. */
 import { readdirSync, readFileSync, readlinkSync } from 'node:fs';
+import { ignoring } from './errors.ts';
 
 /** The kernel also answers with the last four for a process that is ending, or that the caller may not inspect. */
 const unreadable = ['ENOENT', 'ESRCH', 'EACCES', 'EPERM', 'ENOTDIR', 'EINVAL'];
@@ -7,14 +8,7 @@ const unreadable = ['ENOENT', 'ESRCH', 'EACCES', 'EPERM', 'ENOTDIR', 'EINVAL'];
 const exitingFlag = 0x4;
 
 /** @returns the result of a read in /proc; undefined if the file is gone or hidden. */
-export function fromProc<T>(read: () => T): T | undefined {
-  try {
-    return read();
-  } catch (error) {
-    if (unreadable.includes((error as NodeJS.ErrnoException).code ?? '')) return undefined;
-    throw error;
-  }
-}
+export const fromProc = <T>(read: () => T): T | undefined => ignoring(unreadable, read);
 
 export const allProcesses = (): number[] => readdirSync('/proc').map(Number).filter(Number.isInteger);
 
@@ -61,9 +55,5 @@ export const hasEnded = (pid: number): boolean => livenessOf(pid) === 'gone' && 
 
 /** Does nothing if the process has ended. */
 export function signalProcess(pid: number, signal: NodeJS.Signals): void {
-  try {
-    process.kill(pid, signal);
-  } catch (error) {
-    if ((error as NodeJS.ErrnoException).code !== 'ESRCH') throw error;
-  }
+  ignoring(['ESRCH'], () => process.kill(pid, signal));
 }

@@ -5,6 +5,7 @@
 
 import { closeSync, ftruncateSync, readdirSync, readFileSync, rmSync, statSync, writeSync } from 'node:fs';
 import { join } from 'node:path';
+import { ignoring } from '../errors.ts';
 import { errorText, isDiskFull } from '../index.ts';
 import { isSkeinDaemon } from '../own-processes.ts';
 import { openLocked } from './flock.ts';
@@ -75,11 +76,4 @@ function hasFlock(pid: number, file: string): boolean {
 const textOf = (file: string): string => unlessGone(() => readFileSync(file, 'utf8'), '');
 
 /** @returns `otherwise` if the file is gone, or its process. */
-function unlessGone<T>(read: () => T, otherwise: T): T {
-  try {
-    return read();
-  } catch (error) {
-    if (['ENOENT', 'ESRCH'].includes((error as NodeJS.ErrnoException).code ?? '')) return otherwise;
-    throw error;
-  }
-}
+const unlessGone = <T>(read: () => T, otherwise: T): T => ignoring(['ENOENT', 'ESRCH'], read) ?? otherwise;

@@ -1,6 +1,7 @@
 /** Reads stored files. A file is valid, absent or an error: an unreadable file never counts as absent. */
 import { readdirSync, readFileSync } from 'node:fs';
 import * as z from 'zod';
+import { hasCode, ignoring } from '../errors.ts';
 import { errorText } from '../index.ts';
 import { DamagedState } from './damage.ts';
 
@@ -20,22 +21,15 @@ export function readStored<T>(path: string, parse: Parser<T>, remedy: string): T
     if (text === '') throw new Error('it is empty');
     return parse(text);
   } catch (cause) {
-    if (isAbsent(cause)) return undefined;
+    if (hasCode(cause, 'ENOENT')) return undefined;
     throw new DamagedState([{ path, problem: 'is damaged', reason: reasonOf(cause), remedy }], { cause });
   }
 }
 
 /** @returns the names in a directory; none if it does not exist. */
 export function namesIn(directory: string): string[] {
-  try {
-    return readdirSync(directory);
-  } catch (error) {
-    if (isAbsent(error)) return [];
-    throw error;
-  }
+  return ignoring(['ENOENT'], () => readdirSync(directory)) ?? [];
 }
-
-const isAbsent = (error: unknown): boolean => (error as NodeJS.ErrnoException).code === 'ENOENT';
 
 function reasonOf(error: unknown): string {
   // The message of JSON.parse quotes the text, which may be a key.

@@ -1,5 +1,6 @@
 /** The routes of a host, and which of them reserve their subnet. */
-import { type NetworkNamespace, Prefix, RouteSocket } from '@skein/netlink';
+import { type NetworkNamespace, Prefix, type RouteLookup, RouteSocket } from '@skein/netlink';
+import { ignoring } from '../../base/errors.ts';
 import { isOurAlias } from './names.ts';
 
 /** RT_TABLE_MAIN, linux/rtnetlink.h. */
@@ -44,4 +45,10 @@ export function foreignSubnets(host: NetworkNamespace): string[] {
   );
   const subnets = routes.map(({ destination }) => Prefix.parse(destination)).sort((a, b) => a.length - b.length);
   return subnets.slice(0, mostSubnets).map(String);
+}
+
+/** @returns the route that the kernel would choose, or undefined if there is no usable one. */
+export function routeTowards(socket: RouteSocket, address: string): RouteLookup | undefined {
+  // EINVAL and EACCES: the route's type is blackhole or prohibit.
+  return ignoring(['ENETUNREACH', 'EHOSTUNREACH', 'EACCES', 'EINVAL'], () => socket.routes.get(address));
 }

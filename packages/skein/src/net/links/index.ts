@@ -7,7 +7,7 @@
  */
 export { configureInterface, type SubnetRoute } from './endpoint-interface.ts';
 export { ensureEndpoint, removeEndpoint } from './endpoint-links.ts';
-export { foreignSubnets, type HostRoute, hostRoutes } from './host-routes.ts';
+export { foreignSubnets, type HostRoute, hostRoutes, routeTowards } from './host-routes.ts';
 export {
   ensureIpv6Address,
   ensureIpv6Forwarding,

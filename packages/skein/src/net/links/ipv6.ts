@@ -9,7 +9,7 @@ import {
   readSysctl,
   writeSysctl,
 } from '@skein/netlink';
-import { SkeinError } from '../../base/index.ts';
+import { ignoring, SkeinError } from '../../base/index.ts';
 import { isOurAlias, plainAddress } from './names.ts';
 
 /**
@@ -45,12 +45,7 @@ export function ensureIpv6Address(
 
 /** @returns whether containers can have IPv6: the kernel has it, and the host has not turned it off. */
 export function hasIpv6(host: NetworkNamespace): boolean {
-  try {
-    return readSysctl(host, 'net.ipv6.conf.all.disable_ipv6') === '0';
-  } catch (error) {
-    if (hasCode(error, 'ENOENT')) return false;
-    throw error;
-  }
+  return ignoring(['ENOENT'], () => readSysctl(host, 'net.ipv6.conf.all.disable_ipv6')) === '0';
 }
 
 /** @returns whether the host has a global IPv6 address on a link that is not Skein's. */

@@ -1,7 +1,8 @@
 /** Folders of namespace files. */
 import { existsSync, mkdirSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
-import { hasCode, NetworkNamespace, writeSysctl } from '@skein/netlink';
+import { NetworkNamespace, writeSysctl } from '@skein/netlink';
+import { ignoring } from '../../base/errors.ts';
 
 /** Applies to interfaces created later. `lo` keeps ::1, which /etc/hosts refers to. */
 const ipv6Switch = 'net.ipv6.conf.default.disable_ipv6';
@@ -37,12 +38,8 @@ export class NamespaceDirectory {
   ensure(name: string): NetworkNamespace {
     if (this.has(name)) return this.open(name);
     const namespace = NetworkNamespace.create(this.path(name), { loopback: true });
-    try {
-      writeSysctl(namespace, ipv6Switch, 1);
-    } catch (error) {
-      // The kernel has no IPv6.
-      if (!hasCode(error, 'ENOENT')) throw error;
-    }
+    // ENOENT: the kernel has no IPv6.
+    ignoring(['ENOENT'], () => writeSysctl(namespace, ipv6Switch, 1));
     return namespace;
   }
 

@@ -8,7 +8,7 @@ import {
   normalizeAddress,
   RouteSocket,
 } from '@skein/netlink';
-import { plainAddress } from '../../net/links/index.ts';
+import { plainAddress, routeTowards } from '../../net/links/index.ts';
 import type { ContainerReport } from '../../net/sandbox/index.ts';
 import type { ContainerFacts, PublicationFacts } from '../doctor/facts.ts';
 import { dropRule, foreignTables } from './firewall.ts';
@@ -82,12 +82,7 @@ function faultsOf(
 }
 
 function leadsTo(route: RouteSocket, address: string, index: number): boolean {
-  try {
-    return route.routes.get(address).index === index;
-  } catch (error) {
-    if (hasCode(error, 'ENETUNREACH', 'EHOSTUNREACH', 'EACCES', 'EINVAL')) return false;
-    throw error;
-  }
+  return routeTowards(route, address)?.index === index;
 }
 
 function publicationsOf({ service, ports }: ContainerReport, listeners: readonly Listener[]): PublicationFacts[] {

@@ -1,6 +1,7 @@
 /** Facts about the host itself: limited tables of the kernel, addresses and routes. */
 import { readdirSync, readFileSync } from 'node:fs';
-import { hasCode, type NetworkNamespace, probeArp, RouteSocket } from '@skein/netlink';
+import { type NetworkNamespace, probeArp, RouteSocket } from '@skein/netlink';
+import { ignoring } from '../../base/errors.ts';
 import { defaultBridgeName, gatewayBridgeName, hostRoutes, isOurAlias } from '../../net/links/index.ts';
 import type { HostFacts } from '../doctor/facts.ts';
 
@@ -38,13 +39,8 @@ export function limitsOf(host: NetworkNamespace): HostFacts['limits'] {
 }
 
 function numberIn(file: string): number | undefined {
-  try {
-    return Number(readFileSync(file, 'utf8'));
-  } catch (error) {
-    // The kernel module is not loaded, or only the first namespace has the setting.
-    if (hasCode(error, 'ENOENT')) return undefined;
-    throw error;
-  }
+  // ENOENT: the kernel module is not loaded, or only the first namespace has the setting.
+  return ignoring(['ENOENT'], () => Number(readFileSync(file, 'utf8')));
 }
 
 /** @returns the addresses of links in these namespaces. */

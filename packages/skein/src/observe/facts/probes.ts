@@ -1,7 +1,8 @@
 /** Sends TCP packets that belong to no connection. The kernel behind an address answers them, and no program notices. */
 import { randomInt } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { hasCode, type NetworkNamespace, newProbeMarks, ProbeSocket } from '@skein/netlink';
+import { type NetworkNamespace, newProbeMarks, ProbeSocket } from '@skein/netlink';
+import { ignoring } from '../../base/errors.ts';
 
 /** The port does not matter, because every kernel resets an unexpected ACK. Nobody listens there. */
 const discardPort = 9;
@@ -82,10 +83,8 @@ function send(
 ) {
   // The routing mesh chooses a task for each source port.
   const sourcePort = port === undefined ? sourcePorts.usual : randomInt(sourcePorts.first, sourcePorts.end);
-  try {
-    socket?.send({ index, destination, destinationPort: port ?? discardPort, sourcePort, kind, size });
-  } catch (error) {
-    // Like a packet that is lost: a rule drops it, or there is no route.
-    if (!hasCode(error, 'EPERM', 'ENETUNREACH', 'EHOSTUNREACH', 'EMSGSIZE', 'EINVAL', 'ENOBUFS')) throw error;
-  }
+  // These errors count as a lost packet: a rule drops it, or there is no route.
+  ignoring(['EPERM', 'ENETUNREACH', 'EHOSTUNREACH', 'EMSGSIZE', 'EINVAL', 'ENOBUFS'], () =>
+    socket?.send({ index, destination, destinationPort: port ?? discardPort, sourcePort, kind, size }),
+  );
 }

@@ -1,7 +1,8 @@
 /** Finds programs that count as running, but do not work. */
 
 import { setTimeout as sleep } from 'node:timers/promises';
-import { hasCode, listListeners, NetworkNamespace } from '@skein/netlink';
+import { listListeners, NetworkNamespace } from '@skein/netlink';
+import { ignoring } from '../../base/errors.ts';
 import { processFile, statOf } from '../../base/processes.ts';
 
 const watch = { times: 10, intervalMs: 100 } as const;
@@ -22,14 +23,12 @@ export async function stalledPortsIn(networkNamespace: string): Promise<number[]
 /** @returns port → waiting connections, for queues that are not empty. */
 function queuesIn(networkNamespace: string): Map<number, number> {
   const queues = new Map<number, number>();
-  try {
+  // It fails if the container is being removed.
+  ignoring(['ENOENT', 'EINVAL'], () => {
     using namespace = NetworkNamespace.open(networkNamespace);
     for (const { port, waiting } of listListeners(namespace, 'tcp'))
       if (waiting > 0) queues.set(port, (queues.get(port) ?? 0) + waiting);
-  } catch (error) {
-    // The container is being removed.
-    if (!hasCode(error, 'ENOENT', 'EINVAL')) throw error;
-  }
+  });
   return queues;
 }
 

@@ -4,7 +4,6 @@
  * so the kernel removes it when the daemon is killed.
  */
 import {
-  hasCode,
   NetworkNamespace,
   Nftables,
   PacketSocket,
@@ -12,7 +11,7 @@ import {
   type PacketTraceStep,
   type ProbeMarks,
 } from '@skein/netlink';
-import { errorText, type Logger } from '../../base/index.ts';
+import { errorText, ignoring, type Logger } from '../../base/index.ts';
 import { DropWatch } from './drops.ts';
 import { markedFrame } from './marked-frames.ts';
 import type { Drop, Sighting } from './types.ts';
@@ -54,12 +53,10 @@ export class Watch implements Disposable {
     const options = { marks, snapLength, promiscuous: false };
     this.#container = container && opened.use(NetworkNamespace.open(container.networkNamespace));
     const place = (link: Sighting['link'], namespace: NetworkNamespace, name: string): void => {
-      try {
-        this.#links.push([link, opened.use(PacketSocket.open(namespace, name, options))]);
-      } catch (error) {
-        // The link is missing, which the tables show.
-        if (!hasCode(error, 'ENODEV', 'ENETDOWN')) throw error;
-      }
+      // It fails if the link is missing, which the tables show.
+      ignoring(['ENODEV', 'ENETDOWN'], () =>
+        this.#links.push([link, opened.use(PacketSocket.open(namespace, name, options))]),
+      );
     };
     if (this.#container !== undefined && container !== undefined)
       place('container', this.#container, container.interfaceName);

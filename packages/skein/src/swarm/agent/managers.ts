@@ -1,6 +1,6 @@
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { errorText, type Logger } from '../../base/index.ts';
+import { errorText, hasCode, type Logger } from '../../base/index.ts';
 import { writeDurably } from '../../base/state/index.ts';
 import type { WeightedPeer } from '../../base/swarmkit/gen/types_pb.js';
 
@@ -97,7 +97,7 @@ async function read(path: string, logger: Logger): Promise<KnownManager[]> {
     const parsed: unknown = JSON.parse(await readFile(path, 'utf8'));
     return Array.isArray(parsed) ? parsed.filter(isKnownManager) : [];
   } catch (error) {
-    const missing = error instanceof Error && 'code' in error && error.code === 'ENOENT';
+    const missing = hasCode(error, 'ENOENT');
     if (!missing) logger.warn({ path, error: errorText(error) }, 'could not read the stored list of managers');
     return [];
   }

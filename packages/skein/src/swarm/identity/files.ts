@@ -2,6 +2,7 @@ import { createPrivateKey, createPublicKey } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
+import { ifCode } from '../../base/errors.ts';
 import { type Audit, type Loss, makeDirectoryDurably, renameDurably, writeDurably } from '../../base/state/index.ts';
 import type { Sealer } from '../keys/index.ts';
 import { isSealedKey, openKey, sealKey } from './sealed-key.ts';
@@ -28,7 +29,7 @@ export interface StoredIdentity {
  * @param sealer opens the key if it is sealed, as on a manager. @returns undefined if the node never joined a swarm.
  */
 export async function readIdentity(directory: string, sealer?: () => Sealer): Promise<StoredIdentity | undefined> {
-  const read = (name: string) => readIfPresent(join(directory, name));
+  const read = (name: string) => readFile(join(directory, name), 'utf8').catch(ifCode('ENOENT'));
   const [rootCa, certificate, keyContent, next] = await Promise.all(
     [rootCaFile, certificateFile, keyFile, certificateFile + temporarySuffix].map(read),
   );
@@ -76,15 +77,6 @@ export function auditIdentity(audit: Audit, directory: string, loss: Loss): { is
   };
   for (const name of [rootCaFile, certificateFile]) read(name, parseBundle);
   return { isSealed: isSealedKey(read(keyFile, (pem) => isSealedKey(pem) || createPrivateKey(pem)) ?? '') };
-}
-
-async function readIfPresent(path: string): Promise<string | undefined> {
-  try {
-    return await readFile(path, 'utf8');
-  } catch (error) {
-    if (error instanceof Error && 'code' in error && error.code === 'ENOENT') return undefined;
-    throw error;
-  }
 }
 
 function belongTogether(certificate: string | undefined, key: string): boolean {

@@ -2,6 +2,7 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import * as z from 'zod';
+import { ifCode } from '../../base/errors.ts';
 import {
   json,
   makeDirectoryDurably,
@@ -87,10 +88,6 @@ export function hasOrphanedFiles(directory: string): boolean {
 export async function removeMembership(directory: string): Promise<void> {
   recordRemoving(directory);
   await killStrayEtcd(managerDirectory(directory));
-  try {
-    await removeDirectory(directory, intentions);
-  } catch (error) {
-    // The directory may be a mount point. It is empty now and can stay.
-    if ((error as NodeJS.ErrnoException).code !== 'EBUSY') throw error;
-  }
+  // The directory may be a mount point. It is empty then, and can stay.
+  await removeDirectory(directory, intentions).catch(ifCode('EBUSY'));
 }

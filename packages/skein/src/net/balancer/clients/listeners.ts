@@ -4,7 +4,8 @@
  */
 import { closeSync, openSync, readSync } from 'node:fs';
 import { endianness } from 'node:os';
-import { hasCode, type NetworkNamespace } from '@skein/netlink';
+import type { NetworkNamespace } from '@skein/netlink';
+import { ignoring } from '../../../base/errors.ts';
 import { portKey, type ServiceKey } from '../services/service-table.ts';
 import type { PortProtocol } from '../types.ts';
 
@@ -57,14 +58,9 @@ function listeningPorts(protocol: 'tcp' | 'udp', file: string, wanted: string): 
 
 /** Yields the lines after the heading, and reads the file only as far as needed. */
 function* linesOf(path: string): Generator<string> {
-  let file: number;
-  try {
-    file = openSync(path, 'r');
-  } catch (error) {
-    // The kernel has no IPv6.
-    if (hasCode(error, 'ENOENT')) return;
-    throw error;
-  }
+  // ENOENT: the kernel has no IPv6.
+  const file = ignoring(['ENOENT'], () => openSync(path, 'r'));
+  if (file === undefined) return;
   try {
     const chunk = Buffer.alloc(chunkBytes);
     let rest = '';

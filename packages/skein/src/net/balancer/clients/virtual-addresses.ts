@@ -9,13 +9,13 @@ import {
   addressBits,
   type Family,
   familyOf,
-  hasCode,
   NetworkNamespace,
   Prefix,
   RouteSocket,
   readSysctl,
   writeSysctl,
 } from '@skein/netlink';
+import { ignoring } from '../../../base/errors.ts';
 import { networkNamespaceName } from '../../links/index.ts';
 
 /**
@@ -78,10 +78,5 @@ function reconcile(namespace: NetworkNamespace, virtualIps: ReadonlySet<string>)
 const isSingle = ({ family, prefixLength }: Address): boolean => prefixLength === addressBits(family);
 
 function inodeOf(path: string): bigint | undefined {
-  try {
-    return NetworkNamespace.exists(path) ? statSync(path, { bigint: true }).ino : undefined;
-  } catch (error) {
-    if (hasCode(error, 'ENOENT')) return undefined;
-    throw error;
-  }
+  return ignoring(['ENOENT'], () => (NetworkNamespace.exists(path) ? statSync(path, { bigint: true }).ino : undefined));
 }

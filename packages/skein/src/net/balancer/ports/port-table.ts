@@ -1,8 +1,8 @@
 /** An nft table of the host with published ports, for IPv4 or IPv6. */
 import { isIPv6 } from 'node:net';
 import { isDeepStrictEqual } from 'node:util';
-import { hasCode, type NetworkNamespace, type NftObject, readSysctl, writeSysctl } from '@skein/netlink';
-import type { Logger } from '../../../base/index.ts';
+import { type NetworkNamespace, type NftObject, readSysctl, writeSysctl } from '@skein/netlink';
+import { ignoring, type Logger } from '../../../base/index.ts';
 import { ManagedTable } from '../../nftables/index.ts';
 import { type DispatchTable, dispatchShape, type TableName } from '../tables/dispatch.ts';
 import { forgetMoved, forgetUntranslated } from '../tables/flows.ts';
@@ -98,12 +98,10 @@ export class PortTable implements Disposable {
   /** Allows packets from 127.0.0.1 to leave through the bridge. They get the address of the bridge. */
   #routeLoopback(bridge: string): void {
     const setting = `net/ipv4/conf/${bridge}/route_localnet`;
-    try {
+    // ENOENT: the bridge does not exist yet. The next change sets it.
+    ignoring(['ENOENT'], () => {
       if (readSysctl(this.#host, setting) !== '1') writeSysctl(this.#host, setting, 1);
-    } catch (error) {
-      // The bridge does not exist yet. The next change sets it.
-      if (!hasCode(error, 'ENOENT')) throw error;
-    }
+    });
   }
 }
 

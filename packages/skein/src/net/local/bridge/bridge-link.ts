@@ -1,6 +1,6 @@
 /** The kernel side of a bridge network: its link in the host's namespace and the host's own addresses on it. */
-import { hasCode, type Link, type NetworkNamespace, Prefix, RouteSocket, readSysctl } from '@skein/netlink';
-import { SkeinError } from '../../../base/index.ts';
+import { type Link, type NetworkNamespace, Prefix, RouteSocket, readSysctl } from '@skein/netlink';
+import { ignoring, SkeinError } from '../../../base/index.ts';
 import { ensureIpv6Address, ignoreAdvertisements, isMarked, plainAddress, randomMac } from '../../links/index.ts';
 import { bridgeGroup } from '../firewall/rules.ts';
 import { isSkeinBridge, removeLeftover } from './leftovers.ts';
@@ -100,10 +100,5 @@ export function removeBridgeLink(host: NetworkNamespace, { name, alias }: Pick<B
  * a published port of another, because these do not leave the bridge.
  */
 export function isBridgeFiltered(host: NetworkNamespace): boolean {
-  try {
-    return readSysctl(host, bridgeFilter) === '1';
-  } catch (error) {
-    if (hasCode(error, 'ENOENT')) return false;
-    throw error;
-  }
+  return ignoring(['ENOENT'], () => readSysctl(host, bridgeFilter)) === '1';
 }

@@ -9,17 +9,9 @@
  * Skein's bridges are in the device group `bridgeGroup`, so that the rules need no list of them.
  */
 import { readFileSync } from 'node:fs';
-import {
-  type Family,
-  hasCode,
-  type Link,
-  type NetworkNamespace,
-  RouteSocket,
-  readSysctl,
-  writeSysctl,
-} from '@skein/netlink';
+import { type Family, type Link, type NetworkNamespace, RouteSocket, readSysctl, writeSysctl } from '@skein/netlink';
 import * as z from 'zod';
-import { type Logger, SkeinError } from '../../../base/index.ts';
+import { ignoring, type Logger, SkeinError } from '../../../base/index.ts';
 import { Collection } from '../../../base/state/index.ts';
 import { ensureIpv6Forwarding } from '../../links/index.ts';
 import { ManagedTable, TableWatch } from '../../nftables/index.ts';
@@ -199,11 +191,6 @@ export class HostFirewall implements Disposable {
 
   /** @returns undefined if the kernel has no such family. */
   #isForwarding(family: Family): boolean | undefined {
-    try {
-      return readSysctl(this.#host, forwardingSetting[family]) === '1';
-    } catch (error) {
-      if (hasCode(error, 'ENOENT')) return undefined;
-      throw error;
-    }
+    return ignoring(['ENOENT'], () => readSysctl(this.#host, forwardingSetting[family]) === '1');
   }
 }

@@ -6,13 +6,12 @@ import { isDeepStrictEqual } from 'node:util';
 import {
   type Family,
   familyOf,
-  hasCode,
   type NetworkNamespace,
   Xfrm,
   type XfrmPolicySpec,
   type XfrmStateSpec,
 } from '@skein/netlink';
-import { errorText, type Logger, SkeinError } from '../../../base/index.ts';
+import { errorText, ignoring, type Logger, SkeinError } from '../../../base/index.ts';
 import { ManagedTable, type TableWatch } from '../../nftables/index.ts';
 import type { OverlayState } from '../state.ts';
 import type { EncryptionKey, EncryptionReport, OverlayNetwork } from '../types.ts';
@@ -179,13 +178,11 @@ export class Encryption implements Disposable {
   }
 
   #removeAssociations(): void {
-    try {
+    // EPROTONOSUPPORT: the kernel has no IPsec.
+    ignoring(['EPROTONOSUPPORT'], () => {
       using xfrm = Xfrm.open(this.#host);
       reconcileAssociations(xfrm, { states: [], policies: [] }, { prune: true });
-    } catch (error) {
-      // The kernel has no IPsec.
-      if (!hasCode(error, 'EPROTONOSUPPORT')) throw error;
-    }
+    });
   }
 }
 

@@ -2,7 +2,8 @@
  * The gate of a network: a veth pair between its namespace and the host's. BPF programs can only redirect packets
  * to links in the packet's own namespace, or to their peers in another one. No frame is ever sent on the pair.
  */
-import { hasCode, type NetworkNamespace, RouteSocket, writeSysctl } from '@skein/netlink';
+import { type NetworkNamespace, RouteSocket, writeSysctl } from '@skein/netlink';
+import { ignoring } from '../../../base/errors.ts';
 import { gateName, hostGateName, linkAlias } from '../../links/index.ts';
 
 /** Link indices of the two ends, each in its own namespace. */
@@ -37,10 +38,6 @@ export function ensureGate(host: NetworkNamespace, overlay: NetworkNamespace, ne
 
 /** The host must not route to the link. */
 function disableIpv6(host: NetworkNamespace, name: string): void {
-  try {
-    writeSysctl(host, `net.ipv6.conf.${name}.disable_ipv6`, 1);
-  } catch (error) {
-    // The kernel has no IPv6.
-    if (!hasCode(error, 'ENOENT')) throw error;
-  }
+  // ENOENT: the kernel has no IPv6.
+  ignoring(['ENOENT'], () => writeSysctl(host, `net.ipv6.conf.${name}.disable_ipv6`, 1));
 }

@@ -1,5 +1,6 @@
 /** Finds the link that carries this host's tunnels, and the hosts that it leads to. */
-import { hasCode, type NetworkNamespace, Prefix, RouteSocket } from '@skein/netlink';
+import { type NetworkNamespace, Prefix, RouteSocket } from '@skein/netlink';
+import { routeTowards } from '../../links/index.ts';
 
 /** Outer Ethernet, IPv4, UDP and VXLAN headers (RFC 7348 section 5). */
 const vxlanOverhead = 50;
@@ -63,13 +64,8 @@ export function reachedOver(
 ): ReadonlySet<string> {
   using route = RouteSocket.open(host);
   const isReached = (vtep: string): boolean => {
-    try {
-      const way = route.routes.get(vtep);
-      return way.index === link && way.mtu >= mtu + vxlanOverhead;
-    } catch (error) {
-      if (hasCode(error, 'ENETUNREACH', 'EHOSTUNREACH', 'EACCES', 'EINVAL')) return false;
-      throw error;
-    }
+    const way = routeTowards(route, vtep);
+    return way !== undefined && way.index === link && way.mtu >= mtu + vxlanOverhead;
   };
   return new Set([...new Set(vteps)].filter(isReached));
 }

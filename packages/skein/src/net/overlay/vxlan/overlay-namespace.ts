@@ -15,7 +15,7 @@ import {
   type VxlanSpec,
   writeSysctl,
 } from '@skein/netlink';
-import { retryMs } from '../../../base/index.ts';
+import { ignoring, retryMs } from '../../../base/index.ts';
 import {
   bridgeName,
   ensureIpv6Address,
@@ -91,12 +91,10 @@ export async function ensureOverlayNamespace(
 
 /** br_netfilter would show each frame to the hooks of IP, although this namespace has no rules there. */
 function disableBridgeFilter(overlay: NetworkNamespace): void {
-  try {
+  // ENOENT: the module is not loaded.
+  ignoring(['ENOENT'], () => {
     for (const setting of bridgeFilters) writeSysctl(overlay, setting, 0);
-  } catch (error) {
-    // The module is not loaded.
-    if (!hasCode(error, 'ENOENT')) throw error;
-  }
+  });
 }
 
 function ensureBridge(overlay: NetworkNamespace, plan: NamespacePlan, subnet: OverlaySubnet, position: number): number {

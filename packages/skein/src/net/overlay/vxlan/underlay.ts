@@ -1,5 +1,6 @@
 /** The link that carries this host's tunnels, and the MTU of overlay networks on it. */
-import { type Family, familyOf, hasCode, type NetworkNamespace, RouteSocket, readSysctl } from '@skein/netlink';
+import { type Family, familyOf, type NetworkNamespace, RouteSocket, readSysctl } from '@skein/netlink';
+import { routeTowards } from '../../links/index.ts';
 import type { OverlayNetwork } from '../types.ts';
 
 /** Outer Ethernet, IP, UDP and VXLAN headers (RFC 7348 section 5), by the family of the VTEPs. */
@@ -73,13 +74,7 @@ export function linkMtu(host: NetworkNamespace, address: string): number | undef
 
 /** @returns the MTU of the way to the internet, which may be a VPN's. Undefined if there is none. */
 export function outwardMtu(route: RouteSocket, family: Family): number | undefined {
-  try {
-    return route.routes.get(distantAddress[family]).mtu;
-  } catch (error) {
-    // EINVAL and EACCES: the route's type is blackhole or prohibit.
-    if (hasCode(error, 'ENETUNREACH', 'EHOSTUNREACH', 'EACCES', 'EINVAL')) return undefined;
-    throw error;
-  }
+  return routeTowards(route, distantAddress[family])?.mtu;
 }
 
 /** Router advertisements may reduce the MTU of an IPv6 link (RFC 4861 section 4.6.4). */

@@ -1,5 +1,6 @@
 /** The ports of this host's endpoints: the host's ends of their links. */
-import { hasCode, type Link, NetworkNamespace, RouteSocket } from '@skein/netlink';
+import { type Link, NetworkNamespace, RouteSocket } from '@skein/netlink';
+import { ignoring } from '../../../base/errors.ts';
 import type { Counts, PairKey, PairValue } from './records.ts';
 
 /** A network whose endpoints are counted. */
@@ -53,17 +54,11 @@ export function onPorts(
   action: (namespace: NetworkNamespace, link: Link, alias: string) => void,
 ): void {
   using opened = new DisposableStack();
-  try {
+  ignoring(['ENOENT', 'EINVAL'], () => {
     const namespace = path === undefined ? host : opened.use(NetworkNamespace.open(path));
     const route = opened.use(RouteSocket.open(namespace));
     for (const link of route.links.list()) {
-      try {
-        action(namespace, link, link.alias ?? '');
-      } catch (error) {
-        if (!hasCode(error, 'ENODEV')) throw error;
-      }
+      ignoring(['ENODEV'], () => action(namespace, link, link.alias ?? ''));
     }
-  } catch (error) {
-    if (!hasCode(error, 'ENOENT', 'EINVAL')) throw error;
-  }
+  });
 }

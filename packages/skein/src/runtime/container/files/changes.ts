@@ -1,7 +1,7 @@
 /** `docker diff`: what a container has added, changed and deleted in its image's files. */
 import { type FileHandle, lstat } from 'node:fs/promises';
 import { posix } from 'node:path';
-import { SkeinError } from '../../../base/index.ts';
+import { ifCode, SkeinError } from '../../../base/index.ts';
 import { isOpaque } from '../libc.ts';
 import type { FileChange } from '../types.ts';
 import { at, entriesOf, openDirectoryAt, type RootDirectory } from './root-directory.ts';
@@ -79,10 +79,7 @@ async function namesOf(directory: FileHandle, maximum: number): Promise<string[]
 }
 
 async function statAt(directory: FileHandle, name: string): Promise<Awaited<ReturnType<typeof lstat>> | undefined> {
-  return await lstat(at(directory, name)).catch((error: NodeJS.ErrnoException) => {
-    if (error.code === 'ENOENT') return undefined;
-    throw error;
-  });
+  return await lstat(at(directory, name)).catch(ifCode('ENOENT'));
 }
 
 /** A character device 0:0 is overlayfs' whiteout (kernel Documentation/filesystems/overlayfs.rst). */

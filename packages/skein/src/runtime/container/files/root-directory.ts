@@ -6,7 +6,7 @@
 import { constants, type Dirent } from 'node:fs';
 import { type FileHandle, mkdir, open, opendir, readlink, rmdir, unlink } from 'node:fs/promises';
 import { posix } from 'node:path';
-import { SkeinError } from '../../../base/index.ts';
+import { ifCode, SkeinError } from '../../../base/index.ts';
 
 const directoryFlags = constants.O_RDONLY | constants.O_DIRECTORY | constants.O_NOFOLLOW;
 /** asm-generic/fcntl.h; Node does not name it. */
@@ -27,7 +27,7 @@ export function at(directory: FileHandle, name: string): string {
 
 /** Opens a subdirectory. @returns undefined for anything else, such as a link to a directory. */
 export async function openDirectoryAt(parent: FileHandle, name: string): Promise<FileHandle | undefined> {
-  return await open(at(parent, name), directoryFlags).catch(ifCode(['ENOENT', 'ENOTDIR', 'ELOOP']));
+  return await open(at(parent, name), directoryFlags).catch(ifCode('ENOENT', 'ENOTDIR', 'ELOOP'));
 }
 
 /**
@@ -170,7 +170,7 @@ export async function removeAt(parent: FileHandle, name: string, depth = 0): Pro
 
 /** Opens exactly the file whose type was checked, so that nothing can replace it in between. */
 async function readRegular(directory: FileHandle, name: string, path: string): Promise<string> {
-  const found = await holdAt(directory, name).catch(ifCode(['ENOENT']));
+  const found = await holdAt(directory, name).catch(ifCode('ENOENT'));
   if (found === undefined) return '';
   await using held = found;
   const status = await held.stat();
@@ -195,12 +195,5 @@ async function reopen(directory: FileHandle): Promise<FileHandle> {
 
 /** @returns undefined if it is not a link, or a link in /proc without a target for this process. */
 async function linkAt(directory: FileHandle, name: string): Promise<string | undefined> {
-  return await readlink(at(directory, name)).catch(ifCode(['ENOENT', 'EINVAL']));
-}
-
-function ifCode(codes: readonly string[]): (error: NodeJS.ErrnoException) => undefined {
-  return (error) => {
-    if (!codes.includes(error.code ?? '')) throw error;
-    return undefined;
-  };
+  return await readlink(at(directory, name)).catch(ifCode('ENOENT', 'EINVAL'));
 }

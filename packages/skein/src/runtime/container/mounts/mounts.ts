@@ -3,6 +3,7 @@ import { execFile } from 'node:child_process';
 import { mkdir, readFile, realpath, statfs } from 'node:fs/promises';
 import { basename, dirname, join, relative } from 'node:path';
 import { promisify } from 'node:util';
+import { ifCode } from '../../../base/errors.ts';
 
 const run = promisify(execFile);
 /** Mount points in a container's run directory: for its secrets and configs, and for its root file system. */
@@ -76,10 +77,7 @@ export function octal(path: string): string {
 
 /** @returns the paths of all mounts below a directory, inner ones first. */
 export async function mountsBelow(path: string): Promise<string[]> {
-  const found = await realpath(path).catch((error: NodeJS.ErrnoException) => {
-    if (error.code === 'ENOENT') return undefined;
-    throw error;
-  });
+  const found = await realpath(path).catch(ifCode('ENOENT'));
   if (found === undefined) return [];
   const lines = (await readFile('/proc/self/mountinfo', 'utf8')).split('\n');
   const places = lines.map((line) => line.split(' ')[mountPointColumn] ?? '');

@@ -7,7 +7,7 @@ import { existsSync } from 'node:fs';
 import { type FileHandle, lstat, mkdir, open, readdir, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import * as z from 'zod';
-import { type EventBus, KeyedQueue, newHexId, SkeinError } from '../../../base/index.ts';
+import { type EventBus, ifCode, KeyedQueue, newHexId, SkeinError } from '../../../base/index.ts';
 import {
   DamagedState,
   isVacant,
@@ -138,7 +138,7 @@ export class VolumeStore implements Volumes {
   }
 
   async list(): Promise<Volume[]> {
-    const names = await readdir(this.#directory).catch(ifAbsent<string[]>([]));
+    const names = (await readdir(this.#directory).catch(ifAbsent)) ?? [];
     const volumes = await Promise.all(
       names.filter((name) => volumeNameForm.test(name)).map((name) => this.#read(name)),
     );
@@ -185,7 +185,7 @@ export class VolumeStore implements Volumes {
   }
 
   async size(name: string): Promise<number> {
-    const found = await open(volumePath(this.#directory, name)).catch(ifAbsent(undefined));
+    const found = await open(volumePath(this.#directory, name)).catch(ifAbsent);
     if (!found) throw new SkeinError('NotFound', `get ${name}: no such volume`);
     await using directory = found;
     return await sizeBelow(directory);
@@ -195,7 +195,7 @@ export class VolumeStore implements Volumes {
     if (!volumeNameForm.test(name)) return undefined;
     const path = volumePath(this.#directory, name);
     // The path itself is not touched: it may be on a server that does not answer.
-    const found = await stat(join(this.#directory, name)).catch(ifAbsent(undefined));
+    const found = await stat(join(this.#directory, name)).catch(ifAbsent);
     if (!found?.isDirectory()) return undefined;
     const { record, error } = this.#readRecord(name);
     return {
@@ -235,18 +235,13 @@ export class VolumeStore implements Volumes {
   }
 }
 
-function ifAbsent<T>(value: T): (error: NodeJS.ErrnoException) => T {
-  return (error) => {
-    if (error.code === 'ENOENT' || error.code === 'ENOTDIR') return value;
-    throw error;
-  };
-}
+const ifAbsent = ifCode('ENOENT', 'ENOTDIR');
 
 /** @returns the total size of all files below a directory in bytes. Containers may change it meanwhile. */
 async function sizeBelow(directory: FileHandle, depth = 0): Promise<number> {
   let size = 0;
   for await (const { name } of entriesOf(directory)) {
-    const stat = await lstat(at(directory, name)).catch(ifAbsent(undefined));
+    const stat = await lstat(at(directory, name)).catch(ifAbsent);
     if (stat?.isFile()) size += stat.size;
     if (!stat?.isDirectory() || depth >= maximumDepth) continue;
     await using child = await openDirectoryAt(directory, name);

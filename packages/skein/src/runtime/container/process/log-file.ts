@@ -3,7 +3,7 @@ import { EventEmitter, once } from 'node:events';
 import { appendFileSync } from 'node:fs';
 import { type FileHandle, open, rename, rm } from 'node:fs/promises';
 import { dirname } from 'node:path';
-import { SerialQueue } from '../../../base/index.ts';
+import { ifCode, SerialQueue } from '../../../base/index.ts';
 import type { LogEntry, LogOptions } from '../types.ts';
 import { encodeEntry } from './json-log.ts';
 import { archiveSuffix, compressFile, unpackFile } from './log-archive.ts';
@@ -122,7 +122,7 @@ export class LogFile implements AsyncDisposable {
       for (const suffix of ['', archiveSuffix]) {
         await rm(`${this.#pathOf(age)}${suffix}`, { force: true });
         if (age > 1)
-          await rename(`${this.#pathOf(age - 1)}${suffix}`, `${this.#pathOf(age)}${suffix}`).catch(ignoreMissing);
+          await rename(`${this.#pathOf(age - 1)}${suffix}`, `${this.#pathOf(age)}${suffix}`).catch(ifCode('ENOENT'));
       }
     }
     if (oldest >= 1) await rename(this.#path, this.#pathOf(1));
@@ -236,8 +236,8 @@ export class LogFile implements AsyncDisposable {
   }
 
   async #openRotated(age: number): Promise<OpenFile | undefined> {
-    const plain = await open(this.#pathOf(age), 'r').catch(ignoreMissing);
-    const file = plain ?? (await open(`${this.#pathOf(age)}${archiveSuffix}`, 'r').catch(ignoreMissing));
+    const plain = await open(this.#pathOf(age), 'r').catch(ifCode('ENOENT'));
+    const file = plain ?? (await open(`${this.#pathOf(age)}${archiveSuffix}`, 'r').catch(ifCode('ENOENT')));
     if (!file) return undefined;
     return { file, generation: this.#generation - age, size: (await file.stat()).size, isCompressed: !plain };
   }
@@ -263,11 +263,6 @@ export class LogFile implements AsyncDisposable {
 
 async function closeFirst(files: OpenFile[]): Promise<void> {
   await files.shift()?.file.close();
-}
-
-function ignoreMissing(error: NodeJS.ErrnoException): undefined {
-  if (error.code !== 'ENOENT') throw error;
-  return undefined;
 }
 
 /** @returns where the last `tail` lines start in each file; undefined for a file without any of them. */
