@@ -1,7 +1,6 @@
 /** Descriptors that outlive the process that opened them, because another process has a copy. */
-import { closeSync } from 'node:fs';
 import { AF_UNIX, SOCK_CLOEXEC, SOCK_NONBLOCK, SOCK_STREAM } from './kernel/constants.ts';
-import { bind, duplicate, duplicateFrom, listen, socket } from './kernel/libc.ts';
+import { bind, closeOnError, duplicate, duplicateFrom, listen, socket } from './kernel/libc.ts';
 import { unixAddress } from './kernel/sockaddr.ts';
 
 /**
@@ -13,14 +12,11 @@ import { unixAddress } from './kernel/sockaddr.ts';
 export function unixListener(path: string, backlog: number): number {
   const address = unixAddress(path);
   const fd = socket(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
-  try {
+  return closeOnError(fd, () => {
     bind(fd, address, `bind ${path}`);
     listen(fd, backlog);
     return fd;
-  } catch (error) {
-    closeSync(fd);
-    throw error;
-  }
+  });
 }
 
 /**

@@ -28,7 +28,7 @@ import {
   SOCK_STREAM,
   SOL_SOCKET,
 } from './kernel/constants.ts';
-import { bind, connect, getSocketOption, listen, poll, setSocketOption, socket } from './kernel/libc.ts';
+import { bind, closeOnError, connect, getSocketOption, listen, poll, setSocketOption, socket } from './kernel/libc.ts';
 import { inetAddress } from './kernel/sockaddr.ts';
 import type { NetworkNamespace } from './namespace.ts';
 
@@ -187,15 +187,6 @@ function openBound(namespace: NetworkNamespace, type: number, options: BindOptio
       return fd;
     });
   });
-}
-
-function closeOnError<T>(fd: number, action: () => T): T {
-  try {
-    return action();
-  } catch (error) {
-    closeSync(fd);
-    throw error;
-  }
 }
 
 /** Like `closeOnError`, for steps after which Node owns the descriptor. */

@@ -1,6 +1,6 @@
 /** TUN devices, whose IP packets a program reads and writes (linux/Documentation/networking/tuntap.rst). */
-import { closeSync, openSync } from 'node:fs';
-import { ioctl } from './kernel/libc.ts';
+import { openSync } from 'node:fs';
+import { closeOnError, ioctl } from './kernel/libc.ts';
 import type { NetworkNamespace } from './namespace.ts';
 
 /** linux/if_tun.h */
@@ -20,11 +20,8 @@ export function openTun(namespace: NetworkNamespace, name: string): number {
   const request = Buffer.alloc(requestSize);
   request.write(name, 0, IFNAMSIZ - 1);
   request.writeUInt16LE(IFF_TUN | IFF_NO_PI, IFNAMSIZ);
-  try {
+  return closeOnError(descriptor, () => {
     ioctl(descriptor, TUNSETIFF, request, `create the TUN device ${name}`);
     return descriptor;
-  } catch (error) {
-    closeSync(descriptor);
-    throw error;
-  }
+  });
 }

@@ -1,7 +1,6 @@
 /** Listens to netlink groups for callers that only need to know that something has changed. */
-import { closeSync } from 'node:fs';
 import { AF_NETLINK, SOCK_CLOEXEC, SOCK_NONBLOCK, SOCK_RAW } from './kernel/constants.ts';
-import { bind, setReceiveBuffer, socket } from './kernel/libc.ts';
+import { bind, closeOnError, setReceiveBuffer, socket } from './kernel/libc.ts';
 import { netlinkAddress } from './kernel/sockaddr.ts';
 import type { NetworkNamespace } from './namespace.ts';
 import { DatagramReader } from './readable.ts';
@@ -23,13 +22,10 @@ export function watchGroups(
   handlers: ChangeHandlers,
 ): Disposable {
   const fd = namespace.run(() => socket(AF_NETLINK, SOCK_RAW | SOCK_NONBLOCK | SOCK_CLOEXEC, protocol));
-  try {
+  closeOnError(fd, () => {
     setReceiveBuffer(fd, RECEIVE_BUFFER_BYTES);
     bind(fd, netlinkAddress(groups), `listen to ${what}`);
-  } catch (error) {
-    closeSync(fd);
-    throw error;
-  }
+  });
   const changed = (): void => handlers.changed();
   const reader = DatagramReader.open(fd, {
     message: changed,

@@ -1,6 +1,7 @@
 /** BPF maps: tables shared between programs in the kernel and processes. Keys and values have fixed sizes. */
 import { closeSync } from 'node:fs';
 import { hasCode, ignoring } from '../errors.ts';
+import { closeOnError } from '../kernel/libc.ts';
 import { attempt, call, commands, decodeName, encodeName, mapInfo } from './bpf.ts';
 
 /**
@@ -47,13 +48,8 @@ export class BpfMap implements Disposable {
   static byId(id: number): BpfMap | undefined {
     const fd = ignoring(['ENOENT'], () => call(commands.mapById, { id }, String(id)).result);
     if (fd === undefined) return undefined;
-    try {
-      const spec = specOf(fd);
-      if (spec !== undefined) return new BpfMap(spec, fd);
-    } catch (error) {
-      closeSync(fd);
-      throw error;
-    }
+    const spec = closeOnError(fd, () => specOf(fd));
+    if (spec !== undefined) return new BpfMap(spec, fd);
     closeSync(fd);
     return undefined;
   }

@@ -8,6 +8,7 @@ import { ignoring, SystemError } from '../errors.ts';
 import { AF_PACKET, MSG_DONTWAIT, MSG_TRUNC, SOCK_CLOEXEC, SOCK_NONBLOCK, SOCK_RAW } from '../kernel/constants.ts';
 import {
   bind,
+  closeOnError,
   getSocketOption,
   ioctl,
   receiveFrom,
@@ -98,16 +99,13 @@ export class PacketSocket implements Disposable {
     const hasEthernet = mac !== undefined;
     // With protocol 0, nothing is queued until bind has chosen the link.
     const fd = namespace.run(() => socket(AF_PACKET, SOCK_RAW | SOCK_NONBLOCK | SOCK_CLOEXEC, 0));
-    try {
+    closeOnError(fd, () => {
       setReceiveBuffer(fd, RECEIVE_BUFFER_BYTES);
       enableTimestamps(fd);
       if (options.marks !== undefined) attachFilter(fd, frameFilter(options.marks, hasEthernet));
       bind(fd, packetAddress(index, ETH_P_ALL), `capture on ${link}`);
       if (index !== 0 && options.promiscuous !== false) setPromiscuous(fd, index);
-    } catch (error) {
-      closeSync(fd);
-      throw error;
-    }
+    });
     return new PacketSocket(fd, options.snapLength ?? MAX_FRAME, hasEthernet);
   }
 

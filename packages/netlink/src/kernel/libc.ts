@@ -207,3 +207,13 @@ const ENOSYS = 38;
 
 /** linux/mount.h */
 const MS_BIND = 0x1000;
+
+/** Runs the steps that set a new descriptor up, and closes it if they fail. */
+export function closeOnError<T>(fd: number, action: () => T): T {
+  try {
+    return action();
+  } catch (error) {
+    closeSync(fd);
+    throw error;
+  }
+}

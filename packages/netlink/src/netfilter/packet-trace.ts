@@ -2,7 +2,7 @@
 import { closeSync } from 'node:fs';
 import { hasCode } from '../errors.ts';
 import { AF_NETLINK, MSG_DONTWAIT, SOCK_CLOEXEC, SOCK_NONBLOCK, SOCK_RAW } from '../kernel/constants.ts';
-import { bind, receive, setReceiveBuffer, setSocketOption, socket } from '../kernel/libc.ts';
+import { bind, closeOnError, receive, setReceiveBuffer, setSocketOption, socket } from '../kernel/libc.ts';
 import { netlinkAddress } from '../kernel/sockaddr.ts';
 import type { NetworkNamespace } from '../namespace.ts';
 import type { NftFamily } from '../nftables/schema.ts';
@@ -77,14 +77,11 @@ export class PacketTrace implements Disposable {
   static open(namespace?: NetworkNamespace): PacketTrace {
     const create = () => socket(AF_NETLINK, SOCK_RAW | SOCK_NONBLOCK | SOCK_CLOEXEC, NETLINK_NETFILTER);
     const fd = namespace ? namespace.run(create) : create();
-    try {
+    closeOnError(fd, () => {
       setReceiveBuffer(fd, RECEIVE_BUFFER_BYTES);
       bind(fd, netlinkAddress(0), 'listen to traced packets');
       setSocketOption(fd, SOL_NETLINK, NETLINK_ADD_MEMBERSHIP, TRACE_GROUP);
-    } catch (error) {
-      closeSync(fd);
-      throw error;
-    }
+    });
     return new PacketTrace(fd);
   }
 

@@ -20,7 +20,7 @@ import {
   SOCK_NONBLOCK,
   SOCK_RAW,
 } from '../kernel/constants.ts';
-import { bind, receive, sendTo, setReceiveBuffer, setSocketOption, socket } from '../kernel/libc.ts';
+import { bind, closeOnError, receive, sendTo, setReceiveBuffer, setSocketOption, socket } from '../kernel/libc.ts';
 import { inetAddress } from '../kernel/sockaddr.ts';
 import type { NetworkNamespace } from '../namespace.ts';
 import { attachFilter, rawFilter } from './filter.ts';
@@ -71,17 +71,14 @@ export class ProbeSocket implements Disposable {
     const isIpv6 = familyOf(source) === 'ipv6';
     const type = SOCK_RAW | SOCK_NONBLOCK | SOCK_CLOEXEC;
     const fd = namespace.run(() => socket(isIpv6 ? AF_INET6 : AF_INET, type, IPPROTO_TCP));
-    try {
+    return closeOnError(fd, () => {
       attachFilter(fd, rawFilter(marks, isIpv6));
       setReceiveBuffer(fd, RECEIVE_BUFFER_BYTES);
       if (isIpv6) setSocketOption(fd, IPPROTO_IPV6, IPV6_MTU_DISCOVER, IP_PMTUDISC_PROBE);
       else setSocketOption(fd, IPPROTO_IP, IP_MTU_DISCOVER, IP_PMTUDISC_PROBE);
       bind(fd, inetAddress(source, 0), `bind ${source}`);
       return new ProbeSocket(fd, source, marks);
-    } catch (error) {
-      closeSync(fd);
-      throw error;
-    }
+    });
   }
 
   /**

@@ -5,7 +5,7 @@
 import { closeSync } from 'node:fs';
 import { NetlinkError, SystemError } from '../errors.ts';
 import { AF_NETLINK, MSG_TRUNC, SO_RCVTIMEO, SOCK_CLOEXEC, SOCK_RAW, SOL_SOCKET } from '../kernel/constants.ts';
-import { receive, send, setSocketOption, socket } from '../kernel/libc.ts';
+import { closeOnError, receive, send, setSocketOption, socket } from '../kernel/libc.ts';
 import type { NetworkNamespace } from '../namespace.ts';
 import {
   decodeDone,
@@ -69,17 +69,14 @@ export class NetlinkConnection implements Disposable {
   static open(namespace?: NetworkNamespace, protocol = NETLINK_ROUTE): NetlinkConnection {
     const create = () => socket(AF_NETLINK, SOCK_RAW | SOCK_CLOEXEC, protocol);
     const fd = namespace ? namespace.run(create) : create();
-    try {
+    closeOnError(fd, () => {
       setSocketOption(fd, SOL_NETLINK, NETLINK_CAP_ACK, 1);
       setSocketOption(fd, SOL_NETLINK, NETLINK_EXT_ACK, 1);
       setSocketOption(fd, SOL_NETLINK, NETLINK_GET_STRICT_CHK, 1);
       // struct timeval { long seconds; long microseconds; }
       const timeval = new BigInt64Array([ANSWER_TIMEOUT_SECONDS, 0n]);
       setSocketOption(fd, SOL_SOCKET, SO_RCVTIMEO, new Uint8Array(timeval.buffer));
-    } catch (error) {
-      closeSync(fd);
-      throw error;
-    }
+    });
     return new NetlinkConnection(fd);
   }
 

@@ -4,9 +4,8 @@
  * The kernel does not wait for slow listeners: it drops notifications. An 'overrun' event then tells the listener to
  * read the tables again. To miss nothing at the start, open the monitor first and read the tables afterwards.
  */
-import { closeSync } from 'node:fs';
 import { AF_BRIDGE, AF_NETLINK, SOCK_CLOEXEC, SOCK_NONBLOCK, SOCK_RAW } from '../kernel/constants.ts';
-import { bind, setReceiveBuffer, socket } from '../kernel/libc.ts';
+import { bind, closeOnError, setReceiveBuffer, socket } from '../kernel/libc.ts';
 import { netlinkAddress } from '../kernel/sockaddr.ts';
 import type { NetworkNamespace } from '../namespace.ts';
 import { DatagramReader } from '../readable.ts';
@@ -78,13 +77,10 @@ export class RouteMonitor implements AsyncIterable<RouteEvent>, Disposable {
     const mask = listenTo.reduce((bits, group) => bits | groups[group], 0);
     const create = () => socket(AF_NETLINK, SOCK_RAW | SOCK_NONBLOCK | SOCK_CLOEXEC, NETLINK_ROUTE);
     const fd = namespace ? namespace.run(create) : create();
-    try {
+    closeOnError(fd, () => {
       setReceiveBuffer(fd, RECEIVE_BUFFER_BYTES);
       bind(fd, netlinkAddress(mask), `listen to ${listenTo.join(', ')}`);
-    } catch (error) {
-      closeSync(fd);
-      throw error;
-    }
+    });
     return new RouteMonitor(fd);
   }
 
