@@ -99,7 +99,6 @@ export class FakeControl {
           this.#store.delete('task', task.id);
       },
       findTask: find('task'),
-      removeTask: remove('task'),
       createSecret: make('secret'),
       findSecret: find('secret'),
       updateSecret: update('secret'),

@@ -52,7 +52,8 @@ function toRpcError(thrown: unknown, address: string, notConnected: boolean): Rp
   const error = ConnectError.from(thrown);
   const code = codeName(error.code);
   const systemCode = systemErrorCode(error);
-  const refused = refusedServer(error);
+  // The reason why this side rejected the server, if it did.
+  const refused = causesOf(error).find((cause) => cause instanceof SkeinError);
   if (refused !== undefined) {
     const text = `connection error: desc = "transport: authentication handshake failed: ${refused.message}"`;
     return new RpcError('Unavailable', text, { cause: thrown });
@@ -66,26 +67,15 @@ function toRpcError(thrown: unknown, address: string, notConnected: boolean): Rp
   return new RpcError(code, error.rawMessage, { cause: thrown });
 }
 
-/** @returns the reason why this side rejected the server, if it did. */
-function refusedServer(error: Error): SkeinError | undefined {
-  let current: unknown = error.cause;
-  for (let depth = 0; depth < 5 && current instanceof Error; depth++) {
-    if (current instanceof SkeinError) return current;
-    current = current.cause;
-  }
-  return undefined;
-}
-
 /** Searches the causes for a system error code (`ECONNREFUSED`, `ERR_TLS_…`). */
 function systemErrorCode(error: Error): string | undefined {
-  let current: unknown = error.cause;
-  for (let depth = 0; depth < 5 && current instanceof Error; depth++) {
-    if ('code' in current && typeof current.code === 'string' && !current.code.startsWith('ERR_HTTP2')) {
-      return current.code;
-    }
-    current = current.cause;
-  }
-  return undefined;
+  const codes = causesOf(error).map((cause) => (cause as NodeJS.ErrnoException).code);
+  return codes.find((code) => typeof code === 'string' && !code.startsWith('ERR_HTTP2'));
+}
+
+/** @returns the chain of causes, the nearest first. It is limited, because causes may form a circle. */
+function causesOf({ cause }: Error, most = 5): Error[] {
+  return most > 0 && cause instanceof Error ? [cause, ...causesOf(cause, most - 1)] : [];
 }
 
 /** @returns the name of a Connect code in our vocabulary (the same names). */

@@ -1,4 +1,4 @@
-import { createPrivateKey, createPublicKey, type KeyObject, X509Certificate } from 'node:crypto';
+import { createPrivateKey, createPublicKey, X509Certificate } from 'node:crypto';
 import { SkeinError } from '../../base/index.ts';
 import { type CertificateRole, managerRole, workerRole } from './certificates.ts';
 
@@ -56,7 +56,7 @@ export function verifyNodeCertificate(
 ): X509Certificate {
   const chain = parseBundle(chainPem);
   const leaf = verifyChain(chain, parseBundle(rootCaPem), (each) => checkValidity(each, now));
-  if (key !== undefined && !samePublicKey(leaf, createPublicKey(createPrivateKey(key)))) {
+  if (key !== undefined && !leaf.publicKey.equals(createPublicKey(createPrivateKey(key)))) {
     throw new SkeinError('InvalidArgument', 'certificate key mismatch');
   }
   return leaf;
@@ -139,7 +139,7 @@ export function verifyAuthority(certificatePem: string, keyPem: string, now: num
   checkValidity(root, now);
   if (root.validToDate.getTime() < now + minRootValidityMs)
     throw new SkeinError('InvalidArgument', 'CA certificate expires too soon');
-  if (!samePublicKey(root, createPublicKey(createPrivateKey(keyPem))))
+  if (!root.publicKey.equals(createPublicKey(createPrivateKey(keyPem))))
     throw new SkeinError('InvalidArgument', 'certificate key mismatch');
   return root.toString();
 }
@@ -147,10 +147,6 @@ export function verifyAuthority(certificatePem: string, keyPem: string, now: num
 /** @returns whether `issuer`'s key signed the certificate. Names are not enough, because all roots have the same. */
 export function isSignedBy(certificate: X509Certificate, issuer: X509Certificate): boolean {
   return certificate.checkIssued(issuer) && certificate.verify(issuer.publicKey);
-}
-
-function samePublicKey(certificate: X509Certificate, key: KeyObject): boolean {
-  return certificate.publicKey.equals(key);
 }
 
 function checkValidity(certificate: X509Certificate, now: number): void {

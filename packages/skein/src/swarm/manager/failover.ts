@@ -5,11 +5,11 @@
 import { RpcError } from '../../base/index.ts';
 import type { Node, Service, Task } from '../../base/swarmkit/gen/objects_pb.js';
 import { NodeSpec_Availability, type ServiceSpec, type TaskSpec } from '../../base/swarmkit/gen/specs_pb.js';
-import { type Mount, Mount_Type, NodeStatus_State, TaskState } from '../../base/swarmkit/gen/types_pb.js';
+import { type Mount, Mount_Type, NodeStatus_State } from '../../base/swarmkit/gen/types_pb.js';
 import type { ReadTransaction } from '../store/index.ts';
 import { messages } from './dispatcher/index.ts';
 import { unmetNeed } from './needs.ts';
-import { isAlive, isWanted, satisfiesPlacement, stateOf } from './tasks.ts';
+import { isOnNode, isWanted, satisfiesPlacement } from './tasks.ts';
 
 /** Label of a service that chooses when a task on an unreachable node is replaced. */
 export const failoverLabel = 'skein.failover';
@@ -52,8 +52,7 @@ export function isUnreachable(tx: ReadTransaction, task: Task): boolean {
     node?.status?.state === NodeStatus_State.DOWN &&
     node.spec?.availability !== NodeSpec_Availability.DRAIN &&
     isWanted(task) &&
-    isAlive(task) &&
-    stateOf(task) >= TaskState.ASSIGNED &&
+    isOnNode(task) &&
     satisfiesPlacement(node, task.spec)
   );
 }

@@ -210,3 +210,16 @@ function attachedNetworks({ networks }: Task): NetworkAttachmentConfig[] {
       : [],
   );
 }
+
+/** Tells users in the task's status why it waits. The same reason is not written again. */
+export function explainWait(tx: WriteTransaction, stored: Task, now: number, reason: string): void {
+  if (stored.status?.err === reason) return;
+  const task = clone(TaskSchema, stored);
+  if (!task.status) return;
+  task.status.timestamp = timestampFromMs(now);
+  task.status.err = reason;
+  tx.update('task', task);
+}
+
+/** @returns whether the task has been given to a node, and has not ended. */
+export const isOnNode = (task: Task): boolean => isAlive(task) && stateOf(task) >= TaskState.ASSIGNED;

@@ -61,7 +61,6 @@ export interface Control {
   removeService(id: string): void;
 
   findTask(reference: string): Task;
-  removeTask(id: string): void;
 
   createSecret(spec: SecretSpec): Secret;
   findSecret(reference: string): Secret;

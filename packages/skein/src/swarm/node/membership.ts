@@ -113,10 +113,6 @@ export class Membership implements AsyncDisposable {
     return membership;
   }
 
-  get state(): MembershipState {
-    return this.#state;
-  }
-
   get manager(): Manager | undefined {
     return this.#manager;
   }

@@ -1,26 +1,12 @@
 import { clone } from '@bufbuild/protobuf';
-import { timestampFromMs } from '@bufbuild/protobuf/wkt';
 import { RpcError } from '../../../base/index.ts';
-import {
-  type Network,
-  NetworkSchema,
-  type Node,
-  type Task,
-  TaskSchema,
-} from '../../../base/swarmkit/gen/objects_pb.js';
+import { type Network, NetworkSchema, type Node, type Task } from '../../../base/swarmkit/gen/objects_pb.js';
 import { TaskState } from '../../../base/swarmkit/gen/types_pb.js';
 import type { Store, StoreEvent, Tables, WriteTransaction } from '../../store/index.ts';
 import type { LoopContext, LoopTask } from '../loop.ts';
-import { isAlive, isWanted, stateOf } from '../tasks.ts';
+import { explainWait, isAlive, isOnNode, isWanted, stateOf } from '../tasks.ts';
 import { AddressBook } from './addresses.ts';
-import {
-  allocateNode,
-  allocateTask,
-  attachedNetworks,
-  awaitedNetworks,
-  isOnNode,
-  overlayNetworks,
-} from './attachments.ts';
+import { allocateNode, allocateTask, attachedNetworks, awaitedNetworks, overlayNetworks } from './attachments.ts';
 import { allocateNetwork, type NetworkAllocationOptions } from './networks.ts';
 import { keepsAttachments, type Quarantine } from './quarantine.ts';
 import { allocateService } from './services.ts';
@@ -149,18 +135,8 @@ export class Allocator implements LoopTask {
       if (ofService) failed.set(task.id, ofService);
       else attempt(failed, task.id, () => allocateTask(tx, task, this.#context.clock.date(), book));
       const reason = failed.get(task.id);
-      if (reason) this.#explain(tx, task, reason);
+      if (reason) explainWait(tx, task, this.#context.clock.date(), reason);
     }
-  }
-
-  /** Shows in the task's status why it has no addresses. Users see it as the task's error. */
-  #explain(tx: WriteTransaction, stored: Task, reason: string): void {
-    if (stored.status?.err === reason) return;
-    const task = clone(TaskSchema, stored);
-    if (!task.status) return;
-    task.status.timestamp = timestampFromMs(this.#context.clock.date());
-    task.status.err = reason;
-    tx.update('task', task);
   }
 }
 

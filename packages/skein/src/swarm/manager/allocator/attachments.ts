@@ -11,7 +11,7 @@ import {
 import { type NetworkAttachmentConfig, TaskState } from '../../../base/swarmkit/gen/types_pb.js';
 import { allPorts } from '../../spec/index.ts';
 import type { ReadTransaction, WriteTransaction } from '../../store/index.ts';
-import { isAlive, isWanted, setStatus, stateOf } from '../tasks.ts';
+import { isOnNode, isWanted, setStatus } from '../tasks.ts';
 import type { AddressBook } from './addresses.ts';
 import { findIngress, isOverlay, networkName } from './networks.ts';
 import { isIngressPort } from './ports.ts';
@@ -112,9 +112,6 @@ export function attachedNetworks(node: Node): ReadonlyMap<string, Network> {
   networksOf.set(node, networks);
   return networks;
 }
-
-/** @returns whether a task needs its node to be on its networks. */
-export const isOnNode = (task: Task): boolean => isAlive(task) && stateOf(task) >= TaskState.ASSIGNED;
 
 /** @returns a task's overlay networks. */
 export function overlayNetworks(task: Task): Network[] {

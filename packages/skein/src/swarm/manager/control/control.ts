@@ -1,13 +1,13 @@
 import type { Control } from '../types.ts';
 import { clusterControl } from './cluster.ts';
 import { configControl } from './configs.ts';
+import { find } from './lookup.ts';
 import { networkLabelControl } from './network-labels.ts';
 import { networkControl } from './networks.ts';
 import { nodeControl } from './nodes.ts';
 import type { ControlOptions } from './options.ts';
 import { secretControl } from './secrets.ts';
 import { serviceControl } from './services.ts';
-import { taskControl } from './tasks.ts';
 
 /** Creates the control for a store. The loops (startManagerLoops) act on what it writes. */
 export function createControl(options: ControlOptions): Control {
@@ -18,7 +18,7 @@ export function createControl(options: ControlOptions): Control {
     ...networkControl(options),
     ...networkLabelControl(options),
     ...serviceControl(options),
-    ...taskControl(options),
+    findTask: (reference) => options.store.view((tx) => find(tx, 'task', reference)),
     ...secretControl(options),
     ...configControl(options),
   };

@@ -9,10 +9,10 @@ import {
   readLabels,
 } from '../../../base/policy/index.ts';
 import type { Network, Service, Task } from '../../../base/swarmkit/gen/objects_pb.js';
-import { NodeStatus_State, TaskState } from '../../../base/swarmkit/gen/types_pb.js';
+import { NodeStatus_State } from '../../../base/swarmkit/gen/types_pb.js';
 import type { ReadTransaction } from '../../store/index.ts';
 import { enforcesEgress, enforcesFrom, isEnforced, labelsOf, nameOf, networkIdsOf, rulesOf } from '../policy.ts';
-import { isAlive, isWanted, stateOf } from '../tasks.ts';
+import { isOnNode, isWanted } from '../tasks.ts';
 
 const shownMembers = 5;
 
@@ -109,8 +109,7 @@ export function checkMembers(tx: ReadTransaction, stored: Network): void {
 function refuseUnable(tx: ReadTransaction, tasks: readonly Task[], feature: Feature, what: string): void {
   const unable = tasks.flatMap((task) => {
     const node = tx.get('node', task.nodeId);
-    if (node === undefined || hasFeature(node, feature) || !isAlive(task) || stateOf(task) < TaskState.ASSIGNED)
-      return [];
+    if (node === undefined || hasFeature(node, feature) || !isOnNode(task)) return [];
     if (!isWanted(task) && node.status?.state === NodeStatus_State.DOWN) return [];
     return [`${memberName(task)} on ${node.description?.hostname || node.id}`];
   });

@@ -8,6 +8,7 @@ import {
 import { ConfigSchema, SecretSchema, type Task, TaskSchema } from '../../../base/swarmkit/gen/objects_pb.js';
 import { ResourceType, TaskState } from '../../../base/swarmkit/gen/types_pb.js';
 import type { ReadTransaction } from '../../store/types.ts';
+import { stateOf } from '../tasks.ts';
 
 type Item = NonNullable<Assignment['item']>;
 type DependencyKind = 'secret' | 'config';
@@ -129,7 +130,3 @@ function equalButStatus(a: Task, b: Task): boolean {
 }
 
 const withoutStatus = (task: Task): Task => ({ ...task, status: undefined, meta: undefined });
-
-function stateOf(task: Task): TaskState {
-  return task.status?.state ?? TaskState.NEW;
-}

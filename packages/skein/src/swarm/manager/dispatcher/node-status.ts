@@ -1,6 +1,6 @@
 import { clone, create, equals } from '@bufbuild/protobuf';
 import { type Clock, errorText, type Logger, RepeatedMessages, retryMs, type Timer } from '../../../base/index.ts';
-import { type Node, type Task, TaskSchema } from '../../../base/swarmkit/gen/objects_pb.js';
+import { type Node, TaskSchema } from '../../../base/swarmkit/gen/objects_pb.js';
 import {
   type NodeDescription,
   NodeDescriptionSchema,
@@ -11,6 +11,7 @@ import {
   TaskStatusSchema,
 } from '../../../base/swarmkit/gen/types_pb.js';
 import type { Store } from '../../store/types.ts';
+import { isOnNode } from '../tasks.ts';
 import { gossipAddress } from '../tunnel.ts';
 import {
   gracePeriods,
@@ -153,7 +154,7 @@ export class NodeStatuses {
     this.#after(nodeId, orphanAfterMs, () => {
       this.#logger.warn({ node: nodeId }, 'node stays down: its tasks are orphaned');
       this.#store.update((transaction) => {
-        for (const task of transaction.tasksByNode(nodeId).filter(isActive)) {
+        for (const task of transaction.tasksByNode(nodeId).filter(isOnNode)) {
           const next = clone(TaskSchema, task);
           next.status = Object.assign(next.status ?? create(TaskStatusSchema), { state: TaskState.ORPHANED });
           transaction.update('task', next);
@@ -201,9 +202,4 @@ function sameStatus(a: Node, b: Node): boolean {
   const same = a.status !== undefined && b.status !== undefined && equals(NodeStatusSchema, a.status, b.status);
   if (a.description === undefined || b.description === undefined) return same && a.description === b.description;
   return same && equals(NodeDescriptionSchema, a.description, b.description);
-}
-
-function isActive(task: Task): boolean {
-  const state = task.status?.state ?? TaskState.NEW;
-  return state >= TaskState.ASSIGNED && state <= TaskState.RUNNING;
 }

@@ -7,10 +7,10 @@ import {
   PolicyRulesSchema,
 } from '../../../base/swarmkit/gen/dispatcher_pb.js';
 import type { Network, Node, Service, Task } from '../../../base/swarmkit/gen/objects_pb.js';
-import { NodeStatus_State, TaskState } from '../../../base/swarmkit/gen/types_pb.js';
+import { NodeStatus_State } from '../../../base/swarmkit/gen/types_pb.js';
 import type { ReadTransaction, Store, StoreEvent } from '../../store/types.ts';
 import { canBeGuarded, labelsOf, nameOf, networkIdsOf, rulesOf } from '../policy.ts';
-import { isAlive, stateOf } from '../tasks.ts';
+import { isAlive, isOnNode } from '../tasks.ts';
 
 /**
  * The policy labels that nodes get, computed once for all of them. Rules outlast a removed service or network until its
@@ -115,7 +115,7 @@ function objectOf(object: Service | Network, networkIds: string[]): PolicyObject
 function mayRun(tx: ReadTransaction, task: Task): boolean {
   const node = tx.get('node', task.nodeId);
   const isUp = node !== undefined && node.status?.state !== NodeStatus_State.DOWN;
-  return isUp && isAlive(task) && stateOf(task) >= TaskState.ASSIGNED;
+  return isUp && isOnNode(task);
 }
 
 function networksOf(task: Task): string[] {

@@ -3,7 +3,7 @@ import { type Node, TaskSchema } from '../../../base/swarmkit/gen/objects_pb.js'
 import { NodeStatus_State, TaskState } from '../../../base/swarmkit/gen/types_pb.js';
 import type { StoreEvent, WriteTransaction } from '../../store/index.ts';
 import { Earliest, type LoopContext, type LoopTask } from '../loop.ts';
-import { isAlive, setStatus, stateOf } from '../tasks.ts';
+import { isOnNode, setStatus } from '../tasks.ts';
 
 /** How long a node may be down before its tasks are orphaned (swarmkit manager/dispatcher: defaultNodeDownPeriod). */
 const nodeDownPeriodMs = 24 * 3_600_000;
@@ -17,7 +17,7 @@ const deletedMessage = 'Task belonged to a node that has been deleted';
 export function orphanTasks(tx: WriteTransaction, nodeId: string, message: string, now: number): void {
   for (const stored of tx.tasksByNode(nodeId)) {
     if (tx.isFull) return;
-    if (!isAlive(stored) || stateOf(stored) < TaskState.ASSIGNED) continue;
+    if (!isOnNode(stored)) continue;
     const task = clone(TaskSchema, stored);
     setStatus(task, now, TaskState.ORPHANED, message);
     tx.update('task', task);

@@ -2,7 +2,7 @@ import type { Cluster, Service, Task } from '../../../base/swarmkit/gen/objects_
 import { TaskState } from '../../../base/swarmkit/gen/types_pb.js';
 import type { ReadTransaction, StoreEvent } from '../../store/index.ts';
 import type { LoopContext, LoopTask } from '../loop.ts';
-import { isAlive, isWanted, stateOf } from '../tasks.ts';
+import { isAlive, isOnNode, isWanted, stateOf } from '../tasks.ts';
 import { byAge, slotKey } from './slots.ts';
 
 /** Tasks kept per slot, including the current one (swarmkit api/defaults). */
@@ -57,7 +57,7 @@ export class TaskReaper implements LoopTask {
 /** @returns whether a removed task can be deleted: it has ended, never reached a node, or its node is gone. */
 function isRemovable(tx: ReadTransaction, task: Task): boolean {
   if (task.desiredState !== TaskState.REMOVE) return false;
-  return !isAlive(task) || stateOf(task) < TaskState.ASSIGNED || !tx.get('node', task.nodeId);
+  return !isOnNode(task) || !tx.get('node', task.nodeId);
 }
 
 /**

@@ -8,7 +8,7 @@ import {
 } from '../../../base/swarmkit/gen/types_pb.js';
 import { allPorts } from '../../spec/index.ts';
 import type { ReadTransaction } from '../../store/index.ts';
-import { isAlive, isWanted, stateOf } from '../tasks.ts';
+import { isOnNode, isWanted, stateOf } from '../tasks.ts';
 
 /** How long a failure of a service on a node counts against the node (swarmkit manager/scheduler: monitorFailures). */
 const failureMemoryMs = 5 * 60_000;
@@ -87,7 +87,7 @@ export class NodeLoad {
   }
 
   #count(task: Task, step: 1 | -1): void {
-    if (!isAlive(task) || stateOf(task) < TaskState.ASSIGNED) return;
+    if (!isOnNode(task)) return;
     this.#addResources(task.spec?.resources?.reservations, BigInt(-step));
     for (const port of hostPortsOf(task)) addTo(this.hostPorts, port, step);
     if (!isWanted(task)) return;

@@ -1,7 +1,7 @@
 /** An update with `start-first` needs room for a new task beside the old one of its slot, its predecessor. */
 import type { Task } from '../../../base/swarmkit/gen/objects_pb.js';
-import { TaskState, UpdateStatus_UpdateState as UpdateState } from '../../../base/swarmkit/gen/types_pb.js';
-import { isAlive, isOutdated, isWanted, stateOf } from '../tasks.ts';
+import { UpdateStatus_UpdateState as UpdateState } from '../../../base/swarmkit/gen/types_pb.js';
+import { isOnNode, isOutdated, isWanted } from '../tasks.ts';
 import { type FilterContext, filters, hostPortFilter } from './filters.ts';
 import { hostPortsOf, type NodeLoad } from './node-load.ts';
 
@@ -21,7 +21,7 @@ export function blockingPredecessor(
   if (hostPortsOf(task).length === 0 || isOutdated(tx, service, task)) return undefined;
   const placed = tx
     .tasksByService(service.id)
-    .filter((other) => isAlive(other) && stateOf(other) >= TaskState.ASSIGNED)
+    .filter((other) => isOnNode(other))
     .filter((other) => candidates.some(({ node }) => node.id === other.nodeId));
   // A task that stops, or is about to be replaced, frees a node soon.
   if (!placed.every(isWanted) || new Set(placed.map(({ slot }) => slot)).size < placed.length) return undefined;

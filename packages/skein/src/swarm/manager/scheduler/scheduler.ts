@@ -1,11 +1,9 @@
-import { clone } from '@bufbuild/protobuf';
-import { timestampFromMs } from '@bufbuild/protobuf/wkt';
-import { type Node, type Task, TaskSchema } from '../../../base/swarmkit/gen/objects_pb.js';
+import type { Node, Task } from '../../../base/swarmkit/gen/objects_pb.js';
 import { TaskState } from '../../../base/swarmkit/gen/types_pb.js';
 import type { StoreEvent, WriteTransaction } from '../../store/index.ts';
 import { AddressBook, allocateNodeFor, type Quarantine } from '../allocator/index.ts';
 import type { LoopContext, LoopTask } from '../loop.ts';
-import { isAlive, isWanted, setDesiredState, setStatus, stateOf } from '../tasks.ts';
+import { explainWait, isAlive, isWanted, setDesiredState, setStatus, stateOf } from '../tasks.ts';
 import { chooseNode } from './choose.ts';
 import { claimResources } from './generic-resources.ts';
 import { NodeLoad } from './node-load.ts';
@@ -69,7 +67,7 @@ export class Scheduler implements LoopTask {
       if ('reason' in choice) {
         const old = blockingPredecessor(task, candidates, context);
         if (old) setDesiredState(tx, old.id, TaskState.SHUTDOWN);
-        explain(tx, task, now, choice.reason);
+        explainWait(tx, task, now, choice.reason);
         continue;
       }
       const changed = { ...task, nodeId: choice.load.node.id };
@@ -94,16 +92,6 @@ export class Scheduler implements LoopTask {
 
 function waitsForNode(task: Task): boolean {
   return stateOf(task) === TaskState.PENDING && isWanted(task);
-}
-
-/** Shows in the task's status why no node is suitable. */
-function explain(tx: WriteTransaction, stored: Task, now: number, reason: string): void {
-  if (stored.status?.err === reason) return;
-  const task = clone(TaskSchema, stored);
-  if (!task.status) return;
-  task.status.timestamp = timestampFromMs(now);
-  task.status.err = reason;
-  tx.update('task', task);
 }
 
 /**

@@ -28,10 +28,6 @@ export class ConnectionSet {
     this.#victim = victim;
   }
 
-  get size(): number {
-    return this.#size;
-  }
-
   /** @returns a function that removes the connection. `close` is not called after that. */
   add(party: string, close: Close): () => void {
     const connections = this.#parties.get(party) ?? [];

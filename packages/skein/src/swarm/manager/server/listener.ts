@@ -1,5 +1,6 @@
+import { once } from 'node:events';
 import type { AddressInfo } from 'node:net';
-import { createServer, type Server } from 'node:tls';
+import { createServer } from 'node:tls';
 import type { Logger } from '../../../base/index.ts';
 import type { CertificateSubject, NodeIdentity } from '../../identity/index.ts';
 import { Connections, type ManagerStreams } from './connections.ts';
@@ -68,7 +69,9 @@ export async function listen(options: ListenerOptions): Promise<Listener> {
     socket.destroy();
   });
   const stopFollowing = identity.onChange(() => server.setSecureContext(secureContext()));
-  const { address, port } = await bind(server, options.host, options.port);
+  server.listen({ ...(allAddresses.includes(options.host) ? {} : { host: options.host }), port: options.port });
+  await once(server, 'listening');
+  const { address, port } = server.address() as AddressInfo;
   server.on('error', (error: NodeJS.ErrnoException) => {
     if (!descriptorErrors.includes(error.code)) {
       logger.error({ err: error }, 'manager server');
@@ -88,14 +91,4 @@ export async function listen(options: ListenerOptions): Promise<Listener> {
       await closed;
     },
   };
-}
-
-function bind(server: Server, host: string, port: number): Promise<AddressInfo> {
-  return new Promise((resolve, reject) => {
-    server.once('error', reject);
-    server.listen({ ...(allAddresses.includes(host) ? {} : { host }), port }, () => {
-      server.off('error', reject);
-      resolve(server.address() as AddressInfo);
-    });
-  });
 }

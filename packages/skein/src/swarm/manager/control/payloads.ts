@@ -1,0 +1,45 @@
+import { errorText, RpcError } from '../../../base/index.ts';
+import type { Config, Secret } from '../../../base/swarmkit/gen/objects_pb.js';
+import type { ConfigSpec, SecretSpec } from '../../../base/swarmkit/gen/specs_pb.js';
+import type { ReadTransaction } from '../../store/index.ts';
+import { checkPayloadTemplate } from '../../template/index.ts';
+import { get } from './lookup.ts';
+
+/** Differs from dockerd, which accepts any template. Its agents then reject the tasks. @throws RpcError InvalidArgument */
+export function checkTemplate(kind: 'secret' | 'config', name: string, spec: SecretSpec | ConfigSpec): void {
+  if (spec.templating?.name !== 'golang') return;
+  try {
+    checkPayloadTemplate(spec.data);
+  } catch (error) {
+    throw new RpcError('InvalidArgument', `the template of ${kind} ${name} is invalid: ${errorText(error)}`, {
+      cause: error,
+    });
+  }
+}
+
+/** Gives the object the labels of `spec`. Nothing else may change. A spec without data keeps the object's. */
+export function relabel({ spec: own }: Secret | Config, spec: SecretSpec | ConfigSpec): void {
+  const sameData = spec.data.length === 0 || Buffer.compare(spec.data, own?.data ?? new Uint8Array()) === 0;
+  if (!own?.annotations || own.annotations.name !== spec.annotations?.name || !sameData)
+    throw new RpcError('InvalidArgument', 'only updates to Labels are allowed');
+  own.annotations.labels = { ...spec.annotations.labels };
+}
+
+/** @throws RpcError NotFound, or InvalidArgument if a service refers to the object. */
+export function refuseUsed(tx: ReadTransaction, kind: 'secret' | 'config', id: string): void {
+  const name = get(tx, kind, id).spec?.annotations?.name;
+  const users = tx.list('service').filter(({ spec }) => {
+    const runtime = spec?.task?.runtime;
+    if (runtime?.case !== 'container') return false;
+    const { secrets, configs } = runtime.value;
+    return kind === 'secret'
+      ? secrets.some(({ secretId }) => secretId === id)
+      : configs.some(({ configId }) => configId === id);
+  });
+  if (users.length === 0) return;
+  const names = users.map(({ spec }) => spec?.annotations?.name).join(', ');
+  throw new RpcError(
+    'InvalidArgument',
+    `${kind} '${name}' is in use by the following service${users.length > 1 ? 's' : ''}: ${names}`,
+  );
+}
