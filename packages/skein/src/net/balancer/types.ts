@@ -110,12 +110,7 @@ export interface BlockedPort {
 /** The kernel's load balancing, compared with the desired state. */
 export interface BalancerReport {
   /** By container and virtual IP: the tasks that get connections, and those that should. */
-  readonly wrong: readonly {
-    readonly containerId: string;
-    readonly virtualIp: string;
-    readonly expected: readonly string[];
-    readonly actual: readonly string[];
-  }[];
+  readonly wrong: readonly (WrongBalance & { readonly containerId: string })[];
   /** IDs of containers whose answers to clients of the mesh have lost their route. */
   readonly withoutReturnPath: readonly string[];
   /** Ports of the routing mesh that every node opens, as `tcp-80`, and their services. */
@@ -158,4 +153,12 @@ export interface LoadBalancer extends AsyncDisposable {
   setEntrance(entrance: IngressEntrance | undefined): void;
   /** For diagnosis. Changes nothing. */
   inspect(): BalancerReport;
+}
+
+/** A virtual IP that the kernel balances differently than it should. */
+export interface WrongBalance {
+  readonly virtualIp: string;
+  /** Addresses of tasks. */
+  readonly expected: readonly string[];
+  readonly actual: readonly string[];
 }

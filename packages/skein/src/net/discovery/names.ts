@@ -20,7 +20,7 @@ export interface SearchedNetwork {
 }
 
 /** `tasks.web` resolves to the addresses of the tasks instead of the virtual IP. */
-const tasksPrefix = 'tasks.';
+export const tasksPrefix = 'tasks.';
 
 /** Key → values. Each value has a counter, because several records may add the same one. */
 class CountedValues {

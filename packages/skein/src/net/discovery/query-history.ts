@@ -3,6 +3,7 @@
  * containers and services, but no names of the outside.
  */
 import type { ForwardResult } from './forwarder.ts';
+import { tasksPrefix } from './names.ts';
 import type { DiscoveryReport, QueryResult } from './types.ts';
 
 /** Queries are counted in two periods. A report covers the current and the last one: 2.5 to 5 minutes. */
@@ -10,8 +11,6 @@ const periodMs = 150_000;
 const maximumNames = 256;
 /** A container keeps asking if it has sent this many queries, and the last one a moment ago. A lookup takes two. */
 const ongoing = { queries: 6, silenceMs: 15_000 } as const;
-/** Names of the cluster with a dot. */
-const tasksPrefix = 'tasks.';
 
 interface Period {
   /** `<container ID> <name>` → number of queries. BOUNDED by `maximumNames`. */

@@ -9,8 +9,10 @@
  */
 import type { NetworkNamespace, NftObject, NftStatement } from '@skein/netlink';
 import { ManagedTable, type TableShape } from '../nftables/index.ts';
+import { header, priority, TableBuilder } from '../nftables/statements.ts';
 
 const table = { family: 'ip', name: 'skein-dns' } as const;
+const builder = new TableBuilder(table.family, table.name);
 const chain = 'output';
 const silentChain = 'silence';
 /** NF_IP_PRI_NAT_DST, linux/netfilter_ipv4.h. */
@@ -31,38 +33,18 @@ export interface ServerPorts {
 const shape: TableShape<Redirection> = {
   table,
   objects: ({ address, port, server }) => [
-    {
-      chain: {
-        family: table.family,
-        table: table.name,
-        name: chain,
-        type: 'nat',
-        hook: 'output',
-        prio: destinationNatPriority,
-        policy: 'accept',
-      },
-    },
+    builder.chain('output', 'nat', destinationNatPriority, chain),
     redirectRule('udp', address, port, server.udp),
     redirectRule('tcp', address, port, server.tcp),
-    {
-      chain: {
-        ...table,
-        table: table.name,
-        name: silentChain,
-        type: 'filter',
-        hook: 'output',
-        prio: 0,
-        policy: 'accept',
-      },
-    },
+    builder.chain('output', 'filter', priority.filter, silentChain),
     // The answer to a datagram for a closed port.
-    dropRule(address, equals({ protocol: 'icmp', field: 'type' }, 'destination-unreachable')),
+    dropRule(address, header('icmp', 'type', 'destination-unreachable')),
     // The answer to a SYN for a closed port has the sequence number 0 (RFC 9293, 3.10.7.1). Other resets pass.
     dropRule(
       address,
-      equals({ protocol: 'tcp', field: 'sport' }, server.tcp),
+      header('tcp', 'sport', server.tcp),
       { match: { op: '==', left: { '&': [{ payload: { protocol: 'tcp', field: 'flags' } }, 'rst'] }, right: 'rst' } },
-      equals({ protocol: 'tcp', field: 'sequence' }, 0),
+      header('tcp', 'sequence', 0),
     ),
   ],
 };
@@ -83,27 +65,12 @@ export function redirectedPorts(rules: readonly NftObject[]): ServerPorts | unde
   return udp === undefined || tcp === undefined ? undefined : { udp, tcp };
 }
 
-const equals = (field: { protocol: string; field: string }, right: string | number): NftStatement => ({
-  match: { op: '==', left: { payload: field }, right },
-});
-
 function dropRule(address: string, ...conditions: NftStatement[]): NftObject {
-  const expr = [equals({ protocol: 'ip', field: 'saddr' }, address), ...conditions, { drop: null }];
+  const expr = [header('ip', 'saddr', address), ...conditions, { drop: null }];
   return { rule: { family: table.family, table: table.name, chain: silentChain, expr } };
 }
 
 function redirectRule(protocol: 'udp' | 'tcp', address: string, from: number, to: number): NftObject {
-  return {
-    rule: {
-      family: table.family,
-      table: table.name,
-      chain,
-      comment: `${protocol} to ${to}`,
-      expr: [
-        equals({ protocol: 'ip', field: 'daddr' }, address),
-        equals({ protocol, field: 'dport' }, from),
-        { dnat: { addr: address, port: to } },
-      ],
-    },
-  };
+  const asked = [header('ip', 'daddr', address), header(protocol, 'dport', from)];
+  return builder.rule(chain, `${protocol} to ${to}`, ...asked, { dnat: { addr: address, port: to } });
 }

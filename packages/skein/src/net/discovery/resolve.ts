@@ -6,10 +6,8 @@ import type { Forwarder, ForwardResult, Transport, Upstream } from './forwarder.
 import { type Query, type Question, responseCode, responseCodeOf } from './message.ts';
 import type { Names } from './names.ts';
 import type { QueryHistory } from './query-history.ts';
-import type { Outcome } from './server.ts';
+import { domainPort, type Outcome } from './server.ts';
 import type { QueryResult, Resolver } from './types.ts';
-
-const domainPort = 53;
 
 /** Shared by all containers of a host. */
 export interface Sources {

@@ -21,7 +21,7 @@ import { ProgramRedirect, type ServerRedirect, TableRedirect } from './server-po
 import { type Answer, serveConnection } from './tcp-connection.ts';
 import { maximumTcpMessageSize } from './tcp-messages.ts';
 
-const domainPort = 53;
+export const domainPort = 53;
 /** TCP connections from all containers of this host, each with one descriptor. */
 const maximumConnections = 512;
 

@@ -9,8 +9,18 @@ import { type NftCommand, type NftExpression, type NftObject, type NftStatement,
 import { type Entry, notInternet, type Rule } from '../../base/policy/index.ts';
 import { gatewayBridgeName } from '../links/index.ts';
 import type { TableShape } from '../nftables/index.ts';
-import { accept, connection, drop, header, link, within } from '../nftables/statements.ts';
-import { equals, isDiscovery, isOpening, isPing, portRange, tableName, transport } from './statements.ts';
+import {
+  accept,
+  connection,
+  drop,
+  equals,
+  header,
+  isDiscovery,
+  link,
+  payload,
+  within,
+} from '../nftables/statements.ts';
+import { isOpening, isPing, portRange, tableName, transport } from './statements.ts';
 
 export interface HostRules {
   /** By name of the service. */
@@ -35,11 +45,10 @@ const attempts = { size: 4096, timeout: 20 } as const;
 const attemptSet = (family: Family, service: string): string => `attempts-${family}-${service}`;
 export const serviceOfSet = (name: string): string => name.replace(/^attempts-ip6?-/, '');
 
-const field = (protocol: string, name: string): NftExpression => ({ payload: { protocol, field: name } });
 const destinationType: NftExpression = { fib: { result: 'type', flags: ['daddr'] } };
 const toHost = equals(destinationType, 'local');
 const leave: NftStatement = { return: null };
-const isReset: NftStatement = { match: { op: 'in', left: field('tcp', 'flags'), right: 'rst' } };
+const isReset: NftStatement = { match: { op: 'in', left: payload('tcp', 'flags'), right: 'rst' } };
 const rule = (chain: string, ...expr: NftStatement[]): NftObject => ({ rule: { ...named, chain, expr } });
 const lookUp = (key: NftExpression, map: string): NftStatement => ({ vmap: { key, data: `@${map}` } });
 
@@ -54,7 +63,7 @@ function baseObjects(): NftObject[] {
     ...families.flatMap((family): NftObject[] => [
       { map: { ...named, name: `tasks-${family}`, type: addressType[family], map: 'verdict' } },
       { map: { ...named, name: `nodes-${family}`, type: addressType[family], map: 'verdict' } },
-      rule('prerouting', link('iifname', gatewayBridgeName), lookUp(field(family, 'saddr'), `tasks-${family}`)),
+      rule('prerouting', link('iifname', gatewayBridgeName), lookUp(payload(family, 'saddr'), `tasks-${family}`)),
     ]),
   ];
 }
@@ -73,7 +82,7 @@ function serviceObjects(service: string, { mode, entries }: Rule): NftObject[] {
   const [own, internet] = [`service-${service}`, `internet-${service}`];
   const toInternet = entries.filter(({ target }) => target === 'internet');
   const count = (family: Family, protocol: string): NftStatement => {
-    const key = [field(family, 'daddr'), destinationType, { meta: { key: 'l4proto' } }, field(protocol, 'dport')];
+    const key = [payload(family, 'daddr'), destinationType, { meta: { key: 'l4proto' } }, payload(protocol, 'dport')];
     return {
       set: { op: 'update', elem: { concat: key }, set: `@${attemptSet(family, service)}`, stmt: [{ counter: null }] },
     };
@@ -96,7 +105,7 @@ function serviceObjects(service: string, { mode, entries }: Rule): NftObject[] {
       : [
           rule(own, { jump: { target: internet } }),
           ...[toHost, ...notInternet.map(toSubnet)].map((match) => rule(internet, match, leave)),
-          ...families.map((family) => rule(internet, lookUp(field(family, 'daddr'), `nodes-${family}`))),
+          ...families.map((family) => rule(internet, lookUp(payload(family, 'daddr'), `nodes-${family}`))),
           ...toInternet.flatMap((entry) => allow(internet, entry)),
         ]),
     // A late packet of a forgotten connection is new, too, but it does not count as an attempt.

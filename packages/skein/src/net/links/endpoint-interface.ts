@@ -38,13 +38,8 @@ export function configureInterface(
   index: number,
   plan: InterfacePlan,
 ): void {
-  const prefixLength = Prefix.parse(plan.address).length;
   const address = plainAddress(plan.address);
-  const present = inside.addresses.list({ index, family: 'ipv4' });
-  if (!present.some((entry) => entry.address === address && entry.prefixLength === prefixLength)) {
-    const { broadcast } = Prefix.parse(plan.address);
-    inside.addresses.replace({ index, address, prefixLength, broadcast });
-  }
+  ensureIpv4Address(inside, index, plan.address);
   if (plan.ipv6Address !== undefined) {
     ensureIpv6Address(container, inside, { index, name: plan.interfaceName }, plan.ipv6Address);
   }
@@ -75,4 +70,12 @@ function routeMulticast(inside: RouteSocket, index: number, { ipv6Address, route
     inside.routes.replace({ destination, index, metric, mtu });
   if (ipv6Address !== undefined)
     inside.routes.replace({ destination: 'ff00::/8', type: 'multicast', table: localTable, index, metric });
+}
+
+export function ensureIpv4Address(route: RouteSocket, index: number, cidr: string): void {
+  const { length: prefixLength, broadcast } = Prefix.parse(cidr);
+  const address = plainAddress(cidr);
+  const present = route.addresses.list({ index, family: 'ipv4' });
+  if (present.some((entry) => entry.address === address && entry.prefixLength === prefixLength)) return;
+  route.addresses.replace({ index, address, prefixLength, broadcast });
 }

@@ -5,7 +5,7 @@
  * Every function can be repeated after a crash at any line, and repairs what differs. Links carry the alias `skein:…`. Other
  * programs' links and namespaces are never changed.
  */
-export { configureInterface, type SubnetRoute } from './endpoint-interface.ts';
+export { configureInterface, ensureIpv4Address, type SubnetRoute } from './endpoint-interface.ts';
 export { ensureEndpoint, removeEndpoint } from './endpoint-links.ts';
 export { foreignSubnets, type HostRoute, hostRoutes, routeTowards } from './host-routes.ts';
 export {

@@ -1,14 +1,19 @@
-/** Statements and objects of the nft tables of bridges, written as the kernel lists them. Pure functions. */
-import { type NftExpression, type NftObject, type NftStatement, Prefix } from '@skein/netlink';
+/** Statements and objects of nft tables, written as the kernel lists them. Pure functions. */
+import { type NftExpression, type NftFamily, type NftObject, type NftStatement, Prefix } from '@skein/netlink';
 import { exactLink } from './index.ts';
 
 export type TableFamily = 'ip' | 'ip6';
-type Hook = 'prerouting' | 'input' | 'forward' | 'postrouting';
+type Hook = 'prerouting' | 'input' | 'forward' | 'output' | 'postrouting';
 
 /** NF_IP_PRI_RAW, …FILTER and …NAT_SRC, linux/netfilter_ipv4.h. */
 export const priority = { raw: -300, filter: 0, sourceNat: 100 } as const;
 
-const match = (op: string, left: NftExpression, right: NftExpression): NftStatement => ({ match: { op, left, right } });
+export const match = (op: string, left: NftExpression, right: NftExpression): NftStatement => ({
+  match: { op, left, right },
+});
+
+export const equals = (left: NftExpression, right: NftExpression): NftStatement => match('==', left, right);
+export const payload = (protocol: string, field: string): NftExpression => ({ payload: { protocol, field } });
 
 /** Matches the name or device group of the link that a packet comes from (`iif…`) or goes to (`oif…`). */
 export const link = (
@@ -19,12 +24,13 @@ export const link = (
 export const connection = (key: 'state' | 'status', right: string | string[]): NftStatement =>
   match('in', { ct: { key } }, right);
 export const header = (protocol: string, field: string, right: NftExpression): NftStatement =>
-  match('==', { payload: { protocol, field } }, right);
+  equals(payload(protocol, field), right);
 /** @param subnet in CIDR notation. */
 export function within(family: TableFamily, field: 'saddr' | 'daddr', subnet: string): NftStatement {
   const { network: addr, length: len } = Prefix.parse(subnet);
   return header(family, field, { prefix: { addr, len } });
 }
+export const isDiscovery = header('icmpv6', 'type', { set: ['nd-neighbor-solicit', 'nd-neighbor-advert'] });
 /** The host has no route back to the source address over the link that the packet came from. */
 export const hasNoWayBack = match('==', { fib: { result: 'oif', flags: ['saddr', 'iif'] } }, false);
 
@@ -41,9 +47,9 @@ export const refuse = (family: TableFamily): NftStatement => ({
 
 /** Builds the objects of one table. */
 export class TableBuilder {
-  readonly #named: { readonly family: TableFamily; readonly table: string };
+  readonly #named: { readonly family: NftFamily; readonly table: string };
 
-  constructor(family: TableFamily, table: string) {
+  constructor(family: NftFamily, table: string) {
     this.#named = { family, table };
   }
 

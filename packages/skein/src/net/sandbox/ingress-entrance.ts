@@ -1,4 +1,4 @@
-import { errorText, type Logger, retryMs, SerialQueue } from '../../base/index.ts';
+import { delay, errorText, type Logger, retryMs, SerialQueue, systemClock } from '../../base/index.ts';
 import type { EntranceAddresses, LoadBalancer } from '../balancer/types.ts';
 import { plainAddress } from '../links/index.ts';
 import type { OverlayContainer, OverlayDriver } from '../overlay/types.ts';
@@ -86,7 +86,8 @@ export class IngressEntrance implements AsyncDisposable {
           'cannot open the entrance to the routing mesh; retrying',
         );
         told = reason;
-        await delay(retryMs.slow, signal);
+        // An abort ends the pause, and then the loop.
+        await delay(systemClock, retryMs.slow, signal).catch(() => {});
       }
     }
   }
@@ -134,19 +135,4 @@ function ipv6Of({ gateway }: OverlayContainer, address: string | undefined): Ent
     gatewayAddress: plainAddress(gateway.ipv6Address),
     gatewaySubnet: gateway.ipv6Address,
   };
-}
-
-/** Resolves after the delay, or when the signal aborts. */
-function delay(milliseconds: number, signal: AbortSignal): Promise<void> {
-  const { promise, resolve } = Promise.withResolvers<void>();
-  const timer = setTimeout(resolve, milliseconds);
-  signal.addEventListener(
-    'abort',
-    () => {
-      clearTimeout(timer);
-      resolve();
-    },
-    { once: true },
-  );
-  return promise;
 }

@@ -1,6 +1,6 @@
 /** How containers are connected: their endpoints, and the ways between them and the outside. */
 import type { Family } from '@skein/netlink';
-import { plainAddress } from '../links/index.ts';
+import { gatewayBridgeName, plainAddress } from '../links/index.ts';
 import {
   bridgeSettings,
   endpointSettings,
@@ -17,8 +17,6 @@ import type { NetworkRank } from './network-order.ts';
 import type { PortTarget } from './published-ports.ts';
 import { gatewayKey, networkIdOf, type SandboxRecord } from './records.ts';
 import type { ContainerNetworkSpec, NetworkPlace, NodeNetwork } from './types.ts';
-
-const gatewayBridge = 'docker_gwbridge';
 
 interface TopologyParts {
   readonly overlay: Pick<OverlayDriver, 'container'>;
@@ -137,7 +135,7 @@ export class Topology {
     }
     return {
       address,
-      bridge: gatewayBridge,
+      bridge: gatewayBridgeName,
       checkListenersIn: family === 'ipv6' ? attached?.networkNamespace : undefined,
     };
   }

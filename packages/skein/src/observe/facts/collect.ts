@@ -8,7 +8,12 @@ import { plainAddress } from '../../net/links/index.ts';
 import type { TableRepair } from '../../net/nftables/index.ts';
 import { subnetsOf } from '../../net/overlay/index.ts';
 import type { LocalNetwork, OverlayDriver } from '../../net/overlay/types.ts';
-import type { ClusterNetwork, ContainerNetwork, ContainerReport } from '../../net/sandbox/index.ts';
+import {
+  type ClusterNetwork,
+  type ContainerNetwork,
+  type ContainerReport,
+  defaultDataPathPort,
+} from '../../net/sandbox/index.ts';
 import type { NodeIdentity } from '../../swarm/identity/index.ts';
 import type { QueriedNode } from '../../swarm/rpc/types.ts';
 import {
@@ -29,9 +34,6 @@ import { reach } from './reach.ts';
 import { announcedOf, digestOf, recordsOf } from './records.ts';
 import { skippedRulesOf } from './skipped-rules.ts';
 import { probeTunnels } from './tunnels.ts';
-
-/** RFC 7348 */
-const defaultDataPathPort = 4789;
 
 export interface RunningContainer {
   /** Milliseconds since the epoch. */

@@ -12,12 +12,10 @@ import { decodeRecord, endpointTable } from '../../net/discovery/index.ts';
 import { loadBalancerNamespaceName, plainAddress } from '../../net/links/index.ts';
 import { decodePeer, peerTable } from '../../net/overlay/index.ts';
 import type { LocalNetwork, OverlayDriver, OverlayNetwork } from '../../net/overlay/types.ts';
-import type { ClusterNetwork, ContainerReport } from '../../net/sandbox/index.ts';
+import { type ClusterNetwork, type ContainerReport, ingressSandboxId } from '../../net/sandbox/index.ts';
 import type { NodeFacts, TunnelFacts } from '../doctor/facts.ts';
 import { countLost, probe } from './probes.ts';
 
-/** The sandbox of this host's entrance to the routing mesh. */
-const ingressSandboxId = 'ingress-sbox';
 /** Targets on each host. Some may belong to containers that have just ended. */
 const maximumTargets = 3;
 /** Sizes of IP packets that are tried if a full-size one is lost. */

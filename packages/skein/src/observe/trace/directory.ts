@@ -2,14 +2,12 @@
 import { fromBinary } from '@bufbuild/protobuf';
 import { normalizeAddress } from '@skein/netlink';
 import type { Member } from '../../base/policy/index.ts';
-import { readSubnets } from '../../net/balancer/index.ts';
+import { peerTable, readSubnets } from '../../net/balancer/index.ts';
 import { decodeRecord, endpointTable } from '../../net/discovery/records.ts';
 import { plainAddress } from '../../net/links/index.ts';
 import { PeerRecordSchema } from '../../net/overlay/gen/overlay_pb.js';
 import { decodePeer } from '../../net/overlay/index.ts';
 import type { Family } from './types.ts';
-
-const peerTable = 'overlay_peer_table';
 
 /** Reads the records of a network from gossip. */
 export type ReadRecords = (

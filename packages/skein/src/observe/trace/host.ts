@@ -1,6 +1,7 @@
 import type { NetworkNamespace } from '@skein/netlink';
 import type { Logger } from '../../base/index.ts';
 import type { RuleSet } from '../../base/policy/index.ts';
+import type { WrongBalance } from '../../net/balancer/index.ts';
 import type { OverlayDriver } from '../../net/overlay/types.ts';
 import type { NodeQueries } from '../../swarm/rpc/types.ts';
 import type { ReadRecords } from './directory.ts';
@@ -27,13 +28,6 @@ export interface TracedHost {
   wrongBalances(containerId: string): readonly WrongBalance[];
   readonly queries: NodeQueries;
   readonly logger: Logger;
-}
-
-export interface WrongBalance {
-  readonly virtualIp: string;
-  /** Addresses of tasks. */
-  readonly expected: readonly string[];
-  readonly actual: readonly string[];
 }
 
 export interface TracedNode {

@@ -2,12 +2,11 @@
 import { once } from 'node:events';
 import { formatAddress, NetworkNamespace, udpClientIn } from '@skein/netlink';
 import { resolverAddress } from '../../net/discovery/index.ts';
-import { isResponseTo, recordType, responseCodeOf } from '../../net/discovery/message.ts';
+import { headerSize, isResponseTo, recordType, responseCodeOf } from '../../net/discovery/message.ts';
 import type { Family } from './types.ts';
 
 const domainPort = 53;
 const timeoutMs = 1_000;
-const headerSize = 12;
 const internetClass = 1;
 const queryId = 0x5452;
 const recursionDesired = 0x0100;

@@ -1,12 +1,13 @@
 /** Traces from a container of this host. */
 import { isIP } from 'node:net';
 import { normalizeAddress, Prefix } from '@skein/netlink';
+import type { WrongBalance } from '../../net/balancer/index.ts';
 import { plainAddresses } from '../../net/links/index.ts';
 import { subnetsOf } from '../../net/overlay/index.ts';
 import type { OverlayContainer } from '../../net/overlay/types.ts';
 import { addressesOf } from '../facts/host.ts';
 import { destinationsOn, shortName } from './directory.ts';
-import type { TracedHost, WrongBalance } from './host.ts';
+import type { TracedHost } from './host.ts';
 import { lookUp } from './lookup.ts';
 import { traceNetwork } from './network-trace.ts';
 import { ruleOnLookup, ruleOnOutside } from './policy.ts';

@@ -4,6 +4,7 @@ import { decodeRecord, endpointTable } from '../../net/discovery/index.ts';
 import { linkAlias, networkNamespaceName, plainAddress } from '../../net/links/index.ts';
 import { subnetsOf } from '../../net/overlay/index.ts';
 import type { LocalNetwork, OverlayDriver } from '../../net/overlay/types.ts';
+import { ingressSandboxId } from '../../net/sandbox/index.ts';
 import { anyPeer } from './kernel/link-counters.ts';
 import type { CountedNetwork } from './kernel/ports.ts';
 
@@ -24,8 +25,6 @@ export type Party = {
 export const outside: Party = { name: 'outside', task: 'outside', node: '' };
 /** docker_gwbridge, whose peers are all outside. */
 export const gatewayId = 'gateway';
-/** This node's entrance to the routing mesh. What it sends comes from the outside. */
-const entranceId = 'ingress-sbox';
 
 export interface EndpointSources {
   readonly overlay: Pick<OverlayDriver, 'networks' | 'containers' | 'gatewayNetwork'>;
@@ -52,7 +51,7 @@ export class Endpoints {
   readonly #sources: EndpointSources;
   readonly #networks: ReadonlyMap<string, LocalNetwork>;
   /** By container ID. */
-  readonly #containers = new Map<string, Party>([[entranceId, outside]]);
+  readonly #containers = new Map<string, Party>([[ingressSandboxId, outside]]);
   /** Alias → owner of this host's port. */
   readonly #ports = new Map<string, Party>();
   /** Network ID → address → party. Filled for networks with traffic. */
@@ -65,7 +64,7 @@ export class Endpoints {
     const networks = sources.overlay.networks();
     this.#networks = new Map(networks.map((each) => [each.network.id, each]));
     for (const { containerId, containerName } of sources.overlay.containers())
-      if (containerId !== entranceId) this.#containers.set(containerId, partyOf(containerName, sources.hostname));
+      if (containerId !== ingressSandboxId) this.#containers.set(containerId, partyOf(containerName, sources.hostname));
     for (const { network, endpoints } of networks)
       for (const { containerId } of endpoints) {
         const owner = this.#containers.get(containerId);
@@ -121,7 +120,7 @@ export class Endpoints {
   /** The containers on docker_gwbridge. What the mesh forwards is counted on the ingress network. */
   #gateways() {
     const all = this.#sources.overlay.gatewayNetwork()?.endpoints ?? [];
-    return all.filter(({ containerId }) => containerId !== entranceId);
+    return all.filter(({ containerId }) => containerId !== ingressSandboxId);
   }
 
   #nodeName(owner: string): string {
@@ -145,7 +144,7 @@ export class Endpoints {
     for (const { containerId, containerName, endpoint } of endpoints)
       found.set(
         plainAddress(endpoint.address),
-        containerId === entranceId ? outside : partyOf(containerName, this.#sources.hostname),
+        containerId === ingressSandboxId ? outside : partyOf(containerName, this.#sources.hostname),
       );
     return found;
   }

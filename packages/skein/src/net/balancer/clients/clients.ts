@@ -2,10 +2,9 @@
 import { existsSync } from 'node:fs';
 import { setImmediate as turn } from 'node:timers/promises';
 import type { NetworkNamespace } from '@skein/netlink';
-import type { WrongBalance } from '../connect-time/index.ts';
 import type { ClusterServices } from '../services/cluster-services.ts';
 import { isVirtualIp } from '../tables/tables.ts';
-import type { BalancedClient } from '../types.ts';
+import type { BalancedClient, WrongBalance } from '../types.ts';
 import { Client, type ClientContext } from './client.ts';
 import { VirtualAddresses } from './virtual-addresses.ts';
 

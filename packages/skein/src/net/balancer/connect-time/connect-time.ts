@@ -1,10 +1,11 @@
 /** Virtual IPs at the socket, where the kernel can. */
 import { NetworkNamespace, TcpConnections, UdpConnections } from '@skein/netlink';
 import { errorText, type Logger } from '../../../base/index.ts';
-import { NamespaceMaps, type Services, servicesInMaps, type WrongBalance } from './namespace-maps.ts';
+import type { WrongBalance } from '../types.ts';
+import { NamespaceMaps, type Services, servicesInMaps } from './namespace-maps.ts';
 import { balancedServices, ConnectPrograms, detachPrograms } from './programs.ts';
-import { addressValue, type BalancedConnection, balancedConnection } from './records.ts';
-import { endConnections, moveDatagrams } from './sockets.ts';
+import { type BalancedConnection, balancedConnection } from './records.ts';
+import { endConnections, hexOf, moveDatagrams } from './sockets.ts';
 
 /** `auto` uses it if the kernel supports it. */
 export type ConnectTimeMode = 'auto' | 'off';
@@ -185,8 +186,6 @@ class KernelConnectTime implements ConnectTime {
     return maps;
   }
 }
-
-const hexOf = (address: string): string => addressValue(address).toString('hex');
 
 class NoConnectTime implements ConnectTime {
   readonly hasWholeHost = false;

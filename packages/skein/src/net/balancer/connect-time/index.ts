@@ -7,5 +7,4 @@
  */
 
 export { type ConnectTime, type ConnectTimeMode, type ConnectTimeOptions, openConnectTime } from './connect-time.ts';
-export type { WrongBalance } from './namespace-maps.ts';
 export { releasePrograms } from './programs.ts';

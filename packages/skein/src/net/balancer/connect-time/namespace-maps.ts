@@ -1,6 +1,7 @@
 /** The entries of one network namespace in the BPF maps. */
 import { type BpfMap, normalizeAddress } from '@skein/netlink';
 import type { ServiceKey } from '../services/service-table.ts';
+import type { WrongBalance } from '../types.ts';
 import {
   addressOfValue,
   addressValue,
@@ -16,14 +17,6 @@ import {
 export interface ServiceMaps {
   readonly services: BpfMap;
   readonly tasks: BpfMap;
-}
-
-/** A virtual IP that the kernel balances differently than it should. */
-export interface WrongBalance {
-  readonly virtualIp: string;
-  /** Addresses of tasks. */
-  readonly expected: readonly string[];
-  readonly actual: readonly string[];
 }
 
 /** Virtual IP → addresses of its tasks. */

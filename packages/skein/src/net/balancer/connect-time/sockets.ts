@@ -5,7 +5,7 @@ import { addressValue, type BalancedConnection } from './records.ts';
 /** Cookie of a socket → its connection. The socket may have a different one by now. */
 type Balanced = ReadonlyMap<bigint, BalancedConnection>;
 
-const hexOf = (address: string): string => addressValue(address).toString('hex');
+export const hexOf = (address: string): string => addressValue(address).toString('hex');
 
 /** Ends TCP connections. @returns their number. */
 export function endConnections(namespace: NetworkNamespace, ending: Balanced): number {

@@ -187,11 +187,6 @@ export class ServiceTable {
     for (const each of gone.values()) retire(network, each, now);
   }
 
-  /** Deletes a network that this host has left. */
-  forget(networkId: string): void {
-    this.#networks.delete(networkId);
-  }
-
   /** Deletes expired records. @returns the networks that have changed. */
   expire(now: number): string[] {
     const changed: string[] = [];

@@ -95,12 +95,6 @@ export class BalancedNamespace implements Disposable {
     if (count > 0) logger.debug({ count, addresses: [...addresses] }, 'ended flows to tasks that are gone');
   }
 
-  /** Deletes the tables. */
-  clear(): void {
-    this.#table.remove();
-    this.setIpv6(false);
-  }
-
   /** Closes the namespace. The tables stay. */
   [Symbol.dispose](): void {
     this.#ipv6Table?.[Symbol.dispose]();

@@ -5,9 +5,10 @@
  * This needs no state per entrance, and works at once for a new one.
  */
 import { copiedMark, type NftExpression, type NftStatement, Prefix } from '@skein/netlink';
+import { accept } from '../../nftables/statements.ts';
 import type { ReturnPathSpec } from '../types.ts';
 import type { DispatchTable } from './dispatch.ts';
-import { accept, BaseBuilder, isControl, isTranslated, outgoing, priority } from './rules.ts';
+import { BaseBuilder, isControl, isTranslated, outgoing, priority } from './rules.ts';
 
 /** An Ethernet header starts with the MAC addresses of destination and sender. Offsets are in bits. */
 const macBits = 48;

@@ -5,7 +5,7 @@
 import { createHash } from 'node:crypto';
 import { type NftChain, type NftExpression, type NftObject, type NftStatement, Prefix } from '@skein/netlink';
 import { bridgeGroup } from '../../local/index.ts';
-import { exactLink } from '../../nftables/index.ts';
+import { connection, equals, link, match, payload } from '../../nftables/statements.ts';
 import { type PortRange, portsIn } from '../ports/port-ranges.ts';
 import { isBuckets } from '../services/steering.ts';
 import type { PortProtocol } from '../types.ts';
@@ -42,13 +42,6 @@ export class BaseBuilder {
   }
 }
 
-const payload = (protocol: string, field: string): NftExpression => ({ payload: { protocol, field } });
-const compare = (op: '==' | '!=', left: NftExpression, right: NftExpression): NftStatement => ({
-  match: { op, left, right },
-});
-const equals = (left: NftExpression, right: NftExpression): NftStatement => compare('==', left, right);
-const isIn = (key: string, right: string): NftStatement => ({ match: { op: 'in', left: { ct: { key } }, right } });
-
 /** The family of a table, which is also the name of the packet's header. */
 export type AddressFamily = 'ip' | 'ip6';
 export const addressType = { ip: 'ipv4_addr', ip6: 'ipv6_addr' } as const;
@@ -56,50 +49,50 @@ const icmpType = { ip: 'icmp', ip6: 'icmpv6' } as const;
 
 /** @param text an address or subnet. */
 const familyOfText = (text: string): AddressFamily => (text.includes(':') ? 'ip6' : 'ip');
-export const incoming = (name: string): NftStatement => equals({ meta: { key: 'iifname' } }, exactLink(name));
-export const incomingOther = (name: string): NftStatement =>
-  compare('!=', { meta: { key: 'iifname' } }, exactLink(name));
+export const incoming = (name: string): NftStatement => link('iifname', name);
+export const incomingOther = (name: string): NftStatement => link('iifname', name, '!=');
 /** Compares the index, which is cheaper than the name. That of `lo` is the same in all namespaces. */
-export const notFromLoopback = compare('!=', { meta: { key: 'iif' } }, 'lo');
-export const notToLoopback = compare('!=', { meta: { key: 'oif' } }, 'lo');
-export const outgoing = (name: string): NftStatement => equals({ meta: { key: 'oifname' } }, exactLink(name));
+export const notFromLoopback = match('!=', { meta: { key: 'iif' } }, 'lo');
+export const notToLoopback = match('!=', { meta: { key: 'oif' } }, 'lo');
+export const outgoing = (name: string): NftStatement => link('oifname', name);
 export const toAddress = (address: string): NftStatement => equals(payload(familyOfText(address), 'daddr'), address);
 const loopback = { prefix: { addr: '127.0.0.0', len: 8 } };
 export const toLoopback = equals(payload('ip', 'daddr'), loopback);
 export const fromLoopback = equals(payload('ip', 'saddr'), loopback);
 export const toThisHost = equals({ fib: { result: 'type', flags: ['daddr'] } }, 'local');
 /** Linux accepts packets for a local address on any link. Only in prerouting. */
-export const toOtherLink = compare('!=', { fib: { result: 'type', flags: ['daddr', 'iif'] } }, 'local');
-export const notFromContainer = compare('!=', { meta: { key: 'iifgroup' } }, bridgeGroup);
+export const toOtherLink = match('!=', { fib: { result: 'type', flags: ['daddr', 'iif'] } }, 'local');
+export const notFromContainer = match('!=', { meta: { key: 'iifgroup' } }, bridgeGroup);
 /** Reads a statement of `toAddress`. */
-export function addressOfStatement({ match }: NftStatement): string | undefined {
-  const { left, right } = (match ?? {}) as { left?: { payload?: { field?: string } }; right?: unknown };
+export function addressOfStatement(statement: NftStatement): string | undefined {
+  const { left, right } = (statement.match ?? {}) as { left?: { payload?: { field?: string } }; right?: unknown };
   return left?.payload?.field === 'daddr' && typeof right === 'string' ? right : undefined;
 }
 const ofSubnet = (field: 'saddr' | 'daddr', subnet: string, op: '==' | '!='): NftStatement => {
   const { network, length } = Prefix.parse(subnet);
-  return compare(op, payload(familyOfText(network), field), { prefix: { addr: network, len: length } });
+  return match(op, payload(familyOfText(network), field), { prefix: { addr: network, len: length } });
 };
 /** @param subnet in CIDR notation. */
 export const fromSubnet = (subnet: string, op: '==' | '!=' = '=='): NftStatement => ofSubnet('saddr', subnet, op);
 export const toSubnet = (subnet: string): NftStatement => ofSubnet('daddr', subnet, '==');
 /** @returns the subnet that a statement matches, in CIDR notation. */
-export function subnetOfStatement({ match }: NftStatement): string | undefined {
-  const { prefix } = (match as { right?: { prefix?: { addr: string; len: number } } } | undefined)?.right ?? {};
+export function subnetOfStatement(statement: NftStatement): string | undefined {
+  const { prefix } =
+    (statement.match as { right?: { prefix?: { addr: string; len: number } } } | undefined)?.right ?? {};
   return prefix && `${prefix.addr}/${prefix.len}`;
 }
-export const isTranslated = isIn('status', 'dnat');
+export const isTranslated = connection('status', 'dnat');
 /**
  * Excludes ::1 and link-local clients (RFC 4291), which cannot be reached from another link. Their packets are not
  * forwarded, so they arrive at the relay (ports/ipv6-relay.ts).
  */
 export const beyondLink: readonly NftStatement[] = [
   fromSubnet('fe80::/10', '!='),
-  compare('!=', payload('ip6', 'daddr'), '::1'),
+  match('!=', payload('ip6', 'daddr'), '::1'),
 ];
 export const isControl = (family: AddressFamily): NftStatement =>
   equals({ meta: { key: 'l4proto' } }, family === 'ip' ? 'icmp' : 'ipv6-icmp');
-export const isNew = isIn('state', 'new');
+export const isNew = connection('state', 'new');
 export const transport = (protocol: PortProtocol | readonly PortProtocol[]): NftStatement =>
   equals({ meta: { key: 'l4proto' } }, typeof protocol === 'string' ? protocol : { set: protocol });
 export const toPorts = ({ protocol, first, last }: PortRange): NftStatement =>
@@ -118,7 +111,6 @@ export const dispatchByAddress = (map: string, family: AddressFamily = 'ip'): Nf
 /** Jumps to the chain for the packet's protocol and destination port. */
 export const dispatchByPort = (map: string): NftStatement => ({ vmap: { key: packetPort, data: `@${map}` } });
 
-export const accept: NftStatement = { accept: null };
 /** Disables connection tracking for the packet. Only in chains of priority raw. */
 export const notTracked: NftStatement = { notrack: null };
 /**
@@ -126,8 +118,6 @@ export const notTracked: NftStatement = { notrack: null };
  * does not matter: the key `transparent` works for sockets in all states, and matches nothing if there is no socket.
  */
 export const hasSocket = equals({ socket: { key: 'transparent' } }, 0);
-export const drop: NftStatement = { drop: null };
-export const masquerade: NftStatement = { masquerade: null };
 export const sourceTranslation = (address: string): NftStatement => ({ snat: { addr: address } });
 /** DNAT to an address. */
 export const translateTo = (address: string): NftStatement[] => [{ dnat: { addr: address } }];

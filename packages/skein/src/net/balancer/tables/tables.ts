@@ -2,6 +2,7 @@
 
 import { isIPv6 } from 'node:net';
 import type { NftObject, NftStatement } from '@skein/netlink';
+import { accept, drop, masquerade } from '../../nftables/statements.ts';
 import type { PortPlace } from '../ports/port-place.ts';
 import { type PortRange, rangeKey, rangesOf } from '../ports/port-ranges.ts';
 import { portKey, type ReturningTasks, type ServiceKey } from '../services/service-table.ts';
@@ -10,14 +11,12 @@ import type { Branch, DispatchTable, TableName } from './dispatch.ts';
 import { markAnswer, markConnection, markPacket } from './entrance-mark.ts';
 import {
   type AddressFamily,
-  accept,
   addressType,
   BaseBuilder,
   balance,
   beyondLink,
   dispatchByAddress,
   dispatchByPort,
-  drop,
   fromLoopback,
   fromSubnet,
   hasSocket,
@@ -26,7 +25,6 @@ import {
   isControl,
   isNew,
   isTranslated,
-  masquerade,
   notFromContainer,
   notFromLoopback,
   notToLoopback,

@@ -9,6 +9,7 @@ import {
   connection,
   drop,
   header,
+  isDiscovery,
   link,
   masquerade,
   priority,
@@ -89,7 +90,6 @@ function applyTo(table: ManagedTable<readonly FilteredNetwork[]>, networks: read
 
 const isTranslated = connection('status', 'dnat');
 const isAnswer = connection('state', ['established', 'related']);
-const neighbourDiscovery = header('icmpv6', 'type', { set: ['nd-neighbor-solicit', 'nd-neighbor-advert'] });
 
 function tableObjects(family: TableFamily, tableName: string, networks: readonly FilteredNetwork[]): NftObject[] {
   const table = new TableBuilder(family, tableName);
@@ -116,7 +116,7 @@ function internalRules(table: TableBuilder, family: TableFamily, { bridge, isola
 function neighbourRules(table: TableBuilder, family: TableFamily, bridge: string): NftObject[] {
   const inside = [link('iifname', bridge), link('oifname', bridge)];
   return [
-    ...(family === 'ip6' ? [table.rule('forward', 'neighbour discovery', ...inside, neighbourDiscovery, accept)] : []),
+    ...(family === 'ip6' ? [table.rule('forward', 'neighbour discovery', ...inside, isDiscovery, accept)] : []),
     table.rule('forward', 'not from container to container', ...inside, drop),
   ];
 }

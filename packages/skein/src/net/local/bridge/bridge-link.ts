@@ -1,7 +1,7 @@
 /** The kernel side of a bridge network: its link in the host's namespace and the host's own addresses on it. */
 import { type Link, type NetworkNamespace, Prefix, RouteSocket, readSysctl } from '@skein/netlink';
 import { ignoring, SkeinError } from '../../../base/index.ts';
-import { ensureIpv6Address, ignoreAdvertisements, isMarked, plainAddress, randomMac } from '../../links/index.ts';
+import { ensureIpv4Address, ensureIpv6Address, ignoreAdvertisements, isMarked, randomMac } from '../../links/index.ts';
 import { bridgeGroup } from '../firewall/rules.ts';
 import { isSkeinBridge, removeLeftover } from './leftovers.ts';
 
@@ -26,16 +26,8 @@ export function ensureBridgeLink(host: NetworkNamespace, plan: BridgeLink): void
   using route = RouteSocket.open(host);
   const link = ensureLink(host, route, plan);
   ignoreAdvertisements(host, link.name);
-  if (plan.address !== undefined) ensureIpv4Address(route, link, plan.address);
+  if (plan.address !== undefined) ensureIpv4Address(route, link.index, plan.address);
   if (plan.ipv6Address !== undefined) ensureIpv6Address(host, route, link, plan.ipv6Address);
-}
-
-function ensureIpv4Address(route: RouteSocket, { index }: Link, cidr: string): void {
-  const { length: prefixLength, broadcast } = Prefix.parse(cidr);
-  const address = plainAddress(cidr);
-  const present = route.addresses.list({ index, family: 'ipv4' });
-  if (present.some((entry) => entry.address === address && entry.prefixLength === prefixLength)) return;
-  route.addresses.replace({ index, address, prefixLength, broadcast });
 }
 
 /** @returns the gateway's address in CIDR notation. */

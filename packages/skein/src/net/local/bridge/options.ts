@@ -64,8 +64,6 @@ export interface BridgeSettings {
   readonly noHostAddress: boolean;
   /** Links of the host whose packets may go to published ports at containers' own addresses. */
   readonly trustedLinks: readonly string[];
-  /** Names of containers' interfaces begin with this. */
-  readonly interfacePrefix: string;
   /** Packets to the outside get this address of the host. Undefined = that of the outgoing link. */
   readonly sources: { readonly ipv4: string | undefined; readonly ipv6: string | undefined };
 }
@@ -157,7 +155,6 @@ export function bridgeSettings(options: Readonly<Record<string, string>>): Bridg
     noHostAddress: isOn(optionNames.noHostAddress) === true,
     // Earlier versions stored any text, and one name that nft refuses would fail the rules of all networks.
     trustedLinks: linksIn(options[optionNames.trustedLinks] ?? '').filter(isMatchableLink),
-    interfacePrefix: interfacePrefixOf(options),
     sources: { ipv4: address(optionNames.ipv4Source), ipv6: address(optionNames.ipv6Source) },
   };
 }

@@ -1,14 +1,8 @@
 /** The nft table in the namespace of a network with broadcast. It limits floods, and keeps the bridges to their own host. */
-import {
-  type NetworkNamespace,
-  NftablesError,
-  type NftExpression,
-  type NftObject,
-  type NftStatement,
-} from '@skein/netlink';
+import { type NetworkNamespace, NftablesError, type NftObject, type NftStatement } from '@skein/netlink';
 import { errorText, SkeinError } from '../../../base/index.ts';
 import { ManagedTable } from '../../nftables/index.ts';
-import { accept, drop, header } from '../../nftables/statements.ts';
+import { accept, drop, header, isDiscovery, match } from '../../nftables/statements.ts';
 
 const table = { family: 'bridge', name: 'skein-broadcast' } as const;
 const named = { family: table.family, table: table.name } as const;
@@ -21,13 +15,10 @@ const limits = {
   neighbours: { rate: 100, burst: 256, per: 'second', inv: true },
 } as const;
 
-const compare = (op: string, left: NftExpression, right: NftExpression): NftStatement => ({
-  match: { op, left, right },
-});
-const packetType = (op: '==' | '!=', type: string): NftStatement => compare(op, { meta: { key: 'pkttype' } }, type);
-const tunnel = (key: 'iifname' | 'oifname'): NftStatement => compare('==', { meta: { key } }, 'vxlan*');
+const packetType = (op: '==' | '!=', type: string): NftStatement => match(op, { meta: { key: 'pkttype' } }, type);
+const tunnel = (key: 'iifname' | 'oifname'): NftStatement => match('==', { meta: { key } }, 'vxlan*');
 const isGroup = (op: '==' | '!='): NftStatement =>
-  compare(op, { '&': [{ payload: { protocol: 'ether', field: 'daddr' } }, '01:00:00:00:00:00'] }, '01:00:00:00:00:00');
+  match(op, { '&': [{ payload: { protocol: 'ether', field: 'daddr' } }, '01:00:00:00:00:00'] }, '01:00:00:00:00:00');
 const exceeds = (name: keyof typeof limits): NftStatement => ({
   set: { op: 'update', elem: { meta: { key: 'iif' } }, set: `@${name}`, stmt: [{ limit: limits[name] }] },
 });
@@ -40,10 +31,7 @@ function chain(hook: 'prerouting' | 'input' | 'output', ...rules: NftStatement[]
 }
 
 function objects(): NftObject[] {
-  const discovery = [
-    header('ether', 'type', 'arp'),
-    header('icmpv6', 'type', { set: ['nd-neighbor-solicit', 'nd-neighbor-advert'] }),
-  ];
+  const discovery = [header('ether', 'type', 'arp'), isDiscovery];
   return [
     ...Object.keys(limits).map(
       (name): NftObject => ({
@@ -55,9 +43,9 @@ function objects(): NftObject[] {
       [isGroup('!='), accept],
       // The sender's host has limited them.
       [tunnel('iifname'), accept],
-      ...discovery.flatMap((match) => [
-        [match, exceeds('neighbours'), drop],
-        [match, accept],
+      ...discovery.flatMap((kind) => [
+        [kind, exceeds('neighbours'), drop],
+        [kind, accept],
       ]),
       [exceeds('frames'), drop],
       [exceeds('bytes'), drop],

@@ -4,13 +4,12 @@
  */
 import { type Family, type NetworkNamespace, Nftables, type NftObject, type NftStatement } from '@skein/netlink';
 import type { TableShape } from '../../nftables/index.ts';
-import { accept, drop, header } from '../../nftables/statements.ts';
+import { accept, drop, equals, header, priority, TableBuilder } from '../../nftables/statements.ts';
 import { requestId } from './associations.ts';
 
 const table = { family: 'inet', name: 'skein-encryption' } as const;
+const builder = new TableBuilder(table.family, table.name);
 const inTable = { family: 'inet', table: table.name } as const;
-/** NF_IP_PRI_FILTER, linux/netfilter_ipv4.h. */
-const filterPriority = 0;
 /** Position of the VNI after the start of the UDP header, in bits (RFC 7348 section 5). */
 const vniField = { base: 'th', offset: 96, len: 24 } as const;
 export const sendersSet = 'plaintext-senders';
@@ -26,16 +25,14 @@ export interface EncryptedTunnels {
   readonly vnis: readonly number[];
 }
 
-const equal = (left: NftStatement, right: number | boolean): NftStatement => ({ match: { op: '==', left, right } });
-
 export const encryptionTable: TableShape<EncryptedTunnels> = {
   table,
   objects: ({ family, port, vnis }) => {
     const source = { payload: { protocol: family === 'ipv4' ? 'ip' : 'ip6', field: 'saddr' } };
     const remember = { set: { op: 'update', elem: source, set: `@${sendersSet}` } };
-    const isFromNode = equal({ ipsec: { key: 'reqid', dir: 'in', spnum: 0 } }, requestId);
+    const isFromNode = equals({ ipsec: { key: 'reqid', dir: 'in', spnum: 0 } }, requestId);
     const rule = (chain: string, vni: number, ...expr: NftStatement[]): NftObject => ({
-      rule: { ...inTable, chain, expr: [header('udp', 'dport', port), equal({ payload: vniField }, vni), ...expr] },
+      rule: { ...inTable, chain, expr: [header('udp', 'dport', port), equals({ payload: vniField }, vni), ...expr] },
     });
     return [
       {
@@ -48,19 +45,10 @@ export const encryptionTable: TableShape<EncryptedTunnels> = {
           size: mostSenders,
         },
       },
-      ...(['postrouting', 'input'] as const).map((hook) => ({
-        chain: {
-          ...inTable,
-          name: hook,
-          type: 'filter' as const,
-          hook,
-          prio: filterPriority,
-          policy: 'accept' as const,
-        },
-      })),
+      ...(['postrouting', 'input'] as const).map((hook) => builder.chain(hook, 'filter', priority.filter)),
       ...vnis.flatMap((vni) => [
         // No association with the other host exists yet, or somebody removed it.
-        rule('postrouting', vni, equal({ rt: { key: 'ipsec' } }, false), drop),
+        rule('postrouting', vni, equals({ rt: { key: 'ipsec' } }, false), drop),
         rule('input', vni, isFromNode, accept),
         // These are two rules, because a rule ends where it cannot add to a full set.
         rule('input', vni, remember),

@@ -177,10 +177,6 @@ export class PeerTable {
     return new Set([...this.#records.values()].map(({ peer }) => peer.vtep));
   }
 
-  get size(): number {
-    return this.#records.size;
-  }
-
   /**
    * @returns all rows for the kernel. If two records claim an address or MAC, the newest wins. That happens when a task has
    * moved and its old record is not removed yet.
