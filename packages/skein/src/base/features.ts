@@ -26,7 +26,7 @@ type Conditional = 'manager' | 'etcd' | 'egress';
 
 export type Feature = (typeof builtIn)[number] | Conditional;
 
-interface Plugin {
+export interface Plugin {
   readonly type: string;
   readonly name: string;
 }

@@ -5,6 +5,7 @@
 import { posix } from 'node:path';
 import { type Device, isCdiName, parseDevice } from './devices.ts';
 import { errorText, SkeinError } from './errors.ts';
+import type { Plugin } from './features.ts';
 
 export const devicesLabel = 'skein.devices';
 export const privilegedLabel = 'skein.privileged';
@@ -13,11 +14,6 @@ const pluginTypes = { device: 'SkeinDevice', privilege: 'SkeinPrivilege' } as co
 export interface HostAccess {
   readonly devices: readonly Device[];
   readonly isPrivileged: boolean;
-}
-
-interface Plugin {
-  readonly type: string;
-  readonly name: string;
 }
 
 /** @param labels of a service's containers. @throws SkeinError InvalidArgument */

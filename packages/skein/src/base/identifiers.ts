@@ -21,3 +21,6 @@ export function newObjectId(): string {
 export function newHexId(): string {
   return randomBytes(32).toString('hex');
 }
+
+/** @returns the first 12 digits of an ID or a digest, as Docker shows them. */
+export const shortId = (id: string): string => id.replace(/^sha\d+:/, '').slice(0, 12);

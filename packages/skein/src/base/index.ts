@@ -27,7 +27,7 @@ export {
   refusedDevice,
   requireAllowed,
 } from './host-access.ts';
-export { newHexId, newObjectId, objectIdLength } from './identifiers.ts';
+export { newHexId, newObjectId, objectIdLength, shortId } from './identifiers.ts';
 export { jsonText } from './json-text.ts';
 export { createAdjustableLogger, createLogger, type Logger, silentLogger } from './logger.ts';
 export { compileGlob, compilePattern, type TextMatcher } from './patterns.ts';

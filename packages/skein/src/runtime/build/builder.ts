@@ -2,7 +2,7 @@ import { createReadStream } from 'node:fs';
 import { access, mkdir, mkdtemp, readdir, readFile, realpath, rm, stat, writeFile } from 'node:fs/promises';
 import { basename, join, normalize } from 'node:path';
 import { Readable } from 'node:stream';
-import { errorText, type Logger, SerialQueue, SkeinError } from '../../base/index.ts';
+import { errorText, type Logger, SerialQueue, SkeinError, shortId } from '../../base/index.ts';
 import type { ContainerNetwork } from '../../net/sandbox/index.ts';
 import { decompressed, hostAppArmor, type RegistrySettings } from '../container/index.ts';
 import type { ContainerRuntime } from '../container/types.ts';
@@ -29,7 +29,6 @@ const never = new AbortController().signal;
 const workPrefix = 'build-';
 /** Of a Dockerfile, and of a list of ignored files. */
 const maximumFileBytes = 1024 ** 2;
-const shortId = (id: string): string => id.replace('sha256:', '').slice(0, 12);
 
 export class ImageBuilder implements Builder {
   readonly #options: BuilderOptions;

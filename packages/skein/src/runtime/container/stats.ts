@@ -124,14 +124,14 @@ async function systemTime(): Promise<number> {
 
 /** Columns of /proc/net/dev after the interface name (kernel net/core/net-procfs.c). */
 const column = {
-  rxBytes: 0,
-  rxPackets: 1,
-  rxErrors: 2,
-  rxDropped: 3,
-  txBytes: 8,
-  txPackets: 9,
-  txErrors: 10,
-  txDropped: 11,
+  rx_bytes: 0,
+  rx_packets: 1,
+  rx_errors: 2,
+  rx_dropped: 3,
+  tx_bytes: 8,
+  tx_packets: 9,
+  tx_errors: 10,
+  tx_dropped: 11,
 };
 
 async function networkCounters(pid: number): Promise<ContainerStats['networks']> {
@@ -140,16 +140,9 @@ async function networkCounters(pid: number): Promise<ContainerStats['networks']>
     const [, name, rest] = /^\s*([^\s:]+):(.*)$/.exec(line) ?? [];
     if (name === undefined || rest === undefined || name === 'lo') continue;
     const values = rest.trim().split(/\s+/).map(Number);
-    networks[name] = {
-      rx_bytes: values[column.rxBytes] ?? 0,
-      rx_packets: values[column.rxPackets] ?? 0,
-      rx_errors: values[column.rxErrors] ?? 0,
-      rx_dropped: values[column.rxDropped] ?? 0,
-      tx_bytes: values[column.txBytes] ?? 0,
-      tx_packets: values[column.txPackets] ?? 0,
-      tx_errors: values[column.txErrors] ?? 0,
-      tx_dropped: values[column.txDropped] ?? 0,
-    };
+    networks[name] = Object.fromEntries(
+      Object.entries(column).map(([counter, place]) => [counter, values[place] ?? 0]),
+    );
   }
   return networks;
 }

@@ -1,3 +1,4 @@
+import { unlessAborted } from '../../base/index.ts';
 import type { Images, RegistryAuth } from '../../runtime/container/types.ts';
 
 type PullOptions = Parameters<Images['pull']>[1];
@@ -32,13 +33,9 @@ export class TaskPulls {
     const key = JSON.stringify([image, auth, isHurried]);
     const shared = this.#pulls.get(key) ?? this.#start(key, image, { ...(auth && { auth }), isHurried });
     shared.tasks += 1;
-    const { promise: left, reject } = Promise.withResolvers<never>();
-    const leave = (): void => reject(signal.reason);
-    signal.addEventListener('abort', leave, { once: true });
     try {
-      await Promise.race([shared.done, left]);
+      await unlessAborted(shared.done, signal);
     } finally {
-      signal.removeEventListener('abort', leave);
       shared.tasks -= 1;
       if (shared.tasks === 0) this.#end(key, shared);
     }

@@ -12,12 +12,7 @@ import { addedMounts } from '../oci/mounts.ts';
 import type { OciMount } from '../oci/types.ts';
 import type { ContainerRecord } from '../state.ts';
 import { mountRoot } from './container-root.ts';
-import { at, RootDirectory } from './root-directory.ts';
-
-/** Linux's own limit (path_resolution(7)). */
-const maximumSymlinks = 40;
-/** asm-generic/fcntl.h; Node does not name it. */
-const openPath = 0o10000000;
+import { at, maximumSymlinks, openPath, RootDirectory } from './root-directory.ts';
 
 /** Runs an action in the tree of a container, which must not start meanwhile. */
 export async function inStoppedTree<T>(

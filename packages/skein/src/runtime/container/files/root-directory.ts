@@ -10,9 +10,9 @@ import { ifCode, SkeinError } from '../../../base/index.ts';
 
 const directoryFlags = constants.O_RDONLY | constants.O_DIRECTORY | constants.O_NOFOLLOW;
 /** asm-generic/fcntl.h; Node does not name it. */
-const openPath = 0o10000000;
+export const openPath = 0o10000000;
 /** Linux's own limit (path_resolution(7)). */
-const maximumSymlinks = 40;
+export const maximumSymlinks = 40;
 /** Resolving a path needs one open file per level. */
 const maximumDepth = 1_000;
 /** Longer files are cut. Real images have a much shorter /etc/passwd. */

@@ -1,6 +1,6 @@
 /** The images of this host: lists, inspects, tags and removes them by Docker's rules. */
 import type { Readable } from 'node:stream';
-import { type EventBus, loadExisting, SkeinError } from '../../../base/index.ts';
+import { type EventBus, loadExisting, SkeinError, shortId } from '../../../base/index.ts';
 import { type Containerd, unlessNotFound } from '../containerd/client.ts';
 import type { Image } from '../gen/images_pb.js';
 import { RepositoryClient } from '../registry/client.ts';
@@ -454,4 +454,3 @@ const fullOf = (text: string): string => {
   const reference = tryParse(text);
   return reference ? fullReference({ ...reference, tag: reference.tag ?? defaultTag }) : '';
 };
-const shortId = (id: string): string => id.slice('sha256:'.length, 'sha256:'.length + 12);

@@ -1,6 +1,6 @@
 /** `docker pull`: gets the manifest for this platform, then config and layers, verified, at most three at a time. */
 import { EventEmitter, on } from 'node:events';
-import { SkeinError } from '../../../base/index.ts';
+import { SkeinError, shortId } from '../../../base/index.ts';
 import type { Containerd } from '../containerd/client.ts';
 import { RepositoryClient } from '../registry/client.ts';
 import type { RegistrySettings } from '../registry/settings.ts';
@@ -25,7 +25,6 @@ import { familiarName, familiarReference, fullReference, type Reference, reposit
 
 /** Interval between the progress lines of a layer, in milliseconds. */
 const progressIntervalMs = 100;
-const shortIdLength = 12;
 
 type Report = (progress: PullProgress) => void;
 
@@ -37,8 +36,6 @@ interface PullOptions {
   readonly platform?: Platform;
   readonly isHurried?: boolean;
 }
-
-const shortId = (digest: string): string => digest.slice('sha256:'.length, 'sha256:'.length + shortIdLength);
 
 /** @yields Docker's progress lines. @throws SkeinError in Docker's words. */
 export async function* pullImage(

@@ -1,4 +1,6 @@
 /** `docker push`: uploads the layers that the repository does not have, then config and manifest. */
+
+import { shortId } from '../../../base/index.ts';
 import type { Containerd } from '../containerd/client.ts';
 import type { RegistrySettings } from '../registry/settings.ts';
 import { RepositoryUploader } from '../registry/uploader.ts';
@@ -6,8 +8,6 @@ import type { PullProgress, RegistryAuth } from '../types.ts';
 import { openLease, readBlob } from './content.ts';
 import type { PortableImage } from './portable.ts';
 import { type Reference, repositoryName } from './references.ts';
-
-const shortId = (digest: string): string => digest.slice('sha256:'.length, 'sha256:'.length + 12);
 
 /** @yields Docker's progress lines. @throws SkeinError in Docker's words. */
 export async function* pushImage(

@@ -1,6 +1,6 @@
 /** The log option `tag`: a Go template on the container's facts (moby daemon/logger/loginfo.go). */
 import { hostname } from 'node:os';
-import { SkeinError } from '../../../base/index.ts';
+import { SkeinError, shortId } from '../../../base/index.ts';
 import {
   allFunctions,
   type FieldPolicy,
@@ -26,7 +26,6 @@ const functions: FunctionTable = {
   // Go gives an empty string for a missing label.
   index: (value, ...path) => goFunctions.index?.(value, ...path) ?? '',
 };
-const shortId = (id: string): string => id.replace(/^sha256:/, '').slice(0, 12);
 
 /** @throws TemplateError. */
 function expand(tag: string, { id, name, imageId, created, config, hostConfig }: Tagged): string {
