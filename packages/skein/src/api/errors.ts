@@ -1,6 +1,8 @@
 /** Maps errors to HTTP answers. */
 import { type ErrorCode, SkeinError } from '../base/index.ts';
 
+export { invalid } from '../base/index.ts';
+
 /** moby daemon/server/httpstatus: FromError, for gRPC codes and its own error interfaces. */
 const statuses: Readonly<Record<ErrorCode, number>> = {
   InvalidArgument: 400,
@@ -30,10 +32,6 @@ export function httpStatus(error: unknown): number {
 /** An endpoint or option that Skein does not support. The sentence also names an alternative, if there is one. */
 export function unsupportedError(sentence: string): SkeinError {
   return new SkeinError('Unimplemented', sentence);
-}
-
-export function invalid(message: string, cause?: unknown): SkeinError {
-  return new SkeinError('InvalidArgument', message, { cause });
 }
 
 /** For requests that dockerd answers with status 500, although the client is at fault. */

@@ -1,7 +1,6 @@
 /** The two ways to name a device: a path of the host, or a name of the Container Device Interface (CDI). */
-import { SkeinError } from './errors.ts';
+import { invalid } from './errors.ts';
 
-const invalid = (text: string): SkeinError => new SkeinError('InvalidArgument', text);
 /** docs/reference/limits.md lists this. */
 const maxGpus = 1_024;
 

@@ -50,6 +50,14 @@ export class RpcError extends SkeinError {
   }
 }
 
+/** @returns the most common error: the caller has given a wrong value. */
+export const invalid = (message: string, cause?: unknown): SkeinError =>
+  new SkeinError('InvalidArgument', message, cause === undefined ? {} : { cause });
+
+/** Like `invalid`, for the cluster's control API. */
+export const rpcInvalid = (description: string, cause?: unknown): RpcError =>
+  new RpcError('InvalidArgument', description, cause === undefined ? {} : { cause });
+
 /** @returns the message of any thrown value. If the disk is full, it names the file system. */
 export function errorText(error: unknown): string {
   return withFullDisk(error instanceof Error ? error.message : String(error));

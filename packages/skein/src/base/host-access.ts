@@ -4,7 +4,7 @@
  */
 import { posix } from 'node:path';
 import { type Device, isCdiName, parseDevice } from './devices.ts';
-import { errorText, SkeinError } from './errors.ts';
+import { errorText, invalid, SkeinError } from './errors.ts';
 import type { Plugin } from './features.ts';
 
 export const devicesLabel = 'skein.devices';
@@ -20,7 +20,7 @@ export interface HostAccess {
 export function hostAccessOf(labels: Readonly<Record<string, string>>): HostAccess {
   const { [devicesLabel]: list, [privilegedLabel]: privileged = 'false' } = labels;
   if (privileged !== 'true' && privileged !== 'false')
-    throw new SkeinError('InvalidArgument', `invalid ${privilegedLabel} "${privileged}": use true or false`);
+    throw invalid(`invalid ${privilegedLabel} "${privileged}": use true or false`);
   return { devices: list ? list.split(',').map(serviceDevice) : [], isPrivileged: privileged === 'true' };
 }
 
@@ -33,9 +33,7 @@ function serviceDevice(text: string): Device {
     throw new Error(`${source} is not a plain absolute path`);
   } catch (cause) {
     const remedy = 'use a list such as /dev/ttyUSB0,/dev/fuse:/dev/fuse:rw,nvidia.com/gpu=all';
-    throw new SkeinError('InvalidArgument', `invalid ${devicesLabel} "${text}": ${errorText(cause)}; ${remedy}`, {
-      cause,
-    });
+    throw invalid(`invalid ${devicesLabel} "${text}": ${errorText(cause)}; ${remedy}`, cause);
   }
 }
 

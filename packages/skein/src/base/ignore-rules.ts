@@ -1,6 +1,6 @@
 /** The patterns of `.dockerignore`, by Docker's rules. */
 import { posix } from 'node:path';
-import { SkeinError } from './errors.ts';
+import { invalid } from './errors.ts';
 
 /** Wildcards of any length, or a test for one character. */
 type Token = '*' | '**' | '**/' | RegExp | { readonly literal: string };
@@ -21,9 +21,7 @@ function parseRules(text: string): Rule[] {
       if (given === '') throw new Error('illegal exclusion pattern');
       return [{ isException, tokens: tokensOf(posix.normalize(given).replace(/^\/|\/$/g, '')) }];
     } catch (cause) {
-      throw new SkeinError('InvalidArgument', `.dockerignore, line ${index + 1}: invalid pattern "${line.trim()}"`, {
-        cause,
-      });
+      throw invalid(`.dockerignore, line ${index + 1}: invalid pattern "${line.trim()}"`, cause);
     }
   });
 }

@@ -8,7 +8,17 @@ export { closest, didYouMean } from './closest.ts';
 export { descriptorLimit } from './descriptor-limit.ts';
 export { type Device, type DeviceRequest, isCdiName, parseDevice, requestedCdiNames } from './devices.ts';
 export { humanDuration, parseDuration } from './duration.ts';
-export { type ErrorCode, errorText, hasCode, ifCode, ignoring, RpcError, SkeinError } from './errors.ts';
+export {
+  type ErrorCode,
+  errorText,
+  hasCode,
+  ifCode,
+  ignoring,
+  invalid,
+  RpcError,
+  rpcInvalid,
+  SkeinError,
+} from './errors.ts';
 export { type EngineEvent, EventBus } from './events.ts';
 export { loadExisting } from './existing.ts';
 export { FairSlots, type Release } from './fair-slots.ts';

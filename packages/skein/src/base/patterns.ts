@@ -2,7 +2,7 @@
  * Matches patterns that clients send, such as filters for names. RE2 needs linear time and has the syntax of Go's regexp,
  * which dockerd uses. `RegExp` backtracks: `^(a+)+b$` blocks the daemon for seconds.
  */
-import { SkeinError } from './errors.ts';
+import { invalid } from './errors.ts';
 
 /** @returns whether the pattern matches. */
 export type TextMatcher = (text: string) => boolean;
@@ -17,7 +17,7 @@ const maxSize = 1_000;
  */
 export async function compilePattern(pattern: string): Promise<TextMatcher> {
   if (pattern.length > maxLength || sizeOf(pattern) > maxSize) {
-    throw new SkeinError('InvalidArgument', `pattern too large: ${pattern.slice(0, 50)}…`);
+    throw invalid(`pattern too large: ${pattern.slice(0, 50)}…`);
   }
   // Loaded on first use, as it takes 15 ms and 4 MB and most daemons never need it.
   const { RE2JS, RE2JSSyntaxException } = await import('re2js');
@@ -67,7 +67,7 @@ const globTokens = /\\(.)|\[(\^?)((?:\\.|[^\]\\])+)\]|./gs;
 export async function compileGlob(glob: string): Promise<TextMatcher> {
   const parts = [...glob.matchAll(globTokens)].map(([token, escaped, not, members]) => {
     if (members !== undefined) return `[${not}${members.replace(/\\?([^-])/gs, (_all, member) => quote(member))}]`;
-    if (token === '[' || token === '\\') throw new SkeinError('InvalidArgument', `syntax error in pattern: ${glob}`);
+    if (token === '[' || token === '\\') throw invalid(`syntax error in pattern: ${glob}`);
     if (token === '*') return '[^/]*';
     return token === '?' ? '[^/]' : quote(escaped ?? token);
   });

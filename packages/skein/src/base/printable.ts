@@ -1,5 +1,5 @@
 /** Keeps text from users and other hosts from acting as line breaks in files, or as commands to a terminal. */
-import { SkeinError } from './errors.ts';
+import { invalid } from './errors.ts';
 
 /** C0, DEL and C1, Unicode's line separators, and the characters that reverse the direction of the following text. */
 const controlCharacters = /[\p{Cc}\u2028-\u202e\u2066-\u2069]/gu;
@@ -19,8 +19,5 @@ export function printable(text: string, kept = ''): string {
 export function requirePrintable(what: string, values: readonly string[]): void {
   const found = values.find((value) => printable(value) !== value);
   if (found === undefined) return;
-  throw new SkeinError(
-    'InvalidArgument',
-    `invalid ${what} "${printable(found)}": remove its line breaks and other control characters`,
-  );
+  throw invalid(`invalid ${what} "${printable(found)}": remove its line breaks and other control characters`);
 }

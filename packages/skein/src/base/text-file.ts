@@ -1,6 +1,6 @@
 /** Text files as editors and shells save them: PowerShell writes UTF-16, and older Windows programs write Windows-1252. */
 import { isUtf8 } from 'node:buffer';
-import { SkeinError } from './errors.ts';
+import { invalid } from './errors.ts';
 
 /**
  * @param warn hears of lines whose encoding had to be guessed.
@@ -14,7 +14,7 @@ export function decodeText(bytes: Buffer, warn: (message: string) => void): stri
   const nul = text.indexOf('\0');
   if (nul < 0) return text;
   const line = text.slice(0, nul).split('\n').length;
-  throw new SkeinError('InvalidArgument', `line ${line} contains a NUL character: save the file as UTF-8 text`);
+  throw invalid(`line ${line} contains a NUL character: save the file as UTF-8 text`);
 }
 
 /** These files begin with a byte order mark or with ASCII (YAML 1.2, 5.2). @returns undefined for another encoding. */
@@ -25,7 +25,7 @@ function utf16(bytes: Buffer): string | undefined {
   try {
     return new TextDecoder(isBig ? 'utf-16be' : 'utf-16le', { fatal: true }).decode(bytes);
   } catch (cause) {
-    throw new SkeinError('InvalidArgument', 'the file is neither UTF-8 nor UTF-16: save it as UTF-8', { cause });
+    throw invalid('the file is neither UTF-8 nor UTF-16: save it as UTF-8', cause);
   }
 }
 

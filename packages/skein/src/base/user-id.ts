@@ -1,4 +1,4 @@
-import { SkeinError } from './errors.ts';
+import { invalid } from './errors.ts';
 
 /** The kernel reserves 2^32 - 1 for "unchanged" (chown(2)). */
 const maxUserId = 2 ** 32 - 2;
@@ -12,5 +12,5 @@ export function parseUserId(text: string, what: string): number {
   if (text === '') return 0;
   const id = /^\d+$/.test(text) ? Number(text) : Number.NaN;
   if (id <= maxUserId) return id;
-  throw new SkeinError('InvalidArgument', `${what} ${JSON.stringify(text)} is not a number from 0 to ${maxUserId}`);
+  throw invalid(`${what} ${JSON.stringify(text)} is not a number from 0 to ${maxUserId}`);
 }

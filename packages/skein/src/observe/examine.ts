@@ -1,6 +1,6 @@
 /** Asks all nodes for their facts, and reports what is wrong. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { errorText, SkeinError } from '../base/index.ts';
+import { errorText, invalid, SkeinError } from '../base/index.ts';
 import type { Queries } from '../swarm/rpc/queries.ts';
 import type { JsonValue, QueriedNode } from '../swarm/rpc/types.ts';
 import {
@@ -62,7 +62,7 @@ export class Doctor {
     this.#options = options;
     options.queries.answer(questions.records, async (request, caller) => {
       // A daemon of an earlier version asks for one network. An empty answer would look like lost records to it.
-      if (!Array.isArray(request)) throw new SkeinError('InvalidArgument', 'name a list of networks');
+      if (!Array.isArray(request)) throw invalid('name a list of networks');
       const networkIds = request.map(String);
       if (!networkIds.every((id) => caller.mayAskAbout(id)))
         throw new SkeinError('PermissionDenied', 'only nodes of a network may ask for its records');

@@ -1,7 +1,7 @@
 /** The lists in `skein.policy.from` and `skein.policy.egress`: reading them, and writing their items. */
 import { isIPv6 } from 'node:net';
 import { didYouMean } from '../closest.ts';
-import { SkeinError } from '../errors.ts';
+import { invalid } from '../errors.ts';
 import { printable } from '../printable.ts';
 import { formatSubnet, parseAddress, parseAddressOrSubnet } from '../subnet.ts';
 import { type Entry, type PortRange, type Protocol, portProtocols } from './types.ts';
@@ -18,8 +18,6 @@ const places = ['internet', 'host'];
 export function quoted(text: string): string {
   return `"${printable(text.length > shownLength ? `${text.slice(0, shownLength)}…` : text)}"`;
 }
-
-const invalid = (message: string) => new SkeinError('InvalidArgument', message);
 
 /** @param stack the stack of the label's service or network, or empty. @throws SkeinError InvalidArgument */
 export function parseFrom(value: string, stack: string): Entry[] {

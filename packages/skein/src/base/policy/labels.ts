@@ -1,6 +1,6 @@
 /** Reads the `skein.policy.*` labels of a service or network. */
 import { didYouMean } from '../closest.ts';
-import { SkeinError } from '../errors.ts';
+import { invalid, SkeinError } from '../errors.ts';
 import { parseEgress, parseFrom, quoted } from './entries.ts';
 import type { Entry, Labels, Mode, Rule, Rules } from './types.ts';
 
@@ -66,7 +66,7 @@ export function readLabels(
 function parseMode(value: string): Mode {
   const mode = modes.find((known) => known === value);
   if (mode !== undefined) return mode;
-  throw new SkeinError('InvalidArgument', `${quoted(value)} is not "enforce" or "audit"${didYouMean(value, modes)}`);
+  throw invalid(`${quoted(value)} is not "enforce" or "audit"${didYouMean(value, modes)}`);
 }
 
 function unknownLabel(key: string, known: readonly string[]): string {

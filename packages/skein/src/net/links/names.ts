@@ -2,7 +2,7 @@
 import { randomBytes } from 'node:crypto';
 import { isIPv4 } from 'node:net';
 import { type Link, normalizeAddress } from '@skein/netlink';
-import { SkeinError } from '../../base/index.ts';
+import { invalid } from '../../base/index.ts';
 
 /** Docker's bridge for traffic to the outside. */
 export const gatewayBridgeName = 'docker_gwbridge';
@@ -43,7 +43,7 @@ export const isMarked = (link: Pick<Link, 'alias' | 'deviceGroup'>, alias: strin
 /** @returns Docker's MAC for an endpoint: 02:42 and the four bytes of its IPv4 address. */
 export function macOfAddress(address: string): string {
   const plain = plainAddress(address);
-  if (!isIPv4(plain)) throw new SkeinError('InvalidArgument', `invalid IPv4 address: ${address}`);
+  if (!isIPv4(plain)) throw invalid(`invalid IPv4 address: ${address}`);
   const bytes = plain.split('.').map((byte) => Number(byte).toString(16).padStart(2, '0'));
   return [macPrefix, ...bytes].join(':');
 }

@@ -1,6 +1,6 @@
 import { isIPv6 } from 'node:net';
 import { Prefix } from '@skein/netlink';
-import { SkeinError } from '../../base/index.ts';
+import { invalid } from '../../base/index.ts';
 import type { SubnetRoute } from '../links/index.ts';
 import { plainAddress } from '../links/index.ts';
 import type { EndpointSpec, OverlayNetwork } from './types.ts';
@@ -51,13 +51,13 @@ export function hasGrown(before: OverlayNetwork, now: OverlayNetwork): boolean {
  * @throws SkeinError InvalidArgument or FailedPrecondition, with a message for users.
  */
 export function validateEndpoint({ network, address, ipv6Address }: EndpointSpec): void {
-  if (network.subnets.length === 0) throw new SkeinError('InvalidArgument', `network ${network.name} has no subnet`);
+  if (network.subnets.length === 0) throw invalid(`network ${network.name} has no subnet`);
   if (!/^\d+\.\d+\.\d+\.\d+\/\d+$/.test(address) || subnetOf(network, address) < 0) {
-    throw new SkeinError('InvalidArgument', `address ${address} is in no subnet of network ${network.name}`);
+    throw invalid(`address ${address} is in no subnet of network ${network.name}`);
   }
   if (ipv6Address === undefined) return;
   if (!isIPv6(plainAddress(ipv6Address)) || subnetOf(network, ipv6Address) !== subnetOf(network, address)) {
     const why = `is not in the subnet of network ${network.name} that belongs to ${address}`;
-    throw new SkeinError('InvalidArgument', `address ${ipv6Address} ${why}`);
+    throw invalid(`address ${ipv6Address} ${why}`);
   }
 }

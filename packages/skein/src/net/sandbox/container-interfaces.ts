@@ -1,6 +1,6 @@
 /** Containers' addresses and interfaces on their networks. */
 import { NetworkNamespace, writeSysctl } from '@skein/netlink';
-import { errorText, type Logger, SkeinError } from '../../base/index.ts';
+import { errorText, invalid, type Logger, SkeinError } from '../../base/index.ts';
 import { addressesOf, endpointSettings, type NodeNetworks } from '../local/index.ts';
 import type { EndpointSpec, OverlayContainer, OverlayDriver } from '../overlay/types.ts';
 import { twinAddress, withIpv6Twin } from './ingress-twin.ts';
@@ -164,7 +164,7 @@ function setInterfaces(
       try {
         writeSysctl(namespace, setting, value);
       } catch (cause) {
-        throw new SkeinError('InvalidArgument', `cannot set ${setting}=${value}: ${errorText(cause)}`, { cause });
+        throw invalid(`cannot set ${setting}=${value}: ${errorText(cause)}`, cause);
       }
     }
   }

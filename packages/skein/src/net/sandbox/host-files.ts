@@ -1,6 +1,6 @@
 /** Text of a container's /etc/hosts and /etc/resolv.conf. */
 import { readFileSync } from 'node:fs';
-import { SkeinError } from '../../base/index.ts';
+import { invalid } from '../../base/index.ts';
 import {
   formatResolvConf,
   type HostsFile,
@@ -59,7 +59,7 @@ function extraHosts({ settings, hostGateway }: HostFilesOptions): HostsFile['ext
   return (settings.ExtraHosts ?? []).map((entry) => {
     const at = entry.indexOf(':');
     const [name, address] = [entry.slice(0, at), entry.slice(at + 1)];
-    if (at <= 0 || address === '') throw new SkeinError('InvalidArgument', `invalid extra host "${entry}"`);
+    if (at <= 0 || address === '') throw invalid(`invalid extra host "${entry}"`);
     return { address: address === hostGatewayName ? hostGateway() : address, names: [name] };
   });
 }

@@ -1,7 +1,7 @@
 /** Parses requests for published ports, and reserves ports of the host. */
 import { isIP, isIPv6 } from 'node:net';
 import { hasCode, normalizeAddress } from '@skein/netlink';
-import { SkeinError } from '../../base/index.ts';
+import { invalid, SkeinError } from '../../base/index.ts';
 import { anyAddress, anyIpv6Address, PortHeldError, type Reservations } from '../balancer/index.ts';
 import type { PublishedPort } from './types.ts';
 
@@ -63,7 +63,7 @@ export class HostPorts {
         );
       }
     }
-    throw new SkeinError('InvalidArgument', `invalid port range ${request.firstHostPort}-${request.lastHostPort}`);
+    throw invalid(`invalid port range ${request.firstHostPort}-${request.lastHostPort}`);
   }
 
   release({ protocol, hostAddress, hostPort }: PublishedPort): void {
@@ -111,14 +111,14 @@ export function requestedPorts(
 
 function hostAddressOf(text: string, defaultAddress: string): string {
   if (text === '') return defaultAddress;
-  if (isIP(text) === 0) throw new SkeinError('InvalidArgument', `invalid IP address: ${text}`);
+  if (isIP(text) === 0) throw invalid(`invalid IP address: ${text}`);
   return normalizeAddress(text);
 }
 
 /** @param key `80/tcp`, `80`. */
 function parsePort(key: string): { protocol: PublishedPort['protocol']; port: number } {
   const [port = '', protocol = 'tcp'] = key.split('/');
-  if (!isProtocol(protocol)) throw new SkeinError('InvalidArgument', `Invalid protocol: ${protocol}`);
+  if (!isProtocol(protocol)) throw invalid(`Invalid protocol: ${protocol}`);
   return { protocol, port: numberOf(port, key) };
 }
 
@@ -129,5 +129,5 @@ function isProtocol(word: string): word is PublishedPort['protocol'] {
 function numberOf(text: string, whole: string): number {
   const number = /^\d+$/.test(text) ? Number(text) : Number.NaN;
   if (number >= 0 && number <= highestPort) return number;
-  throw new SkeinError('InvalidArgument', `invalid port specification: "${whole}"`);
+  throw invalid(`invalid port specification: "${whole}"`);
 }

@@ -1,5 +1,5 @@
 /** The names of a container's interfaces. Pure functions. */
-import { SkeinError } from '../../base/index.ts';
+import { invalid } from '../../base/index.ts';
 
 /** The name that a network's interface should have. */
 export interface WantedInterface {
@@ -37,5 +37,5 @@ export function interfaceNames(
   const names = new Map(wanted.map(({ key, prefix, name }) => [key, name ?? `${prefix}${positions[key] ?? 0}`]));
   const twice = [...names.values()].find((name, index, all) => all.indexOf(name) !== index);
   if (twice === undefined) return names;
-  throw new SkeinError('InvalidArgument', `two interfaces of the container would have the name ${twice}`);
+  throw invalid(`two interfaces of the container would have the name ${twice}`);
 }

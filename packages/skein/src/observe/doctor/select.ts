@@ -1,4 +1,4 @@
-import { SkeinError } from '../../base/errors.ts';
+import { invalid } from '../../base/errors.ts';
 import { availableChecks } from './diagnose.ts';
 import type { CheckName } from './types.ts';
 
@@ -9,7 +9,7 @@ import type { CheckName } from './types.ts';
 export function selectChecks(only: readonly string[], skip: readonly string[]): readonly CheckName[] {
   for (const name of [...only, ...skip]) {
     if (availableChecks.some((known) => known === name)) continue;
-    throw new SkeinError('InvalidArgument', `unknown check "${name}": use ${availableChecks.join(', ')}`);
+    throw invalid(`unknown check "${name}": use ${availableChecks.join(', ')}`);
   }
   const wanted = only.length > 0 ? only : availableChecks;
   return availableChecks.filter((name) => wanted.includes(name) && !skip.includes(name));

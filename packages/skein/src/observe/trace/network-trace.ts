@@ -1,5 +1,5 @@
 /** Probes the tasks on one network, from the source's own address there. */
-import { errorText, SkeinError } from '../../base/index.ts';
+import { errorText, invalid, SkeinError } from '../../base/index.ts';
 import { plainAddresses } from '../../net/links/index.ts';
 import type { OverlayContainer } from '../../net/overlay/types.ts';
 import { diagnose, type Failure } from './diagnose.ts';
@@ -101,7 +101,7 @@ function addressOf({ container, endpoint, request }: NetworkSource): string {
   const address = plainAddresses(endpoint)[request.family === 'ipv4' ? 0 : 1];
   if (address !== undefined) return address;
   const text = `${shortName(container.containerName)} has no IPv6 address on network ${endpoint.network.name}`;
-  throw new SkeinError('InvalidArgument', text);
+  throw invalid(text);
 }
 
 function openProber(source: NetworkSource): Prober {

@@ -2,7 +2,7 @@
 import { isIP } from 'node:net';
 import { familyOf, normalizeAddress } from '@skein/netlink';
 import * as z from 'zod';
-import { SkeinError } from '../../base/index.ts';
+import { invalid } from '../../base/index.ts';
 import type { TraceRequest } from './types.ts';
 
 /** Runs a trace on the node that has the source. */
@@ -58,5 +58,5 @@ export function parseRequest<T>(shape: z.ZodType<T>, value: unknown): T {
   const parsed = shape.safeParse(value);
   if (parsed.success) return parsed.data;
   const [issue] = parsed.error.issues;
-  throw new SkeinError('InvalidArgument', `invalid ${issue?.path.join('.') || 'request'}: ${issue?.message}`);
+  throw invalid(`invalid ${issue?.path.join('.') || 'request'}: ${issue?.message}`);
 }

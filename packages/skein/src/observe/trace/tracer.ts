@@ -1,5 +1,5 @@
 /** Finds the node that has the source of a trace, and lets it run the trace. */
-import { errorText, SkeinError } from '../../base/index.ts';
+import { errorText, invalid, SkeinError } from '../../base/index.ts';
 import type { OverlayContainer } from '../../net/overlay/types.ts';
 import type { Caller, JsonValue } from '../../swarm/rpc/types.ts';
 import type { Catalog, KnownTask } from './catalog.ts';
@@ -71,7 +71,7 @@ export class Tracer {
   async #traceOutside(request: TraceRequest, signal: AbortSignal): Promise<TraceReport> {
     const { port, protocol } = request;
     if (port === 0 || protocol !== 'tcp' || request.target !== '')
-      throw new SkeinError('InvalidArgument', 'give a published TCP port: skein trace outside :8080');
+      throw invalid('give a published TCP port: skein trace outside :8080');
     requirePublic(this.#host, port);
     const begin = performance.now();
     const nodes = this.#host.nodes();

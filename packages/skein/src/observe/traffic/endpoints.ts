@@ -50,7 +50,7 @@ export function partyOf(containerName: string, node: string): Party {
 export class Endpoints {
   readonly #sources: EndpointSources;
   readonly #networks: ReadonlyMap<string, LocalNetwork>;
-  /** By container ID. */
+  /** By container ID. What the entrance to the routing mesh sends comes from the outside. */
   readonly #containers = new Map<string, Party>([[ingressSandboxId, outside]]);
   /** Alias → owner of this host's port. */
   readonly #ports = new Map<string, Party>();

@@ -1,5 +1,5 @@
 /** The arguments of `buildah build` (buildah-build(1)) for a request. */
-import { SkeinError } from '../../base/index.ts';
+import { invalid } from '../../base/index.ts';
 import { defaultCapabilities } from '../container/index.ts';
 import type { BuildRequest } from './types.ts';
 
@@ -51,5 +51,5 @@ export function buildFlags(request: BuildRequest): string[] {
 
 function named(name: string): string {
   if (name !== '' && !name.includes('=')) return name;
-  throw new SkeinError('InvalidArgument', `invalid name of a build argument or label: "${name}"`);
+  throw invalid(`invalid name of a build argument or label: "${name}"`);
 }

@@ -2,7 +2,7 @@ import { createReadStream } from 'node:fs';
 import { access, mkdir, mkdtemp, readdir, readFile, realpath, rm, stat, writeFile } from 'node:fs/promises';
 import { basename, join, normalize } from 'node:path';
 import { Readable } from 'node:stream';
-import { errorText, type Logger, SerialQueue, SkeinError, shortId } from '../../base/index.ts';
+import { errorText, invalid, type Logger, SerialQueue, shortId } from '../../base/index.ts';
 import type { ContainerNetwork } from '../../net/sandbox/index.ts';
 import { decompressed, hostAppArmor, type RegistrySettings } from '../container/index.ts';
 import type { ContainerRuntime } from '../container/types.ts';
@@ -187,8 +187,7 @@ export async function readDockerfile(source: string, name: string): Promise<stri
   const isDefault = ['', 'Dockerfile'].includes(name);
   const path =
     (await findFile(source, name || 'Dockerfile')) ?? (isDefault ? await findFile(source, 'dockerfile') : undefined);
-  if (path === undefined)
-    throw new SkeinError('InvalidArgument', `Cannot locate specified Dockerfile: ${name || 'Dockerfile'}`);
+  if (path === undefined) throw invalid(`Cannot locate specified Dockerfile: ${name || 'Dockerfile'}`);
   return await readFile(path, 'utf8');
 }
 
@@ -197,7 +196,7 @@ export async function readIgnoreFile(source: string): Promise<string> {
   const name = '.dockerignore';
   if (!(await readdir(source)).includes(name)) return '';
   const path = await findFile(source, name);
-  if (path === undefined) throw new SkeinError('InvalidArgument', `${name} is not a file of the build context`);
+  if (path === undefined) throw invalid(`${name} is not a file of the build context`);
   return await readFile(path, 'utf8');
 }
 
@@ -209,7 +208,6 @@ async function findFile(source: string, name: string): Promise<string | undefine
   const path = await realpath(join(source, normalize(`/${name}`))).catch(() => undefined);
   if (!path?.startsWith(`${await realpath(source)}/`)) return undefined;
   const file = await stat(path);
-  if (file.size > maximumFileBytes)
-    throw new SkeinError('InvalidArgument', `${name} has more than ${maximumFileBytes} bytes`);
+  if (file.size > maximumFileBytes) throw invalid(`${name} has more than ${maximumFileBytes} bytes`);
   return file.isFile() ? path : undefined;
 }

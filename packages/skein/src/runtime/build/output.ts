@@ -1,5 +1,5 @@
 /** Translates buildah's output and errors into those of Docker's classic builder. */
-import { SkeinError } from '../../base/index.ts';
+import { invalid, SkeinError } from '../../base/index.ts';
 
 /** `[1/2] STEP 3/5: RUN x` → `Step 3/5 : RUN x`, the form that clients parse. */
 export function dockerLine(line: string): string {
@@ -16,8 +16,5 @@ export function buildFailure(lines: readonly string[], exitCode: number): SkeinE
     .findLast((line) => /^(Error|error)/.test(line))
     ?.replace(/^(Error: |error )+/, '')
     .trim();
-  return new SkeinError(
-    'InvalidArgument',
-    message ?? `buildah ended with exit code ${exitCode}: ${lines.at(-1) ?? ''}`,
-  );
+  return invalid(message ?? `buildah ended with exit code ${exitCode}: ${lines.at(-1) ?? ''}`);
 }

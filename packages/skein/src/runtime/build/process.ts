@@ -5,7 +5,7 @@ import { writeFileSync } from 'node:fs';
 import { PassThrough, type Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { promisify } from 'node:util';
-import { SkeinError } from '../../base/index.ts';
+import { invalid, SkeinError } from '../../base/index.ts';
 import { buildFailure } from './output.ts';
 
 /** Time to end after SIGTERM, in milliseconds. */
@@ -122,8 +122,7 @@ export async function unpack(archive: Readable, directory: string, signal: Abort
   // tar says why it has ended early.
   if (sent.status === 'rejected' && !earlyEnds.includes((sent.reason as NodeJS.ErrnoException).code)) throw sent.reason;
   if (exit.status === 'rejected') throw exit.reason;
-  if (exit.value !== 0)
-    throw new SkeinError('InvalidArgument', `cannot unpack the build context: ${complaint.trim().split('\n').at(0)}`);
+  if (exit.value !== 0) throw invalid(`cannot unpack the build context: ${complaint.trim().split('\n').at(0)}`);
 }
 
 /** @returns the space that a directory takes, in bytes. */

@@ -1,5 +1,5 @@
 /** The containers of this host by ID and by name. */
-import { SkeinError } from '../../base/index.ts';
+import { invalid, SkeinError } from '../../base/index.ts';
 import type { Container } from './lifecycle/container.ts';
 
 /** Name of a container (moby daemon/names: RestrictedNameChars). */
@@ -38,13 +38,13 @@ export class Register {
 
   /** @param reference a name, an ID or an ID prefix. @returns the ID. @throws SkeinError NotFound, InvalidArgument. */
   find(reference: string): string {
-    if (reference === '') throw new SkeinError('InvalidArgument', 'invalid name or ID supplied: ""');
+    if (reference === '') throw invalid('invalid name or ID supplied: ""');
     const text = reference.replace(/^\//, '');
     const named = this.#containers.has(text) ? text : this.#names.get(text);
     if (named !== undefined && this.#containers.has(named)) return named;
     const matches = [...this.#containers.keys()].filter((id) => text !== '' && id.startsWith(text));
     if (matches.length > 1) {
-      throw new SkeinError('InvalidArgument', `multiple IDs found with provided prefix: ${reference}`);
+      throw invalid(`multiple IDs found with provided prefix: ${reference}`);
     }
     const [match] = matches;
     if (match === undefined) throw new SkeinError('NotFound', `No such container: ${reference}`);
@@ -54,10 +54,7 @@ export class Register {
   /** Reserves a name for a container. @param failure begins an error. @throws SkeinError InvalidArgument, Conflict. */
   claimName(name: string, id: string, failure = ''): void {
     if (!nameForm.test(name)) {
-      throw new SkeinError(
-        'InvalidArgument',
-        `${failure}Invalid container name (${name}), only [a-zA-Z0-9][a-zA-Z0-9_.-] are allowed`,
-      );
+      throw invalid(`${failure}Invalid container name (${name}), only [a-zA-Z0-9][a-zA-Z0-9_.-] are allowed`);
     }
     const owner = this.#names.get(name);
     if (owner !== undefined) {

@@ -3,7 +3,7 @@
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fromBinary } from '@bufbuild/protobuf';
-import { retryMs, SkeinError } from '../../base/index.ts';
+import { invalid, retryMs } from '../../base/index.ts';
 import { commitContainer } from './commit.ts';
 import { hostAppArmor } from './confinement/apparmor.ts';
 import { containerdNamespace, noTimeout, snapshotter, unlessNotFound } from './containerd/client.ts';
@@ -220,7 +220,7 @@ export class Runtime implements ContainerRuntime {
     const donor = IpcMode.slice(joinPrefix.length);
     if (IpcMode.startsWith(joinPrefix) && this.#register.get(donor).record.hostConfig.IpcMode !== 'shareable') {
       const why = 'non-shareable IPC (hint: use IpcMode:shareable for the donor container)';
-      throw new SkeinError('InvalidArgument', `failed to join IPC namespace: container ${donor}: ${why}`);
+      throw invalid(`failed to join IPC namespace: container ${donor}: ${why}`);
     }
     await container.start();
   }
@@ -238,8 +238,7 @@ export class Runtime implements ContainerRuntime {
     const container = this.#register.get(id);
     const oldName = container.record.name;
     const newName = name.replace(/^\//, '');
-    if (newName === oldName)
-      throw new SkeinError('InvalidArgument', 'Renaming a container with the same name as its current name');
+    if (newName === oldName) throw invalid('Renaming a container with the same name as its current name');
     this.#register.claimName(newName, id, 'Error when allocating new name: ');
     try {
       await container.rename(newName);
@@ -269,7 +268,7 @@ export class Runtime implements ContainerRuntime {
   async commit(id: string, options: CommitOptions): Promise<string> {
     const container = this.#register.get(id);
     if (options.reference !== '' && parseReference(options.reference).digest !== undefined)
-      throw new SkeinError('InvalidArgument', 'refusing to create a tag with a digest reference');
+      throw invalid('refusing to create a tag with a digest reference');
     const image = await commitContainer(this.#context, container, options);
     if (options.reference !== '') await this.images.tag(image, options.reference);
     const imageRef = options.reference && familiarReference(withDefaultTag(parseReference(options.reference)));

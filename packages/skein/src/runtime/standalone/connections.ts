@@ -1,5 +1,5 @@
 /** Connects standalone containers to networks and disconnects them, whether they run or not. */
-import { SkeinError } from '../../base/index.ts';
+import { invalid, SkeinError } from '../../base/index.ts';
 import { type ContainerNetwork, defaultNetworkName } from '../../net/sandbox/index.ts';
 import type { EndpointRequest } from '../../net/sandbox/types.ts';
 import type { Announce } from './network-events.ts';
@@ -101,14 +101,10 @@ function isOn(network: NetworkRecord, target: string): boolean {
 
 function refuseSharedNamespace({ mode }: StandaloneRecord): void {
   if (mode.kind === 'none') {
-    throw new SkeinError(
-      'InvalidArgument',
-      'container cannot be connected to multiple networks with one of the networks in private (none) mode',
-    );
+    throw invalid('container cannot be connected to multiple networks with one of the networks in private (none) mode');
   }
   if (mode.kind === 'own') return;
-  throw new SkeinError(
-    'InvalidArgument',
+  throw invalid(
     'container sharing network namespace with another container or host cannot be connected to any other network',
   );
 }

@@ -4,6 +4,7 @@ import {
   type EventBus,
   errorText,
   generateName,
+  invalid,
   type Logger,
   newHexId,
   SkeinError,
@@ -284,7 +285,7 @@ class Containers implements StandaloneContainers {
     } catch (error) {
       // For `NotFound`, a client would pull the image.
       if (!(error instanceof SkeinError && error.code === 'NotFound')) throw error;
-      throw new SkeinError('InvalidArgument', error.message, { cause: error });
+      throw invalid(error.message, error);
     }
   }
 

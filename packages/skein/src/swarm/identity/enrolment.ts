@@ -1,5 +1,5 @@
 import { type Client, createClient } from '@connectrpc/connect';
-import { Backoff, type Clock, delay, RpcError, SkeinError } from '../../base/index.ts';
+import { Backoff, type Clock, delay, invalid, RpcError } from '../../base/index.ts';
 import { CA, NodeCA } from '../../base/swarmkit/gen/ca_pb.js';
 import type { NodeSpec_Availability } from '../../base/swarmkit/gen/specs_pb.js';
 import { IssuanceStatus_State } from '../../base/swarmkit/gen/types_pb.js';
@@ -40,7 +40,7 @@ export async function downloadRootCa(
     return { pem: Buffer.from(certificate), wireguardPort: wireguard ? vxlanUdpPort : undefined };
   });
   if (digest !== undefined && rootDigest(pem) !== digest) {
-    throw new SkeinError('InvalidArgument', `remote CA does not match fingerprint. Expected: ${digest}`);
+    throw invalid(`remote CA does not match fingerprint. Expected: ${digest}`);
   }
   const text = pem.toString('latin1');
   verifyRootCa(text);
@@ -134,7 +134,7 @@ async function retry<T>(options: RemoteOptions, call: (address: string) => Promi
   const { addresses, clock, signal } = options;
   for (let attempt = 0; ; attempt++) {
     const address = addresses[attempt % addresses.length];
-    if (address === undefined) throw new SkeinError('InvalidArgument', 'at least 1 RemoteAddr is required to join');
+    if (address === undefined) throw invalid('at least 1 RemoteAddr is required to join');
     try {
       return await call(address);
     } catch (error) {

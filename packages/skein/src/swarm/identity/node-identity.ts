@@ -3,6 +3,7 @@ import {
   Backoff,
   type Clock,
   errorText,
+  invalid,
   type Logger,
   RpcError,
   retryMs,
@@ -331,7 +332,7 @@ async function enrol(
   const { nodeId, certificate } = await requestCertificate(remote, { rootCa, csr, proof });
   const leaf = verifyNodeCertificate(certificate, rootCa, key, context.clock.date());
   if (certificateSubject(leaf).nodeId !== nodeId) {
-    throw new SkeinError('InvalidArgument', `the manager issued a certificate for the wrong node: expected ${nodeId}`);
+    throw invalid(`the manager issued a certificate for the wrong node: expected ${nodeId}`);
   }
   return { rootCa, certificate, key };
 }
@@ -356,7 +357,7 @@ async function store(context: IdentityContext, stored: StoredIdentity): Promise<
 
 function describe({ rootCa, certificate, key }: StoredIdentity): Credentials {
   const [leaf] = parseBundle(certificate);
-  if (leaf === undefined) throw new SkeinError('InvalidArgument', 'the certificate file is empty');
+  if (leaf === undefined) throw invalid('the certificate file is empty');
   const subject = certificateSubject(leaf);
   return {
     rootCa,

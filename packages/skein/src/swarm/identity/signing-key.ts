@@ -1,5 +1,5 @@
 import { createPrivateKey, type KeyObject, webcrypto } from 'node:crypto';
-import { SkeinError } from '../../base/index.ts';
+import { invalid } from '../../base/index.ts';
 
 /** A CA's private key, with the algorithm that it signs with. */
 export interface SigningKey {
@@ -24,17 +24,15 @@ function parse(pem: string): KeyObject {
   try {
     return createPrivateKey(pem);
   } catch (error) {
-    throw new SkeinError('InvalidArgument', 'malformed private key', { cause: error });
+    throw invalid('malformed private key', error);
   }
 }
 
 function algorithmOf({ asymmetricKeyType: type, asymmetricKeyDetails: details }: KeyObject): SigningKey['algorithm'] {
   const namedCurve = curves[details?.namedCurve ?? ''];
   if (type === 'ec' && namedCurve) return { name: 'ECDSA', hash, namedCurve };
-  if (type === 'ec') throw new SkeinError('InvalidArgument', 'unsupported ECDSA key parameters');
-  if (type !== 'rsa')
-    throw new SkeinError('InvalidArgument', 'unknown or unsupported certificate public key algorithm');
-  if ((details?.modulusLength ?? 0) < minRsaBits)
-    throw new SkeinError('InvalidArgument', 'unsupported RSA key parameters');
+  if (type === 'ec') throw invalid('unsupported ECDSA key parameters');
+  if (type !== 'rsa') throw invalid('unknown or unsupported certificate public key algorithm');
+  if ((details?.modulusLength ?? 0) < minRsaBits) throw invalid('unsupported RSA key parameters');
   return { name: 'RSASSA-PKCS1-v1_5', hash };
 }

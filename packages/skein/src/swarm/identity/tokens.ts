@@ -1,5 +1,5 @@
 import { createHash, randomBytes, timingSafeEqual } from 'node:crypto';
-import { SkeinError } from '../../base/index.ts';
+import { invalid, type SkeinError } from '../../base/index.ts';
 
 /** Prefix of every join token (swarmkit ca/config.go). */
 const tokenPrefix = 'SWMTKN';
@@ -70,7 +70,7 @@ export function sameToken(offered: string, expected: string): boolean {
 }
 
 function invalidToken(): SkeinError {
-  return new SkeinError('InvalidArgument', 'invalid join token');
+  return invalid('invalid join token');
 }
 
 function base36ToBigInt(digits: string): bigint {

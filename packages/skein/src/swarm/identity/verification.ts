@@ -1,5 +1,5 @@
 import { createPrivateKey, createPublicKey, X509Certificate } from 'node:crypto';
-import { SkeinError } from '../../base/index.ts';
+import { invalid, SkeinError } from '../../base/index.ts';
 import { type CertificateRole, managerRole, workerRole } from './certificates.ts';
 
 /** Maximum number of certificates in a bundle. */
@@ -21,7 +21,7 @@ export interface CertificateSubject {
 export function parseBundle(bundlePem: string): X509Certificate[] {
   const blocks = bundlePem.match(/-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g) ?? [];
   if (blocks.length === 0 || blocks.length > maxBundleCertificates) {
-    throw new SkeinError('InvalidArgument', `invalid PEM bundle: it contains ${blocks.length} certificates`);
+    throw invalid(`invalid PEM bundle: it contains ${blocks.length} certificates`);
   }
   return blocks.map((block) => new X509Certificate(block));
 }
@@ -40,7 +40,7 @@ export function certificateSubject(certificate: X509Certificate): CertificateSub
 export function certificateRole(subject: CertificateSubject): CertificateRole {
   if (subject.units.includes(managerRole)) return managerRole;
   if (subject.units.includes(workerRole)) return workerRole;
-  throw new SkeinError('InvalidArgument', `certificate of ${subject.nodeId} has no swarm role`);
+  throw invalid(`certificate of ${subject.nodeId} has no swarm role`);
 }
 
 /**
@@ -57,7 +57,7 @@ export function verifyNodeCertificate(
   const chain = parseBundle(chainPem);
   const leaf = verifyChain(chain, parseBundle(rootCaPem), (each) => checkValidity(each, now));
   if (key !== undefined && !leaf.publicKey.equals(createPublicKey(createPrivateKey(key)))) {
-    throw new SkeinError('InvalidArgument', 'certificate key mismatch');
+    throw invalid('certificate key mismatch');
   }
   return leaf;
 }
@@ -100,7 +100,7 @@ function verifyChain(
   roots: readonly X509Certificate[],
   checkDates: (certificate: X509Certificate) => void,
 ): X509Certificate {
-  if (leaf === undefined) throw new SkeinError('InvalidArgument', 'no certificates to validate');
+  if (leaf === undefined) throw invalid('no certificates to validate');
   checkDates(leaf);
   let current = leaf;
   for (const issuer of [...rest, undefined]) {
@@ -110,7 +110,7 @@ function verifyChain(
     }
     checkDates(issuer);
     if (!issuer.ca || !isSignedBy(current, issuer)) {
-      throw new SkeinError('InvalidArgument', 'certificates do not form a chain');
+      throw invalid('certificates do not form a chain');
     }
     current = issuer;
   }
@@ -121,7 +121,7 @@ function verifyChain(
 export function verifyRootCa(rootCaPem: string): void {
   for (const root of parseBundle(rootCaPem)) {
     if (!root.ca || !isSignedBy(root, root)) {
-      throw new SkeinError('InvalidArgument', 'root CA certificate is not a self-signed CA');
+      throw invalid('root CA certificate is not a self-signed CA');
     }
   }
 }
@@ -133,14 +133,11 @@ export function verifyRootCa(rootCaPem: string): void {
  */
 export function verifyAuthority(certificatePem: string, keyPem: string, now: number): string {
   const [root, ...others] = parseBundle(certificatePem);
-  if (!root || others.length > 0)
-    throw new SkeinError('InvalidArgument', 'the desired CA certificate cannot contain multiple certificates');
+  if (!root || others.length > 0) throw invalid('the desired CA certificate cannot contain multiple certificates');
   verifyRootCa(certificatePem);
   checkValidity(root, now);
-  if (root.validToDate.getTime() < now + minRootValidityMs)
-    throw new SkeinError('InvalidArgument', 'CA certificate expires too soon');
-  if (!root.publicKey.equals(createPublicKey(createPrivateKey(keyPem))))
-    throw new SkeinError('InvalidArgument', 'certificate key mismatch');
+  if (root.validToDate.getTime() < now + minRootValidityMs) throw invalid('CA certificate expires too soon');
+  if (!root.publicKey.equals(createPublicKey(createPrivateKey(keyPem)))) throw invalid('certificate key mismatch');
   return root.toString();
 }
 
@@ -151,8 +148,7 @@ export function isSignedBy(certificate: X509Certificate, issuer: X509Certificate
 
 function checkValidity(certificate: X509Certificate, now: number): void {
   if (now < certificate.validFromDate.getTime() || now >= certificate.validToDate.getTime()) {
-    throw new SkeinError(
-      'InvalidArgument',
+    throw invalid(
       `x509: certificate has expired or is not yet valid: current time ${new Date(now).toISOString()} is not between ` +
         `${certificate.validFromDate.toISOString()} and ${certificate.validToDate.toISOString()}`,
     );

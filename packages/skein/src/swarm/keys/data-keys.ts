@@ -1,5 +1,5 @@
 import { createCipheriv, createDecipheriv, createHmac, randomBytes } from 'node:crypto';
-import { SkeinError } from '../../base/index.ts';
+import { invalid, SkeinError } from '../../base/index.ts';
 
 /** Encrypts values that are stored outside memory. */
 export interface Sealer {
@@ -43,7 +43,7 @@ export class DataKeys implements Sealer {
   constructor(keys: readonly Uint8Array[]) {
     const [current] = keys;
     if (!current || keys.some(({ length }) => length !== keyBytes))
-      throw new SkeinError('InvalidArgument', `data keys must have ${keyBytes} bytes`);
+      throw invalid(`data keys must have ${keyBytes} bytes`);
     this.keys = keys;
     this.#byId = new Map(keys.map((key) => [dataKeyId(key), key]));
     this.#current = current;

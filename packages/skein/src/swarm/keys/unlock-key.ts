@@ -1,5 +1,5 @@
 import { randomBytes } from 'node:crypto';
-import { SkeinError } from '../../base/index.ts';
+import { invalid } from '../../base/index.ts';
 import { keyBytes } from './data-keys.ts';
 
 /** Prefix of Docker's unlock keys (swarmkit manager/encryption: HumanReadableKey). */
@@ -17,7 +17,6 @@ export function formatUnlockKey(key: Uint8Array): string {
 /** @throws SkeinError InvalidArgument, with Docker's message, for anything else. */
 export function parseUnlockKey(text: string): Uint8Array {
   const key = Buffer.from(text.slice(prefix.length), 'base64');
-  if (key.length !== keyBytes || formatUnlockKey(key) !== text)
-    throw new SkeinError('InvalidArgument', 'invalid key string');
+  if (key.length !== keyBytes || formatUnlockKey(key) !== text) throw invalid('invalid key string');
   return key;
 }

@@ -2,7 +2,7 @@
  * Decides about tasks on nodes that the manager cannot reach. Their containers are probably still running, so a
  * replacement is a risk: a second copy may write to the same data, or start without it (ADR 0011).
  */
-import { RpcError } from '../../base/index.ts';
+import { rpcInvalid } from '../../base/index.ts';
 import type { Node, Service, Task } from '../../base/swarmkit/gen/objects_pb.js';
 import { NodeSpec_Availability, type ServiceSpec, type TaskSpec } from '../../base/swarmkit/gen/specs_pb.js';
 import { type Mount, Mount_Type, NodeStatus_State } from '../../base/swarmkit/gen/types_pb.js';
@@ -25,7 +25,7 @@ type Policy = (typeof policies)[number];
 export function checkFailover(spec: ServiceSpec): void {
   const label = spec.annotations?.labels[failoverLabel];
   if (label !== undefined && !isPolicy(label))
-    throw new RpcError('InvalidArgument', `label ${failoverLabel}: ${label} is not one of ${policies.join(', ')}`);
+    throw rpcInvalid(`label ${failoverLabel}: ${label} is not one of ${policies.join(', ')}`);
 }
 
 function isPolicy(text: string): text is Policy {

@@ -1,7 +1,7 @@
 /** Checks of what nodes report. A node may lie, and what it says reaches everyone who asks for tasks or logs. */
 import { toBinary } from '@bufbuild/protobuf';
 import { type Timestamp, timestampFromMs } from '@bufbuild/protobuf/wkt';
-import { RpcError } from '../../base/index.ts';
+import { rpcInvalid } from '../../base/index.ts';
 import {
   type NodeDescription,
   NodeDescriptionSchema,
@@ -32,12 +32,12 @@ export function isPrintable({ seconds, nanos }: Timestamp): boolean {
  */
 export function checkedStatus(status: TaskStatus, now: number): TaskStatus {
   if (TaskState[status.state] === undefined) {
-    throw new RpcError('InvalidArgument', `unknown task state ${status.state}`);
+    throw rpcInvalid(`unknown task state ${status.state}`);
   }
   status.err = status.err.slice(0, maxTextLength);
   status.message = status.message.slice(0, maxTextLength);
   if (toBinary(TaskStatusSchema, status).length > maxStatusBytes) {
-    throw new RpcError('InvalidArgument', `task status is larger than ${maxStatusBytes} bytes`);
+    throw rpcInvalid(`task status is larger than ${maxStatusBytes} bytes`);
   }
   if (status.timestamp !== undefined && !isPrintable(status.timestamp)) status.timestamp = timestampFromMs(now);
   return status;
@@ -47,6 +47,6 @@ export function checkedStatus(status: TaskStatus, now: number): TaskStatus {
 export function checkDescription(description: NodeDescription | undefined): void {
   if (description === undefined) return;
   if (toBinary(NodeDescriptionSchema, description).length > maxDescriptionBytes) {
-    throw new RpcError('InvalidArgument', `node description is larger than ${maxDescriptionBytes} bytes`);
+    throw rpcInvalid(`node description is larger than ${maxDescriptionBytes} bytes`);
   }
 }

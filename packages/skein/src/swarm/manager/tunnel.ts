@@ -2,7 +2,7 @@
 import { createHash } from 'node:crypto';
 import { isIP, SocketAddress } from 'node:net';
 import { create } from '@bufbuild/protobuf';
-import { SkeinError } from '../../base/index.ts';
+import { invalid, SkeinError } from '../../base/index.ts';
 import { type TunnelNode, TunnelNodeSchema } from '../../base/swarmkit/gen/dispatcher_pb.js';
 import type { Node } from '../../base/swarmkit/gen/objects_pb.js';
 import type { ReadTransaction, StoreEvent } from '../store/types.ts';
@@ -41,10 +41,7 @@ export function tunnelOffer(metadata: Headers): TunnelOffer {
       'the data path of this swarm is WireGuard, which dockerd and older versions of Skein do not support: install the current Skein on this node, and join again',
     );
   if (address === '' || isReachable(address)) return { publicKey, address };
-  throw new SkeinError(
-    'InvalidArgument',
-    `WireGuard cannot use the data path address "${address}": choose another one with --data-path-addr`,
-  );
+  throw invalid(`WireGuard cannot use the data path address "${address}": choose another one with --data-path-addr`);
 }
 
 /** @returns whether other nodes can use the address. One with a zone (`fe80::1%eth0`) is only valid on its own host. */

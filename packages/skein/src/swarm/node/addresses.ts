@@ -6,7 +6,7 @@ import { lookup } from 'node:dns/promises';
 import { once } from 'node:events';
 import { BlockList, isIP, isIPv6, SocketAddress } from 'node:net';
 import { type NetworkInterfaceInfo, networkInterfaces } from 'node:os';
-import { errorText, SkeinError } from '../../base/index.ts';
+import { errorText, invalid, type SkeinError } from '../../base/index.ts';
 import { unmapped } from '../../base/subnet.ts';
 
 /** Default port of the swarm's gRPC server. */
@@ -33,11 +33,11 @@ export function formatHostPort({ host, port }: HostPort): string {
 export function parseHostPort(text: string, defaultPort: number): HostPort {
   if (isIPv6(text)) return { host: canonical(text), port: defaultPort };
   const match = /^(?:\[([^\]]*)\]|([^:]*))(?::(.*))?$/.exec(text);
-  if (!match) throw new SkeinError('InvalidArgument', `address ${text}: too many colons in address`);
+  if (!match) throw invalid(`address ${text}: too many colons in address`);
   const portText = match[3];
   const port = portText === undefined || portText === '' ? defaultPort : Number(portText);
   if (!Number.isInteger(port) || port < 1 || port > 65535) {
-    throw new SkeinError('InvalidArgument', `invalid port ${portText} in address ${text}: use 1 to 65535`);
+    throw invalid(`invalid port ${portText} in address ${text}: use 1 to 65535`);
   }
   return { host: canonical(match[1] ?? match[2] ?? ''), port };
 }
@@ -60,7 +60,7 @@ function isAddress(host: string): number {
  * @throws SkeinError InvalidArgument, with Docker's message, for an invalid address.
  */
 export function managerAddress(given: string): string {
-  if (given === '') throw new SkeinError('InvalidArgument', 'invalid remoteAddr "": invalid empty address');
+  if (given === '') throw invalid('invalid remoteAddr "": invalid empty address');
   const text = given.replace(/^tcp:\/\//, '');
   // Without brackets, an IPv6 address followed by the swarm's port looks like an address without a port.
   if (isIPv6(text) && isAddress(text) && !text.endsWith(`:${defaultSwarmPort}`))
@@ -81,7 +81,7 @@ export function managerAddress(given: string): string {
 
 /** Docker's error for a manager's address. */
 const noRouteTo = (why: string, cause?: unknown): SkeinError =>
-  new SkeinError('InvalidArgument', `could not find local IP address: ${why}`, { cause });
+  invalid(`could not find local IP address: ${why}`, cause);
 
 /**
  * @returns this host's address on the route to `address` (`host:port`), which Docker advertises for a joining node.
@@ -165,8 +165,7 @@ export function resolveAddresses(
           interfaces,
         );
   if (linkLocal.check(dataPath, isIPv6(dataPath) ? 'ipv6' : 'ipv4'))
-    throw new SkeinError(
-      'InvalidArgument',
+    throw invalid(
       `the data path address ${dataPath} is link-local: use --data-path-addr or --advertise-addr with a global or unique local address`,
     );
   return { listen, advertise, dataPath };
@@ -184,10 +183,7 @@ function resolveListen(text: string, interfaces: Interfaces): HostPort {
   if (host === '') return { host: '0.0.0.0', port };
   if (isAddress(host)) return { host, port };
   if (!interfaces[host])
-    throw new SkeinError(
-      'InvalidArgument',
-      'listen address must be an IP address or network interface (with optional port number)',
-    );
+    throw invalid('listen address must be an IP address or network interface (with optional port number)');
   return { host: interfaceAddress(host, interfaces), port };
 }
 
@@ -209,7 +205,7 @@ function resolveAdvertise(text: string, listen: HostPort, interfaces: Interfaces
 
 function resolveNamed(host: string, complaint: string, interfaces: Interfaces): string {
   if (interfaces[host]) return interfaceAddress(host, interfaces);
-  if (!isAddress(host) || isUnspecified(host)) throw new SkeinError('InvalidArgument', complaint);
+  if (!isAddress(host) || isUnspecified(host)) throw invalid(complaint);
   return canonical(host);
 }
 
@@ -227,13 +223,10 @@ function interfaceAddress(name: string, interfaces: Interfaces): string {
   for (const family of ['IPv4', 'IPv6'] as const) {
     const addresses = usable(name, interfaces, family);
     if (addresses.length > 1)
-      throw new SkeinError(
-        'InvalidArgument',
-        `interface ${name} has more than one ${family} address (${addresses[0]} and ${addresses[1]})`,
-      );
+      throw invalid(`interface ${name} has more than one ${family} address (${addresses[0]} and ${addresses[1]})`);
     if (addresses[0]) return addresses[0];
   }
-  throw new SkeinError('InvalidArgument', `interface ${name} has no usable IPv4 or IPv6 address`);
+  throw invalid(`interface ${name} has no usable IPv4 or IPv6 address`);
 }
 
 function systemAddress(interfaces: Interfaces): string {
@@ -246,18 +239,13 @@ function systemAddress(interfaces: Interfaces): string {
     if (found.length > 0) break;
   }
   const [first, second] = found;
-  if (!first)
-    throw new SkeinError(
-      'InvalidArgument',
-      "could not find the system's IP address - specify one with --advertise-addr",
-    );
+  if (!first) throw invalid("could not find the system's IP address - specify one with --advertise-addr");
   if (!second) return first.address;
   const where =
     first.name === second.name
       ? `on interface ${first.name} (${first.address} and ${second.address})`
       : `on different interfaces (${first.address} on ${first.name} and ${second.address} on ${second.name})`;
-  throw new SkeinError(
-    'InvalidArgument',
+  throw invalid(
     `could not choose an IP address to advertise since this system has multiple addresses ${where} - specify one with --advertise-addr`,
   );
 }

@@ -2,7 +2,7 @@ import { isIP } from 'node:net';
 import { networkInterfaces } from 'node:os';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { isDeepStrictEqual } from 'node:util';
-import { errorText, type Logger, SkeinError } from '../../base/index.ts';
+import { errorText, invalid, type Logger } from '../../base/index.ts';
 import {
   addressTowards,
   defaultSwarmPort,
@@ -122,7 +122,7 @@ export function withChangedAddress(
   );
   const { host } = resolved.advertise;
   const addresses = listen.host === advertise.host ? { ...resolved, listen: { ...listen, host } } : resolved;
-  const refuse = (why: string) => new SkeinError('InvalidArgument', why);
+  const refuse = (why: string) => invalid(why);
   if (addresses.listen.host !== listen.host && linkOf(host, interfaces) === undefined)
     throw refuse(`this node listens on its advertised address, and ${host} is not an address of this host`);
   if (isIP(addresses.dataPath) !== isIP(dataPath))

@@ -1,4 +1,4 @@
-import { newObjectId, SkeinError } from '../../base/index.ts';
+import { invalid, newObjectId } from '../../base/index.ts';
 import { type ClusterSpec, NodeSpec_Availability } from '../../base/swarmkit/gen/specs_pb.js';
 import {
   type CertificateAuthority,
@@ -115,8 +115,5 @@ function availabilityOf(availability: Availability): NodeSpec_Availability {
 
 export function checkDataPathPort(port: number): void {
   if (port === 0 || (port >= dataPathPorts.first && port <= dataPathPorts.last)) return;
-  throw new SkeinError(
-    'InvalidArgument',
-    `Datapath port number is not in valid range (${dataPathPorts.first}-${dataPathPorts.last}) : ${port}`,
-  );
+  throw invalid(`Datapath port number is not in valid range (${dataPathPorts.first}-${dataPathPorts.last}) : ${port}`);
 }

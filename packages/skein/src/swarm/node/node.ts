@@ -1,7 +1,7 @@
 import { rm } from 'node:fs/promises';
 import type { Duplex } from 'node:stream';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { Backoff, errorText, paces, SerialQueue, SkeinError, systemClock } from '../../base/index.ts';
+import { Backoff, errorText, invalid, paces, SerialQueue, SkeinError, systemClock } from '../../base/index.ts';
 import type { AttachmentRequest } from '../agent/types.ts';
 import { managerRole, NodeIdentity } from '../identity/index.ts';
 import { isNotPromoted, type TunnelOffer } from '../manager/index.ts';
@@ -127,7 +127,7 @@ class Node implements SwarmNode {
     if (this.#phase.kind === 'locked') throw swarmLocked();
     if (current.role === 'worker') throw notManagerWorker();
     if (request.usesWireguard && !readTunnelKey(this.#context.stateDirectory))
-      throw new SkeinError('InvalidArgument', 'an existing swarm cannot change its data path to WireGuard');
+      throw invalid('an existing swarm cannot change its data path to WireGuard');
     const state: MembershipState = {
       role: 'manager',
       addresses: resolveAddresses(request),
@@ -176,8 +176,7 @@ class Node implements SwarmNode {
   join(request: JoinRequest): Promise<void> {
     return this.#changes.run(async () => {
       if (this.#phase.state) throw alreadyInSwarm();
-      if (request.remoteAddresses.length === 0)
-        throw new SkeinError('InvalidArgument', 'at least 1 RemoteAddr is required to join');
+      if (request.remoteAddresses.length === 0) throw invalid('at least 1 RemoteAddr is required to join');
       const managers = request.remoteAddresses.map(managerAddress);
       const addresses = resolveAddresses({ ...request, advertiseAddress: await advertisedTo(managers, request) });
       const place = { addresses, managers, choosesAddress: choosesAddress(request.advertiseAddress) };

@@ -4,7 +4,7 @@
  */
 import type { Duplex } from 'node:stream';
 import type { ZodType } from 'zod';
-import { errorText, SkeinError } from '../../base/index.ts';
+import { errorText, invalid, SkeinError } from '../../base/index.ts';
 import { failureLine, parseAnswer } from './messages.ts';
 
 const headerBytes = 5;
@@ -76,7 +76,7 @@ export class Channel implements Disposable {
   async expect(kind: number): Promise<Buffer> {
     const frame = await this.receive();
     if (frame.kind === kind) return frame.payload;
-    throw new SkeinError('InvalidArgument', `expected a frame of kind ${kind}, but got ${frame.kind}`);
+    throw invalid(`expected a frame of kind ${kind}, but got ${frame.kind}`);
   }
 
   /** @throws Error if the next frame is of another kind or shape. */

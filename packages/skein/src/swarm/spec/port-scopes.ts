@@ -5,7 +5,7 @@
  * those do not know, instead of `ports`.
  */
 import { create } from '@bufbuild/protobuf';
-import { closest, didYouMean, RpcError } from '../../base/index.ts';
+import { closest, didYouMean, RpcError, rpcInvalid } from '../../base/index.ts';
 import { contains, familyOf, formatSubnet, parseAddress, parseSubnet, subnetAt } from '../../base/subnet.ts';
 import { type PortConfig, PortConfig_Protocol, PortScopeSchema } from '../../base/swarmkit/gen/types_pb.js';
 import { parseConstraints } from './constraints.ts';
@@ -58,7 +58,7 @@ export function readScopes(labels: Labels, ports: readonly PortConfig[]): { port
     const [, name, kind] = keyPattern.exec(key) ?? [];
     if (name === undefined) continue;
     try {
-      if (!names.has(name)) throw invalid(noSuchPort(key, name, ports));
+      if (!names.has(name)) throw rpcInvalid(noSuchPort(key, name, ports));
       values.set(key, itemsOf(value).map(kind === 'address' ? subnetOf : constraintOf));
     } catch (error) {
       if (!(error instanceof RpcError)) throw error;
@@ -76,8 +76,6 @@ export function readScopes(labels: Labels, ports: readonly PortConfig[]): { port
   return { ports: scoped, problems };
 }
 
-const invalid = (why: string): RpcError => new RpcError('InvalidArgument', why);
-
 /** A label for the wrong port would leave the right one open. */
 function noSuchPort(key: string, name: string, ports: readonly PortConfig[]): string {
   const byTarget = ports.find(({ targetPort }) => String(targetPort) === name);
@@ -89,8 +87,8 @@ function noSuchPort(key: string, name: string, ports: readonly PortConfig[]): st
 
 function itemsOf(value: string): string[] {
   const items = value.split(',', maxItems + 1).map((item) => item.trim());
-  if (items.length > maxItems) throw invalid(`it has more than ${maxItems} items`);
-  if (items.some((item) => item.length > 256)) throw invalid('an item has more than 256 characters');
+  if (items.length > maxItems) throw rpcInvalid(`it has more than ${maxItems} items`);
+  if (items.some((item) => item.length > 256)) throw rpcInvalid('an item has more than 256 characters');
   return items;
 }
 
@@ -107,15 +105,15 @@ function subnetOf(item: string): string {
       : subnetAt(address, isAll ? 0 : bits);
   if (subnet === undefined) {
     const suggestion = item === 'localhost' ? ' (did you mean "127.0.0.1"?)' : '';
-    throw invalid(`${quoted(item)} is not an IP address or a subnet such as "10.0.0.0/8"${suggestion}`);
+    throw rpcInvalid(`${quoted(item)} is not an IP address or a subnet such as "10.0.0.0/8"${suggestion}`);
   }
   // 10.0.0.5/8 may mean the address or the subnet.
   if (address !== subnet.base)
-    throw invalid(
+    throw rpcInvalid(
       `${quoted(item)} is not the start of its subnet (did you mean "${formatSubnet(subnet)}" or "${text}"?)`,
     );
   if (linkLocal && contains(linkLocal, subnet.base))
-    throw invalid(`${quoted(item)} is link-local: use another address of the node`);
+    throw rpcInvalid(`${quoted(item)} is link-local: use another address of the node`);
   return formatSubnet(subnet);
 }
 
@@ -123,11 +121,11 @@ function subnetOf(item: string): string {
 function constraintOf(item: string): string {
   if (!/[=!]=/.test(item)) {
     const suggestion = item.includes('=') ? ` (did you mean ${quoted(item.replace('=', '=='))}?)` : '';
-    throw invalid(`${quoted(item)} is not a constraint such as "node.labels.edge==true"${suggestion}`);
+    throw rpcInvalid(`${quoted(item)} is not a constraint such as "node.labels.edge==true"${suggestion}`);
   }
   const key = parseConstraints([item])[0]?.key ?? '';
   if (nodeProperties.includes(key.toLowerCase()) || /^(?:node|engine)\.labels\../i.test(key)) return item;
   const name = key.split('.').at(-1);
   const suggestion = didYouMean(key, [...nodeProperties, `node.labels.${name}`, `engine.labels.${name}`]);
-  throw invalid(`nodes have no property ${quoted(key)}${suggestion}: use node.labels.NAME or node.hostname`);
+  throw rpcInvalid(`nodes have no property ${quoted(key)}${suggestion}: use node.labels.NAME or node.hostname`);
 }

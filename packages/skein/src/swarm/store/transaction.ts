@@ -1,6 +1,6 @@
 import { create } from '@bufbuild/protobuf';
 import { timestampFromMs } from '@bufbuild/protobuf/wkt';
-import { RpcError } from '../../base/index.ts';
+import { RpcError, rpcInvalid } from '../../base/index.ts';
 import { type Meta, MetaSchema } from '../../base/swarmkit/gen/objects_pb.js';
 import { copyOf } from './copy.ts';
 import { encode } from './encoding.ts';
@@ -63,7 +63,7 @@ export class Transaction implements WriteTransaction {
   }
 
   create<T extends TableName>(table: T, object: Tables[T]): void {
-    if (object.id === '') throw new RpcError('InvalidArgument', `${table} without an ID`);
+    if (object.id === '') throw rpcInvalid(`${table} without an ID`);
     if (this.#tables.get(table, object.id)) throw new RpcError('AlreadyExists', `${table} ${object.id} already exists`);
     const now = timestampFromMs(this.#now);
     this.#put(table, object, create(MetaSchema, { createdAt: now, updatedAt: now }));

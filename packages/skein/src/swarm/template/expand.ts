@@ -1,4 +1,4 @@
-import { errorText, SkeinError } from '../../base/index.ts';
+import { errorText, invalid } from '../../base/index.ts';
 import type { Task } from '../../base/swarmkit/gen/objects_pb.js';
 import type { NodeDescription } from '../../base/swarmkit/gen/types_pb.js';
 import {
@@ -43,7 +43,7 @@ export function expandTemplate(
   try {
     return expand(text, functions, context, budget);
   } catch (error) {
-    throw new SkeinError('InvalidArgument', `expanding ${part} failed: ${errorText(error)}`, { cause: error });
+    throw invalid(`expanding ${part} failed: ${errorText(error)}`, error);
   }
 }
 

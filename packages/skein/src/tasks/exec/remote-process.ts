@@ -1,6 +1,6 @@
 import { once } from 'node:events';
 import { PassThrough, Writable } from 'node:stream';
-import { errorText, SkeinError } from '../../base/index.ts';
+import { errorText, invalid, SkeinError } from '../../base/index.ts';
 import type { ExecCreate, ProcessStreams, TerminalSize } from '../../runtime/container/index.ts';
 import type { Channel } from '../../swarm/rpc/index.ts';
 import { exitShape, frames, lostExitCode, startTimeoutMs } from './protocol.ts';
@@ -80,7 +80,7 @@ export class RemoteProcess {
       const { kind, payload } = await this.#channel.receive();
       if (kind === frames.exit) return exitShape.parse(JSON.parse(payload.toString()));
       const output = kind === frames.stdout ? this.#stdout : kind === frames.stderr ? this.#stderr : undefined;
-      if (output === undefined) throw new SkeinError('InvalidArgument', `unexpected frame of kind ${kind}`);
+      if (output === undefined) throw invalid(`unexpected frame of kind ${kind}`);
       // If the channel closes meanwhile, the next `receive` says why.
       if (!output.write(payload)) await once(output, 'drain', { signal: closed }).catch(() => undefined);
     }

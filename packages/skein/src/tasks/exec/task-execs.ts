@@ -1,6 +1,6 @@
 /** The manager's side: commands in tasks, with the interface of local execs. */
 import { setMaxListeners } from 'node:events';
-import { errorText, newHexId, SkeinError, unlessAborted } from '../../base/index.ts';
+import { errorText, invalid, newHexId, SkeinError, unlessAborted } from '../../base/index.ts';
 import {
   type ExecCreate,
   type ExecInspect,
@@ -50,11 +50,7 @@ export class TaskExecs implements Omit<Execs, 'create' | 'hangUp'>, Disposable {
     signal: AbortSignal,
   ): Promise<Record<'id' | 'taskId' | 'nodeId', string>> {
     const { swarm, queries } = this.#options;
-    if (spec.Privileged)
-      throw new SkeinError(
-        'InvalidArgument',
-        'a command in a task cannot be privileged: use "docker exec" on its node',
-      );
+    if (spec.Privileged) throw invalid('a command in a task cannot be privileged: use "docker exec" on its node');
     // Without a leader, tasks keep running where this manager last saw them, and may need a look more than ever.
     await swarm
       .managerGroup()
@@ -93,7 +89,7 @@ export class TaskExecs implements Omit<Execs, 'create' | 'hangUp'>, Disposable {
   }
 
   async startDetached(): Promise<void> {
-    throw new SkeinError('InvalidArgument', 'a command in a task cannot be detached: start it with nohup instead');
+    throw invalid('a command in a task cannot be detached: start it with nohup instead');
   }
 
   async waitForExit(execId: string, signal: AbortSignal): Promise<void> {

@@ -1,6 +1,6 @@
 /** Resources that an administrator gives a node, such as GPUs: `skein daemon --node-generic-resource gpu=UUID1`. */
 import { create } from '@bufbuild/protobuf';
-import { SkeinError } from '../../base/index.ts';
+import { invalid } from '../../base/index.ts';
 import type { Task } from '../../base/swarmkit/gen/objects_pb.js';
 import { type GenericResource, GenericResourceSchema } from '../../base/swarmkit/gen/types_pb.js';
 
@@ -8,10 +8,7 @@ import { type GenericResource, GenericResourceSchema } from '../../base/swarmkit
 export function parseGenericResource(text: string): GenericResource {
   const [, kind = '', value = ''] = /^([\w.-]+)=([\w.:/-]+)$/.exec(text) ?? [];
   if (kind === '')
-    throw new SkeinError(
-      'InvalidArgument',
-      `invalid generic resource "${text}": use KIND=NUMBER or KIND=NAME, as in SSD=3 or gpu=UUID1`,
-    );
+    throw invalid(`invalid generic resource "${text}": use KIND=NUMBER or KIND=NAME, as in SSD=3 or gpu=UUID1`);
   return create(GenericResourceSchema, {
     resource: /^\d+$/.test(value)
       ? { case: 'discreteResourceSpec', value: { kind, value: BigInt(value) } }

@@ -1,5 +1,5 @@
 /** A task's published ports of mode `host`. */
-import { SkeinError } from '../../base/index.ts';
+import { invalid } from '../../base/index.ts';
 import type { Task } from '../../base/swarmkit/gen/objects_pb.js';
 import { type PortConfig, PortConfig_Protocol, PortConfig_PublishMode } from '../../base/swarmkit/gen/types_pb.js';
 import type { ContainerConfig, HostConfig } from '../../runtime/container/types.ts';
@@ -62,10 +62,7 @@ export function checkScopes(task: Task): void {
     task.serviceAnnotations?.labels ?? {},
     spec ? allPorts(spec) : [...ports, ...scopedPorts],
   ).problems;
-  if (problem !== undefined) throw new SkeinError('InvalidArgument', problem);
+  if (problem !== undefined) throw invalid(problem);
   if (usesHostNetwork(task) && portsOf(task).some(({ scope }) => scope))
-    throw new SkeinError(
-      'InvalidArgument',
-      'skein.publish labels have no effect in the network "host": let the program listen on the address',
-    );
+    throw invalid('skein.publish labels have no effect in the network "host": let the program listen on the address');
 }

@@ -1,6 +1,6 @@
 /** Converts the mounts of a task to those of its container. */
 import { existsSync } from 'node:fs';
-import { SkeinError } from '../../base/index.ts';
+import { invalid } from '../../base/index.ts';
 import type { ContainerSpec } from '../../base/swarmkit/gen/specs_pb.js';
 import { type Mount, Mount_BindOptions_Propagation, Mount_Type } from '../../base/swarmkit/gen/types_pb.js';
 import { isDockerPath } from '../../runtime/container/index.ts';
@@ -23,10 +23,7 @@ export function mountSpec(mount: Mount, context: TemplateContext): MountSpec {
     case Mount_Type.VOLUME:
       return { ...common, Type: 'volume', VolumeOptions: volumeOptions(mount) };
     default:
-      throw new SkeinError(
-        'InvalidArgument',
-        `invalid mount type ${Mount_Type[mount.type]} for ${mount.target}: use bind, tmpfs or volume`,
-      );
+      throw invalid(`invalid mount type ${Mount_Type[mount.type]} for ${mount.target}: use bind, tmpfs or volume`);
   }
 }
 
@@ -69,6 +66,6 @@ export function checkBindSources(spec: ContainerSpec, context: TemplateContext):
     const source = expandTemplate('mounts', mount.source, context);
     // The runtime finds Skein's counterpart of such a path, or reports that it is missing.
     if (!existsSync(source) && !isDockerPath(source))
-      throw new SkeinError('InvalidArgument', `invalid bind mount source, source path not found: ${source}`);
+      throw invalid(`invalid bind mount source, source path not found: ${source}`);
   }
 }

@@ -3,6 +3,7 @@ import {
   type Clock,
   delay,
   errorText,
+  invalid,
   KeyedQueue,
   type Logger,
   retryMs,
@@ -122,7 +123,7 @@ class BlobReader {
       while (this.#missing > 0) {
         const chunk = await this.#channel.expect(frames.data);
         this.#missing -= chunk.length;
-        if (this.#missing < 0) throw new SkeinError('InvalidArgument', `${digest} has more than ${size} bytes`);
+        if (this.#missing < 0) throw invalid(`${digest} has more than ${size} bytes`);
         yield chunk;
       }
     } catch (error) {

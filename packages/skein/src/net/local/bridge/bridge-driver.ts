@@ -1,6 +1,6 @@
 /** The bridge driver: containers on a bridge of this host, with the rules between the bridge and the outside. */
 import type { NetworkNamespace } from '@skein/netlink';
-import { type Logger, SkeinError } from '../../../base/index.ts';
+import { invalid, type Logger, type SkeinError } from '../../../base/index.ts';
 import { ensureEndpoint, gatewayBridgeName, linkAlias, macOfAddress } from '../../links/index.ts';
 import { TableWatch } from '../../nftables/index.ts';
 import type { HostFirewall } from '../firewall/host-firewall.ts';
@@ -43,7 +43,7 @@ export class BridgeDriver implements NodeDriver, Disposable {
 
   check({ options, internal, ipv6 }: NodeNetworkCreate, id: string, others: readonly NodeNetwork[]): string {
     const { link = `br-${id.slice(0, 12)}` } = bridgeSettings(options);
-    if (link.length > maximumLinkName) throw new SkeinError('InvalidArgument', `bridge name ${link} is too long`);
+    if (link.length > maximumLinkName) throw invalid(`bridge name ${link} is too long`);
     checkBridgeOptions(options, { internal, hasIpv6: ipv6 !== undefined });
     const obstacle = this.removeLeftovers(others).get(link);
     if (obstacle !== undefined) throw obstacle;

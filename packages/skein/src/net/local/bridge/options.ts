@@ -1,7 +1,7 @@
 /** The driver options of bridge networks (`docker network create --opt`). */
 import { isIP, isIPv4, isIPv6 } from 'node:net';
 import { normalizeAddress } from '@skein/netlink';
-import { SkeinError } from '../../../base/index.ts';
+import { invalid } from '../../../base/index.ts';
 import { defaultBridgeName } from '../../links/index.ts';
 import { isMatchableLink } from '../../nftables/index.ts';
 import { checkInterfaceName, isLinkName } from '../node/endpoint-options.ts';
@@ -115,11 +115,11 @@ export function checkBridgeOptions(
   checkCommonOptions(options);
   const { modes } = bridgeSettings(options);
   if (!network.internal && Object.values(modes).includes('isolated')) {
-    throw new SkeinError('InvalidArgument', "gateway mode 'isolated' can only be used for an internal network");
+    throw invalid("gateway mode 'isolated' can only be used for an internal network");
   }
   if (network.hasIpv6 && modes.ipv4 === 'routed' && modes.ipv6 !== 'routed') {
     const remedy = `set ${optionNames.ipv6Mode}=routed as well`;
-    throw new SkeinError('InvalidArgument', `a network that routes IPv4 cannot translate IPv6 addresses: ${remedy}`);
+    throw invalid(`a network that routes IPv4 cannot translate IPv6 addresses: ${remedy}`);
   }
 }
 
@@ -131,7 +131,7 @@ export function checkCommonOptions(options: Readonly<Record<string, string>>): v
 
 function checkValue(name: string, value: string): void {
   const why = problemOf[name]?.(value);
-  if (why) throw new SkeinError('InvalidArgument', `failed to parse ${name} value: ${value} (${why})`);
+  if (why) throw invalid(`failed to parse ${name} value: ${value} (${why})`);
 }
 
 /** @returns the settings that valid options mean, with Docker's defaults. */

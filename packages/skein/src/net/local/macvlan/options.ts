@@ -1,6 +1,6 @@
 /** The driver options of macvlan and ipvlan networks. */
 import type { IpvlanFlag, IpvlanMode, MacvlanMode } from '@skein/netlink';
-import { SkeinError } from '../../../base/index.ts';
+import { invalid } from '../../../base/index.ts';
 import { checkCommonOptions } from '../bridge/options.ts';
 
 type Options = Readonly<Record<string, string>>;
@@ -23,8 +23,7 @@ export function unknownParentOptions(driver: ParentDriverName, options: Options)
 /** @throws SkeinError InvalidArgument for invalid values of the options that both drivers have. */
 export function checkParentOptions(options: Options): void {
   // The kernel would end the name there, and so find another link.
-  if (options.parent?.includes('\0'))
-    throw new SkeinError('InvalidArgument', `invalid interface name: ${JSON.stringify(options.parent)}`);
+  if (options.parent?.includes('\0')) throw invalid(`invalid interface name: ${JSON.stringify(options.parent)}`);
   checkCommonOptions(options);
 }
 
@@ -51,5 +50,5 @@ function choose<Choice extends string>(
   if (!wanted) return choices[0];
   const found = choices.find((choice) => choice === wanted);
   if (found !== undefined) return found;
-  throw new SkeinError('InvalidArgument', `requested ${what} '${wanted}' is not valid, ${hint}`);
+  throw invalid(`requested ${what} '${wanted}' is not valid, ${hint}`);
 }

@@ -4,7 +4,7 @@
  * the containers.
  */
 import { errnoName, type LinkSpec, NetlinkError, type NetworkNamespace, RouteSocket } from '@skein/netlink';
-import { SkeinError } from '../../../base/index.ts';
+import { invalid, SkeinError } from '../../../base/index.ts';
 import { configureInterface, linkAlias, macOfAddress } from '../../links/index.ts';
 import { mtuOf } from '../bridge/options.ts';
 import { gatewayOf } from '../node/gateways.ts';
@@ -29,7 +29,7 @@ export class ParentDriver implements NodeDriver {
     checkParentOptions(options);
     const mode = this.#name === 'macvlan' ? macvlanMode(options) : ipvlanSettings(options).mode;
     if (options.parent === 'lo') {
-      throw new SkeinError('InvalidArgument', `loopback interface is not a valid ${this.#name} parent link`);
+      throw invalid(`loopback interface is not a valid ${this.#name} parent link`);
     }
     const parent = options.parent || `${dummyPrefix[this.#name]}${id.slice(0, dummyIdLength)}`;
     for (const other of others.filter(({ link, driver }) => link === parent && driver !== 'bridge')) {
@@ -53,7 +53,7 @@ export class ParentDriver implements NodeDriver {
     }
     if (wanted === '') return '';
     const why = "containers on an ipvlan network have their parent's MAC address: leave out --mac-address";
-    throw new SkeinError('InvalidArgument', `invalid MAC address ${wanted}: ${why}`);
+    throw invalid(`invalid MAC address ${wanted}: ${why}`);
   }
 
   attach(container: NetworkNamespace, network: NodeNetwork, endpoint: NodeEndpoint, place: EndpointPlace): void {

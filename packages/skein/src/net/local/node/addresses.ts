@@ -1,6 +1,6 @@
 /** The addresses of a node network and of its containers. */
 import { normalizeAddress, Prefix } from '@skein/netlink';
-import { SkeinError } from '../../../base/index.ts';
+import { invalid, SkeinError } from '../../../base/index.ts';
 import type { NodeSubnet } from './types.ts';
 
 /**
@@ -20,7 +20,7 @@ const reservedOf = ({ reserved = {} }: NodeSubnet): string[] => Object.values(re
 
 export function notOnNetwork(address: string): SkeinError {
   const why = `It does not belong to any of this network's subnets`;
-  return new SkeinError('InvalidArgument', `Invalid address ${address}: ${why}`);
+  return invalid(`Invalid address ${address}: ${why}`);
 }
 
 function lowestFree(name: string, half: NodeSubnet, used: ReadonlySet<string>): string {
@@ -45,16 +45,16 @@ export function halfOf(subnet: Prefix, wanted: Partial<NodeSubnet>, defaultGatew
   const { ipRange, reserved = {} } = wanted;
   const gateway = wanted.gateway ? normalizeAddress(wanted.gateway) : defaultGateway;
   if (gateway !== '' && !subnet.contains(gateway)) {
-    throw new SkeinError('InvalidArgument', `no matching subnet for gateway ${gateway}`);
+    throw invalid(`no matching subnet for gateway ${gateway}`);
   }
   const range = ipRange ? Prefix.parse(ipRange) : subnet;
   if (!subnet.contains(range.network) || range.length < subnet.length) {
     const why = `parent subnet ${subnet} doesn't contain ip-range`;
-    throw new SkeinError('InvalidArgument', `invalid ip-range ${ipRange}: ${why}`);
+    throw invalid(`invalid ip-range ${ipRange}: ${why}`);
   }
   for (const address of Object.values(reserved)) {
     if (subnet.contains(address)) continue;
-    throw new SkeinError('InvalidArgument', `no matching subnet for aux-address ${address}`);
+    throw invalid(`no matching subnet for aux-address ${address}`);
   }
   const hasReserved = Object.keys(reserved).length > 0;
   return { subnet: subnet.toString(), gateway, ...(ipRange && { ipRange }), ...(hasReserved && { reserved }) };

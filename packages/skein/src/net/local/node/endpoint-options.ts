@@ -1,5 +1,5 @@
 /** The driver options of a container's endpoint (`docker run --network name=N,driver-opt=…`). */
-import { SkeinError } from '../../../base/index.ts';
+import { invalid } from '../../../base/index.ts';
 
 const prefix = 'com.docker.network.endpoint.';
 const optionNames = { sysctls: `${prefix}sysctls`, interfaceName: `${prefix}ifname` } as const;
@@ -19,7 +19,7 @@ export function endpointSettings(options: Readonly<Record<string, string>> = {})
   // Docker passes other options to the driver, and its own drivers ignore them.
   const unknown = Object.entries(options).find(([name]) => name.startsWith(prefix) && !known.includes(name));
   if (unknown !== undefined) {
-    throw new SkeinError('InvalidArgument', `endpoints do not support the driver option ${unknown.join('=')}`);
+    throw invalid(`endpoints do not support the driver option ${unknown.join('=')}`);
   }
   const interfaceName = options[optionNames.interfaceName] || undefined;
   if (interfaceName !== undefined) checkInterfaceName(interfaceName);
@@ -33,7 +33,7 @@ export const isLinkName = (name: string): boolean =>
 /** @throws SkeinError InvalidArgument unless a container can have an interface of this name. */
 export function checkInterfaceName(name: string): void {
   if (isLinkName(name) && name !== 'lo') return;
-  throw new SkeinError('InvalidArgument', `invalid interface name: ${name}`);
+  throw invalid(`invalid interface name: ${name}`);
 }
 
 /** Parses `net.ipv4.conf.IFNAME.log_martians=1`. Docker's client converts names to lower case. */
@@ -42,5 +42,5 @@ function parseSysctl(text: string): { name: string; value: string } {
     /^net\.(ipv4|ipv6|mpls)\.([a-z0-9_]+)\.(?:IFNAME|ifname)\.([a-z0-9_]+)=(.+)$/.exec(text) ?? [];
   if (family !== undefined && value !== undefined) return { name: `net/${family}/${table}/IFNAME/${setting}`, value };
   const why = `represent 'net.X.Y.ethN.Z=V' as 'net.X.Y.IFNAME.Z=V', 'X' must be 'ipv4', 'ipv6' or 'mpls'`;
-  throw new SkeinError('InvalidArgument', `unrecognised network interface sysctl '${text}'; ${why}`);
+  throw invalid(`unrecognised network interface sysctl '${text}'; ${why}`);
 }

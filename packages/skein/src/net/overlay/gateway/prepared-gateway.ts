@@ -1,6 +1,6 @@
 /** A docker_gwbridge that the user creates before the node joins a swarm, to choose its subnet or options. */
 import { type NetworkNamespace, Prefix } from '@skein/netlink';
-import { SkeinError } from '../../../base/index.ts';
+import { invalid, type SkeinError } from '../../../base/index.ts';
 import { gatewayBridgeName } from '../../links/index.ts';
 import type { NodeNetworkCreate } from '../../local/index.ts';
 import { bridgeSettings, checkBridgeOptions, chooseIpv6Subnet, halfOf, linkOption } from '../../local/index.ts';
@@ -54,5 +54,4 @@ export function withSameGateway(subnet: Prefix, ipv4: Pick<StoredGateway, 'subne
   return { subnet: subnet.toString(), gateway: subnet.address(Prefix.parse(ipv4.subnet).indexOf(ipv4.gateway) ?? 1) };
 }
 
-const cannotHave = (what: string): SkeinError =>
-  new SkeinError('InvalidArgument', `${gatewayBridgeName} cannot have ${what}: create it without`);
+const cannotHave = (what: string): SkeinError => invalid(`${gatewayBridgeName} cannot have ${what}: create it without`);

@@ -12,6 +12,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import {
   Backoff,
   errorText,
+  invalid,
   type Logger,
   makePrivateDirectory,
   paces,
@@ -159,7 +160,7 @@ export class ContainerdSupervisor implements Disposable {
   ): Promise<ContainerdSupervisor> {
     if (Buffer.byteLength(paths.socket) > maximumSocketBytes) {
       const limit = `use a path of at most ${maximumSocketBytes} bytes`;
-      throw new SkeinError('InvalidArgument', `containerd's socket ${paths.socket} is too long: ${limit}`);
+      throw invalid(`containerd's socket ${paths.socket} is too long: ${limit}`);
     }
     const supervisor = new ContainerdSupervisor(paths, logger, restarting);
     await supervisor.#stopReplaced();

@@ -5,7 +5,7 @@ import { readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Readable } from 'node:stream';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { longestTimeoutMs, newHexId, SkeinError } from '../../../base/index.ts';
+import { invalid, longestTimeoutMs, newHexId, SkeinError } from '../../../base/index.ts';
 import { hostAppArmor } from '../confinement/apparmor.ts';
 import { fromContainerd, isNotFound, unlessNotFound } from '../containerd/client.ts';
 import type { Context } from '../context.ts';
@@ -75,8 +75,7 @@ export class ContainerExecs implements Execs {
     if (container.state.Paused) {
       throw new SkeinError('Conflict', `Container ${containerId} is paused, unpause the container before exec`);
     }
-    if (spec.Cmd.length === 0 || spec.Cmd[0] === '')
-      throw new SkeinError('InvalidArgument', 'No exec command specified');
+    if (spec.Cmd.length === 0 || spec.Cmd[0] === '') throw invalid('No exec command specified');
     this.#forgetOld();
     if (this.idsOf(containerId).length >= maximumExecs) {
       throw new SkeinError('ResourceExhausted', `Container ${containerId} has ${maximumExecs} exec instances already`);
@@ -237,9 +236,7 @@ export class ContainerExecs implements Execs {
     exec.endedAt = performance.now();
     exec.exited.resolve();
     exec.container.publish('exec_die', { execID: exec.id, exitCode: String(exec.exitCode) });
-    return error.message.includes('OCI runtime')
-      ? new SkeinError('InvalidArgument', error.message, { cause: error })
-      : error;
+    return error.message.includes('OCI runtime') ? invalid(error.message, error) : error;
   }
 
   /** The shim keeps the pipe open for the next daemon, so it has to be told when the input ends. */

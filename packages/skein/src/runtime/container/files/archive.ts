@@ -5,7 +5,7 @@ import { posix } from 'node:path';
 import type { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { extract, type Header } from 'tar-stream';
-import { SkeinError } from '../../../base/index.ts';
+import { invalid, SkeinError } from '../../../base/index.ts';
 import { decompressed } from '../images/archive.ts';
 import { mknod } from '../libc.ts';
 import type { PathStat, UnpackOptions } from '../types.ts';
@@ -119,7 +119,7 @@ export async function writeArchive(
 ): Promise<void> {
   await using _destination = await root.directory(path).catch((error: unknown) => {
     const isFile = error instanceof SkeinError && error.message.startsWith('not a directory');
-    throw isFile ? new SkeinError('InvalidArgument', 'extraction point is not a directory', { cause: error }) : error;
+    throw isFile ? invalid('extraction point is not a directory', error) : error;
   });
   const unpack = extract();
   const feeding = pipeline(decompressed(archive), unpack).catch((error: unknown) => {
@@ -150,7 +150,7 @@ export async function writeArchive(
 function pathOf(base: string, { name }: Header): string {
   const whole = posix.resolve(base, `./${name}`);
   if (posix.join(whole, '/').startsWith(posix.join(base, '/'))) return whole;
-  throw new SkeinError('InvalidArgument', `"${name.replace(/\/$/, '')}" is outside of "${base}"`);
+  throw invalid(`"${name.replace(/\/$/, '')}" is outside of "${base}"`);
 }
 
 function setTime(place: string, { mtime = new Date() }: Header): Promise<void> {
@@ -172,7 +172,7 @@ async function writeEntry(
   const isDirectory = header.type === 'directory';
   if (options.keepKinds && present && present.isDirectory() !== isDirectory) {
     const [what, other] = isDirectory ? ['directory', 'non-directory'] : ['non-directory', 'directory'];
-    throw new SkeinError('InvalidArgument', `cannot overwrite ${other} "${whole}" with ${what}`);
+    throw invalid(`cannot overwrite ${other} "${whole}" with ${what}`);
   }
   if (present && !(isDirectory && present.isDirectory())) await removeAt(parent, posix.basename(whole));
   await makeEntry(root, base, place, header, contents, isDirectory && present?.isDirectory() === true);
@@ -224,9 +224,6 @@ async function makeEntry(
       mknod(place, specialFiles[header.type], header.devmajor ?? 0, header.devminor ?? 0);
       return;
     default:
-      throw new SkeinError(
-        'InvalidArgument',
-        `${header.name}: cannot copy a ${header.type}, only files, directories, links, pipes and devices`,
-      );
+      throw invalid(`${header.name}: cannot copy a ${header.type}, only files, directories, links, pipes and devices`);
   }
 }

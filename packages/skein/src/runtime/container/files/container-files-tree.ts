@@ -2,7 +2,7 @@
 import { closeSync } from 'node:fs';
 import { constants, type FileHandle, lstat, mkdir, open, readlink, stat } from 'node:fs/promises';
 import { join, posix } from 'node:path';
-import { SkeinError } from '../../../base/index.ts';
+import { invalid, SkeinError } from '../../../base/index.ts';
 import type { Context } from '../context.ts';
 import { attachTree, cloneTree, detachMount, makePrivate, makeReadOnly } from '../libc.ts';
 import { wantedMounts } from '../lifecycle/prepare.ts';
@@ -90,5 +90,5 @@ async function openTarget(root: RootDirectory, path: string, isDirectory: boolea
     if (!present) await (await open(file, constants.O_CREAT | constants.O_EXCL, 0o755)).close();
     return await open(file, openPath | constants.O_NOFOLLOW);
   }
-  throw new SkeinError('InvalidArgument', `${path}: too many levels of symbolic links`);
+  throw invalid(`${path}: too many levels of symbolic links`);
 }

@@ -3,7 +3,7 @@
  * the container's own layer with its image.
  */
 import type { Readable } from 'node:stream';
-import { SkeinError } from '../../../base/index.ts';
+import { invalid, type SkeinError } from '../../../base/index.ts';
 import type { Context } from '../context.ts';
 import type { Container } from '../lifecycle/container.ts';
 import { resolveUser } from '../oci/user.ts';
@@ -99,5 +99,5 @@ export class RootFiles implements ContainerFiles {
 function readOnly({ mounts }: ContainerRecord, path: string, cause: unknown): SkeinError {
   const isMounted = mounts.some(({ Target }) => `${path}/`.startsWith(`${Target}/`));
   const what = isMounted ? 'mounted volume' : 'container rootfs';
-  return new SkeinError('InvalidArgument', `${what} is marked read-only`, { cause });
+  return invalid(`${what} is marked read-only`, cause);
 }

@@ -6,7 +6,7 @@
 import { constants, type Dirent } from 'node:fs';
 import { type FileHandle, mkdir, open, opendir, readlink, rmdir, unlink } from 'node:fs/promises';
 import { posix } from 'node:path';
-import { ifCode, SkeinError } from '../../../base/index.ts';
+import { ifCode, invalid, SkeinError } from '../../../base/index.ts';
 
 const directoryFlags = constants.O_RDONLY | constants.O_DIRECTORY | constants.O_NOFOLLOW;
 /** asm-generic/fcntl.h; Node does not name it. */
@@ -72,7 +72,7 @@ export class RootDirectory implements AsyncDisposable {
         const current = opened.at(-1) ?? this.#root;
         const target = await linkAt(current, name);
         if (target === undefined) {
-          if (opened.length > maximumDepth) throw new SkeinError('InvalidArgument', `${path}: file name too long`);
+          if (opened.length > maximumDepth) throw invalid(`${path}: file name too long`);
           opened.push(await this.#step(current, name, path, options.make ?? false));
           continue;
         }
@@ -99,7 +99,7 @@ export class RootDirectory implements AsyncDisposable {
         return await open(at(current, name), directoryFlags);
       }
       if (code === 'ENOENT') throw new SkeinError('NotFound', `no such file or directory: ${path}`, { cause: error });
-      if (code === 'ENOTDIR') throw new SkeinError('InvalidArgument', `not a directory: ${path}`, { cause: error });
+      if (code === 'ENOTDIR') throw invalid(`not a directory: ${path}`, error);
       throw error;
     }
   }
@@ -161,9 +161,9 @@ export class RootDirectory implements AsyncDisposable {
 export async function removeAt(parent: FileHandle, name: string, depth = 0): Promise<void> {
   await using directory = await openDirectoryAt(parent, name);
   if (directory === undefined) return await unlink(at(parent, name));
-  if (depth > maximumDepth) throw new SkeinError('InvalidArgument', `${name}: file name too long`);
+  if (depth > maximumDepth) throw invalid(`${name}: file name too long`);
   if ((await directory.stat()).dev !== (await parent.stat()).dev)
-    throw new SkeinError('InvalidArgument', `cannot replace ${name}: a volume or another file system is mounted there`);
+    throw invalid(`cannot replace ${name}: a volume or another file system is mounted there`);
   for await (const entry of entriesOf(directory)) await removeAt(directory, entry.name, depth + 1);
   await rmdir(at(parent, name));
 }
@@ -174,7 +174,7 @@ async function readRegular(directory: FileHandle, name: string, path: string): P
   if (found === undefined) return '';
   await using held = found;
   const status = await held.stat();
-  if (!status.isFile()) throw new SkeinError('InvalidArgument', `${path} is not a regular file`);
+  if (!status.isFile()) throw invalid(`${path} is not a regular file`);
   await using file = await open(`/proc/self/fd/${held.fd}`, constants.O_RDONLY | constants.O_NONBLOCK);
   const length = Math.min(status.size, maximumFileBytes);
   const { bytesRead, buffer } = await file.read(Buffer.alloc(length), 0, length, 0);
@@ -182,7 +182,7 @@ async function readRegular(directory: FileHandle, name: string, path: string): P
 }
 
 function tooManyLinks(path: string): SkeinError {
-  return new SkeinError('InvalidArgument', `${path}: too many levels of symbolic links`);
+  return invalid(`${path}: too many levels of symbolic links`);
 }
 
 function partsOf(path: string): string[] {

@@ -3,7 +3,7 @@ import { createHash, randomUUID } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { create } from '@bufbuild/protobuf';
 import { Code } from '@connectrpc/connect';
-import { retryMs, SkeinError } from '../../../base/index.ts';
+import { invalid, retryMs, SkeinError } from '../../../base/index.ts';
 import {
   applyTimeoutMs,
   type Containerd,
@@ -227,7 +227,7 @@ export async function unpackLayer(
       { timeoutMs: applyTimeoutMs, ...(signal && { signal }) },
     );
     if (applied?.digest !== layer.diffId) {
-      throw new SkeinError('InvalidArgument', `wrong diff id calculated on extraction "${applied?.digest}"`);
+      throw invalid(`wrong diff id calculated on extraction "${applied?.digest}"`);
     }
     await containerd.snapshots.commit({ snapshotter, name: chainId, key }, lease.options);
   } catch (error) {

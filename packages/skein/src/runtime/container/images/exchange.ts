@@ -1,7 +1,7 @@
 /** Gives images to other hosts, and takes images from them. An image ID covers the layers, so it verifies everything. */
 import { buffer } from 'node:stream/consumers';
 import { timestampMs } from '@bufbuild/protobuf/wkt';
-import { SkeinError } from '../../../base/index.ts';
+import { invalid, SkeinError } from '../../../base/index.ts';
 import { type Containerd, unlessNotFound } from '../containerd/client.ts';
 import type { Image } from '../gen/images_pb.js';
 import type { ImageExchange, ImageFacts, ImageOffer } from '../types.ts';
@@ -75,7 +75,7 @@ export class ContainerdImageExchange implements ImageExchange {
           received += (await writeBlob(containerd, lease, blob, offer.read(blob), signal)).size;
       }
       const archive = await findLayer(containerd, diffId, digest);
-      if (archive === undefined) throw new SkeinError('InvalidArgument', `layer ${diffId} was not offered`);
+      if (archive === undefined) throw invalid(`layer ${diffId} was not offered`);
       layers.push(archive);
     }
     downloaded();
@@ -103,5 +103,5 @@ async function verifiedConfig(id: string, { config, read }: ImageOffer): Promise
     throw new SkeinError('ResourceExhausted', `the image config is larger than ${maximumDocumentBytes} bytes`);
   const bytes = await buffer(read({ digest: id, size: config.size }));
   if (digestOf(bytes) === id) return bytes;
-  throw new SkeinError('InvalidArgument', `the image config has the digest ${digestOf(bytes)} instead of ${id}`);
+  throw invalid(`the image config has the digest ${digestOf(bytes)} instead of ${id}`);
 }

@@ -1,5 +1,5 @@
 /** The filters of `docker images`. */
-import { compileGlob, SkeinError, type TextMatcher } from '../../../base/index.ts';
+import { compileGlob, invalid, type TextMatcher } from '../../../base/index.ts';
 import type { Filters } from '../types.ts';
 import type { StoredImage } from './stored-image.ts';
 
@@ -30,7 +30,7 @@ export async function matchesFilters(
 ): Promise<boolean> {
   for (const [name, values] of Object.entries(filters)) {
     const matcher = matchers[name];
-    if (!matcher) throw new SkeinError('InvalidArgument', `invalid filter '${name}'`);
+    if (!matcher) throw invalid(`invalid filter '${name}'`);
     const results = await Promise.all(values.map((value) => matcher(image, value, createdOf)));
     if (results.length === 0) continue;
     // One matching value suffices for `dangling`. All labels and times must match.

@@ -1,6 +1,6 @@
 /** The images of this host: lists, inspects, tags and removes them by Docker's rules. */
 import type { Readable } from 'node:stream';
-import { type EventBus, loadExisting, SkeinError, shortId } from '../../../base/index.ts';
+import { type EventBus, invalid, loadExisting, SkeinError, shortId } from '../../../base/index.ts';
 import { type Containerd, unlessNotFound } from '../containerd/client.ts';
 import type { Image } from '../gen/images_pb.js';
 import { RepositoryClient } from '../registry/client.ts';
@@ -182,7 +182,7 @@ export class ImageStore implements Images {
     const id = await this.find(source);
     const reference = parseReference(target);
     if (reference.digest !== undefined) {
-      throw new SkeinError('InvalidArgument', 'refusing to create a tag with a digest reference');
+      throw invalid('refusing to create a tag with a digest reference');
     }
     requireUnambiguous(reference);
     await this.#setTag(id, withDefaultTag(reference), isMigrated);
@@ -194,7 +194,7 @@ export class ImageStore implements Images {
     const names = digests.map((text) => {
       const reference = parseReference(text);
       if (reference.digest !== undefined) return `${repositoryName(reference)}@${reference.digest}`;
-      throw new SkeinError('InvalidArgument', `${text} has no digest: use the form repository@sha256:…`);
+      throw invalid(`${text} has no digest: use the form repository@sha256:…`);
     });
     for (const name of names) await this.#addName(id, name);
   }
@@ -245,7 +245,7 @@ export class ImageStore implements Images {
     for (const [id, tag] of await this.#named(text)) {
       const reference = tag === undefined ? undefined : parseReference(tag);
       if (reference?.tag === undefined)
-        throw new SkeinError('InvalidArgument', `cannot push ${text}: give the image a name with docker tag first`);
+        throw invalid(`cannot push ${text}: give the image a name with docker tag first`);
       const image = await this.#portable(id);
       yield* pushImage(this.#containerd, { ...reference, tag: reference.tag }, image, {
         ...options,
@@ -292,7 +292,7 @@ export class ImageStore implements Images {
   ): Promise<string> {
     const reference = options.reference ? withDefaultTag(parseReference(options.reference)) : undefined;
     if (reference && 'digest' in reference) {
-      throw new SkeinError('InvalidArgument', 'cannot import digest reference');
+      throw invalid('cannot import digest reference');
     }
     if (reference) requireUnambiguous(reference);
     const { platform, ...rest } = options;
@@ -359,10 +359,7 @@ export class ImageStore implements Images {
   /** An image has one platform here, so the whole image goes or nothing does. */
   async #checkRemovalOfPlatforms(id: string, text: string, platforms: Platform[], force: boolean): Promise<void> {
     if (!force)
-      throw new SkeinError(
-        'InvalidArgument',
-        'Content will be removed from all images referencing this variant. Use --force to force delete.',
-      );
+      throw invalid('Content will be removed from all images referencing this variant. Use --force to force delete.');
     const { config } = await this.get(id);
     const missing = platforms.find((platform) => !isPlatform(config, platform));
     if (missing === undefined) return;

@@ -1,5 +1,5 @@
 /** Dockerfile instructions that change an image's config: `--change` of `docker import` and `docker commit`. */
-import { parseDuration, SkeinError } from '../../../base/index.ts';
+import { invalid, parseDuration } from '../../../base/index.ts';
 import type { ImageProcessConfig } from './manifest.ts';
 
 /** Parses a Dockerfile command in exec form (`["a", "b"]`), or in shell form. */
@@ -36,7 +36,7 @@ const healthOptions: Readonly<Record<string, (value: string) => Healthcheck>> = 
   'start-interval': (value) => ({ StartInterval: parseDuration(value) }),
   retries: (value) => {
     if (/^[1-9]\d*$/.test(value)) return { Retries: Number(value) };
-    throw new SkeinError('InvalidArgument', `--retries must be at least 1 (not ${value})`);
+    throw invalid(`--retries must be at least 1 (not ${value})`);
   },
 };
 
@@ -45,13 +45,12 @@ function healthcheck(text: string): Healthcheck {
   const [, flags = '', kind = '', value = ''] = /^((?:--\S+\s+)*)(\S*)\s*(.*)$/s.exec(text) ?? [];
   const given = [...flags.matchAll(/--([^\s=]+)=?(\S*)/g)].map(([flag, name = '', setting = '']) => {
     const parse = healthOptions[name];
-    if (!parse) throw new SkeinError('InvalidArgument', `unknown flag: ${flag} in HEALTHCHECK`);
+    if (!parse) throw invalid(`unknown flag: ${flag} in HEALTHCHECK`);
     return parse(setting);
   });
   if (kind.toUpperCase() === 'NONE' && flags + value === '') return { Test: ['NONE'] };
-  if (kind.toUpperCase() !== 'CMD')
-    throw new SkeinError('InvalidArgument', `unknown type "${kind}" in HEALTHCHECK (try CMD)`);
-  if (value === '') throw new SkeinError('InvalidArgument', 'missing command after HEALTHCHECK CMD');
+  if (kind.toUpperCase() !== 'CMD') throw invalid(`unknown type "${kind}" in HEALTHCHECK (try CMD)`);
+  if (value === '') throw invalid('missing command after HEALTHCHECK CMD');
   const words = command(value);
   const isShell = words.at(-1) === value;
   return { Test: isShell ? ['CMD-SHELL', value] : ['CMD', ...words], ...Object.assign({}, ...given) };
@@ -60,11 +59,9 @@ function healthcheck(text: string): Healthcheck {
 /** Checks the instruction that builds from this image run (moby builder/dockerfile/instructions: parseOnBuild). */
 function trigger(text: string): string {
   const name = /^\S*/.exec(text)?.[0].toUpperCase() ?? '';
-  if (name === '') throw new SkeinError('InvalidArgument', 'ONBUILD requires at least one argument');
-  if (name === 'ONBUILD')
-    throw new SkeinError('InvalidArgument', "Chaining ONBUILD via `ONBUILD ONBUILD` isn't allowed");
-  if (['MAINTAINER', 'FROM'].includes(name))
-    throw new SkeinError('InvalidArgument', `${name} isn't allowed as an ONBUILD trigger`);
+  if (name === '') throw invalid('ONBUILD requires at least one argument');
+  if (name === 'ONBUILD') throw invalid("Chaining ONBUILD via `ONBUILD ONBUILD` isn't allowed");
+  if (['MAINTAINER', 'FROM'].includes(name)) throw invalid(`${name} isn't allowed as an ONBUILD trigger`);
   return text;
 }
 
@@ -115,7 +112,7 @@ export function applyChanges(config: ImageProcessConfig, changes: readonly strin
   for (const change of changes) {
     const [, name = '', value = ''] = /^\s*(\S+)\s*(.*?)\s*$/s.exec(change) ?? [];
     const apply = instructions[name.toUpperCase()];
-    if (!apply) throw new SkeinError('InvalidArgument', `${name.toLowerCase()} is not a valid change command`);
+    if (!apply) throw invalid(`${name.toLowerCase()} is not a valid change command`);
     hasCommand ||= name.toUpperCase() === 'CMD';
     // The earlier command belongs to the earlier entrypoint (moby builder/dockerfile: dispatchEntrypoint).
     if (name.toUpperCase() === 'ENTRYPOINT' && !hasCommand) config.Cmd = null;

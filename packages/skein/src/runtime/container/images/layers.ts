@@ -4,7 +4,7 @@
  */
 import { createHash } from 'node:crypto';
 import { Readable } from 'node:stream';
-import { SkeinError } from '../../../base/index.ts';
+import { invalid } from '../../../base/index.ts';
 import { type Containerd, unlessNotFound } from '../containerd/client.ts';
 import { decompressed, layerMediaType } from './archive.ts';
 import { hasBlob, type Lease, readBlob, relabel } from './content.ts';
@@ -42,8 +42,7 @@ export async function verifyLayer(containerd: Containerd, digest: string, diffId
   const hash = createHash('sha256');
   for await (const chunk of decompressed(Readable.from(readBlob(containerd, digest)))) hash.update(chunk);
   const found = `sha256:${hash.digest('hex')}`;
-  if (found !== diffId)
-    throw new SkeinError('InvalidArgument', `invalid diffID for a layer: expected "${diffId}", got "${found}"`);
+  if (found !== diffId) throw invalid(`invalid diffID for a layer: expected "${diffId}", got "${found}"`);
 }
 
 /** @returns the archive of a layer, or undefined. @param preferred the digest to use if there are several. */

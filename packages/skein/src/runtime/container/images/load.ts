@@ -4,7 +4,7 @@ import { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { extract } from 'tar-stream';
 import * as z from 'zod';
-import { SkeinError } from '../../../base/index.ts';
+import { invalid, SkeinError } from '../../../base/index.ts';
 import type { Containerd } from '../containerd/client.ts';
 import { goObject } from '../go-json.ts';
 import { nowText } from '../time.ts';
@@ -40,7 +40,7 @@ const saveManifest = z
 
 type Blob = Omit<Descriptor, 'annotations' | 'platform'>;
 
-const missing = (path: string): SkeinError => new SkeinError('InvalidArgument', `invalid archive: ${path} is missing`);
+const missing = (path: string): SkeinError => invalid(`invalid archive: ${path} is missing`);
 
 /** Archive path → blob in the content store. BOUNDED by `maximumEntries`. */
 class ArchiveIndex {
@@ -104,7 +104,7 @@ async function readArchive(
     await feeding;
   } catch (error) {
     if (!(error instanceof Error) || !cutMessages.has(error.message)) throw error;
-    throw new SkeinError('InvalidArgument', 'unexpected EOF', { cause: error });
+    throw invalid('unexpected EOF', error);
   }
   return index;
 }
@@ -163,10 +163,7 @@ function notForPlatform(name: string, platform: Platform | undefined): SkeinErro
 async function layersOf(containerd: Containerd, lease: Lease, { layers }: Found, config: ImageConfig): Promise<Blob[]> {
   const diffIds = config.rootfs.diff_ids;
   if (layers.length !== diffIds.length)
-    throw new SkeinError(
-      'InvalidArgument',
-      `invalid manifest, layers length mismatch: expected ${layers.length}, got ${diffIds.length}`,
-    );
+    throw invalid(`invalid manifest, layers length mismatch: expected ${layers.length}, got ${diffIds.length}`);
   const own = async (path: string, diffId = ''): Promise<Blob> => {
     const digest = await keepLayer(containerd, lease, diffId, diffId);
     const found = digest === undefined ? undefined : await findLayer(containerd, diffId, digest);
@@ -198,13 +195,13 @@ export async function* loadImages(
   const index = await readArchive(containerd, lease, archive, signal);
   const save = index.find('manifest.json');
   const layout = index.find('index.json');
-  if (!save && !layout) throw new SkeinError('InvalidArgument', 'open manifest.json: no such file or directory');
+  if (!save && !layout) throw invalid('open manifest.json: no such file or directory');
   // Only the index lists several platforms.
   const images =
     save && !(platform && layout)
       ? await imagesOfSave(containerd, index, save)
       : await imagesOfLayout(containerd, index, layout as Blob, platform);
-  if (images.length === 0) throw new SkeinError('InvalidArgument', 'invalid archive: it has no image');
+  if (images.length === 0) throw invalid('invalid archive: it has no image');
   for (const image of images) {
     const names = namesOf(image);
     const configBytes = await readDocument(containerd, image.config.digest);

@@ -1,7 +1,7 @@
 /** The documents of an image: descriptors, manifests, indexes and configs of the OCI image-spec and Docker's schema 2. */
 import { createHash } from 'node:crypto';
 import * as z from 'zod';
-import { SkeinError } from '../../../base/index.ts';
+import { invalid } from '../../../base/index.ts';
 import { goElement, goObject } from '../go-json.ts';
 
 export const mediaTypes = {
@@ -99,7 +99,7 @@ export function parse<T>(schema: z.ZodType<T>, bytes: Uint8Array, what: string):
   } catch (cause) {
     const [issue] = cause instanceof z.ZodError ? cause.issues : [];
     const reason = issue ? [issue.path.join('.'), issue.message].filter(Boolean).join(': ') : 'it is not JSON';
-    throw new SkeinError('InvalidArgument', `${what} is malformed: ${reason}`, { cause });
+    throw invalid(`${what} is malformed: ${reason}`, cause);
   }
 }
 
@@ -119,8 +119,7 @@ export function manifestType(bytes: Uint8Array, contentType: string): string {
   const declared = contentType.split(';', 1)[0]?.trim() ?? '';
   const { schemaVersion, mediaType = '', manifests } = parse(anyManifest, bytes, `image manifest (${declared})`);
   if (schemaVersion === 1)
-    throw new SkeinError(
-      'InvalidArgument',
+    throw invalid(
       'the image has a manifest of schema 1, which Docker has removed: push it again with a current client',
     );
   const known = [declared, mediaType].find((type) => manifestTypes.includes(type));

@@ -1,11 +1,11 @@
 /** Keeps names apart from image IDs. `sha256:ID` also has the syntax of a repository with a tag. */
-import { SkeinError } from '../../../base/index.ts';
+import { invalid } from '../../../base/index.ts';
 import { familiarName, type Reference } from './references.ts';
 
 /** @throws SkeinError InvalidArgument, in Docker's words, for the repository `sha256`. */
 export function requireUnambiguous(reference: Reference): void {
   if (familiarName(reference) === 'sha256')
-    throw new SkeinError('InvalidArgument', 'refusing to create an ambiguous tag using digest algorithm as name');
+    throw invalid('refusing to create an ambiguous tag using digest algorithm as name');
 }
 
 /**

@@ -1,6 +1,6 @@
 /** Platforms such as `linux/arm64/v8`, parsed and compared by the rules of Docker's `--platform`. */
 import { readFileSync } from 'node:fs';
-import { SkeinError } from '../../../base/index.ts';
+import { invalid } from '../../../base/index.ts';
 import { type Descriptor, hostPlatform } from './manifest.ts';
 
 export interface Platform {
@@ -27,7 +27,7 @@ export function parsePlatform(text: string): Platform {
   const parts = text.toLowerCase().split('/');
   const [first = ''] = parts;
   if (parts.length > 3 || parts.some((part) => !/^[\w.-]+$/.test(part)))
-    throw new SkeinError('InvalidArgument', `"${text}" is an invalid platform: use OS/ARCHITECTURE, as in linux/amd64`);
+    throw invalid(`"${text}" is an invalid platform: use OS/ARCHITECTURE, as in linux/amd64`);
   if (parts.length > 1) return normalPlatform(first, parts[1], parts[2]);
   return systems.has(first) ? normalPlatform(first) : normalPlatform('linux', first);
 }

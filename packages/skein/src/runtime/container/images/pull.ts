@@ -1,6 +1,6 @@
 /** `docker pull`: gets the manifest for this platform, then config and layers, verified, at most three at a time. */
 import { EventEmitter, on } from 'node:events';
-import { SkeinError, shortId } from '../../../base/index.ts';
+import { invalid, SkeinError, shortId } from '../../../base/index.ts';
 import type { Containerd } from '../containerd/client.ts';
 import { RepositoryClient } from '../registry/client.ts';
 import type { RegistrySettings } from '../registry/settings.ts';
@@ -74,7 +74,7 @@ async function pull(containerd: Containerd, reference: Reference, options: PullO
   await using lease = await openLease(containerd);
   const config = parseImageConfig(configBytes);
   if (config.rootfs.diff_ids.length !== manifest.layers.length) {
-    throw new SkeinError('InvalidArgument', 'the image config and the manifest have different numbers of layers');
+    throw invalid('the image config and the manifest have different numbers of layers');
   }
   const existing = await fetchLayers(
     containerd,
@@ -125,7 +125,7 @@ async function fetchDocuments(
   const top = await client.manifest(reference.digest ?? reference.tag ?? 'latest');
   const topDigest = digestOf(top.bytes);
   if (reference.digest !== undefined && reference.digest !== topDigest) {
-    throw new SkeinError('InvalidArgument', `manifest verification failed for digest ${reference.digest}`);
+    throw invalid(`manifest verification failed for digest ${reference.digest}`);
   }
   const chosen = isIndex(top.mediaType) ? await platformManifest(client, reference, top.bytes, platform) : top;
   return { topDigest, chosen, configBytes: await client.document(parseManifest(chosen.bytes).config) };
@@ -149,10 +149,7 @@ async function platformManifest(
   }
   const manifest = await client.manifest(entry.digest);
   if (digestOf(manifest.bytes) !== entry.digest) {
-    throw new SkeinError(
-      'InvalidArgument',
-      `manifest verification failed for digest ${entry.digest} of ${familiarName(reference)}`,
-    );
+    throw invalid(`manifest verification failed for digest ${entry.digest} of ${familiarName(reference)}`);
   }
   return { ...manifest, mediaType: entry.mediaType || manifest.mediaType };
 }

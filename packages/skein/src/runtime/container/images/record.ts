@@ -5,7 +5,7 @@
  * The manifest protects the config and the layers' archives from garbage collection, and the config protects the unpacked
  * layers.
  */
-import { SkeinError } from '../../../base/index.ts';
+import { invalid } from '../../../base/index.ts';
 import { type Containerd, isAlreadyExists, snapshotter } from '../containerd/client.ts';
 import type { Image } from '../gen/images_pb.js';
 import { keepSnapshot, type Lease, unpackLayer, writeDocument } from './content.ts';
@@ -45,10 +45,7 @@ export async function storeImage(
     const blob = image.layers[position];
     const diffId = diffIds[position];
     if (blob === undefined || diffId === undefined)
-      throw new SkeinError(
-        'InvalidArgument',
-        `the image has ${diffIds.length} layers, but only ${position} were given`,
-      );
+      throw invalid(`the image has ${diffIds.length} layers, but only ${position} were given`);
     if (await keepSnapshot(containerd, lease, chainId)) await verifyLayer(containerd, blob.digest, diffId);
     else
       await unpackLayer(containerd, lease, { blob, diffId, chainId, parent: chain[position - 1] ?? '' }, hooks.signal);

@@ -1,6 +1,6 @@
 /** Creates and removes containers: checks the request, and handles record, files, snapshot and volumes. */
 import { join } from 'node:path';
-import { SkeinError } from '../../../base/index.ts';
+import { invalid } from '../../../base/index.ts';
 import type { Context } from '../context.ts';
 import { type ContainerDefaults, stockRuntime } from '../defaults.ts';
 import { type ContainerMount, givenMounts } from '../mounts/requested.ts';
@@ -36,11 +36,9 @@ export function validateCreate(
 ): void {
   const { hostConfig } = spec;
   const { Runtime = stockRuntime } = hostConfig;
-  if (Runtime !== stockRuntime && !(Runtime in runtimes))
-    throw new SkeinError('InvalidArgument', `unknown or invalid runtime name: ${Runtime}`);
+  if (Runtime !== stockRuntime && !(Runtime in runtimes)) throw invalid(`unknown or invalid runtime name: ${Runtime}`);
   if (hostConfig.Init && findInit() === undefined) {
-    throw new SkeinError(
-      'InvalidArgument',
+    throw invalid(
       'no init binary on this host (docker-init or tini-static): install the package tini, or create the container without --init',
     );
   }

@@ -1,7 +1,7 @@
 /** Prepares a container for its start: files in /etc, snapshot, containerd record and specification. */
 import { chmod, chown, mkdir, realpath, rm, stat, symlink, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { SkeinError } from '../../../base/index.ts';
+import { invalid } from '../../../base/index.ts';
 import { isAlreadyExists, snapshotter, unlessNotFound } from '../containerd/client.ts';
 import type { Shim } from '../containerd/shim-groups.ts';
 import { type Context, cgroupOf } from '../context.ts';
@@ -139,10 +139,7 @@ export async function checkBindSources(record: ContainerRecord): Promise<void> {
     if (!isThere && mount.BindOptions?.CreateMountpoint) {
       await mkdir(mount.Source, { recursive: true });
     } else if (!isThere) {
-      throw new SkeinError(
-        'InvalidArgument',
-        `invalid mount config for type "bind": bind source path does not exist: ${mount.Source}`,
-      );
+      throw invalid(`invalid mount config for type "bind": bind source path does not exist: ${mount.Source}`);
     }
     await checkPropagation(mount);
   }

@@ -2,7 +2,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { create, toBinary } from '@bufbuild/protobuf';
 import { ConnectError } from '@connectrpc/connect';
-import { SkeinError } from '../../../base/index.ts';
+import { invalid } from '../../../base/index.ts';
 import { hostAppArmor } from '../confinement/apparmor.ts';
 import { fromContainerd, unlessNotFound } from '../containerd/client.ts';
 import { ownShim, type Shim } from '../containerd/shim-groups.ts';
@@ -70,10 +70,7 @@ function runtimeOptions(
   if (Runtime === stockRuntime) return {};
   const binaryName = runtimes[Runtime];
   if (binaryName === undefined)
-    throw new SkeinError(
-      'InvalidArgument',
-      `unknown or invalid runtime name: ${Runtime}: add it to runtimes in daemon.json`,
-    );
+    throw invalid(`unknown or invalid runtime name: ${Runtime}: add it to runtimes in daemon.json`);
   const value = toBinary(OptionsSchema, create(OptionsSchema, { binaryName }));
   return { options: { typeUrl: OptionsSchema.typeName, value } };
 }

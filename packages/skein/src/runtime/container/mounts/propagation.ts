@@ -1,7 +1,7 @@
 /** Mount propagation of bind mounts (mount_namespaces(7)). */
 import { readFile, realpath } from 'node:fs/promises';
 import { join } from 'node:path';
-import { SkeinError } from '../../../base/index.ts';
+import { invalid } from '../../../base/index.ts';
 import type { MountSpec } from '../types.ts';
 import { octal } from './mounts.ts';
 
@@ -12,8 +12,7 @@ export async function checkPropagation({ Source = '', BindOptions }: MountSpec):
   const { place, tags } = await mountOf(Source);
   if (allows(tags, propagation)) return;
   const wanted = propagation.endsWith('slave') ? 'shared or slave' : 'shared';
-  throw new SkeinError(
-    'InvalidArgument',
+  throw invalid(
     `path ${Source} is mounted on ${place} but it is not a ${wanted} mount: run mount --make-shared ${place}, or use private propagation`,
   );
 }

@@ -2,7 +2,7 @@
 import { closeSync } from 'node:fs';
 import { type FileHandle, mkdir, open, rm } from 'node:fs/promises';
 import { dirname, join, posix } from 'node:path';
-import { SkeinError } from '../../../base/index.ts';
+import { invalid, SkeinError } from '../../../base/index.ts';
 import type { Context } from '../context.ts';
 import { mountImage } from '../files/container-root.ts';
 import { holdAt, RootDirectory } from '../files/root-directory.ts';
@@ -102,8 +102,6 @@ async function openSubpath(volume: string, path: string): Promise<FileHandle> {
     const file = parent && (await holdAt(parent, posix.basename(path)).catch(() => undefined));
     if (file && !(await file.stat()).isSymbolicLink()) return file;
     await file?.close();
-    throw new SkeinError('InvalidArgument', `cannot access the subpath ${path}: ${error.message}`, {
-      cause: error,
-    });
+    throw invalid(`cannot access the subpath ${path}: ${error.message}`, error);
   }
 }

@@ -9,7 +9,7 @@ import { isIP } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { SkeinError } from '../../../base/index.ts';
+import { invalid, SkeinError } from '../../../base/index.ts';
 import { octal } from './mounts.ts';
 
 const run = promisify(execFile);
@@ -22,15 +22,13 @@ const knownOptions = ['type', 'device', 'o'];
 /** @throws SkeinError InvalidArgument in Docker's words. */
 export function checkVolumeName(name: string): void {
   if (volumeNameForm.test(name)) return;
-  throw new SkeinError(
-    'InvalidArgument',
+  throw invalid(
     `create ${name}: "${name}" includes invalid characters for a local volume name, only "[a-zA-Z0-9][a-zA-Z0-9_.-]" are allowed. If you intended to pass a host directory, use absolute path`,
   );
 }
 
 /** Checks the driver of a new volume and its options. @throws SkeinError InvalidArgument in Docker's words. */
 export function checkDriver(driver: string, options: Readonly<Record<string, string>>): void {
-  const invalid = (message: string): SkeinError => new SkeinError('InvalidArgument', message);
   if (!['', 'local'].includes(driver))
     throw invalid(`error looking up volume plugin ${driver}: plugin "${driver}" not found: use the driver "local"`);
   const names = Object.keys(options);

@@ -1,6 +1,6 @@
 /** Capabilities by Docker's rules (moby daemon/pkg/oci/caps). */
 import { readFileSync } from 'node:fs';
-import { SkeinError } from '../../../base/index.ts';
+import { invalid } from '../../../base/index.ts';
 import type { HostConfig } from '../types.ts';
 
 /** All capabilities of Linux, in the order of their numbers (linux/capability.h). */
@@ -28,7 +28,7 @@ function normalize(name: string): string {
   const upper = name.toUpperCase();
   if (upper === 'ALL') return upper;
   const full = upper.startsWith('CAP_') ? upper : `CAP_${upper}`;
-  if (!known.has(full)) throw new SkeinError('InvalidArgument', `invalid capability: "${name}"`);
+  if (!known.has(full)) throw invalid(`invalid capability: "${name}"`);
   return full;
 }
 

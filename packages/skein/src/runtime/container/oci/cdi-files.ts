@@ -3,7 +3,7 @@ import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { parse } from 'yaml';
 import * as z from 'zod';
-import { errorText, SkeinError } from '../../../base/index.ts';
+import { errorText, invalid, type SkeinError } from '../../../base/index.ts';
 import { namesIn } from '../../../base/state/index.ts';
 
 const list = <T extends z.ZodType>(item: T) =>
@@ -70,7 +70,7 @@ export async function cdiEdits(names: readonly string[], directories: readonly s
   const known = new Map<string, Described>();
   for (const directory of directories) for (const entry of await devicesIn(directory, problems)) known.set(...entry);
   const edits = names.flatMap((name) => {
-    const refuse = (why: string): SkeinError => new SkeinError('InvalidArgument', `CDI device ${name}: ${why}`);
+    const refuse = (why: string): SkeinError => invalid(`CDI device ${name}: ${why}`);
     const found = known.get(name);
     if (!found) {
       const remedy = 'describe it with its vendor\'s tool, such as "nvidia-ctk cdi generate"';

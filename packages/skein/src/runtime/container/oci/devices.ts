@@ -1,7 +1,7 @@
 /** Devices of the host for a container: `--device`, `--device-cgroup-rule`, and all devices for `--privileged`. */
 import { lstat, readdir, realpath } from 'node:fs/promises';
 import { join } from 'node:path';
-import { isCdiName, SkeinError } from '../../../base/index.ts';
+import { invalid, isCdiName } from '../../../base/index.ts';
 import type { DeviceMapping, HostConfig } from '../types.ts';
 import type { DeviceRule, OciDevice } from './types.ts';
 
@@ -32,7 +32,7 @@ const ownPlaces = new Set(['pts', 'shm', 'fd', 'mqueue', 'console', '.lxc', '.lx
 /** Parses a cgroup rule. @throws SkeinError InvalidArgument in Docker's words. */
 export function deviceRule(text: string): DeviceRule {
   const match = /^([acb]) (\d+|\*):(\d+|\*) ([rwm]{1,3})$/.exec(text);
-  if (!match) throw new SkeinError('InvalidArgument', `invalid device cgroup rule format: '${text}'`);
+  if (!match) throw invalid(`invalid device cgroup rule format: '${text}'`);
   const [, type = '', major = '', minor = '', access = ''] = match;
   return {
     allow: true,
@@ -69,10 +69,7 @@ export async function mappedDevices({
 }: Omit<DeviceMapping, 'CgroupPermissions'>): Promise<OciDevice[]> {
   const inside = PathInContainer || PathOnHost;
   const failed = (why: string) =>
-    new SkeinError(
-      'InvalidArgument',
-      `error gathering device information while adding custom device "${PathOnHost}": ${why}`,
-    );
+    invalid(`error gathering device information while adding custom device "${PathOnHost}": ${why}`);
   const path = await realpath(PathOnHost).catch(() => undefined);
   if (path === undefined) throw failed('no such file or directory');
   if (!(await lstat(path)).isDirectory()) {

@@ -1,6 +1,6 @@
 /** Checks of a container's limits, with dockerd's messages (moby daemon/daemon_unix.go: verifyPlatformContainerResources). */
 import { availableParallelism } from 'node:os';
-import { SkeinError } from '../../../base/index.ts';
+import { invalid } from '../../../base/index.ts';
 import type { HostConfig } from '../types.ts';
 
 const minimumMemory = 6 * 1024 * 1024;
@@ -16,7 +16,7 @@ const defaultRealtimePeriod = 1_000_000;
 /** @throws SkeinError InvalidArgument for limits that contradict each other or that this host cannot give. */
 export function validateLimits(host: HostConfig): void {
   for (const [isWrong, message] of [...memoryRules(host), ...cpuRules(host), ...otherRules(host)]) {
-    if (isWrong) throw new SkeinError('InvalidArgument', message);
+    if (isWrong) throw invalid(message);
   }
 }
 

@@ -1,6 +1,6 @@
 /** The mounts of a container: Docker's defaults, its files in /etc, and those that the user requested. */
 import { join } from 'node:path';
-import { SkeinError } from '../../../base/index.ts';
+import { invalid } from '../../../base/index.ts';
 import type { ContainerMount } from '../mounts/requested.ts';
 import type { HostConfig, MountPoint } from '../types.ts';
 import { securityOptions } from './security.ts';
@@ -64,10 +64,7 @@ function access(mount: ContainerMount, { recursiveReadOnly }: MountSettings): st
   if (Type === 'image') return 'ro';
   if (!ReadOnly) return 'rw';
   if (BindOptions.ReadOnlyForceRecursive && !recursiveReadOnly)
-    throw new SkeinError(
-      'InvalidArgument',
-      `${Target} cannot be mounted recursively read-only: that needs Linux 5.12 and runc 1.1`,
-    );
+    throw invalid(`${Target} cannot be mounted recursively read-only: that needs Linux 5.12 and runc 1.1`);
   return recursiveReadOnly && !BindOptions.ReadOnlyNonRecursive && !BindOptions.NonRecursive ? 'rro' : 'ro';
 }
 

@@ -1,5 +1,5 @@
 /** The command, environment and limits of a container: merges its settings with the image's by Docker's rules. */
-import { SkeinError } from '../../../base/index.ts';
+import { invalid } from '../../../base/index.ts';
 import type { ImageProcessConfig } from '../images/manifest.ts';
 import type { ContainerConfig, Healthcheck, HostConfig } from '../types.ts';
 
@@ -70,7 +70,7 @@ export function mergeConfig(own: ContainerConfig, image: ImageProcessConfig): Re
 /** @returns the whole command. @throws SkeinError InvalidArgument `No command specified`. */
 export function commandOf(config: Pick<ContainerConfig, 'Entrypoint' | 'Cmd'>): [string, ...string[]] {
   const [path, ...rest] = [...(config.Entrypoint ?? []), ...(config.Cmd ?? [])];
-  if (path === undefined || path === '') throw new SkeinError('InvalidArgument', 'No command specified');
+  if (path === undefined || path === '') throw invalid('No command specified');
   return [path, ...rest];
 }
 

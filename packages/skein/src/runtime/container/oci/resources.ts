@@ -1,6 +1,6 @@
 /** Limits of a container's cgroup. */
 import { stat } from 'node:fs/promises';
-import { SkeinError } from '../../../base/index.ts';
+import { invalid } from '../../../base/index.ts';
 import type { HostConfig } from '../types.ts';
 import { majorOf, minorOf } from './devices.ts';
 import type { KernelLimits } from './supported-limits.ts';
@@ -80,10 +80,8 @@ export async function blockIoOf(host: HostConfig): Promise<OciBlockIo> {
 
 async function numbersOf(path: string): Promise<{ major: number; minor: number }> {
   const found = await stat(path, { bigint: true }).catch((cause: unknown) => {
-    throw new SkeinError('InvalidArgument', `cannot limit block device "${path}": no such file or directory`, {
-      cause,
-    });
+    throw invalid(`cannot limit block device "${path}": no such file or directory`, cause);
   });
-  if (!found.isBlockDevice()) throw new SkeinError('InvalidArgument', `cannot limit "${path}": not a block device`);
+  if (!found.isBlockDevice()) throw invalid(`cannot limit "${path}": not a block device`);
   return { major: majorOf(found.rdev), minor: minorOf(found.rdev) };
 }

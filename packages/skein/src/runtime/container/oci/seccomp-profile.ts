@@ -1,6 +1,6 @@
 /** Docker's format of seccomp profiles (moby/profiles seccomp/seccomp.go), which adds conditions to that of the OCI. */
 import { release } from 'node:os';
-import { SkeinError } from '../../../base/index.ts';
+import { invalid } from '../../../base/index.ts';
 import type { SeccompRule, SeccompSpec } from './types.ts';
 
 interface Conditions {
@@ -33,7 +33,7 @@ const architectures: Readonly<Record<string, readonly [go: string, seccomp: stri
 export function customSeccomp(profile: SeccompProfile, capabilities: readonly string[]): SeccompSpec {
   const { defaultAction, defaultErrnoRet, archMap = [], syscalls = [] } = profile;
   if (defaultAction === undefined) {
-    throw new SkeinError('InvalidArgument', 'invalid seccomp profile: defaultAction is missing');
+    throw invalid('invalid seccomp profile: defaultAction is missing');
   }
   const [goName = '', machine = ''] = architectures[process.arch] ?? [];
   const own = archMap.find(({ architecture }) => architecture === machine);

@@ -1,5 +1,5 @@
 /** Resolves the `User` of a container, a name or number with optional group, in the container's own files. */
-import { SkeinError } from '../../../base/index.ts';
+import { invalid } from '../../../base/index.ts';
 import type { OciUser } from './types.ts';
 
 interface Account {
@@ -40,8 +40,7 @@ const maximumId = 2 ** 31 - 1;
 
 function group(groups: readonly Group[], text: string): number {
   const gid = groups.find((entry) => entry.name === text)?.gid ?? number(text);
-  if (gid === undefined)
-    throw new SkeinError('InvalidArgument', `unable to find group ${text}: no matching entries in group file`);
+  if (gid === undefined) throw invalid(`unable to find group ${text}: no matching entries in group file`);
   return gid;
 }
 
@@ -63,11 +62,11 @@ export function resolveUser(
     accounts.find((entry) => entry.name === wanted) ?? accounts.find((entry) => entry.uid === number(wanted));
   const uid = account?.uid ?? number(wanted);
   if (uid === undefined) {
-    throw new SkeinError('InvalidArgument', `unable to find user ${wanted}: no matching entries in passwd file`);
+    throw invalid(`unable to find user ${wanted}: no matching entries in passwd file`);
   }
   const gid = groupText === '' ? (account?.gid ?? 0) : group(groups, groupText);
   if (uid > maximumId || gid > maximumId) {
-    throw new SkeinError('InvalidArgument', `uids and gids must be in range 0-${maximumId}`);
+    throw invalid(`uids and gids must be in range 0-${maximumId}`);
   }
   const memberships =
     groupText === '' && account

@@ -1,5 +1,5 @@
 /** Log drivers and their options (moby daemon/logger). */
-import { compilePattern, SkeinError, sizeOf } from '../../../base/index.ts';
+import { compilePattern, invalid, sizeOf } from '../../../base/index.ts';
 import { isOn, remoteDrivers } from '../remote-logs/index.ts';
 import type { ContainerRecord } from '../state.ts';
 import { checkTag, expandTag } from './log-tag.ts';
@@ -51,8 +51,6 @@ const drivers: Readonly<Record<string, { options: readonly string[]; defaults: R
 
 /** Names of all drivers but `none`, which needs no plugin. */
 export const logDrivers: readonly string[] = Object.keys(drivers).sort();
-
-const invalid = (message: string): SkeinError => new SkeinError('InvalidArgument', message);
 
 function parseSize(text: string, base: 1000 | 1024): number {
   const bytes = sizeOf(text, base);

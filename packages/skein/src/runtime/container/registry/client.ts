@@ -1,6 +1,6 @@
 /** Reads from one repository of a registry (OCI distribution specification v2), and from its mirrors. */
 import * as z from 'zod';
-import { SkeinError } from '../../../base/index.ts';
+import { invalid, SkeinError } from '../../../base/index.ts';
 import { goObject } from '../go-json.ts';
 import { type Descriptor, digestOf, manifestType, maximumDocumentBytes, mediaTypes } from '../images/manifest.ts';
 import { familiarName, type Reference } from '../images/references.ts';
@@ -214,4 +214,4 @@ export class RepositoryClient implements AsyncDisposable {
 }
 
 const notAsDescribed = ({ digest }: Blob, reason = ''): SkeinError =>
-  new SkeinError('InvalidArgument', `filesystem layer verification failed for digest ${digest}${reason}`);
+  invalid(`filesystem layer verification failed for digest ${digest}${reason}`);

@@ -4,7 +4,7 @@ import { isIP } from 'node:net';
 import { join } from 'node:path';
 import { createSecureContext, getCACertificates } from 'node:tls';
 import type { Agent, buildConnector, Dispatcher, ProxyAgent } from 'undici';
-import { errorText, SkeinError } from '../../../base/index.ts';
+import { errorText, invalid, SkeinError } from '../../../base/index.ts';
 import { dial } from '../dial.ts';
 import { addressList, type Endpoint } from './endpoints.ts';
 import { exchange, type RegistryRequest } from './exchange.ts';
@@ -150,4 +150,4 @@ async function certificatesOf(host: string, directories: readonly string[]): Pro
 }
 
 const missing = (path: string, kind: 'cert' | 'key'): SkeinError =>
-  new SkeinError('InvalidArgument', `missing ${path.replace(/\w+$/, kind)} for ${path}: both are needed`);
+  invalid(`missing ${path.replace(/\w+$/, kind)} for ${path}: both are needed`);

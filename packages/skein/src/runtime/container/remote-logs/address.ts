@@ -1,4 +1,4 @@
-import { SkeinError } from '../../../base/index.ts';
+import { invalid } from '../../../base/index.ts';
 
 export interface ParsedAddress {
   readonly scheme: string;
@@ -20,7 +20,7 @@ export function parseAddress(
   const isComplete = isUnix ? (url?.pathname.length ?? 0) > 1 : url?.hostname !== '';
   if (url === null || !schemes.includes(scheme) || !isComplete) {
     const known = schemes.map((name) => `${name}://${name.startsWith('unix') ? '/path' : 'host:port'}`);
-    throw new SkeinError('InvalidArgument', `invalid ${option} "${text}": use ${known.join(' or ')}`);
+    throw invalid(`invalid ${option} "${text}": use ${known.join(' or ')}`);
   }
   const host = url.hostname.replace(/^\[(.*)\]$/, '$1');
   return { scheme, host, port: Number(url.port || defaultPort), path: isUnix ? url.pathname : '' };

@@ -1,4 +1,4 @@
-import { SkeinError } from '../../../base/index.ts';
+import { invalid } from '../../../base/index.ts';
 
 /** Go's strconv.ParseBool. */
 const booleans: Readonly<Record<string, boolean>> = Object.fromEntries([
@@ -10,6 +10,6 @@ const booleans: Readonly<Record<string, boolean>> = Object.fromEntries([
 export function isOn(options: Readonly<Record<string, string>>, name: string): boolean {
   const { [name]: text = 'false' } = options;
   const value = Object.hasOwn(booleans, text) ? booleans[text] : undefined;
-  if (value === undefined) throw new SkeinError('InvalidArgument', `invalid value for log opt ${name}: '${text}'`);
+  if (value === undefined) throw invalid(`invalid value for log opt ${name}: '${text}'`);
   return value;
 }

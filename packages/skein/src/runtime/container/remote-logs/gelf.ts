@@ -1,7 +1,7 @@
 /** Graylog's format: JSON over UDP, compressed and in chunks, or over TCP, each message ended by a zero byte. */
 import { randomBytes } from 'node:crypto';
 import { deflateSync, gzipSync } from 'node:zlib';
-import { SkeinError } from '../../../base/index.ts';
+import { invalid, SkeinError } from '../../../base/index.ts';
 import { parseAddress } from './address.ts';
 import type { LogDriver, LogMessage, LogOrigin } from './types.ts';
 
@@ -24,8 +24,6 @@ const forms: Readonly<Record<string, readonly [scheme: string, form: RegExp]>> =
   'gelf-tcp-max-reconnect': ['tcp', /^\d+$/],
   'gelf-tcp-reconnect-delay': ['tcp', /^\d{1,6}$/],
 };
-
-const invalid = (message: string): SkeinError => new SkeinError('InvalidArgument', message);
 
 export const gelf: LogDriver = {
   options: ['gelf-address', 'gelf-compression-type', ...Object.keys(forms)],

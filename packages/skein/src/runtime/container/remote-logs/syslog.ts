@@ -1,5 +1,5 @@
 /** Syslog in dockerd's formats, to this host's daemon or over UDP, TCP and TLS. */
-import { SkeinError } from '../../../base/index.ts';
+import { invalid } from '../../../base/index.ts';
 import { parseAddress } from './address.ts';
 import { isOn } from './boolean.ts';
 import type { LogDriver, LogMessage, LogOrigin } from './types.ts';
@@ -14,8 +14,6 @@ const facilities = new Map(names.split(' ').map((name, number) => [name, number]
 const daemonFacility = 'daemon';
 const months = 'Jan Feb Mar Apr May Jun Jul Aug Sep Oct Nov Dec'.split(' ');
 const formats = ['', 'rfc3164', 'rfc5424', 'rfc5424micro'];
-
-const invalid = (message: string): SkeinError => new SkeinError('InvalidArgument', message);
 
 export const syslog: LogDriver = {
   options: [

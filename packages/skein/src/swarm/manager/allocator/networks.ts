@@ -1,5 +1,5 @@
 import { clone, create } from '@bufbuild/protobuf';
-import { RpcError } from '../../../base/index.ts';
+import { RpcError, rpcInvalid } from '../../../base/index.ts';
 import {
   contains,
   type Family,
@@ -158,11 +158,10 @@ function ipv6Configs(network: Network, count: number): (IPAMConfig | undefined)[
   const [some] = given;
   if (!network.spec?.ipv6Enabled) {
     if (!some) return [];
-    throw new RpcError('InvalidArgument', `network ${name}: subnet ${some.subnet} is IPv6: enable it with --ipv6`);
+    throw rpcInvalid(`network ${name}: subnet ${some.subnet} is IPv6: enable it with --ipv6`);
   }
   if (given.length > count)
-    throw new RpcError(
-      'InvalidArgument',
+    throw rpcInvalid(
       `network ${name} has ${given.length} IPv6 subnets for ${count} of IPv4: give at most one for each, as the two share a VXLAN`,
     );
   return Array.from({ length: count }, (_, place) => (given[place]?.subnet ? given[place] : undefined));
@@ -193,11 +192,10 @@ function explicitSubnet(
   options: NetworkAllocationOptions,
 ): IPAMConfig {
   const subnet = parseSubnet(config.subnet);
-  if (!subnet) throw new RpcError('InvalidArgument', `ipam configuration: invalid subnet ${config.subnet}`);
+  if (!subnet) throw rpcInvalid(`ipam configuration: invalid subnet ${config.subnet}`);
   const longest = longestPrefix[familyOf(subnet.base)];
   if (subnet.prefix > longest)
-    throw new RpcError(
-      'InvalidArgument',
+    throw rpcInvalid(
       `network ${networkName(network)}: subnet ${formatSubnet(subnet)} has no room for a gateway and a task: choose a prefix of at most /${longest}`,
     );
   if (familyOf(subnet.base) === 'IPv6') refuseSpecial(network, subnet);
@@ -205,8 +203,7 @@ function explicitSubnet(
   for (const holding of holdings)
     for (const other of holding.subnets)
       if (overlaps(subnet, other))
-        throw new RpcError(
-          'InvalidArgument',
+        throw rpcInvalid(
           `subnet ${formatSubnet(subnet)} of network ${networkName(network)} overlaps subnet ${formatSubnet(other)} of network ${networkName(holding.owner)}: ${remedy}`,
         );
   const isPresent = allocatedSubnets(network).some((present) => formatSubnet(present) === formatSubnet(subnet));
@@ -215,8 +212,7 @@ function explicitSubnet(
     overlaps(subnet, other) && (kind === 'gateway' || (kind === 'link' && subnet.prefix <= other.prefix));
   const route = isPresent ? undefined : hostSubnets(tx, options.localRoutes?.() ?? []).find(isObstacle);
   if (route)
-    throw new RpcError(
-      'InvalidArgument',
+    throw rpcInvalid(
       `subnet ${formatSubnet(subnet)} of network ${networkName(network)} overlaps the route ${formatSubnet(route.subnet)} of ${route.owner}: ${remedy}`,
     );
   return allocatedConfig(subnet, config);
@@ -315,8 +311,7 @@ function refuseSpecial(network: Network, subnet: Subnet): void {
   for (const [text, meaning] of specialSubnets) {
     const special = parseSubnet(text);
     if (special && overlaps(special, subnet))
-      throw new RpcError(
-        'InvalidArgument',
+      throw rpcInvalid(
         `network ${networkName(network)}: subnet ${formatSubnet(subnet)} overlaps ${text}, which ${meaning}: choose a global or a unique local one, such as fd00:1::/64`,
       );
   }
@@ -325,13 +320,9 @@ function refuseSpecial(network: Network, subnet: Subnet): void {
 /** @returns the allocated configuration: the subnet with its gateway, by default the first host address. */
 function allocatedConfig(subnet: Subnet, config: IPAMConfig): IPAMConfig {
   const gateway = config.gateway ? parseAddress(config.gateway) : subnet.base + 1n;
-  if (gateway === undefined)
-    throw new RpcError('InvalidArgument', `ipam configuration: invalid gateway ${config.gateway}`);
+  if (gateway === undefined) throw rpcInvalid(`ipam configuration: invalid gateway ${config.gateway}`);
   if (!contains(subnet, gateway))
-    throw new RpcError(
-      'InvalidArgument',
-      `ipam configuration: subnet ${config.subnet} does not contain gateway ${config.gateway}`,
-    );
+    throw rpcInvalid(`ipam configuration: subnet ${config.subnet} does not contain gateway ${config.gateway}`);
   const allocated = clone(IPAMConfigSchema, config);
   allocated.family = familyOf(subnet.base) === 'IPv4' ? IPAMConfig_AddressFamily.IPV4 : IPAMConfig_AddressFamily.IPV6;
   allocated.subnet = formatSubnet(subnet);
@@ -344,8 +335,7 @@ function refuseOwnOverlap(network: Network, configs: readonly IPAMConfig[]): voi
   subnets.forEach((subnet, index) => {
     const other = subnets.slice(0, index).find((earlier) => overlaps(earlier, subnet));
     if (other)
-      throw new RpcError(
-        'InvalidArgument',
+      throw rpcInvalid(
         `subnets ${formatSubnet(other)} and ${formatSubnet(subnet)} of network ${networkName(network)} overlap each other`,
       );
   });
@@ -365,15 +355,13 @@ function allocateVxlanIds(
   for (const id of ids) {
     const owner = owners.get(id);
     if (!Number.isInteger(id) || id < 1 || id > lastVxlanId)
-      throw new RpcError('InvalidArgument', `${vxlanIdsOption}: a VXLAN ID is a number from 1 to ${lastVxlanId}`);
+      throw rpcInvalid(`${vxlanIdsOption}: a VXLAN ID is a number from 1 to ${lastVxlanId}`);
     if (owner)
-      throw new RpcError(
-        'InvalidArgument',
+      throw rpcInvalid(
         `VXLAN ID ${id} of network ${networkName(network)} is in use by network ${networkName(owner)}: choose another one, or leave it out to have a free one chosen`,
       );
   }
-  if (new Set(ids).size < ids.length)
-    throw new RpcError('InvalidArgument', `${vxlanIdsOption}: a VXLAN ID occurs twice`);
+  if (new Set(ids).size < ids.length) throw rpcInvalid(`${vxlanIdsOption}: a VXLAN ID occurs twice`);
   while (ids.length < count) ids.push(nextVxlanId(new Set([...owners.keys(), ...ids]), quarantine));
   return ids.slice(0, Math.max(count, 1));
 }

@@ -1,4 +1,4 @@
-import { SkeinError } from '../../../base/index.ts';
+import { invalid } from '../../../base/index.ts';
 import {
   type Address,
   contains,
@@ -25,21 +25,17 @@ const longestSubnetSize = 29;
  */
 export function checkAddressPools(texts: readonly string[], subnetSize: number): void {
   const size = subnetSize || defaultSubnetSize;
-  if (size > longestSubnetSize) throw new SkeinError('InvalidArgument', `subnet size is out of range: ${size}`);
+  if (size > longestSubnetSize) throw invalid(`subnet size is out of range: ${size}`);
   const pools: Subnet[] = [];
   for (const text of texts) {
     const pool = parseSubnet(text);
-    if (!pool) throw new SkeinError('InvalidArgument', `invalid base pool ${text}: invalid CIDR address: ${text}`);
+    if (!pool) throw invalid(`invalid base pool ${text}: invalid CIDR address: ${text}`);
     if (familyOf(pool.base) === 'IPv6')
-      throw new SkeinError('InvalidArgument', `default address pool ${text} is IPv6: give networks IPv6 with --ipv6`);
-    if (pool.prefix > size)
-      throw new SkeinError('InvalidArgument', `invalid CIDR: "${text}". Subnet size is too small for pool: ${size}`);
+      throw invalid(`default address pool ${text} is IPv6: give networks IPv6 with --ipv6`);
+    if (pool.prefix > size) throw invalid(`invalid CIDR: "${text}". Subnet size is too small for pool: ${size}`);
     const other = pools.find((earlier) => overlaps(earlier, pool));
     if (other)
-      throw new SkeinError(
-        'InvalidArgument',
-        `default address pools ${formatSubnet(other)} and ${formatSubnet(pool)} overlap each other`,
-      );
+      throw invalid(`default address pools ${formatSubnet(other)} and ${formatSubnet(pool)} overlap each other`);
     pools.push(pool);
   }
 }

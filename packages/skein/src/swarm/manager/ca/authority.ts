@@ -1,5 +1,5 @@
 import { clone, create } from '@bufbuild/protobuf';
-import { RpcError, SkeinError } from '../../../base/index.ts';
+import { RpcError, rpcInvalid, SkeinError } from '../../../base/index.ts';
 import type { Cluster } from '../../../base/swarmkit/gen/objects_pb.js';
 import { type ClusterSpec, ClusterSpecSchema } from '../../../base/swarmkit/gen/specs_pb.js';
 import { type RootCA, RootCASchema, RootRotationSchema } from '../../../base/swarmkit/gen/types_pb.js';
@@ -53,7 +53,7 @@ export async function nextRootCa(current: RootCA, spec: ClusterSpec, now: number
     return next;
   }
   if (next.rootRotation && given.certificate === text(next.rootRotation.caCert)) return next;
-  if (given.key === text(current.caKey)) throw invalid('Cannot update to a cert with an identical key');
+  if (given.key === text(current.caKey)) throw rpcInvalid('Cannot update to a cert with an identical key');
   return startRotation(current, given, forceRotate);
 }
 
@@ -72,7 +72,8 @@ async function startRotation(current: RootCA, next: CertificateAuthority, forceR
 
 /** Checks a CA that an administrator provides. @throws RpcError InvalidArgument, or Unimplemented without its key. */
 export function checkedAuthority(certificate: string, key: string, now: number): CertificateAuthority {
-  if (certificate === '') throw invalid('if a signing CA key is provided, the signing CA cert must also be provided');
+  if (certificate === '')
+    throw rpcInvalid('if a signing CA key is provided, the signing CA cert must also be provided');
   if (key === '')
     throw new RpcError(
       'Unimplemented',
@@ -81,7 +82,7 @@ export function checkedAuthority(certificate: string, key: string, now: number):
   try {
     return { certificate: verifyAuthority(certificate, key, now), key };
   } catch (error) {
-    throw invalid(error instanceof SkeinError ? error.message : 'could not parse the desired CA certificate', error);
+    throw rpcInvalid(error instanceof SkeinError ? error.message : 'could not parse the desired CA certificate', error);
   }
 }
 
@@ -92,6 +93,3 @@ export function withoutAuthority(spec: ClusterSpec): ClusterSpec {
   if (stored.caConfig) Object.assign(stored.caConfig, none);
   return stored;
 }
-
-const invalid = (description: string, cause?: unknown): RpcError =>
-  new RpcError('InvalidArgument', description, { cause });

@@ -1,6 +1,6 @@
 import { create } from '@bufbuild/protobuf';
 import type { ServiceImpl } from '@connectrpc/connect';
-import { newObjectId, RpcError } from '../../../base/index.ts';
+import { newObjectId, RpcError, rpcInvalid } from '../../../base/index.ts';
 import type {
   CA,
   IssueNodeCertificateRequest,
@@ -75,7 +75,7 @@ export class CertificateService {
     return {
       issueNodeCertificate: (request, { values, requestHeader }) => {
         this.#checkRunning();
-        if (request.csr.length === 0) throw new RpcError('InvalidArgument', 'InvalidArgument');
+        if (request.csr.length === 0) throw rpcInvalid('InvalidArgument');
         const caller = values.get(callerKey);
         const nodeId =
           caller === undefined ? this.#join(request, requestHeader) : this.#renew(caller.nodeId, request.csr);
@@ -94,7 +94,7 @@ export class CertificateService {
         ? NodeRole.WORKER
         : undefined;
     if (role === undefined) {
-      throw new RpcError('InvalidArgument', 'A valid join token is necessary to join this cluster');
+      throw rpcInvalid('A valid join token is necessary to join this cluster');
     }
     // Checked before a Node object exists, because nothing would remove it.
     if (role === NodeRole.MANAGER)
@@ -107,7 +107,7 @@ export class CertificateService {
       const known = tunnel && nodeWithKey(transaction, tunnel.publicKey);
       // A node repeats its request if the answer was lost.
       if (known?.certificate && Buffer.compare(known.certificate.csr, request.csr) === 0) return known.id;
-      if (known) throw new RpcError('InvalidArgument', `node ${known.id} already has this WireGuard key`);
+      if (known) throw rpcInvalid(`node ${known.id} already has this WireGuard key`);
       const nodeId = freeNodeId((id) => transaction.get('node', id) !== undefined);
       const node = create(NodeSchema, {
         id: nodeId,

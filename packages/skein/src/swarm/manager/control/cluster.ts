@@ -1,6 +1,6 @@
 import { clone, create } from '@bufbuild/protobuf';
 import { durationMs } from '@bufbuild/protobuf/wkt';
-import { RpcError } from '../../../base/index.ts';
+import { RpcError, rpcInvalid } from '../../../base/index.ts';
 import { type Cluster, ClusterSchema } from '../../../base/swarmkit/gen/objects_pb.js';
 import type { ClusterSpec } from '../../../base/swarmkit/gen/specs_pb.js';
 import { JoinTokensSchema, type RootCA, RootCASchema } from '../../../base/swarmkit/gen/types_pb.js';
@@ -86,14 +86,12 @@ function redacted({ id, meta, spec, rootCa, ...cluster }: Cluster): Cluster {
 }
 
 function checkClusterSpec(spec: ClusterSpec): void {
-  if (spec.annotations?.name !== clusterName)
-    throw new RpcError('InvalidArgument', 'modification of cluster name is not allowed');
+  if (spec.annotations?.name !== clusterName) throw rpcInvalid('modification of cluster name is not allowed');
   const expiry = spec.caConfig?.nodeCertExpiry;
   if (expiry && durationMs(expiry) < minCertificateExpiryMs)
-    throw new RpcError('InvalidArgument', 'minimum certificate expiry time is: 1h0m0s');
+    throw rpcInvalid('minimum certificate expiry time is: 1h0m0s');
   const heartbeat = spec.dispatcher?.heartbeatPeriod;
-  if (heartbeat && durationMs(heartbeat) < 0)
-    throw new RpcError('InvalidArgument', 'heartbeat time period cannot be a negative duration');
+  if (heartbeat && durationMs(heartbeat) < 0) throw rpcInvalid('heartbeat time period cannot be a negative duration');
   if ((spec.caConfig?.externalCas.length ?? 0) > 0)
     throw new RpcError('Unimplemented', 'external CAs are not supported: Skein signs certificates itself');
 }

@@ -1,5 +1,5 @@
 import { clone, create } from '@bufbuild/protobuf';
-import { newObjectId, RpcError } from '../../../base/index.ts';
+import { newObjectId, RpcError, rpcInvalid } from '../../../base/index.ts';
 import { ConfigSchema } from '../../../base/swarmkit/gen/objects_pb.js';
 import { type ConfigSpec, ConfigSpecSchema } from '../../../base/swarmkit/gen/specs_pb.js';
 import type { Control } from '../types.ts';
@@ -44,7 +44,7 @@ export function configControl({ store }: ControlOptions): ConfigControl {
 function checkConfigSpec(spec: ConfigSpec): string {
   const name = checkFileName(spec.annotations);
   if (spec.data.length === 0 || spec.data.length >= maxConfigBytes)
-    throw new RpcError('InvalidArgument', `config data must be larger than 0 and less than ${maxConfigBytes} bytes`);
+    throw rpcInvalid(`config data must be larger than 0 and less than ${maxConfigBytes} bytes`);
   checkTemplate('config', name, spec);
   return name;
 }

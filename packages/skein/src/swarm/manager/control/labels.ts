@@ -1,5 +1,5 @@
 /** Checks and applies a service's labels for publishing and balancing. */
-import { RpcError } from '../../../base/index.ts';
+import { rpcInvalid } from '../../../base/index.ts';
 import type { ServiceSpec } from '../../../base/swarmkit/gen/specs_pb.js';
 import { allPorts, readScopes, separatePorts, serviceLabelProblems } from '../../spec/index.ts';
 
@@ -11,7 +11,7 @@ import { allPorts, readScopes, separatePorts, serviceLabelProblems } from '../..
 export function applyLabels(spec: ServiceSpec, stored: ServiceSpec | undefined): void {
   const known = new Set(stored && serviceLabelProblems(stored));
   const problem = serviceLabelProblems(spec).find((each) => !known.has(each));
-  if (problem !== undefined) throw new RpcError('InvalidArgument', problem);
+  if (problem !== undefined) throw rpcInvalid(problem);
   if (spec.endpoint === undefined) return;
   const { ports } = readScopes(spec.annotations?.labels ?? {}, allPorts(spec.endpoint));
   Object.assign(spec.endpoint, separatePorts(ports));

@@ -1,5 +1,5 @@
 import { create } from '@bufbuild/protobuf';
-import { RpcError, SkeinError } from '../../../base/index.ts';
+import { invalid, RpcError, SkeinError } from '../../../base/index.ts';
 import type { Node } from '../../../base/swarmkit/gen/objects_pb.js';
 import { VersionSchema } from '../../../base/swarmkit/gen/types_pb.js';
 import type { ReadTransaction, TableName, Tables } from '../../store/index.ts';
@@ -14,8 +14,7 @@ export function find<T extends TableName>(tx: ReadTransaction, table: T, referen
   const named = findNamed(tx, table, reference);
   const matches =
     named.length > 0 || reference === '' ? named : tx.list(table).filter(({ id }) => id.startsWith(reference));
-  if (matches.length > 1)
-    throw new SkeinError('InvalidArgument', `${table} ${reference} is ambiguous (${matches.length} matches found)`);
+  if (matches.length > 1) throw invalid(`${table} ${reference} is ambiguous (${matches.length} matches found)`);
   const [found] = matches;
   if (!found) throw new SkeinError('NotFound', `${table} ${reference} not found`);
   return found;

@@ -1,4 +1,4 @@
-import { RpcError } from '../../../base/index.ts';
+import { rpcInvalid } from '../../../base/index.ts';
 import type { Annotations } from '../../../base/swarmkit/gen/types_pb.js';
 
 /** Names of services and networks are DNS labels (swarmkit manager/controlapi/common.go). */
@@ -11,19 +11,18 @@ const maxFileName = 64;
 /** @returns the name of a service or network. @throws RpcError InvalidArgument */
 export function checkName(annotations: Annotations | undefined): string {
   const name = annotations?.name ?? '';
-  if (name === '') throw new RpcError('InvalidArgument', 'meta: name must be provided');
-  if (!dnsName.test(name)) throw new RpcError('InvalidArgument', 'name must be valid as a DNS name component');
-  if (name.length > maxDnsName) throw new RpcError('InvalidArgument', 'name must be 63 characters or fewer');
+  if (name === '') throw rpcInvalid('meta: name must be provided');
+  if (!dnsName.test(name)) throw rpcInvalid('name must be valid as a DNS name component');
+  if (name.length > maxDnsName) throw rpcInvalid('name must be 63 characters or fewer');
   return name;
 }
 
 /** @returns the name of a secret or config. @throws RpcError InvalidArgument */
 export function checkFileName(annotations: Annotations | undefined): string {
   const name = annotations?.name ?? '';
-  if (name === '') throw new RpcError('InvalidArgument', 'name must be provided');
+  if (name === '') throw rpcInvalid('name must be provided');
   if (name.length > maxFileName || !fileName.test(name))
-    throw new RpcError(
-      'InvalidArgument',
+    throw rpcInvalid(
       'invalid name, only 64 [a-zA-Z0-9-_.] characters allowed, and the start and end character must be [a-zA-Z0-9]',
     );
   return name;

@@ -1,5 +1,5 @@
 import { clone } from '@bufbuild/protobuf';
-import { printable, RpcError } from '../../../base/index.ts';
+import { printable, rpcInvalid } from '../../../base/index.ts';
 import { type Network, NetworkSchema } from '../../../base/swarmkit/gen/objects_pb.js';
 import { networkLabelProblems } from '../../spec/index.ts';
 import { isOverlay, networkName, predefinedLabel } from '../allocator/index.ts';
@@ -29,7 +29,7 @@ export function networkLabelControl({ store }: ControlOptions): Pick<Control, 'r
 function relabelled(stored: Network, add: Readonly<Record<string, string>>, remove: readonly string[]): Network {
   const network = clone(NetworkSchema, stored);
   const annotations = network.spec?.annotations;
-  const invalid = (text: string) => new RpcError('InvalidArgument', `network ${networkName(stored)}: ${text}`);
+  const invalid = (text: string) => rpcInvalid(`network ${networkName(stored)}: ${text}`);
   if (annotations === undefined || !isOverlay(stored))
     throw invalid('only the labels of overlay networks can change: create the network again');
   const before = annotations.labels;

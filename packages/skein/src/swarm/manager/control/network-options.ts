@@ -1,5 +1,5 @@
 import { create } from '@bufbuild/protobuf';
-import { RpcError, SkeinError } from '../../../base/index.ts';
+import { invalid, rpcInvalid } from '../../../base/index.ts';
 import { NetworkSchema } from '../../../base/swarmkit/gen/objects_pb.js';
 import type { NetworkSpec } from '../../../base/swarmkit/gen/specs_pb.js';
 import type { IPAMConfig } from '../../../base/swarmkit/gen/types_pb.js';
@@ -22,15 +22,14 @@ export function checkNetworkOptions(spec: NetworkSpec): void {
   const options = spec.driverConfig?.options ?? {};
   const mtu = options[mtuOption];
   if (mtu !== undefined && !(/^\d+$/.test(mtu) && Number(mtu) <= largestMtu))
-    throw new SkeinError('InvalidArgument', `invalid MTU value: ${mtu}`);
+    throw invalid(`invalid MTU value: ${mtu}`);
   const least = smallestIpv6Mtu + vxlanOverhead;
   if (spec.ipv6Enabled && Number(mtu) > 0 && Number(mtu) < least)
-    throw new SkeinError(
-      'InvalidArgument',
+    throw invalid(
       `network ${spec.annotations?.name}: IPv6 needs an MTU of ${smallestIpv6Mtu}, so ${mtuOption} must be ${least} or more`,
     );
   if (spec.ingress && (spec.ipam?.configs.length ?? 0) > 1)
-    throw new SkeinError('InvalidArgument', 'the ingress network has one subnet: give it a larger one');
+    throw invalid('the ingress network has one subnet: give it a larger one');
 }
 
 /**
@@ -42,17 +41,11 @@ export function checkReserved({ subnet, gateway, reserved }: IPAMConfig): void {
   const taken = new Set([gateway === '' ? parsed && parsed.base + 1n : parseAddress(gateway)]);
   for (const text of Object.values(reserved)) {
     const address = parseAddress(text);
-    if (address === undefined) throw new RpcError('InvalidArgument', `ipam configuration: invalid aux-address ${text}`);
+    if (address === undefined) throw rpcInvalid(`ipam configuration: invalid aux-address ${text}`);
     if (parsed && !contains(parsed, address))
-      throw new RpcError(
-        'InvalidArgument',
-        `ipam configuration: subnet ${subnet} does not contain aux-address ${text}`,
-      );
+      throw rpcInvalid(`ipam configuration: subnet ${subnet} does not contain aux-address ${text}`);
     if (taken.has(address))
-      throw new RpcError(
-        'InvalidArgument',
-        `ipam configuration: Address already in use: aux-address ${text} is the gateway or given twice`,
-      );
+      throw rpcInvalid(`ipam configuration: Address already in use: aux-address ${text} is the gateway or given twice`);
     taken.add(address);
   }
 }

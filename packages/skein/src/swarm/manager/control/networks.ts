@@ -1,5 +1,5 @@
 import { clone, create } from '@bufbuild/protobuf';
-import { newObjectId, RpcError, SkeinError } from '../../../base/index.ts';
+import { newObjectId, RpcError, rpcInvalid, SkeinError } from '../../../base/index.ts';
 import { type Network, NetworkSchema, type Task } from '../../../base/swarmkit/gen/objects_pb.js';
 import { type NetworkSpec, NetworkSpecSchema } from '../../../base/swarmkit/gen/specs_pb.js';
 import type { IPAMConfig } from '../../../base/swarmkit/gen/types_pb.js';
@@ -64,7 +64,7 @@ export function networkControl({
 }
 
 function checkNetworkSpec(tx: ReadTransaction, spec: NetworkSpec): void {
-  if (spec.attachable && spec.ingress) throw new RpcError('InvalidArgument', 'ingress network cannot be attachable');
+  if (spec.attachable && spec.ingress) throw rpcInvalid('ingress network cannot be attachable');
   const name = checkName(spec.annotations);
   if (reservedNames.has(name))
     throw new SkeinError('PermissionDenied', `${name} is a pre-defined network and cannot be created`);
@@ -85,7 +85,7 @@ export function checkNetworkSettings(spec: NetworkSpec): void {
   checkDriver(spec);
   checkNetworkOptions(spec);
   const [problem] = networkLabelProblems(spec);
-  if (problem !== undefined) throw new RpcError('InvalidArgument', problem);
+  if (problem !== undefined) throw rpcInvalid(problem);
   if (spec.ipv6Enabled && spec.ingress)
     throw new RpcError('Unimplemented', `network ${name}: the ingress network has IPv4 only; leave --ipv6 out`);
   const ipamDriver = spec.ipam?.driver?.name || defaultIpamDriver;
@@ -100,15 +100,14 @@ function checkDriver(spec: NetworkSpec): void {
   const driver = spec.driverConfig?.name || 'overlay';
   if (driver === 'overlay') {
     if (spec.configFrom.case !== undefined)
-      throw new RpcError('InvalidArgument', 'overlay networks take no settings from config-only networks');
+      throw rpcInvalid('overlay networks take no settings from config-only networks');
     return;
   }
   if (!nodeDrivers.has(driver)) throw new SkeinError('NotFound', `plugin "${driver}" not found`);
   const name = spec.annotations?.name;
   if (spec.ingress) throw new SkeinError('PermissionDenied', 'Ingress network can only be global scope network');
   if (driver !== 'bridge' && spec.configFrom.case === undefined)
-    throw new RpcError(
-      'InvalidArgument',
+    throw rpcInvalid(
       `network ${name}: all nodes would give out the same addresses: create a --config-only network with an --ip-range of its own on each node, and use --config-from`,
     );
 }
@@ -120,15 +119,15 @@ function checkAddresses({ subnet, range, gateway }: IPAMConfig): void {
   if (!parsed) throw new SkeinError('Unknown', `Invalid subnet ${subnet} : invalid CIDR address: ${subnet}`);
   if (range !== '') {
     const parsedRange = parseSubnet(range);
-    if (!parsedRange) throw new RpcError('InvalidArgument', `ipam configuration: invalid range ${range}`);
+    if (!parsedRange) throw rpcInvalid(`ipam configuration: invalid range ${range}`);
     if (!contains(parsed, parsedRange.base) || parsedRange.prefix < parsed.prefix)
-      throw new RpcError('InvalidArgument', `ipam configuration: subnet ${subnet} does not contain range ${range}`);
+      throw rpcInvalid(`ipam configuration: subnet ${subnet} does not contain range ${range}`);
   }
   if (gateway === '') return;
   const address = parseAddress(gateway);
-  if (address === undefined) throw new RpcError('InvalidArgument', `ipam configuration: invalid gateway ${gateway}`);
+  if (address === undefined) throw rpcInvalid(`ipam configuration: invalid gateway ${gateway}`);
   if (!contains(parsed, address))
-    throw new RpcError('InvalidArgument', `ipam configuration: subnet ${subnet} does not contain gateway ${gateway}`);
+    throw rpcInvalid(`ipam configuration: subnet ${subnet} does not contain gateway ${gateway}`);
 }
 
 /** A network can be removed when no service and no wanted task uses it. Stopping tasks keep its addresses in use. */

@@ -1,4 +1,4 @@
-import { errorText, RpcError } from '../../../base/index.ts';
+import { errorText, rpcInvalid } from '../../../base/index.ts';
 import type { Config, Secret } from '../../../base/swarmkit/gen/objects_pb.js';
 import type { ConfigSpec, SecretSpec } from '../../../base/swarmkit/gen/specs_pb.js';
 import type { ReadTransaction } from '../../store/index.ts';
@@ -11,9 +11,7 @@ export function checkTemplate(kind: 'secret' | 'config', name: string, spec: Sec
   try {
     checkPayloadTemplate(spec.data);
   } catch (error) {
-    throw new RpcError('InvalidArgument', `the template of ${kind} ${name} is invalid: ${errorText(error)}`, {
-      cause: error,
-    });
+    throw rpcInvalid(`the template of ${kind} ${name} is invalid: ${errorText(error)}`, error);
   }
 }
 
@@ -21,7 +19,7 @@ export function checkTemplate(kind: 'secret' | 'config', name: string, spec: Sec
 export function relabel({ spec: own }: Secret | Config, spec: SecretSpec | ConfigSpec): void {
   const sameData = spec.data.length === 0 || Buffer.compare(spec.data, own?.data ?? new Uint8Array()) === 0;
   if (!own?.annotations || own.annotations.name !== spec.annotations?.name || !sameData)
-    throw new RpcError('InvalidArgument', 'only updates to Labels are allowed');
+    throw rpcInvalid('only updates to Labels are allowed');
   own.annotations.labels = { ...spec.annotations.labels };
 }
 
@@ -38,8 +36,5 @@ export function refuseUsed(tx: ReadTransaction, kind: 'secret' | 'config', id: s
   });
   if (users.length === 0) return;
   const names = users.map(({ spec }) => spec?.annotations?.name).join(', ');
-  throw new RpcError(
-    'InvalidArgument',
-    `${kind} '${name}' is in use by the following service${users.length > 1 ? 's' : ''}: ${names}`,
-  );
+  throw rpcInvalid(`${kind} '${name}' is in use by the following service${users.length > 1 ? 's' : ''}: ${names}`);
 }

@@ -1,5 +1,5 @@
 /** Checks the policy labels of services and networks. Only changes are checked: earlier releases stored any label. */
-import { type Feature, hasFeature, printable, RpcError } from '../../../base/index.ts';
+import { type Feature, hasFeature, printable, RpcError, rpcInvalid } from '../../../base/index.ts';
 import {
   egressLabel,
   fromLabel,
@@ -26,8 +26,7 @@ export function checkServicePolicy(tx: ReadTransaction, service: Service, before
   const changed = checkLabels('service', service, known);
   const [misplaced] = changedKeys(containerLabels(service), containerLabels(known));
   if (misplaced !== undefined)
-    throw new RpcError(
-      'InvalidArgument',
+    throw rpcInvalid(
       `service ${name}: ${printable(misplaced)} has no effect as a container label: use --label, or deploy.labels in a stack file`,
     );
   const { from, egress } = rulesOf(service);
@@ -37,8 +36,7 @@ export function checkServicePolicy(tx: ReadTransaction, service: Service, before
     if (!changed && networkIdsOf(known).includes(network.id)) continue;
     const obstacle = driverObstacle(network) ?? (from && broadcastObstacle(network));
     if (obstacle !== undefined)
-      throw new RpcError(
-        'InvalidArgument',
+      throw rpcInvalid(
         `service ${name} cannot have policy labels, because its network ${nameOf(network)} ${obstacle}: remove the labels or the network`,
       );
   }
@@ -54,10 +52,7 @@ export function checkNetworkPolicy(network: Network, before?: Network): void {
     ? 'carries published ports, which stay public'
     : (driverObstacle(network) ?? broadcastObstacle(network));
   if (obstacle !== undefined)
-    throw new RpcError(
-      'InvalidArgument',
-      `network ${nameOf(network)} cannot have policy labels, because it ${obstacle}: remove them`,
-    );
+    throw rpcInvalid(`network ${nameOf(network)} cannot have policy labels, because it ${obstacle}: remove them`);
 }
 
 /** @returns whether a policy label is new or has a new value. */
@@ -71,7 +66,7 @@ function checkLabels(
   // An invalid rule has no effect, so the order to enforce it must not succeed.
   const checked = mode !== formerMode && mode !== 'audit' ? [...changed, fromLabel, egressLabel] : changed;
   const problem = readLabels(kind, nameOf(object), labelsOf(object)).problems.find(({ key }) => checked.includes(key));
-  if (problem !== undefined) throw new RpcError('InvalidArgument', `${kind} ${nameOf(object)}: ${problem.message}`);
+  if (problem !== undefined) throw rpcInvalid(`${kind} ${nameOf(object)}: ${problem.message}`);
   // Removing `mode: audit` enforces the labels beside it.
   return changed.length > 0 || mode !== formerMode;
 }

@@ -1,5 +1,5 @@
 import { clone, create } from '@bufbuild/protobuf';
-import { newObjectId, RpcError } from '../../../base/index.ts';
+import { newObjectId, RpcError, rpcInvalid } from '../../../base/index.ts';
 import { type Secret, SecretSchema } from '../../../base/swarmkit/gen/objects_pb.js';
 import { type SecretSpec, SecretSpecSchema } from '../../../base/swarmkit/gen/specs_pb.js';
 import type { Control } from '../types.ts';
@@ -53,7 +53,7 @@ function checkSecretSpec(spec: SecretSpec): string {
   if (spec.driver)
     throw new RpcError('Unimplemented', `secret ${name}: secret drivers are not supported; give the secret its data`);
   if (spec.data.length === 0 || spec.data.length >= maxSecretBytes)
-    throw new RpcError('InvalidArgument', `secret data must be larger than 0 and less than ${maxSecretBytes} bytes`);
+    throw rpcInvalid(`secret data must be larger than 0 and less than ${maxSecretBytes} bytes`);
   checkTemplate('secret', name, spec);
   return name;
 }

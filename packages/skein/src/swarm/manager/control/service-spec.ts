@@ -1,6 +1,6 @@
 import type { Duration } from '@bufbuild/protobuf/wkt';
 import { durationMs } from '@bufbuild/protobuf/wkt';
-import { errorText, hostAccessOf, parseUserId, RpcError, requirePrintable } from '../../../base/index.ts';
+import { errorText, hostAccessOf, parseUserId, RpcError, requirePrintable, rpcInvalid } from '../../../base/index.ts';
 import {
   type ContainerSpec,
   ContainerSpec_Isolation,
@@ -38,8 +38,6 @@ const maxReplicas = 2n ** 63n - 1n;
 const maxTasksAtOnce = 10_000n;
 const updateOfJob = 'Jobs may not have an update config';
 
-const invalid = (text: string) => new RpcError('InvalidArgument', text);
-
 /** Checks a service spec without looking at other objects. @throws RpcError InvalidArgument, Unimplemented */
 export function checkServiceSpec(spec: ServiceSpec): void {
   checkName(spec.annotations);
@@ -55,28 +53,28 @@ export function checkServiceSpec(spec: ServiceSpec): void {
 function checkMode({ mode, update }: ServiceSpec): void {
   switch (mode.case) {
     case 'replicated':
-      if (mode.value.replicas > maxReplicas) throw invalid('Number of replicas must be non-negative');
+      if (mode.value.replicas > maxReplicas) throw rpcInvalid('Number of replicas must be non-negative');
       checkTasksAtOnce('replicas', mode.value.replicas);
       return;
     case 'global':
       return;
     case 'replicatedJob':
-      if (mode.value.maxConcurrent > maxReplicas) throw invalid('Maximum concurrent jobs must not be negative');
-      if (mode.value.totalCompletions > maxReplicas) throw invalid('Total completed jobs must not be negative');
+      if (mode.value.maxConcurrent > maxReplicas) throw rpcInvalid('Maximum concurrent jobs must not be negative');
+      if (mode.value.totalCompletions > maxReplicas) throw rpcInvalid('Total completed jobs must not be negative');
       checkTasksAtOnce('concurrent jobs', mode.value.maxConcurrent);
-      if (update) throw invalid(updateOfJob);
+      if (update) throw rpcInvalid(updateOfJob);
       return;
     case 'globalJob':
-      if (update) throw invalid(updateOfJob);
+      if (update) throw rpcInvalid(updateOfJob);
       return;
     default:
-      throw invalid('Unrecognized service mode');
+      throw rpcInvalid('Unrecognized service mode');
   }
 }
 
 function checkTasksAtOnce(what: string, count: bigint): void {
   if (count > maxTasksAtOnce)
-    throw invalid(`a service cannot start ${count} ${what} at once: the limit is ${maxTasksAtOnce}`);
+    throw rpcInvalid(`a service cannot start ${count} ${what} at once: the limit is ${maxTasksAtOnce}`);
 }
 
 function checkTaskSpec(spec: TaskSpec | undefined): void {
@@ -89,7 +87,7 @@ function checkTaskSpec(spec: TaskSpec | undefined): void {
       checkContainer(spec.runtime.value);
       return;
     case undefined:
-      throw invalid('TaskSpec: missing runtime');
+      throw rpcInvalid('TaskSpec: missing runtime');
     default:
       throw new RpcError('Unimplemented', 'RuntimeSpec: unimplemented runtime in service spec');
   }
@@ -112,7 +110,7 @@ function checkText(spec: ServiceSpec): void {
       spec.task.networks.flatMap(({ aliases }) => aliases),
     );
   } catch (error) {
-    throw new RpcError('InvalidArgument', errorText(error), { cause: error });
+    throw rpcInvalid(errorText(error), error);
   }
 }
 
@@ -122,11 +120,11 @@ function checkResources(requirements: ResourceRequirements | undefined): void {
 
 function checkAmounts({ nanoCpus, memoryBytes }: Resources): void {
   if (nanoCpus !== 0n && nanoCpus < minNanoCpus)
-    throw invalid(
+    throw rpcInvalid(
       `invalid cpu value ${Number(nanoCpus) / nanosPerCpu}: Must be at least ${Number(minNanoCpus) / nanosPerCpu}`,
     );
   if (memoryBytes !== 0n && memoryBytes < minMemoryBytes)
-    throw invalid(`invalid memory value ${memoryBytes}: Must be at least 4MiB`);
+    throw rpcInvalid(`invalid memory value ${memoryBytes}: Must be at least 4MiB`);
 }
 
 function isNegative(duration: Duration | undefined): boolean {
@@ -134,32 +132,32 @@ function isNegative(duration: Duration | undefined): boolean {
 }
 
 function checkRestart(policy: RestartPolicy | undefined): void {
-  if (isNegative(policy?.delay)) throw invalid('TaskSpec: restart-delay cannot be negative');
-  if (isNegative(policy?.window)) throw invalid('TaskSpec: restart-window cannot be negative');
+  if (isNegative(policy?.delay)) throw rpcInvalid('TaskSpec: restart-delay cannot be negative');
+  if (isNegative(policy?.window)) throw rpcInvalid('TaskSpec: restart-window cannot be negative');
 }
 
 function checkUpdateConfig(config: UpdateConfig | undefined): void {
   if (!config) return;
-  if (isNegative(config.delay)) throw invalid('TaskSpec: update-delay cannot be negative');
-  if (isNegative(config.monitor)) throw invalid('TaskSpec: update-monitor cannot be negative');
+  if (isNegative(config.delay)) throw rpcInvalid('TaskSpec: update-delay cannot be negative');
+  if (isNegative(config.monitor)) throw rpcInvalid('TaskSpec: update-monitor cannot be negative');
   if (config.maxFailureRatio < 0 || config.maxFailureRatio > 1)
-    throw invalid('TaskSpec: update-maxfailureratio cannot be less than 0 or bigger than 1');
+    throw rpcInvalid('TaskSpec: update-maxfailureratio cannot be less than 0 or bigger than 1');
 }
 
 function checkContainer(container: ContainerSpec): void {
-  if (container.image === '') throw invalid('ContainerSpec: image reference must be provided');
+  if (container.image === '') throw rpcInvalid('ContainerSpec: image reference must be provided');
   if (!isImageReference(container.image))
-    throw invalid(`ContainerSpec: ${JSON.stringify(container.image)} is not a valid repository/tag`);
+    throw rpcInvalid(`ContainerSpec: ${JSON.stringify(container.image)} is not a valid repository/tag`);
   const targets = new Set<string>();
   for (const { target } of container.mounts) {
-    if (targets.has(target)) throw invalid(`ContainerSpec: duplicate mount point: ${target}`);
+    if (targets.has(target)) throw rpcInvalid(`ContainerSpec: duplicate mount point: ${target}`);
     targets.add(target);
   }
   // Differs from dockerd, which accepts these. Its agents then reject the tasks or ignore the option.
   if (container.isolation !== ContainerSpec_Isolation.DEFAULT)
-    throw invalid('ContainerSpec: isolation is for Windows containers: use default');
+    throw rpcInvalid('ContainerSpec: isolation is for Windows containers: use default');
   if (container.privileges?.credentialSpec)
-    throw invalid('ContainerSpec: credential specs are for Windows containers: create the service without one');
+    throw rpcInvalid('ContainerSpec: credential specs are for Windows containers: create the service without one');
   hostAccessOf(container.labels);
   if (container.healthcheck) checkHealth(container.healthcheck);
 }
@@ -174,23 +172,23 @@ function checkHealth(health: HealthConfig): void {
   for (const [name, duration] of Object.entries(durations)) {
     const ms = duration ? durationMs(duration) : 0;
     if (duration && (duration.seconds !== 0n || duration.nanos !== 0) && ms < minHealthDurationMs)
-      throw invalid(`ContainerSpec: ${name} in HealthConfig cannot be less than 1ms`);
+      throw rpcInvalid(`ContainerSpec: ${name} in HealthConfig cannot be less than 1ms`);
   }
-  if (health.retries < 0) throw invalid('ContainerSpec: Retries in HealthConfig cannot be negative');
+  if (health.retries < 0) throw rpcInvalid('ContainerSpec: Retries in HealthConfig cannot be negative');
 }
 
 /** Checks that references have ID, name and target, and that no two share a target. */
 function checkReferences({ secrets, configs }: ContainerSpec): void {
   const secretTargets = new Map<string, string>();
   for (const { secretId, secretName, file } of secrets) {
-    if (secretId === '' || secretName === '') throw invalid('malformed secret reference');
-    if (!file) throw invalid('malformed secret reference, no target provided');
+    if (secretId === '' || secretName === '') throw rpcInvalid('malformed secret reference');
+    if (!file) throw rpcInvalid('malformed secret reference, no target provided');
     checkFile('secret', secretTargets, secretName, file);
   }
   const configTargets = new Map<string, string>();
   for (const { configId, configName, target } of configs) {
-    if (configId === '' || configName === '') throw invalid('malformed config reference');
-    if (target.case === undefined) throw invalid('malformed config reference, no target provided');
+    if (configId === '' || configName === '') throw rpcInvalid('malformed config reference');
+    if (target.case === undefined) throw rpcInvalid('malformed config reference, no target provided');
     if (target.case === 'file') checkFile('config', configTargets, configName, target.value);
   }
 }
@@ -201,10 +199,10 @@ function checkFile(
   name: string,
   { name: target, uid, gid }: FileTarget,
 ): void {
-  if (target === '') throw invalid(`malformed file ${kind} reference, invalid target file name provided`);
+  if (target === '') throw rpcInvalid(`malformed file ${kind} reference, invalid target file name provided`);
   const other = targets.get(target);
   if (other !== undefined)
-    throw invalid(`${kind} references '${other}' and '${name}' have a conflicting target: '${target}'`);
+    throw rpcInvalid(`${kind} references '${other}' and '${name}' have a conflicting target: '${target}'`);
   targets.set(target, name);
   // Differs from dockerd, which accepts user names. Its agents then reject the tasks.
   parseUserId(uid, `${kind} ${name}: uid`);
@@ -215,17 +213,17 @@ function checkEndpoint(endpoint: EndpointSpec): void {
   const published = new Set<string>();
   for (const port of allPorts(endpoint)) {
     if (endpoint.mode === EndpointSpec_ResolutionMode.DNSRR && isIngressPort(port))
-      throw invalid("EndpointSpec: port published with ingress mode can't be used with dnsrr mode");
+      throw rpcInvalid("EndpointSpec: port published with ingress mode can't be used with dnsrr mode");
     // Differs from dockerd, which accepts any number for a service that can never work.
     if (port.targetPort < 1 || port.targetPort > maxPort)
-      throw invalid(`EndpointSpec: target port ${port.targetPort} is not a port: use 1 to ${maxPort}`);
+      throw rpcInvalid(`EndpointSpec: target port ${port.targetPort} is not a port: use 1 to ${maxPort}`);
     if (port.publishedPort > maxPort)
-      throw invalid(
+      throw rpcInvalid(
         `EndpointSpec: published port ${port.publishedPort} is not a port: use 1 to ${maxPort}, or 0 for any`,
       );
     if (port.publishedPort === 0) continue;
     const key = `${port.protocol}/${port.publishedPort}`;
-    if (published.has(key)) throw invalid('EndpointSpec: duplicate published ports provided');
+    if (published.has(key)) throw rpcInvalid('EndpointSpec: duplicate published ports provided');
     published.add(key);
   }
 }

@@ -1,6 +1,6 @@
 import { clone, create, equals } from '@bufbuild/protobuf';
 import { timestampFromMs } from '@bufbuild/protobuf/wkt';
-import { newObjectId, RpcError, SkeinError } from '../../../base/index.ts';
+import { newObjectId, RpcError, rpcInvalid, SkeinError } from '../../../base/index.ts';
 import { type Service, ServiceSchema } from '../../../base/swarmkit/gen/objects_pb.js';
 import { EndpointSpecSchema, type ServiceSpec, ServiceSpecSchema } from '../../../base/swarmkit/gen/specs_pb.js';
 import {
@@ -71,8 +71,7 @@ function accept(tx: ReadTransaction, given: ServiceSpec, stored?: ServiceSpec): 
     // dockerd looks up networks before it asks the manager, and answers 500.
     if (!network) throw new SkeinError('Unknown', `network ${config.target} not found`);
     if (network.spec?.ingress)
-      throw new RpcError(
-        'InvalidArgument',
+      throw rpcInvalid(
         `Service cannot be explicitly attached to the ingress network "${network.spec.annotations?.name}"`,
       );
     config.target = network.id;
@@ -93,13 +92,11 @@ function checkHostNetwork(tx: ReadTransaction, spec: ServiceSpec): void {
   );
   if (!names.has('host')) return;
   const reason = 'container cannot be disconnected from host network or connected to host network';
-  if (names.size > 1) throw new RpcError('InvalidArgument', `${reason}: use "host" alone or leave it out`);
-  if (allPorts(spec.endpoint).some(isIngressPort))
-    throw new RpcError('InvalidArgument', `${reason}: publish ports with mode=host`);
+  if (names.size > 1) throw rpcInvalid(`${reason}: use "host" alone or leave it out`);
+  if (allPorts(spec.endpoint).some(isIngressPort)) throw rpcInvalid(`${reason}: publish ports with mode=host`);
   const [scoped] = spec.endpoint?.scopedPorts ?? [];
   if (scoped)
-    throw new RpcError(
-      'InvalidArgument',
+    throw rpcInvalid(
       `port ${scoped.targetPort} cannot be limited to addresses or nodes in the network "host", where the program opens it itself: let the program listen on the address, and publish the port without one`,
     );
 }
@@ -159,10 +156,7 @@ function checkNetworks(tx: ReadTransaction, { spec }: Service): void {
   });
   for (const address of wantedVirtualIps(spec))
     if (!networks.some((network) => isAddressOf(network, address)))
-      throw new RpcError(
-        'InvalidArgument',
-        `label ${virtualIpLabel}: ${address} is not in any of the service's networks`,
-      );
+      throw rpcInvalid(`label ${virtualIpLabel}: ${address} is not in any of the service's networks`);
 }
 
 /** An ingress port belongs to one service. Host ports may be shared, because the scheduler keeps them apart. */
@@ -175,8 +169,7 @@ function checkPorts(tx: ReadTransaction, service: Service): void {
     for (const held of [...allPorts(other.spec?.endpoint), ...allPorts(other.endpoint)]) {
       const clash = byKey.get(keyOf(held));
       if (clash && (isIngressPort(clash) || isIngressPort(held)))
-        throw new RpcError(
-          'InvalidArgument',
+        throw rpcInvalid(
           `port '${clash.publishedPort}' is already in use by service '${other.spec?.annotations?.name}' (${other.id}) as ${
             isIngressPort(held) ? 'an ingress port' : 'a host-published port'
           }`,
@@ -204,6 +197,5 @@ function checkReferencedObjects(tx: ReadTransaction, service: Service): void {
 }
 
 function refuseMissing(kind: 'secret' | 'config', names: readonly string[]): void {
-  if (names.length > 0)
-    throw new RpcError('InvalidArgument', `${kind}${names.length > 1 ? 's' : ''} not found: ${names.join(', ')}`);
+  if (names.length > 0) throw rpcInvalid(`${kind}${names.length > 1 ? 's' : ''} not found: ${names.join(', ')}`);
 }

@@ -1,4 +1,4 @@
-import { type Clock, newObjectId, RpcError, type Timer } from '../../../base/index.ts';
+import { type Clock, newObjectId, RpcError, rpcInvalid, type Timer } from '../../../base/index.ts';
 import { gracePeriods, heartbeatEpsilonMs, registrationLimit, restartGracePeriods, stallMs } from './constants.ts';
 
 /** A node's connection to the manager. */
@@ -144,7 +144,7 @@ export class SessionTable {
   #entry(nodeId: string, sessionId: string): Entry {
     const entry = this.#entries.get(nodeId);
     if (entry === undefined) throw new RpcError('NotFound', 'node not registered');
-    if (entry.sessionId !== sessionId) throw new RpcError('InvalidArgument', 'session invalid');
+    if (entry.sessionId !== sessionId) throw rpcInvalid('session invalid');
     return entry;
   }
 

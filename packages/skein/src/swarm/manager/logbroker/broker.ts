@@ -1,7 +1,7 @@
 import { create } from '@bufbuild/protobuf';
 import { type Timestamp, TimestampSchema } from '@bufbuild/protobuf/wkt';
 import type { HandlerContext, ServiceImpl } from '@connectrpc/connect';
-import { RpcError } from '../../../base/index.ts';
+import { RpcError, rpcInvalid } from '../../../base/index.ts';
 import {
   type LogBroker as LogBrokerService,
   type LogMessage,
@@ -52,7 +52,7 @@ export class LogBroker implements ClusterLogs {
 
   async *subscribe(request: ClusterLogRequest): AsyncGenerator<ClusterLogMessage> {
     if (request.serviceIds.length + request.taskIds.length === 0) {
-      throw new RpcError('InvalidArgument', 'log selector must not be empty');
+      throw rpcInvalid('log selector must not be empty');
     }
     if (this.#subscriptions.size >= maxSubscriptions) {
       throw new RpcError('ResourceExhausted', `more than ${maxSubscriptions} log readers`);
@@ -134,9 +134,9 @@ export class LogBroker implements ClusterLogs {
   }
 
   #subscriptionFor(id: string, current: Subscription | undefined): Subscription {
-    if (id === '') throw new RpcError('InvalidArgument', 'missing subscription ID');
+    if (id === '') throw rpcInvalid('missing subscription ID');
     if (current !== undefined && current.id !== id) {
-      throw new RpcError('InvalidArgument', 'different subscription IDs in the same session');
+      throw rpcInvalid('different subscription IDs in the same session');
     }
     const found = this.#subscriptions.get(id);
     if (found === undefined) throw new RpcError('NotFound', 'unknown subscription ID');

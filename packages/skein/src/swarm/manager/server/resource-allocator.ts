@@ -1,7 +1,7 @@
 import { create } from '@bufbuild/protobuf';
 import { timestampFromMs } from '@bufbuild/protobuf/wkt';
 import type { ServiceImpl } from '@connectrpc/connect';
-import { type Clock, hasFeature, newObjectId, RpcError } from '../../../base/index.ts';
+import { type Clock, hasFeature, newObjectId, RpcError, rpcInvalid } from '../../../base/index.ts';
 import { type Network, TaskSchema } from '../../../base/swarmkit/gen/objects_pb.js';
 import type { ResourceAllocator } from '../../../base/swarmkit/gen/resource_pb.js';
 import { TaskState } from '../../../base/swarmkit/gen/types_pb.js';
@@ -19,7 +19,7 @@ export function resourceAllocator(store: Store, clock: Clock): ServiceImpl<typeo
   return {
     attachNetwork: ({ config, containerId }, { values }) => {
       const { nodeId } = callerOf(values);
-      if (config === undefined) throw new RpcError('InvalidArgument', 'invalid argument');
+      if (config === undefined) throw rpcInvalid('invalid argument');
       const attachmentId = newObjectId();
       store.update((transaction) => {
         const network = attachableNetwork(transaction, config.target);
@@ -57,7 +57,7 @@ export function resourceAllocator(store: Store, clock: Clock): ServiceImpl<typeo
     },
     detachNetwork: ({ attachmentId }, { values }) => {
       const { nodeId } = callerOf(values);
-      if (attachmentId === '') throw new RpcError('InvalidArgument', 'invalid argument');
+      if (attachmentId === '') throw rpcInvalid('invalid argument');
       store.update((transaction) => {
         const task = transaction.get('task', attachmentId);
         if (task === undefined || !isAttachment(task)) {
