@@ -63,7 +63,7 @@ export function errorText(error: unknown): string {
   return withFullDisk(error instanceof Error ? error.message : String(error));
 }
 
-/** @returns whether a system call has failed with one of these codes, such as `ENOENT`. */
+/** @returns whether the error has one of these codes: a system call's, such as `ENOENT`, or that of a SkeinError. */
 export const hasCode = (error: unknown, ...codes: string[]): boolean =>
   codes.includes((error as NodeJS.ErrnoException | undefined)?.code ?? '');
 

@@ -1,7 +1,7 @@
 /** Prepares a container for its start: files in /etc, snapshot, containerd record and specification. */
 import { chmod, chown, mkdir, realpath, rm, stat, symlink, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { invalid } from '../../../base/index.ts';
+import { ifCode, invalid } from '../../../base/index.ts';
 import { isAlreadyExists, snapshotter, unlessNotFound } from '../containerd/client.ts';
 import type { Shim } from '../containerd/shim-groups.ts';
 import { type Context, cgroupOf } from '../context.ts';
@@ -62,13 +62,9 @@ async function markRoot(context: Context, id: string): Promise<void> {
   await using root = await openStoppedRoot(context, id, { writable: true });
   await using top = await root.directory('/');
   await using etc = await root.directory('/etc', { make: true });
-  const unlessThere = async (creation: Promise<unknown>): Promise<void> => {
-    await creation.catch((error: unknown) => {
-      if ((error as NodeJS.ErrnoException).code !== 'EEXIST') throw error;
-    });
-  };
-  await unlessThere(writeFile(at(top, '.dockerenv'), '', { flag: 'wx', mode: 0o755 }));
-  await unlessThere(symlink('/proc/mounts', at(etc, 'mtab')));
+
+  await writeFile(at(top, '.dockerenv'), '', { flag: 'wx', mode: 0o755 }).catch(ifCode('EEXIST'));
+  await symlink('/proc/mounts', at(etc, 'mtab')).catch(ifCode('EEXIST'));
 }
 
 /** Writes secrets and configs to memory. @returns their paths. */

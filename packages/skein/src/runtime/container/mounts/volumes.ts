@@ -2,7 +2,7 @@
 import { execFile } from 'node:child_process';
 import { opendir } from 'node:fs/promises';
 import { promisify } from 'node:util';
-import { SkeinError } from '../../../base/index.ts';
+import { ifCode } from '../../../base/index.ts';
 import type { Context } from '../context.ts';
 import { openStoppedRoot } from '../files/container-root.ts';
 import type { RootDirectory } from '../files/root-directory.ts';
@@ -55,10 +55,7 @@ async function isEmpty(path: string): Promise<boolean> {
 }
 
 async function copyFrom(root: RootDirectory, target: string, path: string): Promise<void> {
-  const found = await root.directory(target).catch((error: unknown) => {
-    if (error instanceof SkeinError && error.code === 'NotFound') return undefined;
-    throw error;
-  });
+  const found = await root.directory(target).catch(ifCode('NotFound'));
   if (found === undefined) return;
   await using source = found;
   const script = ['sh', '-c', copyScript, 'sh', path, `/proc/${process.pid}/fd/${source.fd}`];
