@@ -66,8 +66,8 @@ export class Nodes {
   ): Promise<Queries> {
     let accept: Queries['accept'] = (socket) => void socket.destroy();
     const transport = await NetTransport.open({ host, port: this.#port, acceptTls: (socket) => accept(socket) });
-    // Gossip reads from each stream.
-    transport.onStream((stream) => void stream.read().then(() => stream.destroy()));
+    // Gossip reads from each stream. The read fails if the test ends first.
+    transport.onStream((stream) => void Promise.allSettled([stream.read()]).then(() => stream.destroy()));
     this.#port = transport.address.port;
     const queries = new Queries(silentLogger(), this.#port);
     accept = (socket) => queries.accept(socket);
