@@ -102,8 +102,10 @@ describe('mounts and volumes', { timeout: 120_000 }, () => {
     await rm(directory, { recursive: true, force: true });
   });
 
-  test('files can be copied into stopped containers while others that bind the whole host get theirs', async () => {
-    const hosts = [{ Binds: ['/:/host:ro'] }, { Binds: ['/:/host:ro'] }, {}, {}, {}];
+  test('files can be copied into stopped containers while others that bind their mounts get theirs', async () => {
+    // Users bind `/`. Here, that would keep the mount points of other tests busy.
+    const binding = { Binds: [`${directory}:/host:ro`] };
+    const hosts = [binding, binding, {}, {}, {}];
     const ids = await Promise.all(hosts.map((host) => create(endless, host)));
     for (let round = 0; round < 5; round++)
       await Promise.all(ids.map((id) => copyIn(id, '/', `file${round}`, 'contents')));
