@@ -1,6 +1,6 @@
 /** The end of an end-to-end test: `skein doctor` may find no problem. A check that could not run is none. */
 import assert from 'node:assert/strict';
-import { existsSync } from 'node:fs';
+import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { eventually } from '../../packages/skein/src/base/testing.ts';
 import type { Lab } from '../../packages/skein/src/lab/index.ts';
@@ -27,13 +27,25 @@ export async function assertHealthy(lab: Lab, skip: readonly CheckName[]): Promi
     const { socket } = lab.host(name).paths;
     const { body: info } = await callApi(socket, 'GET', '/info');
     if (!(info as { Swarm?: { ControlAvailable?: boolean } }).Swarm?.ControlAvailable) continue;
-    await eventually(`skein doctor on ${name} finds nothing`, () => examine(socket, skip), recoveryMs);
+    const expected = (): string => `skein doctor on ${name} finds nothing${lastErrors(lab)}`;
+    await eventually(expected, () => examine(socket, skip), recoveryMs);
     return;
   }
   const managers = lab
     .hosts()
     .filter(({ name }) => existsSync(join(lab.host(name).paths.data, 'swarm/manager/store.db')));
   assert.deepEqual(managers, [], 'no manager answers; if the test intends that, call skipFinalChecks()');
+}
+
+/** The logs go with the lab, and often name the cause of a finding. */
+function lastErrors(lab: Lab): string {
+  const lastError = ({ name }: { name: string }): string => {
+    const { log } = lab.host(name).paths;
+    const lines = existsSync(log) ? readFileSync(log, 'utf8').split('\n') : [];
+    const line = lines.findLast((each) => each.includes('"level":50,'));
+    return line === undefined ? '' : ` (last error of ${name}: ${line})`;
+  };
+  return lab.hosts().map(lastError).join('');
 }
 
 async function examine(socket: string, skip: readonly CheckName[]): Promise<true> {
