@@ -6,14 +6,14 @@ export function closest(word: string, candidates: Iterable<string>): string | un
   let best: string | undefined;
   let fewest = Math.floor(word.length * toleratedShare) + 1;
   for (const candidate of candidates) {
-    const errors = distance(word.toLowerCase().replaceAll('_', '-'), candidate);
+    const errors = editDistance(word.toLowerCase().replaceAll('_', '-'), candidate);
     if (errors < fewest) [best, fewest] = [candidate, errors];
   }
   return best;
 }
 
 /** Levenshtein's edit distance, one row of the table at a time. */
-function distance(left: string, right: string): number {
+export function editDistance(left: string, right: string): number {
   let row = Array.from({ length: right.length + 1 }, (_, index) => index);
   for (const [position, letter] of [...left].entries()) {
     const next = [position + 1];

@@ -11,3 +11,13 @@ export class CommandError extends Error {
     this.exitCode = exitCode;
   }
 }
+
+/** Runs `work`, and puts `prefix` before its errors. */
+export function prefixErrors<Result>(prefix: string, work: () => Result): Result {
+  try {
+    return work();
+  } catch (error) {
+    if (!(error instanceof CommandError)) throw error;
+    throw new CommandError(prefix + error.message, 1, { cause: error });
+  }
+}

@@ -4,7 +4,7 @@
  */
 
 export { type Clock, delay, longestTimeoutMs, systemClock, type Timer, unlessAborted, withTimeout } from './clock.ts';
-export { closest, didYouMean } from './closest.ts';
+export { closest, didYouMean, editDistance } from './closest.ts';
 export { descriptorLimit } from './descriptor-limit.ts';
 export { type Device, type DeviceRequest, isCdiName, parseDevice, requestedCdiNames } from './devices.ts';
 export { humanDuration, parseDuration } from './duration.ts';

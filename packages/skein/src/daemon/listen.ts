@@ -1,7 +1,7 @@
 /** Reads `hosts` and the TLS keys: where the API listens, and for whom. */
 import { readFileSync } from 'node:fs';
 import type { TcpListener } from '../api/index.ts';
-import { errorText, SkeinError } from '../base/index.ts';
+import { errorText, invalid } from '../base/index.ts';
 import type { Settings } from './configuration/index.ts';
 
 /** Where the API listens. */
@@ -13,8 +13,6 @@ export interface ListenAddresses {
 export const defaultSocketPath = '/run/skein.sock';
 /** Docker's ports without and with TLS. */
 const defaultPorts = { plain: 2375, tls: 2376 } as const;
-
-const invalid = (message: string): SkeinError => new SkeinError('InvalidArgument', message);
 
 /**
  * Anyone who can reach the API has root access to this host. So sockets beyond loopback accept only clients with a
@@ -68,7 +66,7 @@ function tlsOf(settings: Settings): TcpListener['tls'] {
     try {
       return readFileSync(path, 'utf8');
     } catch (cause) {
-      throw new SkeinError('InvalidArgument', `${key}: ${errorText(cause)}`, { cause });
+      throw invalid(`${key}: ${errorText(cause)}`, cause);
     }
   };
   return { cert: read('tlscert'), key: read('tlskey'), ...(settings.tlsverify && { ca: read('tlscacert') }) };

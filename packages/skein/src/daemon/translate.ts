@@ -1,7 +1,7 @@
 /** Translates the settings of daemon.json for the components. */
 import { accessSync, constants, readFileSync } from 'node:fs';
 import type { EngineSettings } from '../api/index.ts';
-import { errorText, SkeinError } from '../base/index.ts';
+import { errorText, invalid } from '../base/index.ts';
 import { type ContainerDefaults, checkLogConfig, type RegistrySettings } from '../runtime/container/index.ts';
 import { parseGenericResource } from '../tasks/executor/index.ts';
 import type { Settings } from './configuration/index.ts';
@@ -23,11 +23,11 @@ export function checkSettings(settings: Settings): void {
     try {
       accessSync(path, constants.X_OK);
     } catch (cause) {
-      throw new SkeinError('InvalidArgument', `runtimes: ${name}: ${errorText(cause)}`, { cause });
+      throw invalid(`runtimes: ${name}: ${errorText(cause)}`, cause);
     }
   }
   if (runtime !== 'runc' && !(runtime in runtimes))
-    throw new SkeinError('InvalidArgument', `default-runtime: specified default runtime '${runtime}' does not exist`);
+    throw invalid(`default-runtime: specified default runtime '${runtime}' does not exist`);
 }
 
 export function containerDefaults(settings: Settings): ContainerDefaults {
@@ -59,7 +59,7 @@ function seccompOption(profile: string): string[] {
   try {
     return [`seccomp=${JSON.stringify(JSON.parse(readFileSync(profile, 'utf8')))}`];
   } catch (cause) {
-    throw new SkeinError('InvalidArgument', `seccomp-profile: ${profile}: ${errorText(cause)}`, { cause });
+    throw invalid(`seccomp-profile: ${profile}: ${errorText(cause)}`, cause);
   }
 }
 
@@ -103,7 +103,7 @@ export function labelsOf({ labels }: Settings): Record<string, string> {
     const value = label.slice(name.length + 1);
     const other = found[name];
     if (other !== undefined && other !== value)
-      throw new SkeinError('InvalidArgument', `conflict labels for ${name}=${other} and ${name}=${value}`);
+      throw invalid(`conflict labels for ${name}=${other} and ${name}=${value}`);
     found[name] = value;
   }
   return found;

@@ -3,6 +3,7 @@ import { get } from 'node:http';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { SkeinError } from '../base/errors.ts';
+import { ignoring, invalid } from '../base/index.ts';
 import { hasEnded } from '../base/processes.ts';
 import { plainAddress } from '../net/links/index.ts';
 import { Host } from './host.ts';
@@ -25,7 +26,7 @@ const maximumNodes = 250;
 export function numberOfNodes(given: string | number): number {
   const nodes = Number(given);
   if (Number.isInteger(nodes) && nodes >= 1 && nodes <= maximumNodes) return nodes;
-  throw new SkeinError('InvalidArgument', `invalid number of nodes "${given}": use 1 to ${maximumNodes}`);
+  throw invalid(`invalid number of nodes "${given}": use 1 to ${maximumNodes}`);
 }
 
 export interface LabOptions {
@@ -56,10 +57,7 @@ export class Lab {
 
   constructor(options: LabOptions) {
     if (!/^[a-z0-9][a-z0-9-]{0,30}$/.test(options.name)) {
-      throw new SkeinError(
-        'InvalidArgument',
-        `invalid lab name "${options.name}": use lower-case letters, digits and hyphens`,
-      );
+      throw invalid(`invalid lab name "${options.name}": use lower-case letters, digits and hyphens`);
     }
     this.#options = options;
     this.paths = labPaths(options.name);
@@ -83,16 +81,12 @@ export class Lab {
     const nodes = numberOfNodes(options.nodes);
     const { underlay = 'ipv4', profile = 'flat', managers = 0 } = options;
     if (!Number.isInteger(managers) || managers < 0 || managers > nodes)
-      throw new SkeinError('InvalidArgument', `invalid number of managers "${managers}": use 1 to ${nodes}`);
+      throw invalid(`invalid number of managers "${managers}": use 1 to ${nodes}`);
     if (!underlayKinds.includes(underlay))
-      throw new SkeinError('InvalidArgument', `invalid underlay "${underlay}": use ${underlayKinds.join(', ')}`);
-    if (!profileNames.includes(profile))
-      throw new SkeinError('InvalidArgument', `invalid profile "${profile}": use ${profileNames.join(', ')}`);
+      throw invalid(`invalid underlay "${underlay}": use ${underlayKinds.join(', ')}`);
+    if (!profileNames.includes(profile)) throw invalid(`invalid profile "${profile}": use ${profileNames.join(', ')}`);
     if (profile !== 'flat' && underlay !== 'ipv4')
-      throw new SkeinError(
-        'InvalidArgument',
-        `the profile "${profile}" has IPv4 only: leave out --underlay ${underlay}`,
-      );
+      throw invalid(`the profile "${profile}" has IPv4 only: leave out --underlay ${underlay}`);
     if (process.getuid?.() !== 0)
       throw new SkeinError('PermissionDenied', 'a lab creates namespaces and mounts: run it as root');
     if (this.exists())
@@ -304,12 +298,8 @@ export class Lab {
   }
 
   #removeEmptyCgroupRoot(): void {
-    try {
-      removeEmptyCgroup(join(this.paths.cgroup, '..'));
-    } catch (error) {
-      // Another lab is still using it.
-      if (!['EBUSY', 'ENOTEMPTY'].includes((error as NodeJS.ErrnoException).code ?? '')) throw error;
-    }
+    // Another lab may still use it.
+    ignoring(['EBUSY', 'ENOTEMPTY'], () => removeEmptyCgroup(join(this.paths.cgroup, '..')));
   }
 }
 

@@ -1,8 +1,9 @@
 /** Finds and ends the processes of a lab, which an environment variable marks. */
 
-import { readdirSync, readFileSync, rmdirSync, writeFileSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync, rmdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { ignoring } from '../base/index.ts';
 import { allProcesses, livenessOf, parentOf, processFile, signalProcess } from '../base/processes.ts';
 
 /** Environment variable with the name of the lab that a process belongs to. */
@@ -96,31 +97,13 @@ export function removeEmptyCgroup(cgroup: string): void {
   }
 }
 
-function removeDirectory(directory: string): void {
-  try {
-    rmdirSync(directory);
-  } catch (error) {
-    if ((error as NodeJS.ErrnoException).code !== 'ENOENT') throw error;
-  }
-}
+const removeDirectory = (directory: string): void => ignoring(['ENOENT'], () => rmdirSync(directory));
 
 function subdirectories(directory: string): string[] {
-  try {
-    return readdirSync(directory, { withFileTypes: true })
-      .filter((entry) => entry.isDirectory())
-      .map((entry) => join(directory, entry.name));
-  } catch (error) {
-    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return [];
-    throw error;
-  }
+  const entries = ignoring(['ENOENT'], () => readdirSync(directory, { withFileTypes: true })) ?? [];
+  return entries.filter((entry) => entry.isDirectory()).map((entry) => join(directory, entry.name));
 }
 
 function tree(directory: string): string[] {
-  try {
-    readdirSync(directory);
-  } catch (error) {
-    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return [];
-    throw error;
-  }
-  return [...subdirectories(directory).flatMap(tree), directory];
+  return existsSync(directory) ? [...subdirectories(directory).flatMap(tree), directory] : [];
 }

@@ -1,7 +1,8 @@
 /** The VPN of a lab: one process that passes IP packets between a TUN device on each host. Nothing is encrypted. */
 import { read, writeSync } from 'node:fs';
 import { promisify } from 'node:util';
-import { formatAddress, hasCode, NetworkNamespace, openTun } from '@skein/netlink';
+import { formatAddress, NetworkNamespace, openTun } from '@skein/netlink';
+import { ignoring } from '../base/index.ts';
 
 export const tunnelLink = 'tun0';
 /** RFC 791. */
@@ -34,10 +35,6 @@ export async function runVpn(members: readonly string[]): Promise<void> {
 }
 
 function deliver(device: number, packet: Uint8Array): void {
-  try {
-    writeSync(device, packet);
-  } catch (error) {
-    // The link is down, so the packet is lost.
-    if (!hasCode(error, 'EIO')) throw error;
-  }
+  // If the link is down, the packet is lost.
+  ignoring(['EIO'], () => writeSync(device, packet));
 }

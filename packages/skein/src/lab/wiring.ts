@@ -1,5 +1,6 @@
 /** Connects the hosts of a lab: a bridge in the host `underlay`, a veth pair to each host, addresses and routes. */
-import { hasCode, NetworkNamespace, Nftables, Prefix, RouteSocket, writeSysctl } from '@skein/netlink';
+import { NetworkNamespace, Nftables, Prefix, RouteSocket, writeSysctl } from '@skein/netlink';
+import { ignoring } from '../base/index.ts';
 import { plainAddress } from '../net/links/index.ts';
 import type { Host } from './host.ts';
 import type { HostPlan, Profile } from './profiles.ts';
@@ -88,12 +89,8 @@ function refuseEach(namespace: NetworkNamespace): void {
   const settings = { icmp_ratelimit: 0, icmp_msgs_per_sec: 1_000_000, icmp_msgs_burst: 10_000 };
   const entries = Object.entries(settings).map(([name, value]) => [`net.ipv4.${name}`, value] as const);
   for (const [name, value] of [...entries, ['net.ipv6.icmp.ratelimit', 0] as const]) {
-    try {
-      writeSysctl(namespace, name, value);
-    } catch (error) {
-      // Older kernels have this limit only for the whole machine, and IPv6 may be disabled.
-      if (!hasCode(error, 'ENOENT')) throw error;
-    }
+    // Older kernels have this limit only for the whole machine, and IPv6 may be disabled.
+    ignoring(['ENOENT'], () => writeSysctl(namespace, name, value));
   }
 }
 

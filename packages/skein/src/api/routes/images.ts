@@ -1,6 +1,6 @@
 /** /images and /distribution. */
 import type * as api from '../../base/engine-api/index.ts';
-import { errorText, SkeinError } from '../../base/index.ts';
+import { errorText, ifCode, SkeinError } from '../../base/index.ts';
 import { bestPlatform, decodeRegistryAuth } from '../../runtime/container/index.ts';
 import type { CommitOptions, ImageSummary, RegistryAuth } from '../../runtime/container/types.ts';
 import { containerCreateBody } from '../convert/container-body.ts';
@@ -227,7 +227,8 @@ async function pruneImages({ runtime, imagePins, events }: Engine, call: Call): 
   const listed = await images.list(all ? {} : { dangling: ['true'] }, { all: false, digests: false });
   const kept = new Set<string>();
   for (const name of imagePins.wanted()) {
-    const facts = await images.exchange.describe(name).catch(unlessInvalid);
+    // No image has an invalid name.
+    const facts = await images.exchange.describe(name).catch(ifCode('InvalidArgument'));
     if (facts?.isLocal) kept.add(facts.id);
   }
   const deleted: Awaited<ReturnType<typeof images.remove>> = [];
@@ -250,12 +251,6 @@ async function pruneImages({ runtime, imagePins, events }: Engine, call: Call): 
   publishPrune(events, 'image', space);
   if (failures.length > 0) throw new SkeinError('Unknown', `could not remove image ${failures.join('; ')}`);
   return json({ ImagesDeleted: deleted.length > 0 ? deleted : null, SpaceReclaimed: space });
-}
-
-/** No image has an invalid name. */
-function unlessInvalid(error: unknown): undefined {
-  if (error instanceof SkeinError && error.code === 'InvalidArgument') return undefined;
-  throw error;
 }
 
 /** Without a tag or digest, Docker pulls all tags (`docker pull --all-tags`). */

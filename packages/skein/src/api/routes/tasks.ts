@@ -6,6 +6,7 @@ import type { Filters } from '../../runtime/container/types.ts';
 import { isOutdated } from '../../swarm/manager/tasks.ts';
 import type { Control } from '../../swarm/manager/types.ts';
 import type { ReadTransaction } from '../../swarm/store/types.ts';
+import { taskNameOf } from '../../swarm/template/index.ts';
 import { task, taskStates } from '../convert/task.ts';
 import { unclassified } from '../errors.ts';
 import { booleanFilter, matches, matchesLabels, parseFilters } from '../filters.ts';
@@ -47,7 +48,7 @@ function taskMatches(transaction: ReadTransaction, each: Task, filters: Filters)
     // Attachments and plugins are listed only on request.
     (filters.runtime === undefined ? kind === 'container' : matches(filters, 'runtime', (value) => kind === value)) &&
     matches(filters, 'id', (value) => each.id.startsWith(value)) &&
-    matches(filters, 'name', (value) => taskName(each).startsWith(value)) &&
+    matches(filters, 'name', (value) => taskNameOf(each).startsWith(value)) &&
     matches(filters, 'service', (value) => each.serviceId === value) &&
     matches(filters, 'node', (value) => each.nodeId === value) &&
     matches(filters, 'desired-state', (value) => taskStates[value] === each.desiredState) &&
@@ -55,12 +56,6 @@ function taskMatches(transaction: ReadTransaction, each: Task, filters: Filters)
     matchesLabels(filters, each.serviceAnnotations?.labels ?? {}) &&
     (upToDate !== true || (isUpToDate(transaction, each) && !isOnDownNode(transaction, each)))
   );
-}
-
-/** `service.slot.id`, or `service.node.id` for a global service. */
-function taskName({ annotations, serviceAnnotations, slot, nodeId, id }: Task): string {
-  if (annotations?.name) return annotations.name;
-  return `${serviceAnnotations?.name ?? ''}.${slot > 0n ? slot : nodeId}.${id}`;
 }
 
 /** Clients wait until all up-to-date tasks run. They would wait for a task on a node that is down. */

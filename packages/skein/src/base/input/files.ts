@@ -20,18 +20,19 @@ export function textOf(name: string, bytes: Buffer, warn: Warn): string {
   }
 }
 
-/** @throws CommandError */
-export function readTextFile(path: string, warn: Warn): string {
-  let bytes: Buffer;
+/** @throws CommandError in docker's words. */
+export function readBytes(path: string): Buffer {
   try {
-    bytes = readFileSync(path);
+    return readFileSync(path);
   } catch (error) {
     const { errno, code, message } = error as NodeJS.ErrnoException;
     const reason = code === 'EISDIR' ? 'is a directory' : errno === undefined ? message : getSystemErrorMessage(errno);
     throw new CommandError(`open ${path}: ${reason}`, 1, { cause: error });
   }
-  return textOf(path, bytes, warn);
 }
+
+/** @throws CommandError */
+export const readTextFile = (path: string, warn: Warn): string => textOf(path, readBytes(path), warn);
 
 /** @returns the entries of an environment file, without comments: `NAME=value` or just a name. */
 export function readEnvironmentFile(path: string, warn: Warn): string[] {

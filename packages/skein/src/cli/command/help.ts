@@ -1,3 +1,4 @@
+import { wrap } from '../output/text.ts';
 import type { Command } from './command.ts';
 import type { FlagSpec } from './flags.ts';
 
@@ -65,14 +66,4 @@ export function flagLines(flags: readonly FlagSpec[]): string {
 function initialText(flag: FlagSpec): string {
   if (!flag.initial || (flag.initial === '0' && flag.kind.startsWith('uint'))) return '';
   return flag.kind === 'string' ? ` (default ${JSON.stringify(flag.initial)})` : ` (default ${flag.initial})`;
-}
-
-function wrap(text: string, width: number): string[] {
-  const lines: string[] = [''];
-  for (const word of text.split(' ')) {
-    const line = lines.at(-1) ?? '';
-    if (line && line.length + 1 + word.length > width) lines.push(word);
-    else lines[lines.length - 1] = line ? `${line} ${word}` : word;
-  }
-  return lines;
 }

@@ -1,7 +1,7 @@
 /** `doctor`: checks all hosts, and prints what is wrong, who notices it, why, and what to do. */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { CommandError } from '../../base/command-error.ts';
-import { errorText, SkeinError } from '../../base/errors.ts';
+import { errorText, invalid, SkeinError } from '../../base/errors.ts';
 import { jsonText } from '../../base/json-text.ts';
 import type { Value } from '../../base/template/index.ts';
 import {
@@ -20,6 +20,7 @@ import { SilentExit } from '../command/errors.ts';
 import type { Flags } from '../command/flags.ts';
 import { printTemplate, readTemplate } from '../output/index.ts';
 import { printableData } from '../output/terminal.ts';
+import { wrap } from '../output/text.ts';
 
 /** 0 = healthy, 1 = findings. */
 const cannotCheckExitCode = 2;
@@ -80,12 +81,12 @@ function diagnoseFile(flags: Flags): DoctorReport {
   try {
     ({ snapshots } = JSON.parse(readFileSync(file, 'utf8')) as { snapshots?: readonly Snapshot[] });
   } catch (error) {
-    throw new SkeinError('InvalidArgument', `cannot read ${file}: ${errorText(error)}`, { cause: error });
+    throw invalid(`cannot read ${file}: ${errorText(error)}`, error);
   }
   if (!Array.isArray(snapshots) || snapshots.length === 0)
-    throw new SkeinError('InvalidArgument', `${file} has no facts: create it with "skein doctor --save ${file}"`);
+    throw invalid(`${file} has no facts: create it with "skein doctor --save ${file}"`);
   if (snapshots.some(({ version }) => version > factsVersion))
-    throw new SkeinError('InvalidArgument', `${file} comes from a newer version of Skein: use that version to read it`);
+    throw invalid(`${file} comes from a newer version of Skein: use that version to read it`);
   return reportOn(snapshots, selectChecks(names(flags, 'only'), names(flags, 'skip')));
 }
 
@@ -133,15 +134,4 @@ function findingLines({ check, severity, subject, affects, cause, remedy }: Find
     // Not wrapped, because it may be a command to copy.
     `${label('fix')}${remedy}`,
   ];
-}
-
-/** Breaks text into lines at spaces. */
-function wrap(text: string, width: number): string[] {
-  const lines: string[] = [];
-  for (const word of text.split(' ')) {
-    const last = lines.at(-1);
-    if (last === undefined || last.length + 1 + word.length > width) lines.push(word);
-    else lines[lines.length - 1] = `${last} ${word}`;
-  }
-  return lines;
 }

@@ -1,7 +1,7 @@
 import type { SwarmNode, TlsInfo } from '../../base/engine-api/index.ts';
 import { bytesSize, goTime } from '../output/index.ts';
+import { title } from '../output/text.ts';
 
-const title = (text: string) => text.charAt(0).toUpperCase() + text.slice(1);
 const nanosPerCpu = 1e9;
 
 /** `node inspect --pretty`. */

@@ -5,6 +5,7 @@ import { keyValues } from '../../base/input/words.ts';
 import { type Context, command } from '../command/command.ts';
 import { inspectAll, type Listing, printList } from '../output/index.ts';
 import { printableData } from '../output/terminal.ts';
+import { title } from '../output/text.ts';
 import { forEachName } from './each.ts';
 import { filterFlag, formatFlag, inspectFlag } from './flags.ts';
 import { prettyNode } from './node-pretty.ts';
@@ -15,9 +16,6 @@ interface Row {
   readonly self: string;
   readonly trustRoot: string;
 }
-
-/** Go's strings.Title for one word. */
-const title = (text: string) => text.charAt(0).toUpperCase() + text.slice(1);
 
 function managerStatus({ node }: Row): string {
   return node.ManagerStatus?.Leader ? 'Leader' : title(node.ManagerStatus?.Reachability ?? '');

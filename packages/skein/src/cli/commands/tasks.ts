@@ -4,6 +4,7 @@ import { naturalOrder } from '../../base/natural-order.ts';
 import type { Context } from '../command/command.ts';
 import type { Flags } from '../command/flags.ts';
 import { ago, ellipsis, type Listing, printList, shortId } from '../output/index.ts';
+import { title } from '../output/text.ts';
 import { portText } from './ports.ts';
 
 /** Flags of all commands that list tasks. */
@@ -25,7 +26,6 @@ interface Row {
   readonly full: boolean;
 }
 
-const title = (text: string) => text.charAt(0).toUpperCase() + text.slice(1);
 const taskId = ({ task, full }: Row) => (full ? (task.ID ?? '') : shortId(task.ID ?? ''));
 
 function currentState({ task }: Row): string {

@@ -7,6 +7,7 @@ import type { Cause, TracedTask, TraceReport, TraceRequest } from '../../observe
 import { command } from '../command/command.ts';
 import { SilentExit } from '../command/errors.ts';
 import { printableData } from '../output/terminal.ts';
+import { wrap } from '../output/text.ts';
 
 /** As `skein doctor`: 1 = something fails, 2 = the trace could not run. */
 const failedExitCode = 1;
@@ -138,15 +139,4 @@ function hopLines({ hops }: Cause): string[] {
     const details = [...more, ...(hop.details ?? []).flatMap((line) => wrap(line, width - column))];
     return [`${start.padEnd(width - state.length)}${state}`, ...details.map((line) => `${' '.repeat(column)}${line}`)];
   });
-}
-
-/** Splits a text at spaces. A longer word gets a line of its own. */
-function wrap(text: string, room: number): string[] {
-  const lines: string[] = [];
-  for (const word of text.split(' ')) {
-    const last = lines.at(-1);
-    if (last !== undefined && last.length + 1 + word.length <= room) lines[lines.length - 1] = `${last} ${word}`;
-    else lines.push(word);
-  }
-  return lines;
 }

@@ -1,4 +1,4 @@
-import { CommandError } from '../../base/command-error.ts';
+import { CommandError, prefixErrors } from '../../base/command-error.ts';
 import type { Stack } from '../read/load.ts';
 import { serviceSpec } from './service.ts';
 
@@ -15,11 +15,4 @@ export function checkServices(stack: Stack): void {
 }
 
 /** Runs `work`, and puts the name of a service before its errors. */
-export function inService<Result>(name: string, work: () => Result): Result {
-  try {
-    return work();
-  } catch (error) {
-    if (!(error instanceof CommandError)) throw error;
-    throw new CommandError(`service ${name}: ${error.message}`, 1, { cause: error });
-  }
-}
+export const inService = <Result>(name: string, work: () => Result): Result => prefixErrors(`service ${name}: `, work);

@@ -1,8 +1,8 @@
 /** Converts a stack's networks, secrets and configs to requests of the API. */
 
-import { readFileSync } from 'node:fs';
 import { CommandError } from '../../base/command-error.ts';
 import type { DataSpec, IpamConfig, NetworkCreate } from '../../base/engine-api/index.ts';
+import { readBytes } from '../../base/input/files.ts';
 import type { ComposeFile, ComposeFileObject, ComposeNetwork } from '../read/schema.ts';
 import { present, scoped, stackLabels } from './scope.ts';
 
@@ -66,14 +66,5 @@ function dataOf(key: string, { file, content, environment }: ComposeFileObject):
   if (content !== undefined) return Buffer.from(content).toString('base64');
   if (environment !== undefined) throw new CommandError(`${key}: set the variable ${environment}, which has its value`);
   if (file === undefined) throw new CommandError(`${key}: specify file, content, environment or external`);
-  return readData(file);
-}
-
-function readData(path: string): string {
-  try {
-    return readFileSync(path).toString('base64');
-  } catch (error) {
-    const reason = (error as NodeJS.ErrnoException).code === 'EISDIR' ? 'is a directory' : 'no such file or directory';
-    throw new CommandError(`open ${path}: ${reason}`, 1, { cause: error });
-  }
+  return readBytes(file).toString('base64');
 }

@@ -3,6 +3,7 @@ import type { Stats } from 'node:fs';
 import { lstat, readdir, readFile } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import type { Readable } from 'node:stream';
+import { ifCode } from '../../base/errors.ts';
 import { IgnoreRules } from '../../base/ignore-rules.ts';
 import { addFile, headerOf, packWith } from '../../base/tar.ts';
 
@@ -59,11 +60,4 @@ async function listEntries(root: string, prefix: string, rules: IgnoreRules, inh
   return lists.flat();
 }
 
-async function readIfPresent(path: string): Promise<string | undefined> {
-  try {
-    return await readFile(path, 'utf8');
-  } catch (error) {
-    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return undefined;
-    throw error;
-  }
-}
+const readIfPresent = (path: string): Promise<string | undefined> => readFile(path, 'utf8').catch(ifCode('ENOENT'));

@@ -1,6 +1,6 @@
 /** Replaces variables in a Compose file: `$VAR`, `${VAR}`, `${VAR:-default}`, `${VAR?error}`, `$$`. */
 
-import { CommandError } from '../../base/command-error.ts';
+import { CommandError, prefixErrors } from '../../base/command-error.ts';
 import { syntaxError } from '../../base/input/words.ts';
 import type { Json, JsonObject } from '../../base/json.ts';
 import { unsetVariable } from './dotenv.ts';
@@ -109,11 +109,5 @@ function mapped(value: Json, path: readonly string[], replace: (text: string, pa
   return typeof value === 'string' && value.includes('$') ? replace(value, path) : value;
 }
 
-function atPath(path: readonly string[], step: string, work: () => Json): Json {
-  try {
-    return work();
-  } catch (error) {
-    if (!(error instanceof CommandError)) throw error;
-    throw new CommandError(`error while interpolating ${path.join('.')}: ${step}${error.message}`, 1, { cause: error });
-  }
-}
+const atPath = (path: readonly string[], step: string, work: () => Json): Json =>
+  prefixErrors(`error while interpolating ${path.join('.')}: ${step}`, work);

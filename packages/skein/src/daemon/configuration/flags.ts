@@ -1,5 +1,5 @@
 /** The flags of `skein daemon`, from the list of keys. */
-import { SkeinError } from '../../base/index.ts';
+import { invalid } from '../../base/index.ts';
 import { checked } from './checked.ts';
 import { type Key, keys } from './keys.ts';
 
@@ -34,7 +34,7 @@ export function flagValues(flags: GivenFlags): Map<string, unknown> {
     if (!flags.changed(flag)) continue;
     const value = checked(key.schema, rawValue(key, flags, flag, kind), (problem) => {
       const given = kind === 'list' ? flags.list(flag).join(', ') : flags.text(flag);
-      return new SkeinError('InvalidArgument', `invalid argument "${given}" for --${flag}: ${problem}`);
+      return invalid(`invalid argument "${given}" for --${flag}: ${problem}`);
     });
     values.set(name, value);
   }

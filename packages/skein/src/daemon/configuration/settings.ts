@@ -1,6 +1,6 @@
 /** Combines configuration file, flags and defaults. */
 import { readFileSync } from 'node:fs';
-import { decodeText, didYouMean, errorText, SkeinError } from '../../base/index.ts';
+import { decodeText, didYouMean, errorText, invalid, type SkeinError } from '../../base/index.ts';
 import { checked } from './checked.ts';
 import { dockerKeys } from './docker-keys.ts';
 import { flagValues, type GivenFlags } from './flags.ts';
@@ -103,5 +103,5 @@ const isObject = (value: unknown): value is Record<string, unknown> =>
 export const show = (value: unknown): string => (JSON.stringify(value) ?? '').replace(/(:\/\/)[^/@\s"]*@/g, '$1xxxxx@');
 
 function fileError(path: string, problem: string, cause?: unknown): SkeinError {
-  return new SkeinError('InvalidArgument', `unable to configure the daemon with file ${path}: ${problem}`, { cause });
+  return invalid(`unable to configure the daemon with file ${path}: ${problem}`, cause);
 }

@@ -2,7 +2,7 @@
 import { writeSync } from 'node:fs';
 import { createServer, Socket } from 'node:net';
 import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
-import { createLogger, errorText, type Logger, SerialQueue } from '../../base/index.ts';
+import { createLogger, errorText, ignoring, type Logger, SerialQueue } from '../../base/index.ts';
 import { layoutOf } from '../../base/state/layout.ts';
 import { lockHolder } from '../../base/state/lock.ts';
 import { KeeperDns } from '../../net/discovery/keeper-dns.ts';
@@ -28,12 +28,8 @@ export async function runKeeper([dataRoot = '', execRoot = '']: readonly string[
 
 /** Tells the daemon that the keeper is ready. A failed `parent.write` would discard the daemon's unread request. */
 function answer(parent: Socket): void {
-  try {
-    if (!parent.destroyed) writeSync(descriptors.parent, '\n');
-  } catch (error) {
-    // The daemon has crashed, or could not wait any longer.
-    if ((error as NodeJS.ErrnoException).code !== 'EPIPE') throw error;
-  }
+  // The daemon may have crashed, or could not wait any longer.
+  if (!parent.destroyed) ignoring(['EPIPE'], () => writeSync(descriptors.parent, '\n'));
 }
 
 class KeeperRun {

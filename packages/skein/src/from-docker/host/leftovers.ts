@@ -1,6 +1,7 @@
 /** Removes what a stopped engine leaves in the kernel, and what would be in the other engine's way. */
 import { join } from 'node:path';
-import { hasCode, Nftables, RouteSocket, Xfrm } from '@skein/netlink';
+import { Nftables, RouteSocket, Xfrm } from '@skein/netlink';
+import { ignoring } from '../../base/index.ts';
 import { defaultBridgeName, isOurAlias } from '../../net/links/index.ts';
 import { requestId } from '../../net/overlay/encryption/associations.ts';
 import { isMountedOnItself, mountsBelow, unmount } from '../../runtime/container/index.ts';
@@ -52,14 +53,8 @@ function removeBridges(names: readonly string[]): void {
 
 /** Both engines mark their IPsec state with the same number. */
 function removeAssociations(): void {
-  let opened: Xfrm;
-  try {
-    opened = Xfrm.open();
-  } catch (error) {
-    if (hasCode(error, 'EPROTONOSUPPORT')) return;
-    throw error;
-  }
-  using xfrm = opened;
+  using xfrm = ignoring(['EPROTONOSUPPORT'], () => Xfrm.open());
+  if (xfrm === undefined) return;
   for (const { spi, ...policy } of xfrm.listPolicies())
     if (policy.requestId === requestId && spi !== undefined) xfrm.deletePolicy({ ...policy, spi, requestId });
   for (const state of xfrm.listStates()) if (state.requestId === requestId) xfrm.deleteState(state);

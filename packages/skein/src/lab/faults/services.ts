@@ -5,6 +5,7 @@ import { type BpfMap, cgroupPrograms } from '@skein/netlink';
 import type { Service } from '../../base/engine-api/index.ts';
 import { SkeinError } from '../../base/errors.ts';
 import { newHexId, newObjectId } from '../../base/identifiers.ts';
+import { invalid } from '../../base/index.ts';
 import { addressValue, taskKey } from '../../net/balancer/connect-time/records.ts';
 import { encodeRecord, endpointTable, recordOf } from '../../net/discovery/records.ts';
 import type { Host } from '../host.ts';
@@ -36,7 +37,7 @@ async function serviceOf(way: Way): Promise<Service> {
   const name = way.to.name.replace(/\.[^.]+$/, '');
   const services = await askHost(await managerOf(way), '/services');
   const found = services.find(({ Spec }) => Spec?.Name === name);
-  if (found === undefined) throw new SkeinError('InvalidArgument', `${way.to.name} is not a task of a service`);
+  if (found === undefined) throw invalid(`${way.to.name} is not a task of a service`);
   return found;
 }
 

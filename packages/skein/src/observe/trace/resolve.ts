@@ -1,5 +1,6 @@
 /** Finds the tasks behind a name, as the source sees them, and compares them with what the manager knows. Pure. */
 import { isIP } from 'node:net';
+import { editDistance } from '../../base/index.ts';
 import { type Destination, shortName } from './directory.ts';
 import type { NameAnswer } from './lookup.ts';
 import type { Cause, Family, KnownName } from './types.ts';
@@ -172,18 +173,4 @@ export function similarNames(wanted: string, names: readonly string[]): string[]
     .toSorted((left, right) => left.distance - right.distance)
     .slice(0, maximumSuggestions)
     .map(({ name }) => name);
-}
-
-/** Levenshtein distance. */
-function editDistance(left: string, right: string): number {
-  let row = Array.from({ length: right.length + 1 }, (_, index) => index);
-  for (const [at, letter] of [...left].entries()) {
-    const next = [at + 1];
-    for (const [column, other] of [...right].entries()) {
-      const change = (row[column] ?? 0) + (letter === other ? 0 : 1);
-      next.push(Math.min(change, (row[column + 1] ?? 0) + 1, (next[column] ?? 0) + 1));
-    }
-    row = next;
-  }
-  return row.at(-1) ?? 0;
 }

@@ -4,6 +4,7 @@ import {
   type EventBus,
   errorText,
   generateName,
+  ifCode,
   invalid,
   type Logger,
   newHexId,
@@ -203,12 +204,12 @@ class Containers implements StandaloneContainers {
     const { runtime } = this.#options;
     this.#kept.add(id);
     try {
-      await this.#end(record, () => runtime.stop(id, options)).catch(unlessCode('NotModified'));
+      await this.#end(record, () => runtime.stop(id, options)).catch(ifCode('NotModified'));
       await this.#register.settled(id);
     } finally {
       this.#kept.delete(id);
     }
-    await this.start(id).catch(unlessCode('NotModified'));
+    await this.start(id).catch(ifCode('NotModified'));
     runtime.publish(id, 'restart');
   }
 
@@ -356,7 +357,7 @@ class Containers implements StandaloneContainers {
     }
     if (!container?.given.hostConfig.AutoRemove || this.#kept.has(id)) return;
     // A client may have removed it as well.
-    await runtime.remove(id, { force: true, volumes: true }).catch(unlessCode('NotFound'));
+    await runtime.remove(id, { force: true, volumes: true }).catch(ifCode('NotFound'));
     this.#forget(record);
   }
 
@@ -388,10 +389,4 @@ class Containers implements StandaloneContainers {
     this.#register.delete(record);
     this.#restarter.cancel(record.containerId);
   }
-}
-
-function unlessCode(code: SkeinError['code']): (error: unknown) => void {
-  return (error) => {
-    if (!(error instanceof SkeinError && error.code === code)) throw error;
-  };
 }

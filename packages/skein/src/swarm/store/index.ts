@@ -10,5 +10,5 @@ export { NotLeader } from './errors.ts';
 export type { StoredChange } from './file.ts';
 export type { Commit, Journal, NoteChange, ReplicaChanges, ReplicaStore } from './journal.ts';
 export { openStore, type StoreOptions } from './store.ts';
-export { schemaOf, tableNames, taskName } from './tables.ts';
+export { schemaOf, tableNames } from './tables.ts';
 export type { Note, ReadTransaction, Store, StoreEvent, TableName, Tables, WriteTransaction } from './types.ts';

@@ -14,6 +14,7 @@ import {
   TaskSchema,
 } from '../../base/swarmkit/gen/objects_pb.js';
 import { TaskState } from '../../base/swarmkit/gen/types_pb.js';
+import { taskNameOf } from '../template/index.ts';
 import type { AttachedTable, ReadTransaction, TableName, Tables } from './types.ts';
 
 /** The message type of each table. The keys are the tables' names on disk. */
@@ -37,16 +38,9 @@ export function schemaOf(table: TableName): DescMessage {
   return schemas[table];
 }
 
-/** @returns a task's name: its own, or `<service>.<slot>.<task ID>`. A global service has the node's ID as the slot. */
-export function taskName(task: Task): string {
-  if (task.annotations?.name) return task.annotations.name;
-  const place = task.slot > 0n ? String(task.slot) : task.nodeId;
-  return `${task.serviceAnnotations?.name ?? ''}.${place}.${task.id}`;
-}
-
 /** @returns the name by which an object is found. */
 export function objectName<T extends TableName>(table: T, object: Tables[T]): string {
-  if (table === 'task') return taskName(object as Task);
+  if (table === 'task') return taskNameOf(object as Task);
   return (object as Tables[Exclude<TableName, 'task'>]).spec?.annotations?.name ?? '';
 }
 
@@ -132,7 +126,7 @@ export class MemoryTables implements ReadTransaction {
     cluster: new Table((object) => objectName('cluster', object)),
     node: new Table((object) => objectName('node', object), this.#byNetwork.node),
     service: new Table((object) => objectName('service', object), this.#byNetwork.service),
-    task: new Table(taskName, this.#byNode, this.#byService, this.#byProgress, this.#byNetwork.task),
+    task: new Table(taskNameOf, this.#byNode, this.#byService, this.#byProgress, this.#byNetwork.task),
     network: new Table((object) => objectName('network', object)),
     secret: new Table((object) => objectName('secret', object)),
     config: new Table((object) => objectName('config', object)),

@@ -6,6 +6,7 @@ import { CommandError } from '../../../base/command-error.ts';
 import { parseAnswer } from '../../../base/engine-api/common.ts';
 import type { PathStat } from '../../../base/engine-api/index.ts';
 import { EngineError } from '../../../base/engine-client/errors.ts';
+import { ifCode } from '../../../base/errors.ts';
 import { type Context, command } from '../../command/command.ts';
 import { humanSize } from '../../output/index.ts';
 import { packLocal, unpackLocal } from './copy-archive.ts';
@@ -122,13 +123,9 @@ const summary = (bytes: number, to: string): string => `Successfully copied ${hu
 
 async function localEnd(path: string, followsLink = true): Promise<End> {
   const bare = path.replace(/\/\.?$/, '') || '/';
-  try {
-    const found = await (followsLink ? stat(bare) : lstat(bare));
-    return { path, kind: found.isDirectory() ? 'directory' : 'other' };
-  } catch (error) {
-    if ((error as NodeJS.ErrnoException).code !== 'ENOENT') throw error;
-    return { path, kind: 'none' };
-  }
+  const found = await (followsLink ? stat(bare) : lstat(bare)).catch(ifCode('ENOENT'));
+  if (found === undefined) return { path, kind: 'none' };
+  return { path, kind: found.isDirectory() ? 'directory' : 'other' };
 }
 
 const kindOf = (found: PathStat): End['kind'] => (((found.mode ?? 0) & goDirectory) !== 0 ? 'directory' : 'other');

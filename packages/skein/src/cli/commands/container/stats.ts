@@ -1,8 +1,10 @@
 import { createInterface } from 'node:readline';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { CommandError } from '../../../base/command-error.ts';
 import { parseAnswer } from '../../../base/engine-api/common.ts';
 import type { ContainerStats } from '../../../base/engine-api/index.ts';
 import { EngineError } from '../../../base/engine-client/errors.ts';
+import { ifCode } from '../../../base/errors.ts';
 import { type Context, command } from '../../command/command.ts';
 import { bytesSize, humanSize, type Listing, printList, renderList, shortId } from '../../output/index.ts';
 import { valueFilter, verbatim } from '../../output/terminal.ts';
@@ -119,7 +121,7 @@ class Board implements AsyncDisposable {
     const { out, signal } = this.#context;
     for (let tick = 0; !signal.aborted; tick++) {
       if (tick === 0 || (!this.#isNamed && tick % (lookMs / drawMs) === 0)) this.#follow(await listed());
-      await pause(drawMs, signal);
+      await sleep(drawMs, undefined, { signal }).catch(ifCode('ABORT_ERR'));
       if (this.#failure !== undefined) throw this.#failure;
       const rows = [...this.#rows.values()].map(({ row }) => row);
       const lines = render(rows).replaceAll('\n', `${terminal.clearLine}\n`);
@@ -160,16 +162,4 @@ class Board implements AsyncDisposable {
     if (error instanceof CommandError && !this.#isNamed) return;
     this.#failure ??= error instanceof Error ? error : new Error(String(error));
   }
-}
-
-function pause(milliseconds: number, signal: AbortSignal): Promise<void> {
-  return new Promise((resolve) => {
-    const end = (): void => {
-      clearTimeout(timer);
-      signal.removeEventListener('abort', end);
-      resolve();
-    };
-    const timer = setTimeout(end, milliseconds);
-    signal.addEventListener('abort', end, { once: true });
-  });
 }

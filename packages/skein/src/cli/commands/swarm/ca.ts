@@ -1,8 +1,8 @@
 import { createHash } from 'node:crypto';
-import { readFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { CommandError } from '../../../base/command-error.ts';
 import type { CaConfig, SwarmNode, TlsInfo } from '../../../base/engine-api/index.ts';
+import { readBytes } from '../../../base/input/files.ts';
 import { type Context, command } from '../../command/command.ts';
 import type { Flags } from '../../command/flags.ts';
 import { program } from '../../program.ts';
@@ -52,14 +52,7 @@ async function rotate(context: Context, flags: Flags): Promise<void> {
   });
 }
 
-function readPem(path: string): string | undefined {
-  if (path === '') return undefined;
-  try {
-    return readFileSync(path, 'utf8');
-  } catch (error) {
-    throw new CommandError(`open ${path}: no such file or directory`, 1, { cause: error });
-  }
-}
+const readPem = (path: string): string | undefined => (path === '' ? undefined : readBytes(path).toString());
 
 /** Shows how many nodes have new certificates. Ctrl-C ends the command, but not the rotation. */
 async function waitForRotation(context: Context, quiet: boolean): Promise<void> {

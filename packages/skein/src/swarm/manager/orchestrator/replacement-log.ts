@@ -1,6 +1,7 @@
 import type { Node, Task } from '../../../base/swarmkit/gen/objects_pb.js';
 import { NodeStatus_State } from '../../../base/swarmkit/gen/types_pb.js';
-import { type StoreEvent, taskName } from '../../store/index.ts';
+import type { StoreEvent } from '../../store/index.ts';
+import { taskNameOf } from '../../template/index.ts';
 import type { LoopContext, LoopTask } from '../loop.ts';
 import { isAlive, isUsable, isWanted } from '../tasks.ts';
 
@@ -26,7 +27,7 @@ export class ReplacementLog implements LoopTask {
 
   #log(task: Task): void {
     const node = this.#context.store.view((tx) => tx.get('node', task.nodeId));
-    const fields = { task: taskName(task), node: node?.description?.hostname ?? task.nodeId };
+    const fields = { task: taskNameOf(task), node: node?.description?.hostname ?? task.nodeId };
     if (isUsable(node)) return;
     this.#context.logger.warn({ ...fields, reason: reasonOf(node) }, 'a task was replaced because of its node');
   }

@@ -13,7 +13,7 @@ import { unmetNeed } from '../needs.ts';
 import { createdMs, isAlive, isOutdated, isWanted, newTask, setDesiredState, stateOf } from '../tasks.ts';
 import { isCutOff } from './restart.ts';
 import { isOccupied } from './scale.ts';
-import { type Slot, slotsOf, wantedTasks } from './slots.ts';
+import { type Slot, slotsOf, versionOf, wantedTasks } from './slots.ts';
 import { actOnFailure, setUpdateStatus } from './update-status.ts';
 
 /** Defaults of Service.Update and Service.Rollback (swarmkit api/defaults). */
@@ -73,7 +73,7 @@ export class Rollouts {
     const outdated = slots.filter((slot) => needsWork(tx, service, slot));
     const inProgress = state === State.UPDATING || state === State.ROLLBACK_STARTED;
     let progress = this.#progress.get(service.id);
-    if (progress && progress.specVersion !== specVersion(service)) progress = undefined;
+    if (progress && progress.specVersion !== versionOf(service)) progress = undefined;
     if (!progress) {
       this.#progress.delete(service.id);
       if (outdated.length === 0 && !inProgress) return undefined;
@@ -166,10 +166,6 @@ function isBarred(tx: WriteTransaction, taskId: string): boolean {
   return task !== undefined && node !== undefined && unmetNeed(tx, task, node) !== undefined;
 }
 
-function specVersion(service: Service): bigint {
-  return service.specVersion?.index ?? 0n;
-}
-
 function configOf(service: Service): UpdateConfig {
   const isRollback = service.updateStatus?.state === State.ROLLBACK_STARTED;
   return (isRollback ? service.spec?.rollback : service.spec?.update) ?? defaultConfig;
@@ -190,7 +186,7 @@ function stillOutdated(tx: WriteTransaction, service: Service, { key }: Slot): b
 /** Starts tracking an update. If it began before a restart, tasks created since its start are monitored again. */
 function recover(service: Service, slots: readonly Slot[], outdated: number, now: number): Progress {
   const progress: Progress = {
-    specVersion: specVersion(service),
+    specVersion: versionOf(service),
     total: outdated,
     busy: new Map(),
     seenUp: new Map(),

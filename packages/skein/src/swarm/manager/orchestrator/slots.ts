@@ -76,7 +76,7 @@ export function canReplace(service: Service, task: Task, other: Task): boolean {
 }
 
 /** @returns the version of a service's spec, or of the one that a task was created for. */
-function versionOf({ specVersion }: Service | Task): bigint {
+export function versionOf({ specVersion }: Service | Task): bigint {
   return specVersion?.index ?? 0n;
 }
 
