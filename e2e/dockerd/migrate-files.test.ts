@@ -16,6 +16,10 @@ import { dockerdSocket, startDockerd } from '../support/dockerd.ts';
 import { assertHealthy } from '../support/health.ts';
 
 const password = 'correct horse battery staple';
+/** The step of `skein migrate` that follows dockerd's end. dockerd may leave a device that keeps the VNI of ingress. */
+const removeLeftovers = `
+import { removeDockerLeftovers } from '${import.meta.resolve('../../packages/skein/src/from-docker/host/leftovers.ts')}';
+await removeDockerLeftovers('/run/docker', ['docker0', 'docker_gwbridge']);`;
 
 function assertHides(directory: string, ...texts: string[]): void {
   for (const name of readdirSync(directory, { recursive: true, encoding: 'utf8' })) {
@@ -84,7 +88,7 @@ for (const version of isLong ? (['20.10', '26.1'] as const) : (['20.10'] as cons
     const keyLine = state.identity.key.split('\n')[1] ?? '';
     assertHides(skeinSwarm, password, keyLine);
 
-    for (const link of ['docker0', 'docker_gwbridge']) cluster.run('node1', `ip link del ${link}`);
+    cluster.must('node1', [process.execPath, '--conditions=source', '--input-type=module', '-e', removeLeftovers]);
     await cluster.lab.startDaemon('node1');
     engine = ['docker'];
     await unlock();
