@@ -400,6 +400,7 @@ const faults: readonly (readonly [file: string, message: string])[] = [
   ],
   [web('configs: [c]', 'configs: { c: { external: true } }'), 'service web: config not found: c'],
   [web('', 'configs: { c: { file: /nope } }'), 'open /nope: no such file or directory'],
+  [web('', 'configs: { c: { file: /dev/null/c } }'), 'open /dev/null/c: not a directory'],
   [
     web('hostname: "$"'),
     'invalid interpolation format for services.web.hostname: "$"; you may need to escape any $ with another $',
