@@ -11,7 +11,7 @@ services:
     image: web:1
     ports: ["127.0.0.1:8101:80"]
     networks: [front]
-    volumes: ["../application/nginx.conf:/etc/nginx/nginx.conf:ro"]
+    volumes: ["../../faults/application/nginx.conf:/etc/nginx/nginx.conf:ro"]
     depends_on: { api: { condition: service_healthy } }
   api:
     <<: *service
