@@ -160,18 +160,19 @@ test('a node that does not read its answer is disconnected', async (t) => {
   const nodes = new Nodes(t);
   const credentials = await testCredentials(authority, managerRole, newObjectId());
   const queries = await nodes.start('127.0.0.36', credentials);
-  const length = 4_000_000;
-  queries.answer('long', async () => 'x'.repeat(length));
+  queries.answer('long', async () => 'x'.repeat(4_000_000));
   t.mock.timers.enable({ apis: ['setTimeout'] });
   const { certificate: cert, key } = credentials;
   const socket = connectTls({ host: '127.0.0.36', port: nodes.port, rejectUnauthorized: false, cert, key });
   socket.on('error', () => {}).write('{"name":"long","request":null}\n');
   await once(socket, 'readable');
   t.mock.timers.tick(60_000);
-  let size = 0;
-  socket.on('data', (chunk: Buffer) => {
-    size += chunk.length;
+  // The kernel may have taken the whole answer, so its length tells nothing. A closed connection refuses further bytes.
+  const writing = setInterval(() => socket.write('\n'), 10);
+  t.after(() => {
+    clearInterval(writing);
+    socket.destroy();
   });
-  await once(socket, 'close');
-  assert.ok(size < length, `${size} bytes`);
+  const [error] = await once(socket, 'error', { signal: soon() });
+  assert.match(error.code, /^(EPIPE|ECONNRESET)$/);
 });
