@@ -1,12 +1,10 @@
 /** The kernel's files are imitated here. e2e/vm/apparmor.ts tests a real kernel. */
 import assert from 'node:assert/strict';
-import { spawnSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { AppArmor } from './apparmor.ts';
-import { profileText } from './apparmor-profile.ts';
 
 const list = 'sys/kernel/security/apparmor/profiles';
 
@@ -24,14 +22,6 @@ function host(context: TestContext, enabled: 'Y' | 'N') {
   const loads = (): number => readFileSync(join(root, list), 'utf8').split('skein-default').length - 1;
   return { appArmor: new AppArmor(root), write, installParser, loads };
 }
-
-test('the real parser accepts the default profile', () => {
-  for (const hasAbi of [true, false]) {
-    const options = { input: profileText(hasAbi), encoding: 'utf8' } as const;
-    const { status, stderr } = spawnSync('/sbin/apparmor_parser', ['--skip-kernel-load', '--skip-cache'], options);
-    assert.equal(status, 0, stderr);
-  }
-});
 
 test('the default profile is loaded once, and again after somebody removed it', async (context) => {
   const { appArmor, write, installParser, loads } = host(context, 'Y');
