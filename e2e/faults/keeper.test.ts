@@ -84,10 +84,13 @@ test('the daemon is away', async (t) => {
     const former = keeperPid();
     await lab.stopDaemon('node1', signal);
     await meanwhile?.();
-    const waiting = ping();
+    // After a minute, the keeper lets no client wait.
+    const hasGivenUp = isLong && signal === 'SIGKILL';
+    if (hasGivenUp) assert.equal(await ping(), 503);
+    const waiting = hasGivenUp ? undefined : ping();
     assert.deepEqual(names(), known);
     await lab.startDaemon('node1');
-    assert.equal(await waiting, 200);
+    assert.equal(await (waiting ?? ping()), 200);
     assert.equal(statSync(paths.socket).ino, statSync(bound).ino);
     await until('the former keeper has ended', () => hasEnded(former));
   };
