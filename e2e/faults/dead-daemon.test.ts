@@ -12,9 +12,9 @@ import { watchPing } from './keeper/observers.ts';
 const longOutageMs = 600_000;
 /** Answers with the name of its node. */
 const server = 'mkdir /w; echo $NODE >/w/index.html; exec busybox httpd -f -p 80 -h /w';
-/** Asks its arguments in turn, and prints a line for each answer. */
+/** Asks its arguments in turn, and prints one line for each answer, also for an error of several lines. */
 const client = `while sleep 0.2; do
-  for to; do echo "$to $(timeout 20 wget -qO- http://$to/ 2>&1 || echo failed)"; done
+  for to; do echo $to $(timeout 20 wget -qO- http://$to/ 2>&1 || echo failed); done
 done`;
 
 test("a dead daemon's containers stay within reach", async (t) => {
