@@ -37,7 +37,7 @@ export async function assertHealthy(lab: Lab, skip: readonly CheckName[]): Promi
   assert.deepEqual(managers, [], 'no manager answers; if the test intends that, call skipFinalChecks()');
 }
 
-/** The logs go with the lab, and often name the cause of a finding. */
+/** The logs often name the cause of a finding, but they are removed with the lab. */
 function lastErrors(lab: Lab): string {
   const lastError = ({ name }: { name: string }): string => {
     const { log } = lab.host(name).paths;

@@ -85,7 +85,7 @@ export const broadcast = part(
     await context.test('keepalived moves addresses of both families between hosts', async () => {
       const keepalived = 'keepalived --dont-fork --log-console --no-syslog --vrrp --use-file /run/config';
       const holders = async (): Promise<string> => {
-        // nc would wait for ever if the address moves in the middle of its connection.
+        // The timeout ends nc, which hangs if the address moves during its connection.
         const ask = (address: string) =>
           cluster.runAsync('node1', [...client.inside, 'timeout', '5', 'busybox', 'nc', '-w', '1', address, '80']);
         return (await Promise.all(Object.values(floating).map(ask))).map(({ stdout }) => stdout.trim()).join();
