@@ -19,8 +19,8 @@ const longestReason = 600;
 /** @returns the error in one line. Often only the end of a run's output is kept. */
 function reasonOf(error: unknown): string {
   let cause = error instanceof Error && error.cause !== undefined ? error.cause : error;
-  // A lab's last check often fails because the test did.
-  while (cause instanceof SuppressedError) cause = cause.suppressed;
+  // A lab's last check often fails because the test did. The error loses its class between the processes.
+  while (cause instanceof Error && 'suppressed' in cause) cause = cause.suppressed;
   const text = (cause instanceof Error ? cause.message : String(cause)).replaceAll(/\s+/g, ' ').trim();
   return text && `\n  ${text.slice(0, longestReason)}`;
 }

@@ -30,6 +30,14 @@ function runTest(body: string) {
   return { lines: stdout.trim().split('\n'), status, runs: readFileSync(join(directory.path, 'runs'), 'utf8').length };
 }
 
+test('the summary names the first error, not that of the cleanup', () => {
+  const result = runTest(`test('a lab', () => {
+    using lab = { [Symbol.dispose]() { throw new Error('the cleanup'); } };
+    throw new Error('the first error');
+  });`);
+  assert.deepEqual(result.lines.slice(0, 2), ['FAILED a.test.mjs: a lab', '  the first error']);
+});
+
 test('a failed test runs once, and fails the run', () => {
   assert.deepEqual(runTest("test('good', () => {}); test('bad', () => { throw new Error('a reason'); });"), {
     lines: ['FAILED a.test.mjs: bad', '  a reason', '', '1 passed, 1 failed, 0 skipped'],
