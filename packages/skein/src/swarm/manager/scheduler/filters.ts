@@ -21,7 +21,7 @@ import type { ReadTransaction } from '../../store/index.ts';
 import { type AddressBook, attachedNetworks, knowsSubnet, overlayNetworks } from '../allocator/index.ts';
 import { isRestarting } from '../dispatcher/index.ts';
 import { meetsNeed, needs } from '../needs.ts';
-import { satisfiesPlacement } from '../tasks.ts';
+import { isAttachment, satisfiesPlacement } from '../tasks.ts';
 import { genericAmounts, hostPortsOf, type NodeLoad } from './node-load.ts';
 
 /** The data that filters can use besides the node. */
@@ -39,11 +39,12 @@ export interface Filter {
 
 const nodes = (count: number) => (count === 1 ? '1 node' : `${count} nodes`);
 
+/** Availability is about the tasks of services. A node's own containers attach to networks regardless. */
 export const availableFilter: Filter = {
-  passes: (_task, { node }) =>
+  passes: (task, { node }) =>
     node.status?.state === NodeStatus_State.READY &&
     !isRestarting(node) &&
-    (node.spec?.availability ?? 0) === NodeSpec_Availability.ACTIVE,
+    (isAttachment(task) || (node.spec?.availability ?? 0) === NodeSpec_Availability.ACTIVE),
   explain: (count) => `${nodes(count)} not available for new tasks`,
 };
 
@@ -55,7 +56,7 @@ export const addressFilter: Filter = {
 
 /** Not in swarmkit. */
 export const fitFilter: Filter = {
-  passes: (_task, { node }) => node.status?.unfit === undefined,
+  passes: (task, { node }) => isAttachment(task) || node.status?.unfit === undefined,
   explain: (count, { description, status }) =>
     count === 1
       ? `${description?.hostname} cannot start tasks: ${status?.unfit?.subject}`

@@ -224,3 +224,14 @@ test('a node that cannot start tasks keeps its own, and gets new ones when it ha
   setUnfit();
   assert.deepEqual(perNode(cluster, pinned), { n2: 1 });
 });
+
+test('a container attaches on a paused or drained node, and keeps its attachment', async () => {
+  await using cluster = new TestCluster();
+  const network = cluster.createNetwork('shared');
+  for (const availability of [NodeSpec_Availability.PAUSE, NodeSpec_Availability.DRAIN]) {
+    cluster.changeNode('n1', ({ spec }) => Object.assign(spec ?? {}, { availability }));
+    cluster.attach(`c${availability}`, 'n1', network);
+    cluster.run(1_000);
+  }
+  assert.equal(cluster.running().length, 2);
+});
