@@ -9,7 +9,8 @@ const rowsIn = {
   '': [
     ['from-docker'],
     ['cli', 'daemon'],
-    ['api', 'lab', 'compose'],
+    ['compose', 'lab'],
+    ['api'],
     ['tasks', 'observe'],
     ['runtime', 'swarm'],
     ['net'],

@@ -10,6 +10,7 @@
  */
 
 export { checkServices } from './convert/check.ts';
+export { checkAsManager } from './convert/manager-checks.ts';
 export { deployStack } from './deploy/deploy.ts';
 export { loadStack } from './read/load.ts';
 export { stackDocument, yamlText } from './read/print.ts';

@@ -268,6 +268,8 @@ export class FakeRuntime implements ContainerRuntime {
   memoryKillTimes = () => [];
   evidence = async () => ({ output: '' });
   async setNetwork(): Promise<void> {}
+  hasFinished = (): boolean => false;
+
   restartsOf = () => ({ policy: undefined, count: 0 });
   async startFailed(): Promise<void> {}
   beforeExit(): void {}

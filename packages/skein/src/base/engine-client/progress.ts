@@ -1,4 +1,5 @@
 /** Tells from its tasks how far a service has come. */
+import { mayFinish } from '../compose-labels.ts';
 import type { Service, SwarmNode, Task } from '../engine-api/index.ts';
 
 /** The states of a running task in order (swarmkit TaskState). A task in any other state has ended. */
@@ -64,8 +65,10 @@ export function readProgress(
   const chosen = newestBy(tasks, nodes, (task) =>
     replicas === undefined ? (task.NodeID ?? '') : String(task.Slot ?? 0),
   );
+  // A task that has done its work has no successor, which would be the chosen one.
+  const ended = mayFinish(service.Spec?.Labels) ? 'complete' : undefined;
   const running = [...chosen.values()].filter(
-    (task) => !isTerminal(desired(task)) && stateOf(task) === 'running',
+    (task) => stateOf(task) === (isTerminal(desired(task)) ? ended : 'running'),
   ).length;
   if (replicas === undefined) {
     const wanted = tasks.length === 0 ? undefined : chosen.size;

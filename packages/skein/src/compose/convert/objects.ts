@@ -4,7 +4,7 @@ import { CommandError } from '../../base/command-error.ts';
 import type { DataSpec, IpamConfig, NetworkCreate } from '../../base/engine-api/index.ts';
 import { readBytes } from '../../base/input/files.ts';
 import type { ComposeFile, ComposeFileObject, ComposeNetwork } from '../read/schema.ts';
-import { present, scoped, stackLabels } from './scope.ts';
+import { present, scoped, stackLabels, swarmName } from './scope.ts';
 
 /** Networks that exist on every node. They are never created and do not support aliases. */
 const predefinedNetworks = new Set(['bridge', 'host', 'none', 'default']);
@@ -28,7 +28,9 @@ export function usedNetworks({ services }: ComposeFile): string[] {
 
 /** @returns the swarm-wide name of a stack's network. */
 export function networkName(stack: string, key: string, network: ComposeNetwork | undefined): string {
-  return network?.name ?? scoped(stack, key);
+  return network?.external?.external
+    ? (network.name ?? scoped(stack, key))
+    : swarmName(network?.name ?? scoped(stack, key));
 }
 
 /** @returns the body of POST /networks/create. */

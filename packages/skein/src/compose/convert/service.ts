@@ -18,7 +18,7 @@ import { memoryMounts, mountOf } from './mounts.ts';
 import { defaultNetwork, isUserDefined, networkName } from './objects.ts';
 import { addressLabels, portsOf } from './ports.ts';
 import { deviceLabels, securityOptions } from './privileges.ts';
-import { present, scoped, stackLabels } from './scope.ts';
+import { present, serviceName, stackLabels } from './scope.ts';
 
 /** Label with the image as named in the file, before its digest is resolved (docker/cli: LabelImage). */
 export const imageLabel = 'com.docker.stack.image';
@@ -32,7 +32,7 @@ export function serviceSpec(stack: string, name: string, file: ComposeFile, refe
   const deploy = service.deploy ?? {};
   const { placement = {} } = deploy;
   return present({
-    Name: scoped(stack, name),
+    Name: serviceName(stack, name),
     Labels: { ...stackLabels(stack, deploy.labels), ...addressLabels(service), [imageLabel]: service.image ?? '' },
     TaskTemplate: present({
       ContainerSpec: containerSpec(stack, service, file, references),

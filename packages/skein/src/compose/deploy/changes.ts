@@ -1,8 +1,9 @@
 /** Compares service specs as the manager does: a default equals its absence, and some lists have no order. */
+import { deploymentLabel, mayFinishLabel } from '../../base/compose-labels.ts';
 import type { Mount, SecretReference, Service, ServiceSpec, Ulimit } from '../../base/engine-api/index.ts';
 
-/** Label with the number of the deployment that last wrote the service. */
-export const deploymentLabel = 'skein.stack.deployment';
+/** A deployment sets these on the services that it writes for other reasons. */
+const ownLabels = new Set([deploymentLabel, mayFinishLabel].map((label) => `Labels[${label}]`));
 
 export interface Change {
   /** Such as `TaskTemplate.ContainerSpec.Env[PORT]`. */
@@ -55,7 +56,7 @@ type Spec = ServiceSpec | null | undefined;
 export function changesOf(before: Spec, after: Spec, networkNames: ReadonlyMap<string, string>): Change[] {
   const [old, wanted] = [valuesOf(before, networkNames), valuesOf(after, networkNames)];
   return [...new Set([...old.keys(), ...wanted.keys()])]
-    .filter((path) => old.get(path) !== wanted.get(path) && path !== `Labels[${deploymentLabel}]`)
+    .filter((path) => old.get(path) !== wanted.get(path) && !ownLabels.has(path))
     .map((path) => ({ path, before: old.get(path), after: wanted.get(path) }));
 }
 

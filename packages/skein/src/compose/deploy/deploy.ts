@@ -2,7 +2,8 @@
 
 import { CommandError } from '../../base/command-error.ts';
 import { checkServices } from '../convert/check.ts';
-import { scoped } from '../convert/scope.ts';
+import { checkAsManager, type Deployed } from '../convert/manager-checks.ts';
+import { serviceName } from '../convert/scope.ts';
 import type { Stack } from '../read/load.ts';
 import { labelled, nameOf } from '../stack-objects.ts';
 import { BuiltImages } from './build.ts';
@@ -31,6 +32,7 @@ export async function deployStack(target: Target, written: Stack, options: Deplo
   await requirePortScopes(target.client, written);
   // An invalid service or a failed build leaves the stack as it is.
   checkServices(written);
+  if (options.compose || target.isDryRun) checkAsManager(written, await deployedOf(target));
   const stack = options.compose ? await withLastingData(target, written) : written;
   const built = await BuiltImages.build(target, stack, options.credentials);
   await deployNetworks(target, stack);
@@ -51,8 +53,18 @@ export async function deployStack(target: Target, written: Stack, options: Deplo
   await configs.removeUnused();
 }
 
+async function deployedOf({ client, stack }: Target): Promise<Deployed> {
+  const names = async (path: '/networks' | '/secrets' | '/configs') => new Set((await client.list(path)).map(nameOf));
+  return {
+    services: await labelled(client, '/services', stack),
+    networks: await names('/networks'),
+    secrets: await names('/secrets'),
+    configs: await names('/configs'),
+  };
+}
+
 async function prune(target: Target, { name, services, inactive }: Stack): Promise<void> {
-  const kept = new Set([...Object.keys(services), ...inactive].map((key) => scoped(name, key)));
+  const kept = new Set([...Object.keys(services), ...inactive].map((key) => serviceName(name, key)));
   for (const service of await labelled(target.client, '/services', name))
     if (!kept.has(nameOf(service))) await remove(target, 'service', nameOf(service), service.ID ?? '');
 }

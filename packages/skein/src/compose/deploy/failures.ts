@@ -2,6 +2,7 @@
 
 import { text as readText } from 'node:stream/consumers';
 import { CommandError } from '../../base/command-error.ts';
+import { mayFinish } from '../../base/compose-labels.ts';
 import type { Service, Task } from '../../base/engine-api/index.ts';
 import { demultiplex } from '../../base/engine-client/demultiplex.ts';
 import { NameResolver } from '../../base/engine-client/names.ts';
@@ -32,7 +33,7 @@ export const hasFailed = (task: Task): boolean => ['failed', 'rejected'].include
 const slotOf = (service: Service, task: Task): string =>
   modeOf(service.Spec).startsWith('Global') ? (task.NodeID ?? '') : String(task.Slot ?? 0);
 
-/** @returns whether the manager restarts a task that exits with code 0. */
+/** @returns whether the restart policy replaces a task that exits with code 0. */
 export const runsForever = (service: Service): boolean =>
   !isJob(service.Spec) && (service.Spec?.TaskTemplate?.RestartPolicy?.Condition ?? 'any') === 'any';
 
@@ -49,6 +50,12 @@ export function isFinal(service: Service, task: Task, tasks: readonly Task[]): b
   return !presentTasks(service, tasks).some(
     (other) => slotOf(service, other) === slotOf(service, task) && goesOn(other),
   );
+}
+
+/** @returns whether a task has exited with code 0, and runs again. Earlier releases let no task finish. */
+function isRepeated(service: Service, task: Task, tasks: readonly Task[]): boolean {
+  if (stateOf(task) !== 'complete' || !runsForever(service)) return false;
+  return !mayFinish(service.Spec?.Labels) || (task.DesiredState === 'shutdown' && !isFinal(service, task, tasks));
 }
 
 export class Failures {
@@ -107,9 +114,7 @@ export class Failures {
   async check(service: Service, tasks: readonly Task[]): Promise<string | undefined> {
     // A deployment does not run a scheduled job.
     if (service.ScheduleStatus) return undefined;
-    const failed = presentTasks(service, tasks).filter(
-      (task) => hasFailed(task) || (stateOf(task) === 'complete' && runsForever(service)),
-    );
+    const failed = presentTasks(service, tasks).filter((task) => hasFailed(task) || isRepeated(service, task, tasks));
     let problem: string | undefined;
     for (const task of failed.filter(({ ID }) => !this.#known.has(ID))) {
       this.#known.add(task.ID);
@@ -138,6 +143,8 @@ export class Failures {
     const node = await this.#names.node(task.NodeID ?? '');
     const lines = [`Task ${await this.#names.task(task)} failed on ${node}: ${errorOf(task)}`];
     if (stateOf(task) !== 'rejected') lines.push(...(await this.#logOf(task)));
+    if (stateOf(task) === 'complete')
+      lines.push('If it should run only once, set deploy.restart_policy.condition to on-failure.');
     this.#target.reporter.warn(lines.map((line) => printable(line, '\t')).join('\n'));
   }
 

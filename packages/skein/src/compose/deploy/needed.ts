@@ -1,11 +1,12 @@
 /** A Compose project's deployment only writes the services that need it. Those get its number, for a rollback. */
 
+import { deploymentLabel, mayFinish, mayFinishLabel } from '../../base/compose-labels.ts';
 import type { Service, Task } from '../../base/engine-api/index.ts';
 import { stateOf } from '../../base/engine-client/progress.ts';
 import { hasSchedule } from '../../base/engine-client/schedule.ts';
 import type { Stack } from '../read/load.ts';
 import { labelled } from '../stack-objects.ts';
-import { deploymentLabel, deploymentOf, isJob, isPaused, latestDeployment, modeOf, restartsTasks } from './changes.ts';
+import { deploymentOf, isJob, isPaused, latestDeployment, modeOf, restartsTasks } from './changes.ts';
 import { hasFailed, isFinal, presentTasks, runsForever } from './failures.ts';
 import { forceUpdate, type PlannedService } from './services.ts';
 import type { Target } from './target.ts';
@@ -21,6 +22,7 @@ export async function keepUnchanged({ client }: Target, stack: Stack, plan: read
   for (const service of plan) {
     const { key, spec, existing, changes } = service;
     spec.Labels = { ...spec.Labels, [deploymentLabel]: String(latestDeployment(services) + 1) };
+    if (mayRunOnce(service)) spec.Labels[mayFinishLabel] = 'true';
     if (existing === undefined) continue;
     const own = tasks.filter(({ ServiceID }) => ServiceID === existing.ID);
     if (isJob(spec) && !isJob(existing.Spec)) service.action = 'replace';
@@ -32,6 +34,14 @@ export async function keepUnchanged({ client }: Target, stack: Stack, plan: read
     } else if (hasStopped(existing, own)) forceUpdate(service);
     else if (!isPaused(existing) && Object.keys(service.headers).length === 0) service.action = 'keep';
   }
+}
+
+/** A service that an earlier release deployed without `restart` may rely on its restarts, and keeps them. */
+function mayRunOnce({ spec, existing }: PlannedService): boolean {
+  if (isJob(spec)) return false;
+  const policy = spec.TaskTemplate?.RestartPolicy;
+  if (policy) return (policy.Condition || 'any') !== 'any';
+  return !existing || Boolean(existing.Spec?.TaskTemplate?.RestartPolicy) || mayFinish(existing.Spec?.Labels);
 }
 
 /** A job that still runs, or will try again, is not disturbed. */

@@ -2,6 +2,7 @@
 
 import { setTimeout as sleep } from 'node:timers/promises';
 import { CommandError } from '../../base/command-error.ts';
+import { mayFinish } from '../../base/compose-labels.ts';
 import type { Service, Task } from '../../base/engine-api/index.ts';
 import { activeNodes, readProgress } from '../../base/engine-client/progress.ts';
 import { requireSchedule } from '../../base/engine-client/schedule.ts';
@@ -152,7 +153,8 @@ export class OrderedDeployment {
     };
     const count = (states: readonly string[]): number => tasks.filter(({ state }) => states.includes(state)).length;
     const job = isJob(service.Spec);
-    const good = job ? ['complete'] : runsForever(service) ? ['running'] : ['running', 'complete'];
+    const mayEnd = !runsForever(service) || mayFinish(service.Spec?.Labels);
+    const good = job ? ['complete'] : mayEnd ? ['running', 'complete'] : ['running'];
     // A global service may have no node that fits.
     const total = wanted ?? (lasted('empty', true) >= stableMs ? 0 : Number.POSITIVE_INFINITY);
     const upMs = lasted('up', count(good) >= total);

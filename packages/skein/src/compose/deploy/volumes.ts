@@ -1,7 +1,7 @@
 /** Makes the data of a Compose project last: its services wait for their volumes, and share the node of a common one. */
 import { CommandError } from '../../base/command-error.ts';
 import type { VolumeCheck } from '../../base/engine-api/index.ts';
-import { scoped } from '../convert/scope.ts';
+import { serviceName } from '../convert/scope.ts';
 import { serviceSpec } from '../convert/service.ts';
 import type { Stack } from '../read/load.ts';
 import type { ComposeService } from '../read/schema.ts';
@@ -26,7 +26,7 @@ export async function withLastingData({ client, reporter }: Target, stack: Stack
   if (check.Errors?.length) throw new CommandError([...check.Errors, 'Nothing was changed.'].join('\n'));
   const groups = (check.Groups ?? []) as VolumeCheck['Groups'];
   const services = mapValues(labelled.services, (service, key) => {
-    const group = groups.find(({ Services: names }) => names.includes(scoped(stack.name, key)));
+    const group = groups.find(({ Services: names }) => names.includes(serviceName(stack.name, key)));
     return group ? together(service, group) : service;
   });
   return { ...stack, services };

@@ -118,10 +118,12 @@ function withLifetime(service: ComposeService, isAwaited: boolean): ComposeServi
   const job = (mode || 'replicated').replace(/^(replicated|global)$/, '$1-job');
   const runsOnce = !restart_policy && (service.restart === 'no' || (isAwaited && !service.restart));
   if (!isAwaited && !runsOnce) return service;
+  // A manager refuses a job with settings for rolling updates.
+  const { update_config: _updates, ...ofJob } = service.deploy ?? {};
   return {
     ...service,
     deploy: {
-      ...service.deploy,
+      ...(isAwaited ? ofJob : service.deploy),
       ...(isAwaited && { mode: job }),
       ...(runsOnce && { restart_policy: { condition: 'none' } }),
     },

@@ -26,6 +26,7 @@ export function recordOf(endpoint: PublishedEndpoint, isDisabled: boolean): Endp
     masqueradedSubnets: [...(endpoint.masqueradedSubnets ?? [])],
     endpointIpv6: endpoint.endpointIpv6 ?? '',
     virtualIpv6: endpoint.virtualIpv6 ?? '',
+    earlyNames: endpoint.hasEarlyNames ?? false,
   });
 }
 

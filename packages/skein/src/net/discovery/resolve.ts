@@ -5,6 +5,7 @@ import { resolverAddress } from './files.ts';
 import type { Forwarder, ForwardResult, Transport, Upstream } from './forwarder.ts';
 import { type Query, type Question, recordType, responseCode, responseCodeOf } from './message.ts';
 import type { Names } from './names.ts';
+import { withOwnNames } from './own-names.ts';
 import { isOutsideName, type QueryHistory } from './query-history.ts';
 import { domainPort, type Outcome } from './server.ts';
 import type { QueryResult, Resolver } from './types.ts';
@@ -33,8 +34,8 @@ export function resolveQuery(
   message: Uint8Array,
   transport: Transport,
 ): Outcome | Promise<Outcome> {
-  const { networks = [], links } = asker?.resolver ?? {};
-  const reply = answerQuestion(query.question, names, networks, undefined, links);
+  const { networks = [], links, own } = asker?.resolver ?? {};
+  const reply = answerQuestion(query.question, withOwnNames(names, own), networks, undefined, links);
   if (reply !== undefined) {
     history.count('own');
     return { type: 'reply', reply };

@@ -55,7 +55,12 @@ export class StartingNames {
   seenBy(containerId: string, ready: Names): Names {
     if (this.#records.size === 0) return ready;
     const serviceId = this.#own.get(containerId)?.[0]?.serviceId;
-    const tasks = serviceId === undefined ? this.#public : this.#table(ownNames);
+    // Another service's task is found directly, as a virtual IP leads nowhere yet. For its own, see `own-names.ts`.
+    const ofPeer = (record: EndpointRecord): NamedEndpoint =>
+      record.earlyNames && record.serviceId !== serviceId
+        ? { ...record, virtualIp: '', virtualIpv6: '' }
+        : ownNames(record);
+    const tasks = serviceId === undefined ? this.#public : this.#table(ofPeer);
     const siblings = this.#table((record) => (record.serviceId === serviceId ? siblingNames(record) : undefined));
     return {
       addresses: (name, networks) => {
@@ -80,6 +85,7 @@ export class StartingNames {
     if (record === undefined) {
       this.#records.delete(id);
       this.#public.delete(networkId, id);
+      this.#public.delete(networkId, serviceKey(id));
       return;
     }
     this.#records.set(id, { networkId, record });
@@ -87,6 +93,8 @@ export class StartingNames {
     const ofService = new Set([record.serviceName, ...record.aliases].map((name) => name.toLowerCase()));
     const taskAliases = record.taskAliases.filter((name) => !ofService.has(name.toLowerCase()));
     this.#public.set(networkId, id, { ...ownNames(record), taskAliases });
+    // A proxy may not start unless the name exists. The virtual IP leads to no task before one is healthy.
+    if (record.earlyNames) this.#public.set(networkId, serviceKey(id), serviceNames(record));
   }
 
   /** A failure is only logged: most tasks become healthy without these names. */
@@ -107,6 +115,18 @@ export class StartingNames {
 
 /** @returns the task without the names of its service. */
 const ownNames = (record: EndpointRecord): NamedEndpoint => ({ ...record, serviceId: '', aliases: [] });
+
+const serviceKey = (endpointId: string): string => `${endpointId} service`;
+
+/** @returns the names of the task's service for its virtual IP. A table ignores it if there is none. */
+const serviceNames = (record: EndpointRecord): NamedEndpoint => ({
+  ...record,
+  name: record.serviceName,
+  serviceId: '',
+  endpointIp: record.virtualIp,
+  endpointIpv6: record.virtualIpv6,
+  taskAliases: [],
+});
 
 /** @returns the task with the names under which a service lists its tasks. */
 function siblingNames(record: EndpointRecord): NamedEndpoint {

@@ -11,6 +11,8 @@ export interface Resolver {
   /** nsfs file of its network namespace. */
   readonly networkNamespace: string;
   readonly networks: readonly { readonly id: string; readonly name: string }[];
+  /** If it is a task: its own endpoints. */
+  readonly own?: readonly PublishedEndpoint[];
   /** Names that only this container has for others (`--link`), and the networks on which those are found. */
   readonly links?: {
     readonly targets: ReadonlyMap<string, string>;
@@ -76,6 +78,8 @@ export interface PublishedEndpoint {
   readonly returnsToEntrance?: boolean;
   /** With `returnsToEntrance`: clients in these subnets (CIDR) are masqueraded all the same. */
   readonly masqueradedSubnets?: readonly string[];
+  /** While the task starts, the names of its service exist already. */
+  readonly hasEarlyNames?: boolean | undefined;
   /** The network exists only on this host, such as a bridge. Its names are not gossiped. */
   readonly local?: boolean;
 }

@@ -11,7 +11,7 @@ import type { Labels, RuleSet } from '../../base/policy/index.ts';
 import { coveringSubnets, forgetFlows } from '../balancer/index.ts';
 import type { LoadBalancer, ThisNode } from '../balancer/types.ts';
 import type { ResolvConf } from '../discovery/index.ts';
-import type { Discovery, Resolver } from '../discovery/types.ts';
+import type { Discovery, PublishedEndpoint, Resolver } from '../discovery/types.ts';
 import type { Egress, EgressTask } from '../egress/index.ts';
 import { plainAddress, plainAddresses } from '../links/index.ts';
 import { defaultNetworkName, type NodeNetworks } from '../local/index.ts';
@@ -222,12 +222,12 @@ export class ContainerNetwork implements Disposable {
   /** Lets a task that is not healthy yet be found by its own names. Its service sends it no connections. */
   announce(containerId: string): void {
     const record = this.#records.get(containerId);
-    if (record === undefined) return;
+    if (record !== undefined) this.#options.discovery.announce(containerId, this.#namedEndpoints(record));
+  }
+
+  #namedEndpoints(record: SandboxRecord): PublishedEndpoint[] {
     const endpoints = this.#topology.endpoints(record).filter(({ isIngress }) => !isIngress);
-    this.#options.discovery.announce(
-      containerId,
-      endpoints.map((endpoint) => publishedEndpoint(record.spec, endpoint)),
-    );
+    return endpoints.map((endpoint) => publishedEndpoint(record.spec, endpoint));
   }
 
   /** Announces the container's names and addresses, so that it gets connections. */
@@ -399,7 +399,10 @@ export class ContainerNetwork implements Disposable {
   /** The host forwards queries from its own namespace, where no egress rule sees them. */
   #sealedResolver(record: SandboxRecord): Resolver {
     const { containerId } = record.spec;
-    const resolver = this.#resolver(record, this.#options.overlay.container(containerId));
+    const resolver = {
+      ...this.#resolver(record, this.#options.overlay.container(containerId)),
+      ...(record.spec.service && { own: this.#namedEndpoints(record) }),
+    };
     const isSealed = this.#isSealed(record.spec);
     this.#sealed.set(containerId, isSealed);
     return isSealed ? { ...resolver, internalOnly: true } : resolver;

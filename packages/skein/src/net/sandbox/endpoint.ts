@@ -40,6 +40,7 @@ export function publishedEndpoint(spec: ContainerNetworkSpec, endpoint: Endpoint
     aliases: endpoint.aliases,
     taskAliases: [...new Set([containerId.slice(0, shortIdLength), hostname])],
     local: endpoint.isLocal,
+    ...(service?.hasEarlyNames && { hasEarlyNames: true }),
   };
 }
 

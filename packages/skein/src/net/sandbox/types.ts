@@ -83,6 +83,8 @@ export interface ServiceMembership {
   readonly hidesClients: boolean;
   /** Ports of mode `host` that are not open everywhere. The others are in the container's settings. */
   readonly scopedHostPorts?: readonly ScopedHostPort[] | undefined;
+  /** The service is part of a Compose project, whose programs expect names as early as under Compose. */
+  readonly hasEarlyNames?: boolean | undefined;
   /** Undefined if the service's tasks take turns. */
   readonly balancing?: Omit<TaskBalancing, 'place'> | undefined;
 }

@@ -7,6 +7,7 @@ import {
   TaskState,
   UpdateStatus_UpdateState,
 } from '../../base/swarmkit/gen/types_pb.js';
+import { hasFinished } from '../../swarm/manager/index.ts';
 import type { ReplicaFacts } from '../doctor/facts.ts';
 
 /** Time to pull an image and to pass the first health check, after the start period of that check. */
@@ -103,6 +104,7 @@ function slotOf(service: Service, history: readonly Task[], down: ReadonlySet<st
   const [latest, previous] = history as readonly [Task, ...Task[]];
   const { restart, runtime } = service.spec?.task ?? {};
   const mayComplete =
+    hasFinished(latest) ||
     (restart !== undefined && restart.condition !== RestartPolicy_RestartCondition.ANY) ||
     (restart?.delay?.seconds ?? 0n) >= periodicSeconds;
   const isCrash = (task: Task): boolean => hasFailed(task) || (stateOf(task) === TaskState.COMPLETE && !mayComplete);

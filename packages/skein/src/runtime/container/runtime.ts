@@ -330,6 +330,8 @@ export class Runtime implements ContainerRuntime {
 
   state = (id: string): ContainerState => ({ ...this.#register.get(id).state });
 
+  hasFinished = (id: string): boolean => this.#register.get(id).hasFinished;
+
   restartsOf(id: string): { policy: RestartPolicy | undefined; count: number } {
     const { hostConfig, restartCount } = this.#register.get(id).record;
     return { policy: hostConfig.RestartPolicy, count: restartCount };

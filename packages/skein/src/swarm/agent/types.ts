@@ -39,6 +39,8 @@ export interface ContainerFacts {
   readonly containerId: string;
   readonly pid: number;
   readonly exitCode: number;
+  /** The program has done its work, and its service lets it end. */
+  readonly finished?: boolean;
 }
 
 export interface TaskLogOptions {

@@ -45,6 +45,11 @@ export function isDone(task: Task): boolean {
   return task.jobIteration !== undefined && stateOf(task) === TaskState.COMPLETE;
 }
 
+/** @returns whether the task of a service has done its work. Only its node can tell that from a stop with exit code 0. */
+export function hasFinished(task: Task): boolean {
+  return stateOf(task) === TaskState.COMPLETE && task.status?.container?.finished === true;
+}
+
 /** @returns the desired state of a released task. Job tasks should complete. */
 export function startedState(task: Pick<Task, 'jobIteration'>): TaskState {
   return task.jobIteration === undefined ? TaskState.RUNNING : TaskState.COMPLETE;

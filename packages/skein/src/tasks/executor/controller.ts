@@ -1,6 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { isDeepStrictEqual } from 'node:util';
 import { create } from '@bufbuild/protobuf';
+import { mayFinish } from '../../base/compose-labels.ts';
 import { evidenceText, withEvidence } from '../../base/evidence.ts';
 import {
   errorText,
@@ -150,6 +151,9 @@ export class ContainerController implements TaskController {
         await this.#context.slots.start(this.#task, signal, async () => {
           if (!this.#isConnected) await this.#networkUp(signal);
           await this.#context.network.openPorts(this.containerId);
+          // Its first lookups may come before `start` returns.
+          const [check = 'NONE'] = this.#spec().healthcheck?.test ?? [];
+          if (check !== 'NONE') this.#context.network.announce(this.containerId);
           await this.#context.runtime.start(this.containerId).catch(throwStartFailure);
           this.#started.resolve();
         });
@@ -219,7 +223,9 @@ export class ContainerController implements TaskController {
   async containerFacts(): Promise<ContainerFacts | undefined> {
     if (!this.#exists()) return undefined;
     const state = this.#context.runtime.state(this.containerId);
-    return { containerId: this.containerId, pid: state.Pid, exitCode: state.ExitCode };
+    const finished =
+      mayFinish(this.#task.serviceAnnotations?.labels) && this.#context.runtime.hasFinished(this.containerId);
+    return { containerId: this.containerId, pid: state.Pid, exitCode: state.ExitCode, ...(finished && { finished }) };
   }
 
   portStatus(): Promise<PortStatus | undefined> {

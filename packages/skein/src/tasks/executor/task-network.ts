@@ -1,4 +1,5 @@
 /** Translates a task's networks and ports for `net/sandbox/`. */
+import { deploymentLabel } from '../../base/compose-labels.ts';
 import { RpcError } from '../../base/index.ts';
 import { stackLabel } from '../../base/policy/index.ts';
 import type { Node, Task } from '../../base/swarmkit/gen/objects_pb.js';
@@ -98,6 +99,7 @@ function serviceOf(task: Task, filtersPackets: boolean): ServiceMembership {
     })),
     ...(scopedHostPorts.length > 0 && { scopedHostPorts }),
     ...(balancing && { balancing }),
+    ...(serviceAnnotations?.labels[deploymentLabel] !== undefined && { hasEarlyNames: true }),
     // A container's own routes and firewall, such as a VPN's, expect clients of the mesh in a local subnet.
     hidesClients: source === 'masquerade' || (filtersPackets && source !== 'client'),
   };

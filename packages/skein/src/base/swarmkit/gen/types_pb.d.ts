@@ -687,6 +687,13 @@ export declare type ContainerStatus = Message<"docker.swarmkit.v1.ContainerStatu
    * @generated from field: int32 exit_code = 3;
    */
   exitCode: number;
+
+  /**
+   * Skein's own: the program exited with 0 by itself, and its service has the label skein.stack.may-finish.
+   *
+   * @generated from field: bool finished = 1000;
+   */
+  finished: boolean;
 };
 
 /**

@@ -119,6 +119,13 @@ export declare type EndpointRecord = Message<"libnetwork.EndpointRecord"> & {
    * @generated from field: libnetwork.Balancing balancing = 1005;
    */
   balancing?: Balancing | undefined;
+
+  /**
+   * Skein's own, for a task that is not healthy yet: the names of its service exist already, as under Compose.
+   *
+   * @generated from field: bool early_names = 1006;
+   */
+  earlyNames: boolean;
 };
 
 /**

@@ -65,6 +65,8 @@ export class Container {
   #health: HealthMonitor | undefined;
   #isWaitingForStop = false;
   #removed = false;
+  /** This daemon has seen the latest run, and has sent it no signal. */
+  #isUndisturbed = false;
   /** The last two of this run that this daemon has heard of. */
   #memoryKillTimes: number[] = [];
   /** The kernel's count of kills at the latest of them. */
@@ -87,6 +89,10 @@ export class Container {
 
   get state(): ContainerState {
     return this.record.state;
+  }
+
+  get hasFinished(): boolean {
+    return this.#isUndisturbed && !this.state.Running && this.state.ExitCode === 0;
   }
 
   get logPath(): string {
@@ -218,6 +224,7 @@ export class Container {
     const running = { Status: 'running', Running: true, Dead: false, Pid: pid, ExitCode: 0, Error: '' } as const;
     delete this.record.starting;
     delete this.state.Health;
+    this.#isUndisturbed = true;
     [this.#memoryKillTimes, this.#heardKills] = [[], 0];
     // The health shows together with the start: without one, clients conclude that there is no check.
     const saved = this.#save({ ...running, OOMKilled: false, Paused: false, Restarting: false, StartedAt: startedAt });
@@ -355,6 +362,7 @@ export class Container {
   }
 
   async #signal(signal: number): Promise<void> {
+    this.#isUndisturbed = false;
     try {
       await this.#context.containerd.tasks.kill({ containerId: this.id, signal });
     } catch (error) {

@@ -84,6 +84,8 @@ export interface ContainerRuntime extends AsyncDisposable {
   list(): Promise<ContainerInspect[]>;
   /** @returns the state that `inspect` shows, without asking containerd. @throws SkeinError NotFound. */
   state(id: string): ContainerState;
+  /** @returns whether this daemon saw the program exit with 0, and had sent it no signal. */
+  hasFinished(id: string): boolean;
   /** @returns the restart policy, and the restarts so far. */
   restartsOf(id: string): { policy: RestartPolicy | undefined; count: number };
   /** @returns the running containers. */

@@ -41,7 +41,7 @@ export function configControl({ store }: ControlOptions): ConfigControl {
 }
 
 /** @returns the name. */
-function checkConfigSpec(spec: ConfigSpec): string {
+export function checkConfigSpec(spec: ConfigSpec): string {
   const name = checkFileName(spec.annotations);
   if (spec.data.length === 0 || spec.data.length >= maxConfigBytes)
     throw rpcInvalid(`config data must be larger than 0 and less than ${maxConfigBytes} bytes`);

@@ -3,10 +3,12 @@ import type { Annotations } from '../../../base/swarmkit/gen/types_pb.js';
 
 /** Names of services and networks are DNS labels (swarmkit manager/controlapi/common.go). */
 const dnsName = /^[a-zA-Z0-9](?:[\w-]*[a-zA-Z0-9])?$/;
-const maxDnsName = 63;
+export const maxDnsName = 63;
 /** Names of secrets and configs. */
 const fileName = /^[a-zA-Z0-9](?:[\w.-]*[a-zA-Z0-9])?$/;
 const maxFileName = 64;
+
+export const isDnsName = (name: string): boolean => name.length <= maxDnsName && dnsName.test(name);
 
 /** @returns the name of a service or network. @throws RpcError InvalidArgument */
 export function checkName(annotations: Annotations | undefined): string {

@@ -48,7 +48,7 @@ function withoutData(secret: Secret): Secret {
 }
 
 /** @returns the name. */
-function checkSecretSpec(spec: SecretSpec): string {
+export function checkSecretSpec(spec: SecretSpec): string {
   const name = checkFileName(spec.annotations);
   if (spec.driver)
     throw new RpcError('Unimplemented', `secret ${name}: secret drivers are not supported; give the secret its data`);

@@ -80,7 +80,8 @@ function accept(tx: ReadTransaction, given: ServiceSpec, stored?: ServiceSpec): 
   }
   keepStoredForm(spec.task, stored?.task);
   applyLabels(spec, stored);
-  checkHostNetwork(tx, spec);
+  const nameOf = ({ target }: { target: string }) => tx.get('network', target)?.spec?.annotations?.name;
+  checkHostNetwork(spec, new Set(attachmentConfigs(spec).map(nameOf)));
   return spec;
 }
 
@@ -88,10 +89,7 @@ function accept(tx: ReadTransaction, given: ServiceSpec, stored?: ServiceSpec): 
  * A task in the host's network has no other, not even the one of the routing mesh. Differs from dockerd, which accepts the
  * service and rejects its tasks with the same words.
  */
-function checkHostNetwork(tx: ReadTransaction, spec: ServiceSpec): void {
-  const names = new Set(
-    attachmentConfigs(spec).map(({ target }) => tx.get('network', target)?.spec?.annotations?.name),
-  );
+export function checkHostNetwork(spec: ServiceSpec, names: ReadonlySet<string | undefined>): void {
   if (!names.has('host')) return;
   const reason = 'container cannot be disconnected from host network or connected to host network';
   if (names.size > 1) throw rpcInvalid(`${reason}: use "host" alone or leave it out`);
@@ -136,7 +134,8 @@ function rollBack(service: Service, now: number): void {
 function checkAgainstOthers(tx: ReadTransaction, service: Service, before?: Service): void {
   const noEndpoint = create(EndpointSpecSchema);
   const endpoint = service.spec?.endpoint ?? noEndpoint;
-  if (!before || !equals(EndpointSpecSchema, endpoint, before.spec?.endpoint ?? noEndpoint)) checkPorts(tx, service);
+  if (!before || !equals(EndpointSpecSchema, endpoint, before.spec?.endpoint ?? noEndpoint))
+    checkPorts(service, tx.list('service'));
   checkReferencedObjects(tx, service);
   checkNetworks(tx, service);
   checkServicePolicy(tx, service, before);
@@ -157,11 +156,11 @@ function checkNetworks(tx: ReadTransaction, { spec }: Service): void {
 }
 
 /** An ingress port belongs to one service. Host ports may be shared, because the scheduler keeps them apart. */
-function checkPorts(tx: ReadTransaction, service: Service): void {
+export function checkPorts(service: Service, others: readonly Service[]): void {
   const wanted = allPorts(service.spec?.endpoint).filter(({ publishedPort }) => publishedPort !== 0);
   const keyOf = ({ protocol, publishedPort }: PortConfig) => `${protocol}/${publishedPort}`;
   const byKey = new Map(wanted.map((port) => [keyOf(port), port]));
-  for (const other of tx.list('service')) {
+  for (const other of others) {
     if (other.id === service.id) continue;
     for (const held of [...allPorts(other.spec?.endpoint), ...allPorts(other.endpoint)]) {
       const clash = byKey.get(keyOf(held));

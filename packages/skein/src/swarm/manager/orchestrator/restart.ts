@@ -5,6 +5,7 @@ import type { ReadTransaction, WriteTransaction } from '../../store/index.ts';
 import { isGivenUp, isUnreachable, mayFailOver } from '../failover.ts';
 import {
   createdMs,
+  hasFinished,
   hasSameSpec,
   isAlive,
   isDone,
@@ -123,7 +124,7 @@ function hasSuccessor(tx: ReadTransaction, service: Service, slot: Slot, task: T
 export function mayRestart(slot: Slot, task: Task, now: number): boolean {
   const policy = task.spec?.restart;
   const condition = policy?.condition ?? Condition.ANY;
-  if (condition === Condition.NONE) return false;
+  if (condition === Condition.NONE || hasFinished(task)) return false;
   if (isDone(task) || (condition === Condition.ON_FAILURE && stateOf(task) === TaskState.COMPLETE)) return false;
   const limit = policy?.maxAttempts ?? 0n;
   return limit === 0n || BigInt(restartsOf(slot.tasks, task, now)) < limit;

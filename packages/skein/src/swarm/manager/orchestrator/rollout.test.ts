@@ -11,6 +11,7 @@ import {
   PlacementSchema,
   UpdateStatus_UpdateState as State,
   TaskState,
+  TaskStatusSchema,
   type UpdateConfig,
   UpdateConfigSchema,
 } from '../../../base/swarmkit/gen/types_pb.js';
@@ -360,4 +361,27 @@ test('a rollback leaves no slot with a second task on a host that does not answe
   cluster.run(20_000);
   const wanted = cluster.tasks(id).filter(isWanted);
   assert.deepEqual(wanted.map(({ slot }) => slot).sort(), [1n, 2n, 3n, 4n, 5n]);
+});
+
+test('a task that has finished is not replaced, and fails only an update that it ends a running service with', async () => {
+  await using cluster = new TestCluster();
+  const { id } = cluster.control.createService(serviceSpec('once'));
+  const exit = (finished: boolean): void => {
+    cluster.run(1_000);
+    const task = cluster.running(id)[0] ?? assert.fail('no task runs');
+    const status = create(TaskStatusSchema, { state: TaskState.COMPLETE, container: { finished } });
+    cluster.store.update((tx) => tx.update('task', { ...task, status }));
+    cluster.run(10_000);
+  };
+  exit(false);
+  exit(true);
+  assert.deepEqual(cluster.tasks(id).filter(isWanted), []);
+  cluster.update(id, (spec) => setImage(spec, 'second'));
+  exit(true);
+  assert.equal(status(cluster, id)?.state, State.COMPLETED);
+  cluster.update(id, (spec) => setImage(spec, 'server'));
+  cluster.run(10_000);
+  cluster.update(id, (spec) => setImage(spec, 'broken'));
+  exit(true);
+  assert.equal(status(cluster, id)?.state, State.PAUSED);
 });

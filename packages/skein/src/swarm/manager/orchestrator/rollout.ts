@@ -10,7 +10,7 @@ import {
 } from '../../../base/swarmkit/gen/types_pb.js';
 import type { WriteTransaction } from '../../store/index.ts';
 import { unmetNeed } from '../needs.ts';
-import { createdMs, isAlive, isOutdated, isWanted, newTask, setDesiredState, stateOf } from '../tasks.ts';
+import { createdMs, hasFinished, isAlive, isOutdated, isWanted, newTask, setDesiredState, stateOf } from '../tasks.ts';
 import { isCutOff } from './restart.ts';
 import { isOccupied } from './scale.ts';
 import { type Slot, slotsOf, versionOf, wantedTasks } from './slots.ts';
@@ -32,6 +32,8 @@ interface Progress {
   /** When each task of this update was first seen running or ended. BOUNDED by the slots. */
   readonly seenUp: Map<string, number>;
   readonly made: Set<string>;
+  /** Those of `made` that replace no running task. Only these may finish: the others would end a service. */
+  readonly reruns: Set<string>;
   readonly failed: Set<string>;
 }
 
@@ -134,6 +136,7 @@ export class Rollouts {
       const task = replace(tx, service, current, config, now);
       progress.busy.set(slot.key, task.id);
       if (!slot.tasks.some(({ id }) => id === task.id)) progress.made.add(task.id);
+      if (!wantedTasks(current).some((old) => stateOf(old) === TaskState.RUNNING)) progress.reruns.add(task.id);
       // A task that already runs needs no waiting: continue at once.
       if (stateOf(task) >= TaskState.RUNNING) next = now;
     }
@@ -191,6 +194,7 @@ function recover(service: Service, slots: readonly Slot[], outdated: number, now
     busy: new Map(),
     seenUp: new Map(),
     made: new Set(),
+    reruns: new Set(),
     failed: new Set(),
   };
   const startedAt = service.updateStatus?.startedAt;
@@ -222,6 +226,7 @@ function newFailure(slots: readonly Slot[], progress: Progress, monitorMs: numbe
     const state = stateOf(task);
     const ended = state === TaskState.FAILED || state === TaskState.REJECTED || state === TaskState.COMPLETE;
     if (!ended || !progress.made.has(task.id) || progress.failed.has(task.id)) continue;
+    if (hasFinished(task) && progress.reruns.has(task.id)) continue;
     if (now - (progress.seenUp.get(task.id) ?? now) > monitorMs) continue;
     progress.failed.add(task.id);
     found = task;

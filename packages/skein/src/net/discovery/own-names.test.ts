@@ -1,0 +1,47 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { silentLogger } from '../../base/index.ts';
+import { NameTable } from './names.ts';
+import { withOwnNames } from './own-names.ts';
+import { recordOf } from './records.ts';
+import { StartingNames } from './starting.ts';
+import type { PublishedEndpoint } from './types.ts';
+
+const networks = [{ id: 'n', name: 'net' }];
+const task = (service: string, host: number, hasEarlyNames: boolean): PublishedEndpoint => ({
+  id: `e${host}`,
+  networkId: 'n',
+  name: `app_${service}.${host}`,
+  serviceName: `app_${service}`,
+  serviceId: service,
+  virtualIp: '10.0.0.100',
+  endpointIp: `10.0.0.${host}`,
+  ingressPorts: [],
+  aliases: [service],
+  taskAliases: [],
+  hasEarlyNames,
+});
+
+for (const isCompose of [false, true]) {
+  test(`a task finds itself by its service's name (Compose: ${isCompose})`, () => {
+    const [own, ready] = [task('db', 1, isCompose), new NameTable()];
+    const found = () => withOwnNames(ready, [own]).addresses('db', networks);
+    assert.deepEqual(found(), ['10.0.0.1']);
+    ready.set('n', own.id, recordOf(own, false));
+    assert.deepEqual(found(), [isCompose ? '10.0.0.1' : '10.0.0.100']);
+    ready.set('n', 'e2', recordOf(task('db', 2, isCompose), false));
+    assert.deepEqual(found(), ['10.0.0.100']);
+  });
+
+  test(`only starting tasks reach a starting service (Compose: ${isCompose})`, () => {
+    const starting = new StartingNames(silentLogger());
+    starting.announce('c1', [task('db', 1, isCompose)]);
+    starting.announce('c2', [task('peer', 2, isCompose)]);
+    const found = (asker: string, name: string) => starting.seenBy(asker, new NameTable()).addresses(name, networks);
+    assert.deepEqual(found('c2', 'db'), isCompose ? ['10.0.0.1'] : undefined);
+    assert.deepEqual(found('client', 'db'), isCompose ? ['10.0.0.100'] : undefined);
+    assert.equal(found('client', 'tasks.db'), undefined);
+    starting.announce('c1', []);
+    assert.equal(found('client', 'db'), undefined);
+  });
+}
