@@ -1,16 +1,16 @@
 /** Finds what a container's mounts show: its volumes are mounted, and subpaths of volumes while runc creates the container. */
 import { closeSync } from 'node:fs';
 import { type FileHandle, mkdir, open, rm } from 'node:fs/promises';
-import { dirname, join, posix } from 'node:path';
-import { invalid, SkeinError } from '../../../base/index.ts';
+import { dirname, join } from 'node:path';
 import type { Context } from '../context.ts';
 import { mountImage } from '../files/container-root.ts';
-import { holdAt, RootDirectory } from '../files/root-directory.ts';
+import { RootDirectory } from '../files/root-directory.ts';
 import { attachTree, cloneTree } from '../libc.ts';
 import { volumePath } from '../oci/mounts.ts';
 import type { ContainerRecord } from '../state.ts';
 import { imagePlace, subpathPlace, unmount } from './mounts.ts';
 import type { ContainerMount } from './requested.ts';
+import { openSubpath } from './subpath.ts';
 
 export class MountSources implements AsyncDisposable {
   readonly #context: Context;
@@ -49,7 +49,7 @@ export class MountSources implements AsyncDisposable {
     }
     const path = VolumeOptions?.Subpath ?? ImageOptions?.Subpath;
     if (!path) return;
-    await using subpath = await openSubpath(root, path);
+    await using subpath = (await openSubpath(root, image ? await resolveInImage(root, path) : path)).file;
     const place = await this.#placeOf(subpathPlace, position);
     await mountOpenFile(subpath, place);
     this.#places.set(Target, place);
@@ -91,17 +91,8 @@ async function mountOpenFile(file: FileHandle, place: string): Promise<void> {
   }
 }
 
-/** Opens a file or directory in a volume. Links cannot lead out of the volume. */
-async function openSubpath(volume: string, path: string): Promise<FileHandle> {
-  await using root = await RootDirectory.open(volume);
-  try {
-    return await root.directory(path);
-  } catch (error) {
-    if (!(error instanceof SkeinError)) throw error;
-    await using parent = await root.directory(posix.dirname(path)).catch(() => undefined);
-    const file = parent && (await holdAt(parent, posix.basename(path)).catch(() => undefined));
-    if (file && !(await file.stat()).isSymbolicLink()) return file;
-    await file?.close();
-    throw invalid(`cannot access the subpath ${path}: ${error.message}`, error);
-  }
+/** An image's absolute links lead to its own files. */
+async function resolveInImage(image: string, path: string): Promise<string> {
+  await using root = await RootDirectory.open(image);
+  return await root.resolve(path);
 }

@@ -1,6 +1,6 @@
 /** The volumes of a container: created with it, filled from its image, and removed with it if they have no name. */
 import { execFile } from 'node:child_process';
-import { opendir } from 'node:fs/promises';
+import { type FileHandle, opendir } from 'node:fs/promises';
 import { promisify } from 'node:util';
 import { ifCode } from '../../../base/index.ts';
 import type { Context } from '../context.ts';
@@ -8,16 +8,17 @@ import { openStoppedRoot } from '../files/container-root.ts';
 import type { RootDirectory } from '../files/root-directory.ts';
 import type { ContainerRecord } from '../state.ts';
 import type { ContainerMount } from './requested.ts';
+import { openSubpath } from './subpath.ts';
 import { anonymousLabel } from './volume-store.ts';
 
 const run = promisify(execFile);
 
 /**
- * Copies the directory $2 into the volume $1. Another container may have mounted the volume and create links in it, so links
+ * Copies the directory $2 to $3 in the volume $1. Another container may have mounted the volume and create links in it, so links
  * in the volume are not followed (mount(8) nosymfollow, Linux 5.10). The script runs in its own mount namespace, so its
  * mount ends with it.
  */
-const copyScript = 'mount --bind "$1" "$1" && mount -o remount,bind,nosymfollow "$1" && cp -a "$2/." "$1"';
+const copyScript = 'mount --bind "$1" "$1" && mount -o remount,bind,nosymfollow "$1" && cp -a "$2/." "$1/$3"';
 
 /** Creates the container's volumes, after its root file system. Safe to repeat. */
 export async function prepareVolumes(context: Context, record: ContainerRecord): Promise<void> {
@@ -37,28 +38,33 @@ async function prepareVolume(
   { Source: name = '', Target, VolumeOptions = {}, anonymous }: ContainerMount,
   root: RootDirectory,
 ): Promise<void> {
-  const { Labels = {}, DriverConfig, NoCopy, Subpath } = VolumeOptions;
+  const { Labels = {}, DriverConfig, NoCopy, Subpath = '' } = VolumeOptions;
   const { Mountpoint } = await volumes.create({
     name,
     driver: DriverConfig?.Name ?? '',
     labels: anonymous ? { ...Labels, [anonymousLabel]: '' } : Labels,
     options: DriverConfig?.Options ?? {},
   });
-  if (NoCopy || Subpath) return;
+  if (NoCopy) return;
   await volumes.hold(name, containerId);
-  if (await isEmpty(Mountpoint)) await copyFrom(root, Target, Mountpoint);
+  // The start reports a bad subpath. Until then, another container may create it.
+  const found = await openSubpath(Mountpoint, Subpath).catch(ifCode('NotFound', 'InvalidArgument'));
+  if (found === undefined) return;
+  await using place = found.file;
+  if (await isEmptyDirectory(place)) await copyFrom(root, Target, Mountpoint, found.path);
 }
 
-async function isEmpty(path: string): Promise<boolean> {
-  await using directory = await opendir(path);
+async function isEmptyDirectory(file: FileHandle): Promise<boolean> {
+  if (!(await file.stat()).isDirectory()) return false;
+  await using directory = await opendir(`/proc/self/fd/${file.fd}`);
   return (await directory.read()) === null;
 }
 
-async function copyFrom(root: RootDirectory, target: string, path: string): Promise<void> {
+async function copyFrom(root: RootDirectory, target: string, volume: string, subpath: string): Promise<void> {
   const found = await root.directory(target).catch(ifCode('NotFound'));
   if (found === undefined) return;
   await using source = found;
-  const script = ['sh', '-c', copyScript, 'sh', path, `/proc/${process.pid}/fd/${source.fd}`];
+  const script = ['sh', '-c', copyScript, 'sh', volume, `/proc/${process.pid}/fd/${source.fd}`, subpath];
   await run('unshare', ['--mount', '--propagation', 'private', ...script]);
 }
 
