@@ -1,5 +1,6 @@
 /**
  * Clients get the same answers from Skein as from dockerd 26.1, whose answers are in `recorded/`. The long form asks a live one.
+ * Invalid requests are compared with dockerd 28.
  * `SKEIN_PART=text` runs the parts whose title contains the text.
  */
 import { type TestContext, test } from 'node:test';
@@ -20,10 +21,11 @@ import { comparePart } from './differential/part.ts';
 import { parts } from './differential/parts.ts';
 
 test('clients get the same answers as from dockerd', async (context) => {
-  await using cluster = await Cluster.start('clients', isLong ? 2 : 1, { daemons: false });
+  await using cluster = await Cluster.start('clients', isLong ? 3 : 1, { daemons: false });
   // No server answers queries for outside names here.
   cluster.skipFinalChecks('names');
   const pair = await Pair.start(cluster);
+  const current = await pair.withCurrentDockerd();
   const { skein } = pair;
   const part = async (title: string, body: (context: TestContext) => Promise<unknown>): Promise<void> => {
     if (title.includes(process.env.SKEIN_PART ?? ''))
@@ -37,7 +39,7 @@ test('clients get the same answers as from dockerd', async (context) => {
     await context.test('API 1.52 has other fields than 1.51', () => checkVersions(skein));
   });
   // The pauses between its restarts grow until the invalid requests need it.
-  for (const engine of pair.running) {
+  for (const engine of current.running) {
     const HostConfig = { NetworkMode: 'none', RestartPolicy: { Name: 'always' } };
     await engine.run('restarting', { ...isolated, Cmd: ['false'], HostConfig });
   }
@@ -56,10 +58,12 @@ test('clients get the same answers as from dockerd', async (context) => {
   const gateway = ['name=docker_gwbridge', 'enable_icc=false'].map(
     (option) => `-o com.docker.network.bridge.${option}`,
   );
-  await pair.dockerd?.docker(`network create --subnet 172.18.0.0/16 ${gateway.join(' ')} docker_gwbridge`);
-  for (const engine of pair.running) await engine.docker('swarm init --advertise-addr eth0');
+  for (const { dockerd } of [pair, current])
+    await dockerd?.docker(`network create --subnet 172.18.0.0/16 ${gateway.join(' ')} docker_gwbridge`);
+  for (const engine of new Set([...pair.running, ...current.running]))
+    await engine.docker('swarm init --advertise-addr eth0');
   await part('requests', (context) =>
-    pair.compare(context, 'invalid requests', answersToRequests, { isSame: isSameOutcome, dependsOnMachine }),
+    current.compare(context, 'invalid requests', answersToRequests, { isSame: isSameOutcome, dependsOnMachine }),
   );
   for (const each of parts) await part(each.title, (context) => comparePart(context, pair, each));
   await part('paths', async (context) => {

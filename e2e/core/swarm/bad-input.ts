@@ -207,7 +207,7 @@ const hopeless: Readonly<Record<string, readonly [words: readonly string[], erro
     ['--sysctl=kernel.shmmax2=1'],
     /^starting container failed: .*sysctl "kernel\.shmmax2" is not in a separate kernel namespace/,
   ],
-  capable: [['--cap-add=NOPE'], /^invalid capability: "CAP_NOPE"$/],
+  capable: [['--cap-add=NOPE'], /^invalid CapAdd: unknown capability: "CAP_NOPE"$/],
 };
 
 export const badInput = inNewSwarm(

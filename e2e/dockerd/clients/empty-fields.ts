@@ -176,8 +176,7 @@ export async function compareEmptyFields(context: TestContext, pair: Pair): Prom
     async (engine, field, value) => {
       for (const body of [limits, { [field]: value }]) await engine.call('POST', '/containers/running/update', body);
       const limit = await engine.exec('running', 'cd /sys/fs/cgroup; cat pids.max pids/pids.max 2>/dev/null');
-      // In inspect, both null and 0 mean no limit.
-      return [at(await engine.inspect('/containers/running'), 'HostConfig', field) ?? 0, limit];
+      return [at(await engine.inspect('/containers/running'), 'HostConfig', field), limit];
     },
   );
   await compare('exec', { ConsoleSize: [[], [0, 0]], Env: [[], ['HOSTNAME=']], Cmd: [[]] }, (engine, field, value) =>

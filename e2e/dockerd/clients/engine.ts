@@ -4,7 +4,7 @@ import { connect } from 'node:net';
 import { asText, type Json } from '../../../packages/skein/src/base/json.ts';
 import { type Answer, callApi } from '../../support/api.ts';
 import type { Cluster } from '../../support/cluster.ts';
-import { dockerdSocket, startDockerd } from '../../support/dockerd.ts';
+import { type DockerdVersion, dockerdSocket, startDockerd } from '../../support/dockerd.ts';
 import { at } from '../../support/json.ts';
 
 /** The newest version that both engines speak. */
@@ -34,9 +34,14 @@ export class Engine {
   }
 
   /** Starts the engine on a host without one, and gives it the image `ubuntu`. */
-  static async start(cluster: Cluster, name: EngineName, host: string): Promise<Engine> {
+  static async start(
+    cluster: Cluster,
+    name: EngineName,
+    host: string,
+    version: DockerdVersion = '26.1',
+  ): Promise<Engine> {
     if (name === 'skein') await cluster.lab.startDaemon(host);
-    else await startDockerd(cluster, host, { version: '26.1' });
+    else await startDockerd(cluster, host, { version });
     const engine = new Engine(cluster, name, host);
     await cluster.importUbuntu([host], () => ['docker', '-H', engine.#address]);
     return engine;

@@ -21,6 +21,12 @@ export class Pair {
     return new Pair(skein, isLong ? await Engine.start(cluster, 'dockerd', 'node2') : undefined);
   }
 
+  /** @returns the same Skein with dockerd 28, which starts on node3. */
+  async withCurrentDockerd(): Promise<Pair> {
+    const { cluster } = this.skein;
+    return new Pair(this.skein, isLong ? await Engine.start(cluster, 'dockerd', 'node3', '28') : undefined);
+  }
+
   get running(): Engine[] {
     return this.dockerd ? [this.skein, this.dockerd] : [this.skein];
   }

@@ -59,7 +59,27 @@ const requests: readonly Request[] = [
   ['POST /containers/running/rename?name=a%20b'],
   ['POST /containers/running/resize?h=x&w=1'],
   ['POST /containers/running/resize?h=1'],
+  ...['h=-1&w=80', 'h=1&w=-1', 'h=4294967296&w=1', 'w=1', 'h=1&w=x'].flatMap((size): Request[] => [
+    [`POST /containers/running/resize?${size}`],
+    [`POST /exec/missing/resize?${size}`],
+  ]),
   ['POST /containers/running/wait?condition=x'],
+  ['POST /containers/missing/wait'],
+  ['POST /containers/missing/stop'],
+  ['POST /containers/missing/update', {}],
+  ['POST /containers/missing/attach?stdout=1'],
+  ['POST /containers/running/restart?t=x'],
+  ['POST /containers/running/kill?signal=-1'],
+  ['POST /containers/running/rename?name=created'],
+  ['POST /containers/created/kill?signal=TERM'],
+  ...['json', 'logs?stdout=1', 'stats', 'changes', 'export', 'archive?path=/'].map(
+    (path): Request => [`GET /containers/missing/${path}`],
+  ),
+  ['GET /containers/running/logs?stdout=1&until=x'],
+  ['GET /containers/running/logs?stdout=1&tail=x'],
+  ['GET /containers/running/top?ps_args=-o%20comm'],
+  ['GET /containers/running/top?ps_args=-o%20pid=PID,comm=PIDS'],
+  ['PUT /containers/running/archive'],
   ['POST /containers/created/start', { Privileged: true }],
   ['POST /containers/created/start?checkpoint=one'],
   ['DELETE /containers/created?link=1'],
@@ -84,6 +104,9 @@ const requests: readonly Request[] = [
     { before: ['missing'] },
     { 'is-task': ['x'] },
     { publish: ['x'] },
+    { expose: ['1:2'] },
+    { since: ['missing'] },
+    { 'is-task': ['true', 'false'] },
     { name: ['('] },
   ].map((each) => filtered('/containers/json', each)),
   ...['/volumes', '/networks', '/services', '/tasks', '/nodes', '/secrets', '/configs'].map((path) =>
@@ -100,7 +123,16 @@ const requests: readonly Request[] = [
   ['GET /events?since=x'],
   ['GET /system/df?type=x'],
   ['POST /containers/prune?filters={"until":["x"]}'],
+  ['POST /containers/prune?filters={"until":["1","2"]}'],
+  ['POST /containers/prune?filters={"nope":["x"]}'],
+  ['POST /volumes/prune?filters={"until":["1"]}'],
+  ['POST /volumes/prune?filters={"all":["x"]}'],
+  ['POST /volumes/prune?filters={"all":["true","false"]}'],
   ['POST /containers/running/exec', {}],
+  ['POST /containers/running/exec', '{'],
+  ['POST /containers/running/exec', { Cmd: 'true' }],
+  ['POST /containers/running/exec', { Cmd: [''] }],
+  ['POST /containers/running/exec', { Cmd: ['true'], ConsoleSize: [-1, 1] }],
   ['POST /containers/running/exec', { Cmd: ['true'], DetachKeys: 'ctrl-' }],
   ['POST /containers/running/exec', { Cmd: ['true'], User: 'nobody-here' }],
   ['POST /exec/missing/start', {}],
@@ -109,6 +141,9 @@ const requests: readonly Request[] = [
   ...[
     { Memory: 1 },
     { CpuShares: -1 },
+    { MemoryReservation: 1 },
+    { CpuPeriod: 1 },
+    { Memory: 'x' },
     { CpusetCpus: 'x' },
     { NanoCpus: 1e15 },
     { RestartPolicy: { Name: 'x' } },
@@ -127,6 +162,17 @@ const requests: readonly Request[] = [
   create({ Image: 'UPPER' }),
   create({ Cmd: 5 }),
   create({ Cmd: 'true' }),
+  create({ Cmd: [''] }),
+  create({ Cmd: [], Entrypoint: [''] }),
+  create({ Image: '' }),
+  create({ Image: 'a:b:c' }),
+  create({ Image: `sha256:${'0'.repeat(64)}` }),
+  create({ Tty: 'x' }),
+  create({ Hostname: 'x', HostConfig: { UTSMode: 'host' } }),
+  create({ Hostname: 'x', HostConfig: { NetworkMode: 'container:running' } }),
+  ...[{ Timeout: 1 }, { Retries: -1 }, { StartPeriod: 1 }, { StartInterval: -1 }].map((Healthcheck) =>
+    create({ Healthcheck }),
+  ),
   create({ Env: ['=x'] }),
   create({ Env: [''] }),
   create({ StopSignal: 'NOPE' }),
@@ -146,7 +192,24 @@ const requests: readonly Request[] = [
     { '70000/tcp': [{}] },
   ].map((PortBindings) => host({ PortBindings })),
   ...[['x'], ['/a:b'], ['/a:/b:x'], ['/a:/'], ['/a:/b', '/c:/b'], ['a b:/b'], [':/b']].map((Binds) => host({ Binds })),
+  ...['', '/a:ro', '/a:/b:ro,rw', '/a:/b:ro:x', '/a:/b:nocopy', 'used:/b:shared', '/a:', 'a:/b'].map((bind) =>
+    host({ Binds: [bind] }),
+  ),
+  ...['private', 'rprivate', 'slave', 'shared'].flatMap((Propagation) => [
+    host({ Binds: [`/:/host:${Propagation}`] }),
+    host({ Mounts: [{ Type: 'bind', Source: '/', Target: '/host', BindOptions: { Propagation } }] }),
+  ]),
   ...[
+    { Type: 'volume', Target: '/' },
+    { Type: 'volume', Target: 'x' },
+    { Type: 'volume', Source: 'a b' },
+    { Type: 'volume', VolumeOptions: { Subpath: 'x' } },
+    ...['/x', '../x', 'missing'].map((Subpath) => ({ Type: 'volume', Source: 'used', VolumeOptions: { Subpath } })),
+    { Type: 'volume', Source: 'odd', VolumeOptions: { DriverConfig: { Name: 'local', Options: { x: 'y' } } } },
+    { Type: 'bind', Source: '/tmp', VolumeOptions: { NoCopy: true } },
+    { Type: 'bind', Source: '/tmp', BindOptions: { ReadOnlyForceRecursive: true } },
+    { Type: 'tmpfs', TmpfsOptions: { Options: [['x']] } },
+    { Type: '' },
     { Type: 'bind', Source: '/missing' },
     { Type: 'bind' },
     { Type: 'bind', Source: 'x' },
@@ -174,6 +237,28 @@ const requests: readonly Request[] = [
     { CapDrop: ['NOPE'] },
     { SecurityOpt: ['x'] },
     { SecurityOpt: ['x=y'] },
+    { SecurityOpt: ['no-new-privileges=x'] },
+    { Annotations: { '': 'x' } },
+    { Isolation: 'x' },
+    { UTSMode: 'x' },
+    { CgroupnsMode: 'x' },
+    { CpusetMems: 'x' },
+    { CpusetMems: '999' },
+    { MemoryReservation: 1 },
+    { ConsoleSize: [-1, 1] },
+    { DeviceCgroupRules: ['x'] },
+    { IpcMode: 'container:missing' },
+    { IpcMode: 'container:' },
+    { PidMode: 'container:' },
+    { VolumesFrom: [''] },
+    { VolumesFrom: ['created:ro,z'] },
+    { VolumesFrom: ['running:nocopy'] },
+    { Tmpfs: { '/': '' } },
+    { Tmpfs: { '/a': 'x' } },
+    { ExtraHosts: ['x:y'] },
+    { LogConfig: { Type: 'json-file', Config: { 'max-buffer-size': '1m' } } },
+    { LogConfig: { Type: 'local', Config: { x: 'y' } } },
+    { RestartPolicy: { Name: 'always', MaximumRetryCount: -1 } },
     { Runtime: 'x' },
     { PidMode: 'x' },
     { IpcMode: 'x' },
@@ -224,6 +309,14 @@ const requests: readonly Request[] = [
   ['POST /volumes/create', { Name: 'a' }],
   ['POST /volumes/create', { Name: 'odd', DriverOpts: { x: 'y' } }],
   ['POST /volumes/create', { Name: 'odd', DriverOpts: { type: 'tmpfs' } }],
+  ['POST /volumes/create', { Name: 'odd', DriverOpts: { device: 'tmpfs' } }],
+  ['POST /volumes/create', { Name: 'odd', DriverOpts: { o: 'bind' } }],
+  ['POST /volumes/create', { Name: 'odd', DriverOpts: { size: 'x' } }],
+  ['POST /volumes/create', { Name: '../odd' }],
+  ['POST /volumes/create', { Name: 5 }],
+  ['POST /volumes/create', '{'],
+  ['PUT /volumes/used', {}],
+  ['DELETE /volumes/used?force=1'],
   ['GET /volumes/missing'],
   ['DELETE /volumes/missing'],
   ['DELETE /volumes/missing?force=1'],
@@ -267,11 +360,12 @@ export async function answersToRequests(engine: Engine): Promise<Seen> {
   await engine.run('running', { ...sleeper, HostConfig: { NetworkMode: 'net', Binds: ['used:/used'] } });
   await engine.run('paused');
   await engine.must('POST /containers/paused/pause');
+  const dataRoot = String(at(await engine.must('GET /info'), 'DockerRootDir'));
   const seen: Seen = {};
   for (const [request, body] of requests) {
     const name = `${request} ${JSON.stringify(body) ?? ''}`.replace(JSON.stringify(sleeper).slice(1, -1), '…').trim();
     if (request.includes('/restarting')) await untilRestartIsFar(engine);
-    seen[name] = await engine.outcome(request, body);
+    seen[name] = (await engine.outcome(request, body)).replace(dataRoot, 'ROOT').replace(/id:"[0-9a-f]{12}"/, 'id:ID');
     if (request === 'POST /networks/create' && seen[name] === '201') await engine.must('DELETE /networks/odd');
   }
   for (const id of (await engine.docker('ps --all --quiet')).split('\n'))
@@ -287,7 +381,7 @@ export const dependsOnMachine = (request: string): boolean => /NanoCpus|Cpuset|M
 export function isSameOutcome(request: string, skein: unknown, dockerd: unknown): boolean {
   const [actual, expected] = [String(skein), String(dockerd)];
   const status = Object.entries(otherStatus).find(([part]) => request.includes(part))?.[1];
-  if (status !== undefined) return actual.startsWith(`${status} `);
+  if (status !== undefined) return actual.startsWith(String(status));
   const compared = otherWords.some((part) => expected.includes(part)) ? expected.slice(0, 3) : expected;
   return actual.toLowerCase().startsWith(compared.toLowerCase());
 }

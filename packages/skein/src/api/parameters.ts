@@ -1,5 +1,5 @@
 /** Query and path parameters, parsed as dockerd's httputils does. */
-import { invalid } from './errors.ts';
+import { invalid, unclassified } from './errors.ts';
 import type { Call } from './types.ts';
 import { timestampParameter } from './units.ts';
 
@@ -12,10 +12,10 @@ export function flagParameter(call: Call, name: string, missing = false): boolea
 }
 
 /** @returns the integer, or undefined if absent. @throws SkeinError in the words of Go's strconv. */
-export function numberParameter(call: Call, name: string): number | undefined {
+export function numberParameter(call: Call, name: string, rejected = invalid): number | undefined {
   const value = call.query.get(name);
   if (value === null || value === '') return undefined;
-  if (!/^[-+]?\d+$/.test(value)) throw invalid(`strconv.Atoi: parsing "${value}": invalid syntax`);
+  if (!/^[-+]?\d+$/.test(value)) throw rejected(`strconv.Atoi: parsing "${value}": invalid syntax`);
   return Number(value);
 }
 
@@ -32,7 +32,10 @@ export function versionParameter(call: Call): bigint {
 /** @returns a time in nanoseconds, or undefined if absent. */
 export function timeParameter(call: Call, name: string): bigint | undefined {
   const value = timestampParameter(call.query.get(name));
-  if (value === 'invalid') throw invalid(`invalid value for "${name}": ${call.query.get(name)}`);
+  if (value === 'invalid')
+    throw unclassified(
+      `strconv.ParseInt: parsing "${call.query.get(name)}": invalid syntax: "${name}" takes seconds since 1970 or an RFC 3339 time`,
+    );
   return value;
 }
 

@@ -20,6 +20,8 @@ export function refuseUnsupported(host: Host): void {
   if (!['', 'host'].includes(host.UTSMode)) throw invalid(`invalid UTS mode: ${host.UTSMode}`);
   if (!['', 'host', 'private'].includes(host.CgroupnsMode))
     throw invalid(`invalid cgroup namespace mode: ${host.CgroupnsMode}`);
+  if ('' in host.Annotations)
+    throw invalid('invalid Annotations: the empty string is not permitted as an annotation key');
   if (!['', 'host'].includes(host.UsernsMode)) throw unsupportedError('Skein does not support user namespaces.');
 }
 
@@ -55,8 +57,9 @@ export function checkRestartPolicy({ Name, MaximumRetryCount }: Host['RestartPol
     throw invalid(
       `invalid restart policy: unknown policy '${Name}'; use one of 'no', 'always', 'on-failure', or 'unless-stopped'`,
     );
-  if (MaximumRetryCount > 0 && Name !== 'on-failure')
-    throw invalid("invalid restart policy: maximum retry count can only be used with 'on-failure'");
+  const negative = MaximumRetryCount < 0 ? ' and cannot be negative' : '';
+  if (MaximumRetryCount !== 0 && Name !== 'on-failure')
+    throw invalid(`invalid restart policy: maximum retry count can only be used with 'on-failure'${negative}`);
   if (MaximumRetryCount < 0) throw invalid('invalid restart policy: maximum retry count cannot be negative');
 }
 

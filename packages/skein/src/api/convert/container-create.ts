@@ -1,5 +1,6 @@
 /** Parses the body of POST /containers/create: the container's config, host config and network endpoints. */
 import { isIPv4, isIPv6 } from 'node:net';
+import { posix } from 'node:path';
 import type * as z from 'zod';
 import { requirePrintable } from '../../base/index.ts';
 import { endpointSettings as checkEndpointOptions } from '../../net/local/index.ts';
@@ -48,6 +49,7 @@ export function standaloneCreate(name: string, body: Body, apiVersion: number): 
   refuseUnsupported(body.HostConfig);
   refuseConflicts(body);
   if (body.Image === '') throw invalid('no command specified');
+  body.WorkingDir &&= posix.resolve(body.WorkingDir);
   const named = Object.entries(body.NetworkingConfig.EndpointsConfig);
   // Without a mode, the container is only on the networks that are named.
   body.HostConfig.NetworkMode ||= named[0]?.[0] ?? '';

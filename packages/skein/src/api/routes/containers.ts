@@ -3,7 +3,7 @@
 import type { Writable } from 'node:stream';
 import type * as api from '../../base/engine-api/index.ts';
 import { jsonText, loadExisting, SkeinError } from '../../base/index.ts';
-import { signalNumber } from '../../runtime/container/index.ts';
+import { checkDataRootBind, givenMounts, signalNumber } from '../../runtime/container/index.ts';
 import type { Filters, LogEntry, WaitCondition } from '../../runtime/container/types.ts';
 import { rejectUnsupportedFields } from '../compatibility/reject.ts';
 import { containerCreateBody } from '../convert/container-body.ts';
@@ -29,6 +29,8 @@ import { joinSession } from './session.ts';
 const defaultPsArguments = '-ef';
 /** A start may have a body such as `{}` or `null`, as with dockerd. */
 const emptyBodyBytes = 7;
+/** Lists show annotations since this API version. */
+const annotationsSince = 46;
 const waitConditions: readonly WaitCondition[] = ['not-running', 'next-exit', 'removed'];
 
 export function containerRoutes(engine: Engine): Route[] {
@@ -45,7 +47,7 @@ export function containerRoutes(engine: Engine): Route[] {
   return [
     get('/containers/json', async (call) => {
       const size = flagParameter(call, 'size');
-      const limit = numberParameter(call, 'limit');
+      const limit = numberParameter(call, 'limit', unclassified);
       const shown = await selectContainers(engine, {
         filters: parseFilters(call.query.get('filters'), containerFilters),
         all: flagParameter(call, 'all'),
@@ -53,7 +55,13 @@ export function containerRoutes(engine: Engine): Route[] {
       });
       const sized = size ? await loadExisting(shown, ({ Id }) => runtime.inspect(Id, { size })) : shown;
       return json(
-        sized.map((container) => containerSummary(engine, container, { size, health: call.apiVersion >= api52 })),
+        sized.map((container) =>
+          containerSummary(engine, container, {
+            size,
+            health: call.apiVersion >= api52,
+            annotations: call.apiVersion >= annotationsSince,
+          }),
+        ),
       );
     }),
     post('/containers/create', (call) => createContainer(engine, call)),
@@ -128,6 +136,8 @@ async function createContainer(engine: Engine, call: Call): Promise<Reply<api.Po
     decodeBody(containerCreateBody, body, 'ContainerCreate'),
     call.apiVersion,
   );
+  // Tasks and existing containers are not checked: earlier releases have accepted them.
+  for (const mount of givenMounts(request.hostConfig)) checkDataRootBind(mount, engine.host.dataRoot);
   const platform = call.query.get('platform') ?? '';
   if (platform !== '') await runtime.images.requirePlatform(request.config.Image, platform);
   const NetworkMode = completeNetworkId(engine, request.hostConfig.NetworkMode ?? 'default');
@@ -244,7 +254,7 @@ async function startContainer({ runtime, standalone, networking }: Engine, id: s
 
 /** `t` is in seconds; -1 waits forever. @param failure begins the error for an invalid signal. */
 async function stopOptions(call: Call, failure: string): Promise<{ timeout?: number; signal?: string }> {
-  const timeout = numberParameter(call, 't');
+  const timeout = numberParameter(call, 't', unclassified);
   const signal = call.query.get('signal') ?? '';
   // A stop that fails must not switch off the restart policy.
   if (signal !== '') await withPrefix(`${failure} ${pathParameter(call, 'id')}`, () => signalNumber(signal), 'Unknown');
@@ -253,10 +263,14 @@ async function stopOptions(call: Call, failure: string): Promise<{ timeout?: num
 
 /** `h` and `w`, in characters. */
 export function terminalSize(call: Call): { rows: number; columns: number } {
-  const rows = numberParameter(call, 'h');
-  const columns = numberParameter(call, 'w');
-  if (rows === undefined || columns === undefined) throw invalid('strconv.ParseUint: parsing "": invalid syntax');
-  return { rows, columns };
+  const size = (name: string, what: string): number => {
+    const text = call.query.get(name) ?? '';
+    if (!/^-?\d+$/.test(text)) throw invalid(`invalid resize ${what} "${text}": invalid syntax`);
+    if (Number(text) < 0 || Number(text) >= 2 ** 32)
+      throw invalid(`invalid resize ${what} "${text}": value out of range`);
+    return Number(text);
+  };
+  return { rows: size('h', 'height'), columns: size('w', 'width') };
 }
 
 /** The headers are sent at once to tell the client that the wait has begun. */

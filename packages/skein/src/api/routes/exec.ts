@@ -56,7 +56,7 @@ export function execRoutes(engine: Engine): Route[] {
 }
 
 async function specOf(call: Call): Promise<ExecCreate> {
-  const { ConsoleSize, ...options } = decodeBody(createBody, await call.json(), 'ExecCreateRequest');
+  const { ConsoleSize, ...options } = decodeBody(createBody, await call.json(), 'ExecOptions');
   const size = sizeOf(ConsoleSize);
   if (options.Cmd.length === 0) throw invalid('No exec command specified');
   parseDetachKeys(options.DetachKeys);

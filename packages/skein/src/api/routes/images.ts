@@ -24,7 +24,7 @@ export function imageRoutes(engine: Engine): Route[] {
   return [
     get('/images/json', async (call) => {
       const { until = [], ...filters } = parseFilters(call.query.get('filters'), imageFilters);
-      const end = untilOf({ until }) ?? Number.POSITIVE_INFINITY;
+      const end = Math.min(...until.map((time) => untilOf({ until: [time] }) ?? Number.POSITIVE_INFINITY));
       const found = await images.list(filters, {
         all: flagParameter(call, 'all'),
         digests: flagParameter(call, 'digests'),

@@ -36,7 +36,7 @@ export function volumeRoutes(engine: Engine): Route[] {
       return json({ Volumes: shown, Warnings: null });
     }),
     post('/volumes/create', async (call) => {
-      const body = decodeBody(createBody, await call.json(), 'VolumeCreateBody');
+      const body = decodeBody(createBody, await call.json(), 'CreateOptions');
       const { Name, Driver, DriverOpts, Labels, ClusterVolumeSpec } = body;
       if (ClusterVolumeSpec) throw unsupportedError('Skein does not support cluster volumes: use the driver "local".');
       return json(await volumes.create({ name: Name, driver: Driver, options: DriverOpts, labels: Labels }), 201);

@@ -3,7 +3,7 @@ import type { ContainerInspect, Filters } from '../../runtime/container/types.ts
 import { invalid, unclassified } from '../errors.ts';
 import { booleanFilter, matches, matchesLabels, nameMatcher } from '../filters.ts';
 import type { Engine } from '../types.ts';
-import { isOnNetwork, portList } from './container.ts';
+import { isOnNetwork, portList, shownState } from './container.ts';
 
 export const containerFilters = [
   'ancestor',
@@ -66,12 +66,15 @@ export async function selectContainers(
 }
 
 function checkValues(filters: Filters): void {
-  for (const [name, accepted] of [
-    ['status', statuses],
-    ['health', healths],
+  for (const [name, what, accepted] of [
+    ['status', 'state', statuses],
+    ['health', 'health', healths],
   ] as const) {
     const wrong = filters[name]?.find((value) => !accepted.includes(value));
-    if (wrong !== undefined) throw invalid(`invalid filter '${name}=${wrong}'`);
+    if (wrong !== undefined)
+      throw invalid(
+        `invalid filter '${name}=${wrong}': invalid value for ${what} (${wrong}): must be one of ${accepted.join(', ')}`,
+      );
   }
   const wrongExit = filters.exited?.find((value) => !/^-?\d+$/.test(value));
   if (wrongExit !== undefined)
@@ -87,7 +90,7 @@ interface PortRange {
 /** Parses `80`, `53/udp` or `8000-8010/tcp`. @throws SkeinError InvalidArgument (moby daemon/list.go: portOp). */
 function portRanges(filters: Filters, name: 'publish' | 'expose'): PortRange[] {
   return (filters[name] ?? []).map((value) => {
-    if (value.includes(':')) throw invalid(`filter for '${name}' should not contain ':': ${value}`);
+    if (value.includes(':')) throw unclassified(`filter for '${name}' should not contain ':': ${value}`);
     const [, start, end = start, protocol = 'tcp'] = /^(\d+)(?:-(\d+))?(?:\/(\w+))?$/.exec(value) ?? [];
     const [first, last] = [Number(start), Number(end)];
     if (start === undefined || last < first || last > largestPort)
@@ -135,7 +138,7 @@ function containerMatches(
       'exited',
       (value) => ['exited', 'removing'].includes(State.Status) && State.ExitCode === Number(value),
     ) &&
-    matches(filters, 'health', (value) => (State.Health?.Status ?? 'none') === value) &&
+    matches(filters, 'health', (value) => (shownState(State).Health?.Status ?? 'none') === value) &&
     matches(filters, 'isolation', (value) => value === 'default' || value === '') &&
     matches(filters, 'ancestor', () => images.has(container.Image)) &&
     matches(filters, 'network', (value) => isOnNetwork(engine, container, value)) &&

@@ -17,7 +17,7 @@ const plainAliasesSince = 45;
 export function containerSummary(
   engine: Engine,
   container: ContainerInspect,
-  options: { size: boolean; health?: boolean },
+  options: { size: boolean; health?: boolean; annotations?: boolean },
 ): api.ContainerSummary {
   const summary: api.ContainerSummary = {
     Id: container.Id,
@@ -30,12 +30,15 @@ export function containerSummary(
     Labels: container.Config.Labels,
     State: container.State.Status,
     Status: statusText(container.State, Date.now()),
-    HostConfig: { NetworkMode: String(container.HostConfig.NetworkMode ?? 'default') },
+    HostConfig: {
+      NetworkMode: String(container.HostConfig.NetworkMode ?? 'default'),
+      ...annotationsOf(container, options.annotations),
+    },
     NetworkSettings: { Networks: networksOf(engine, container, plainAliasesSince) },
     Mounts: container.Mounts,
   };
   if (options.health) {
-    const { Status = 'none', FailingStreak = 0 } = container.State.Health ?? {};
+    const { Status = 'none', FailingStreak = 0 } = shownState(container.State).Health ?? {};
     summary.Health = { Status, FailingStreak };
   }
   if (options.size) {
@@ -43,6 +46,11 @@ export function containerSummary(
     summary.SizeRootFs = container.SizeRootFs ?? 0;
   }
   return summary;
+}
+
+function annotationsOf({ given }: ContainerInspect, isWanted = false): Pick<api.HostConfig, 'Annotations'> {
+  const { Annotations = {} } = given.hostConfig;
+  return isWanted && Object.keys(Annotations).length > 0 ? { Annotations } : {};
 }
 
 /** Path and arguments; an argument with a space is quoted (moby daemon/list.go). */
@@ -73,9 +81,15 @@ function healthText({ Health }: ContainerState): string {
 /** @returns GET /containers/{id}/json. */
 export function containerDetails(engine: Engine, container: ContainerInspect, apiVersion: number): api.Container {
   const { given: _ours, ...shown } = container;
-  // Docker reports a container that waits for its restart as running.
-  const State = container.State.Restarting ? { ...container.State, Running: true } : container.State;
+  const State = shownState(container.State);
   return { ...shown, State, NetworkSettings: networkSettings(engine, container, apiVersion) };
+}
+
+/** Docker reports a container without a process as unhealthy, and one that waits for its restart as running. */
+export function shownState(state: ContainerState): ContainerState {
+  if (state.Running) return state;
+  const { Health, Restarting } = state;
+  return { ...state, Running: Restarting, ...(Health && { Health: { ...Health, Status: 'unhealthy' } }) };
 }
 
 function networkSettings(engine: Engine, container: ContainerInspect, apiVersion: number): api.NetworkSettings {

@@ -192,7 +192,7 @@ export type ContainerSummary = Sparse<{
   State: string;
   Status: string;
   Health: { Status: string; FailingStreak: number };
-  HostConfig: Pick<HostConfig, 'NetworkMode'>;
+  HostConfig: Pick<HostConfig, 'NetworkMode' | 'Annotations'>;
   Mounts: MountPoint[];
   NetworkSettings: { Networks: Record<string, EndpointSettings> };
 }>;

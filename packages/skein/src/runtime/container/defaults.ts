@@ -57,7 +57,7 @@ export function withDefaults(host: HostConfig, defaults: ContainerDefaults): Hos
     LogConfig: logConfigOf(host.LogConfig, defaults),
     Ulimits: [...host.Ulimits, ...defaults.ulimits.filter(({ Name }) => !limits.has(Name))],
     ShmSize: host.ShmSize || defaults.shmSize,
-    Init: host.Init ?? defaults.init,
+    ...(defaults.init && { Init: host.Init ?? true }),
     ...(defaults.ipcMode !== 'private' && { IpcMode: host.IpcMode || defaults.ipcMode }),
     ...(defaults.cgroupnsMode !== '' && { CgroupnsMode: host.CgroupnsMode || defaults.cgroupnsMode }),
     SecurityOpt: [...host.SecurityOpt, ...securityOptions.filter((option) => !names.has(optionName(option)))],

@@ -4,7 +4,7 @@ import { access, readdir, rmdir } from 'node:fs/promises';
 import { release } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { invalid, SkeinError } from '../../base/index.ts';
+import { SkeinError } from '../../base/index.ts';
 
 const run = promisify(execFile);
 const cgroupRoot = '/sys/fs/cgroup';
@@ -84,7 +84,7 @@ function selectProcesses(output: string, pids: ReadonlySet<string>): { Titles: s
   const [head = '', ...lines] = output.split('\n').filter((line) => line !== '');
   const titles = head.trim().split(/\s+/);
   const column = titles.indexOf('PID');
-  if (column === -1) throw invalid("Couldn't find PID field in ps output");
+  if (column === -1) throw new SkeinError('Unknown', "Couldn't find PID field in ps output");
   const rows = lines.map((line) => {
     const fields = line.trim().split(/\s+/);
     // The last column is the command, which may contain spaces.

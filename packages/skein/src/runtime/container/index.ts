@@ -35,6 +35,8 @@ export { signalNumber } from './lifecycle/signals.ts';
 export { transientArrival } from './mounts/arrivals.ts';
 export { isDockerPath } from './mounts/docker-paths.ts';
 export { isMountedOnItself, isMountPoint, mountsBelow, unmount } from './mounts/mounts.ts';
+export { checkDataRootBind } from './mounts/propagation.ts';
+export { givenMounts } from './mounts/requested.ts';
 export { checkDriver } from './mounts/volume-driver.ts';
 export { anonymousLabel } from './mounts/volume-store.ts';
 export { defaultCapabilities, mayFilterPackets } from './oci/capabilities.ts';

@@ -72,7 +72,8 @@ function fullHostConfig(host: HostConfig, cgroupVersion: '1' | '2'): Record<stri
     MemorySwap: host.MemorySwap ?? (host.Memory > 0 ? 2 * host.Memory : 0),
     MemorySwappiness: host.MemorySwappiness ?? null,
     OomKillDisable: host.OomKillDisable ?? false,
-    PidsLimit: host.PidsLimit > 0 ? host.PidsLimit : null,
+    // A limit that an update has removed shows as 0.
+    PidsLimit: host.PidsLimit === 0 ? null : Math.max(host.PidsLimit, 0),
     Ulimits: host.Ulimits,
     CpuCount: 0,
     CpuPercent: 0,
@@ -82,7 +83,7 @@ function fullHostConfig(host: HostConfig, cgroupVersion: '1' | '2'): Record<stri
     MaskedPaths: host.Privileged ? null : maskedPaths,
     ReadonlyPaths: host.Privileged ? null : readonlyPaths,
     ...(Object.keys(host.Annotations ?? {}).length > 0 && { Annotations: host.Annotations }),
-    Init: host.Init,
+    ...(host.Init !== undefined && { Init: host.Init }),
   };
 }
 

@@ -54,7 +54,9 @@ export class Register {
   /** Reserves a name for a container. @param failure begins an error. @throws SkeinError InvalidArgument, Conflict. */
   claimName(name: string, id: string, failure = ''): void {
     if (!nameForm.test(name)) {
-      throw invalid(`${failure}Invalid container name (${name}), only [a-zA-Z0-9][a-zA-Z0-9_.-] are allowed`);
+      // dockerd shows the slash only for a new name.
+      const shown = failure === '' ? name : `/${name}`;
+      throw invalid(`${failure}Invalid container name (${shown}), only [a-zA-Z0-9][a-zA-Z0-9_.-] are allowed`);
     }
     const owner = this.#names.get(name);
     if (owner !== undefined) {

@@ -73,9 +73,16 @@ export class ContainerExecs implements Execs {
     const container = this.#find(containerId);
     container.assertRunning();
     if (container.state.Paused) {
-      throw new SkeinError('Conflict', `Container ${containerId} is paused, unpause the container before exec`);
+      throw new SkeinError(
+        'Conflict',
+        `Container ${container.record.name} is paused, unpause the container before exec`,
+      );
     }
-    if (spec.Cmd.length === 0 || spec.Cmd[0] === '') throw invalid('No exec command specified');
+    if (spec.Cmd.length === 0) throw invalid('No exec command specified');
+    if (spec.User !== '') {
+      await using root = await container.whileRunning(() => openRunningRoot(containerId, container.state.Pid));
+      resolveUser(spec.User, await readAccounts(root), []);
+    }
     this.#forgetOld();
     if (this.idsOf(containerId).length >= maximumExecs) {
       throw new SkeinError('ResourceExhausted', `Container ${containerId} has ${maximumExecs} exec instances already`);

@@ -72,7 +72,7 @@ export function timeoutText(timeoutMs: number, output: string): string {
 interface HealthOptions {
   /** For CMD-SHELL; null means the default. */
   shell: readonly string[] | null | undefined;
-  /** Known from an earlier daemon, for the same run of the container. */
+  /** Known from an earlier daemon. A new run of the container keeps only the log. */
   before: Health | undefined;
   /** Start of this run of the container, in milliseconds since the epoch. */
   startedMs: number;

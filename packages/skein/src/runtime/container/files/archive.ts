@@ -49,6 +49,7 @@ async function locate(root: RootDirectory, path: string): Promise<{ parent: File
 /** @throws SkeinError NotFound in Docker's words. */
 export async function statPath(root: RootDirectory, container: string, path: string): Promise<PathStat> {
   const { parent, name, shown } = await locate(root, path).catch((error: unknown) => {
+    if (isNoDirectory(error)) throw new SkeinError('Unknown', `lstat ${path}: not a directory`, { cause: error });
     throw notFound(container, path, error);
   });
   try {
@@ -77,6 +78,9 @@ export async function statPath(root: RootDirectory, container: string, path: str
     await parent.close();
   }
 }
+
+const isNoDirectory = (error: unknown): boolean =>
+  error instanceof SkeinError && error.message.startsWith('not a directory');
 
 /** @returns the error in Docker's words, if it is about a missing file. */
 export function notFound(container: string, path: string, error: unknown): unknown {
@@ -118,8 +122,7 @@ export async function writeArchive(
   options: Options,
 ): Promise<void> {
   await using _destination = await root.directory(path).catch((error: unknown) => {
-    const isFile = error instanceof SkeinError && error.message.startsWith('not a directory');
-    throw isFile ? invalid('extraction point is not a directory', error) : error;
+    throw isNoDirectory(error) ? invalid('extraction point is not a directory', error) : error;
   });
   const unpack = extract();
   const feeding = pipeline(decompressed(archive), unpack).catch((error: unknown) => {

@@ -223,6 +223,7 @@ export class Container {
     });
     const running = { Status: 'running', Running: true, Dead: false, Pid: pid, ExitCode: 0, Error: '' } as const;
     delete this.record.starting;
+    const earlierProbes = this.state.Health?.Log ?? [];
     delete this.state.Health;
     this.#isUndisturbed = true;
     [this.#memoryKillTimes, this.#heardKills] = [[], 0];
@@ -230,7 +231,7 @@ export class Container {
     const saved = this.#save({ ...running, OOMKilled: false, Paused: false, Restarting: false, StartedAt: startedAt });
     this.#health = HealthMonitor.start(this.record.config.Healthcheck, {
       shell: this.record.config.Shell,
-      before: health,
+      before: health ?? { Status: 'starting', FailingStreak: 0, Log: earlierProbes },
       startedMs: Date.parse(startedAt),
       probe: this.#probe,
       paused: () => this.state.Paused,
@@ -396,7 +397,7 @@ export class Container {
     return this.#lock.run(async () => {
       // dockerd answers this with status 500.
       if (!paused && !this.state.Paused) throw new SkeinError('Unknown', `Container ${this.id} is not paused`);
-      if (paused && this.state.Paused) throw new SkeinError('Conflict', `container ${this.id} is already paused`);
+      if (paused && this.state.Paused) throw new SkeinError('Conflict', `Container ${this.id} is already paused`);
       await this.whileRunning(() => this.#setPaused(paused));
     });
   }

@@ -8,9 +8,11 @@ const realTimeMaximum = 64;
 /** @param text `SIGTERM`, `term` or `15`. @returns its number. @throws SkeinError InvalidArgument `Invalid signal: X`. */
 export function signalNumber(text: string): number {
   const invalid = (): SkeinError => new SkeinError('InvalidArgument', `invalid signal: ${text}`);
-  if (/^\d+$/.test(text)) {
+  if (/^-?\d+$/.test(text)) {
     const number = Number(text);
-    if (number < 1 || number > realTimeMaximum) throw invalid();
+    if (number === 0) throw invalid();
+    if (number < 0 || number > realTimeMaximum)
+      throw new SkeinError('InvalidArgument', `the linux daemon does not support signal ${number}`);
     return number;
   }
   const name = text.toUpperCase().replace(/^SIG/, '');

@@ -30,18 +30,29 @@ export async function followingDaemon<M extends MountSpec>(
   mounts: readonly M[],
   directories: readonly string[],
 ): Promise<M[]> {
-  const isWithin = (inner: string, outer: string): boolean => join(inner, '/').startsWith(join(outer, '/'));
   return await Promise.all(
     mounts.map(async (mount) => {
       const { Type, Source = '', BindOptions } = mount;
       if (Type !== 'bind' || BindOptions?.Propagation) return mount;
       const source = await realpath(Source);
-      const overlaps = directories.some((own) => isWithin(source, own) || isWithin(own, source));
-      if (!overlaps || !allows((await mountOf(source)).tags, 'rslave')) return mount;
+      if (!directories.some((own) => overlap(source, own)) || !allows((await mountOf(source)).tags, 'rslave'))
+        return mount;
       return { ...mount, BindOptions: { ...BindOptions, Propagation: 'rslave' } };
     }),
   );
 }
+
+/** @throws SkeinError InvalidArgument in Docker's words for a bind of the data root that would keep its mounts busy. */
+export function checkDataRootBind({ Type, Source = '', BindOptions }: MountSpec, dataRoot: string): void {
+  const propagation = BindOptions?.Propagation ?? '';
+  if (Type !== 'bind' || ['', 'rslave', 'rshared'].includes(propagation) || !overlap(Source, dataRoot)) return;
+  throw invalid(
+    `invalid mount config: must use either propagation mode "rslave" or "rshared" when mount source is within the daemon root, daemon root: "${dataRoot}", bind mount source: "${Source}", propagation: "${propagation}"`,
+  );
+}
+
+const isWithin = (inner: string, outer: string): boolean => join(inner, '/').startsWith(join(outer, '/'));
+const overlap = (a: string, b: string): boolean => isWithin(a, b) || isWithin(b, a);
 
 /** Finds the mount that contains a path, with its optional fields (proc(5), mountinfo). */
 async function mountOf(path: string): Promise<{ place: string; tags: string[] }> {

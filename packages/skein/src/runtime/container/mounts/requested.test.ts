@@ -23,7 +23,7 @@ test('every option of --volume that Docker knows is accepted, each at most once'
     ['/s:/a:nocopy'],
     ['vol:/a:shared'],
   ])
-    refused({ Binds }, /invalid volume specification: /, 'Unknown');
+    refused({ Binds }, /^invalid (volume specification|mode): /, 'Unknown');
 });
 
 test('a mount shows the user’s mode, and a volume without one Docker’s default', () => {
@@ -42,14 +42,14 @@ test('invalid mounts are rejected in Docker’s words', () => {
   refused(mount({ Target: 'a' }), /mount path must be absolute/);
   refused(mount({ Target: '/x/..' }), /destination can't be '\/'/);
   refused(mount({ Source: '../x' }), /invalid characters for a local volume name/);
-  refused(mount({ Source: 'vol', BindOptions: {} }), /field BindOptions must not be specified/);
+  refused(mount({ Source: 'vol', BindOptions: {} }), /BindOptions must not be specified on mount type "volume"/);
   refused(mount({ Source: 'vol', VolumeOptions: { Subpath: '../x' } }), /relative path within the volume/);
   refused(mount({ VolumeOptions: { DriverConfig: { Name: 'nosuch' } } }), /plugin "nosuch" not found/);
   refused(
     mount({ VolumeOptions: { DriverConfig: { Options: { type: 'nfs' } } } }),
     /missing required option: "device"/,
   );
-  refused(mount({ Type: 'tmpfs', TmpfsOptions: { Options: [['device']] } }), /invalid tmpfs option "device"/);
+  refused(mount({ Type: 'tmpfs', TmpfsOptions: { Options: [['device']] } }), /"tmpfs": invalid option: device/);
   refused({ Binds: ['vol:/a'], Tmpfs: { '/a/': '' } }, /Duplicate mount point: \/a/);
   refused({ VolumeDriver: 'nosuch', Binds: ['vol:/a'] }, /plugin "nosuch" not found/);
 });

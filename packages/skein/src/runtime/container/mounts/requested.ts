@@ -98,7 +98,7 @@ function checkedBind(bind: string, driver: string): ContainerMount {
   } catch (error) {
     if (
       !(error instanceof SkeinError) ||
-      !/^invalid (volume spec|mount config.*(mount path|destination))/.test(error.message)
+      !/^invalid (volume spec|mode|mount config.*(mount path|destination))/.test(error.message)
     )
       throw error;
     const prefix = error.message.startsWith('invalid mount config') ? `invalid volume specification: '${bind}': ` : '';
@@ -113,18 +113,21 @@ function parseBind(bind: string, driver: string): ContainerMount {
   const isMode = parts.length === 2 && areOptions(target);
   if (source === '' || target === '' || parts.length > 3 || isMode)
     throw rejected(`invalid volume specification: '${bind}'`);
-  if (!areOptions(mode)) throw rejected(`invalid volume specification: '${bind}': invalid mode: ${mode}`);
+  if (!areOptions(mode)) throw rejected(`invalid mode: ${mode}`);
+  const misplaced = (type: string, options: string, remedy: string): SkeinError =>
+    rejected(
+      `invalid volume specification: '${bind}': invalid mount config for type "${type}": field ${options} must not be specified: ${remedy}`,
+    );
   const words = mode.split(',');
   const ReadOnly = words.includes('ro');
   const Source = parts.length === 1 ? '' : source;
   const Propagation = words.find((word) => propagations.includes(word));
   if (Source.startsWith('/')) {
-    if (words.includes('nocopy')) throw rejected(`invalid volume specification: '${bind}': nocopy is for volumes only`);
+    if (words.includes('nocopy')) throw misplaced('bind', 'VolumeOptions', 'nocopy is for volumes only');
     const BindOptions = { CreateMountpoint: true, ...(Propagation !== undefined && { Propagation }) };
     return { Type: 'bind', Source, Target: target, ReadOnly, BindOptions, mode };
   }
-  if (Propagation !== undefined)
-    throw rejected(`invalid volume specification: '${bind}': ${Propagation} is for bind mounts only`);
+  if (Propagation !== undefined) throw misplaced('volume', 'BindOptions', `${Propagation} is for bind mounts only`);
   const VolumeOptions = {
     ...(words.includes('nocopy') && { NoCopy: true }),
     ...(driver !== '' && { DriverConfig: { Name: driver } }),
@@ -149,24 +152,28 @@ function parseTmpfs(path: string, options: string): ContainerMount {
 
 /** Parses `container[:ro|rw]`. */
 function donatedMounts(text: string, donor: (reference: string) => readonly ContainerMount[]): ContainerMount[] {
-  const [reference = '', mode = 'rw', ...more] = text.split(':');
-  if (reference === '' || more.length > 0) throw rejected(`invalid volumes-from specification: '${text}'`);
-  if (!['ro', 'rw', 'z', 'Z'].includes(mode)) throw rejected(`invalid mode for volumes-from: ${mode}`);
+  if (text === '') throw rejected('volumes-from specification cannot be an empty string');
+  const [reference = '', mode = ''] = text.split(/:(.*)/s);
+  const words = mode.split(',');
+  if (!areOptions(mode) || words.some((word) => word === 'nocopy' || propagations.includes(word)))
+    throw rejected(`invalid mode: ${mode}`);
   return donor(reference)
     .filter(({ unlisted }) => !unlisted)
-    .map((mount) => ({ ...mount, ReadOnly: mount.ReadOnly || mode === 'ro' }));
+    .map((mount) => ({ ...mount, ReadOnly: mount.ReadOnly || words.includes('ro') }));
 }
 
 /** @throws SkeinError InvalidArgument in Docker's words. */
-function validateMount(mount: MountSpec): void {
+function validateMount(mount: ContainerMount): void {
   const { Type, Source, Target, BindOptions, VolumeOptions, TmpfsOptions, ImageOptions } = mount;
-  const invalid = (why: string): SkeinError => rejected(`invalid mount config for type "${Type}": ${why}`);
+  const invalid = (why: string): SkeinError =>
+    rejected(mount.unlisted ? why : `invalid mount config for type "${Type}": ${why}`);
   if (Target === '') throw invalid('field Target must not be empty');
   if (!Target.startsWith('/')) throw invalid(`invalid mount path: '${Target}' mount path must be absolute`);
   if (cleanPath(Target) === '/') throw invalid("invalid specification: destination can't be '/'");
-  if (Type !== 'bind' && BindOptions) throw invalid('field BindOptions must not be specified');
-  if (Type !== 'volume' && VolumeOptions) throw invalid('field VolumeOptions must not be specified');
-  if (Type !== 'tmpfs' && TmpfsOptions) throw invalid('field TmpfsOptions must not be specified');
+  const misplaced = (options: string) => rejected(`${options} must not be specified on mount type "${Type}"`);
+  if (Type !== 'volume' && VolumeOptions) throw misplaced('VolumeOptions');
+  if (Type !== 'bind' && BindOptions) throw misplaced('BindOptions');
+  if (Type !== 'tmpfs' && TmpfsOptions) throw misplaced('TmpfsOptions');
   if (Type !== 'image' && ImageOptions) throw invalid('field ImageOptions must not be specified');
   if (Type === 'image' && !Source) throw invalid('field Source must not be empty');
   const subpath = VolumeOptions?.Subpath ?? ImageOptions?.Subpath ?? '';
@@ -194,12 +201,12 @@ function validateVolume({ Source, VolumeOptions = {} }: MountSpec, invalid: Inva
   const { Subpath = '', DriverConfig } = VolumeOptions;
   if (Source) checkVolumeName(Source);
   if (Subpath !== '' && !Source) throw invalid('must not set Subpath when using anonymous volumes');
-  checkDriver(DriverConfig?.Name ?? '', DriverConfig?.Options ?? {});
+  checkDriver(DriverConfig?.Name ?? '', DriverConfig?.Options ?? {}, Source);
 }
 
 function validateTmpfs({ Source, TmpfsOptions = {} }: MountSpec, invalid: Invalid): void {
   if (Source) throw invalid('field Source must not be specified');
   for (const [name = '', value] of TmpfsOptions.Options ?? [])
     if (!(value === undefined ? tmpfsFlags : tmpfsValues).includes(name))
-      throw invalid(`invalid tmpfs option "${value === undefined ? name : `${name}=${value}`}"`);
+      throw invalid(`invalid option: ${value === undefined ? name : `${name}=${value}`}`);
 }

@@ -212,7 +212,7 @@ describe('mounts and volumes', { timeout: 120_000 }, () => {
     const broken = create(['true'], { Mounts: [{ ...mount, VolumeOptions: { DriverConfig: { Options: options } } }] });
     await assert.rejects(broken, { message: /local volume broken .*\/nosuch.*: .*does not exist/ });
     await assert.rejects(runtime.volumes.create({ ...request, name: 'bad', options: { type: 'nfs' } }), {
-      message: 'missing required option: "device"',
+      message: 'create bad: missing required option: "device"',
     });
     await assert.rejects(runtime.volumes.inspect('bad'), { code: 'NotFound' });
     await assert.rejects(runtime.volumes.size('bad'), { code: 'NotFound' });
@@ -245,8 +245,16 @@ describe('mounts and volumes', { timeout: 120_000 }, () => {
     assert.equal(await run('cat /etc/file', volume('copied', { Subpath: 'sub' })), 'in');
     const file = { Type: 'volume' as const, Source: 'copied', Target: '/one', VolumeOptions: { Subpath: 'sub/file' } };
     assert.equal(await run('cat /one', { Mounts: [file] }), 'in');
-    for (const Subpath of ['nosuch', 'out'])
-      await assert.rejects(run('ls /etc', volume('copied', { Subpath })), { message: /cannot access the subpath/ });
+    await assert.rejects(run('ls /etc', volume('copied', { Subpath: 'nosuch' })), { message: /cannot access path/ });
+    await run('cd /v; mkdir new bare; ln -s / top; ln -s .. up; ln -s new alias', { Binds: ['copied:/v'] });
+    for (const Subpath of ['out', 'top', 'up'])
+      await assert.rejects(run('ls /etc', volume('copied', { Subpath })), { message: /escapes the base directory/ });
+    assert.match(await run('ls /etc/group', volume('copied', { Subpath: 'bare', NoCopy: true })), /No such file/);
+    assert.equal(await run('ls /etc/group', volume('copied', { Subpath: 'alias' })), '/etc/group');
+    assert.deepEqual(
+      ['new', 'sub'].map((name) => existsSync(join(directory, 'volumes/copied/_data', name, 'group'))),
+      [true, false],
+    );
     const id = await create(['true'], { Mounts: [{ Type: 'volume', Target: '/a' }] });
     const [{ Name = '' } = {}] = (await runtime.inspect(id)).Mounts;
     assert.deepEqual((await runtime.volumes.inspect(Name)).Labels, { 'com.docker.volume.anonymous': '' });

@@ -22,23 +22,26 @@ const knownOptions = ['type', 'device', 'o'];
 /** @throws SkeinError InvalidArgument in Docker's words. */
 export function checkVolumeName(name: string): void {
   if (volumeNameForm.test(name)) return;
+  if (name.length === 1)
+    throw invalid(`create ${name}: volume name is too short, names should be at least two alphanumeric characters`);
   throw invalid(
     `create ${name}: "${name}" includes invalid characters for a local volume name, only "[a-zA-Z0-9][a-zA-Z0-9_.-]" are allowed. If you intended to pass a host directory, use absolute path`,
   );
 }
 
 /** Checks the driver of a new volume and its options. @throws SkeinError InvalidArgument in Docker's words. */
-export function checkDriver(driver: string, options: Readonly<Record<string, string>>): void {
+export function checkDriver(driver: string, options: Readonly<Record<string, string>>, volume = ''): void {
+  const rejected = (why: string): SkeinError => invalid(volume === '' ? why : `create ${volume}: ${why}`);
   if (!['', 'local'].includes(driver))
-    throw invalid(`error looking up volume plugin ${driver}: plugin "${driver}" not found: use the driver "local"`);
+    throw rejected(`error looking up volume plugin ${driver}: plugin "${driver}" not found: use the driver "local"`);
   const names = Object.keys(options);
   if (names.length === 0) return;
   if (names.includes('size'))
-    throw invalid('quota size requested but no quota support: limit the size with type=tmpfs and o=size=…');
+    throw rejected('quota size requested but no quota support: limit the size with type=tmpfs and o=size=…');
   const unknown = names.find((name) => !knownOptions.includes(name));
-  if (unknown !== undefined) throw invalid(`invalid option: "${unknown}": use type, device and o`);
+  if (unknown !== undefined) throw rejected(`invalid option: "${unknown}": use type, device and o`);
   const missing = ['device', 'type'].find((name) => !options[name]);
-  if (missing !== undefined) throw invalid(`missing required option: "${missing}"`);
+  if (missing !== undefined) throw rejected(`missing required option: "${missing}"`);
 }
 
 /**

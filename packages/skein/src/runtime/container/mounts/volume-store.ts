@@ -69,7 +69,7 @@ export class VolumeStore implements Volumes {
     options: Record<string, string>;
   }): Promise<Volume> {
     const { driver, labels, options } = request;
-    checkDriver(driver, options);
+    checkDriver(driver, options, request.name);
     const name = request.name || newHexId();
     checkVolumeName(name);
     return await this.#queue.run(name, async () => {

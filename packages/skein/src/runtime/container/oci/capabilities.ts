@@ -24,11 +24,11 @@ const known = new Set(all);
  * Normalises a name: `CAP_NET_ADMIN` for `net_admin`, `NET_ADMIN` or `CAP_NET_ADMIN`. `ALL` stays.
  * @throws SkeinError InvalidArgument.
  */
-function normalize(name: string): string {
+function normalize(name: string, field: string): string {
   const upper = name.toUpperCase();
   if (upper === 'ALL') return upper;
   const full = upper.startsWith('CAP_') ? upper : `CAP_${upper}`;
-  if (!known.has(full)) throw invalid(`invalid capability: "${name}"`);
+  if (!known.has(full)) throw invalid(`invalid ${field}: unknown capability: "${full}"`);
   return full;
 }
 
@@ -55,8 +55,8 @@ export function mayFilterPackets({
 
 /** @returns the default capabilities, plus `--cap-add`, minus `--cap-drop`. */
 export function containerCapabilities(add: readonly string[], drop: readonly string[]): string[] {
-  const added = add.map(normalize);
-  const dropped = new Set(drop.map(normalize));
+  const added = add.map((name) => normalize(name, 'CapAdd'));
+  const dropped = new Set(drop.map((name) => normalize(name, 'CapDrop')));
   if (added.includes('ALL')) return availableCapabilities().filter((name) => !dropped.has(name));
   const base = dropped.has('ALL') ? [] : defaultCapabilities.filter((name) => !dropped.has(name));
   return [...new Set([...base, ...added.filter((name) => !dropped.has(name) || dropped.has('ALL'))])];

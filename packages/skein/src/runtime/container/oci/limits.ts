@@ -49,7 +49,14 @@ function memoryRules({
   ];
 }
 
-function cpuRules({ NanoCpus, CpuPeriod = 0, CpuQuota = 0, CpuShares = 0, CpusetCpus = '' }: HostConfig): Rule[] {
+function cpuRules({
+  NanoCpus,
+  CpuPeriod = 0,
+  CpuQuota = 0,
+  CpuShares = 0,
+  CpusetCpus = '',
+  CpusetMems = '',
+}: HostConfig): Rule[] {
   const cpus = availableParallelism();
   return [
     [NanoCpus > 0 && CpuPeriod > 0, 'Conflicting options: Nano CPUs and CPU Period cannot both be set'],
@@ -64,6 +71,14 @@ function cpuRules({ NanoCpus, CpuPeriod = 0, CpuQuota = 0, CpuShares = 0, Cpuset
     ],
     [CpuQuota > 0 && CpuQuota < cfsPeriod.least, 'CPU cfs quota can not be less than 1ms (i.e. 1000)'],
     [CpuShares < 0, `invalid CPU shares (${CpuShares}): value must be a positive integer`],
+    [
+      cpusOf(CpusetCpus).some(Number.isNaN),
+      `Invalid value ${CpusetCpus} for cpuset cpus: invalid format: ${CpusetCpus}`,
+    ],
+    [
+      cpusOf(CpusetMems.replaceAll(' ', '')).some(Number.isNaN),
+      `Invalid value ${CpusetMems} for cpuset mems: invalid format: ${CpusetMems}`,
+    ],
     [
       cpusOf(CpusetCpus).some((cpu) => !(cpu < cpus)),
       `Requested CPUs are not available - requested ${CpusetCpus}, available: 0-${cpus - 1}`,

@@ -67,10 +67,10 @@ export function mergeConfig(own: ContainerConfig, image: ImageProcessConfig): Re
   };
 }
 
-/** @returns the whole command. @throws SkeinError InvalidArgument `No command specified`. */
+/** @returns the whole command. @throws SkeinError InvalidArgument `no command specified`. */
 export function commandOf(config: Pick<ContainerConfig, 'Entrypoint' | 'Cmd'>): [string, ...string[]] {
   const [path, ...rest] = [...(config.Entrypoint ?? []), ...(config.Cmd ?? [])];
-  if (path === undefined || path === '') throw invalid('No command specified');
+  if (path === undefined) throw invalid('no command specified');
   return [path, ...rest];
 }
 

@@ -18,7 +18,7 @@ export interface SecurityOptions {
 const optionForm = /^([^=:]+)(?:[=:](.*))?$/s;
 const labelForm = /^(disable|nested|(user|role|type|filetype|level):.*)$/s;
 
-/** @throws SkeinError InvalidArgument for an unsupported option. */
+/** @throws SkeinError for an unsupported option. */
 export function securityOptions(options: readonly string[]): SecurityOptions {
   const result: SecurityOptions = { noNewPrivileges: false, seccomp: 'builtin' };
   for (const option of options) {
@@ -53,8 +53,10 @@ function seccompOf(option: string, value: string): SecurityOptions['seccomp'] {
   }
 }
 
+/** dockerd answers with status 500, and numbers its two messages. */
 function invalid(option: string, why: string): SkeinError {
-  return new SkeinError('InvalidArgument', `invalid --security-opt "${option.slice(0, 60)}": ${why}`);
+  const number = /[=:]/.test(option) ? 2 : 1;
+  return new SkeinError('Unknown', `invalid --security-opt ${number}: "${option.slice(0, 60)}": ${why}`);
 }
 
 /** `--privileged` turns off the default profile, but not one that the user asks for. */

@@ -44,8 +44,8 @@ for (const [name, config, command] of rules) {
 }
 
 test('a missing command is rejected', () => {
-  assert.throws(() => commandOf(mergeConfig(own({}), {})), /No command specified/);
-  assert.throws(() => commandOf(mergeConfig(own({ Entrypoint: [''] }), image)), /No command specified/);
+  assert.throws(() => commandOf(mergeConfig(own({}), {})), /no command specified/);
+  assert.throws(() => commandOf(mergeConfig(own({ Entrypoint: [''] }), image)), /no command specified/);
 });
 
 test('the container’s environment and labels override the image’s', () => {
@@ -78,7 +78,7 @@ test('capabilities are added and dropped by Docker’s rules', () => {
     available.filter((name) => name !== 'CAP_SYS_ADMIN'),
   );
   assert.ok(!containerCapabilities([], ['NET_RAW']).includes('CAP_NET_RAW'));
-  assert.throws(() => containerCapabilities(['FLY'], []), /invalid capability: "FLY"/);
+  assert.throws(() => containerCapabilities(['FLY'], []), /invalid CapAdd: unknown capability: "CAP_FLY"/);
 });
 
 test('seccomp allows more with a capability, and no new namespaces without', () => {

@@ -94,7 +94,7 @@ test('log options work or are rejected', () => {
   const rejected: [string, Record<string, string>, RegExp][] = [
     ['awslogs', {}, /no log driver named 'awslogs' is registered: Skein has json-file/],
     ['json-file', { 'max-sizes': '1k' }, /unknown log opt 'max-sizes' for json-file log driver/],
-    ['local', { label: 'a' }, /unknown log opt 'label' for local log driver/],
+    ['local', { label: 'a' }, /unknown log opt 'label' for log driver local/],
     ['syslog', { 'cache-disabled': 'true' }, /limit it with cache-max-size/],
     ['', { mode: 'fast' }, /logging mode not supported: fast/],
     ['', { 'max-buffer-size': '1m' }, /only supported with 'mode=non-blocking'/],

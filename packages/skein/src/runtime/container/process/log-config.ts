@@ -69,7 +69,8 @@ export function checkLogConfig(logConfig: LogConfig): void {
     );
   }
   const unknown = Object.keys(Config).find((name) => !driver.options.includes(name));
-  if (unknown !== undefined) throw invalid(`unknown log opt '${unknown}' for ${Type || 'json-file'} log driver`);
+  const named = Type === 'local' ? 'log driver local' : `${Type || 'json-file'} log driver`;
+  if (unknown !== undefined) throw invalid(`unknown log opt '${unknown}' for ${named}`);
   const { mode = 'blocking', tag = '' } = Config;
   if (!['blocking', 'non-blocking'].includes(mode)) throw invalid(`logger: logging mode not supported: ${mode}`);
   if (mode === 'blocking' && 'max-buffer-size' in Config)
