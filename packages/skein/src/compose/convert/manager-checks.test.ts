@@ -3,10 +3,14 @@ import { test } from 'node:test';
 import { ProjectFolder } from '../testing.ts';
 import { checkAsManager } from './manager-checks.ts';
 
+const others = [
+  { ID: 'id', Spec: { Name: 'proxy', EndpointSpec: { Ports: [{ TargetPort: 1, PublishedPort: 443 }] } } },
+];
+
 async function checked(text: string) {
   using folder = new ProjectFolder({ 'compose.yaml': text, empty: '' });
   const { stack, effect } = await folder.load([], { compose: true });
-  checkAsManager(stack, { services: [], networks: new Set(), secrets: new Set(), configs: new Set() });
+  checkAsManager(stack, { services: [], others, networks: new Set(), secrets: new Set(), configs: new Set() });
   return effect;
 }
 
@@ -22,6 +26,7 @@ test('names that only Compose allows become valid, stay apart, and remain aliase
 
 test('what a manager would refuse is refused without one', async () => {
   const cases: [string, RegExp][] = [
+    ['services: {a: {image: i, ports: ["443:443"]}}', /port '443' is already in use by service 'proxy'/],
     ['services: {a: {image: i, mem_limit: 1m}}', /service a: invalid memory value/],
     ['services: {a: {image: i, ports: ["80:80"]}, b: {image: i, ports: ["80:81"]}}', /service b: port '80' is already/],
     ['{services: {a: {image: i}}, networks: {default: {ipam: {config: [{subnet: x}]}}}}', /network default: Invalid/],

@@ -5,7 +5,7 @@ import { checkServices } from '../convert/check.ts';
 import { checkAsManager, type Deployed } from '../convert/manager-checks.ts';
 import { serviceName } from '../convert/scope.ts';
 import type { Stack } from '../read/load.ts';
-import { labelled, nameOf } from '../stack-objects.ts';
+import { labelled, nameOf, stackOf } from '../stack-objects.ts';
 import { BuiltImages } from './build.ts';
 import { Failures, longPatienceMs, type Waiting } from './failures.ts';
 import { keepUnchanged } from './needed.ts';
@@ -32,7 +32,7 @@ export async function deployStack(target: Target, written: Stack, options: Deplo
   await requirePortScopes(target.client, written);
   // An invalid service or a failed build leaves the stack as it is.
   checkServices(written);
-  if (options.compose || target.isDryRun) checkAsManager(written, await deployedOf(target));
+  if (options.compose || target.isDryRun) checkAsManager(written, await deployedOf(target, written, options.prune));
   const stack = options.compose ? await withLastingData(target, written) : written;
   const built = await BuiltImages.build(target, stack, options.credentials);
   await deployNetworks(target, stack);
@@ -53,10 +53,14 @@ export async function deployStack(target: Target, written: Stack, options: Deplo
   await configs.removeUnused();
 }
 
-async function deployedOf({ client, stack }: Target): Promise<Deployed> {
+async function deployedOf({ client }: Target, stack: Stack, prunes: boolean): Promise<Deployed> {
   const names = async (path: '/networks' | '/secrets' | '/configs') => new Set((await client.list(path)).map(nameOf));
+  const all = await client.list('/services');
+  const services = all.filter((service) => stackOf(service) === stack.name);
+  const written = new Set(Object.keys(stack.services).map((key) => serviceName(stack.name, key)));
   return {
-    services: await labelled(client, '/services', stack),
+    services,
+    others: all.filter((service) => !services.includes(service) || !(prunes || written.has(nameOf(service)))),
     networks: await names('/networks'),
     secrets: await names('/secrets'),
     configs: await names('/configs'),
