@@ -156,6 +156,34 @@ test('faults are named', async () => {
   for (const [text, message, files] of cases) await assert.rejects(load(text, compose, files), message);
 });
 
+test('limits count what a project expands to', async () => {
+  const many = (count: number, fields: string) =>
+    web('', Array.from({ length: count }, (_none, n) => `, s${n}: {image: a, ${fields}}`).join(''));
+  const all = 'ports: ["1-65535:1-65535", "1-65535:1-65535/udp"]';
+  const cases: [string, RegExp, Record<string, string>?][] = [
+    [many(100, all), /s1\.ports: 1-65535:1-65535\/udp: .* more than 200000 ports: publish smaller ranges/],
+    [many(100, 'ports: [{target: 80, published: 1-65535}]'), /more than 200000 ports/],
+    [many(100, 'extends: {file: b.yml, service: web}'), /200000 ports/, { 'b.yml': web('ports: ["1-65535:80"]') }],
+    [many(100, 'user: $A'), /variable A: .* 67108864 characters/, { '.env': `A=x\n${'A=$A$A\n'.repeat(20)}` }],
+    [many(100, 'env_file: e'), /67108864 characters/, { e: `A=x\n${'A=$A$A\n'.repeat(20)}` }],
+    [many(1000, 'gpus: [{count: 1024}]'), /more than 1000000 values/],
+  ];
+  for (const [text, message, files] of cases) await assert.rejects(load(text, compose, files), message);
+});
+
+test('an override may be empty, and its variable without a value replaces the earlier value', async () => {
+  using folder = new ProjectFolder({
+    '.env': 'PASSWORD=real',
+    'a.yml': web('command: debug, environment: [PASSWORD=development], ports: ["8000-8003:80"]'),
+    'b.yml': web('command: null, environment: [PASSWORD]'),
+    'empty.yml': '# nothing\n',
+  });
+  const { stack, warnings } = await folder.load(['a.yml', 'b.yml', 'empty.yml'], compose);
+  assert.deepEqual([stack.services.web?.command, stack.services.web?.environment], [undefined, { PASSWORD: 'real' }]);
+  assert.match(warnings, /8000-8003:80 publishes every port of the range/);
+  await assert.rejects(folder.load(['empty.yml'], compose), /empty compose file/);
+});
+
 const seed = Number(process.env.SKEIN_SEED ?? 1);
 const awkward = fc.string({ unit: fc.constantFrom(...'$${}:-+?"\'\\# =\nAa') });
 

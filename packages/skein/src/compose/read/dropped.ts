@@ -2,6 +2,7 @@
 
 import { CommandError } from '../../base/command-error.ts';
 import { asList, asObject, type Json, type JsonObject } from '../../base/json.ts';
+import { portText } from './expansion.ts';
 import {
   composeOnlyKeys,
   deprecatedOptions,
@@ -23,6 +24,26 @@ const knownKeys: Readonly<Record<string, readonly string[]>> = {
   'services.*.secrets.*': fileKeys,
   'services.*.configs.*': fileKeys,
 };
+
+/** Keys for which no value is a value. */
+const meaningfulNull =
+  /^services\0[^\0]+\0(command$|entrypoint$|networks\0[^\0]+$|((build|deploy)\0)?(environment|args|labels|sysctls)\0)|\0x-/;
+
+/** Under `docker compose`, other keys of a service without a value leave the earlier file's value in place. */
+function emptyPlaces(parent: JsonObject, above: readonly string[]): Place[] {
+  return Object.entries(parent).flatMap(([key, value]) => {
+    const path = [...above, key];
+    if (meaningfulNull.test(path.join('\0'))) return [];
+    return value === null ? [{ path: path.join('.'), parent, key }] : emptyPlaces(asObject(value), path);
+  });
+}
+
+function warnOfPortChoices(reading: Reading, name: string, source: JsonObject): void {
+  for (const { path, parent, key } of placesOf(source, 'services.*.ports'))
+    for (const text of asList(parent[key]).map(portText))
+      if (/\d-\d+:\d+(\/\w+)?$/.test(text))
+        reading.warn(name, `${path}: ${text} publishes every port of the range, where docker compose picks one`);
+}
 
 interface Place {
   readonly path: string;
@@ -66,6 +87,11 @@ export function dropKeys(reading: Reading, name: string, source: JsonObject): vo
       // Despite Docker's message, `restart` applies if `deploy` has no restart policy.
       if (place.key !== 'restart') drop(place);
     }
+  }
+  if (reading.compose) {
+    warnOfPortChoices(reading, name, source);
+    for (const place of emptyPlaces(asObject(source.services), ['services']))
+      drop(place, 'it has no value. To remove an earlier value, write !reset');
   }
   for (const place of options(['command', 'entrypoint'])) cutAtOperator(reading, name, place);
   for (const [pattern, why] of ignoredKeys) for (const place of placesOf(source, pattern)) drop(place, why);

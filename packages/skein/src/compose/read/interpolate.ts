@@ -7,6 +7,7 @@ import { unsetVariable } from './dotenv.ts';
 import type { Reading } from './reading.ts';
 import { expand, type Lookup } from './template.ts';
 import { booleanOf } from './values.ts';
+import { counted } from './variables.ts';
 
 type Cast = (text: string) => Json;
 
@@ -88,8 +89,10 @@ function castFor(path: readonly string[]): Cast | undefined {
 
 /** @returns a copy with all variables replaced. @throws CommandError in docker's words, with the path of the value. */
 export function interpolate(reading: Reading, name: string, file: JsonObject, variables: Lookup): JsonObject {
+  reading.expansion.addJson(file, name);
+  const counting = counted(reading, variables);
   const noting: Lookup = (variable, hasFallback) => {
-    const value = variables(variable);
+    const value = counting(variable);
     if (value === undefined && !hasFallback) reading.warn(name, unsetVariable(variable));
     return value;
   };
@@ -97,7 +100,7 @@ export function interpolate(reading: Reading, name: string, file: JsonObject, va
     if (reading.options.skipInterpolation) return template;
     if (reading.compose) return atPath(path, '', () => expand(template, noting));
     if (/\$\{\w+(:?\+|:?[-?][^}$]*\$[{\w])/.test(template)) reading.withhold('nested variables and alternative values');
-    const text = substitute(template, variables, path.join('.'));
+    const text = substitute(template, counting, path.join('.'));
     return atPath(path, 'failed to cast to expected type: ', () => castFor(path)?.(text) ?? text);
   }) as JsonObject;
 }

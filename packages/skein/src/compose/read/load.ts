@@ -53,6 +53,9 @@ async function load(reading: Reading, paths: readonly string[]): Promise<Stack> 
     sources.push(paths.length === 1 ? parse() : inFile(name, parse));
   }
   if (!compose) checkVersions(sources);
+  // An override may be empty. An empty project would let --prune remove every service.
+  else if (sources.every(({ source }) => Object.keys(source).length === 0))
+    throw new CommandError(`empty compose file: ${sources.map(({ name }) => name).join(', ')}`);
   const own = projectVariables(reading, directory, options.envFiles ?? [], lookupIn(environment));
   const name = options.stack ?? projectName(reading, sources, directory, own);
   const variables: Lookup = (key) => (compose && key === 'COMPOSE_PROJECT_NAME' ? name : own(key));

@@ -50,6 +50,8 @@ function unique(identity: (item: Record<string, unknown>, text: string) => unkno
 
 const byText = unique((_item, text) => text);
 const byTarget = unique(({ target, source }) => target ?? source);
+/** A variable without a value replaces one with a value, and then takes the project's. */
+const variables: Merge = (base, override) => ({ ...Object(base), ...Object(override) });
 const lists = 'cap_add cap_drop dns dns_opt dns_search extra_hosts group_add links profiles security_opt'.split(' ');
 
 /** The rules of the Compose specification. */
@@ -59,7 +61,10 @@ const composeRules: Readonly<Record<string, Merge>> = {
   ports: unique(({ address, published, target, protocol = 'tcp' }) => [address, published, target, protocol].join()),
   volumes: byTarget,
   secrets: unique(({ target, source }) => String(target ?? source).replace(/^\/run\/secrets\//, '')),
-  configs: byTarget,
+  configs: unique(({ target, source }) => target ?? `/${source}`),
+  environment: variables,
+  env_file: unique(({ path }) => path),
+  build: (base, override) => merged(base, override, { args: variables, tags: byText, extra_hosts: byText }),
   devices: unique((_item, text) => text.split(':')[1] ?? text),
   tmpfs: unique((_item, text) => text.split(':')[0]),
   networks: (base, override) => merged(base, override, {}, (left, right) => merged(left, right, { aliases: byText })),
@@ -67,18 +72,34 @@ const composeRules: Readonly<Record<string, Merge>> = {
 
 /** Merges a service into the one that it extends. */
 export function mergeServices(base: ComposeService, override: ComposeService): ComposeService {
-  return merged(base, override, composeRules) as ComposeService;
+  // `command: null` goes back to the image's command.
+  const written = ['command', 'entrypoint'].filter((key) => Object.hasOwn(override, key));
+  const rest = written.reduce((service, key) => without(service, [key]), base);
+  return merged(rest, override, composeRules) as ComposeService;
 }
 
 /** Merges two files as `docker compose` does. The values of `override` take precedence. */
 export function mergeComposeFiles(base: ComposeFile, override: ComposeFile): ComposeFile {
   const subnets: Merge = (left, right) => merged(left, right, { config: unique(({ subnet }) => subnet) });
   const each =
-    (rules: Readonly<Record<string, Merge>>): Merge =>
+    (item: Merge): Merge =>
     (left, right) =>
-      merged(left, right, {}, (one, other) => merged(one, other, rules));
-  return merged(base, override, { services: each(composeRules), networks: each({ ipam: subnets }) }) as ComposeFile;
+      merged(left, right, {}, item);
+  return merged(base, override, {
+    services: each((left, right) => mergeServices(left as ComposeService, right as ComposeService)),
+    networks: each((left, right) => merged(left, right, { ipam: subnets })),
+    secrets: each(fileObject),
+    configs: each(fileObject),
+  }) as ComposeFile;
 }
+
+const dataKeys = ['file', 'content', 'environment'];
+
+/** A secret or config has one source of data. An earlier one must not stand in for a variable that is not set. */
+const fileObject: Merge = (base, override) => {
+  const hasData = isMapping(override) && dataKeys.some((key) => key in override);
+  return merged(hasData ? dataKeys.reduce((rest, key) => without(rest, [key]), base) : base, override);
+};
 
 /** @returns a copy without the value at `path`. */
 export function without<Value>(value: Value, [key = '', ...rest]: readonly string[]): Value {

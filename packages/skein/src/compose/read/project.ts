@@ -8,11 +8,11 @@ import { dropKeys } from './dropped.ts';
 import { interpolate } from './interpolate.ts';
 import { mergeComposeFiles, mergeFiles, mergeServices, without } from './merge.ts';
 import type { Reading } from './reading.ts';
-import { resolvedFile, withExternalNames } from './resolve.ts';
+import { resolvedFile, withBoundDevices, withExternalNames } from './resolve.ts';
 import { type ComposeFile, type ComposeService, checkFile, type Include } from './schema.ts';
 import type { Lookup } from './template.ts';
 import { mapValues } from './values.ts';
-import { inFile, projectVariables, withVariables } from './variables.ts';
+import { counted, inFile, projectVariables, withVariables } from './variables.ts';
 import { readYaml, type YamlDocument } from './yaml.ts';
 
 /** docs/reference/stack-files.md lists these. */
@@ -25,7 +25,7 @@ export interface Source extends YamlDocument {
 }
 
 export function parseSource(reading: Reading, name: string, text: string): Source {
-  const { source, tags } = readYaml(text, (message) => reading.warn(name, message));
+  const { source, tags } = readYaml(text, (message) => reading.warn(name, message), reading.compose);
   if (!reading.compose) {
     for (const { tag } of tags) reading.withhold(tag);
     return { name, source, tags: [] };
@@ -66,7 +66,7 @@ export class Project {
       // `docker stack deploy` reads env files before it merges, so that they override an earlier `environment`.
       merged = this.#reading.compose ? mergeComposeFiles(base, file) : mergeFiles(base, this.complete(file));
     }
-    return merged;
+    return this.#reading.compose ? withBoundDevices(merged, this.#directory, this.#variables) : merged;
   }
 
   /** Reads the env files of the services, and fills in the defaults that no later file can override. */
@@ -93,7 +93,8 @@ export class Project {
   #checked({ name }: Source, part: JsonObject, directory: string): ComposeFile {
     const source = interpolate(this.#reading, name, part, this.#variables);
     dropKeys(this.#reading, name, source);
-    return resolvedFile(checkFile(source), directory, this.#variables, this.#reading.compose);
+    this.#reading.expansion.addShortForms(source);
+    return resolvedFile(checkFile(source), directory, counted(this.#reading, this.#variables), this.#reading.compose);
   }
 
   #read(path: string): Source {

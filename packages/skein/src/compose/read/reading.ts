@@ -1,4 +1,5 @@
 import { fileWarning, type Warn } from '../../base/input/files.ts';
+import { Expansion } from './expansion.ts';
 import { deprecatedOptions, explained, unsupportedOptions } from './options.ts';
 
 export interface LoadOptions {
@@ -24,6 +25,7 @@ export class Reading {
   readonly surroundings: Surroundings;
   readonly options: LoadOptions;
   readonly compose: boolean;
+  readonly expansion = new Expansion();
   readonly #warned = new Set<string>();
   readonly #withheld = new Set<string>();
   readonly #ignored = new Set<string>();

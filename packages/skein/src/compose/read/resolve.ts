@@ -13,10 +13,13 @@ export function resolvedFile(file: ComposeFile, directory: string, variables: Lo
     secrets: mapValues(file.secrets, (secret, name) => fileObject('secret', name, secret, directory, variables)),
     configs: mapValues(file.configs, (config, name) => fileObject('config', name, config, directory, variables)),
   };
-  if (!compose) return resolved;
+  return compose ? { ...resolved, services: mapValues(resolved.services, withCleanTargets) } : resolved;
+}
+
+/** This follows the merge, because `o` and `device` may come from different files. */
+export function withBoundDevices(file: ComposeFile, directory: string, variables: Lookup): ComposeFile {
   return {
-    ...resolved,
-    services: mapValues(resolved.services, withCleanTargets),
+    ...file,
     volumes: mapValues(file.volumes, (volume) => {
       const { o, device } = volume.driver_opts ?? {};
       if (o !== 'bind' || !device || (volume.driver ?? 'local') !== 'local') return volume;

@@ -173,11 +173,12 @@ const build = z.preprocess(
 );
 
 const dependency = mapping({
-  condition: oneOf('service_started', 'service_healthy', 'service_completed_successfully').default('service_started'),
-  required: flag.default(true),
+  condition: oneOf('service_started', 'service_healthy', 'service_completed_successfully').optional(),
+  required: flag.optional(),
 });
 
-export const started: Dependency = { condition: 'service_started', required: true };
+/** The defaults of a dependency. They apply after the merge. */
+export const started = { condition: 'service_started', required: true } as const;
 
 const dependencies = z.union([
   list(text).transform((names): Record<string, Dependency> => Object.fromEntries(names.map((name) => [name, started]))),

@@ -22,7 +22,8 @@ export function selectServices(
   const active = Object.fromEntries(all.filter(([, service]) => isActive(service)));
   const services = mapValues(active, ({ profiles: _profiles, ...service }, name): ComposeService => {
     const linked = Object.fromEntries((service.links ?? []).map((link) => [link.split(':', 1)[0] ?? '', started]));
-    const dependencies = Object.entries({ ...linked, ...service.depends_on }).filter(([other, { required }]) => {
+    const listed = mapValues(service.depends_on ?? {}, (dependency) => ({ ...started, ...dependency }));
+    const dependencies = Object.entries({ ...linked, ...listed }).filter(([other, { required }]) => {
       if (Object.hasOwn(active, other)) return true;
       const off = Object.hasOwn(file.services, other) ? file.services[other]?.profiles : undefined;
       const why = off ? `which needs --profile ${off.join(' or ')}` : 'which is not defined';

@@ -1,5 +1,6 @@
 /** Variables as `docker compose` replaces them: defaults nest, and a dollar sign before anything but a name is text. */
 import { CommandError } from '../../base/command-error.ts';
+import { limits } from './yaml-values.ts';
 
 /** @param hasFallback whether the text provides for a variable that is not set. */
 export type Lookup = (name: string, hasFallback?: boolean) => string | undefined;
@@ -27,6 +28,8 @@ export function expand(template: string, lookup: Lookup, depth = 0): string {
       start.lastIndex = end + 1;
     }
     done = start.lastIndex;
+    if (result.length > limits.characters)
+      throw new CommandError(`the value has more than ${limits.characters / 1024 ** 2} MiB of text`);
   }
   return result + template.slice(done);
 }

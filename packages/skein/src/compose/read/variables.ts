@@ -15,6 +15,15 @@ export function lookupIn(values: Readonly<Record<string, string | null | undefin
   return (name) => (Object.hasOwn(values, name) ? (values[name] ?? undefined) : undefined);
 }
 
+/** @returns a lookup that counts each value toward the project's limits. */
+export function counted(reading: Reading, variables: Lookup): Lookup {
+  return (name) => {
+    const value = variables(name);
+    reading.expansion.add('characters', value?.length ?? 0, `variable ${name}`);
+    return value;
+  };
+}
+
 /** Runs `work`, and puts the name of a file before its errors. */
 export function inFile<Result>(name: string, work: () => Result): Result {
   try {
@@ -34,6 +43,7 @@ function readDotenv(reading: Reading, paths: readonly string[], outer: Lookup): 
     const text = readTextFile(path, reading.surroundings.warn);
     const known: Lookup = (name) => outer(name) ?? values.get(name);
     const own = inFile(path, () => parseDotenv(text, known, (message) => reading.warn(path, message)));
+    reading.expansion.addJson(Object.fromEntries(own), path);
     for (const [name, value] of own) values.set(name, value);
   }
   return values;
@@ -72,7 +82,8 @@ function namesIn(path: string): Set<string> {
 }
 
 /** Reads a service's `env_file` and `label_file`. A variable without a value takes it from the project. */
-export function withVariables(reading: Reading, service: ComposeService, variables: Lookup): ComposeService {
+export function withVariables(reading: Reading, service: ComposeService, project: Lookup): ComposeService {
+  const variables = counted(reading, project);
   const { env_file: files = [], label_file: labelFiles, environment: own = {}, ...rest } = service;
   // `docker stack deploy` also replaces empty values.
   const filled = (values: Record<string, string | null>) =>
@@ -80,7 +91,7 @@ export function withVariables(reading: Reading, service: ComposeService, variabl
   let environment: Record<string, string | null> = {};
   for (const { path, required, format } of files) {
     if (required === false && !existsSync(path)) continue;
-    const known: Lookup = (name) => variables(name) ?? lookupIn(environment)(name) ?? lookupIn(own)(name);
+    const known: Lookup = (name) => project(name) ?? lookupIn(environment)(name) ?? lookupIn(own)(name);
     const values =
       reading.compose && format !== 'raw'
         ? Object.fromEntries(readDotenv(reading, [path], known))
@@ -105,6 +116,7 @@ function withValue(line: string, variables: Lookup): string[] {
 
 function readRaw(reading: Reading, path: string, format: string | undefined): string[] {
   const lines = readEnvironmentFile(path, reading.surroundings.warn);
+  reading.expansion.addJson(lines, path);
   const names = lines.flatMap((line) => /^([^=]+)=(?:(["']).*\2\s*$|.* #)/.exec(line)?.[1] ?? []);
   if (names.length > 0 && format !== 'raw')
     reading.warn(path, `quotes and comments are part of the value of ${names.join(', ')}, unless you use --compose`);

@@ -24,7 +24,7 @@ export interface YamlDocument {
  * Parses a document that is a mapping at the top. Resolves anchors and merge keys (`<<`).
  * @param warn hears of what is read differently than it is written. @throws CommandError
  */
-export function readYaml(text: string, warn: (message: string) => void): YamlDocument {
+export function readYaml(text: string, warn: (message: string) => void, mayBeEmpty = false): YamlDocument {
   const lines = new LineCounter();
   const at = (offset: number, message: string): string => `line ${lines.linePos(offset).line}: ${message}`;
   const reports: Reports = {
@@ -40,6 +40,7 @@ export function readYaml(text: string, warn: (message: string) => void): YamlDoc
   if (ignored)
     reports.warn(ignored.range[0], 'only the first YAML document is read: put the others into files of their own');
   const { json: value, tags } = new YamlValues(reports).document(first?.contents);
+  if (mayBeEmpty && value === null && !ignored) return { source: {}, tags };
   if (value === null || typeof value !== 'object' || Array.isArray(value))
     throw new CommandError('top-level object must be a mapping');
   return { source: asObject(value), tags };
