@@ -16,6 +16,7 @@ import { Pair } from './clients/pair.ts';
 import { checkPaths, networkOrder } from './clients/paths.ts';
 import { checkSlowReaders, prefixes, states, streams } from './clients/processes.ts';
 import { answersToRequests, dependsOnMachine, isSameOutcome } from './clients/requests.ts';
+import { answersInsideSwarm, answersOutsideSwarm, isSameSwarmOutcome } from './clients/swarm-requests.ts';
 import { checkVersions } from './clients/versions.ts';
 import { comparePart } from './differential/part.ts';
 import { parts } from './differential/parts.ts';
@@ -54,6 +55,9 @@ test('clients get the same answers as from dockerd', async (context) => {
     ]),
   );
 
+  await part('routes without a swarm', (context) =>
+    pair.compare(context, 'requests outside a swarm', answersOutsideSwarm, { isSame: isSameSwarmOutcome }),
+  );
   // dockerd would take the subnet after the last one that it has given out, and Skein takes the first free one.
   const gateway = ['name=docker_gwbridge', 'enable_icc=false'].map(
     (option) => `-o com.docker.network.bridge.${option}`,
@@ -64,6 +68,9 @@ test('clients get the same answers as from dockerd', async (context) => {
     await engine.docker('swarm init --advertise-addr eth0');
   await part('requests', (context) =>
     current.compare(context, 'invalid requests', answersToRequests, { isSame: isSameOutcome, dependsOnMachine }),
+  );
+  await part('routes with a swarm', (context) =>
+    pair.compare(context, 'requests inside a swarm', answersInsideSwarm, { isSame: isSameSwarmOutcome }),
   );
   for (const each of parts) await part(each.title, (context) => comparePart(context, pair, each));
   await part('paths', async (context) => {

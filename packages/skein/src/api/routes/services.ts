@@ -118,10 +118,10 @@ const registryAuth = (call: Call): string => {
 function inheritedAuth(call: Call, current: Service): string {
   const source = call.query.get('registryAuthFrom') ?? '';
   if (source !== '' && source !== 'spec' && source !== 'previous-spec') {
-    throw invalid(`unsupported registryAuthFrom ${source}`);
+    throw invalid(`unsupported registryAuthFrom value ${source}`);
   }
   const spec = source === 'previous-spec' ? current.previousSpec : current.spec;
-  if (source === 'previous-spec' && spec === undefined) throw invalid('there is no previous spec');
+  if (source === 'previous-spec' && spec === undefined) throw invalid('service does not have a previous spec');
   const runtime = spec?.task?.runtime;
   return runtime?.case === 'container' ? (runtime.value.pullOptions?.registryAuth ?? '') : '';
 }

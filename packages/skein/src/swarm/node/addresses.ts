@@ -161,7 +161,7 @@ export function resolveAddresses(
       ? advertise.host
       : resolveNamed(
           request.dataPathAddress,
-          'data path address must be a non-zero IP address or network interface',
+          'data path address must be a non-zero IP address or network interface (without a port number)',
           interfaces,
         );
   if (linkLocal.check(dataPath, isIPv6(dataPath) ? 'ipv6' : 'ipv4'))
