@@ -166,6 +166,7 @@ test('limits count what a project expands to', async () => {
     [many(100, 'extends: {file: b.yml, service: web}'), /200000 ports/, { 'b.yml': web('ports: ["1-65535:80"]') }],
     [many(100, 'user: $A'), /variable A: .* 67108864 characters/, { '.env': `A=x\n${'A=$A$A\n'.repeat(20)}` }],
     [many(100, 'env_file: e'), /67108864 characters/, { e: `A=x\n${'A=$A$A\n'.repeat(20)}` }],
+    [web('ports: ["1-20001:1-20001"]'), /service web: 20001 ports do not fit into one request/],
     [many(1000, 'gpus: [{count: 1024}]'), /more than 1000000 values/],
   ];
   for (const [text, message, files] of cases) await assert.rejects(load(text, compose, files), message);

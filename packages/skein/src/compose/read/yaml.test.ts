@@ -42,6 +42,8 @@ test('cyclic, deep and exploding YAML is refused with its line', () => {
     ['a: &a {<<: *a}', /contains itself/],
     ['a: *none', /line 1: unknown anchor 'none' referenced/],
     ['a: 1\na: 2', /line 2: mapping key "a" already defined/],
+    ['```yaml\na: 1\n```', /line 1: remove the Markdown fence/],
+    ['a:\n  b:\u00a0x\n  c: 1', /line 2: replace the no-break space/],
     ['a: {<<: 1}', /map merge requires map/],
     [`a: ${'['.repeat(100_000)}`, /line 1: .* more than 100 levels deep/],
     [`a:\n ${'- '.repeat(100_000)}x`, /line 2: .* more than 100 levels deep/],

@@ -15,6 +15,12 @@ const octal: ScalarTag = {
 /** Docker needs no space before a comment that follows a quote or a bracket. */
 const isTolerated = ({ message }: YAMLError): boolean => message.startsWith('Comments must be separated');
 
+/** What text from a web page brings along. The parser's words do not name it. */
+const pastedText = [
+  [/^```/, 'remove the Markdown fence (```)'],
+  [/(^ *|:)\u00a0/, 'replace the no-break space (U+00A0) with a space'],
+] as const;
+
 export interface YamlDocument {
   readonly source: JsonObject;
   readonly tags: readonly MergeTag[];
@@ -35,7 +41,10 @@ export function readYaml(text: string, warn: (message: string) => void, mayBeEmp
   const composer = new Composer({ merge: true, uniqueKeys: false, customTags: (tags) => [octal, ...tags] });
   const [first, ...others] = composer.compose(tokensOf(text, lines, reports), true, text.length);
   const error = first?.errors.find((each) => !isTolerated(each));
-  if (error) throw reports.error(error.pos[0], error.message);
+  if (error) {
+    const line = text.slice(lines.lineStarts[lines.linePos(error.pos[0]).line - 1]).split('\n', 1)[0] ?? '';
+    throw reports.error(error.pos[0], pastedText.find(([pattern]) => pattern.test(line))?.[1] ?? error.message);
+  }
   const ignored = others.find(({ contents }) => contents !== null && !(isScalar(contents) && contents.value === null));
   if (ignored)
     reports.warn(ignored.range[0], 'only the first YAML document is read: put the others into files of their own');
