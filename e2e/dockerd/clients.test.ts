@@ -1,6 +1,6 @@
 /**
  * Clients get the same answers from Skein as from dockerd 26.1, whose answers are in `recorded/`. The long form asks a live one.
- * Invalid requests are compared with dockerd 28.
+ * Invalid requests and views are compared with dockerd 28.
  * `SKEIN_PART=text` runs the parts whose title contains the text.
  */
 import { type TestContext, test } from 'node:test';
@@ -18,6 +18,7 @@ import { checkSlowReaders, prefixes, states, streams } from './clients/processes
 import { answersToRequests, dependsOnMachine, isSameOutcome } from './clients/requests.ts';
 import { answersInsideSwarm, answersOutsideSwarm, isSameSwarmOutcome } from './clients/swarm-requests.ts';
 import { checkVersions } from './clients/versions.ts';
+import { views } from './clients/views.ts';
 import { comparePart } from './differential/part.ts';
 import { parts } from './differential/parts.ts';
 
@@ -72,6 +73,7 @@ test('clients get the same answers as from dockerd', async (context) => {
   await part('routes with a swarm', (context) =>
     pair.compare(context, 'requests inside a swarm', answersInsideSwarm, { isSame: isSameSwarmOutcome }),
   );
+  await part('views', (context) => current.compare(context, 'views of a container', views));
   for (const each of parts) await part(each.title, (context) => comparePart(context, pair, each));
   await part('paths', async (context) => {
     await pair.compare(context, 'the order of networks', networkOrder);
