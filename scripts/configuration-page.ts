@@ -19,7 +19,7 @@ export function configurationTables(): string {
   return [
     ['| key | flag | meaning | default | reloads |', '| --- | --- | --- | --- | --- |', ...rows.sort()].join('\n'),
     "### dockerd's other keys",
-    'These keys have no effect. The daemon rejects a value that asks for something else than Skein does, and says why.',
+    'These keys and their flags have no effect. The daemon rejects a value that asks for something else than Skein does, and says why.',
     ['| key | values | reason, or what to do instead |', '| --- | --- | --- |', ...others.sort()].join('\n'),
   ].join('\n\n');
 }

@@ -90,7 +90,7 @@ export const run = part('standalone containers work with the docker command', as
       assert.equal(await fetch('node1', 'http://127.0.0.1:8080/'), shortId);
       assert.equal(await fetch('node1', 'http://[::1]:8080/'), shortId);
       assert.equal((await docker('node1', 'exec', 'front', 'wget', '-qO-', 'http://172.17.0.1:8080/')).trim(), shortId);
-      assert.equal((await docker('node1', 'port', 'front')).trim(), '80/tcp -> 0.0.0.0:8080');
+      assert.equal((await docker('node1', 'port', 'front')).trim(), '80/tcp -> 0.0.0.0:8080\n80/tcp -> [::]:8080');
       assert.match(
         await refused('node1', 'run', '--rm', '--name', 'second', '-p', '8080:80', 'ubuntu', 'true'),
         /Bind for 0\.0\.0\.0:8080 failed: port is already allocated: it is held by container front/,
@@ -103,6 +103,7 @@ export const run = part('standalone containers work with the docker command', as
       assert.deepEqual((await docker('node1', 'port', 'narrow')).trim().split('\n').sort(), [
         '80/tcp -> 0.0.0.0:8081',
         '80/tcp -> 127.0.0.1:8091',
+        '80/tcp -> [::]:8081',
       ]);
       await eventually(
         'it listens',

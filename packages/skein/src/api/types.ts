@@ -110,7 +110,7 @@ export interface EngineOptions {
   readonly networking: OverlayDriver;
   readonly standalone: StandaloneContainers;
   readonly builder: Builder;
-  readonly containerNetwork: Pick<ContainerNetwork, 'sandbox' | 'ports' | 'nodeEndpoints'>;
+  readonly containerNetwork: Pick<ContainerNetwork, 'sandbox' | 'bindings' | 'nodeEndpoints'>;
   readonly nodeNetworks: Pick<NodeNetworks, 'list' | 'create' | 'remove'> & {
     readonly configs: Pick<NodeNetworks['configs'], 'list' | 'create' | 'remove'>;
   };

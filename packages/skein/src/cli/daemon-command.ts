@@ -44,7 +44,9 @@ export function daemonCommand({ out, err }: Streams, actions: DaemonActions): Ex
       const table = flagTable(`${ownFlags}\n${await actions.flags()}`);
       const { flags, args, help } = withUsage(usage, path, () => parseLine(argv, table, true));
       if (help) {
-        out.write(`Usage:  ${usage}\n\n${summary}\n\nOptions:\n${flagLines(table)}\n`);
+        out.write(
+          `Usage:  ${usage}\n\n${summary}\n\nOptions:\n${flagLines(table.filter((flag) => flag.summary !== ''))}\n`,
+        );
         return 0;
       }
       if (args.length > 0) throw new CommandError(`${program}: '${path}' accepts no arguments`);

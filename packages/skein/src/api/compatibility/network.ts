@@ -20,7 +20,10 @@ export const networkCreate: Fields = {
   'IPAM.Config[].Gateway': supported('--gateway'),
   'IPAM.Config[].AuxiliaryAddresses': supported('--aux-address'),
   'IPAM.Options': rejected({ a: 'b' }, 'the default IPAM driver has no options', '--ipam-opt'),
-  EnableIPv4: supported('--ipv4', '`--ipv4=false` is rejected'),
+  EnableIPv4: supported(
+    '--ipv4',
+    '`--ipv4=false` is rejected, because names and published ports need an IPv4 address for each container',
+  ),
   EnableIPv6: supported('--ipv6', 'also for overlay networks, where Docker ignores it'),
   Options: supported(
     '--opt',

@@ -252,7 +252,8 @@ async function createNetwork(engine: Engine, call: Call): Promise<Reply<Created>
   if (body.Name.trim() === '') throw invalid('invalid name: name is empty');
   if (['host', 'null'].includes(driver) && !body.ConfigOnly)
     throw new SkeinError('PermissionDenied', `only one instance of "${driver}" network is allowed`);
-  if (body.EnableIPv4 === false) throw invalid('IPv4 cannot be disabled: omit --ipv4=false');
+  if (body.EnableIPv4 === false)
+    throw invalid('IPv4 cannot be disabled, because names and published ports need it: omit --ipv4=false');
   checkSubnets(body);
   checkConfigReferences(body);
   if (body.ConfigOnly) {

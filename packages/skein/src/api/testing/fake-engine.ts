@@ -262,7 +262,7 @@ export class FakeEngine implements AsyncDisposable {
 
   containerNetwork(): EngineOptions['containerNetwork'] {
     return {
-      ports: (id) => this.taskPorts.get(id) ?? [],
+      bindings: (id) => this.taskPorts.get(id) ?? [],
       sandbox: (id) => {
         const key = this.networking.contract().container(id)?.networkNamespace;
         return key === undefined ? undefined : { id: 'b'.repeat(64), key };

@@ -131,7 +131,7 @@ function portMap(engine: Engine, { Id, Config }: ContainerInspect): api.PortMap 
   const exposed = isOnBridge ? Object.keys(Config.ExposedPorts ?? {}) : [];
   const map: api.PortMap = Object.fromEntries(exposed.map((key) => [key, null]));
   for (const { protocol, containerPort, hostAddress, hostPort } of standalone?.ports ??
-    engine.containerNetwork.ports(Id)) {
+    engine.containerNetwork.bindings(Id)) {
     const key = `${containerPort}/${protocol}`;
     map[key] = [...(map[key] ?? []), { HostIp: hostAddress, HostPort: hostPort === 0 ? '' : String(hostPort) }];
   }

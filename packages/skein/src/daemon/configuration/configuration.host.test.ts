@@ -77,6 +77,18 @@ test('errors name the file, the key, the value and the remedy', () => {
   assert.throws(() => readSettings(missing), /missing.json: ENOENT/);
 });
 
+test("dockerd's other flags are accepted if they change nothing, or refused with the reason", () => {
+  read(
+    {},
+    ['icc', 'true'],
+    ['exec-opt', 'native.cgroupdriver=cgroupfs'],
+    ['feature', 'cdi'],
+    ['shutdown-timeout', '9'],
+  );
+  assert.throws(() => read({}, ['ipv6', 'true']), /for --ipv6: only false is supported: create a network/);
+  assert.throws(() => read({}, ['default-network-opt', 'a=b=c']), /--default-network-opt is not supported: give/);
+});
+
 test('a key in the file and as a flag is refused, with both values', () => {
   assert.throws(
     () => read({ labels: ['a=1'], debug: false }, ['label', 'b=2'], ['debug', 'true']),

@@ -1,6 +1,8 @@
 /** The flags of `skein daemon`, from the list of keys. */
 import { invalid } from '../../base/index.ts';
+import { parseBoolean } from '../../base/input/words.ts';
 import { checked } from './checked.ts';
+import { type DockerKey, dockerKeys } from './docker-keys.ts';
 import { type Key, keys } from './keys.ts';
 
 /** A parsed command line. */
@@ -17,7 +19,35 @@ export function daemonFlags(): string {
     const isPlain = typeof initial === 'string' || typeof initial === 'number';
     return `${flag}${isPlain ? `=${initial}` : ''}  ${meaning}`;
   });
-  return lines.join('\n');
+  const others = dockerFlags().map(({ name, kind }) => `${shorts[name] ?? ''}--${name} ${kind}`);
+  return [...lines, ...others].join('\n');
+}
+
+const shorts: Readonly<Record<string, string>> = { bridge: '-b, ', 'storage-driver': '-s, ' };
+
+/** The flags of dockerd's other keys. They have no summary, so the help leaves them out. */
+function dockerFlags(): { name: string; kind: string; key: DockerKey }[] {
+  return Object.entries(dockerKeys).map(([name, key]) => {
+    const takes = (value: unknown): boolean => key.state === 'harmless' && key.schema.safeParse(value).success;
+    const kinds = { bool: takes(true) || takes(false), int: takes(1), list: takes([]), map: takes({}) };
+    const kind = Object.entries(kinds).find(([, fits]) => fits)?.[0] ?? 'string';
+    return { name: name.replace(/(-opt|^feature|^authorization-plugin)s$/, '$1'), kind, key };
+  });
+}
+
+/** @throws SkeinError InvalidArgument with the reason if a flag asks for something else than Skein does. */
+function checkDockerFlags(flags: GivenFlags): void {
+  for (const { name, kind, key } of dockerFlags().filter((flag) => flags.changed(flag.name))) {
+    if (key.state === 'rejected') throw invalid(`--${name} is not supported: ${key.note}`);
+    const fail = (problem: string) => invalid(`invalid argument "${flags.text(name)}" for --${name}: ${problem}`);
+    checked(key.schema, rawValue(kind === 'map' ? { combine: switchesOf } : {}, flags, name, kind), fail);
+  }
+}
+
+/** Parses `cdi=true,buildkit`. */
+function switchesOf(texts: readonly string[]): object {
+  const pairs = texts.flatMap((text) => text.split(',')).map((word) => word.split('='));
+  return Object.fromEntries(pairs.map(([name, value = 'true']) => [name, parseBoolean(value) ?? value]));
 }
 
 /** @returns the name of a key's flag without dashes, and the kind of its value. */
@@ -28,6 +58,7 @@ export function flagOf({ flag }: Key): { name: string; kind: string } {
 
 /** @returns the values of all flags on the command line, by key. @throws SkeinError InvalidArgument. */
 export function flagValues(flags: GivenFlags): Map<string, unknown> {
+  checkDockerFlags(flags);
   const values = new Map<string, unknown>();
   for (const [name, key] of Object.entries<Key>(keys)) {
     const { name: flag, kind } = flagOf(key);
@@ -41,9 +72,9 @@ export function flagValues(flags: GivenFlags): Map<string, unknown> {
   return values;
 }
 
-function rawValue({ combine }: Key, flags: GivenFlags, name: string, kind: string): unknown {
+function rawValue({ combine }: Pick<Key, 'combine'>, flags: GivenFlags, name: string, kind: string): unknown {
   if (kind === 'bool') return flags.on(name);
   if (kind === 'int') return Number(flags.text(name));
-  if (kind !== 'list') return flags.text(name);
+  if (kind === 'string' || kind === 'bytes') return flags.text(name);
   return combine ? combine(flags.list(name)) : flags.list(name);
 }

@@ -77,5 +77,6 @@ export function ensureIpv4Address(route: RouteSocket, index: number, cidr: strin
   const address = plainAddress(cidr);
   const present = route.addresses.list({ index, family: 'ipv4' });
   if (present.some((entry) => entry.address === address && entry.prefixLength === prefixLength)) return;
-  route.addresses.replace({ index, address, prefixLength, broadcast });
+  // A /31 has no broadcast address (RFC 3021).
+  route.addresses.replace({ index, address, prefixLength, ...(prefixLength < 31 && { broadcast }) });
 }

@@ -5,6 +5,7 @@ import { addressesOf, endpointSettings, type NodeNetworks } from '../local/index
 import type { EndpointSpec, OverlayContainer, OverlayDriver } from '../overlay/types.ts';
 import { twinAddress, withIpv6Twin } from './ingress-twin.ts';
 import { interfaceNames, placeInterfaces } from './interface-names.ts';
+import { turnsIpv6Off } from './ipv6-switch.ts';
 import { memberOf } from './member.ts';
 import type { ContainerNamespaces } from './namespaces.ts';
 import { byEndpointOrder } from './network-order.ts';
@@ -47,7 +48,13 @@ export class ContainerInterfaces {
     const spec = continued({ ...wanted, networks: this.#topology.sorted(wanted, byEndpointOrder) }, before?.spec);
     const interfaces = this.#topology.interfaces(spec);
     const positions = placeInterfaces(interfaces, before?.positions ?? {});
-    interfaceNames(interfaces, positions);
+    const names = interfaceNames(interfaces, positions);
+    for (const place of spec.networks) {
+      const id = networkIdOf(place);
+      const endpoint = bridgeEndpoints[id];
+      if (endpoint && turnsIpv6Off(spec, place, names.get(id)))
+        bridgeEndpoints[id] = { ...endpoint, ipv6Address: undefined };
+    }
     return { spec, positions, bridgeEndpoints, ports: before?.ports ?? [] };
   }
 
@@ -62,7 +69,7 @@ export class ContainerInterfaces {
     for (const [id, endpoint] of Object.entries(bridgeEndpoints)) {
       const network = nodeNetworks.get(id);
       if (network === undefined) continue;
-      const isWayOut = { ipv4: id === ipv4, ipv6: id === ipv6 };
+      const isWayOut = { ipv4: id === ipv4, ipv6: id === ipv6 && endpoint.ipv6Address !== undefined };
       const place = { interfaceName: names.get(id) ?? '', isWayOut, owner: spec.containerId };
       nodeNetworks.attach(namespace, network, endpoint, place);
     }

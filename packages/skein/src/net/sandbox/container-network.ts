@@ -333,6 +333,11 @@ export class ContainerNetwork implements Disposable {
     return this.#records.get(containerId)?.ports ?? [];
   }
 
+  /** @returns the container's open ports as Docker lists them: once for each address family. */
+  bindings(containerId: string): readonly PublishedPort[] {
+    return this.ports(containerId).flatMap((port) => this.#ports.bindings(port));
+  }
+
   /** @returns the container's endpoints, in the order of its networks. */
   endpoints(containerId: string): readonly EndpointView[] {
     const record = this.#records.get(containerId);

@@ -150,6 +150,12 @@ export class PublishedPorts implements Disposable {
     return this.#parts.reservations.holds(placeOf(port));
   }
 
+  /** @returns the port, and its twin at `::` if it is open on all IPv6 addresses as well. */
+  bindings(port: PublishedPort): PublishedPort[] {
+    const hasTwin = port.hostAddress === anyAddress && this.#parts.reservations.holdsIpv6(placeOf(port));
+    return hasTwin ? [port, { ...port, hostAddress: anyIpv6Address }] : [port];
+  }
+
   repairs(): readonly TableRepair[] {
     return this.#tables.repairs();
   }

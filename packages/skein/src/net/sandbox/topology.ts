@@ -13,6 +13,7 @@ import { subnetsOf } from '../overlay/index.ts';
 import type { OverlayDriver } from '../overlay/types.ts';
 import type { Endpoint } from './endpoint.ts';
 import type { WantedInterface } from './interface-names.ts';
+import { turnsIpv6Off } from './ipv6-switch.ts';
 import type { NetworkRank } from './network-order.ts';
 import type { PortTarget } from './published-ports.ts';
 import { gatewayKey, networkIdOf, type SandboxRecord } from './records.ts';
@@ -52,7 +53,9 @@ export class Topology {
       if (place.kind === 'overlay') {
         const found = overlays.find(({ network }) => network.id === place.network.id);
         if (found === undefined) return [];
-        const { network, id, address, ipv6Address, mac, aliases } = found;
+        const { network, id, address, mac, aliases } = found;
+        const isOff = !network.ingress && turnsIpv6Off(spec, place, found.interfaceName);
+        const ipv6Address = isOff ? undefined : found.ipv6Address;
         const named = { networkId: network.id, networkName: network.name, gateway: '', ipv6Gateway: '' };
         return [{ ...named, id, address, ipv6Address, mac, aliases, isLocal: false, isIngress: network.ingress }];
       }

@@ -69,6 +69,7 @@ export interface NetworkSettings {
   readonly PublishAllPorts?: boolean;
   /** `container:alias`, as in `--link`. */
   readonly Links?: readonly string[];
+  readonly Sysctls?: Readonly<Record<string, string>>;
 }
 
 /** The service of a task, as its endpoints announce it. */

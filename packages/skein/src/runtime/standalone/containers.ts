@@ -129,7 +129,9 @@ class Containers implements StandaloneContainers {
 
   async create(request: StandaloneCreate): Promise<string> {
     const { runtime } = this.#options;
-    for (const link of request.hostConfig.Links ?? []) runtime.find(link.split(':')[0] ?? '');
+    // On other networks than the default one, a link is only a name, and its target may come later.
+    const isOnDefault = ['', 'default', 'bridge'].includes(request.hostConfig.NetworkMode ?? '');
+    for (const link of isOnDefault ? (request.hostConfig.Links ?? []) : []) runtime.find(link.split(':')[0] ?? '');
     const id = newHexId();
     const mode = this.#modeOf(request.hostConfig.NetworkMode ?? 'default');
     const networks = networksOf(mode, request);

@@ -73,7 +73,7 @@ export class Networking {
     const endpoints = this.#parts.network.endpoints(containerId);
     return {
       mode: mode.kind === 'container' ? `container:${mode.of}` : mode.kind,
-      ports: this.#parts.network.ports(containerId),
+      ports: this.#parts.network.bindings(containerId),
       endpoints: networks.map(({ networkId, networkName, target, request }) => ({
         networkName: networkName || target,
         networkId,

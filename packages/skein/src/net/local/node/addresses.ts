@@ -29,9 +29,11 @@ function lowestFree(name: string, half: NodeSubnet, used: ReadonlySet<string>): 
   // Without a gateway, the first address probably belongs to a router that Skein does not know.
   const kept = [half.gateway || subnet.address(1), ...reservedOf(half)];
   const ends = new Set([subnet.network, ...kept, ...(subnet.family === 'ipv4' ? [subnet.broadcast] : [])]);
+  // Both addresses of a /31 belong to hosts (RFC 3021).
+  const taken = subnet.family === 'ipv4' && subnet.length === 31 ? new Set([half.gateway, ...reservedOf(half)]) : ends;
   for (let host = 0n; host < range.size; host++) {
     const address = range.address(host);
-    if (!ends.has(address) && !used.has(address)) return address;
+    if (!taken.has(address) && !used.has(address)) return address;
   }
   const family = subnet.family === 'ipv4' ? 'IPv4' : 'IPv6';
   throw new SkeinError(

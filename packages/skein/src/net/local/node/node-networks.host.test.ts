@@ -20,6 +20,7 @@ import { reaches, show } from '../../links/testing.ts';
 import { BridgeFirewall } from '../bridge/bridge-firewall.ts';
 import { HostFirewall } from '../firewall/host-firewall.ts';
 import { bridgeGroup } from '../firewall/rules.ts';
+import { allocateAddress } from './addresses.ts';
 import { addressesOf, NodeNetworks } from './node-networks.ts';
 
 const defaultId = 'd'.repeat(64);
@@ -261,6 +262,12 @@ test('the default network leaves docker0 and its subnet to dockerd', (context) =
   const hint = /link docker0 exists .*: choose another name with --opt com\.docker\.network\.bridge\.name$/;
   assert.throws(() => bridges.create({ ...plain, name: 'mine', options }), hint);
   assert.equal(route.links.get('docker0')?.index, index);
+});
+
+test('both addresses of a /31 without a gateway go to containers', () => {
+  const pair = { subnet: '192.168.135.0/31', gateway: '' };
+  assert.equal(allocateAddress('pair', pair, '', new Set()), '192.168.135.0/31');
+  assert.equal(allocateAddress('pair', pair, '', new Set(['192.168.135.0'])), '192.168.135.1/31');
 });
 
 test('a network that cannot be created leaves no link', (context) => {

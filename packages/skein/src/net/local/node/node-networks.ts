@@ -260,8 +260,15 @@ export class NodeNetworks implements Disposable {
     const others = this.list().flatMap((other) => (other.ipv6 ? [other.subnet, other.ipv6.subnet] : [other.subnet]));
     const common = { id, bridge: link, others, avoided: this.#nameservers?.(), mayBeRouted: driver !== 'bridge' };
     const isDefault = name === defaultNetworkName;
+    const { noHostAddress, modes } = bridgeSettings(request.options);
+    // Two containers need both addresses of a /31.
+    const isPair = (subnet: Prefix): boolean =>
+      subnet.family === 'ipv4' &&
+      subnet.length === 31 &&
+      request.internal &&
+      (noHostAddress || modes.ipv4 === 'isolated');
     const half = (subnet: Prefix, wanted: Partial<NodeSubnet>): NodeSubnet =>
-      halfOf(subnet, wanted, driver === 'bridge' ? subnet.address(1) : '');
+      halfOf(subnet, wanted, driver === 'bridge' && !isPair(subnet) ? subnet.address(1) : '');
     return {
       ...half(chooseSubnet(this.#host, { ...common, wanted: request.subnet, pools: this.#pools }, isDefault), request),
       ...(ipv6 && { ipv6: half(chooseIpv6Subnet(this.#host, { ...common, wanted: ipv6.subnet }), ipv6) }),
