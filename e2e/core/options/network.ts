@@ -96,6 +96,11 @@ export const networkConnectProbes: Readonly<Record<string, { value: unknown; run
       run: 'ip -o address show lan0 | grep -o fd00:29::77/64',
       prints: 'fd00:29::77/64',
     },
+    [endpoint('IPAMConfig.LinkLocalIPs')]: {
+      value: ['fe80::77'],
+      run: 'ip -o address show lan0 | grep -o fe80::77/64',
+      prints: 'fe80::77/64',
+    },
     [endpoint('MacAddress')]: {
       value: '02:42:00:00:00:77',
       run: 'cat /sys/class/net/lan0/address',

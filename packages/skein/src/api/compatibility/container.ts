@@ -126,7 +126,7 @@ export const endpointOptions = '`com.docker.network.endpoint.sysctls` and `com.d
 export const endpointFields: Fields = {
   'IPAMConfig.IPv4Address': supported('--ip'),
   'IPAMConfig.IPv6Address': supported('--ip6'),
-  'IPAMConfig.LinkLocalIPs': rejected(['169.254.1.1'], 'use --ip', '--link-local-ip'),
+  'IPAMConfig.LinkLocalIPs': supported('--link-local-ip'),
   Links: supported('--link'),
   MacAddress: supported('--mac-address'),
   Aliases: supported('--network-alias'),

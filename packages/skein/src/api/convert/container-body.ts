@@ -107,7 +107,7 @@ const hostConfig = goStruct({
 
 /** The members of Docker's EndpointSettings that a user may set. */
 export const endpointSettings = goStruct({
-  IPAMConfig: goStruct({ IPv4Address: goString, IPv6Address: goString }),
+  IPAMConfig: goStruct({ IPv4Address: goString, IPv6Address: goString, LinkLocalIPs: goStrings }),
   Links: goStrings,
   Aliases: goStrings,
   MacAddress: goString,

@@ -1,5 +1,5 @@
 /** Parses the body of POST /containers/create: the container's config, host config and network endpoints. */
-import { isIPv4, isIPv6 } from 'node:net';
+import { isIP, isIPv4, isIPv6 } from 'node:net';
 import { posix } from 'node:path';
 import type * as z from 'zod';
 import { requirePrintable } from '../../base/index.ts';
@@ -24,6 +24,13 @@ export function endpointRequest(settings: z.infer<typeof endpointSettings> | nul
   if (ipv6Address !== '' && !isIPv6(ipv6Address)) throw invalid(`invalid IPv6 address: ${ipv6Address}`);
   const ipv4Address = settings?.IPAMConfig.IPv4Address ?? '';
   if (ipv4Address !== '' && !isIPv4(ipv4Address)) throw invalid(`invalid IPv4 address: ${ipv4Address}`);
+  const linkLocalAddresses = settings?.IPAMConfig.LinkLocalIPs ?? [];
+  for (const address of linkLocalAddresses) {
+    if (isIP(address) === 0 || address.includes('%'))
+      throw invalid(`invalid endpoint settings:\ninvalid link-local IP address: ${address}`);
+    if (!/^(169\.254\.|fe[89ab][0-9a-f]:)/i.test(address))
+      throw invalid(`invalid link local IP address: ${address}: use one in 169.254.0.0/16 or fe80::/10`);
+  }
   const chosenMac = settings?.MacAddress || mac;
   if (chosenMac !== '' && !macForm.test(chosenMac)) throw invalid(`invalid MAC address ${chosenMac}`);
   const { DriverOpts: options = {}, GwPriority: gatewayPriority = 0 } = settings ?? {};
@@ -34,6 +41,7 @@ export function endpointRequest(settings: z.infer<typeof endpointSettings> | nul
     ipv4Address,
     ipv6Address,
     mac: chosenMac,
+    ...(linkLocalAddresses.length > 0 && { linkLocalAddresses }),
     ...(Object.keys(options).length > 0 && { options }),
     ...(gatewayPriority !== 0 && { gatewayPriority }),
   };

@@ -234,7 +234,7 @@ function standaloneNetworks(
           : requested.aliases;
       const settings: api.EndpointSettings = {
         ...unplaced(networkId),
-        IPAMConfig: ipamConfig(requested.ipv4Address, requested.ipv6Address),
+        IPAMConfig: ipamConfig(requested.ipv4Address, requested.ipv6Address, requested.linkLocalAddresses),
         Aliases: aliases.length > 0 ? [...new Set(aliases)] : null,
         MacAddress: endpoint?.mac ?? requested.mac,
         DriverOpts: requested.options ?? null,
@@ -251,9 +251,9 @@ function standaloneNetworks(
   );
 }
 
-function ipamConfig(ipv4: string, ipv6 = ''): api.EndpointSettings['IPAMConfig'] {
-  if (ipv4 === '' && ipv6 === '') return null;
-  return { IPv4Address: ipv4 || undefined, IPv6Address: ipv6 || undefined };
+function ipamConfig(ipv4: string, ipv6 = '', linkLocal?: readonly string[]): api.EndpointSettings['IPAMConfig'] {
+  if (ipv4 === '' && ipv6 === '' && linkLocal === undefined) return null;
+  return { IPv4Address: ipv4 || undefined, IPv6Address: ipv6 || undefined, LinkLocalIPs: linkLocal && [...linkLocal] };
 }
 
 function globalIpv6(cidr: string | undefined): api.EndpointAddresses {

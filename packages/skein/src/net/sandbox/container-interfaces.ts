@@ -1,6 +1,7 @@
 /** Containers' addresses and interfaces on their networks. */
-import { NetworkNamespace, writeSysctl } from '@skein/netlink';
+import { NetworkNamespace, RouteSocket, writeSysctl } from '@skein/netlink';
 import { errorText, invalid, type Logger, SkeinError } from '../../base/index.ts';
+import { ensureIpv4Address, ensureIpv6Address } from '../links/index.ts';
 import { addressesOf, endpointSettings, type NodeNetworks } from '../local/index.ts';
 import type { EndpointSpec, OverlayContainer, OverlayDriver } from '../overlay/types.ts';
 import { twinAddress, withIpv6Twin } from './ingress-twin.ts';
@@ -73,6 +74,7 @@ export class ContainerInterfaces {
       const place = { interfaceName: names.get(id) ?? '', isWayOut, owner: spec.containerId };
       nodeNetworks.attach(namespace, network, endpoint, place);
     }
+    addLinkLocalAddresses(namespace, spec, names);
     setInterfaces(namespace, spec, names);
     return attached;
   }
@@ -155,6 +157,22 @@ function continued(spec: ContainerNetworkSpec, before: ContainerNetworkSpec | un
     filtersPackets: spec.filtersPackets || before.filtersPackets,
     service: service && { ...service, hidesClients: before.service?.hidesClients ?? service.hidesClients },
   };
+}
+
+function addLinkLocalAddresses(
+  namespace: NetworkNamespace,
+  { networks }: ContainerNetworkSpec,
+  names: ReadonlyMap<string, string>,
+): void {
+  for (const place of networks) {
+    for (const address of (place.kind === 'bridge' ? place.request : place).linkLocalAddresses ?? []) {
+      using route = RouteSocket.open(namespace);
+      const link = route.links.get(names.get(networkIdOf(place)) ?? '');
+      if (link === undefined) throw new SkeinError('Internal', `the interface for ${address} has disappeared`);
+      if (address.includes(':')) ensureIpv6Address(namespace, route, link, `${address}/64`);
+      else ensureIpv4Address(route, link.index, `${address}/16`);
+    }
+  }
 }
 
 /** Applies the sysctls that the endpoints' driver options contain. @throws SkeinError InvalidArgument if one does not work. */

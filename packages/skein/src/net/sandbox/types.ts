@@ -37,6 +37,7 @@ export type NetworkPlace =
   | (OverlayPlace & {
       readonly kind: 'overlay';
       readonly mac?: string | undefined;
+      readonly linkLocalAddresses?: readonly string[] | undefined;
       readonly aliases: readonly string[];
       /** Docker's GwPriority. An overlay has no gateway, but the priority also orders names and interfaces. */
       readonly gatewayPriority?: number | undefined;

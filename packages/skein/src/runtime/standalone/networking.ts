@@ -101,7 +101,7 @@ export class Networking {
       save(record);
       return { kind: 'bridge', networkId: bridge.id, request };
     }
-    const { ipv4Address, ipv6Address = '', aliases, mac, options, gatewayPriority } = request;
+    const { ipv4Address, ipv6Address = '', aliases, mac, options, gatewayPriority, linkLocalAddresses } = request;
     const given =
       wanted.attachment ??
       (await attacher.attach({
@@ -122,7 +122,15 @@ export class Networking {
     const { id, name } = given.network;
     Object.assign(wanted, { networkId: id, networkName: name });
     save(record);
-    return { kind: 'overlay', ...wanted.attachment, aliases, options, gatewayPriority, ...(mac && { mac }) };
+    return {
+      kind: 'overlay',
+      ...wanted.attachment,
+      aliases,
+      options,
+      gatewayPriority,
+      linkLocalAddresses,
+      ...(mac && { mac }),
+    };
   }
 
   async #detach(attachmentId: string): Promise<void> {

@@ -8,6 +8,8 @@ export interface EndpointRequest {
   readonly ipv4Address: string;
   /** Plain address; undefined or '' = any. */
   readonly ipv6Address?: string | undefined;
+  /** Further plain addresses of the interface, in 169.254.0.0/16 or fe80::/10. */
+  readonly linkLocalAddresses?: readonly string[] | undefined;
   /** '' = derived from the address. */
   readonly mac: string;
   /** Docker's DriverOpts, see endpoint-options.ts. */
