@@ -1,7 +1,8 @@
 /** /images and /distribution. */
 import type * as api from '../../base/engine-api/index.ts';
 import { errorText, ifCode, SkeinError } from '../../base/index.ts';
-import { bestPlatform, decodeRegistryAuth } from '../../runtime/container/index.ts';
+import { StepFailure } from '../../runtime/build/index.ts';
+import { bestPlatform, decodeRegistryAuth, familiarName, parseReference } from '../../runtime/container/index.ts';
 import type { CommitOptions, Filters, ImageSummary, NamedImage, RegistryAuth } from '../../runtime/container/types.ts';
 import { containerCreateBody } from '../convert/container-body.ts';
 import { containerConfig } from '../convert/container-create.ts';
@@ -275,6 +276,8 @@ function pullImage({ runtime }: Engine, call: Call): Promise<Reply> {
   if (image === '') throw invalid('invalid reference format');
   const tag = call.query.get('tag') ?? '';
   const reference = tag === '' ? image : `${image}${tag.includes(':') ? '@' : ':'}${tag}`;
+  if (familiarName(parseReference(reference)) === 'scratch')
+    throw new SkeinError('PermissionDenied', "'scratch' is a reserved name");
   const auth = registryAuth(call);
   const platform = platformParameter(call);
   const options = { signal: call.signal, platform, ...(auth === undefined ? {} : { auth }) };
@@ -329,7 +332,7 @@ async function progressAtEnd(source: AsyncIterable<unknown>): Promise<Reply> {
 
 function errorLine(error: unknown): object {
   const message = errorText(error);
-  return { errorDetail: { message }, error: message };
+  return { errorDetail: { ...(error instanceof StepFailure && { code: error.exitCode }), message }, error: message };
 }
 
 const registryAuth = (call: Call): RegistryAuth | undefined => decodeRegistryAuth(call.headers['x-registry-auth']);

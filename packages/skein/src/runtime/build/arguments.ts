@@ -3,7 +3,7 @@ import { invalid } from '../../base/index.ts';
 import { defaultCapabilities } from '../container/index.ts';
 import type { BuildRequest } from './types.ts';
 
-/** @returns buildah's flags, except those for files and networks. @throws SkeinError InvalidArgument. */
+/** @returns buildah's flags, except those for files, networks and the runtime. @throws SkeinError InvalidArgument. */
 export function buildFlags(request: BuildRequest): string[] {
   const { buildArguments, labels, extraHosts, ulimits } = request;
   const settings: readonly (readonly [flag: string, value: string | number])[] = [
@@ -21,16 +21,7 @@ export function buildFlags(request: BuildRequest): string[] {
   ];
   return [
     // Docker's format has health checks and triggers, which OCI's does not.
-    ...[
-      '--format',
-      'docker',
-      '--identity-label=false',
-      '--http-proxy=false',
-      '--isolation',
-      'oci',
-      '--runtime',
-      'runc',
-    ],
+    ...['--format', 'docker', '--identity-label=false', '--http-proxy=false', '--isolation', 'oci'],
     // buildah's own set lacks some of Docker's, such as NET_RAW for ping.
     `--cap-add=${defaultCapabilities.join(',')}`,
     // Buildah may have stored an older version of this host's image. It copies only layers that changed.

@@ -1,15 +1,17 @@
 import { createReadStream } from 'node:fs';
-import { access, mkdir, mkdtemp, readdir, readFile, realpath, rm, stat, writeFile } from 'node:fs/promises';
+import { access, mkdir, mkdtemp, readdir, readFile, realpath, rm, stat, symlink, writeFile } from 'node:fs/promises';
 import { basename, join, normalize } from 'node:path';
 import { Readable } from 'node:stream';
-import { errorText, invalid, type Logger, SerialQueue, shortId } from '../../base/index.ts';
+import { errorText, ifCode, invalid, type Logger, SerialQueue, shortId } from '../../base/index.ts';
 import type { ContainerNetwork } from '../../net/sandbox/index.ts';
 import { decompressed, hostAppArmor, type RegistrySettings } from '../container/index.ts';
 import type { ContainerRuntime } from '../container/types.ts';
 import { buildFlags } from './arguments.ts';
+import { adaptDockerfile } from './dockerfile.ts';
 import { removeIgnored } from './ignore.ts';
 import { openStepNetwork } from './network.ts';
-import { dockerLine } from './output.ts';
+import { BindMounts, keepingVolumes } from './old-buildah.ts';
+import { dockerLine, useBuildKit } from './output.ts';
 import { buildah, diskUsage, unpack } from './process.ts';
 import { writeRegistries } from './registries.ts';
 import type { Builder, BuildOutput, BuildRequest, KeptCache } from './types.ts';
@@ -27,6 +29,9 @@ export interface BuilderOptions {
 
 const never = new AbortController().signal;
 const workPrefix = 'build-';
+/** Marks a cache without the wrong layers that earlier releases could build. */
+const cacheMark = 'cache-2';
+const ignoreName = '.dockerignore';
 /** Of a Dockerfile, and of a list of ignored files. */
 const maximumFileBytes = 1024 ** 2;
 
@@ -43,9 +48,26 @@ export class ImageBuilder implements Builder {
     this.#options = options;
   }
 
-  get #storage(): string[] {
+  async *#buildah(words: readonly string[], signal: AbortSignal, environment = {}): AsyncGenerator<string> {
     const { directory } = this.#options;
-    return ['--storage-driver', 'overlay', '--root', join(directory, 'storage'), '--runroot', join(directory, 'run')];
+    const storage = [
+      '--storage-driver',
+      'overlay',
+      '--root',
+      join(directory, 'storage'),
+      '--runroot',
+      join(directory, 'run'),
+    ];
+    // Newer ones insist on finding netavark, which Debian only recommends. They never run it: Skein makes the networks.
+    const helpers = (await isOld(signal)) ? undefined : join(directory, 'helpers');
+    if (helpers) {
+      await mkdir(helpers, { recursive: true });
+      await symlink('/bin/false', join(helpers, 'netavark')).catch(ifCode('EEXIST'));
+    }
+    yield* buildah([...storage, ...words], signal, {
+      ...environment,
+      ...(helpers && { CONTAINERS_HELPER_BINARY_DIR: helpers }),
+    });
   }
 
   async *build(context: Readable, request: BuildRequest, signal: AbortSignal): AsyncGenerator<BuildOutput> {
@@ -63,6 +85,7 @@ export class ImageBuilder implements Builder {
     await mkdir(directory, { recursive: true, mode: 0o700 });
     this.#cleaned ??= this.#removeRemains();
     await this.#cleaned;
+    await this.#prunes.run(() => this.#dropEarlierCache());
     const work = await mkdtemp(join(directory, workPrefix));
     try {
       const source = join(work, 'context');
@@ -70,7 +93,7 @@ export class ImageBuilder implements Builder {
       await unpack(Readable.from(decompressed(context)), source, signal);
       const id = yield* this.#run(work, source, request, signal);
       const archive = join(work, 'image.tar');
-      for await (const _ of buildah([...this.#storage, 'push', '--quiet', id, `docker-archive:${archive}`], signal));
+      for await (const _ of this.#buildah(['push', '--quiet', id, `docker-archive:${archive}`], signal));
       for await (const _ of runtime.images.load(createReadStream(archive), { signal }));
       // Before the ID, at which a client may leave.
       for (const tag of request.tags) await runtime.images.tag(id, tag);
@@ -93,13 +116,26 @@ export class ImageBuilder implements Builder {
   ): AsyncGenerator<BuildOutput, string> {
     const { runtime, network, cgroupParent } = this.#options;
     const text = await readDockerfile(source, request.dockerfile);
-    await removeIgnored(source, await readIgnoreFile(source), signal);
+    const ownList = `${request.dockerfile || 'Dockerfile'}${ignoreName}`;
+    const [general, own] = [await readIgnoreFile(source), await findFile(source, ownList)];
+    if (own !== undefined && general !== '')
+      yield {
+        stream: `[Warning] ${ignoreName} applies as well as ${ownList}. To use only the latter, ${useBuildKit}\n`,
+      };
+    // The client has left out most files of the general list, so the Dockerfile's own cannot replace it.
+    for (const list of [general, own === undefined ? '' : await readFile(own, 'utf8')])
+      await removeIgnored(source, list, signal);
+    const binds = (await isOld(signal)) ? new BindMounts(source, signal) : undefined;
+    const stepRuntime = binds ? keepingVolumes : { flags: ['--runtime', 'runc'], environment: {} };
     // buildah would read the context's own files by other rules than Docker's.
     const noIgnored = join(work, 'ignore');
     await writeFile(noIgnored, '');
     // Under this name, because buildah passes files whose names end in `.in` to a preprocessor, which includes host files.
     const dockerfile = join(work, 'Dockerfile');
-    await writeFile(dockerfile, text);
+    await writeFile(
+      dockerfile,
+      await adaptDockerfile(text, { target: request.target, bind: binds?.adapt.bind(binds) }),
+    );
     await using mirror = request.pull ? undefined : await runtime.images.openMirror();
     await using steps = await openStepNetwork(request.network, { network, runtime });
     const { credentials } = request;
@@ -113,13 +149,14 @@ export class ImageBuilder implements Builder {
     const idFile = join(work, 'id');
     const profile = await hostAppArmor.profileFor();
     const flags = [
-      ...[...this.#storage, ...registries.global, 'build', ...registries.build],
+      ...[...registries.global, 'build', ...registries.build, ...stepRuntime.flags, ...(binds?.flags ?? [])],
       // buildah runs the steps in this very cgroup. The parent has others, so that runc could not configure it.
       ...buildFlags({ ...request, cgroupParent: join(request.cgroupParent || cgroupParent, basename(work)) }),
       ...(profile ? ['--security-opt', `apparmor=${profile}`] : []),
       ...[...steps.flags, '--iidfile', idFile, '--ignorefile', noIgnored, '--file', dockerfile, source],
     ];
-    for await (const line of buildah(flags, signal, registries.environment)) yield { stream: `${dockerLine(line)}\n` };
+    const environment = { ...registries.environment, ...stepRuntime.environment };
+    for await (const line of this.#buildah(flags, signal, environment)) yield { stream: `${dockerLine(line)}\n` };
     return (await readFile(idFile, 'utf8')).trim();
   }
 
@@ -136,11 +173,18 @@ export class ImageBuilder implements Builder {
       for (const name of await readdir(directory))
         if (name.startsWith(workPrefix)) await rm(join(directory, name), { recursive: true, force: true });
       if (!(await this.#hasStorage())) return;
-      for await (const line of buildah([...this.#storage, 'rm', '--all'], never))
+      for await (const line of this.#buildah(['rm', '--all'], never))
         logger.debug({ line }, 'removed the container of an unfinished build');
     } catch (error) {
       logger.warn({ error: errorText(error) }, 'could not remove the remains of unfinished builds');
     }
+  }
+
+  async #dropEarlierCache(): Promise<void> {
+    const { directory } = this.#options;
+    if ((await readdir(directory)).includes(cacheMark)) return;
+    await this.#prune({});
+    await writeFile(join(directory, cacheMark), '');
   }
 
   async size(): Promise<number> {
@@ -162,8 +206,7 @@ export class ImageBuilder implements Builder {
     const before = await diskUsage(directory);
     const fits = async (): Promise<boolean> => bytes > 0 && (await diskUsage(directory)) <= bytes;
     const remove = async (...what: string[]): Promise<void> => {
-      for await (const line of buildah([...this.#storage, 'rmi', ...what], never))
-        logger.debug({ line }, 'removed a cached image');
+      for await (const line of this.#buildah(['rmi', ...what], never)) logger.debug({ line }, 'removed a cached image');
     };
     for (const { id, createdMs } of since !== undefined || bytes > 0 ? await this.#results() : []) {
       if ((since !== undefined && createdMs >= since) || (await fits())) break;
@@ -177,13 +220,20 @@ export class ImageBuilder implements Builder {
   async #results(): Promise<{ id: string; createdMs: number }[]> {
     const format = ['--no-trunc', '--format', 'result {{.ID}} {{.Name}} {{.CreatedAtRaw.UnixMilli}}'];
     const results: { id: string; createdMs: number }[] = [];
-    for await (const line of buildah([...this.#storage, 'images', ...format], never)) {
+    for await (const line of this.#buildah(['images', ...format], never)) {
       // Images with a name are the bases of builds.
       const [, id, created] = /^result +sha256:(\w+) +<none> +(\d+) *$/.exec(line) ?? [];
       if (id !== undefined) results.push({ id, createdMs: Number(created) });
     }
     return results.sort((left, right) => left.createdMs - right.createdMs);
   }
+}
+
+/** Asks each time, because the package may be upgraded while the daemon runs. @returns whether buildah is older than 1.39. */
+async function isOld(signal: AbortSignal): Promise<boolean> {
+  let text = '';
+  for await (const line of buildah(['--version'], signal)) text += line;
+  return Number(/version 1\.(\d+)/.exec(text)?.[1]) < 39;
 }
 
 /** @throws SkeinError InvalidArgument in Docker's words if the context has no such file. */
@@ -197,10 +247,9 @@ export async function readDockerfile(source: string, name: string): Promise<stri
 
 /** @returns the text of `.dockerignore`; '' without one. @throws SkeinError InvalidArgument if it is not a regular file. */
 export async function readIgnoreFile(source: string): Promise<string> {
-  const name = '.dockerignore';
-  if (!(await readdir(source)).includes(name)) return '';
-  const path = await findFile(source, name);
-  if (path === undefined) throw invalid(`${name} is not a file of the build context`);
+  if (!(await readdir(source)).includes(ignoreName)) return '';
+  const path = await findFile(source, ignoreName);
+  if (path === undefined) throw invalid(`${ignoreName} is not a file of the build context`);
   return await readFile(path, 'utf8');
 }
 

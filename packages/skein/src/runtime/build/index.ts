@@ -6,4 +6,5 @@
  * namespace on one of the host's bridges.
  */
 export { ImageBuilder } from './builder.ts';
+export { StepFailure } from './output.ts';
 export type { Builder, BuildRequest } from './types.ts';

@@ -1,6 +1,33 @@
 /** Translates buildah's output and errors into those of Docker's classic builder. */
 import { invalid, SkeinError } from '../../base/index.ts';
 
+/** A `RUN` that has failed. */
+export class StepFailure extends SkeinError {
+  readonly exitCode: number;
+
+  constructor(command: string, exitCode: number) {
+    super('Unknown', `The command '/bin/sh -c ${command}' returned a non-zero code: ${exitCode}`);
+    this.exitCode = exitCode;
+  }
+}
+
+export const useBuildKit =
+  'build with BuildKit: install the buildx plugin, and run docker build without DOCKER_BUILDKIT=0';
+
+/** buildah's words for syntax that only BuildKit has. */
+const newerSyntax = /only supports the --|parsing chmod|Unknown instruction|flag provided but not defined/;
+
+function withRemedy(message: string): string {
+  const [, kind, id = ''] = /(secret|ssh) required but no \w+ with id "?(.*?)"? found/.exec(message) ?? [];
+  if (kind !== undefined)
+    return `a step mounts the ${kind} "${id}", which the classic builder cannot get. Add required=false to the mount, or ${useBuildKit}`;
+  if (message.includes('must be an absolute path'))
+    return `${message}. Give the mount an absolute target, or ${useBuildKit}`;
+  // A dump of Go's structures follows an unknown instruction.
+  if (newerSyntax.test(message)) return `${message.split(' &imagebuilder.')[0]}. For newer syntax, ${useBuildKit}`;
+  return message;
+}
+
 /** `[1/2] STEP 3/5: RUN x` → `Step 3/5 : RUN x`, the form that clients parse. */
 export function dockerLine(line: string): string {
   return line.replace(/^(?:\[\d+\/\d+\] )?STEP (\d+\/\d+): /, 'Step $1 : ');
@@ -10,11 +37,10 @@ export function dockerLine(line: string): string {
 export function buildFailure(lines: readonly string[], exitCode: number): SkeinError {
   const text = lines.join('\n');
   const [, step = '', code = ''] = /at STEP "RUN (.*?)": .*exit status (\d+)/s.exec(text) ?? [];
-  if (code !== '')
-    return new SkeinError('Unknown', `The command '/bin/sh -c ${step}' returned a non-zero code: ${code}`);
+  if (code !== '') return new StepFailure(step, Number(code));
   const message = lines
     .findLast((line) => /^(Error|error)/.test(line))
     ?.replace(/^(Error: |error )+/, '')
     .trim();
-  return invalid(message ?? `buildah ended with exit code ${exitCode}: ${lines.at(-1) ?? ''}`);
+  return invalid(message ? withRemedy(message) : `buildah ended with exit code ${exitCode}: ${lines.at(-1) ?? ''}`);
 }

@@ -1,4 +1,4 @@
-/** Runs buildah and tar. */
+/** Runs buildah and the programs for its files. */
 import { type ChildProcess, execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { writeFileSync } from 'node:fs';
@@ -123,6 +123,10 @@ export async function unpack(archive: Readable, directory: string, signal: Abort
   if (sent.status === 'rejected' && !earlyEnds.includes((sent.reason as NodeJS.ErrnoException).code)) throw sent.reason;
   if (exit.status === 'rejected') throw exit.reason;
   if (exit.value !== 0) throw invalid(`cannot unpack the build context: ${complaint.trim().split('\n').at(0)}`);
+}
+
+export async function copyTree(source: string, target: string, signal: AbortSignal): Promise<void> {
+  await promisify(execFile)('cp', ['--archive', '--reflink=auto', source, target], { signal });
 }
 
 /** @returns the space that a directory takes, in bytes. */

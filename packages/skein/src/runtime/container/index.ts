@@ -25,6 +25,7 @@ export { decompressed } from './images/archive.ts';
 export { chainIds, hostPlatform, parseImageConfig, parseManifest } from './images/manifest.ts';
 export { bestPlatform, runsOnHost } from './images/platform.ts';
 export {
+  familiarName,
   familiarReference,
   parseReference,
   withDefaultTag,
