@@ -6,12 +6,12 @@ import { test } from 'node:test';
 import fc from 'fast-check';
 import { registryCredentials, registryOf } from './credentials.ts';
 
-function withConfig(config: unknown, image: string): unknown {
+function withConfig(config: unknown, image: string, DOCKER_AUTH_CONFIG = ''): unknown {
   const directory = mkdtempSync(join(tmpdir(), 'skein-credentials-'));
   try {
     const text = typeof config === 'string' ? config : JSON.stringify(config);
     if (config !== undefined) writeFileSync(join(directory, 'config.json'), text);
-    const header = registryCredentials(image, { DOCKER_CONFIG: directory, PATH: directory });
+    const header = registryCredentials(image, { DOCKER_CONFIG: directory, PATH: directory, DOCKER_AUTH_CONFIG });
     return header === undefined ? undefined : JSON.parse(Buffer.from(header, 'base64url').toString());
   } finally {
     rmSync(directory, { recursive: true });
@@ -48,6 +48,14 @@ test("the credentials of the image's registry are sent, and no others", () => {
   assert.equal(withConfig({ auths }, 'registry.example/a'), undefined, 'another port is another registry');
   assert.equal(withConfig(undefined, 'ubuntu'), undefined, 'no file');
   assert.equal(withConfig({}, 'ubuntu'), undefined);
+});
+
+test('DOCKER_AUTH_CONFIG comes first, then the exact key, then a URL', () => {
+  const auths = { 'https://a.example': { auth: encoded('url:x') }, 'a.example': { auth: encoded('exact:x') } };
+  const user = (variable?: string) => (withConfig({ auths }, 'a.example/x', variable) as { username: string }).username;
+  const given = (server: string) => JSON.stringify({ auths: { [server]: { auth: encoded('given:x') } } });
+  assert.deepEqual([user(), user(given('a.example')), user(given('b.example'))], ['exact', 'given', 'exact']);
+  assert.throws(() => user('{secret'), { message: 'DOCKER_AUTH_CONFIG is not valid JSON: correct or unset it' });
 });
 
 test('an identity token replaces the password', () => {

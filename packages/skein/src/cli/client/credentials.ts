@@ -1,12 +1,15 @@
 import { CommandError } from '../../base/command-error.ts';
 import type { RegistryAuth } from '../../base/engine-api/index.ts';
-import { asObject, asText, type JsonObject } from '../../base/json.ts';
+import { asObject, asText, type JsonObject, parseJson } from '../../base/json.ts';
 import { CredentialHelper, type Login } from './credential-helper.ts';
 import { type Environment, readSettings, settingsPath, writeSettings } from './settings.ts';
 
 /** Docker Hub's host in image names, and the key of its credentials in Docker's configuration file. */
 const hub = 'docker.io';
 const hubServer = 'https://index.docker.io/v1/';
+
+/** Has `auths` as the file does, and takes precedence over the file and its helpers. */
+const authVariable = 'DOCKER_AUTH_CONFIG';
 
 /** An entry without any of these only marks that a helper has the credentials. */
 const secrets = ['auth', 'password', 'identitytoken', 'registrytoken'];
@@ -41,6 +44,8 @@ export class CredentialStore {
   }
 
   get(server: string): RegistryAuth | undefined {
+    const given = entryOf(this.#givenLogins(), server);
+    if (given) return login(given, server, authVariable);
     const { entry, own, general } = this.#read(server);
     if (own) return own.get(server);
     if (entry && secrets.some((name) => asText(entry[name]) !== '')) return login(entry, server, this.#path);
@@ -74,20 +79,35 @@ export class CredentialStore {
     return wasHelped || entry !== undefined;
   }
 
+  #givenLogins(): JsonObject {
+    try {
+      return asObject(asObject(parseJson(this.#environment[authVariable] || '{}')).auths);
+    } catch {
+      // The parser's message would quote a password.
+      throw new CommandError(`${authVariable} is not valid JSON: correct or unset it`);
+    }
+  }
+
   #read(server: string) {
     const config = readSettings(this.#path);
     const entries = Object.entries(asObject(config.auths));
-    const found = entries.find(([name]) => hostOf(name) === hostOf(server));
     const helper = (name: string) => (name ? new CredentialHelper(name, this.#environment) : undefined);
     const named = (key: string) => asText(asObject(config.credHelpers)[key]);
     return {
       config,
-      entry: found && asObject(found[1]),
+      entry: entryOf(asObject(config.auths), server),
       others: Object.fromEntries(entries.filter(([name]) => hostOf(name) !== hostOf(server))),
       own: helper(named(server) || (server === hubServer ? named(hub) : '')),
       general: helper(asText(config.credsStore)),
     };
   }
+}
+
+/** The exact key comes first: `docker login` leaves a stale one under a URL in the file. */
+function entryOf(auths: JsonObject, server: string): JsonObject | undefined {
+  const keys = Object.keys(auths).filter((name) => hostOf(name) === hostOf(server));
+  const key = keys.includes(server) ? server : keys[0];
+  return key === undefined ? undefined : asObject(auths[key]);
 }
 
 /** `auth` is the base64 of `user:password`; an identity token replaces the password. */
