@@ -26,6 +26,7 @@ export function imageRoutes(engine: Engine): Route[] {
     get('/images/json', async (call) => {
       const { until = [], ...filters } = parseFilters(call.query.get('filters'), imageFilters);
       const end = Math.min(...until.map((time) => untilOf({ until: [time] }) ?? Number.POSITIVE_INFINITY));
+      booleanFilter(filters, 'dangling');
       const found = await images.list(filters, {
         all: flagParameter(call, 'all'),
         digests: flagParameter(call, 'digests'),
@@ -130,7 +131,12 @@ async function readImage({ runtime }: Engine, call: Call): Promise<Reply<api.Ima
 }
 
 /** Appends the parameter `tag`, if there is one. */
-const withTag = (name: string, { query }: Call): string => (query.get('tag') ? `${name}:${query.get('tag')}` : name);
+function withTag(name: string, { query }: Call): string {
+  const tag = query.get('tag');
+  if (!tag) return name;
+  if (!/^\w[\w.-]{0,127}$/.test(tag) && !/[/@]/.test(tag)) throw invalid(`invalid tag format: ${tag}`);
+  return `${name}:${tag}`;
+}
 
 async function pushImage(runtime: Engine['runtime'], name: string, call: Call): Promise<Reply> {
   const platform = platformParameter(call);

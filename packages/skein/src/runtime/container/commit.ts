@@ -13,7 +13,7 @@ import {
   parseManifest,
 } from './images/manifest.ts';
 import { type PackedLayer, packDifference } from './images/pack.ts';
-import { storeImage } from './images/record.ts';
+import { parentLabel, putRecord, storeImage } from './images/record.ts';
 import type { Container } from './lifecycle/container.ts';
 import { mergeConfig } from './oci/process.ts';
 import { nowText } from './time.ts';
@@ -55,7 +55,9 @@ export async function commitContainer(context: Context, container: Container, op
   };
   const layers = [...(await imageLayers(context, record.imageId, image)), ...(isEmpty ? [] : [layer.archive])];
   const configBytes = Buffer.from(JSON.stringify(config));
-  return (await storeImage(containerd, lease, { config, configBytes, layers })).id;
+  const { id, target } = await storeImage(containerd, lease, { config, configBytes, layers });
+  await putRecord(containerd, id, id, target, { [parentLabel]: record.imageId });
+  return id;
 }
 
 /** @returns the settings that an image has. */

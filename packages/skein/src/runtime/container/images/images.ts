@@ -22,7 +22,7 @@ import { isPlatform, type Platform, parsePlatform, platformText, suitsPlatform }
 import { type PortableImage, portableImage } from './portable.ts';
 import { pullImage } from './pull.ts';
 import { pushImage } from './push.ts';
-import { lastTagLabel, migratedLabel, putRecord, recordImageId } from './record.ts';
+import { lastTagLabel, migratedLabel, parentLabel, putRecord, recordImageId } from './record.ts';
 import {
   defaultTag,
   familiarName,
@@ -153,6 +153,7 @@ export class ImageStore implements Images {
         .sort(),
       chain,
       layerSizes: await chainSizes(this.#containerd, chain),
+      parent: records.find(({ name }) => own.some(({ labels }) => labels[parentLabel] === name))?.name,
       lastTagTime: own.find(({ name }) => name === id)?.labels[lastTagLabel] ?? '',
       target: first.target,
     };

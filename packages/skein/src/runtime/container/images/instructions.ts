@@ -1,6 +1,8 @@
 /** Dockerfile instructions that change an image's config: `--change` of `docker import` and `docker commit`. */
+import { posix } from 'node:path';
 import { invalid, parseDuration } from '../../../base/index.ts';
 import type { ImageProcessConfig } from './manifest.ts';
+import { expand, splitWords } from './words.ts';
 
 /** Parses a Dockerfile command in exec form (`["a", "b"]`), or in shell form. */
 function command(text: string, { Shell }: ImageProcessConfig = {}): string[] {
@@ -16,16 +18,34 @@ function command(text: string, { Shell }: ImageProcessConfig = {}): string[] {
 }
 
 /** Parses `NAME=value NAME2="a b"` or `NAME value`. @returns pairs of names and values. */
-function pairs(text: string): [string, string][] {
-  if (!/^[^\s=]+=/.test(text)) {
-    const [, name = '', value = ''] = /^(\S+)\s*(.*)$/.exec(text) ?? [];
-    return [[name, value]];
+function pairs(instruction: string, text: string, { Env }: ImageProcessConfig): [string, string][] {
+  const words = splitWords(text);
+  const [first] = words;
+  if (first === undefined) throw invalid(`${instruction} requires at least one argument`);
+  const pair = (name: string, value: string): [string, string] => [expand(name, Env ?? []), expand(value, Env ?? [])];
+  if (!first.includes('=')) {
+    if (words.length < 2) throw invalid(`${instruction} must have two arguments`);
+    return [pair(first, text.slice(first.length).trim())];
   }
-  const found = text.matchAll(/([^\s=]+)=("(?:[^"\\]|\\.)*"|'[^']*'|\S*)/g);
-  return [...found].map(([, name = '', value = '']) => [name, value.replace(/^(["'])(.*)\1$/s, '$2')]);
+  return words.map((word) => {
+    const [name = '', value] = word.split(/=(.*)/s);
+    if (value === undefined) throw invalid(`Syntax error - can't find = in "${word}". Must be of the form: name=value`);
+    if (name === '') throw invalid(`${instruction} names can not be blank`);
+    return pair(name, value);
+  });
 }
 
-const keyed = (text: string): Record<string, object> => Object.fromEntries(text.split(/\s+/).map((key) => [key, {}]));
+/** @param text such as `80`, `53/udp` or `90-91`. */
+function ports(text: string): string[] {
+  const [range = '', protocol = 'tcp'] = text.toLowerCase().split('/');
+  const [, first, last = first] = /^(\d+)(?:-(\d+))?$/.exec(range) ?? [];
+  const count = Number(last) - Number(first) + 1;
+  if (!(count > 0) || Number(last) > 65535) throw invalid(`invalid containerPort: ${range}`);
+  if (!['tcp', 'udp', 'sctp'].includes(protocol)) throw invalid(`invalid proto: ${protocol}`);
+  return Array.from({ length: count }, (_, step) => `${Number(first) + step}/${protocol}`);
+}
+
+const keyed = (keys: readonly string[]): Record<string, object> => Object.fromEntries(keys.map((key) => [key, {}]));
 
 type Healthcheck = NonNullable<ImageProcessConfig['Healthcheck']>;
 
@@ -74,35 +94,42 @@ const instructions: Readonly<Record<string, (config: ImageProcessConfig, value: 
     config.Entrypoint = command(value, config);
   },
   ENV: (config, value) => {
-    const names = new Set(pairs(value).map(([name]) => name));
-    const kept = (config.Env ?? []).filter((entry) => !names.has(entry.split('=', 1)[0] ?? ''));
-    config.Env = [...kept, ...pairs(value).map(([name, content]) => `${name}=${content}`)];
+    const given = pairs('ENV', value, config).map(([name, content]) => `${name}=${content}`);
+    config.Env = [
+      ...new Map([...(config.Env ?? []), ...given].map((entry) => [entry.split('=', 1)[0], entry])).values(),
+    ];
   },
   EXPOSE: (config, value) => {
-    const ports = value.split(/\s+/).map((port) => (port.includes('/') ? port : `${port}/tcp`));
-    config.ExposedPorts = { ...config.ExposedPorts, ...keyed(ports.join(' ')) };
+    if (value === '') throw invalid('EXPOSE requires at least one argument');
+    config.ExposedPorts = {
+      ...config.ExposedPorts,
+      ...keyed(splitWords(expand(value, config.Env ?? [])).flatMap(ports)),
+    };
   },
   HEALTHCHECK: (config, value) => {
     config.Healthcheck = healthcheck(value);
   },
   LABEL: (config, value) => {
-    config.Labels = { ...config.Labels, ...Object.fromEntries(pairs(value)) };
+    config.Labels = { ...config.Labels, ...Object.fromEntries(pairs('LABEL', value, config)) };
   },
   ONBUILD: (config, value) => {
     config.OnBuild = [...(config.OnBuild ?? []), trigger(value)];
   },
   STOPSIGNAL: (config, value) => {
-    config.StopSignal = value;
+    config.StopSignal = expand(value, config.Env ?? []);
   },
   USER: (config, value) => {
-    config.User = value;
+    config.User = expand(value, config.Env ?? []);
   },
   VOLUME: (config, value) => {
+    if (value === '') throw invalid('VOLUME requires at least one argument');
     const paths = value.startsWith('[') ? command(value) : value.split(/\s+/);
-    config.Volumes = { ...config.Volumes, ...keyed(paths.join(' ')) };
+    if (paths.includes('')) throw invalid('VOLUME specified can not be an empty string');
+    config.Volumes = { ...config.Volumes, ...keyed(paths.map((path) => expand(path, config.Env ?? []))) };
   },
   WORKDIR: (config, value) => {
-    config.WorkingDir = value;
+    if (value === '') throw invalid('WORKDIR requires exactly one argument');
+    config.WorkingDir = posix.resolve('/', config.WorkingDir ?? '', expand(value, config.Env ?? []));
   },
 };
 

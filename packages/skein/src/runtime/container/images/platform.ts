@@ -20,6 +20,8 @@ const aliases: Readonly<Record<string, readonly [architecture: string, variant: 
   armel: ['arm', 'v6'],
 };
 const defaultVariants: Readonly<Record<string, string>> = { arm64: 'v8', arm: 'v7', amd64: 'v1' };
+const architectures =
+  /^(386|amd64(p32)?|arm(64)?(be)?|ppc(64(le)?)?|loong64|mips(64(p32)?)?(le)?|riscv(64)?|s390x?|sparc(64)?|wasm)$/;
 const systems = new Set(['linux', 'windows', 'darwin', 'freebsd']);
 
 /** @throws SkeinError InvalidArgument. */
@@ -29,7 +31,12 @@ export function parsePlatform(text: string): Platform {
   if (parts.length > 3 || parts.some((part) => !/^[\w.-]+$/.test(part)))
     throw invalid(`"${text}" is an invalid platform: use OS/ARCHITECTURE, as in linux/amd64`);
   if (parts.length > 1) return normalPlatform(first, parts[1], parts[2]);
-  return systems.has(first) ? normalPlatform(first) : normalPlatform('linux', first);
+  if (systems.has(first)) return normalPlatform(first);
+  const platform = normalPlatform('linux', first);
+  if (architectures.test(platform.architecture)) return platform;
+  throw invalid(
+    `"${text}": unknown operating system or architecture: invalid argument: use OS/ARCHITECTURE, as in linux/amd64`,
+  );
 }
 
 /** @param architecture '' means this machine's. */

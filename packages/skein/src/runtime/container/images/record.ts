@@ -16,6 +16,8 @@ import { chainIds, type Descriptor, digestOf, type ImageConfig, mediaTypes } fro
 export const imageIdLabel = 'skein.image-id';
 /** Label on an image's own record: RFC 3339 time of its last tag. */
 export const lastTagLabel = 'skein.last-tag-time';
+/** Label on a committed image's own record: the ID of the container's image. */
+export const parentLabel = 'skein.parent';
 
 /** Label on a tag's record: `true` while it is the tag that a migration has brought along, so its time means nothing. */
 export const migratedLabel = 'skein.migrated';

@@ -13,6 +13,8 @@ export interface StoredImage {
   readonly chain: string[];
   /** Unpacked size of each layer in bytes. */
   readonly layerSizes: number[];
+  /** The image of the container that was committed, while it exists. */
+  readonly parent?: string | undefined;
   readonly lastTagTime: string;
   readonly target: NonNullable<Image['target']>;
 }
