@@ -17,7 +17,7 @@ const rowsIn = {
     ['base'],
   ],
   'tasks/': [['exec', 'image-sharing', 'volumes'], ['executor']],
-  'runtime/': [['build', 'standalone'], ['container']],
+  'runtime/': [['buildkit'], ['build', 'standalone'], ['container']],
   'swarm/': [
     ['node'],
     ['manager', 'agent'],

@@ -30,7 +30,7 @@ export const dockerdSocket = 'unix:///run/docker.sock';
 export async function startDockerd(
   cluster: Cluster,
   name: string,
-  options: { version?: DockerdVersion; imageStore?: ImageStore } = {},
+  options: { version?: DockerdVersion; imageStore?: ImageStore; flags?: readonly string[] } = {},
 ): Promise<number> {
   const host = cluster.lab.host(name);
   const log = dockerdLog(cluster, name);
@@ -48,6 +48,7 @@ export async function startDockerd(
         : ['dockerd']),
       ...(choosesStore ? [`--config-file=${configFile}`] : []),
       `--data-root=${join(host.paths.data, 'docker')}`,
+      ...(options.flags ?? []),
       '--exec-root=/run/docker',
       '--pidfile=/run/docker.pid',
       `--host=${dockerdSocket}`,

@@ -5,7 +5,7 @@ export const notRun: ReadonlyArray<readonly [place: string, commands: RegExp, re
   ['docs/start/tutorial.md', /^skein trace /, 'It needs a fault. The demo injects it, and runs this trace'],
   ['docs/start/installation.md', /^npm /, 'They change this machine. The long run installs into a temporary prefix'],
   ['docs/guides/backups.md', /^apt install restic$/, 'It changes this machine. scripts/setup.sh installs restic'],
-  ['docs/guides/building.md#docker-buildx', /./, "BuildKit's image needs the internet"],
+  ['docs/guides/building.md#a-builder-of-your-own', /./, "BuildKit's image needs the internet"],
   ['docs/guides/client.md', /^skein login /, 'It asks for the password on a terminal, and needs a registry'],
   ['docs/guides/dashboard.md', /^skein dashboard$/, "It runs until Ctrl-C. The dashboard's tests open its page"],
   ['docs/guides/encryption.md', /./, "This machine's kernel may lack WireGuard and ESP. A test machine has both"],

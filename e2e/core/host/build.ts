@@ -132,13 +132,13 @@ export const builds = part('docker build makes images of this host', async ({ cl
     cluster.must('node1', [...storage, 'rmi', '--all', '--force']);
   });
 
-  await context.test('with buildx but no builder, docker build fails and names the remedy', () => {
+  await context.test('with buildx but no BuildKit, docker build fails and names the remedy', () => {
     const config = writeContext({ 'config.json': JSON.stringify({ cliPluginsExtraDirs: [buildxDirectory()] }) });
     context.after(() => rmSync(config, { recursive: true }));
     const words = ['env', `DOCKER_CONFIG=${config}`, 'docker', 'build', '-t', 'lost', directory];
     const { exitCode, stderr } = cluster.run('node1', words);
     assert.notEqual(exitCode, 0);
-    assert.match(stderr, /Skein has no BuildKit of its own\. Build without it: set DOCKER_BUILDKIT=0/);
+    assert.match(stderr, /there is no BuildKit: cannot pull moby\/buildkit:v.*DOCKER_BUILDKIT=0/);
     // A host that has used buildx's implicit builder keeps it.
     docker('create', '--name', 'buildx_buildkit_default', 'ubuntu', 'true');
     assert.match(

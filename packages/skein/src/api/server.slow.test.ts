@@ -12,6 +12,7 @@ import { startEngine } from './server.ts';
 import {
   FakeEngine,
   fakeBuilder,
+  fakeBuildKit,
   fakeDiagnosis,
   fakeOverlay,
   fakeStandalone,
@@ -187,9 +188,7 @@ describe('the HTTP server', () => {
     await using engine = await FakeEngine.start();
     await engine.request('POST', '/swarm/init', {});
     for (const [method, path, body] of [
-      ['POST', '/build?version=2', undefined],
       ['POST', '/build?cachefrom=["x"]', undefined],
-      ['POST', '/session', undefined],
       ['POST', '/containers/create', { Image: 'ubuntu', HostConfig: { StorageOpt: { size: '1G' } } }],
     ] as const) {
       const { status, json } = await engine.request(method, path, body);
@@ -205,6 +204,7 @@ describe('the HTTP server', () => {
       networking: engine.networking.contract(),
       standalone: fakeStandalone(),
       builder: fakeBuilder,
+      buildKit: fakeBuildKit,
       containerNetwork: engine.containerNetwork(),
       nodeNetworks: noNodeNetworks,
       swarm: engine.swarm,

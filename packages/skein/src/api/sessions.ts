@@ -4,7 +4,7 @@ import type { Socket } from 'node:net';
 import { jsonTimeoutMs, maxJsonBytes } from './body.ts';
 import { invalid } from './errors.ts';
 
-const sessionPath = /^(?:\/v[\d.]+)?\/grpc$|\/(?:exec\/[^/]+\/start|containers\/[^/]+\/(attach))$/;
+const sessionPath = /^(?:\/v[\d.]+)?\/(?:grpc|session)$|\/(?:exec\/[^/]+\/start|containers\/[^/]+\/(attach))$/;
 const sessionOf = ({ method, url = '' }: IncomingMessage) =>
   method === 'POST' ? sessionPath.exec(url.split('?', 1)[0] ?? '') : null;
 

@@ -16,6 +16,7 @@ import type {
 } from '../observe/index.ts';
 import type { LocalTraffic, Traffic, Verdicts } from '../observe/traffic/index.ts';
 import type { Builder } from '../runtime/build/index.ts';
+import type { BuildKit } from '../runtime/buildkit/index.ts';
 import type { ContainerRuntime } from '../runtime/container/types.ts';
 import type { StandaloneContainers } from '../runtime/standalone/types.ts';
 import type { SwarmNode } from '../swarm/node/types.ts';
@@ -109,7 +110,9 @@ export interface EngineOptions {
   readonly runtime: ContainerRuntime;
   readonly networking: OverlayDriver;
   readonly standalone: StandaloneContainers;
+  /** The classic builder. Its size and its prune include BuildKit's cache. */
   readonly builder: Builder;
+  readonly buildKit: Pick<BuildKit, 'serveControl' | 'serveSession' | 'build'>;
   readonly containerNetwork: Pick<ContainerNetwork, 'sandbox' | 'bindings' | 'nodeEndpoints'>;
   readonly nodeNetworks: Pick<NodeNetworks, 'list' | 'create' | 'remove'> & {
     readonly configs: Pick<NodeNetworks['configs'], 'list' | 'create' | 'remove'>;

@@ -1,10 +1,12 @@
 /** Opens the Engine API, and starts the keeper that holds its socket while the daemon is away. */
 import { hostname } from 'node:os';
+import { join } from 'node:path';
 import { claimSocket, type EngineOptions, type LabControls, startEngine } from '../api/index.ts';
 import { diskSpace } from '../base/disk-space.ts';
 import { ifCode } from '../base/index.ts';
 import { ClusterUsage, clusterNodes } from '../observe/index.ts';
-import { ImageBuilder } from '../runtime/build/index.ts';
+import { type Builder, ImageBuilder } from '../runtime/build/index.ts';
+import { BuildKit, defaultBuildKitImage } from '../runtime/buildkit/index.ts';
 import { defaultCgroupParent } from '../runtime/container/index.ts';
 import { DiskCleaner } from '../tasks/disk-cleaner.ts';
 import { ImageNeeds, ImagePins } from '../tasks/image-sharing/index.ts';
@@ -28,7 +30,7 @@ export async function openApi(
     pauseRepairs: (isPaused) => overlay.pauseRepairs(isPaused),
     editRecord: (...record) => diagnosis.network?.editRecord(...record),
   };
-  const builder = new ImageBuilder({
+  const classic = new ImageBuilder({
     directory: layout.build,
     cgroupParent: settings['cgroup-parent'] ?? defaultCgroupParent,
     registries: () => registrySettings(live.current),
@@ -36,6 +38,29 @@ export async function openApi(
     network,
     logger: log('build'),
   });
+  const buildKit = parts.use(
+    new BuildKit({
+      directory: layout.buildKit,
+      runDirectory: join(paths.execRoot, 'buildkit'),
+      address: settings['buildkit-address'],
+      image: settings['buildkit-image'] ?? defaultBuildKitImage,
+      registries: () => registrySettings(live.current),
+      hostGateway: () => network.findNodeNetwork('bridge')?.gateway,
+      runtime,
+      standalone: others.standalone,
+      logger: log('build'),
+    }),
+  );
+  const builder: Builder = {
+    build: (...words) => classic.build(...words),
+    size: async () => (await classic.size()) + (await buildKit.size()),
+    prune: async (keep = {}) => {
+      // BuildKit's cache has the first claim to the room that is kept. Zero would mean no limit.
+      const freed = await buildKit.prune(keep);
+      const bytes = keep.bytes && Math.max(1, keep.bytes - (await buildKit.size()));
+      return freed + (await classic.prune({ ...keep, bytes }));
+    },
+  };
   const needs = new ImageNeeds({ queries: diagnosis.queries, swarm });
   const engine = await startEngine({
     ...others,
@@ -47,6 +72,7 @@ export async function openApi(
     runtime,
     networking: overlay,
     builder,
+    buildKit,
     containerNetwork: network,
     nodeNetworks,
     swarm,

@@ -1,5 +1,6 @@
-/** /build: the classic builder of clients without BuildKit. */
+/** /build: builds whose context is the request's body, with the classic builder or with BuildKit. */
 import * as z from 'zod';
+import { SkeinError } from '../../base/index.ts';
 import type { BuildRequest } from '../../runtime/build/index.ts';
 import { decodeRegistryConfig, parseReference } from '../../runtime/container/index.ts';
 import { checkExtraHosts } from '../convert/container-checks.ts';
@@ -10,8 +11,8 @@ import { pruneFilters, untilOf } from '../prune.ts';
 import { json, post } from '../reply.ts';
 import { decodeBody, goInt, goString, goStruct } from '../schema.ts';
 import type { Call, Engine, Reply, Route } from '../types.ts';
+import { readSecrets } from './build-secrets.ts';
 import { platformParameter, progress } from './images.ts';
-import { noBuildKit } from './no-buildkit.ts';
 
 /** Query parameters without an equivalent, with what to do instead. */
 const unsupported: Readonly<Record<string, string>> = {
@@ -21,9 +22,11 @@ const unsupported: Readonly<Record<string, string>> = {
   securityopt: 'Skein does not support --security-opt for builds.',
 };
 
-export function buildRoutes({ builder }: Engine): Route[] {
+export function buildRoutes({ builder, buildKit }: Engine): Route[] {
   return [
-    post('/build', (call) => build(builder, call)),
+    post('/build', (call) =>
+      call.query.get('version') === '2' ? buildWithBuildKit(buildKit, call) : build(builder, call),
+    ),
     post('/build/prune', async (call) => json({ CachesDeleted: null, SpaceReclaimed: await prune(builder, call) })),
   ];
 }
@@ -48,16 +51,37 @@ function build(builder: Engine['builder'], call: Call): Promise<Reply> {
   return progress(isQuiet ? onlyId(lines) : lines);
 }
 
+/** @throws SkeinError Unimplemented if no BuildKit can be had. */
+async function buildWithBuildKit(buildKit: Engine['buildKit'], call: Call): Promise<Reply> {
+  const text = (name: string): string => call.query.get(name) ?? '';
+  if (text('remote') === 'upload-request')
+    throw unsupportedError('This client cannot send a context on standard input: use a directory, or docker buildx.');
+  const [isQuiet, body] = [flagParameter(call, 'q'), call.body()];
+  const request = {
+    ...buildRequest(call, ['remote', 'cachefrom']),
+    session: text('session'),
+    remote: text('remote'),
+    subdirectory: text('contextsubdir'),
+    cacheFrom: parameter(call, 'cachefrom', z.array(z.string()).nullable()) ?? [],
+    isPlain: isQuiet || text('progress') === 'plain',
+    secrets: await readSecrets(body, numberParameter(call, 'secretbytes') ?? 0),
+  };
+  const lines = buildKit.build(body, request, call.signal);
+  return await progress(isQuiet ? onlyId(lines) : lines).catch((error: unknown) => {
+    throw error instanceof SkeinError && error.code === 'FailedPrecondition' ? unsupportedError(error.message) : error;
+  });
+}
+
 /** Of the output that a quiet build shows if it fails, in characters. */
 const keptOutput = 256 * 1024;
 
 /** With `--quiet`, the ID is the only output, and comes when the image has its tags. A failure shows the output first. */
-async function* onlyId(lines: ReturnType<Engine['builder']['build']>): AsyncGenerator<{ stream: string }> {
+async function* onlyId(lines: ReturnType<Engine['builder' | 'buildKit']['build']>): AsyncGenerator<{ stream: string }> {
   let [id, output] = ['', ''];
   try {
     for await (const line of lines) {
-      if ('aux' in line) id = line.aux.ID;
-      else output += line.stream;
+      if ('stream' in line) output += line.stream;
+      else if ('aux' in line && typeof line.aux === 'object') id = line.aux.ID;
       if (output.length > 2 * keptOutput) output = output.slice(-keptOutput);
     }
   } catch (error) {
@@ -72,12 +96,11 @@ const optionalStrings = z.record(z.string(), z.string().nullable()).nullable();
 const ulimits = z.array(goStruct({ Name: goString, Soft: goInt.default(0), Hard: goInt.default(0) })).nullable();
 
 /** @throws SkeinError InvalidArgument, or Unimplemented for what buildah cannot do. */
-function buildRequest(call: Call): BuildRequest {
+function buildRequest(call: Call, handled: readonly string[] = []): BuildRequest {
   const text = (name: string): string => call.query.get(name) ?? '';
   const number = (name: string): number => numberParameter(call, name) ?? 0;
-  if (text('version') === '2') throw unsupportedError(noBuildKit);
   for (const [name, sentence] of Object.entries(unsupported))
-    if (!['', '[]', 'null'].includes(text(name))) throw unsupportedError(sentence);
+    if (!handled.includes(name) && !['', '[]', 'null'].includes(text(name))) throw unsupportedError(sentence);
   if (!['', 'default'].includes(text('isolation'))) throw invalid(`unsupported isolation: ${text('isolation')}`);
   const extraHosts = call.query.getAll('extrahosts').flatMap((hosts) => hosts.split(',').filter(Boolean));
   checkExtraHosts(extraHosts);

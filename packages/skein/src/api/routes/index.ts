@@ -1,6 +1,7 @@
 import type { Engine, Route } from '../types.ts';
 import { withRemovals } from '../views/api-1.52.ts';
 import { buildRoutes } from './build.ts';
+import { buildKitRoutes } from './buildkit.ts';
 import { clusterDiskRoutes } from './cluster-disks.ts';
 import { clusterVolumeRoutes } from './cluster-volumes.ts';
 import { containerFileRoutes } from './container-files.ts';
@@ -39,6 +40,7 @@ export function allRoutes(engine: Engine): Route[] {
     ...logRoutes(engine),
     ...imageRoutes(engine),
     ...buildRoutes(engine),
+    ...buildKitRoutes(engine),
     ...volumeRoutes(engine),
     ...clusterVolumeRoutes(engine),
     ...clusterDiskRoutes(engine),
@@ -46,6 +48,6 @@ export function allRoutes(engine: Engine): Route[] {
     ...trafficRoutes(engine),
     ...policyRoutes(engine),
     ...labRoutes(engine),
-    ...unsupportedRoutes(engine),
+    ...unsupportedRoutes(),
   ].map(withRemovals);
 }

@@ -2,9 +2,8 @@
 import { SkeinError } from '../../base/index.ts';
 import { unsupportedError } from '../errors.ts';
 import { pathParameter } from '../parameters.ts';
-import { get, json, post } from '../reply.ts';
-import type { Engine, Route } from '../types.ts';
-import { noBuildKit, refuseBuildKit } from './no-buildkit.ts';
+import { get, json } from '../reply.ts';
+import type { Route } from '../types.ts';
 
 const noPlugins = 'Skein does not support plugins.';
 
@@ -13,14 +12,13 @@ const unsupported: readonly (readonly [Route['method'], string, string])[] = [
   ['GET', '/containers/:id/attach/ws', 'Skein does not support attaching over WebSocket: use docker attach.'],
   ['GET', '/containers/:id/checkpoints', 'Skein does not support checkpoints.'],
   ['POST', '/containers/:id/checkpoints', 'Skein does not support checkpoints.'],
-  ['POST', '/session', noBuildKit],
   ['GET', '/images/search', 'Skein does not support searching registries.'],
   ['GET', '/plugins/privileges', noPlugins],
   ['POST', '/plugins/pull', noPlugins],
   ['POST', '/plugins/create', noPlugins],
 ];
 
-export function unsupportedRoutes(engine: Engine): Route[] {
+export function unsupportedRoutes(): Route[] {
   return [
     ...unsupported.map(([method, path, sentence]) => ({
       method,
@@ -29,7 +27,6 @@ export function unsupportedRoutes(engine: Engine): Route[] {
         throw unsupportedError(sentence);
       },
     })),
-    post('/grpc', (call) => refuseBuildKit(engine, call)),
     get('/plugins', () => json([])),
     get('/plugins/:name/json', (call) => {
       throw new SkeinError('NotFound', `plugin "${pathParameter(call, 'name')}" not found`);

@@ -118,6 +118,14 @@ export const fakeBuilder: Builder = {
   size: async () => 0,
 };
 
+export const fakeBuildKit: EngineOptions['buildKit'] = {
+  build: () => {
+    throw new SkeinError('Unimplemented', 'the fake builds no images');
+  },
+  serveControl: async () => {},
+  serveSession: async () => {},
+};
+
 function refuseNodeNetwork(): never {
   throw new Error('this test has no networks of the host');
 }
@@ -232,6 +240,7 @@ export class FakeEngine implements AsyncDisposable {
       networking: engine.networking.contract(),
       standalone: engine.standalone,
       builder: fakeBuilder,
+      buildKit: fakeBuildKit,
       containerNetwork: engine.containerNetwork(),
       nodeNetworks: noNodeNetworks,
       swarm: engine.swarm,

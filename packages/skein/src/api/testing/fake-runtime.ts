@@ -342,6 +342,7 @@ function fakeImages(image: ImageInspect, summary: Record<string, unknown>): Imag
     get exchange(): never {
       throw new SkeinError('Unimplemented', 'the fake exchanges no images');
     },
+    openBuildStore: () => Promise.reject(new Error('the fake has no blobs')),
     openMirror: async () => {
       throw new SkeinError('Unimplemented', 'the fake has no registry');
     },

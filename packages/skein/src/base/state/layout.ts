@@ -15,6 +15,7 @@ export function layoutOf(dataRoot: string) {
     engineId: at('engine-id'),
     newInstallation: at('new-installation'),
     build: at('build'),
+    buildKit: at('buildkit'),
     containerd: at('containerd'),
     containers: at('containers'),
     volumes: at('volumes'),

@@ -64,7 +64,8 @@ export function fileSpec(stack: string, key: string, item: ComposeFileObject): D
   });
 }
 
-function dataOf(key: string, { file, content, environment }: ComposeFileObject): string {
+/** @returns the data in base64. */
+export function dataOf(key: string, { file, content, environment }: ComposeFileObject): string {
   if (content !== undefined) return Buffer.from(content).toString('base64');
   if (environment !== undefined) throw new CommandError(`${key}: set the variable ${environment}, which has its value`);
   if (file === undefined) throw new CommandError(`${key}: specify file, content, environment or external`);

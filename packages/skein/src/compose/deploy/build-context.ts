@@ -22,8 +22,19 @@ interface Entry {
   readonly stat: Stats;
 }
 
-/** @returns `open` for a tar archive without the ignored files, and the Dockerfile's text. @throws Error of the file system. */
-export async function packContext(source: Source): Promise<{ open: () => Readable; dockerfile: string }> {
+export interface PackedContext {
+  /** The Dockerfile's text. */
+  readonly dockerfile: string;
+  /** @returns a tar archive without the ignored files. */
+  open(): Readable;
+  /** The same for BuildKit, which removes nothing from an archive: the files are in `subdirectory`, beside the Dockerfile. */
+  openNested(): Readable;
+}
+
+export const subdirectory = 'context';
+
+/** @throws Error of the file system. */
+export async function packContext(source: Source): Promise<PackedContext> {
   const { context, dockerfile_inline: inline } = source;
   const path = resolve(context, source.dockerfile || 'Dockerfile');
   const lowerCase = source.dockerfile ? undefined : await readIfPresent(join(context, 'dockerfile'));
@@ -42,7 +53,14 @@ export async function packContext(source: Source): Promise<{ open: () => Readabl
         if (name !== ignoreName && name !== dockerfileName)
           await addFile(tar, join(context, name), stat, { ...headerOf(stat, name), uid: 0, gid: 0 });
     });
-  return { open, dockerfile };
+  const openNested = () =>
+    packWith(async (tar) => {
+      tar.entry({ name: dockerfileName }, dockerfile);
+      tar.entry({ name: `${subdirectory}/`, type: 'directory' });
+      for (const { name, stat } of entries)
+        await addFile(tar, join(context, name), stat, { ...headerOf(stat, `${subdirectory}/${name}`), uid: 0, gid: 0 });
+    });
+  return { open, openNested, dockerfile };
 }
 
 /** Ignored directories are not opened without need: they are often large, or belong to a database's user. */

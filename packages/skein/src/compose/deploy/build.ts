@@ -1,11 +1,14 @@
 /** Builds the images of a stack's services on the daemon. */
-import type { Readable } from 'node:stream';
+import { Readable } from 'node:stream';
 import { CommandError } from '../../base/command-error.ts';
 import { parseAnswer, type RegistryAuth } from '../../base/engine-api/index.ts';
+import { EngineError } from '../../base/engine-client/errors.ts';
 import { familiarImage } from '../../base/engine-client/images.ts';
 import { errorText } from '../../base/index.ts';
+import { dataOf } from '../convert/objects.ts';
 import type { ComposeBuild, ComposeFile } from '../read/schema.ts';
-import { dockerfileName, packContext } from './build-context.ts';
+import { dockerfileName, packContext, subdirectory } from './build-context.ts';
+import { needsBuildKit } from './build-syntax.ts';
 import type { Target } from './target.ts';
 
 /** @returns the header `X-Registry-Auth` for an image's registry, if the user has credentials for it. */
@@ -17,7 +20,11 @@ export class BuiltImages {
   readonly #byName = new Map<string, string>();
 
   /** Services with the same `build` share one. The builder's cache gives unchanged sources the same ID again. */
-  static async build(target: Target, { services }: ComposeFile, credentials: Credentials): Promise<BuiltImages> {
+  static async build(
+    target: Target,
+    { services, secrets }: ComposeFile,
+    credentials: Credentials,
+  ): Promise<BuiltImages> {
     const built = new BuiltImages();
     const ids = new Map<string, string>();
     const names: [name: string, id: string][] = [];
@@ -27,7 +34,7 @@ export class BuiltImages {
       const { tags = [], ...recipe } = build;
       const key = JSON.stringify(recipe);
       if (!ids.has(key)) target.reporter.say(`Building image ${name}`);
-      const id = ids.get(key) ?? (await buildImage(target, service, build, credentials));
+      const id = ids.get(key) ?? (await buildImage(target, service, build, { credentials, secrets }));
       ids.set(key, id);
       for (const tag of [name, ...tags]) names.push([familiarImage(tag), id]);
       built.#byService.set(service, `${name}@${id}`);
@@ -52,7 +59,7 @@ async function buildImage(
   { client, reporter, signal }: Target,
   service: string,
   build: ComposeBuild,
-  credentials: Credentials,
+  { credentials, secrets }: { readonly credentials: Credentials; readonly secrets: ComposeFile['secrets'] },
 ): Promise<string> {
   const { context: directory = '.' } = build;
   let archive: Readable | undefined;
@@ -61,9 +68,35 @@ async function buildImage(
       throw new CommandError(`Skein does not fetch ${directory}: clone it, and name its directory as the context`);
     const packed = await packContext({ ...build, context: directory });
     const headers = registryHeaders(credentials, packed.dockerfile);
-    archive = packed.open();
-    const { body } = await client.call('POST', '/build', { query: queryOf(build), headers, stream: archive });
-    return await reporter.build(body);
+    const values = secretsOf(build, secrets);
+    const classic = () => {
+      archive = packed.open();
+      return { query: queryOf(build), stream: archive };
+    };
+    const buildKit = () => {
+      const context = packed.openNested();
+      archive = context;
+      async function* body(): AsyncGenerator<Buffer> {
+        yield values;
+        yield* context;
+      }
+      const own = { version: '2', progress: 'plain', contextsubdir: subdirectory, secretbytes: String(values.length) };
+      return { query: { ...queryOf(build), ...own }, stream: Readable.from(body(), { objectMode: false }) };
+    };
+    // What the classic builder can build keeps its image ID, so that an upgrade of Skein restarts no service.
+    const both = needsBuildKit(packed.dockerfile) ? [buildKit, classic] : [classic, buildKit];
+    const missing: string[] = [];
+    for (const builder of build.secrets?.length ? [buildKit] : both) {
+      const reply = await client.call('POST', '/build', { ...builder(), headers }).catch((error: unknown) => {
+        if (!(error instanceof EngineError) || error.status !== 501) throw error;
+        archive?.destroy();
+        missing.push(error.reason);
+      });
+      if (reply === undefined) continue;
+      for (const reason of missing) reporter.warn(`building ${service} with the other builder: ${reason}`);
+      return await reporter.build(reply.body);
+    }
+    throw new CommandError(missing.join('\n'));
   } catch (error) {
     if (signal.aborted) throw error;
     // An unreadable file ends the request, whose error would blame the connection.
@@ -72,6 +105,24 @@ async function buildImage(
   } finally {
     archive?.destroy();
   }
+}
+
+/** @returns the JSON of a build's secrets, by their IDs in the Dockerfile. */
+function secretsOf(build: ComposeBuild, defined: ComposeFile['secrets']): Buffer {
+  const values = (build.secrets ?? []).map(({ source, target }) => {
+    const secret = defined[source];
+    if (secret === undefined) throw new CommandError(`undefined secret "${source}": add it to the file's secrets`);
+    return [target || source, dataOf(source, secret)];
+  });
+  return Buffer.from(JSON.stringify(Object.fromEntries(values)));
+}
+
+/** @returns the stack without the secrets that only builds use. They do not belong in the swarm. */
+export function withoutBuildSecrets<Stack extends ComposeFile>(stack: Stack): Stack {
+  const all = Object.values(stack.services);
+  const dropped = new Set(all.flatMap(({ build }) => build?.secrets ?? []).map(({ source }) => source));
+  for (const { source } of all.flatMap(({ secrets = [] }) => secrets)) dropped.delete(source);
+  return { ...stack, secrets: Object.fromEntries(Object.entries(stack.secrets).filter(([key]) => !dropped.has(key))) };
 }
 
 function queryOf({ args = {}, labels, target, no_cache, pull, network, extra_hosts }: ComposeBuild) {

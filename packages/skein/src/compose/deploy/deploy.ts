@@ -6,7 +6,7 @@ import { checkAsManager, type Deployed } from '../convert/manager-checks.ts';
 import { serviceName } from '../convert/scope.ts';
 import type { Stack } from '../read/load.ts';
 import { labelled, nameOf, stackOf } from '../stack-objects.ts';
-import { BuiltImages } from './build.ts';
+import { BuiltImages, withoutBuildSecrets } from './build.ts';
 import { Failures, longPatienceMs, type Waiting } from './failures.ts';
 import { keepUnchanged } from './needed.ts';
 import { deployNetworks } from './networks.ts';
@@ -36,7 +36,10 @@ export async function deployStack(target: Target, written: Stack, options: Deplo
   const stack = options.compose ? await withLastingData(target, written) : written;
   const built = await BuiltImages.build(target, stack, options.credentials);
   await deployNetworks(target, stack);
-  const [secrets, configs] = [new Versions(target, 'secret', stack), new Versions(target, 'config', stack)];
+  const [secrets, configs] = [
+    new Versions(target, 'secret', withoutBuildSecrets(stack)),
+    new Versions(target, 'config', stack),
+  ];
   await secrets.deploy();
   await configs.deploy();
   const plan = await planServices(target, stack, { ...options, secrets, configs, built });

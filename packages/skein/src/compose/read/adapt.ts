@@ -44,9 +44,14 @@ export function adapted(reading: Reading, file: ComposeFile, project: string, di
       }),
     };
   });
-  // The others may be for builds, or for profiles that are off.
+  const ofBuilds = all.flatMap(({ build }) => build?.secrets ?? []);
+  // The others may be for profiles that are off.
   const used = (kind: 'secrets' | 'configs') => {
-    const keys = new Set(all.flatMap((service) => service[kind] ?? []).map(({ source }) => source));
+    const keys = new Set(
+      [...all.flatMap((service) => service[kind] ?? []), ...(kind === 'secrets' ? ofBuilds : [])].map(
+        ({ source }) => source,
+      ),
+    );
     return Object.fromEntries(Object.entries(file[kind]).filter(([key]) => keys.has(key)));
   };
   return adaptedNetworks(reading, { ...file, services, secrets: used('secrets'), configs: used('configs') });

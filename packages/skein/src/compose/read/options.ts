@@ -92,7 +92,7 @@ export const ignoredKeys: readonly (readonly [pattern: string, why: string])[] =
   ...keysOf(`${service}networks.*.`, 'gw_priority interface_name priority', 'the swarm arranges the interfaces'),
   ...keysOf(
     `${service}build.`,
-    'additional_contexts cache_from cache_to entitlements isolation no_cache_filter platforms privileged provenance sbom secrets shm_size ssh ulimits',
+    'additional_contexts cache_from cache_to entitlements isolation no_cache_filter platforms privileged provenance sbom shm_size ssh ulimits',
     'if the build needs it, build the image with "docker buildx build" and name it in image',
   ),
   ...keysOf('networks.*.', 'ipam.options', 'the default IPAM driver has no options'),

@@ -169,6 +169,7 @@ const build = z.preprocess(
     network: text.optional(),
     extra_hosts: hosts.optional(),
     tags: list(text).optional(),
+    secrets: list(fileReference).optional(),
   }),
 );
 

@@ -28,7 +28,7 @@ export const dockerKeys: Readonly<Record<string, DockerKey>> = {
   'bridge-accept-fwmark': rejected(
     'create networks with the option `com.docker.network.bridge.trusted_host_interfaces`',
   ),
-  builder: rejected('Skein has no BuildKit; `docker builder prune` removes the cache of builds'),
+  builder: rejected('BuildKit keeps its default limits; `docker builder prune` removes the cache of builds'),
   'containerd-namespace': rejected('Skein uses the namespace `skein`'),
   'containerd-plugin-namespace': rejected(noPlugins),
   'containerd-plugins-namespace': rejected(noPlugins),

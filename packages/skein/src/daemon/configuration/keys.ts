@@ -167,6 +167,15 @@ export const keys = {
     "Size from which a manager's etcd refuses changes (8g unless set)",
   ),
 
+  'buildkit-address': optional(
+    '--buildkit-address string',
+    text
+      .regex(/^(unix:\/\/\/.+|tcp:\/\/[^/]+:\d+)$/, { error: 'must be unix:///PATH or tcp://HOST:PORT' })
+      .refine(URL.canParse),
+    'A running BuildKit to build with, in place of one that the daemon starts',
+  ),
+  'buildkit-image': optional('--buildkit-image string', text, 'The image of BuildKit, if no buildkitd is installed'),
+
   tls: key('--tls', z.boolean(), false, 'Use TLS for TCP sockets (implied by --tlsverify)'),
   tlsverify: optional('--tlsverify', z.boolean(), 'Use TLS and accept only clients with a certificate of the CA'),
   tlscacert: optional('--tlscacert string', path, "File with the CA of clients' certificates"),

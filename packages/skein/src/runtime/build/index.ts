@@ -7,4 +7,5 @@
  */
 export { ImageBuilder } from './builder.ts';
 export { StepFailure } from './output.ts';
-export type { Builder, BuildRequest } from './types.ts';
+export { diskUsage } from './process.ts';
+export type { Builder, BuildRequest, KeptCache } from './types.ts';

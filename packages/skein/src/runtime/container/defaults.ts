@@ -76,3 +76,23 @@ function logConfigOf(
   const needsLimit = rotatesLogs && driver === 'json-file' && !('max-size' in options);
   return { Type: driver, Config: { ...(needsLimit && rotation), ...options } };
 }
+
+/** The settings that Docker's client sends for `docker run` without flags. */
+export const defaultHostConfig: HostConfig = {
+  Mounts: [],
+  Memory: 0,
+  MemoryReservation: 0,
+  NanoCpus: 0,
+  PidsLimit: 0,
+  CapAdd: [],
+  CapDrop: [],
+  ReadonlyRootfs: false,
+  Init: false,
+  Sysctls: {},
+  Ulimits: [],
+  OomScoreAdj: 0,
+  GroupAdd: [],
+  ShmSize: 67108864,
+  LogConfig: { Type: 'json-file', Config: {} },
+  SecurityOpt: [],
+};

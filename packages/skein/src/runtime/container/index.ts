@@ -18,7 +18,7 @@ export { hostAppArmor } from './confinement/apparmor.ts';
 export { missingProtections } from './confinement/confinement.ts';
 export type { ManagedContainerd } from './containerd/supervisor.ts';
 export { stopManagedContainerd } from './containerd/supervisor.ts';
-export type { ContainerDefaults } from './defaults.ts';
+export { type ContainerDefaults, defaultHostConfig } from './defaults.ts';
 export { execInspect } from './exec/exec-inspect.ts';
 export { defaultCgroupParent, unifiedCgroup } from './host.ts';
 export { decompressed } from './images/archive.ts';

@@ -8,7 +8,17 @@ import { checkLogin } from '../registry/login.ts';
 import { resolveReference } from '../registry/resolve.ts';
 import type { RegistrySettings } from '../registry/settings.ts';
 import { nowText } from '../time.ts';
-import type { Filters, ImageInspect, ImageMirror, ImageSummary, Images, PullProgress, RegistryAuth } from '../types.ts';
+import type {
+  BuildStore,
+  Filters,
+  ImageInspect,
+  ImageMirror,
+  ImageSummary,
+  Images,
+  PullProgress,
+  RegistryAuth,
+} from '../types.ts';
+import { BuildStores } from './build-store.ts';
 import { readDocument } from './content.ts';
 import { historyOf, inspectOf, summaryOf, usageOf } from './documents.ts';
 import { ContainerdImageExchange } from './exchange.ts';
@@ -46,6 +56,7 @@ const idPrefix = /^(?:sha256:)?([0-9a-f]{1,64})$/;
 export class ImageStore implements Images {
   readonly exchange: ContainerdImageExchange;
   readonly spare: SpareImageStore;
+  readonly #buildStores: BuildStores;
   readonly #containerd: Containerd;
   readonly #events: EventBus;
   readonly #usersOf: ImageUsers;
@@ -62,6 +73,7 @@ export class ImageStore implements Images {
       isUsed: (id) => usersOf(id).length > 0,
       remove: (id) => this.remove(id, { force: true, noPrune: false, unlessUsed: true }),
     });
+    this.#buildStores = new BuildStores(containerd, () => this.#records());
     this.#registries = registries;
     this.#containerd = containerd;
     this.#events = events;
@@ -295,6 +307,10 @@ export class ImageStore implements Images {
       domains: [...new Set(names)],
       find: async (reference) => await this.#portable(await this.find(reference)),
     });
+  }
+
+  openBuildStore(): Promise<BuildStore> {
+    return this.#buildStores.open();
   }
 
   async #portable(id: string): Promise<PortableImage> {

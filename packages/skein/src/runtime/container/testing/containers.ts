@@ -1,26 +1,9 @@
 /** Containers for tests. */
 import { newHexId } from '../../../base/index.ts';
 import type { ContainerConfig, ContainerCreate, ContainerFile, HostConfig } from '../types.ts';
+import { defaultHostConfig } from '../defaults.ts';
 
-/** The settings that Docker's client sends for `docker run` without flags. */
-export const defaultHostConfig: HostConfig = {
-  Mounts: [],
-  Memory: 0,
-  MemoryReservation: 0,
-  NanoCpus: 0,
-  PidsLimit: 0,
-  CapAdd: [],
-  CapDrop: [],
-  ReadonlyRootfs: false,
-  Init: false,
-  Sysctls: {},
-  Ulimits: [],
-  OomScoreAdj: 0,
-  GroupAdd: [],
-  ShmSize: 67108864,
-  LogConfig: { Type: 'json-file', Config: {} },
-  SecurityOpt: [],
-};
+export { defaultHostConfig };
 
 /** Settings of a test container besides its command. */
 export interface TestSettings {

@@ -1,5 +1,11 @@
 /** Images of this host. */
 import type { Readable } from 'node:stream';
+import type {
+  ReadContentRequest,
+  StatusResponse,
+  WriteContentRequest,
+  WriteContentResponse,
+} from '../gen/content_pb.js';
 import type { ContainerConfig } from './config.ts';
 
 export interface RegistryAuth {
@@ -51,6 +57,19 @@ export interface ImageMirror extends AsyncDisposable {
   readonly password: string;
   /** Domains of the images' names. The repository `library/ubuntu` of the third one is `2/library/ubuntu`. */
   readonly domains: readonly string[];
+}
+
+/** The blobs of this host's images, for one build. Disposal frees those that it has written and no image needs. */
+export interface BuildStore extends AsyncDisposable {
+  /** @param platform '' for any. @returns the full names of images, each with the digest of an index that `read` has. */
+  bases(platform: string): Promise<Map<string, string>>;
+  sizeOf(digest: string): Promise<bigint>;
+  read(part: ReadContentRequest, signal: AbortSignal): AsyncIterable<{ offset: bigint; data: Uint8Array }>;
+  write(requests: AsyncIterable<WriteContentRequest>, signal: AbortSignal): AsyncIterable<WriteContentResponse>;
+  /** @returns how far a write has got. */
+  status(ref: string): Promise<StatusResponse>;
+  /** Stores the image of a written manifest, without a name. @returns its ID. */
+  keep(digest: string, signal: AbortSignal): Promise<string>;
 }
 
 /** The image that a name or ID means on a host. */
@@ -151,6 +170,7 @@ export interface Images {
   push(reference: string, options: { auth?: RegistryAuth; signal: AbortSignal }): AsyncIterable<PullProgress>;
   /** Serves this host's images to other programs. The caller closes the mirror. */
   openMirror(): Promise<ImageMirror>;
+  openBuildStore(): Promise<BuildStore>;
   /** `docker import`: makes a one-layer image from the tar archive of a root file system. @returns the image ID. */
   import(
     archive: Readable,

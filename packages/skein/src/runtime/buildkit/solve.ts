@@ -1,0 +1,52 @@
+/** Makes any BuildKit build as dockerd's own does: from this host's images, and into them. */
+import { create } from '@bufbuild/protobuf';
+import { invalid } from '../../base/index.ts';
+import type { BuildStore } from '../container/types.ts';
+import { storeName } from './content.ts';
+import { PolicySchema, type Rule, Rule_Action, Rule_Match, RuleSchema, type SolveRequest } from './gen/buildkit_pb.js';
+
+export const control = '/moby.buildkit.v1.Control/';
+/** dockerd's own exporter, which no other BuildKit has. */
+export const engineExporter = 'moby';
+
+/** Redirects the engine's exporter to the session's content store. @returns whether the build had one. */
+export function exportToSession(request: SolveRequest): boolean {
+  const legacy = { type: request.exporter, attrs: request.exporterAttrs };
+  const all = request.exporters.length > 0 ? request.exporters : [legacy];
+  const own = all.filter(({ type }) => type === engineExporter);
+  if (own.length === 0) return false;
+  if (own.length > 1 || all.some(({ attrs }) => attrs.tar === 'false'))
+    throw invalid('a build has one image as its output: give it several names with --tag');
+  for (const exporter of own) {
+    exporter.type = 'docker';
+    // The client pushes afterwards, through the engine. Layers that stay on this host need no compression.
+    const { push: _, ...attrs } = exporter.attrs;
+    exporter.attrs = { compression: 'uncompressed', ...attrs, tar: 'false' };
+  }
+  request.exporter = all[0]?.type ?? '';
+  request.exporterAttrs = all[0]?.attrs ?? {};
+  return true;
+}
+
+/** Lets the names of this host's images mean these images, unless the build asks for newer ones. */
+export async function preferLocalImages(request: SolveRequest, store: BuildStore): Promise<void> {
+  const { 'image-resolve-mode': mode, platform = '' } = request.frontendAttrs;
+  if (request.internal || mode === 'pull') return;
+  const bases = await store.bases(platform.includes(',') ? '' : platform);
+  request.sourcePolicy ??= create(PolicySchema, { version: 1n });
+  request.sourcePolicy.rules = [...request.sourcePolicy.rules, ...[...bases].flatMap(rulesFor)];
+}
+
+/** BuildKit first resolves a name, and then fetches it with the digest that it has got. */
+function rulesFor([name, digest]: [string, string]): Rule[] {
+  const [repository, pinned] = name.split('@');
+  const local = `${repository}@${digest}`;
+  const rule = (identifier: string, matchType: Rule_Match): Rule =>
+    create(RuleSchema, {
+      action: Rule_Action.CONVERT,
+      selector: { identifier: `docker-image://${identifier}`, matchType },
+      updates: { identifier: `oci-layout://${local}`, attrs: { 'oci.store': storeName } },
+    });
+  const withAnyTag = pinned === undefined ? [] : [rule(`${repository}:*@${pinned}`, Rule_Match.WILDCARD)];
+  return [rule(name, Rule_Match.EXACT), rule(local, Rule_Match.EXACT), ...withAnyTag];
+}

@@ -1,0 +1,208 @@
+/** Finds or starts a BuildKit when a build needs one, and stops Skein's own when it is idle. */
+import { execFile } from 'node:child_process';
+import { once } from 'node:events';
+import { existsSync } from 'node:fs';
+import { mkdir, rm, writeFile } from 'node:fs/promises';
+import type { ClientHttp2Session } from 'node:http2';
+import { connect, type Socket } from 'node:net';
+import { join } from 'node:path';
+import { promisify } from 'node:util';
+import { findProgram } from '../../base/find-program.ts';
+import {
+  type Clock,
+  delay,
+  errorText,
+  type Logger,
+  SerialQueue,
+  SkeinError,
+  systemClock,
+  type Timer,
+} from '../../base/index.ts';
+import { diskUsage } from '../build/index.ts';
+import type { RegistrySettings } from '../container/index.ts';
+import type { PullProgress } from '../container/types.ts';
+import { dial } from './grpc.ts';
+import {
+  type Containers,
+  configurationOf,
+  type Program,
+  removeContainer,
+  runContainer,
+  runProgram,
+} from './programs.ts';
+
+export interface SupervisorOptions extends Containers {
+  /** For the cache of Skein's own BuildKit. */
+  readonly directory: string;
+  /** For its socket. */
+  readonly runDirectory: string;
+  /** `unix://PATH` or `tcp://HOST:PORT` of a BuildKit that someone else runs. */
+  readonly address: string | undefined;
+  readonly image: string;
+  readonly registries: () => RegistrySettings;
+  readonly logger: Logger;
+  readonly clock?: Clock;
+}
+
+/** BuildKit runs until it is disposed. */
+export interface Connection extends Disposable {
+  readonly session: ClientHttp2Session;
+}
+
+export const idleMs = 10 * 60_000;
+const startTimeoutMs = 120_000;
+const connectTimeoutMs = 10_000;
+const pollMs = 50;
+
+async function open(address: string): Promise<Socket> {
+  const { protocol, hostname, port } = new URL(address);
+  const socket =
+    protocol === 'unix:'
+      ? connect(address.slice('unix://'.length))
+      : connect({ host: hostname.replace(/^\[|\]$/g, ''), port: Number(port), noDelay: true, keepAlive: true });
+  try {
+    await once(socket, 'connect', { signal: AbortSignal.timeout(connectTimeoutMs) });
+    return socket;
+  } catch (error) {
+    socket.destroy();
+    throw error;
+  }
+}
+
+export class Supervisor implements AsyncDisposable {
+  readonly #options: SupervisorOptions;
+  /** Starts, stops and removals of the cache. */
+  readonly #changes = new SerialQueue('BuildKit');
+  readonly #closing = new AbortController();
+  /** Each waiting build sees the pull. */
+  readonly #watchers = new Set<(line: PullProgress) => void>();
+  #starting: Promise<void> | undefined;
+  #program: Program | undefined;
+  #users = 0;
+  #idle: Timer | undefined;
+
+  constructor(options: SupervisorOptions) {
+    this.#options = options;
+    this.#inBackground(() => removeContainer(options));
+  }
+
+  get #clock(): Clock {
+    return this.#options.clock ?? systemClock;
+  }
+
+  get #ownAddress(): string {
+    return `unix://${join(this.#options.runDirectory, 'buildkitd.sock')}`;
+  }
+
+  /** @throws SkeinError FailedPrecondition if no BuildKit can be had. */
+  async connect(report: (line: PullProgress) => void = () => {}): Promise<Connection> {
+    const { address } = this.#options;
+    this.#users += 1;
+    this.#clock.clearTimeout(this.#idle);
+    this.#watchers.add(report);
+    try {
+      if (address === undefined) {
+        this.#starting ??= this.#changes
+          .run(() => this.#start())
+          .finally(() => {
+            this.#starting = undefined;
+          });
+        await this.#starting;
+      }
+      const socket = await open(address ?? this.#ownAddress).catch((error: unknown) => {
+        const remedy = address === undefined ? 'Build again' : 'Start it, or correct "buildkit-address" in daemon.json';
+        const text = `BuildKit does not answer at ${address ?? this.#ownAddress}: ${errorText(error)}. ${remedy}`;
+        throw new SkeinError('FailedPrecondition', text, { cause: error });
+      });
+      const session = dial(socket);
+      session.once('close', () => this.#release());
+      return { session, [Symbol.dispose]: () => session.destroy() };
+    } catch (error) {
+      this.#release();
+      throw error;
+    } finally {
+      this.#watchers.delete(report);
+    }
+  }
+
+  #release(): void {
+    this.#users -= 1;
+    if (this.#users > 0 || this.#program === undefined || this.#closing.signal.aborted) return;
+    const stopIfIdle = async (): Promise<void> => (this.#users === 0 ? await this.#stop() : undefined);
+    this.#idle = this.#clock.setTimeout(() => this.#inBackground(stopIfIdle), idleMs);
+  }
+
+  #inBackground(change: () => Promise<void>): void {
+    this.#changes.run(change).catch((error: unknown) => {
+      this.#options.logger.warn({ error: errorText(error) }, 'could not stop BuildKit');
+    });
+  }
+
+  async #start(): Promise<void> {
+    if (this.#program) return;
+    const { directory: state, runDirectory: run, image, logger } = this.#options;
+    const { signal } = this.#closing;
+    signal.throwIfAborted();
+    const launch = { state, run, registries: this.#options.registries() };
+    for (const path of [state, run]) await mkdir(path, { recursive: true, mode: 0o700 });
+    await rm(join(run, 'buildkitd.sock'), { force: true });
+    await writeFile(join(run, 'buildkitd.toml'), configurationOf(launch.registries));
+    const path = findProgram('buildkitd');
+    logger.info(path ? { path } : { image }, 'starting BuildKit');
+    const report = (line: PullProgress): void => {
+      for (const watcher of this.#watchers) watcher(line);
+    };
+    const program = path
+      ? runProgram(path, launch)
+      : await runContainer(image, launch, this.#options, { report, signal });
+    let lastWords: string | undefined;
+    void program.ended.then((log) => {
+      lastWords = log;
+      if (this.#program !== program) return;
+      // The next build starts another.
+      this.#program = undefined;
+      logger.warn({ log }, 'BuildKit has ended');
+    });
+    for (let waited = 0; !existsSync(join(run, 'buildkitd.sock')) || lastWords !== undefined; waited += pollMs) {
+      if (lastWords === undefined && waited < startTimeoutMs && !signal.aborted) {
+        await delay(systemClock, pollMs);
+        continue;
+      }
+      const reason = lastWords?.trim() ?? 'it has opened no socket';
+      await program.stop();
+      throw new SkeinError('FailedPrecondition', `BuildKit (${path ?? image}) did not start: ${reason}`);
+    }
+    this.#program = program;
+  }
+
+  async #stop(): Promise<void> {
+    const program = this.#program;
+    this.#program = undefined;
+    await program?.stop();
+  }
+
+  /** @returns the bytes of the cache on this host. */
+  async size(): Promise<number> {
+    const { directory } = this.#options;
+    return existsSync(directory) ? await diskUsage(directory) : 0;
+  }
+
+  /** Removes the whole cache, without starting BuildKit for that. @returns false if it runs. */
+  async removeCache(): Promise<boolean> {
+    if (this.#starting) return false;
+    return await this.#changes.run(async () => {
+      if (this.#program === undefined) await removeTree(this.#options.directory);
+      return this.#program === undefined;
+    });
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    this.#closing.abort();
+    this.#clock.clearTimeout(this.#idle);
+    await this.#changes.run(() => this.#stop());
+  }
+}
+
+/** A killed BuildKit may have left mounts there. */
+const removeTree = (path: string): Promise<unknown> =>
+  promisify(execFile)('rm', ['-rf', '--one-file-system', path], { timeout: 600_000 });
