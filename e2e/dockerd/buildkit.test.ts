@@ -155,9 +155,9 @@ test('BuildKit builds from the images of this host, and into them', async (conte
     const at = folder('slow', { Dockerfile: `FROM ubuntu\nRUN sleep ${seconds}\n` });
     const build = cluster.start('node1', words(at, `exec ${buildxDirectory()}/docker-buildx build .`));
     const isRunning = async () => (await run('/', `pgrep -f '^sleep ${seconds}$'`)).exitCode === 0;
-    await eventually('the step runs', isRunning, 120_000);
+    await eventually('the step runs', isRunning, 60_000);
     await build.stop('SIGKILL');
-    await eventually('the step has ended', async () => !(await isRunning()), 120_000);
+    await eventually('the step has ended', async () => !(await isRunning()), 60_000);
   });
 
   await context.test('a project goes from docker compose up --build to three nodes', async () => {

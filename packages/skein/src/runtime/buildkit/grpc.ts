@@ -4,6 +4,7 @@ import {
   type ClientHttp2Session,
   connect,
   constants,
+  type Http2Session,
   type OutgoingHttpHeaders,
   performServerHandshake,
   type ServerHttp2Stream,
@@ -112,9 +113,15 @@ function statusOf(error: unknown): Metadata {
 
 const broken = (): SkeinError => new SkeinError('Unavailable', 'the connection to BuildKit or its client has ended');
 
+/** The API's sockets stay half open when a client leaves, and its build would go on. */
+function endTogether(connection: Duplex, session: Http2Session): void {
+  session.on('error', reportedAtClose);
+  connection.once('end', () => session.destroy());
+}
+
 export function dial(connection: Duplex): ClientHttp2Session {
   const session = connect('http://localhost', { ...limits, createConnection: () => connection });
-  session.on('error', reportedAtClose);
+  endTogether(connection, session);
   session.once('connect', () => session.destroyed || session.setLocalWindowSize(windowBytes));
   return session;
 }
@@ -126,7 +133,7 @@ export async function serve(
   handle: (call: Incoming) => Promise<void>,
 ): Promise<void> {
   const session = performServerHandshake(connection, limits);
-  session.on('error', reportedAtClose);
+  endTogether(connection, session);
   session.once('remoteSettings', () => session.destroyed || session.setLocalWindowSize(windowBytes));
   session.on('stream', (stream: ServerHttp2Stream, _headers: unknown, _flags: unknown, raw?: string[]) => {
     const ended = new AbortController();

@@ -41,12 +41,13 @@ export async function preferLocalImages(request: SolveRequest, store: BuildStore
 function rulesFor([name, digest]: [string, string]): Rule[] {
   const [repository, pinned] = name.split('@');
   const local = `${repository}@${digest}`;
-  const rule = (identifier: string, matchType: Rule_Match): Rule =>
+  const rule = (identifier: string): Rule =>
     create(RuleSchema, {
       action: Rule_Action.CONVERT,
-      selector: { identifier: `docker-image://${identifier}`, matchType },
+      // BuildKit 0.13 does not convert exact matches.
+      selector: { identifier: `docker-image://${identifier}`, matchType: Rule_Match.WILDCARD },
       updates: { identifier: `oci-layout://${local}`, attrs: { 'oci.store': storeName } },
     });
-  const withAnyTag = pinned === undefined ? [] : [rule(`${repository}:*@${pinned}`, Rule_Match.WILDCARD)];
-  return [rule(name, Rule_Match.EXACT), rule(local, Rule_Match.EXACT), ...withAnyTag];
+  const withAnyTag = pinned === undefined ? [] : [rule(`${repository}:*@${pinned}`)];
+  return [rule(name), rule(local), ...withAnyTag];
 }

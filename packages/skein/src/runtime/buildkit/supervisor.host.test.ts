@@ -1,0 +1,52 @@
+import assert from 'node:assert/strict';
+import { existsSync, mkdtempDisposableSync, readFileSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import { silentLogger } from '../../base/index.ts';
+import { eventually, ManualClock } from '../../base/testing.ts';
+import { idleMs, Supervisor, type SupervisorOptions } from './supervisor.ts';
+
+/** Listens as buildkitd does, and notes its process ID. */
+const listening = `#!${process.execPath}
+require('node:fs').writeFileSync(__dirname + '/pid', String(process.pid));
+require('node:http2').createServer().listen(process.argv[process.argv.indexOf('--addr') + 1].slice('unix://'.length));`;
+
+test('buildkitd starts with a build, again after its death, and stops when it is idle', async (context) => {
+  using directory = mkdtempDisposableSync(join(tmpdir(), 'skein-buildkitd-'));
+  const [program, path] = [join(directory.path, 'buildkitd'), process.env.PATH];
+  process.env.PATH = `${directory.path}:${path}`;
+  context.after(() => Object.assign(process.env, { PATH: path }));
+  const [clock, logger] = [new ManualClock(), silentLogger()];
+  const warnings = context.mock.method(logger, 'warn');
+  await using supervisor = new Supervisor({
+    directory: join(directory.path, 'state'),
+    runDirectory: join(directory.path, 'run'),
+    registries: () => ({ mirrors: [], insecure: [], certificateDirectories: [] }),
+    runtime: { list: async () => [] },
+    logger,
+    clock,
+  } as unknown as SupervisorOptions);
+  const pid = (): number => Number(readFileSync(join(directory.path, 'pid'), 'utf8'));
+
+  writeFileSync(program, '#!/bin/sh\necho no worker found >&2\nexit 1', { mode: 0o755 });
+  await assert.rejects(supervisor.connect(), /buildkitd\) did not start: no worker found/);
+
+  writeFileSync(program, listening);
+  (await supervisor.connect())[Symbol.dispose]();
+  const first = pid();
+  process.kill(first, 'SIGKILL');
+  await eventually('its death is logged', () => warnings.mock.callCount() === 1);
+
+  const build = await supervisor.connect();
+  assert.notEqual(pid(), first);
+  await clock.advance(2 * idleMs);
+  assert.equal(await supervisor.removeCache(), false, 'it runs as long as a build does');
+  build[Symbol.dispose]();
+  await eventually('it has stopped', async () => {
+    await clock.advance(idleMs);
+    return !existsSync(`/proc/${pid()}`);
+  });
+  assert.equal(await supervisor.removeCache(), true);
+  assert.equal(await supervisor.size(), 0);
+});
