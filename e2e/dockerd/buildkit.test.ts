@@ -93,7 +93,9 @@ test('BuildKit builds from the images of this host, and into them', async (conte
     assert.equal(await must(project, 'docker buildx build -q --secret id=token,src=token .'), id);
     assert.equal(await must('/', `docker save app | grep -ac ${secret} || true`), '0');
     assert.ok(!(output + readFileSync(cluster.lab.host('node1').paths.log, 'utf8')).includes(secret));
-    await fails(project, 'docker build --no-cache .', /secret token: not found/);
+    await fails(project, 'docker build --no-cache .', isOwn ? /secret token: not found/ : /would ignore --no-cache/);
+    const unknown = `printf 'FROM ubuntu\\nRUN --mount=type=secret,id=other,required true' | docker build -`;
+    await fails(project, unknown, /secret other: not found/);
   });
 
   await context.test('a name means the newest local image, but not for a stage, --pull or another platform', async () => {
@@ -114,7 +116,7 @@ test('BuildKit builds from the images of this host, and into them', async (conte
     });
     await must(at, 'ssh-keygen -q -t ed25519 -N "" -f key && docker build --ssh default=key -o out .');
     assert.equal(readFileSync(join(at, 'out/agent'), 'utf8'), 'yes\n');
-    await fails(at, `printf 'FROM ubuntu\\nRUN echo why; exit 7' | docker build -`, /why[\s\S]*>>> RUN[\s\S]*exit code: 7/);
+    await fails(at, `printf 'FROM ubuntu\\nRUN echo why; exit 7' | docker build -`, /\d why\n[\s\S]*exit code: 7/);
   });
 
   await context.test('a private registry: --push, and FROM with the login', async () => {

@@ -27,7 +27,7 @@ import {
   serve,
   tunnel,
 } from './grpc.ts';
-import { control, exportToSession, preferLocalImages } from './solve.ts';
+import { control, exportToSession, preferLocalImages, refusalOfLocalImages } from './solve.ts';
 import { type Connection, Supervisor, type SupervisorOptions } from './supervisor.ts';
 import { buildUpload, type Host, type UploadedBuild, type UploadOutput } from './upload.ts';
 
@@ -44,6 +44,8 @@ interface Builds {
   readonly store: Promise<BuildStore>;
   count: number;
   exports: boolean;
+  /** Why they cannot have this host's images. */
+  refusal?: SkeinError | undefined;
 }
 
 export class BuildKit implements AsyncDisposable {
@@ -129,6 +131,7 @@ export class BuildKit implements AsyncDisposable {
     const id = String(headers['x-docker-expose-session-uuid']);
     await serve(tunnel(session, { ...headers, ':path': `${control}Session` }, signal), signal, async (call) => {
       const [builds, store] = [this.#builds.get(id), storeOf(call)];
+      if (builds?.refusal && store === 'images') throw builds.refusal;
       if (builds && (store === 'images' || (store === 'export' && builds.exports)))
         return await answerContent(call, await builds.store);
       const upload = call.path === '/moby.upload.v1.Upload/Pull' && this.#uploads.get(String(call.headers.urlpath));
@@ -145,12 +148,13 @@ export class BuildKit implements AsyncDisposable {
   ): Promise<SolveResponse> {
     const { images } = this.#options.runtime;
     const exports = exportToSession(asked);
-    const builds = this.#builds.get(asked.session) ?? { store: images.openBuildStore(), count: 0, exports };
+    const builds: Builds = this.#builds.get(asked.session) ?? { store: images.openBuildStore(), count: 0, exports };
     this.#builds.set(asked.session, builds);
     builds.count += 1;
     builds.exports ||= exports;
     try {
       const store = await builds.store;
+      builds.refusal ??= await refusalOfLocalImages(session, asked, signal);
       await preferLocalImages(asked, store);
       const answers = request(session, headers, toBinary(SolveRequestSchema, asked), signal);
       const result = fromBinary(SolveResponseSchema, await only(answers));

@@ -1,18 +1,20 @@
 /** Makes any BuildKit build as dockerd's own does: from this host's images, and into them. */
-import { create } from '@bufbuild/protobuf';
-import { invalid } from '../../base/index.ts';
+import type { ClientHttp2Session } from 'node:http2';
+import { create, fromBinary } from '@bufbuild/protobuf';
+import { only, request } from './grpc.ts';
+import { invalid, SkeinError } from '../../base/index.ts';
 import type { BuildStore } from '../container/types.ts';
 import { storeName } from './content.ts';
-import { PolicySchema, type Rule, Rule_Action, Rule_Match, RuleSchema, type SolveRequest } from './gen/buildkit_pb.js';
+import { InfoResponseSchema, PolicySchema, type Rule, Rule_Action, Rule_Match, RuleSchema, type SolveRequest } from './gen/buildkit_pb.js';
 
 export const control = '/moby.buildkit.v1.Control/';
 /** dockerd's own exporter, which no other BuildKit has. */
 export const engineExporter = 'moby';
 
 /** Redirects the engine's exporter to the session's content store. @returns whether the build had one. */
-export function exportToSession(request: SolveRequest): boolean {
-  const legacy = { type: request.exporter, attrs: request.exporterAttrs };
-  const all = request.exporters.length > 0 ? request.exporters : [legacy];
+export function exportToSession(asked: SolveRequest): boolean {
+  const legacy = { type: asked.exporter, attrs: asked.exporterAttrs };
+  const all = asked.exporters.length > 0 ? asked.exporters : [legacy];
   const own = all.filter(({ type }) => type === engineExporter);
   if (own.length === 0) return false;
   if (own.length > 1 || all.some(({ attrs }) => attrs.tar === 'false'))
@@ -23,18 +25,35 @@ export function exportToSession(request: SolveRequest): boolean {
     const { push: _, ...attrs } = exporter.attrs;
     exporter.attrs = { compression: 'uncompressed', ...attrs, tar: 'false' };
   }
-  request.exporter = all[0]?.type ?? '';
-  request.exporterAttrs = all[0]?.attrs ?? {};
+  asked.exporter = all[0]?.type ?? '';
+  asked.exporterAttrs = all[0]?.attrs ?? {};
   return true;
 }
 
 /** Lets the names of this host's images mean these images, unless the build asks for newer ones. */
-export async function preferLocalImages(request: SolveRequest, store: BuildStore): Promise<void> {
-  const { 'image-resolve-mode': mode, platform = '' } = request.frontendAttrs;
-  if (request.internal || mode === 'pull') return;
+export async function preferLocalImages(asked: SolveRequest, store: BuildStore): Promise<void> {
+  const { 'image-resolve-mode': mode, platform = '' } = asked.frontendAttrs;
+  if (asked.internal || mode === 'pull') return;
   const bases = await store.bases(platform.includes(',') ? '' : platform);
-  request.sourcePolicy ??= create(PolicySchema, { version: 1n });
-  request.sourcePolicy.rules = [...request.sourcePolicy.rules, ...[...bases].flatMap(rulesFor)];
+  asked.sourcePolicy ??= create(PolicySchema, { version: 1n });
+  asked.sourcePolicy.rules = [...asked.sourcePolicy.rules, ...[...bases].flatMap(rulesFor)];
+}
+
+/** Before 0.19, BuildKit forgets `--no-cache` for the steps after an image that a rule has converted. */
+export async function refusalOfLocalImages(
+  session: ClientHttp2Session,
+  asked: SolveRequest,
+  signal: AbortSignal,
+): Promise<SkeinError | undefined> {
+  if (asked.frontendAttrs['no-cache'] === undefined) return undefined;
+  const info = await only(request(session, { ':path': `${control}Info` }, new Uint8Array(), signal));
+  const version = fromBinary(InfoResponseSchema, info).buildkitVersion?.version ?? '';
+  const [major = 0, minor = 0] = version.match(/\d+/g)?.map(Number) ?? [];
+  if (major > 0 || minor >= 19) return undefined;
+  return new SkeinError(
+    'FailedPrecondition',
+    `BuildKit ${version} would ignore --no-cache after a local image. Add --pull, run docker builder prune instead, or use BuildKit 0.19 or newer`,
+  );
 }
 
 /** BuildKit first resolves a name, and then fetches it with the digest that it has got. */

@@ -4,7 +4,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { silentLogger } from '../../base/index.ts';
-import { eventually, ManualClock } from '../../base/testing.ts';
+import { eventually } from '../../base/testing.ts';
+import { TestClock } from '../../base/testing-clock.ts';
 import { idleMs, Supervisor, type SupervisorOptions } from './supervisor.ts';
 
 /** Listens as buildkitd does, and notes its process ID. */
@@ -17,7 +18,7 @@ test('buildkitd starts with a build, again after its death, and stops when it is
   const [program, path] = [join(directory.path, 'buildkitd'), process.env.PATH];
   process.env.PATH = `${directory.path}:${path}`;
   context.after(() => Object.assign(process.env, { PATH: path }));
-  const [clock, logger] = [new ManualClock(), silentLogger()];
+  const [clock, logger] = [new TestClock(), silentLogger()];
   const warnings = context.mock.method(logger, 'warn');
   await using supervisor = new Supervisor({
     directory: join(directory.path, 'state'),
@@ -40,11 +41,11 @@ test('buildkitd starts with a build, again after its death, and stops when it is
 
   const build = await supervisor.connect();
   assert.notEqual(pid(), first);
-  await clock.advance(2 * idleMs);
+  await clock.advanceAsync(2 * idleMs);
   assert.equal(await supervisor.removeCache(), false, 'it runs as long as a build does');
   build[Symbol.dispose]();
   await eventually('it has stopped', async () => {
-    await clock.advance(idleMs);
+    await clock.advanceAsync(idleMs);
     return !existsSync(`/proc/${pid()}`);
   });
   assert.equal(await supervisor.removeCache(), true);

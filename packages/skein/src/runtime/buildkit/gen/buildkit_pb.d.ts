@@ -352,6 +352,38 @@ export declare type ListWorkersResponse_Worker = Message<"skein.buildkit.ListWor
 export declare const ListWorkersResponse_WorkerSchema: GenMessage<ListWorkersResponse_Worker>;
 
 /**
+ * @generated from message skein.buildkit.InfoResponse
+ */
+export declare type InfoResponse = Message<"skein.buildkit.InfoResponse"> & {
+  /**
+   * @generated from field: skein.buildkit.InfoResponse.Version buildkit_version = 1;
+   */
+  buildkitVersion?: InfoResponse_Version | undefined;
+};
+
+/**
+ * Describes the message skein.buildkit.InfoResponse.
+ * Use `create(InfoResponseSchema)` to create a new message.
+ */
+export declare const InfoResponseSchema: GenMessage<InfoResponse>;
+
+/**
+ * @generated from message skein.buildkit.InfoResponse.Version
+ */
+export declare type InfoResponse_Version = Message<"skein.buildkit.InfoResponse.Version"> & {
+  /**
+   * @generated from field: string version = 2;
+   */
+  version: string;
+};
+
+/**
+ * Describes the message skein.buildkit.InfoResponse.Version.
+ * Use `create(InfoResponse_VersionSchema)` to create a new message.
+ */
+export declare const InfoResponse_VersionSchema: GenMessage<InfoResponse_Version>;
+
+/**
  * @generated from message skein.buildkit.PruneRequest
  */
 export declare type PruneRequest = Message<"skein.buildkit.PruneRequest"> & {
