@@ -38,7 +38,10 @@ secrets:
 test('BuildKit builds from the images of this host, and into them', async (context) => {
   using directory = mkdtempDisposableSync(join(tmpdir(), 'skein-buildkit-'));
   const address = join(directory.path, 'buildkit.sock');
-  const daemonFlags = { node1: isOwn ? [] : ['--buildkit-address', `unix://${address}`], node2: ['--buildkit-image', '127.0.0.1:1/buildkit:v1'] };
+  const daemonFlags = {
+    node1: isOwn ? [] : ['--buildkit-address', `unix://${address}`],
+    node2: ['--buildkit-image', '127.0.0.1:1/buildkit:v1'],
+  };
   await using cluster = await Cluster.start('buildkit', 3, { managers: 1, image: false, daemonFlags });
   // No server answers queries for outside names here.
   cluster.skipFinalChecks('names');
@@ -93,26 +96,32 @@ test('BuildKit builds from the images of this host, and into them', async (conte
     assert.equal(await must(project, 'docker buildx build -q --secret id=token,src=token .'), id);
     assert.equal(await must('/', `docker save app | grep -ac ${secret} || true`), '0');
     assert.ok(!(output + readFileSync(cluster.lab.host('node1').paths.log, 'utf8')).includes(secret));
-    await fails(project, 'docker build --no-cache .', isOwn ? /secret token: not found/ : /would ignore --no-cache/);
+    await fails(project, 'docker build --no-cache .', /secret token: not found/);
     const unknown = `printf 'FROM ubuntu\\nRUN --mount=type=secret,id=other,required true' | docker build -`;
     await fails(project, unknown, /secret other: not found/);
   });
 
-  await context.test('a name means the newest local image, but not for a stage, --pull or another platform', async () => {
-    const at = folder('names', { Dockerfile: 'FROM ubuntu AS app\nRUN touch /stage\nFROM app\n' });
-    await must(at, 'docker build -t base .');
-    await must(at, `echo 'FROM base' | docker build -t child -`);
-    assert.equal(await inImage('child', 'ls /stage'), '/stage');
-    await must(at, `docker tag app base && echo 'FROM base' | docker build -t child -`);
-    assert.equal(await inImage('child', 'cat /www/index.html'), 'first');
-    await must(at, 'docker tag base 127.0.0.1:1/base');
-    await fails(at, `echo 'FROM 127.0.0.1:1/base' | docker build --pull -`, /connection refused/);
-    await fails(at, `echo 'FROM --platform=linux/s390x base' | docker build -`, /no match for platform/);
-  });
+  await context.test(
+    'a name means the newest local image, but not for a stage, --pull or another platform',
+    async () => {
+      const at = folder('names', { Dockerfile: 'FROM ubuntu AS app\nRUN touch /stage\nFROM app\n' });
+      await must(at, 'docker build -t base .');
+      await must(at, `echo 'FROM base' | docker build -t child -`);
+      assert.equal(await inImage('child', 'ls /stage'), '/stage');
+      await must(at, `docker tag app base && echo 'FROM base' | docker build -t child -`);
+      assert.equal(await inImage('child', 'cat /www/index.html'), 'first');
+      await must(at, 'docker build --no-cache -t fresh .');
+      assert.equal(await inImage('fresh', 'ls /stage'), '/stage');
+      await must(at, 'docker tag base 127.0.0.1:1/base');
+      await fails(at, `echo 'FROM 127.0.0.1:1/base' | docker build --pull -`, /connection refused/);
+      await fails(at, `echo 'FROM --platform=linux/s390x base' | docker build -`, /no match for platform/);
+    },
+  );
 
   await context.test('an ssh agent, files as output, and the output of a failed step', async () => {
     const at = folder('ssh', {
-      Dockerfile: 'FROM ubuntu AS a\nRUN --mount=type=ssh test -S $SSH_AUTH_SOCK && echo yes >/agent\nFROM scratch\nCOPY --from=a /agent /',
+      Dockerfile:
+        'FROM ubuntu AS a\nRUN --mount=type=ssh test -S $SSH_AUTH_SOCK && echo yes >/agent\nFROM scratch\nCOPY --from=a /agent /',
     });
     await must(at, 'ssh-keygen -q -t ed25519 -N "" -f key && docker build --ssh default=key -o out .');
     assert.equal(readFileSync(join(at, 'out/agent'), 'utf8'), 'yes\n');
@@ -143,7 +152,10 @@ test('BuildKit builds from the images of this host, and into them', async (conte
     const archive = join(directory.path, 'route.tar');
     execFileSync('tar', ['-C', at, '-cf', archive, 'Dockerfile']);
     const url = 'http://localhost/v1.44/build?version=2&t=plain';
-    assert.match(await must(at, `curl -sS --unix-socket /run/skein.sock --data-binary @${archive} '${url}'`), /"moby\.image\.id"/);
+    assert.match(
+      await must(at, `curl -sS --unix-socket /run/skein.sock --data-binary @${archive} '${url}'`),
+      /"moby\.image\.id"/,
+    );
     const docker = new Docker({ socketPath: cluster.lab.host('node1').paths.socket });
     const stream = await docker.buildImage(archive, { t: 'dockerode', version: '2' });
     let lines = '';

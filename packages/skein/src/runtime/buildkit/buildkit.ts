@@ -7,6 +7,7 @@ import type { KeptCache } from '../build/index.ts';
 import type { BuildStore } from '../container/types.ts';
 import { answerContent, storeOf } from './content.ts';
 import {
+  FrontendRequestSchema,
   ListWorkersResponseSchema,
   PruneRequestSchema,
   type SolveRequest,
@@ -27,7 +28,8 @@ import {
   serve,
   tunnel,
 } from './grpc.ts';
-import { control, exportToSession, preferLocalImages, refusalOfLocalImages } from './solve.ts';
+import { addContexts, frontendSolve, needsContexts, stagesOf } from './no-cache.ts';
+import { addRules, basesFor, control, exportToSession } from './solve.ts';
 import { type Connection, Supervisor, type SupervisorOptions } from './supervisor.ts';
 import { buildUpload, type Host, type UploadedBuild, type UploadOutput } from './upload.ts';
 
@@ -44,8 +46,6 @@ interface Builds {
   readonly store: Promise<BuildStore>;
   count: number;
   exports: boolean;
-  /** Why they cannot have this host's images. */
-  refusal?: SkeinError | undefined;
 }
 
 export class BuildKit implements AsyncDisposable {
@@ -53,6 +53,8 @@ export class BuildKit implements AsyncDisposable {
   readonly #supervisor: Supervisor;
   /** By the session's ID. BOUNDED by the running builds. */
   readonly #builds = new Map<string, Builds>();
+  /** The images of builds that need them as named contexts, by the build's ID. BOUNDED by the running builds. */
+  readonly #bases = new Map<string, ReadonlyMap<string, string>>();
   /** Contexts that came with a request, by the path of their URL. BOUNDED by the running builds. */
   readonly #uploads = new Map<string, (call: Incoming) => Promise<void>>();
 
@@ -87,6 +89,7 @@ export class BuildKit implements AsyncDisposable {
         const result = await this.#solve(session, asked, call.signal, call.headers);
         await answer(call, [toBinary(SolveResponseSchema, result)]);
       } else if (call.path === `${control}ListWorkers`) await this.#listWorkers(session, call);
+      else if (call.path === frontendSolve) await this.#solveFrontend(session, call);
       else await forward(call, session);
     });
     // The calls have got the error of a failed start.
@@ -94,6 +97,19 @@ export class BuildKit implements AsyncDisposable {
       (opened) => opened[Symbol.dispose](),
       () => {},
     );
+  }
+
+  async #solveFrontend(session: ClientHttp2Session, call: Incoming): Promise<void> {
+    const asked = fromBinary(FrontendRequestSchema, await only(messagesOf(call.stream)));
+    if (await needsContexts(session, asked.options, call.signal)) {
+      // BuildKit answers only after the build has begun, so its images are known then.
+      const stages = await stagesOf(session, call, asked);
+      const bases = this.#bases.get(String(call.headers['buildkit-controlapi-buildid']));
+      if (bases) addContexts(asked, bases, stages);
+    }
+    await answer(call, [
+      await only(request(session, call.headers, toBinary(FrontendRequestSchema, asked), call.signal)),
+    ]);
   }
 
   /** By these labels, buildx learns what the engine's image store can hold: one platform for each name. */
@@ -131,7 +147,6 @@ export class BuildKit implements AsyncDisposable {
     const id = String(headers['x-docker-expose-session-uuid']);
     await serve(tunnel(session, { ...headers, ':path': `${control}Session` }, signal), signal, async (call) => {
       const [builds, store] = [this.#builds.get(id), storeOf(call)];
-      if (builds?.refusal && store === 'images') throw builds.refusal;
       if (builds && (store === 'images' || (store === 'export' && builds.exports)))
         return await answerContent(call, await builds.store);
       const upload = call.path === '/moby.upload.v1.Upload/Pull' && this.#uploads.get(String(call.headers.urlpath));
@@ -154,8 +169,13 @@ export class BuildKit implements AsyncDisposable {
     builds.exports ||= exports;
     try {
       const store = await builds.store;
-      builds.refusal ??= await refusalOfLocalImages(session, asked, signal);
-      await preferLocalImages(asked, store);
+      const bases = await basesFor(asked, store);
+      if (!(await needsContexts(session, asked.frontendAttrs, signal))) addRules(asked, bases);
+      else if (asked.frontend === '') this.#bases.set(asked.ref, bases);
+      else {
+        const ways = 'Pull the base images as well, build with docker build, or use BuildKit 0.19 or newer';
+        throw new SkeinError('FailedPrecondition', `this BuildKit would use its cache in spite of "nocache". ${ways}`);
+      }
       const answers = request(session, headers, toBinary(SolveRequestSchema, asked), signal);
       const result = fromBinary(SolveResponseSchema, await only(answers));
       if (!exports) return result;
@@ -168,6 +188,7 @@ export class BuildKit implements AsyncDisposable {
       result.exporterResponse = { ...facts, 'containerimage.digest': id, 'containerimage.config.digest': id };
       return result;
     } finally {
+      this.#bases.delete(asked.ref);
       builds.count -= 1;
       if (builds.count === 0) {
         this.#builds.delete(asked.session);

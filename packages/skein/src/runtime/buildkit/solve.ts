@@ -1,11 +1,9 @@
 /** Makes any BuildKit build as dockerd's own does: from this host's images, and into them. */
-import type { ClientHttp2Session } from 'node:http2';
-import { create, fromBinary } from '@bufbuild/protobuf';
-import { only, request } from './grpc.ts';
-import { invalid, SkeinError } from '../../base/index.ts';
+import { create } from '@bufbuild/protobuf';
+import { invalid } from '../../base/index.ts';
 import type { BuildStore } from '../container/types.ts';
 import { storeName } from './content.ts';
-import { InfoResponseSchema, PolicySchema, type Rule, Rule_Action, Rule_Match, RuleSchema, type SolveRequest } from './gen/buildkit_pb.js';
+import { PolicySchema, type Rule, Rule_Action, Rule_Match, RuleSchema, type SolveRequest } from './gen/buildkit_pb.js';
 
 export const control = '/moby.buildkit.v1.Control/';
 /** dockerd's own exporter, which no other BuildKit has. */
@@ -30,30 +28,17 @@ export function exportToSession(asked: SolveRequest): boolean {
   return true;
 }
 
-/** Lets the names of this host's images mean these images, unless the build asks for newer ones. */
-export async function preferLocalImages(asked: SolveRequest, store: BuildStore): Promise<void> {
+/** @returns the digests of this host's images by their names, unless the build asks for newer ones. */
+export async function basesFor(asked: SolveRequest, store: BuildStore): Promise<ReadonlyMap<string, string>> {
   const { 'image-resolve-mode': mode, platform = '' } = asked.frontendAttrs;
-  if (asked.internal || mode === 'pull') return;
-  const bases = await store.bases(platform.includes(',') ? '' : platform);
-  asked.sourcePolicy ??= create(PolicySchema, { version: 1n });
-  asked.sourcePolicy.rules = [...asked.sourcePolicy.rules, ...[...bases].flatMap(rulesFor)];
+  return asked.internal || mode === 'pull' ? new Map() : await store.bases(platform.includes(',') ? '' : platform);
 }
 
-/** Before 0.19, BuildKit forgets `--no-cache` for the steps after an image that a rule has converted. */
-export async function refusalOfLocalImages(
-  session: ClientHttp2Session,
-  asked: SolveRequest,
-  signal: AbortSignal,
-): Promise<SkeinError | undefined> {
-  if (asked.frontendAttrs['no-cache'] === undefined) return undefined;
-  const info = await only(request(session, { ':path': `${control}Info` }, new Uint8Array(), signal));
-  const version = fromBinary(InfoResponseSchema, info).buildkitVersion?.version ?? '';
-  const [major = 0, minor = 0] = version.match(/\d+/g)?.map(Number) ?? [];
-  if (major > 0 || minor >= 19) return undefined;
-  return new SkeinError(
-    'FailedPrecondition',
-    `BuildKit ${version} would ignore --no-cache after a local image. Add --pull, run docker builder prune instead, or use BuildKit 0.19 or newer`,
-  );
+/** Lets the names of this host's images mean these images. */
+export function addRules(asked: SolveRequest, bases: ReadonlyMap<string, string>): void {
+  if (bases.size === 0) return;
+  asked.sourcePolicy ??= create(PolicySchema, { version: 1n });
+  asked.sourcePolicy.rules = [...asked.sourcePolicy.rules, ...[...bases].flatMap(rulesFor)];
 }
 
 /** BuildKit first resolves a name, and then fetches it with the digest that it has got. */

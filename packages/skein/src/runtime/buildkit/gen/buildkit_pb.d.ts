@@ -252,6 +252,54 @@ export declare type SolveResponse = Message<"skein.buildkit.SolveResponse"> & {
 export declare const SolveResponseSchema: GenMessage<SolveResponse>;
 
 /**
+ * @generated from message skein.buildkit.FrontendRequest
+ */
+export declare type FrontendRequest = Message<"skein.buildkit.FrontendRequest"> & {
+  /**
+   * @generated from field: map<string, string> options = 3;
+   */
+  options: { [key: string]: string };
+};
+
+/**
+ * Describes the message skein.buildkit.FrontendRequest.
+ * Use `create(FrontendRequestSchema)` to create a new message.
+ */
+export declare const FrontendRequestSchema: GenMessage<FrontendRequest>;
+
+/**
+ * @generated from message skein.buildkit.FrontendResponse
+ */
+export declare type FrontendResponse = Message<"skein.buildkit.FrontendResponse"> & {
+  /**
+   * @generated from field: skein.buildkit.FrontendResponse.Result result = 3;
+   */
+  result?: FrontendResponse_Result | undefined;
+};
+
+/**
+ * Describes the message skein.buildkit.FrontendResponse.
+ * Use `create(FrontendResponseSchema)` to create a new message.
+ */
+export declare const FrontendResponseSchema: GenMessage<FrontendResponse>;
+
+/**
+ * @generated from message skein.buildkit.FrontendResponse.Result
+ */
+export declare type FrontendResponse_Result = Message<"skein.buildkit.FrontendResponse.Result"> & {
+  /**
+   * @generated from field: map<string, bytes> metadata = 10;
+   */
+  metadata: { [key: string]: Uint8Array };
+};
+
+/**
+ * Describes the message skein.buildkit.FrontendResponse.Result.
+ * Use `create(FrontendResponse_ResultSchema)` to create a new message.
+ */
+export declare const FrontendResponse_ResultSchema: GenMessage<FrontendResponse_Result>;
+
+/**
  * @generated from message skein.buildkit.StatusResponse
  */
 export declare type StatusResponse = Message<"skein.buildkit.StatusResponse"> & {

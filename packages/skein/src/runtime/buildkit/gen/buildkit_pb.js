@@ -10,7 +10,7 @@ import { enumDesc, fileDesc, messageDesc, tsEnum } from "@bufbuild/protobuf/code
  * Describes the file buildkit.proto.
  */
 export const file_buildkit = /*@__PURE__*/
-  fileDesc("Cg5idWlsZGtpdC5wcm90bxIOc2tlaW4uYnVpbGRraXQi0gMKDFNvbHZlUmVxdWVzdBILCgNyZWYYASABKAkSEAoIZXhwb3J0ZXIYAyABKAkSRwoOZXhwb3J0ZXJfYXR0cnMYBCADKAsyLy5za2Vpbi5idWlsZGtpdC5Tb2x2ZVJlcXVlc3QuRXhwb3J0ZXJBdHRyc0VudHJ5Eg8KB3Nlc3Npb24YBSABKAkSEAoIZnJvbnRlbmQYBiABKAkSRwoOZnJvbnRlbmRfYXR0cnMYByADKAsyLy5za2Vpbi5idWlsZGtpdC5Tb2x2ZVJlcXVlc3QuRnJvbnRlbmRBdHRyc0VudHJ5EhQKDGVudGl0bGVtZW50cxgJIAMoCRIQCghpbnRlcm5hbBgLIAEoCBItCg1zb3VyY2VfcG9saWN5GAwgASgLMhYuc2tlaW4uYnVpbGRraXQuUG9saWN5EisKCWV4cG9ydGVycxgNIAMoCzIYLnNrZWluLmJ1aWxka2l0LkV4cG9ydGVyGjQKEkV4cG9ydGVyQXR0cnNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBGjQKEkZyb250ZW5kQXR0cnNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBInoKCEV4cG9ydGVyEgwKBHR5cGUYASABKAkSMgoFYXR0cnMYAiADKAsyIy5za2Vpbi5idWlsZGtpdC5FeHBvcnRlci5BdHRyc0VudHJ5GiwKCkF0dHJzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASI+CgZQb2xpY3kSDwoHdmVyc2lvbhgBIAEoAxIjCgVydWxlcxgCIAMoCzIULnNrZWluLmJ1aWxka2l0LlJ1bGUivwMKBFJ1bGUSKwoGYWN0aW9uGAEgASgOMhsuc2tlaW4uYnVpbGRraXQuUnVsZS5BY3Rpb24SLwoIc2VsZWN0b3IYAiABKAsyHS5za2Vpbi5idWlsZGtpdC5SdWxlLlNlbGVjdG9yEiwKB3VwZGF0ZXMYAyABKAsyGy5za2Vpbi5idWlsZGtpdC5SdWxlLlVwZGF0ZRpOCghTZWxlY3RvchISCgppZGVudGlmaWVyGAEgASgJEi4KCm1hdGNoX3R5cGUYAiABKA4yGi5za2Vpbi5idWlsZGtpdC5SdWxlLk1hdGNoGoEBCgZVcGRhdGUSEgoKaWRlbnRpZmllchgBIAEoCRI1CgVhdHRycxgCIAMoCzImLnNrZWluLmJ1aWxka2l0LlJ1bGUuVXBkYXRlLkF0dHJzRW50cnkaLAoKQXR0cnNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBIioKBkFjdGlvbhIJCgVBTExPVxAAEggKBERFTlkQARILCgdDT05WRVJUEAIiKwoFTWF0Y2gSDAoIV0lMRENBUkQQABIJCgVFWEFDVBABEgkKBVJFR0VYEAIimAEKDVNvbHZlUmVzcG9uc2USTgoRZXhwb3J0ZXJfcmVzcG9uc2UYASADKAsyMy5za2Vpbi5idWlsZGtpdC5Tb2x2ZVJlc3BvbnNlLkV4cG9ydGVyUmVzcG9uc2VFbnRyeRo3ChVFeHBvcnRlclJlc3BvbnNlRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASLlAQoOU3RhdHVzUmVzcG9uc2USNQoIdmVydGV4ZXMYASADKAsyIy5za2Vpbi5idWlsZGtpdC5TdGF0dXNSZXNwb25zZS5TdGVwEjAKBGxvZ3MYAyADKAsyIi5za2Vpbi5idWlsZGtpdC5TdGF0dXNSZXNwb25zZS5Mb2caVgoEU3RlcBIOCgZkaWdlc3QYASABKAkSDAoEbmFtZRgDIAEoCRIOCgZjYWNoZWQYBCABKAgSFAoHc3RhcnRlZBgFIAEoDEgAiAEBQgoKCF9zdGFydGVkGhIKA0xvZxILCgNtc2cYBCABKAwi0gEKE0xpc3RXb3JrZXJzUmVzcG9uc2USOgoGcmVjb3JkGAEgAygLMiouc2tlaW4uYnVpbGRraXQuTGlzdFdvcmtlcnNSZXNwb25zZS5Xb3JrZXIafwoGV29ya2VyEkYKBmxhYmVscxgCIAMoCzI2LnNrZWluLmJ1aWxka2l0Lkxpc3RXb3JrZXJzUmVzcG9uc2UuV29ya2VyLkxhYmVsc0VudHJ5Gi0KC0xhYmVsc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEiagoMSW5mb1Jlc3BvbnNlEj4KEGJ1aWxka2l0X3ZlcnNpb24YASABKAsyJC5za2Vpbi5idWlsZGtpdC5JbmZvUmVzcG9uc2UuVmVyc2lvbhoaCgdWZXJzaW9uEg8KB3ZlcnNpb24YAiABKAkiSgoMUHJ1bmVSZXF1ZXN0EgsKA2FsbBgCIAEoCBIVCg1rZWVwX2R1cmF0aW9uGAMgASgDEhYKDnJlc2VydmVkX3NwYWNlGAQgASgDIhsKC1VzYWdlUmVjb3JkEgwKBHNpemUYBCABKAMiNwoTQ3JlZGVudGlhbHNSZXNwb25zZRIQCgh1c2VybmFtZRgBIAEoCRIOCgZzZWNyZXQYAiABKAliBnByb3RvMw");
+  fileDesc("Cg5idWlsZGtpdC5wcm90bxIOc2tlaW4uYnVpbGRraXQi0gMKDFNvbHZlUmVxdWVzdBILCgNyZWYYASABKAkSEAoIZXhwb3J0ZXIYAyABKAkSRwoOZXhwb3J0ZXJfYXR0cnMYBCADKAsyLy5za2Vpbi5idWlsZGtpdC5Tb2x2ZVJlcXVlc3QuRXhwb3J0ZXJBdHRyc0VudHJ5Eg8KB3Nlc3Npb24YBSABKAkSEAoIZnJvbnRlbmQYBiABKAkSRwoOZnJvbnRlbmRfYXR0cnMYByADKAsyLy5za2Vpbi5idWlsZGtpdC5Tb2x2ZVJlcXVlc3QuRnJvbnRlbmRBdHRyc0VudHJ5EhQKDGVudGl0bGVtZW50cxgJIAMoCRIQCghpbnRlcm5hbBgLIAEoCBItCg1zb3VyY2VfcG9saWN5GAwgASgLMhYuc2tlaW4uYnVpbGRraXQuUG9saWN5EisKCWV4cG9ydGVycxgNIAMoCzIYLnNrZWluLmJ1aWxka2l0LkV4cG9ydGVyGjQKEkV4cG9ydGVyQXR0cnNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBGjQKEkZyb250ZW5kQXR0cnNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBInoKCEV4cG9ydGVyEgwKBHR5cGUYASABKAkSMgoFYXR0cnMYAiADKAsyIy5za2Vpbi5idWlsZGtpdC5FeHBvcnRlci5BdHRyc0VudHJ5GiwKCkF0dHJzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASI+CgZQb2xpY3kSDwoHdmVyc2lvbhgBIAEoAxIjCgVydWxlcxgCIAMoCzIULnNrZWluLmJ1aWxka2l0LlJ1bGUivwMKBFJ1bGUSKwoGYWN0aW9uGAEgASgOMhsuc2tlaW4uYnVpbGRraXQuUnVsZS5BY3Rpb24SLwoIc2VsZWN0b3IYAiABKAsyHS5za2Vpbi5idWlsZGtpdC5SdWxlLlNlbGVjdG9yEiwKB3VwZGF0ZXMYAyABKAsyGy5za2Vpbi5idWlsZGtpdC5SdWxlLlVwZGF0ZRpOCghTZWxlY3RvchISCgppZGVudGlmaWVyGAEgASgJEi4KCm1hdGNoX3R5cGUYAiABKA4yGi5za2Vpbi5idWlsZGtpdC5SdWxlLk1hdGNoGoEBCgZVcGRhdGUSEgoKaWRlbnRpZmllchgBIAEoCRI1CgVhdHRycxgCIAMoCzImLnNrZWluLmJ1aWxka2l0LlJ1bGUuVXBkYXRlLkF0dHJzRW50cnkaLAoKQXR0cnNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBIioKBkFjdGlvbhIJCgVBTExPVxAAEggKBERFTlkQARILCgdDT05WRVJUEAIiKwoFTWF0Y2gSDAoIV0lMRENBUkQQABIJCgVFWEFDVBABEgkKBVJFR0VYEAIimAEKDVNvbHZlUmVzcG9uc2USTgoRZXhwb3J0ZXJfcmVzcG9uc2UYASADKAsyMy5za2Vpbi5idWlsZGtpdC5Tb2x2ZVJlc3BvbnNlLkV4cG9ydGVyUmVzcG9uc2VFbnRyeRo3ChVFeHBvcnRlclJlc3BvbnNlRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASKAAQoPRnJvbnRlbmRSZXF1ZXN0Ej0KB29wdGlvbnMYAyADKAsyLC5za2Vpbi5idWlsZGtpdC5Gcm9udGVuZFJlcXVlc3QuT3B0aW9uc0VudHJ5Gi4KDE9wdGlvbnNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBItABChBGcm9udGVuZFJlc3BvbnNlEjcKBnJlc3VsdBgDIAEoCzInLnNrZWluLmJ1aWxka2l0LkZyb250ZW5kUmVzcG9uc2UuUmVzdWx0GoIBCgZSZXN1bHQSRwoIbWV0YWRhdGEYCiADKAsyNS5za2Vpbi5idWlsZGtpdC5Gcm9udGVuZFJlc3BvbnNlLlJlc3VsdC5NZXRhZGF0YUVudHJ5Gi8KDU1ldGFkYXRhRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgMOgI4ASLlAQoOU3RhdHVzUmVzcG9uc2USNQoIdmVydGV4ZXMYASADKAsyIy5za2Vpbi5idWlsZGtpdC5TdGF0dXNSZXNwb25zZS5TdGVwEjAKBGxvZ3MYAyADKAsyIi5za2Vpbi5idWlsZGtpdC5TdGF0dXNSZXNwb25zZS5Mb2caVgoEU3RlcBIOCgZkaWdlc3QYASABKAkSDAoEbmFtZRgDIAEoCRIOCgZjYWNoZWQYBCABKAgSFAoHc3RhcnRlZBgFIAEoDEgAiAEBQgoKCF9zdGFydGVkGhIKA0xvZxILCgNtc2cYBCABKAwi0gEKE0xpc3RXb3JrZXJzUmVzcG9uc2USOgoGcmVjb3JkGAEgAygLMiouc2tlaW4uYnVpbGRraXQuTGlzdFdvcmtlcnNSZXNwb25zZS5Xb3JrZXIafwoGV29ya2VyEkYKBmxhYmVscxgCIAMoCzI2LnNrZWluLmJ1aWxka2l0Lkxpc3RXb3JrZXJzUmVzcG9uc2UuV29ya2VyLkxhYmVsc0VudHJ5Gi0KC0xhYmVsc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEiagoMSW5mb1Jlc3BvbnNlEj4KEGJ1aWxka2l0X3ZlcnNpb24YASABKAsyJC5za2Vpbi5idWlsZGtpdC5JbmZvUmVzcG9uc2UuVmVyc2lvbhoaCgdWZXJzaW9uEg8KB3ZlcnNpb24YAiABKAkiSgoMUHJ1bmVSZXF1ZXN0EgsKA2FsbBgCIAEoCBIVCg1rZWVwX2R1cmF0aW9uGAMgASgDEhYKDnJlc2VydmVkX3NwYWNlGAQgASgDIhsKC1VzYWdlUmVjb3JkEgwKBHNpemUYBCABKAMiNwoTQ3JlZGVudGlhbHNSZXNwb25zZRIQCgh1c2VybmFtZRgBIAEoCRIOCgZzZWNyZXQYAiABKAliBnByb3RvMw");
 
 /**
  * Describes the message skein.buildkit.SolveRequest.
@@ -86,72 +86,93 @@ export const SolveResponseSchema = /*@__PURE__*/
   messageDesc(file_buildkit, 4);
 
 /**
+ * Describes the message skein.buildkit.FrontendRequest.
+ * Use `create(FrontendRequestSchema)` to create a new message.
+ */
+export const FrontendRequestSchema = /*@__PURE__*/
+  messageDesc(file_buildkit, 5);
+
+/**
+ * Describes the message skein.buildkit.FrontendResponse.
+ * Use `create(FrontendResponseSchema)` to create a new message.
+ */
+export const FrontendResponseSchema = /*@__PURE__*/
+  messageDesc(file_buildkit, 6);
+
+/**
+ * Describes the message skein.buildkit.FrontendResponse.Result.
+ * Use `create(FrontendResponse_ResultSchema)` to create a new message.
+ */
+export const FrontendResponse_ResultSchema = /*@__PURE__*/
+  messageDesc(file_buildkit, 6, 0);
+
+/**
  * Describes the message skein.buildkit.StatusResponse.
  * Use `create(StatusResponseSchema)` to create a new message.
  */
 export const StatusResponseSchema = /*@__PURE__*/
-  messageDesc(file_buildkit, 5);
+  messageDesc(file_buildkit, 7);
 
 /**
  * Describes the message skein.buildkit.StatusResponse.Step.
  * Use `create(StatusResponse_StepSchema)` to create a new message.
  */
 export const StatusResponse_StepSchema = /*@__PURE__*/
-  messageDesc(file_buildkit, 5, 0);
+  messageDesc(file_buildkit, 7, 0);
 
 /**
  * Describes the message skein.buildkit.StatusResponse.Log.
  * Use `create(StatusResponse_LogSchema)` to create a new message.
  */
 export const StatusResponse_LogSchema = /*@__PURE__*/
-  messageDesc(file_buildkit, 5, 1);
+  messageDesc(file_buildkit, 7, 1);
 
 /**
  * Describes the message skein.buildkit.ListWorkersResponse.
  * Use `create(ListWorkersResponseSchema)` to create a new message.
  */
 export const ListWorkersResponseSchema = /*@__PURE__*/
-  messageDesc(file_buildkit, 6);
+  messageDesc(file_buildkit, 8);
 
 /**
  * Describes the message skein.buildkit.ListWorkersResponse.Worker.
  * Use `create(ListWorkersResponse_WorkerSchema)` to create a new message.
  */
 export const ListWorkersResponse_WorkerSchema = /*@__PURE__*/
-  messageDesc(file_buildkit, 6, 0);
+  messageDesc(file_buildkit, 8, 0);
 
 /**
  * Describes the message skein.buildkit.InfoResponse.
  * Use `create(InfoResponseSchema)` to create a new message.
  */
 export const InfoResponseSchema = /*@__PURE__*/
-  messageDesc(file_buildkit, 7);
+  messageDesc(file_buildkit, 9);
 
 /**
  * Describes the message skein.buildkit.InfoResponse.Version.
  * Use `create(InfoResponse_VersionSchema)` to create a new message.
  */
 export const InfoResponse_VersionSchema = /*@__PURE__*/
-  messageDesc(file_buildkit, 7, 0);
+  messageDesc(file_buildkit, 9, 0);
 
 /**
  * Describes the message skein.buildkit.PruneRequest.
  * Use `create(PruneRequestSchema)` to create a new message.
  */
 export const PruneRequestSchema = /*@__PURE__*/
-  messageDesc(file_buildkit, 8);
+  messageDesc(file_buildkit, 10);
 
 /**
  * Describes the message skein.buildkit.UsageRecord.
  * Use `create(UsageRecordSchema)` to create a new message.
  */
 export const UsageRecordSchema = /*@__PURE__*/
-  messageDesc(file_buildkit, 9);
+  messageDesc(file_buildkit, 11);
 
 /**
  * Describes the message skein.buildkit.CredentialsResponse.
  * Use `create(CredentialsResponseSchema)` to create a new message.
  */
 export const CredentialsResponseSchema = /*@__PURE__*/
-  messageDesc(file_buildkit, 10);
+  messageDesc(file_buildkit, 12);
 
