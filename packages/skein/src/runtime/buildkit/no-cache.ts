@@ -4,6 +4,7 @@
  */
 import type { ClientHttp2Session } from 'node:http2';
 import { clone, fromBinary, toBinary } from '@bufbuild/protobuf';
+import { familiarReference, parseReference } from '../container/index.ts';
 import { storeName } from './content.ts';
 import {
   type FrontendRequest,
@@ -42,7 +43,7 @@ export async function stagesOf(session: ClientHttp2Session, call: Incoming, aske
 /** A context would replace a stage of its name. The client's own contexts win. */
 export function addContexts(asked: FrontendRequest, bases: ReadonlyMap<string, string>, stages: string[]): void {
   for (const [reference, digest] of bases) {
-    const name = reference.replace(/^docker\.io\/(library\/(?=[^/]*$))?|:latest$/g, '');
+    const name = familiarReference(parseReference(reference)).replace(/:latest$/, '');
     if (!stages.includes(name)) asked.options[`context:${name}`] ??= `oci-layout://${storeName}@${digest}`;
   }
 }

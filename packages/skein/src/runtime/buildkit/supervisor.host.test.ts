@@ -8,10 +8,14 @@ import { eventually } from '../../base/testing.ts';
 import { TestClock } from '../../base/testing-clock.ts';
 import { idleMs, Supervisor, type SupervisorOptions } from './supervisor.ts';
 
+const socket = `process.argv[process.argv.indexOf('--addr') + 1].slice('unix://'.length)`;
+/** buildkitd looks for a worker when its socket is open already. */
+const failing = `#!${process.execPath}
+require('node:net').createServer(() => { console.error('no worker found'); process.exit(1); }).listen(${socket});`;
 /** Listens as buildkitd does, and notes its process ID. */
 const listening = `#!${process.execPath}
 require('node:fs').writeFileSync(__dirname + '/pid', String(process.pid));
-require('node:http2').createServer().listen(process.argv[process.argv.indexOf('--addr') + 1].slice('unix://'.length));`;
+require('node:http2').createServer().listen(${socket});`;
 
 test('buildkitd starts with a build, again after its death, and stops when it is idle', async (context) => {
   using directory = mkdtempDisposableSync(join(tmpdir(), 'skein-buildkitd-'));
@@ -30,7 +34,7 @@ test('buildkitd starts with a build, again after its death, and stops when it is
   } as unknown as SupervisorOptions);
   const pid = (): number => Number(readFileSync(join(directory.path, 'pid'), 'utf8'));
 
-  writeFileSync(program, '#!/bin/sh\necho no worker found >&2\nexit 1', { mode: 0o755 });
+  writeFileSync(program, failing, { mode: 0o755 });
   await assert.rejects(supervisor.connect(), /buildkitd\) did not start: no worker found/);
 
   writeFileSync(program, listening);

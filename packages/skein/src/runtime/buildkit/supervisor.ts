@@ -69,6 +69,18 @@ async function open(address: string): Promise<Socket> {
   }
 }
 
+/** buildkitd opens its socket before it knows whether it can work. */
+async function isServing(address: string): Promise<boolean> {
+  const session = await open(address).then(dial, () => undefined);
+  if (session === undefined) return false;
+  const signal = AbortSignal.timeout(connectTimeoutMs);
+  const greeted = once(session, 'remoteSettings', { signal }).then(() => true);
+  const closed = once(session, 'close').then(() => false);
+  return await Promise.race([greeted, closed])
+    .catch(() => false)
+    .finally(() => session.destroy());
+}
+
 export class Supervisor implements AsyncDisposable {
   readonly #options: SupervisorOptions;
   /** Starts, stops and removals of the cache. */
@@ -163,12 +175,13 @@ export class Supervisor implements AsyncDisposable {
       this.#program = undefined;
       logger.warn({ log }, 'BuildKit has ended');
     });
-    for (let waited = 0; !existsSync(join(run, 'buildkitd.sock')) || lastWords !== undefined; waited += pollMs) {
-      if (lastWords === undefined && waited < startTimeoutMs && !signal.aborted) {
+    const deadline = performance.now() + startTimeoutMs;
+    while (!(await isServing(this.#ownAddress)) || lastWords !== undefined) {
+      if (lastWords === undefined && performance.now() < deadline && !signal.aborted) {
         await delay(systemClock, pollMs);
         continue;
       }
-      const reason = lastWords?.trim() ?? 'it has opened no socket';
+      const reason = lastWords?.trim() ?? 'it does not answer';
       await program.stop();
       throw new SkeinError('FailedPrecondition', `BuildKit (${path ?? image}) did not start: ${reason}`);
     }
@@ -189,7 +202,7 @@ export class Supervisor implements AsyncDisposable {
 
   /** Removes the whole cache, without starting BuildKit for that. @returns false if it runs. */
   async removeCache(): Promise<boolean> {
-    if (this.#starting) return false;
+    if (this.#starting !== undefined) return false;
     return await this.#changes.run(async () => {
       if (this.#program === undefined) await removeTree(this.#options.directory);
       return this.#program === undefined;
