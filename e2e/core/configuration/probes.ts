@@ -21,8 +21,8 @@ const inspect = (format: string): string => `docker inspect -f '${format}' ${spe
 export function probesFor(address: string, dir: string): Readonly<Record<keyof Settings, Probe | Elsewhere>> {
   return {
     'buildkit-address': 'e2e/dockerd/buildkit.test.ts',
-  'buildkit-image': 'e2e/dockerd/buildkit.test.ts',
-  'cdi-spec-dirs': 'e2e/core/stacks/devices.ts',
+    'buildkit-image': 'e2e/dockerd/buildkit.test.ts',
+    'cdi-spec-dirs': 'e2e/core/stacks/devices.ts',
     'service-devices': 'e2e/core/stacks/devices.ts',
     'service-privileged': 'e2e/core/stacks/devices.ts',
     'node-generic-resources': 'e2e/core/service-options.test.ts',

@@ -32,7 +32,8 @@ export async function deployStack(target: Target, written: Stack, options: Deplo
   await requirePortScopes(target.client, written);
   // An invalid service or a failed build leaves the stack as it is.
   checkServices(written);
-  if (options.compose || target.isDryRun) checkAsManager(withoutBuildSecrets(written), await deployedOf(target, written, options.prune));
+  if (options.compose || target.isDryRun)
+    checkAsManager(withoutBuildSecrets(written), await deployedOf(target, written, options.prune));
   const stack = options.compose ? await withLastingData(target, written) : written;
   const built = await BuiltImages.build(target, stack, options.credentials);
   await deployNetworks(target, stack);

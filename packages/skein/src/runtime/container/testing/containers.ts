@@ -1,7 +1,7 @@
 /** Containers for tests. */
 import { newHexId } from '../../../base/index.ts';
-import type { ContainerConfig, ContainerCreate, ContainerFile, HostConfig } from '../types.ts';
 import { defaultHostConfig } from '../defaults.ts';
+import type { ContainerConfig, ContainerCreate, ContainerFile, HostConfig } from '../types.ts';
 
 export { defaultHostConfig };
 
