@@ -36,6 +36,7 @@ test('buildkitd starts with a build, again after its death, and stops when it is
 
   writeFileSync(program, failing, { mode: 0o755 });
   await assert.rejects(supervisor.connect(), /buildkitd\) did not start: no worker found/);
+  assert.equal(await supervisor.size(), 0);
 
   writeFileSync(program, listening);
   (await supervisor.connect())[Symbol.dispose]();

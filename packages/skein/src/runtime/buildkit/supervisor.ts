@@ -2,7 +2,7 @@
 import { execFile } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync } from 'node:fs';
-import { mkdir, rm, writeFile } from 'node:fs/promises';
+import { mkdir, readdir, rm, writeFile } from 'node:fs/promises';
 import type { ClientHttp2Session } from 'node:http2';
 import { connect, type Socket } from 'node:net';
 import { join } from 'node:path';
@@ -197,7 +197,8 @@ export class Supervisor implements AsyncDisposable {
   /** @returns the bytes of the cache on this host. */
   async size(): Promise<number> {
     const { directory } = this.#options;
-    return existsSync(directory) ? await diskUsage(directory) : 0;
+    // A failed start leaves an empty directory, for which a prune must not start BuildKit.
+    return existsSync(directory) && (await readdir(directory)).length > 0 ? await diskUsage(directory) : 0;
   }
 
   /** Removes the whole cache, without starting BuildKit for that. @returns false if it runs. */
