@@ -7,7 +7,13 @@ import { join, resolve } from 'node:path';
 import { test } from 'node:test';
 
 const scripts = resolve(import.meta.dirname, '../../scripts');
-const names = ['skein lost', 'skein daemon --lost', 'daemon.json bridge', 'route GET /lost', 'support for POST /grpc'];
+const names = [
+  'skein lost',
+  'skein daemon --lost',
+  'daemon.json bridge',
+  'route GET /lost',
+  'support for GET /images/search',
+];
 /** Text in the record, its replacement, and the expected complaint. */
 const edits = [
   ['export { Xfrm }', 'export { Xfrm, Xfrm as Lost }', 'netlink Lost is gone'],
