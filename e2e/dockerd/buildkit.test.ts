@@ -118,6 +118,19 @@ test('BuildKit builds from the images of this host, and into them', async (conte
     },
   );
 
+  await context.test('--no-cache runs the steps again, and later builds take their result', async () => {
+    const at = folder('again', {
+      Dockerfile: 'FROM ubuntu\nRUN cat /proc/sys/kernel/random/uuid >/word\n',
+      'compose.yaml': 'services: { app: { build: ., image: again } }',
+    });
+    const wordAfter = async (line: string) => must(at, line).then(() => inImage('again', 'cat /word'));
+    const words = [await wordAfter('docker build -t again .')];
+    for (const line of ['docker build --no-cache -t again .', 'docker compose build --no-cache'])
+      words.push(await wordAfter(line));
+    assert.equal(new Set(words).size, 3);
+    assert.equal(await wordAfter('docker build -t again .'), words.at(-1));
+  });
+
   await context.test('an ssh agent, files as output, and the output of a failed step', async () => {
     const at = folder('ssh', {
       Dockerfile:
@@ -125,7 +138,9 @@ test('BuildKit builds from the images of this host, and into them', async (conte
     });
     await must(at, 'ssh-keygen -q -t ed25519 -N "" -f key && docker build --ssh default=key -o out .');
     assert.equal(readFileSync(join(at, 'out/agent'), 'utf8'), 'yes\n');
-    await fails(at, `printf 'FROM ubuntu\\nRUN echo why; exit 7' | docker build -`, /\d why\n[\s\S]*exit code: 7/);
+    // BuildKit 0.13 does not quote the Dockerfile here.
+    const reason = isOwn ? /\d why\n[\s\S]*>>> RUN[\s\S]*exit code: 7/ : /\d why\n[\s\S]*exit code: 7/;
+    await fails(at, `printf 'FROM ubuntu\\nRUN echo why; exit 7' | docker build -`, reason);
   });
 
   await context.test('a private registry: --push, and FROM with the login', async () => {
@@ -162,6 +177,11 @@ test('BuildKit builds from the images of this host, and into them', async (conte
     for await (const piece of stream) lines += piece;
     assert.doesNotMatch(lines, /"error"/);
     for (const image of ['plain', 'dockerode']) assert.equal(await inImage(image, 'cat /word'), 'route');
+    const uncached = await must(
+      at,
+      `curl -sS --unix-socket /run/skein.sock --data-binary @${archive} '${url}&nocache=1'`,
+    );
+    assert.match(uncached, isOwn ? /"moby\.image\.id"/ : /would use its cache in spite of/);
   });
 
   await context.test('a client that leaves ends its step', async () => {
