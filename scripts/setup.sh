@@ -194,6 +194,7 @@ if [ "$purpose" = "--full" ]; then
   # The newest dockerd that Debian has, for the tests of "skein migrate".
   unpack unstable dockerd-unstable docker.io containerd
   sh e2e/vm/stock-kernel.sh
+  sh e2e/vm/rented.sh
 fi
 for package in $from_conda; do
   program="${package%=*}"

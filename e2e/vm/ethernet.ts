@@ -34,8 +34,8 @@ export class Ethernet implements AsyncDisposable {
   }
 
   /** Boots a server that shares this machine's kernel. */
-  async bootContainer(): Promise<Container> {
-    const { name, address } = this.#next();
+  async bootContainer(name = this.#next().name): Promise<Container> {
+    const { address } = this.#next();
     const container = new Container(name, address, () => this.#connect(name, address));
     this.#machines.push(container);
     await container.boot();
