@@ -114,6 +114,8 @@ async function dispatch(
   const extra = extras.find((candidate) => candidate.name === name);
   if (extra && flags.changed('context'))
     throw new CommandError(`${program} ${name} acts on this machine, and takes no --context`, usageExitCode);
+  if (extra && process.platform !== 'linux')
+    throw new CommandError(`${program} ${name} acts on this machine, and needs Linux: run it on a server`);
   if (extra) return await extra.run(help || asked ? ['--help'] : rest);
   const found = await findTarget(name, help || asked ? [...rest, '--help'] : rest);
   if (typeof found === 'string') {

@@ -2,7 +2,7 @@
 import { isIPv4, isIPv6 } from 'node:net';
 import * as z from 'zod';
 import { SkeinError } from '../../base/index.ts';
-import { unknownOptions } from '../../net/local/index.ts';
+import { unknownOptions } from '../../net/local/node/unknown-options.ts';
 import type { NetworkConfig, NodeDriverName, NodeSubnet } from '../../net/sandbox/types.ts';
 import { invalid, unsupportedError } from '../errors.ts';
 import { goBool, goList, goMap, goString, goStruct } from '../schema.ts';

@@ -13,14 +13,22 @@ const notFound = 127;
 
 const quoted = (word: string): string => `'${word.replaceAll("'", `'\\''`)}'`;
 
-function sshArguments({ address, user, port, socketPath }: SshHost): string[] {
-  const socket = socketPath ? ` --host ${quoted(`unix://${socketPath}`)}` : '';
+/** @returns ssh's options and the destination. Further options go before them, and a command after them. */
+export function sshLogin({ address, user, port }: SshHost): string[] {
   return [
     ...['-T', '-o', `ConnectTimeout=${connectTimeoutSeconds}`, '-o', `ServerAliveInterval=${probeSeconds}`],
     ...(user ? ['-l', user] : []),
     ...(port ? ['-p', port] : []),
-    ...['--', address, `skein${socket} system dial-stdio`],
+    ...['--', address],
   ];
+}
+
+function startSsh(host: SshHost, env: Environment): ChildProcessWithoutNullStreams {
+  const socket = host.socketPath ? ` --host ${quoted(`unix://${host.socketPath}`)}` : '';
+  const words = [...sshLogin(host), `skein${socket} system dial-stdio`];
+  if (process.platform === 'win32') return spawn('ssh', words, { env });
+  // Ctrl-C reaches the whole process group, but the command still needs the connection to pass it on to a container.
+  return spawn('/bin/sh', ['-c', 'trap "" INT; exec ssh "$@"', 'ssh', ...words], { env });
 }
 
 /** One connection to the daemon, and the ssh process that carries it. */
@@ -29,9 +37,7 @@ export class SshConnection extends Duplex {
 
   constructor(host: SshHost, environment: Environment) {
     super({ allowHalfOpen: false });
-    // Ctrl-C reaches the whole process group, but the command still needs the connection to pass it on to a container.
-    const words = ['-c', 'trap "" INT; exec ssh "$@"', 'ssh', ...sshArguments(host)];
-    this.#ssh = spawn('/bin/sh', words, { env: environment });
+    this.#ssh = startSsh(host, environment);
     let said = '';
     this.#ssh.stderr.setEncoding('utf8').on('data', (text: string) => {
       said = (said + text).slice(-maxErrorCharacters);

@@ -1,7 +1,8 @@
 /** Names of namespaces, links and interfaces. They follow Docker's, so that users of Docker find them. */
 import { randomBytes } from 'node:crypto';
 import { isIPv4 } from 'node:net';
-import { type Link, normalizeAddress } from '@skein/netlink';
+import type { Link } from '@skein/netlink';
+import { normalizeAddress } from '@skein/netlink/ip';
 import { invalid } from '../../base/index.ts';
 
 /** Docker's bridge for traffic to the outside. */

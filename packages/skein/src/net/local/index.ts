@@ -24,4 +24,3 @@ export { addressesOf, defaultNetworkName, NodeNetworks } from './node/node-netwo
 export { type AddressPool, chooseIpv6Subnet, chooseSubnet } from './node/pools.ts';
 export { nodeNetworkRecords } from './node/records.ts';
 export type * from './node/types.ts';
-export { unknownOptions } from './node/unknown-options.ts';

@@ -7,7 +7,7 @@ import type { Node, Service, Task } from '../../base/swarmkit/gen/objects_pb.js'
 import { NodeSpec_Availability, type ServiceSpec, type TaskSpec } from '../../base/swarmkit/gen/specs_pb.js';
 import { type Mount, Mount_Type, NodeStatus_State } from '../../base/swarmkit/gen/types_pb.js';
 import type { ReadTransaction } from '../store/index.ts';
-import { messages } from './dispatcher/index.ts';
+import { messages } from './dispatcher/constants.ts';
 import { unmetNeed } from './needs.ts';
 import { isOnNode, isWanted, satisfiesPlacement } from './tasks.ts';
 import { hasData } from './volumes/data.ts';

@@ -1,9 +1,9 @@
 /** The driver options of bridge networks (`docker network create --opt`). */
 import { isIP, isIPv4, isIPv6 } from 'node:net';
-import { normalizeAddress } from '@skein/netlink';
+import { normalizeAddress } from '@skein/netlink/ip';
 import { invalid } from '../../../base/index.ts';
-import { defaultBridgeName } from '../../links/index.ts';
-import { isMatchableLink } from '../../nftables/index.ts';
+import { defaultBridgeName } from '../../links/names.ts';
+import { isMatchableLink } from '../../nftables/link-names.ts';
 import { checkInterfaceName, isLinkName } from '../node/endpoint-options.ts';
 
 const prefix = 'com.docker.network.';
