@@ -33,6 +33,20 @@ export async function checkAppArmor(machine: Machine): Promise<void> {
   const free = `docker run --rm ${open} --security-opt apparmor=unconfined busybox /bin/busybox sh -c '${probe}'`;
   assert.deepEqual(await lines(machine, free), ['unconfined', 'mount allowed', 'sysctl allowed', ...allowed]);
 
+  // Ubuntu 26.04 has this setting.
+  const restriction = '/proc/sys/kernel/apparmor_restrict_unprivileged_unconfined';
+  const stacked = await lines(
+    machine,
+    `echo 1 >${restriction}
+    trap 'echo 0 >${restriction}' EXIT
+    docker exec armored /bin/busybox sh -c '${probe}
+    $b sleep 60 >/dev/null 2>&1 &
+    try inspect $b cat /proc/$!/environ | $b tail -c 16
+    try child kill $!'`,
+  );
+  assert.match(stacked[0] ?? '', /^skein-default\/\/&unconfined /);
+  assert.deepEqual(stacked.slice(1), ['mount denied', 'sysctl denied', ...allowed, 'inspect allowed', 'child allowed']);
+
   // The removal frees the running container. The build loads the profile again.
   const afterRemoval = await machine.run(`printf skein-default >/sys/kernel/security/apparmor/.remove
     skein doctor --only host

@@ -25,6 +25,9 @@ profile ${defaultProfile} flags=(attach_disconnected, mediate_deleted) {
   ptrace (readby, tracedby),
   signal (send) peer=${defaultProfile},
   ptrace (read, trace) peer=${defaultProfile},
+  # With kernel.apparmor_restrict_unprivileged_unconfined=1, as on Ubuntu 26.04, the profile is stacked on runc's.
+  signal (send) peer=${defaultProfile}//&*,
+  ptrace (read, trace) peer=${defaultProfile}//&*,
 
   deny mount,
   deny network alg,
