@@ -16,7 +16,7 @@ const rowsIn = {
     ['net'],
     ['base'],
   ],
-  'tasks/': [['exec', 'image-sharing', 'volumes'], ['executor']],
+  'tasks/': [['reach'], ['exec', 'image-sharing', 'volumes'], ['executor']],
   'runtime/': [['buildkit'], ['build', 'standalone'], ['container']],
   'swarm/': [
     ['node'],

@@ -474,6 +474,68 @@ paths:
                 $ref: "#/components/schemas/TaskExec"
         default:
           $ref: "#/components/responses/Failure"
+  /skein/services/{id}/forward:
+    post:
+      operationId: forwardToService
+      summary: Turns the connection into a tunnel to a TCP port of a service
+      description: After the answer, the client speaks HTTP/2. Each `CONNECT` request is a connection to a task.
+      parameters:
+        - name: id
+          in: path
+          required: true
+          description: "`SERVICE`, `SERVICE.SLOT`, or `SERVICE.NODE` for a global service."
+          schema:
+            type: string
+        - name: port
+          in: query
+          description: The tasks' port.
+          schema:
+            type: string
+          required: true
+      responses:
+        "200":
+          description: Success.
+          content:
+            application/vnd.docker.raw-stream: {}
+        default:
+          $ref: "#/components/responses/Failure"
+  /skein/services/{id}/capture:
+    post:
+      operationId: captureService
+      summary: Streams the packets of a service's tasks as pcapng
+      description: The answer has the frames of `attach`. Any input ends the capture.
+      parameters:
+        - name: id
+          in: path
+          required: true
+          description: "`SERVICE`, `SERVICE.SLOT`, or `SERVICE.NODE` for a global service."
+          schema:
+            type: string
+        - name: filter
+          in: query
+          description: An expression of pcap-filter(7).
+          schema:
+            type: string
+        - name: count
+          in: query
+          description: Ends the capture after this many packets.
+          schema:
+            type: integer
+            minimum: 1
+        - name: snapshot
+          in: query
+          description: Bytes to keep of each packet.
+          schema:
+            type: integer
+            minimum: 1
+            maximum: 65792
+      responses:
+        "200":
+          description: Success.
+          content:
+            application/vnd.docker.multiplexed-stream: {}
+        default:
+          $ref: "#/components/responses/Failure"
   /skein/disks:
     get:
       operationId: listClusterDisks

@@ -15,6 +15,7 @@ import { eventually } from '../support/cluster.ts';
 import { assertHealthy } from '../support/health.ts';
 import { at } from '../support/json.ts';
 import { assertDescribed, assertEventsDescribed } from '../support/openapi.ts';
+import { startCapture, startForward } from '../support/reach.ts';
 import { startLab } from './parts.ts';
 
 /** The router's table, without the routes for a lab's faults. No handler is called in this process. */
@@ -160,6 +161,15 @@ test('every swarm route works on a follower', { timeout: 480_000 }, async (conte
     assert.deepEqual(at(await call('POST', '/skein/volumes/check', { Services: [] }), 'Errors'), []);
     assert.deepEqual(at(await call('GET', `/skein/nodes/${leader}/drain`), 'Unused'), ['data']);
     assert.deepEqual(await call('POST', '/skein/rebalance', { Services: ['web'] }), { Tasks: [], Skipped: [] });
+  });
+
+  await step("a forward to a task, and a capture of the task's packets", async () => {
+    await using capture = await startCapture(cluster, follower, ['web', 'tcp port 80']);
+    await using forward = await startForward(cluster, follower, ['web', '0:80']);
+    assert.equal(await cluster.mustAsync(follower, `curl -s http://127.0.0.1:${forward.port}`), 'hello\n');
+    assert.equal(await capture.stop(), 0);
+    assert.ok(capture.output().includes('hello'));
+    for (const route of ['forward', 'capture']) count('POST', `/skein/services/web/${route}`);
   });
 
   await step('commands in tasks, and policy', async () => {

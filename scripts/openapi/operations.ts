@@ -199,6 +199,32 @@ export const operations: readonly Operation[] = [
     content: json('TaskExec'),
   },
   {
+    id: 'forwardToService',
+    route: 'POST /skein/services/{id}/forward',
+    summary: 'Turns the connection into a tunnel to a TCP port of a service',
+    description: 'After the answer, the client speaks HTTP/2. Each `CONNECT` request is a connection to a task.',
+    commands: ['service forward'],
+    parameters: [
+      id('`SERVICE`, `SERVICE.SLOT`, or `SERVICE.NODE` for a global service.'),
+      needed('port', "The tasks' port."),
+    ],
+    content: { 'application/vnd.docker.raw-stream': {} },
+  },
+  {
+    id: 'captureService',
+    route: 'POST /skein/services/{id}/capture',
+    summary: "Streams the packets of a service's tasks as pcapng",
+    description: 'The answer has the frames of `attach`. Any input ends the capture.',
+    commands: ['capture'],
+    parameters: [
+      id('`SERVICE`, `SERVICE.SLOT`, or `SERVICE.NODE` for a global service.'),
+      query('filter', 'An expression of pcap-filter(7).', text),
+      query('count', 'Ends the capture after this many packets.', { type: 'integer', minimum: 1 }),
+      query('snapshot', 'Bytes to keep of each packet.', { type: 'integer', minimum: 1, maximum: 65_792 }),
+    ],
+    content: { 'application/vnd.docker.multiplexed-stream': {} },
+  },
+  {
     id: 'listClusterDisks',
     route: 'GET /skein/disks',
     summary: 'Measures the disk usage of all nodes',

@@ -64,6 +64,7 @@ export type {
   NftTable,
 } from './nftables/schema.ts';
 export { probeArp } from './probe/arp-probe.ts';
+export type { FilterInstruction } from './probe/filter.ts';
 export { markOf, newProbeMarks, type ProbeMarks, probeOf } from './probe/marks.ts';
 export { type Probe, type ProbeReply, ProbeSocket } from './probe/probe-socket.ts';
 export { type Reconnection, reconnectDatagrams } from './reconnect.ts';

@@ -18,7 +18,7 @@ import {
 } from '../kernel/libc.ts';
 import { decodePacketAddress, packetAddress, SOCKADDR_LL_SIZE } from '../kernel/sockaddr.ts';
 import type { NetworkNamespace } from '../namespace.ts';
-import { attachFilter, frameFilter } from '../probe/filter.ts';
+import { attachFilter, encodeFilter, type FilterInstruction, frameFilter, rejectAll } from '../probe/filter.ts';
 import type { ProbeMarks } from '../probe/marks.ts';
 import type { Link } from '../route/link-spec.ts';
 import { RouteSocket } from '../route/route-socket.ts';
@@ -74,6 +74,10 @@ export interface CaptureOptions {
   readonly promiscuous?: boolean | undefined;
   /** Capture only the packets of probes with these marks, also inside VXLAN. The kernel filters. */
   readonly marks?: ProbeMarks | undefined;
+  /** Capture only the frames that this classic BPF program accepts, as `tcpdump -ddd` prints it. It replaces `marks`. */
+  readonly filter?: readonly FilterInstruction[] | undefined;
+  /** Room for frames that have not been read. The kernel doubles it for its own overhead. Default: 8 MiB. */
+  readonly bufferBytes?: number | undefined;
 }
 
 export class PacketSocket implements Disposable {
@@ -100,9 +104,10 @@ export class PacketSocket implements Disposable {
     // With protocol 0, nothing is queued until bind has chosen the link.
     const fd = namespace.run(() => socket(AF_PACKET, SOCK_RAW | SOCK_NONBLOCK | SOCK_CLOEXEC, 0));
     closeOnError(fd, () => {
-      setReceiveBuffer(fd, RECEIVE_BUFFER_BYTES);
+      setReceiveBuffer(fd, options.bufferBytes ?? RECEIVE_BUFFER_BYTES);
       enableTimestamps(fd);
-      if (options.marks !== undefined) attachFilter(fd, frameFilter(options.marks, hasEthernet));
+      if (options.filter !== undefined) attachFilter(fd, encodeFilter(options.filter));
+      else if (options.marks !== undefined) attachFilter(fd, frameFilter(options.marks, hasEthernet));
       bind(fd, packetAddress(index, ETH_P_ALL), `capture on ${link}`);
       if (index !== 0 && options.promiscuous !== false) setPromiscuous(fd, index);
     });
@@ -151,6 +156,11 @@ export class PacketSocket implements Disposable {
       yield* batch;
       if (batch.length === 0) await pause(signal);
     }
+  }
+
+  /** Takes no further frames. Those that have arrived can still be read. */
+  stop(): void {
+    if (this.#open) attachFilter(this.#fd, rejectAll());
   }
 
   /** Number of frames that the kernel dropped because they were not read in time. */

@@ -62,8 +62,21 @@ function filter({ base }: ProbeMarks, offsets: readonly number[]): Uint8Array {
     { code: RETURN, value: 0 },
     { code: RETURN, value: WHOLE_PACKET },
   ];
-  return Buffer.concat([...steps, ...ends].map((step) => instruction.encode(step)));
+  return encodeFilter([...steps, ...ends]);
 }
+
+/** One instruction of classic BPF. Missing jumps are 0. */
+export interface FilterInstruction {
+  readonly code: number;
+  readonly jumpTrue?: number;
+  readonly jumpFalse?: number;
+  readonly value: number;
+}
+
+export const encodeFilter = (steps: readonly FilterInstruction[]): Uint8Array =>
+  Buffer.concat(steps.map((step) => instruction.encode(step)));
+
+export const rejectAll = (): Uint8Array => encodeFilter([{ code: RETURN, value: 0 }]);
 
 /** Sets the filter of a socket. */
 export function attachFilter(fd: number, instructions: Uint8Array): void {

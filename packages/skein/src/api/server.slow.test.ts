@@ -227,6 +227,7 @@ describe('the HTTP server', () => {
       verdicts: fakeVerdicts,
       imagePins: noImagePins,
       taskExecs: engine.taskExecs,
+      taskReach: engine.taskReach,
       nodeVolumes: noNodeVolumes,
       nodes: noNodes,
     };

@@ -1,10 +1,11 @@
-/** Requests that take their connection out of HTTP: attach, the start of an exec, and BuildKit's gRPC. */
+/** Requests that take their connection out of HTTP: attach, the start of an exec, BuildKit's gRPC, forwards and captures. */
 import { IncomingMessage } from 'node:http';
 import type { Socket } from 'node:net';
 import { jsonTimeoutMs, maxJsonBytes } from './body.ts';
 import { invalid } from './errors.ts';
 
-const sessionPath = /^(?:\/v[\d.]+)?\/(?:grpc|session)$|\/(?:exec\/[^/]+\/start|containers\/[^/]+\/(attach))$/;
+const sessionPath =
+  /^(?:\/v[\d.]+)?\/(?:grpc|session)$|\/(?:exec\/[^/]+\/start|containers\/[^/]+\/(attach)|skein\/services\/[^/]+\/(?:forward|capture))$/;
 const sessionOf = ({ method, url = '' }: IncomingMessage) =>
   method === 'POST' ? sessionPath.exec(url.split('?', 1)[0] ?? '') : null;
 

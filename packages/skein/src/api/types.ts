@@ -23,6 +23,7 @@ import type { SwarmNode } from '../swarm/node/types.ts';
 import type { Caller, NodeChannels, NodeVolumes } from '../swarm/rpc/index.ts';
 import type { TaskExecs } from '../tasks/exec/index.ts';
 import type { ImageNeeds, ImagePins } from '../tasks/image-sharing/index.ts';
+import type { TaskReach } from '../tasks/reach/index.ts';
 
 /** Skein's version, for /version and the Server header. */
 export interface ProductVersion {
@@ -120,6 +121,7 @@ export interface EngineOptions {
   readonly swarm: SwarmNode;
   readonly imagePins: Pick<ImagePins, 'resolve' | 'pin' | 'requireCurrent' | 'wanted'>;
   readonly taskExecs: TaskExecs;
+  readonly taskReach: Pick<TaskReach, 'forward' | 'capture'>;
   readonly nodeVolumes: Pick<NodeVolumes, 'export' | 'import'>;
   /** For the disks of all nodes. */
   readonly nodes: {

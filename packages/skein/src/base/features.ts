@@ -23,6 +23,8 @@ const builtIn = [
   'volumes',
   // Managers can measure and prune the node's disk.
   'disks',
+  // Managers can connect to the node's tasks, and capture their packets.
+  'task-reach',
 ] as const;
 
 /** Features that depend on the host or its configuration. The daemon adds them to the executor's `morePlugins`. */

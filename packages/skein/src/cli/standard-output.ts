@@ -5,7 +5,7 @@ import { Writable } from 'node:stream';
 import { program } from './program.ts';
 
 /** Commands that only print, and for long. Their readers may leave when they have enough: `skein logs web | head`. */
-const printing = new Set(['events', 'flows', 'inspect', 'logs', 'stats', 'top']);
+const printing = new Set(['capture', 'events', 'flows', 'inspect', 'logs', 'stats', 'top']);
 
 /** @returns the stream, which ends the process if it fails. @param command returns the name of the running command. */
 export function standardOutput(command: () => string): Writable {

@@ -22,17 +22,17 @@ const context = async () => (await import('./commands/context.ts')).contextComma
 const image = async () => (await import('./commands/image.ts')).imageCommands;
 const network = async () => (await import('./commands/network.ts')).networkCommands;
 const system = async () => {
-  const [{ systemCommands }, { dashboard }, { dialStdio }, { login, logout }, { flows }, { trace }] = await Promise.all(
-    [
+  const [{ systemCommands }, { capture }, { dashboard }, { dialStdio }, { login, logout }, { flows }, { trace }] =
+    await Promise.all([
       import('./commands/system.ts'),
+      import('./commands/capture.ts'),
       import('./commands/dashboard/index.ts'),
       import('./commands/dial-stdio.ts'),
       import('./commands/login.ts'),
       import('./commands/flows.ts'),
       import('./commands/trace.ts'),
-    ],
-  );
-  return [...systemCommands, dashboard, dialStdio, flows, login, logout, trace];
+    ]);
+  return [...systemCommands, capture, dashboard, dialStdio, flows, login, logout, trace];
 };
 const node = async () => (await import('./commands/node.ts')).nodeCommands;
 const policy = async () => (await import('./commands/policy.ts')).policyCommands;
@@ -63,6 +63,7 @@ images    image ls           List images
 version   system version     Show the Skein version information
 info      system info        Display system-wide information
 attach    container attach   Attach local standard input, output, and error streams to a running container
+capture   system capture     Capture the packets of a service's tasks on any node, as pcapng
 commit    container commit     Create a new image from a container's changes
 cp        container cp       Copy files/folders between a container and the local filesystem
 create    container create   Create a new container
@@ -100,7 +101,7 @@ wait      container wait     Block until one or more containers stop, then print
 `;
 
 /** Commands that Docker does not have. */
-const ownShortcuts = new Set(['dashboard', 'doctor', 'flows', 'trace']);
+const ownShortcuts = new Set(['capture', 'dashboard', 'doctor', 'flows', 'trace']);
 const commonShortcuts = new Set(['run', 'exec', 'ps', 'pull', 'images', 'version', 'info']);
 
 /** The top-level commands. */
@@ -123,6 +124,7 @@ export const shortcuts: readonly Shortcut[] = shortcutTable
 export const shortcutOnly = new Set([
   'system version',
   'system inspect',
+  'system capture',
   'system dashboard',
   'system doctor',
   'system flows',

@@ -10,6 +10,7 @@ import { BuildKit, defaultBuildKitImage } from '../runtime/buildkit/index.ts';
 import { defaultCgroupParent } from '../runtime/container/index.ts';
 import { DiskCleaner } from '../tasks/disk-cleaner.ts';
 import { ImageNeeds, ImagePins } from '../tasks/image-sharing/index.ts';
+import { removeForwardSockets, TaskReach } from '../tasks/reach/index.ts';
 import { dockerSocketPath, linkDockerSocket } from './docker-socket.ts';
 import { renewSocketMounts } from './keeper/index.ts';
 import { defaultSocketPath, listenAddresses, metricsAddress } from './listen.ts';
@@ -62,6 +63,7 @@ export async function openApi(
     },
   };
   const needs = new ImageNeeds({ queries: diagnosis.queries, swarm });
+  const taskReach = new TaskReach({ queries: diagnosis.queries, swarm, runtime, network, events, socketPath });
   const engine = await startEngine({
     ...others,
     socketPath,
@@ -77,6 +79,7 @@ export async function openApi(
     nodeNetworks,
     swarm,
     taskExecs,
+    taskReach,
     nodeVolumes,
     imagePins: new ImagePins({ queries: diagnosis.queries, swarm }),
     nodes: { channels: diagnosis.queries, needs, mayOrder: (caller) => diagnosis.mayOrder(caller) },
@@ -113,6 +116,7 @@ export async function openApi(
     lab: process.env.SKEIN_LAB === undefined ? undefined : lab,
   });
   parts.use(engine);
+  removeForwardSockets(socketPath);
   if (isPurge) return;
   parts.use(
     new DiskCleaner({

@@ -13,6 +13,7 @@ import { NodeVolumes } from '../swarm/rpc/index.ts';
 import { serveExecs, TaskExecs } from '../tasks/exec/index.ts';
 import { Attachments, ContainerExecutor, parseGenericResource } from '../tasks/executor/index.ts';
 import { ImageDownloads, serveImages } from '../tasks/image-sharing/index.ts';
+import { serveReach } from '../tasks/reach/index.ts';
 import { serveVolumes } from '../tasks/volumes/index.ts';
 import { DaemonDiagnosis } from './diagnosis.ts';
 import { leavePlace } from './keeper/index.ts';
@@ -140,6 +141,7 @@ export async function openSwarm(
   serveImages({ ...sharing, swarm });
   const isManager = (node: string) => swarm.status().remoteManagers.some(({ nodeId }) => nodeId === node);
   serveExecs({ queries, execs: runtime.execs, isManager, logger });
+  serveReach({ queries, runtime, network, mayOrder: (caller) => diagnosis.mayOrder(caller), logger });
   return {
     swarm,
     attachments,

@@ -15,6 +15,7 @@ import { networkGrowthRoutes } from './network-growth.ts';
 import { networkRoutes } from './networks.ts';
 import { nodeRoutes } from './nodes.ts';
 import { policyRoutes } from './policy.ts';
+import { reachRoutes } from './reach.ts';
 import { secretRoutes } from './secrets.ts';
 import { serviceRoutes } from './services.ts';
 import { swarmRoutes } from './swarm.ts';
@@ -37,6 +38,7 @@ export function allRoutes(engine: Engine): Route[] {
     ...containerRoutes(engine),
     ...containerFileRoutes(engine),
     ...execRoutes(engine),
+    ...reachRoutes(engine),
     ...logRoutes(engine),
     ...imageRoutes(engine),
     ...buildRoutes(engine),

@@ -223,6 +223,10 @@ export class FakeEngine implements AsyncDisposable {
     swarm: this.swarm,
     queries: { open: () => Promise.reject(new SkeinError('Unavailable', 'the fake has no nodes')) },
   });
+  readonly taskReach = {
+    forward: () => Promise.reject(new SkeinError('Unavailable', 'the fake has no nodes')),
+    capture: () => Promise.reject(new SkeinError('Unavailable', 'the fake has no nodes')),
+  };
   readonly networking = new FakeNetworking();
   readonly standalone = fakeStandalone();
   readonly taskPorts = new Map<string, readonly PublishedPort[]>();
@@ -246,6 +250,7 @@ export class FakeEngine implements AsyncDisposable {
       swarm: engine.swarm,
       imagePins: noImagePins,
       taskExecs: engine.taskExecs,
+      taskReach: engine.taskReach,
       nodeVolumes: noNodeVolumes,
       nodes: noNodes,
       events: engine.events,

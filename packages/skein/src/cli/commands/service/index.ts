@@ -10,6 +10,7 @@ import { printableData } from '../../output/terminal.ts';
 import { program } from '../../program.ts';
 import { forEachName } from '../each.ts';
 import { inspectFlag } from '../flags.ts';
+import { forward } from '../forward/index.ts';
 import { create } from './create.ts';
 import { exec } from './exec.ts';
 import { list, ps } from './list.ts';
@@ -111,4 +112,17 @@ function parseScale(word: string): { name: string; replicas: number } {
 }
 
 /** `skein service …`. */
-export const serviceCommands = [create, exec, inspect, list, logs, ps, rebalance, remove, rollback, scale, update];
+export const serviceCommands = [
+  create,
+  exec,
+  forward,
+  inspect,
+  list,
+  logs,
+  ps,
+  rebalance,
+  remove,
+  rollback,
+  scale,
+  update,
+];
