@@ -138,9 +138,8 @@ test('BuildKit builds from the images of this host, and into them', async (conte
     });
     await must(at, 'ssh-keygen -q -t ed25519 -N "" -f key && docker build --ssh default=key -o out .');
     assert.equal(readFileSync(join(at, 'out/agent'), 'utf8'), 'yes\n');
-    // BuildKit 0.13 does not quote the Dockerfile here.
-    const reason = isOwn ? /\d why\n[\s\S]*>>> RUN[\s\S]*exit code: 7/ : /\d why\n[\s\S]*exit code: 7/;
-    await fails(at, `printf 'FROM ubuntu\\nRUN echo why; exit 7' | docker build -`, reason);
+    await fails(at, `printf 'FROM ubuntu\\nRUN echo why; exit 7' | docker build -`, /\d why\n[\s\S]*exit code: 7/);
+    await fails(at, `printf 'FROM scratch\\nRUN absent' | docker build -`, />>> RUN absent/);
   });
 
   await context.test('a private registry: --push, and FROM with the login', async () => {
