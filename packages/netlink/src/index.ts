@@ -40,6 +40,7 @@ export {
   Prefix,
   parseAddress,
 } from './ip.ts';
+export { returnFreedMemory } from './kernel/libc.ts';
 export { formatMac, parseMac } from './mac.ts';
 export { NetworkNamespace } from './namespace.ts';
 export { Conntrack, type ConntrackEntry, type ConntrackFlow } from './netfilter/conntrack.ts';
@@ -113,6 +114,7 @@ export {
 } from './sockets.ts';
 export { readSysctl, writeSysctl } from './sysctl.ts';
 export { openTun } from './tun.ts';
+export { type UdpHandlers, UdpServer } from './udp-server.ts';
 export { UnixDatagramClient } from './unix-datagram.ts';
 export type { ChangeHandlers } from './watch.ts';
 export type {

@@ -65,13 +65,21 @@ const ETIMEDOUT = 110;
  * @throws SystemError EADDRINUSE, EADDRNOTAVAIL
  */
 export async function udpSocketIn(namespace: NetworkNamespace, options: BindOptions): Promise<DatagramSocket> {
+  return (await bindDatagrams(namespace, options)).datagrams;
+}
+
+/** @returns the socket, and the descriptor that it owns. */
+export async function bindDatagrams(
+  namespace: NetworkNamespace,
+  options: BindOptions,
+): Promise<{ datagrams: DatagramSocket; fd: number }> {
   const fd = openBound(namespace, SOCK_DGRAM, options);
   const datagrams = createSocket({ type: familyOf(options.address) === 'ipv4' ? 'udp4' : 'udp6', lookup: literal });
   return withDescriptor(fd, async () => {
     const listening = once(datagrams, 'listening');
     datagrams.bind({ fd });
     await listening;
-    return datagrams;
+    return { datagrams, fd };
   });
 }
 

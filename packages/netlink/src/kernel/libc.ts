@@ -5,7 +5,7 @@
 import { closeSync } from 'node:fs';
 import koffi from 'koffi';
 import { hasCode, SystemError } from '../errors.ts';
-import { F_DUPFD_CLOEXEC, O_CLOEXEC, SO_RCVBUF, SO_RCVBUFFORCE, SOL_SOCKET } from './constants.ts';
+import { F_DUPFD_CLOEXEC, MSG_DONTWAIT, O_CLOEXEC, SO_RCVBUF, SO_RCVBUFFORCE, SOL_SOCKET } from './constants.ts';
 
 const libc = koffi.load(null);
 const c = {
@@ -20,6 +20,8 @@ const c = {
   sendto: libc.func('int64_t sendto(int fd, const void *data, size_t length, int flags, void *address, uint32_t size)'),
   recv: libc.func('int64_t recv(int fd, void *buffer, size_t length, int flags)'),
   recvfrom: libc.func('int64_t recvfrom(int fd, void *buffer, size_t length, int flags, void *address, void *size)'),
+  recvmmsg: libc.func('int recvmmsg(int fd, void *headers, uint32_t count, int flags, void *timeout)'),
+  sendmmsg: libc.func('int sendmmsg(int fd, void *headers, uint32_t count, int flags)'),
   poll: libc.func('int poll(void *fds, unsigned long count, int timeout)'),
   dup3: libc.func('int dup3(int from, int to, int flags)'),
   // Variadic in C; declared here for F_DUPFD_CLOEXEC.
@@ -191,6 +193,16 @@ export function duplicateFrom(pid: number, fd: number): number {
   } finally {
     closeSync(process);
   }
+}
+
+/** Never waits. @returns 0 also after an error: the socket's owner gets a lasting one with its next single call. */
+export function receiveMany(fd: number, headers: Uint8Array, count: number): number {
+  return Math.max(0, c.recvmmsg(fd, headers, count, MSG_DONTWAIT, null));
+}
+
+/** Never waits. @returns how many datagrams were sent. The caller learns the reason by sending the next one alone. */
+export function sendMany(fd: number, headers: Uint8Array, count: number): number {
+  return Math.max(0, c.sendmmsg(fd, headers, count, MSG_DONTWAIT));
 }
 
 /** Returns the memory address of a buffer, for structs that contain pointers. */

@@ -1,7 +1,6 @@
 /** The DNS server in a container's namespace, at 127.0.0.11. `server-port.ts` leads port 53 to it. */
-import type { Socket as DatagramSocket, RemoteInfo } from 'node:dgram';
 import type { Server, Socket } from 'node:net';
-import { type BpfProgram, Conntrack, hasCode, type NetworkNamespace, tcpServerIn, udpSocketIn } from '@skein/netlink';
+import { type BpfProgram, Conntrack, hasCode, type NetworkNamespace, tcpServerIn, UdpServer } from '@skein/netlink';
 import { errorText, FairSlots, type Logger } from '../../base/index.ts';
 import { resolverAddress } from './files.ts';
 import type { Transport } from './forwarder.ts';
@@ -46,29 +45,18 @@ export interface DnsServerOptions {
 }
 
 export class DnsServer implements Disposable {
-  readonly #udp: DatagramSocket;
+  readonly #udp: UdpServer;
   readonly #tcp: Server;
   readonly #redirect: ServerRedirect;
-  readonly #handler: Handler;
-  readonly #logger: Logger;
-  readonly #connectionSlots: FairSlots<DnsServer>;
+  readonly #options: DnsServerOptions;
   #isClosed = false;
 
-  private constructor(
-    udp: DatagramSocket,
-    tcp: Server,
-    redirect: ServerRedirect,
-    { handler, connectionSlots, logger }: DnsServerOptions,
-  ) {
+  private constructor(udp: UdpServer, tcp: Server, redirect: ServerRedirect, options: DnsServerOptions) {
     this.#udp = udp;
     this.#tcp = tcp;
     this.#redirect = redirect;
-    this.#handler = handler;
-    this.#connectionSlots = connectionSlots;
-    this.#logger = logger;
-    udp.on('message', (message, sender) => this.#answerDatagram(message, sender));
-    udp.on('error', (error) => logger.warn({ error: errorText(error) }, 'DNS socket failed'));
-    tcp.on('error', (error) => logger.warn({ error: errorText(error) }, 'DNS listener failed'));
+    this.#options = options;
+    tcp.on('error', (error) => options.logger.warn({ error: errorText(error) }, 'DNS listener failed'));
     tcp.on('connection', (connection) => this.#serve(connection));
   }
 
@@ -113,8 +101,13 @@ export class DnsServer implements Disposable {
     const known = redirect.wanted;
     // The daemon and its keeper overlap, so that no query finds the port closed.
     const shared = { address: resolverAddress, reusePort: true };
-    const udp = await bindAt(known?.udp, (port) => udpSocketIn(namespace, { ...shared, port }));
-    made.defer(() => void udp.close());
+    const handlers = {
+      answer: (message: Uint8Array) => answerMessage(options, message, 'udp'),
+      onError: (error: unknown) => options.logger.warn({ error: errorText(error) }, 'DNS socket failed'),
+    };
+    const udp = made.use(
+      await bindAt(known?.udp, (port) => UdpServer.listen(namespace, { ...shared, port }, handlers)),
+    );
     const tcp = await bindAt(known?.tcp, (port) => tcpServerIn(namespace, { ...shared, port }));
     made.defer(() => void tcp.close());
     const server = new DnsServer(udp, tcp, redirect, options);
@@ -129,7 +122,7 @@ export class DnsServer implements Disposable {
   }
 
   get ports(): ServerPorts {
-    return { udp: this.#udp.address().port, tcp: portOf(this.#tcp) };
+    return { udp: this.#udp.port, tcp: portOf(this.#tcp) };
   }
 
   removeRedirect(): void {
@@ -144,52 +137,48 @@ export class DnsServer implements Disposable {
   [Symbol.dispose](): void {
     if (this.#isClosed) return;
     this.#isClosed = true;
-    this.#udp.close();
+    this.#udp[Symbol.dispose]();
     this.#tcp.close();
     this.#redirect[Symbol.dispose]();
-    this.#connectionSlots.revokeAll(this);
-  }
-
-  #answerDatagram(message: Uint8Array, sender: RemoteInfo): void {
-    // Source port 0 means that no reply is expected (RFC 768), and Node throws when one is sent there.
-    if (sender.port === 0) return;
-    this.#answer(message, 'udp', (answer) => {
-      if (answer !== undefined && !this.#isClosed) this.#udp.send(answer, sender.port, sender.address);
-    });
+    this.#options.connectionSlots.revokeAll(this);
   }
 
   #serve(connection: Socket): void {
-    const release = this.#connectionSlots.take(this, () => connection.destroy());
+    const release = this.#options.connectionSlots.take(this, () => connection.destroy());
     if (release === undefined) return void connection.destroy();
     connection.on('close', release);
-    serveConnection(connection, (message, send) => this.#answer(message, 'tcp', send));
+    serveConnection(connection, (message, send) => {
+      const answer = answerMessage(this.#options, message, 'tcp');
+      if (answer instanceof Promise) void answer.then(send);
+      else send(answer);
+    });
   }
+}
 
-  /** Calls `send` once with the answer, or with undefined if the message gets none. */
-  #answer(message: Uint8Array, transport: Transport, send: (answer: Answer) => void): void {
-    let query: Query;
-    try {
-      query = decodeQuery(message);
-    } catch (error) {
-      if (!(error instanceof DnsMessageError)) throw error;
-      send(error.code === undefined ? undefined : encodeFailure(message, error.code));
-      return;
-    }
-    const limit = transport === 'udp' ? udpLimit(query) : maximumTcpMessageSize;
-    const encode = (outcome: Outcome): Uint8Array => encodeOutcome(query, outcome, limit);
-    const fail = (error: unknown): Uint8Array => {
-      this.#logger.error({ name: query.question.name, error: errorText(error) }, 'cannot answer DNS query');
-      return encodeFailure(message, responseCode.serverFailure);
-    };
-    let answer: Uint8Array;
-    try {
-      const outcome = this.#handler(query, message, transport);
-      if (outcome instanceof Promise) return void outcome.then(encode).catch(fail).then(send);
-      answer = encode(outcome);
-    } catch (error) {
-      answer = fail(error);
-    }
-    send(answer);
+/** @returns undefined if the message gets no answer. */
+function answerMessage(
+  { handler, logger }: DnsServerOptions,
+  message: Uint8Array,
+  transport: Transport,
+): Answer | Promise<Answer> {
+  let query: Query;
+  try {
+    query = decodeQuery(message);
+  } catch (error) {
+    if (!(error instanceof DnsMessageError)) throw error;
+    return error.code === undefined ? undefined : encodeFailure(message, error.code);
+  }
+  const limit = transport === 'udp' ? udpLimit(query) : maximumTcpMessageSize;
+  const encode = (outcome: Outcome): Uint8Array => encodeOutcome(query, outcome, limit);
+  const fail = (error: unknown): Uint8Array => {
+    logger.error({ name: query.question.name, error: errorText(error) }, 'cannot answer DNS query');
+    return encodeFailure(message, responseCode.serverFailure);
+  };
+  try {
+    const outcome = handler(query, message, transport);
+    return outcome instanceof Promise ? outcome.then(encode).catch(fail) : encode(outcome);
+  } catch (error) {
+    return fail(error);
   }
 }
 
