@@ -8,7 +8,8 @@ const youngBytes = 4 * 1024 * 1024;
 let collector: NodeJS.GCFunction | undefined;
 let passedBytes = 0;
 
-export function collectGarbage(type: 'major' | 'minor'): void {
+/** `last-resort` collects several times, and then returns the pages that V8 would keep for later. */
+export function collectGarbage(type: 'last-resort' | 'major' | 'minor'): void {
   if (!collector) {
     // While this flag is set, V8 rejects the compiled code of Node's own modules. So the launcher must not set it.
     setFlagsFromString('--expose-gc');
@@ -16,7 +17,7 @@ export function collectGarbage(type: 'major' | 'minor'): void {
     setFlagsFromString('--no-expose-gc');
   }
   if (type === 'major') collector();
-  else collector({ type });
+  else collector(type === 'minor' ? { type } : { type: 'major', execution: 'sync', flavor: type });
 }
 
 /**

@@ -37,3 +37,8 @@ test('an idle daemon collects again only if there is enough garbage', (context) 
   state.heap += 10 * megabyte;
   assert.equal(pass(10), 2);
 });
+
+test('the garbage of the start is collected once, however small the heap is', (context) => {
+  const { pass } = processOf(context, 10);
+  assert.deepEqual([pass(10), pass(10)], [1, 1]);
+});

@@ -2,14 +2,17 @@
  * Returns memory to the kernel when the daemon is idle after a burst of work. V8 alone collects only when it needs space.
  */
 import { getHeapStatistics } from 'node:v8';
+import { returnFreedMemory } from '@skein/netlink';
 import { collectGarbage } from '../base/garbage.ts';
 
 /** Interval of the check, in milliseconds. */
 const defaultIntervalMs = 10_000;
 /** The daemon is idle if it has used less than this share of a processor since the last check. */
 const idleShare = 0.05;
-/** Minimum growth of the heap since the last collection, in bytes. A collection blocks the process for some 50 ms. */
+/** Minimum growth of the heap since the last collection, in bytes. */
 const minimumGarbageBytes = 24 * 1024 * 1024;
+/** The thorough collection of a larger heap would block the process for so long that other nodes notice it. */
+const thoroughUpToBytes = 64 * 1024 * 1024;
 
 /** Readings of the process. */
 export interface ProcessReadings {
@@ -28,7 +31,10 @@ const thisProcess: ProcessReadings = {
   },
   // process.memoryUsage() opens a file, and throws if no descriptor is left.
   heapBytes: () => getHeapStatistics().used_heap_size,
-  collect: () => collectGarbage('major'),
+  collect: () => {
+    collectGarbage(thisProcess.heapBytes() <= thoroughUpToBytes ? 'last-resort' : 'major');
+    returnFreedMemory();
+  },
 };
 
 export class IdleCollector implements Disposable {
@@ -36,8 +42,8 @@ export class IdleCollector implements Disposable {
   readonly #intervalMs: number;
   readonly #timer: NodeJS.Timeout;
   #cpuMs: number;
-  /** Used heap after the last collection. */
-  #keptBytes = 0;
+  /** Used heap after the last collection. The garbage of the start is always worth one. */
+  #keptBytes = Number.NEGATIVE_INFINITY;
 
   constructor(readings: ProcessReadings = thisProcess, intervalMs = defaultIntervalMs) {
     this.#process = readings;
