@@ -12,6 +12,7 @@ import { eventStreams } from './clients/events.ts';
 import { checkDataRootBind, files } from './clients/files.ts';
 import { answersToHttp } from './clients/http.ts';
 import { receivedLogs } from './clients/log-drivers.ts';
+import { answersToNetworkRequests, links } from './clients/network-requests.ts';
 import { Pair } from './clients/pair.ts';
 import { checkPaths, networkOrder } from './clients/paths.ts';
 import { checkSlowReaders, prefixes, states, streams } from './clients/processes.ts';
@@ -70,6 +71,10 @@ test('clients get the same answers as from dockerd', async (context) => {
   await part('requests', (context) =>
     current.compare(context, 'invalid requests', answersToRequests, { isSame: isSameOutcome, dependsOnMachine }),
   );
+  await part('networks', async (context) => {
+    await current.compare(context, 'network requests', answersToNetworkRequests, { isSame: isSameOutcome });
+    await current.compare(context, 'links', links);
+  });
   await part('routes with a swarm', (context) =>
     pair.compare(context, 'requests inside a swarm', answersInsideSwarm, { isSame: isSameSwarmOutcome }),
   );

@@ -107,6 +107,7 @@ export const networkConnectProbes: Readonly<Record<string, { value: unknown; run
       prints: '02:42:00:00:00:77',
     },
     [endpoint('Aliases')]: { value: ['nickname'], run: 'nslookup -type=a nickname | grep -c 172.29.8.77', prints: '1' },
+    [endpoint('Links')]: { value: ['nickname:me'], run: 'nslookup -type=a me | grep -c 172.29.8.77', prints: '1' },
     [endpoint('DriverOpts')]: {
       value: {
         'com.docker.network.endpoint.ifname': 'lan0',

@@ -11,6 +11,7 @@ export const otherWords: readonly string[] = [
   // Networks and links.
   ...['invalid endpoint settings', 'invalid MAC', "filter 'dangling'", 'could not get container'],
   ...['parent subnet', 'Pool overlaps', 'active endpoints'],
+  ...['not permitted on predefined', 'invalid subnet : ', 'strconv.Atoi', 'invalid MTU', 'subinterface vlan'],
 ];
 
 /** Part of a request → the status that Skein answers with instead. */
@@ -18,6 +19,15 @@ export const otherStatus: Readonly<Record<string, number>> = {
   // dockerd fails with an internal error.
   'restarting/resize': 409,
   'networks/missing/connect': 404,
+  'networks/ingress/connect': 403,
+  ...Object.fromEntries(['macvlan_mode', '"parent":"lo"', 'name":"xxxx'].map((part) => [part, 400])),
+  // Skein answers as a dockerd that is no manager.
+  'create {"Name":"bridge"}': 403,
+  'create {"Name":"host"}': 403,
+  // No container fits into it.
+  '10.78.0.0/32': 400,
+  // Skein's default bridge has another name.
+  '"docker0"': 201,
   // dockerd ignores the value, or fails at the start.
   '/events?until=1&filters': 400,
   'update {"CpuShares":-1': 400,
@@ -30,6 +40,10 @@ export const otherStatus: Readonly<Record<string, number>> = {
   'comm=PIDS': 200,
   ConsoleSize: 201,
   Isolation: 201,
+  'verbose=x': 200,
+  '"Config":[{}]': 201,
+  '"Gateway":"10.78.0.0"': 201,
+  '{"a":"10.78.0.1"}': 201,
   // Skein fails at the start.
   '"CpusetMems":"999"': 201,
   // Skein has no checkpoints and no cluster volumes.

@@ -39,6 +39,7 @@ export {
 } from './host-access.ts';
 export { newHexId, newObjectId, objectIdLength, shortId } from './identifiers.ts';
 export { jsonText } from './json-text.ts';
+export { type Link, parseLink } from './link.ts';
 export { createAdjustableLogger, createLogger, type Logger, silentLogger } from './logger.ts';
 export { compileGlob, compilePattern, type TextMatcher } from './patterns.ts';
 export { printable, requirePrintable } from './printable.ts';

@@ -36,7 +36,6 @@ export const networkConnect: Fields = {
   Container: supported(),
   ...within('EndpointConfig.', {
     ...endpointFields,
-    Links: rejected(['other:alias'], 'create the container with --link', '--link'),
     DriverOpts: supported('--driver-opt', endpointOptions),
     GwPriority: supported(
       '--gw-priority',

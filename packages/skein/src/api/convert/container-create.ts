@@ -36,8 +36,11 @@ export function endpointRequest(settings: z.infer<typeof endpointSettings> | nul
   const { DriverOpts: options = {}, GwPriority: gatewayPriority = 0 } = settings ?? {};
   checkEndpointOptions(options);
   requirePrintable('network alias', settings?.Aliases ?? []);
+  const links = settings?.Links ?? [];
+  requirePrintable('link', links);
   return {
     aliases: settings?.Aliases ?? [],
+    ...(links.length > 0 && { links }),
     ipv4Address,
     ipv6Address,
     mac: chosenMac,
@@ -61,7 +64,9 @@ export function standaloneCreate(name: string, body: Body, apiVersion: number): 
   const named = Object.entries(body.NetworkingConfig.EndpointsConfig);
   // Without a mode, the container is only on the networks that are named.
   body.HostConfig.NetworkMode ||= named[0]?.[0] ?? '';
-  body.HostConfig.Links.push(...named.flatMap(([, settings]) => settings?.Links ?? []));
+  // Docker's client repeats the links of an endpoint here. They belong to the endpoint alone.
+  const ofEndpoints = named.flatMap(([network, settings]) => (isDefault(network) ? [] : (settings?.Links ?? [])));
+  body.HostConfig.Links = body.HostConfig.Links.filter((link) => !ofEndpoints.includes(link));
   checkNames(body);
   checkValues(body);
   const networks = new Map(named.map(([network, settings]) => [network, endpointRequest(settings, body.MacAddress)]));
@@ -69,6 +74,8 @@ export function standaloneCreate(name: string, body: Body, apiVersion: number): 
   if (body.MacAddress !== '' && !networks.has(first)) networks.set(first, endpointRequest(null, body.MacAddress));
   return { name, config: containerConfig(body), hostConfig: hostConfigOf(body.HostConfig), networks };
 }
+
+const isDefault = (network: string): boolean => network === 'default' || network === 'bridge';
 
 /** @returns the container's own configuration, without its host's. */
 export function containerConfig(body: Body): ContainerConfig {

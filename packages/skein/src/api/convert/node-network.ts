@@ -1,5 +1,5 @@
 /** The body of POST /networks/create, and the settings for networks of this host in it. */
-import { isIPv4, isIPv6 } from 'node:net';
+import { isIP, isIPv4, isIPv6 } from 'node:net';
 import * as z from 'zod';
 import { SkeinError } from '../../base/index.ts';
 import { unknownOptions } from '../../net/local/node/unknown-options.ts';
@@ -49,11 +49,19 @@ export function withIpv6(body: z.infer<typeof networkCreateBody>): NetworkCreate
   return { ...body, Options, EnableIPv6: body.EnableIPv6 ?? ['true', '1'].includes(option) };
 }
 
-/** @throws SkeinError in dockerd's words for values that are not subnets. */
+/** @throws SkeinError in dockerd's words for values that are not subnets or addresses. */
 export function checkSubnets({ IPAM }: NetworkCreateBody): void {
-  for (const subnet of (IPAM?.Config ?? []).flatMap(({ Subnet, IPRange }) => [Subnet, IPRange])) {
-    if (subnet !== '' && !isCidr(subnet))
-      throw invalid(`invalid network config:\ninvalid subnet ${subnet}: invalid CIDR block notation`);
+  const refuse = (what: string, reason: string): never => {
+    throw invalid(`invalid network config:\ninvalid ${what}: ${reason}`);
+  };
+  for (const { Subnet, IPRange, Gateway, AuxiliaryAddresses } of IPAM?.Config ?? []) {
+    if (Subnet !== '' && !isCidr(Subnet)) refuse(`subnet ${Subnet}`, 'invalid CIDR block notation');
+    if (IPRange !== '' && !isCidr(IPRange)) refuse(`ip-range ${IPRange}`, 'invalid CIDR block notation');
+    if (Gateway !== '' && !isIP(Gateway)) refuse(`gateway ${Gateway}`, 'invalid address');
+    if (Gateway !== '' && Subnet !== '' && isIPv6(Gateway) !== Subnet.includes(':'))
+      refuse(`gateway ${Gateway}`, `parent subnet is an ${isIPv6(Gateway) ? 'IPv4' : 'IPv6'} block`);
+    for (const [name, address] of Object.entries(AuxiliaryAddresses))
+      if (address !== '' && !isIP(address)) refuse(`auxiliary address ${name}`, `invalid address ${address}`);
   }
 }
 
@@ -72,7 +80,7 @@ export function checkConfigReferences(body: NetworkCreateBody): void {
   if (ConfigOnly) refuse('a configuration network cannot depend on another configuration network');
   const hasIpam = (IPAM?.Config.length ?? 0) > 0 || !isDefaultIpam(IPAM?.Driver);
   if (EnableIPv6 || Object.keys(Labels).length > 0 || hasIpam) {
-    refuse('user-specified configurations are not supported if the network depends on a configuration network');
+    refuse('user specified configurations are not supported if the network depends on a configuration network');
   }
   if (Object.keys(Options).length > 0) {
     refuse('network driver options are not supported if the network depends on a configuration network');
@@ -112,9 +120,6 @@ const isDefaultIpam = (driver = ''): boolean => driver === '' || driver === 'def
 function subnetRequest(config: IpamConfig | undefined): Partial<NodeSubnet> {
   if (config === undefined) return {};
   const { Subnet: subnet, Gateway: gateway, IPRange: ipRange, AuxiliaryAddresses: reserved } = config;
-  for (const address of [gateway, ...Object.values(reserved)]) {
-    if (address !== '' && !isIPv4(address) && !isIPv6(address)) throw invalid(`invalid address in IPAM: ${address}`);
-  }
   const hasReserved = Object.keys(reserved).length > 0;
   return {
     ...(subnet && { subnet }),

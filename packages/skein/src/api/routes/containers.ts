@@ -20,7 +20,7 @@ import { decodeBody, goInt, goString, goStruct } from '../schema.ts';
 import { frame, outputFailure, outputType, write } from '../streams.ts';
 import type { Call, Engine, Reply, Route } from '../types.ts';
 import { api52 } from '../views/api-1.52.ts';
-import { containerDetails, containerSummary } from '../views/container.ts';
+import { containerDetails, containerSummary, linkNames } from '../views/container.ts';
 import { containerFilters, selectContainers } from '../views/container-filters.ts';
 import { checkEndpoint, completeNetworkId } from './networks.ts';
 import { joinSession } from './session.ts';
@@ -48,7 +48,9 @@ export function containerRoutes(engine: Engine): Route[] {
     get('/containers/json', async (call) => {
       const size = flagParameter(call, 'size');
       const limit = numberParameter(call, 'limit', unclassified);
-      const shown = await selectContainers(engine, {
+      const existing = await runtime.list();
+      const links = linkNames(existing);
+      const shown = await selectContainers(engine, existing, {
         filters: parseFilters(call.query.get('filters'), containerFilters),
         all: flagParameter(call, 'all'),
         limit: limit !== undefined && limit > 0 ? limit : undefined,
@@ -58,6 +60,7 @@ export function containerRoutes(engine: Engine): Route[] {
         sized.map((container) =>
           containerSummary(engine, container, {
             size,
+            links,
             health: call.apiVersion >= api52,
             annotations: call.apiVersion >= annotationsSince,
           }),

@@ -133,6 +133,8 @@ async function connect(engine: Engine, call: Call): Promise<Reply> {
     throw invalid('cannot connect container to host network - container must be created in host network mode');
   if (network === predefinedId(engine, 'none'))
     throw invalid('container cannot be connected to multiple networks with one of the networks in private (none) mode');
+  if (engine.nodeNetworks.configs.list().some(({ id }) => id === network))
+    throw new SkeinError('PermissionDenied', 'cannot create endpoint on configuration-only network');
   const request = endpointRequest(EndpointConfig ?? null);
   checkEndpoint(engine, network, request);
   await engine.standalone.connect(id, network, request);
@@ -147,9 +149,12 @@ async function disconnect(engine: Engine, call: Call): Promise<Reply> {
   const isOn = engine.standalone
     .networking(id)
     ?.endpoints.some(({ networkName, networkId }) => [networkName, networkId].includes(term));
-  await engine.standalone.disconnect(id, isOn ? networkTarget(engine, term) : findNetwork(engine, term).Id);
+  await engine.standalone.disconnect(id, isOn ? networkTarget(engine, term) : nameOrId(findNetwork(engine, term)));
   return empty(200);
 }
+
+/** The runtime knows the predefined networks by their names. */
+const nameOrId = ({ predefined, Name, Id }: NetworkView): string => (predefined ? Name : Id);
 
 /** Removes unused networks: those of this host, and on a manager those of the swarm. */
 export async function pruneNetworks(

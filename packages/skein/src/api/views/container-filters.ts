@@ -38,11 +38,12 @@ export interface ListOptions {
 /** @returns the containers to list, newest first. @throws SkeinError InvalidArgument for invalid filter values. */
 export async function selectContainers(
   engine: Engine,
+  existing: readonly ContainerInspect[],
   { filters, all, limit }: ListOptions,
 ): Promise<ContainerInspect[]> {
   checkValues(filters);
   const ports = { publish: portRanges(filters, 'publish'), expose: portRanges(filters, 'expose') };
-  const containers = (await engine.runtime.list()).sort((a, b) => Date.parse(b.Created) - Date.parse(a.Created));
+  const containers = existing.toSorted((a, b) => Date.parse(b.Created) - Date.parse(a.Created));
   const created = (reference: string): number => {
     const id = engine.runtime.find(reference);
     return Date.parse(containers.find((container) => container.Id === id)?.Created ?? '');

@@ -1,7 +1,7 @@
 /** Containers as lists and inspections show them: the runtime's facts combined with those of the networks. */
 
 import type * as api from '../../base/engine-api/index.ts';
-import { humanDuration } from '../../base/index.ts';
+import { humanDuration, parseLink } from '../../base/index.ts';
 import type { EndpointState, OverlayContainer } from '../../net/overlay/types.ts';
 import type { ContainerInspect, ContainerState } from '../../runtime/container/types.ts';
 import type { StandaloneNetworking } from '../../runtime/standalone/types.ts';
@@ -13,15 +13,26 @@ const shortIdLength = 12;
 /** Since API 1.45 the short ID is in DNSNames, before that among the aliases. */
 const plainAliasesSince = 45;
 
+/** `/db` → `/web/alias`: the names that containers have through the links of others. */
+type LinkNames = ReadonlyMap<string, readonly string[]>;
+
+export function linkNames(containers: readonly ContainerInspect[]): LinkNames {
+  const names = new Map<string, string[]>();
+  for (const { Name, given } of containers)
+    for (const { target, alias } of (given.hostConfig.Links ?? []).map(parseLink))
+      names.set(`/${target}`, [...(names.get(`/${target}`) ?? []), `${Name}/${alias}`]);
+  return names;
+}
+
 /** @returns one element of GET /containers/json. */
 export function containerSummary(
   engine: Engine,
   container: ContainerInspect,
-  options: { size: boolean; health?: boolean; annotations?: boolean },
+  options: { size: boolean; health?: boolean; annotations?: boolean; links?: LinkNames },
 ): api.ContainerSummary {
   const summary: api.ContainerSummary = {
     Id: container.Id,
-    Names: [container.Name],
+    Names: [container.Name, ...(options.links?.get(container.Name) ?? [])],
     Image: container.Config.Image,
     ImageID: container.Image,
     Command: commandLine(container),
@@ -235,6 +246,7 @@ function standaloneNetworks(
       const settings: api.EndpointSettings = {
         ...unplaced(networkId),
         IPAMConfig: ipamConfig(requested.ipv4Address, requested.ipv6Address, requested.linkLocalAddresses),
+        Links: requested.links ? [...requested.links] : null,
         Aliases: aliases.length > 0 ? [...new Set(aliases)] : null,
         MacAddress: endpoint?.mac ?? requested.mac,
         DriverOpts: requested.options ?? null,

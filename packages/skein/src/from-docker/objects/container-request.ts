@@ -2,6 +2,7 @@
 import { createHash } from 'node:crypto';
 import { posix } from 'node:path';
 import type { ContainerCreate, EndpointSettings, HostConfig } from '../../base/engine-api/index.ts';
+import { type Link, parseLink } from '../../base/index.ts';
 import { shortId } from './images.ts';
 import type { Container } from './inventory.ts';
 import { predefinedNetworks } from './networks.ts';
@@ -12,13 +13,8 @@ const cleanPath = (path: string): string => posix.resolve('/', path);
 const findIn = (all: readonly Container[], reference: string): Container | undefined =>
   all.find(({ Name }) => Name === reference.replace(/^\//, '')) ?? all.find(({ Id }) => Id.startsWith(reference));
 
-/** @returns each link as container and alias. dockerd shows those on the default network as `/db:/web/alias`. */
-function linksOf({ HostConfig, NetworkSettings }: Container): [target: string, alias: string][] {
-  const links = [...HostConfig.Links, ...Object.values(NetworkSettings.Networks).flatMap(({ Links }) => Links)];
-  return links.map((link) => {
-    const [target = '', alias = target] = link.split(':');
-    return [target, posix.basename(alias)];
-  });
+function linksOf({ HostConfig, NetworkSettings }: Container): Link[] {
+  return [...HostConfig.Links, ...Object.values(NetworkSettings.Networks).flatMap(({ Links }) => Links)].map(parseLink);
 }
 
 /** @returns the references to containers whose namespaces it joins. */
@@ -32,7 +28,7 @@ export const missingOwners = (container: Container, all: readonly Container[]): 
 /** @returns the containers that must exist before it. */
 export function dependenciesOf(container: Container, all: readonly Container[]): Container[] {
   const donors = container.HostConfig.VolumesFrom.map((donor) => donor.split(':')[0] ?? '');
-  const references = [...joinedBy(container), ...donors, ...linksOf(container).map(([target]) => target)];
+  const references = [...joinedBy(container), ...donors, ...linksOf(container).map(({ target }) => target)];
   return references.flatMap((reference) => findIn(all, reference) ?? []);
 }
 
@@ -61,7 +57,7 @@ export function containerRequest(container: Container, earlier: readonly Contain
     const owner = findIn(earlier, joined(mode) ?? '/');
     return joined(mode) && owner ? `container:${owner.Name}` : mode;
   };
-  const pairs = linksOf(container).map(([target, alias]) => [findIn(earlier, target)?.Name, alias]);
+  const pairs = linksOf(container).map(({ target, alias }) => [findIn(earlier, target)?.Name, alias]);
   const Links = [...new Set(pairs.filter(([name]) => name !== undefined).map((pair) => pair.join(':')))];
   const joinsNetwork = joined(host.NetworkMode) !== undefined;
   const endpoints = joinsNetwork ? [] : endpointsOf(container, Links);

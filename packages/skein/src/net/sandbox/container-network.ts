@@ -6,7 +6,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { isDeepStrictEqual } from 'node:util';
 import { NetworkNamespace } from '@skein/netlink';
-import { errorText, type Logger, SkeinError, unlessAborted } from '../../base/index.ts';
+import { errorText, type Logger, parseLink, SkeinError, unlessAborted } from '../../base/index.ts';
 import type { Labels, RuleSet } from '../../base/policy/index.ts';
 import { coveringSubnets, forgetFlows } from '../balancer/index.ts';
 import type { LoadBalancer, ThisNode } from '../balancer/types.ts';
@@ -470,10 +470,9 @@ export class ContainerNetwork implements Disposable {
   }
 }
 
-/** Parses `container:alias`, or `/container:/this/alias` from an earlier inspect. @returns alias and container. */
 function linkOf(link: string): [alias: string, container: string] {
-  const [target = '', alias = target] = link.split(':');
-  return [alias.split('/').at(-1)?.toLowerCase() ?? '', target.replace(/^\//, '')];
+  const { target, alias } = parseLink(link);
+  return [alias.toLowerCase(), target];
 }
 
 /** @returns whether the container only has `lo`. */

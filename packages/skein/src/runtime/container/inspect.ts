@@ -1,15 +1,19 @@
 /** `docker inspect` of a container, with every field that Docker always sends. */
 import { join } from 'node:path';
+import { parseLink } from '../../base/index.ts';
 import { driverName } from './images/documents.ts';
 import type { Container } from './lifecycle/container.ts';
 import { commandOf } from './oci/process.ts';
 import { protectedPaths } from './oci/protected-paths.ts';
 import { cgroupnsMode } from './oci/spec.ts';
 import type { ContainerRecord } from './state.ts';
-import type { ContainerInspect, HostConfig } from './types.ts';
+import type { ContainerInspect } from './types.ts';
 
 /** @returns Docker's HostConfig: the fields that Skein supports, and Docker's defaults for the others. */
-function fullHostConfig(host: HostConfig, cgroupVersion: '1' | '2'): Record<string, unknown> {
+function fullHostConfig(
+  { name, hostConfig: host }: ContainerRecord,
+  cgroupVersion: '1' | '2',
+): Record<string, unknown> {
   const orNull = <Item>(list: readonly Item[]): readonly Item[] | null => (list.length > 0 ? list : null);
   const { maskedPaths, readonlyPaths } = protectedPaths(host);
   return {
@@ -32,7 +36,7 @@ function fullHostConfig(host: HostConfig, cgroupVersion: '1' | '2'): Record<stri
     GroupAdd: orNull(host.GroupAdd),
     IpcMode: host.IpcMode || 'private',
     Cgroup: '',
-    Links: host.Links?.length ? host.Links : null,
+    Links: orNull((host.Links ?? []).map(parseLink).map(({ target, alias }) => `/${target}:/${name}/${alias}`)),
     OomScoreAdj: host.OomScoreAdj,
     PidMode: host.PidMode ?? '',
     Privileged: host.Privileged ?? false,
@@ -153,7 +157,7 @@ export function inspectContainer(
     ProcessLabel: '',
     AppArmorProfile: record.appArmorProfile ?? '',
     ExecIDs: execIds.length > 0 ? [...execIds] : null,
-    HostConfig: fullHostConfig(record.hostConfig, options.cgroupVersion),
+    HostConfig: fullHostConfig(record, options.cgroupVersion),
     GraphDriver: { Data: options.graphDriver, Name: driverName },
     Mounts: record.mountPoints,
     Config: fullConfig(record),

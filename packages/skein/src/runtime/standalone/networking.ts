@@ -39,8 +39,9 @@ export class Networking {
     }
     const networks: NetworkPlace[] = [];
     for (const each of record.networks) networks.push(await this.#place(record, each));
+    const Links = [...(settings.Links ?? []), ...record.networks.flatMap(({ request }) => request.links ?? [])];
     const start = await network.up({
-      ...{ containerId, containerName, hostname, networks, settings },
+      ...{ containerId, containerName, hostname, networks, settings: { ...settings, Links } },
       stack: record.project ?? presumedStack(containerName, container.Config.Labels),
       domain: container.Config.Domainname as string | undefined,
       exposedPorts: Object.keys((container.Config.ExposedPorts as object | undefined) ?? {}),

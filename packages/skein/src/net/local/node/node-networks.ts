@@ -1,6 +1,6 @@
 import { isDeepStrictEqual } from 'node:util';
 import { type NetworkNamespace, Prefix, RouteSocket } from '@skein/netlink';
-import { type EventBus, errorText, type Logger, newHexId } from '../../../base/index.ts';
+import { type EventBus, errorText, invalid, type Logger, newHexId } from '../../../base/index.ts';
 import { Collection } from '../../../base/state/index.ts';
 import { linkAlias, plainAddresses, removeEndpoint, vethName } from '../../links/index.ts';
 import { BridgeDriver } from '../bridge/bridge-driver.ts';
@@ -267,8 +267,11 @@ export class NodeNetworks implements Disposable {
       subnet.length === 31 &&
       request.internal &&
       (noHostAddress || modes.ipv4 === 'isolated');
-    const half = (subnet: Prefix, wanted: Partial<NodeSubnet>): NodeSubnet =>
-      halfOf(subnet, wanted, driver === 'bridge' && !isPair(subnet) ? subnet.address(1) : '');
+    const half = (subnet: Prefix, wanted: Partial<NodeSubnet>): NodeSubnet => {
+      if (driver !== 'bridge' || isPair(subnet)) return halfOf(subnet, wanted, '');
+      if (subnet.size === 1n) throw invalid(`subnet ${subnet} has no room for a container: use a shorter prefix`);
+      return halfOf(subnet, wanted, subnet.address(1));
+    };
     return {
       ...half(chooseSubnet(this.#host, { ...common, wanted: request.subnet, pools: this.#pools }, isDefault), request),
       ...(ipv6 && { ipv6: half(chooseIpv6Subnet(this.#host, { ...common, wanted: ipv6.subnet }), ipv6) }),

@@ -4,6 +4,8 @@ import type { NetworkNamespace } from '@skein/netlink';
 /** A container's wishes for its endpoint on one network. */
 export interface EndpointRequest {
   readonly aliases: readonly string[];
+  /** `container:alias`, as in `--link`. They end with the endpoint. */
+  readonly links?: readonly string[] | undefined;
   /** Plain address; '' = any. */
   readonly ipv4Address: string;
   /** Plain address; undefined or '' = any. */
