@@ -99,6 +99,9 @@ async function buildPackage(architecture: string): Promise<string> {
   for (const [name, text] of Object.entries(documents))
     put(`usr/share/doc/skein/${name}.gz`, gzipSync(text, { level: 9 }));
   put('usr/share/lintian/overrides/skein', readFileSync(join(debian, 'lintian-overrides')));
+  const needrestart = '/etc/needrestart/conf.d/skein.conf';
+  put(needrestart, readFileSync(join(debian, 'needrestart.conf')));
+  put('DEBIAN/conffiles', `${needrestart}\n`);
   mkdirSync(join(tree, 'etc/skein'), { recursive: true });
   const kilobytes = execFileSync('du', ['-sk', tree], { encoding: 'utf8' }).split('\t')[0] ?? '';
   const fields = { VERSION: debianVersion, ARCHITECTURE: architecture, SIZE: kilobytes };
