@@ -90,6 +90,7 @@ if [ "$purpose" = "--test" ] || [ "$purpose" = "--full" ]; then
   need_command dockerd docker.io
   need_file /sbin/apparmor_parser apparmor
   need_command pgrep procps
+  need_command objdump binutils
   need_command rsync rsync
   need_command python3 python3
   need_command tcpdump tcpdump

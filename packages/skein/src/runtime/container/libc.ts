@@ -6,7 +6,6 @@ import koffi from 'koffi';
 const library = koffi.load(null);
 const functions = {
   mkfifo: library.func('int mkfifo(const char *path, uint32_t mode)'),
-  mknod: library.func('int mknod(const char *path, uint32_t mode, uint64_t device)'),
   lgetxattr: library.func('long lgetxattr(const char *path, const char *name, void *value, size_t size)'),
   mount: library.func(
     'int mount(const char *source, const char *target, const char *type, ulong flags, const char *data)',
@@ -14,14 +13,23 @@ const functions = {
   inotify_init1: library.func('int inotify_init1(int flags)'),
   inotify_add_watch: library.func('int inotify_add_watch(int instance, const char *path, uint32_t mask)'),
   umount2: library.func('int umount2(const char *target, int flags)'),
-  open_tree: library.func('int open_tree(int directory, const char *path, uint flags)'),
+  // glibc exports mknodat only since 2.33, and the others since 2.36. syscall(2) takes each number as a long.
+  mknodat: library.func('long syscall(long number, long directory, const char *path, long mode, long device)'),
+  open_tree: library.func('long syscall(long number, long directory, const char *path, long flags)'),
   move_mount: library.func(
-    'int move_mount(int source, const char *sourcePath, int target, const char *targetPath, uint flags)',
+    'long syscall(long number, long source, const char *sourcePath, long target, const char *targetPath, long flags)',
   ),
   mount_setattr: library.func(
-    'int mount_setattr(int directory, const char *path, uint flags, void *attributes, size_t size)',
+    'long syscall(long number, long directory, const char *path, long flags, void *attributes, size_t size)',
   ),
 };
+/** asm-generic/unistd.h. x64 has its own numbers for older calls (asm/unistd_64.h). */
+const numbers = {
+  mknodat: process.arch === 'x64' ? 259 : 33,
+  open_tree: 428,
+  move_mount: 429,
+  mount_setattr: 442,
+} as const;
 
 /** sys/mount.h. */
 export const mountFlags = { readOnly: 1, noSetuid: 2, noDevices: 4 } as const;
@@ -37,7 +45,7 @@ export function mkfifo(path: string, mode: number): void {
 export function mknod(path: string, mode: number, major: number, minor: number): void {
   // The kernel's numbers have 12 and 20 bits (linux/kdev_t.h: new_encode_dev).
   const device = ((minor & 0xff) | ((major & 0xfff) << 8) | ((minor & 0xfff00) << 12)) >>> 0;
-  check(functions.mknod(path, mode, device), `mknod ${path}`);
+  check(functions.mknodat(numbers.mknodat, currentDirectory, path, mode, device), `mknod ${path}`);
 }
 
 /** @returns whether a directory of a layer hides those below it (kernel Documentation/filesystems/overlayfs.rst). */
@@ -67,7 +75,7 @@ const [readOnlyAttribute, privatePropagation] = [1n, BigInt(1 << 18)];
 /** @returns an open copy of a mount, outside the file tree. It ends when it is closed, unless it is attached. */
 export function cloneTree(path: string, withMountsBelow: boolean): number {
   const flags = cloneFlag | closeOnExec | (withMountsBelow ? recursive : 0);
-  const tree = functions.open_tree(currentDirectory, path, flags);
+  const tree = functions.open_tree(numbers.open_tree, currentDirectory, path, flags);
   check(Math.min(tree, 0), `open_tree ${path}`);
   return tree;
 }
@@ -77,7 +85,7 @@ export function attachTree(tree: number, target: number, readOnly: 'none' | 'top
   setAttributes(tree, '', emptyPath | recursive, 0n, privatePropagation);
   if (readOnly !== 'none')
     setAttributes(tree, '', emptyPath | (readOnly === 'recursive' ? recursive : 0), readOnlyAttribute, 0n);
-  check(functions.move_mount(tree, '', target, '', betweenOpenFiles), 'move_mount');
+  check(functions.move_mount(numbers.move_mount, tree, '', target, '', betweenOpenFiles), 'move_mount');
 }
 
 /** Makes a mount read-only, but not those below it. */
@@ -93,7 +101,8 @@ export function makePrivate(path: string): void {
 function setAttributes(directory: number, path: string, flags: number, set: bigint, propagation: bigint): void {
   // struct mount_attr: attributes to set and to clear, propagation, user namespace.
   const attributes = new BigUint64Array([set, 0n, propagation, 0n]);
-  check(functions.mount_setattr(directory, path, flags, attributes, attributes.byteLength), 'mount_setattr');
+  const size = attributes.byteLength;
+  check(functions.mount_setattr(numbers.mount_setattr, directory, path, flags, attributes, size), 'mount_setattr');
 }
 
 /** sys/inotify.h: IN_DELETE_SELF. */
