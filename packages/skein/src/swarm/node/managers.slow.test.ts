@@ -124,23 +124,33 @@ test('clients see a manager or a worker during a change of role, and nothing in 
 test('a host whose etcd the others refuse is told so, and leaves no node behind', async (t) => {
   const [first] = (await startManagers(t, 2)) as [StartedNode];
   const { node, stateDirectory } = await openNode(t);
-  // It ends like etcd 3.4 among members of 3.5, and hides its version like an earlier release of Skein.
+  // It ends like etcd 3.4 among members of 3.5, then like 3.6 among those of 3.5.16. It hides its version like an earlier Skein.
   const programs = mkdtempSync(`${stateDirectory}-bin`);
   const { PATH } = process.env;
   t.after(() => {
     process.env.PATH = PATH;
     rmSync(programs, { recursive: true });
   });
-  const line = '{"level":"fatal","msg":"discovery failed","error":"incompatible with current running cluster"}';
-  writeFileSync(join(programs, 'etcd'), `#!/bin/sh\necho '${line}' >&2\nexit 1\n`, { mode: 0o755 });
   process.env.PATH = `${programs}:${PATH}`;
   const joinToken = first.node.control().cluster().rootCa?.joinTokens?.manager ?? '';
   const own = { listenAddress: address(3), advertiseAddress: '127.0.0.3', dataPathAddress: '' };
-  await assert.rejects(
-    node.join({ ...own, remoteAddresses: [address(1)], joinToken, availability: 'active' }),
-    /etcd release is older than that of the other managers: install the version/,
-  );
-  assert.deepEqual([nodesOf(first.node).length, node.status().localNodeState], [2, 'inactive']);
+  for (const [line, refusal] of [
+    [
+      '{"level":"fatal","msg":"discovery failed","error":"incompatible with current running cluster"}',
+      /etcd release is older than that of the other managers: install the version/,
+    ],
+    [
+      '{"level":"fatal","msg":"discovery failed","error":"membership: too many learner members in cluster"}',
+      /first run etcd 3\.5\.26 or a later 3\.5 on all managers/,
+    ],
+  ] as const) {
+    writeFileSync(join(programs, 'etcd'), `#!/bin/sh\necho '${line}' >&2\nexit 1\n`, { mode: 0o755 });
+    await assert.rejects(
+      node.join({ ...own, remoteAddresses: [address(1)], joinToken, availability: 'active' }),
+      refusal,
+    );
+    assert.deepEqual([nodesOf(first.node).length, node.status().localNodeState], [2, 'inactive']);
+  }
 });
 
 /** Passes connections on to a manager. @returns a function after which nothing answers, as if its host were cut off. */

@@ -20,8 +20,11 @@ export const findEtcd = (): string | undefined => findProgram('etcd');
 
 let known: { readonly file: string; readonly version: string } | undefined;
 
-/** @returns major and minor version, such as `3.4`; undefined if etcd is not installed or does not tell it. */
-export function etcdVersion(): string | undefined {
+/** @returns major and minor version, such as `3.4`. */
+export const etcdVersion = (): string | undefined => etcdRelease()?.replace(/\.\d+$/, '');
+
+/** @returns the whole version, such as `3.4.23`; undefined if etcd is not installed or does not tell it. */
+export function etcdRelease(): string | undefined {
   const path = findEtcd();
   const stats = path && statSync(path, { throwIfNoEntry: false });
   if (!stats) return undefined;
@@ -33,7 +36,7 @@ export function etcdVersion(): string | undefined {
       encoding: 'utf8',
       timeout: versionTimeoutMs,
     });
-    const version = /^etcd Version: (\d+\.\d+)\./m.exec(stdout ?? '')?.[1];
+    const version = /^etcd Version: (\d+\.\d+\.\d+)/m.exec(stdout ?? '')?.[1];
     known = version === undefined ? undefined : { file, version };
   }
   return known?.version;
@@ -42,6 +45,15 @@ export function etcdVersion(): string | undefined {
 /** @returns whether etcd ended because the other members are newer. @param reason from its log. */
 export const isTooOld = (reason: string): boolean =>
   /incompatible with current running cluster|invalid downgrade|cannot be downgraded/.test(reason);
+
+/**
+ * Earlier releases of 3.5 store promoted members as learners, and keep removed ones. Only 3.6 reads those records, and then
+ * fails. These releases correct them (etcd's guide to the upgrade from 3.5 to 3.6).
+ */
+export const releaseBefore36 = '3.5.26';
+
+/** @returns whether etcd 3.6 ended because of these records. @param reason from its log. */
+export const hasWrongMembers = (reason: string): boolean => /too many learner member/.test(reason);
 
 /** The errors of a host that lacks something. */
 const hostError =

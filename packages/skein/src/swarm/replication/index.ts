@@ -5,7 +5,7 @@
 
 export { auditReplication } from './audit.ts';
 export { noLeader } from './errors.ts';
-export { etcdVersion, findEtcd } from './etcd-program.ts';
+export { etcdRelease, etcdVersion, findEtcd, releaseBefore36 } from './etcd-program.ts';
 export { readLine } from './read-line.ts';
 export { killStrayEtcd, openReplication, storePath } from './replication.ts';
 export { hasVote, readSavedState } from './saved-state.ts';

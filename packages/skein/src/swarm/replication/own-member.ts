@@ -2,7 +2,7 @@ import { delay, errorText, type Logger, retryMs, SkeinError, systemClock } from 
 import type { ReplicaStore } from '../store/index.ts';
 import type { Head } from './entries.ts';
 import { type EtcdBeginning, EtcdProcess, removeEtcdData } from './etcd-process.ts';
-import { etcdVersion, isTooOld, mayBeDamaged } from './etcd-program.ts';
+import { etcdVersion, hasWrongMembers, isTooOld, mayBeDamaged, releaseBefore36 } from './etcd-program.ts';
 import type { MembershipAnswer, Peers } from './peers.ts';
 import type { SavedState } from './saved-state.ts';
 import type { SocketDirectory } from './sockets.ts';
@@ -21,6 +21,18 @@ const tooOld = (): SkeinError =>
     'FailedPrecondition',
     `this host's etcd ${etcdVersion() ?? 'release'} is older than that of the other managers: install the version that "etcd --version" shows there`,
   );
+
+const tooNew = (): SkeinError =>
+  new SkeinError(
+    'FailedPrecondition',
+    `this host's etcd ${etcdVersion() ?? 'release'} cannot start with the records of an early etcd 3.5: first run etcd ${releaseBefore36} or a later 3.5 on all managers`,
+  );
+
+/** @returns why etcd cannot run with the others, whatever its data. @param reason from its log. */
+function refusalOf(reason: string): SkeinError | undefined {
+  if (isTooOld(reason)) return tooOld();
+  return hasWrongMembers(reason) ? tooNew() : undefined;
+}
 
 export interface OwnMemberOptions {
   readonly nodeId: string;
@@ -145,7 +157,7 @@ export class OwnMember implements AsyncDisposable {
 
   #startEtcd(beginning: EtcdBeginning): EtcdProcess {
     const onExit = (times: number, reason: string) => {
-      this.#refusal = isTooOld(reason) ? tooOld() : undefined;
+      this.#refusal = refusalOf(reason);
       const wasDamaged = this.#isDamaged;
       // A new copy would not start either, and this manager would lose its vote.
       this.#isDamaged = !this.#refusal && times >= damagedAfter && mayBeDamaged(reason);

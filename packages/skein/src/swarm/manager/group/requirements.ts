@@ -3,20 +3,32 @@ import { hostname } from 'node:os';
 import { featurePlugin, hasFeature, RpcError, SkeinError } from '../../../base/index.ts';
 import type { Node } from '../../../base/swarmkit/gen/objects_pb.js';
 import { NodeRole } from '../../../base/swarmkit/gen/types_pb.js';
-import { etcdVersion, findEtcd, type ReplicationMember } from '../../replication/index.ts';
+import {
+  etcdRelease,
+  etcdVersion,
+  findEtcd,
+  type ReplicationMember,
+  releaseBefore36,
+} from '../../replication/index.ts';
 
-/** Skein's nodes list these among their engine plugins. The second one says that etcd is installed, and a third one names its version. */
+/** Skein's nodes list these among their engine plugins. The second one says that etcd is installed, and two more name its version. */
 const managerPlugin = featurePlugin('manager');
 const etcdPlugin = featurePlugin('etcd');
-const versionPlugin = /^etcd-(\d+\.\d+)$/;
+/** Earlier releases know only the name without the patch version. */
+const versionPlugin = /^etcd-(\d+\.\d+(?:\.\d+)?)$/;
 /** Metadata with which a Skein host requests its first certificate. */
-const joining = { host: 'skein-host', etcd: 'skein-etcd', version: 'skein-etcd-version' } as const;
+const joining = {
+  host: 'skein-host',
+  etcd: 'skein-etcd',
+  version: 'skein-etcd-version',
+  release: 'skein-etcd-release',
+} as const;
 
 /** @returns the engine plugins that say whether this host can be a manager. */
 export function managerPlugins(): { readonly type: string; readonly name: string }[] {
   if (findEtcd() === undefined) return [managerPlugin];
-  const version = etcdVersion();
-  return [managerPlugin, etcdPlugin, ...(version ? [{ ...etcdPlugin, name: `etcd-${version}` }] : [])];
+  const versions = [etcdRelease(), etcdVersion()].flatMap((version) => version ?? []);
+  return [managerPlugin, etcdPlugin, ...versions.map((version) => ({ ...etcdPlugin, name: `etcd-${version}` }))];
 }
 
 /** @returns the metadata that says whether this host can join as a manager. */
@@ -25,6 +37,7 @@ export function joinMetadata(): Record<string, string> {
     [joining.host]: hostname(),
     [joining.etcd]: findEtcd() === undefined ? 'no' : 'yes',
     [joining.version]: etcdVersion() ?? '',
+    [joining.release]: etcdRelease() ?? '',
   };
 }
 
@@ -33,7 +46,7 @@ export function checkJoinMetadata(metadata: Headers, nodes: readonly Node[]): vo
   const host = metadata.get(joining.host);
   if (host === null) throw dockerdAsManager();
   if (metadata.get(joining.etcd) !== 'yes') throw noEtcd(host);
-  checkEtcdVersion(host, metadata.get(joining.version) ?? '', nodes);
+  checkEtcdVersion(host, metadata.get(joining.release) ?? metadata.get(joining.version) ?? '', nodes);
 }
 
 /**
@@ -42,18 +55,29 @@ export function checkJoinMetadata(metadata: Headers, nodes: readonly Node[]): vo
  * @throws SkeinError FailedPrecondition
  */
 function checkEtcdVersion(host: string, version: string, nodes: readonly Node[]): void {
+  const refusal = (other: string, remedy: string): SkeinError =>
+    new SkeinError(
+      'FailedPrecondition',
+      `${host} has etcd ${version}, which cannot join managers with etcd ${other}: ${remedy}, or keep it a worker`,
+    );
   const versions = nodes
     .filter(({ role, managerStatus }) => role === NodeRole.MANAGER && managerStatus)
     .map(etcdVersionOf);
   const [oldest] = versions.toSorted((a, b) => rank(a) - rank(b));
-  if (!oldest || ![version, ...versions].every((each) => /^\d+\.\d+$/.test(each))) return;
-  const lead = rank(version) - rank(oldest);
-  if (lead === 0 || lead === 1) return;
-  throw new SkeinError(
-    'FailedPrecondition',
-    `${host} has etcd ${version}, which cannot join managers with etcd ${oldest}: install etcd ${oldest} there, or keep it a worker`,
-  );
+  if (oldest && [version, ...versions].every((each) => /^\d+\.\d+(\.\d+)?$/.test(each))) {
+    const lead = rank(version) - rank(oldest);
+    const minor = oldest.split('.', 2).join('.');
+    if (lead !== 0 && lead !== 1) throw refusal(minor, `install etcd ${minor} there`);
+  }
+  const install = `install etcd ${releaseBefore36} or a later 3.5`;
+  for (const other of versions) {
+    if (isEarly35(other) && rank(version) > rank(other)) throw refusal(other, `${install} there, or on all managers`);
+    if (isEarly35(version) && rank(other) > rank(version)) throw refusal(other, `${install} there`);
+  }
 }
+
+const isEarly35 = (version: string): boolean =>
+  version.startsWith('3.5.') && version.localeCompare(releaseBefore36, 'en', { numeric: true }) < 0;
 
 function rank(version: string): number {
   const [major = 0, minor = 0] = version.split('.').map(Number);
@@ -63,7 +87,8 @@ function rank(version: string): number {
 /** @returns '' if it is unknown. */
 function etcdVersionOf({ description }: Node): string {
   const plugins = description?.engine?.plugins.filter(({ type }) => type === etcdPlugin.type) ?? [];
-  return plugins.flatMap(({ name }) => versionPlugin.exec(name)?.[1] ?? [])[0] ?? '';
+  const versions = plugins.flatMap(({ name }) => versionPlugin.exec(name)?.[1] ?? []);
+  return versions.toSorted((a, b) => b.length - a.length)[0] ?? '';
 }
 
 /** @returns false for a dockerd. */
