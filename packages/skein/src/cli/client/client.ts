@@ -152,8 +152,8 @@ export class Client implements EngineClient, Disposable {
     return await new Promise<Reply>((resolve, reject) => {
       const timer = setTimeout(() => outgoing.destroy(new Error('connection timed out')), connectTimeoutMs);
       outgoing.once('socket', (socket) => {
-        if (!socket.connecting) clearTimeout(timer);
-        socket.once('connect', () => clearTimeout(timer));
+        if (socket.connecting) socket.once('connect', () => clearTimeout(timer));
+        else clearTimeout(timer);
       });
       outgoing.once('error', (error) => {
         clearTimeout(timer);

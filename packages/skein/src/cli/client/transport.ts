@@ -34,7 +34,7 @@ export async function agentFor(host: Host, environment: Environment): Promise<Ag
   const keepAlive = host.kind === 'ssh';
   const agent = new (process.getBuiltinModule('node:http').Agent)({ keepAlive });
   agent.createConnection = await dialer(host, environment);
-  // Node's own versions of these need a TCP socket.
-  if (keepAlive) Object.assign(agent, { keepSocketAlive: () => true, reuseSocket: () => {} });
+  // Node's own version needs a TCP socket.
+  if (keepAlive) agent.keepSocketAlive = () => true;
   return agent;
 }
