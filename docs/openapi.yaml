@@ -1461,6 +1461,9 @@ components:
             - moving
             - stale
             - untracked
+        Moved:
+          description: Set if it is stale because it was moved. Other stale copies may have data that the current one lacks.
+          type: boolean
     ClusterVolumes:
       type: object
       required:

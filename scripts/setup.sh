@@ -67,6 +67,7 @@ if [ "$purpose" = "--long" ]; then
   need_command lintian lintian
   need_command tshark tshark
   need_command iperf3 iperf3
+  need_command sudo sudo
   # They make the disks of test machines.
   need_command debootstrap debootstrap
   need_command mkfs.ext4 e2fsprogs

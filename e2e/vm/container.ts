@@ -50,9 +50,9 @@ export class Container implements AsyncDisposable, Server {
     );
   }
 
-  async run(script: string): Promise<string> {
+  async run(script: string, timeoutMs = commandTimeoutMs): Promise<string> {
     const words = ['--target', this.#pid, '--all', 'sh', '-c', `exec 2>&1; cd /root; ${script}`];
-    const options = { timeout: commandTimeoutMs, maxBuffer: maximumOutput, env: environment };
+    const options = { timeout: timeoutMs, maxBuffer: maximumOutput, env: environment };
     const { stdout } = await execute('nsenter', words, options).catch((error: { code: unknown; stdout: string }) => {
       throw new Error(`${this.name}$ ${script}\nexit code ${error.code}\n${error.stdout}`, { cause: error });
     });

@@ -74,3 +74,12 @@ tar -xf /tmp/share/client.tar -C /opt/skein
 ln -sf /tmp/share/node /usr/local/bin/node
 ln -sf /opt/skein/${bin.skein} /usr/local/bin/skein`);
 }
+
+/** @returns a script for the laptop that makes a later package from this checkout's. @param change a script that runs in its files. */
+export const laterPackage = (file: string, suffix: string, change = ''): string => `set -e
+rm -rf tree; dpkg-deb --raw-extract /tmp/share/skein.deb tree; cd tree
+version=$(skein --version | cut -d ' ' -f 3)
+sed -i '/^Version:/s/$/.${suffix}/' DEBIAN/control
+grep -rlF "$version" usr/lib/skein/dist | xargs sed -i "s/$version/&.${suffix}/g"
+${change}
+cd ..; dpkg-deb -Znone --build tree ${file}; rm -rf tree`;

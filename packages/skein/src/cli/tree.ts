@@ -8,6 +8,7 @@ export const groups: readonly (CommandGroup & { readonly section: 'management' |
   { section: 'management', name: 'network', summary: 'Manage networks', load: () => network() },
   { section: 'management', name: 'system', summary: 'Manage Skein', load: () => system() },
   { section: 'management', name: 'volume', summary: 'Manage volumes', load: () => volume() },
+  { section: 'swarm', name: 'cluster', summary: 'Install and upgrade a swarm over ssh', load: () => cluster() },
   { section: 'swarm', name: 'config', summary: 'Manage Swarm configs', load: () => objects('config') },
   { section: 'swarm', name: 'node', summary: 'Manage Swarm nodes', load: () => node() },
   { section: 'swarm', name: 'policy', summary: 'Explain the policy between services', load: () => policy() },
@@ -17,6 +18,7 @@ export const groups: readonly (CommandGroup & { readonly section: 'management' |
   { section: 'swarm', name: 'swarm', summary: 'Manage Swarm', load: () => swarm() },
 ];
 
+const cluster = async () => (await import('./commands/cluster/index.ts')).clusterCommands;
 const container = async () => (await import('./commands/container/index.ts')).containerCommands;
 const context = async () => (await import('./commands/context.ts')).contextCommands;
 const image = async () => (await import('./commands/image.ts')).imageCommands;

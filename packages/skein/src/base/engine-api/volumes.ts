@@ -25,6 +25,8 @@ export interface ClusterVolume {
   Users: string[];
   /** `stale`: its slots use another copy now. `untracked`: no slot has used it. */
   State: 'current' | 'moving' | 'stale' | 'untracked';
+  /** Set if it is stale because it was moved. Other stale copies may have data that the current one lacks. */
+  Moved?: boolean;
 }
 
 export interface ClusterVolumes {

@@ -23,6 +23,13 @@ export function dockerEndpoint(metadata: JsonObject): { host: string; skipsVerif
   return { host: asText(Host), skipsVerify: SkipTLSVerify === true };
 }
 
+/** @throws CommandError if a new context cannot have this name. */
+export function checkContextName(name: string): void {
+  if (name === defaultContext) throw new CommandError(`"${name}" is a reserved context name`);
+  if (!/^[a-zA-Z0-9][\w.+-]+$/.test(name))
+    throw new CommandError(`context name "${name}" is invalid: use two or more letters, digits and "_.+-"`);
+}
+
 export class ContextStore {
   readonly #directory: string;
 

@@ -4,7 +4,14 @@ import { CommandError } from '../../base/command-error.ts';
 import { keyValues, parseBoolean } from '../../base/input/words.ts';
 import { asObject, asText, type JsonObject } from '../../base/json.ts';
 import { naturalOrder } from '../../base/natural-order.ts';
-import { ContextStore, defaultContext, dockerEndpoint, type TlsPart, tlsParts } from '../client/contexts.ts';
+import {
+  ContextStore,
+  checkContextName,
+  defaultContext,
+  dockerEndpoint,
+  type TlsPart,
+  tlsParts,
+} from '../client/contexts.ts';
 import { parseHost } from '../client/host.ts';
 import { type Environment, readSettings, readUserFile, settingsPath } from '../client/settings.ts';
 import {
@@ -95,9 +102,7 @@ const create = command(
   `,
   async ({ environment, out, err }, flags, [name = '']) => {
     const store = new ContextStore(environment);
-    if (name === defaultContext) throw new CommandError(`"${name}" is a reserved context name`);
-    if (!/^[a-zA-Z0-9][\w.+-]+$/.test(name))
-      throw new CommandError(`context name "${name}" is invalid: use two or more letters, digits and "_.+-"`);
+    checkContextName(name);
     if (store.has(name)) throw new CommandError(`context "${name}" already exists`);
     if (flags.changed('docker') && flags.changed('from'))
       throw new CommandError('cannot use --docker flag when --from is set');

@@ -18,37 +18,44 @@ export const drain = command(
   async (context, flags, [name = '']) => {
     const { client, out } = context;
     const id = (await client.get(`/nodes/${encodeURIComponent(name)}`)).ID ?? '';
-    const readPlan = async () => (await patiently(context, () => client.get(`/skein/nodes/${id}/drain`))) as DrainPlan;
-    const first = await readPlan();
+    const first = await readPlan(context, id);
     out.write(
-      describe(first)
+      describeDrain(first)
         .map((line) => `${line}\n`)
         .join(''),
     );
     refuseObstacles(first, name);
     if (flags.on('dry-run')) return;
-    // Volumes go first: a drained node's tasks would start elsewhere without them. More may have come meanwhile.
-    let plan = first;
-    for (; plan.Moves.length > 0; plan = await readPlan()) {
-      refuseObstacles(plan, name);
-      for (const { Volumes, NodeID } of plan.Moves)
-        await moveVolume(context, { Volume: Volumes[0] ?? '', Node: NodeID, From: id });
-    }
-    refuseObstacles(plan, name);
-    await patiently(context, async () => {
-      const { Spec, Version } = await client.get(`/nodes/${id}`);
-      await client.send(`/nodes/${id}/update`, {
-        query: { version: Version?.Index ?? undefined },
-        body: { ...Spec, Availability: 'drain' },
-      });
-    });
-    await untilRunning(context, plan.Tasks, (nodeId) => nodeId !== id, `${name} is drained, but `);
-    await untilEmpty(context, id, name);
+    await carryOutDrain(context, id, name);
     out.write(`${name} is drained. To use it again: ${program} node update --availability active ${name}\n`);
   },
 );
 
-function describe({ Moves, Tasks, Unused }: DrainPlan): string[] {
+const readPlan = async (context: Context, id: string): Promise<DrainPlan> =>
+  (await patiently(context, () => context.client.get(`/skein/nodes/${id}/drain`))) as DrainPlan;
+
+export async function carryOutDrain(context: Context, id: string, name: string): Promise<void> {
+  const { client } = context;
+  // Volumes go first: a drained node's tasks would start elsewhere without them. More may have come meanwhile.
+  let plan = await readPlan(context, id);
+  for (; plan.Moves.length > 0; plan = await readPlan(context, id)) {
+    refuseObstacles(plan, name);
+    for (const { Volumes, NodeID } of plan.Moves)
+      await moveVolume(context, { Volume: Volumes[0] ?? '', Node: NodeID, From: id });
+  }
+  refuseObstacles(plan, name);
+  await patiently(context, async () => {
+    const { Spec, Version } = await client.get(`/nodes/${id}`);
+    await client.send(`/nodes/${id}/update`, {
+      query: { version: Version?.Index ?? undefined },
+      body: { ...Spec, Availability: 'drain' },
+    });
+  });
+  await untilRunning(context, plan.Tasks, (nodeId) => nodeId !== id, `${name} is drained, but `);
+  await untilEmpty(context, id, name);
+}
+
+export function describeDrain({ Moves, Tasks, Unused }: DrainPlan): string[] {
   return [
     ...Moves.map(({ Volumes, Node, Bytes }) => `Move ${Volumes.join(', ')} (${humanSize(Number(Bytes))}) to ${Node}`),
     ...(Tasks.length > 0

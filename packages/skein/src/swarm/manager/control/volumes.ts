@@ -54,7 +54,8 @@ export class VolumeControl implements VolumeRequests {
     return this.#store.view((tx) => {
       const claims = claimsIn(tx);
       const row = (nodeId: string, name: string, found?: Inventory['volumes'][number]): api.ClusterVolume => {
-        const own = claims.ofVolume(name).filter((claim) => claim.nodeId === nodeId && isCurrent(claim));
+        const ofCopy = claims.ofVolume(name).filter((claim) => claim.nodeId === nodeId);
+        const own = ofCopy.filter(isCurrent);
         const slots = own.filter((claim) => tx.findByName('service', claim.service)).map(slotName);
         const running = (found?.users ?? []).map(({ name: container, task }) =>
           container.replace(task && `.${task}`, ''),
@@ -68,6 +69,7 @@ export class VolumeControl implements VolumeRequests {
           Size: found?.bytes ?? -1,
           Users: [...new Set([...slots, ...running])].sort(),
           State: isStale(claims, name, nodeId) ? 'stale' : move ? 'moving' : state,
+          ...(ofCopy.length > 0 && ofCopy.every((claim) => claim.state === State.MOVED) && { Moved: true }),
         };
       };
       const unseen = claims.all.filter(({ nodeId, kind }) => !inventories.has(nodeId) && kind === Kind.LOCAL);

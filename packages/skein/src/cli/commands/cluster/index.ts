@@ -1,0 +1,68 @@
+/** `skein cluster …`: installs, extends and upgrades a swarm from another machine, over ssh. */
+import { CommandError } from '../../../base/command-error.ts';
+import { command } from '../../command/command.ts';
+import type { Flags } from '../../command/flags.ts';
+import { addHost, createCluster, type JoinOptions } from './join.ts';
+import { defaultSource } from './packages.ts';
+import { removeHost } from './remove.ts';
+import { upgradeCluster } from './upgrade.ts';
+
+const dryRunFlag = '--dry-run  Check the hosts and show the plan, but change nothing';
+const packageFlag =
+  "--package list  Skein's Debian package: a file, a directory or a URL (default: the current directory, or dist)";
+
+const joinOptions = (flags: Flags): JoinOptions => ({
+  sources: flags.changed('package') ? flags.list('package') : [defaultSource()],
+  isDryRun: flags.on('dry-run'),
+});
+
+const create = command(
+  'create [OPTIONS] ssh://HOST [ssh://HOST...]',
+  'Install Skein on servers, and make them a swarm',
+  `
+  --data-path string     What carries the traffic between nodes ("vxlan", "wireguard"; default: vxlan only in a private network)
+  ${dryRunFlag}
+  --name string=cluster  Name of the context to save
+  ${packageFlag}
+  `,
+  async (context, flags, urls) => {
+    const dataPath = (['vxlan', 'wireguard'] as const).find((name) => name === flags.text('data-path'));
+    if (flags.changed('data-path') && !dataPath)
+      throw new CommandError(`invalid --data-path "${flags.text('data-path')}": use vxlan or wireguard`);
+    await createCluster(context, urls, { ...joinOptions(flags), name: flags.text('name'), dataPath });
+  },
+);
+
+const add = command(
+  'add [OPTIONS] ssh://HOST',
+  'Install Skein on a server, and add it to the swarm',
+  `${dryRunFlag}\n${packageFlag}`,
+  (context, flags, [url = '']) => addHost(context, url, joinOptions(flags)),
+);
+
+const remove = command(
+  'remove [OPTIONS] ssh://HOST|NODE',
+  "Move a node's volumes, tasks and role to others, and remove it from the swarm",
+  `
+  ${dryRunFlag}
+  -f, --force  Remove it even if it is down, or if volumes or containers stay behind
+  `,
+  (context, flags, [reference = '']) =>
+    removeHost(context, reference, { isDryRun: flags.on('dry-run'), isForced: flags.on('force') }),
+  { aliases: ['rm'] },
+);
+
+const upgrade = command(
+  'upgrade [OPTIONS]',
+  'Back up the swarm, and upgrade Skein on one host after the other',
+  `
+  --backup string  File for the backup (default: in skein-backups, at the location of client config files)
+  ${dryRunFlag}
+  ${packageFlag}
+  --skip strings   Go on even if these checks of the doctor fail
+  `,
+  (context, flags) =>
+    upgradeCluster(context, { ...joinOptions(flags), backup: flags.text('backup'), skip: flags.list('skip') }),
+);
+
+export const clusterCommands = [add, create, remove, upgrade];

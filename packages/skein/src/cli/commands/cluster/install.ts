@@ -1,0 +1,97 @@
+/** Puts Skein's package on a host, and installs it. Both steps may be interrupted and repeated. */
+import { hash } from 'node:crypto';
+import { pipeline } from 'node:stream/promises';
+import { shellWord } from '../../../base/shell-word.ts';
+import type { Package } from './deb.ts';
+import { type Server, socketPath } from './server.ts';
+
+export const installLock = '/run/skein-install.lock';
+export const installSeconds = 30 * 60;
+/** Has the last two packages, so that a failed upgrade has a way back. */
+export const packageDirectory = '/var/cache/skein';
+const log = `${packageDirectory}/install.log`;
+const uploadMs = 2 * 60 * 60_000;
+const checkMs = 120_000;
+const chunkBytes = 256 * 1024;
+
+const pathOf = ({ version, architecture }: Package): string =>
+  `${packageDirectory}/skein_${version}_${architecture}.deb`;
+
+/** Copies the package to the host, unless it is there. */
+export async function upload(server: Server, deb: Package, onProgress: (percent: number) => void): Promise<void> {
+  const path = shellWord(pathOf(deb));
+  const part = `${packageDirectory}/upload.part`;
+  const matches = (file: string): string =>
+    `echo ${hash('sha256', deb.bytes)}\\ \\ ${file} | sha256sum --check --status`;
+  const found = await server.run(
+    `install -d ${packageDirectory}; if ${matches(path)}; then echo complete; fi`,
+    checkMs,
+  );
+  if (/^complete$/m.test(found)) return;
+  function* chunks(): Iterable<Buffer> {
+    for (let at = 0; at < deb.bytes.length; at += chunkBytes) {
+      onProgress(Math.floor((100 * at) / deb.bytes.length));
+      yield deb.bytes.subarray(at, at + chunkBytes);
+    }
+  }
+  const { input, ended } = server.start(`dd of=${part} bs=64k status=none`, uploadMs);
+  // If a write fails, ssh tells why.
+  await Promise.all([ended, pipeline(chunks(), input).catch(() => ended)]);
+  const damaged = 'echo the package was damaged on its way >&2; exit 1';
+  await server.run(`${matches(part)} || { ${damaged}; }\nchmod 644 ${part}\nmv ${part} ${path}`, checkMs);
+}
+
+/** A new server runs apt by itself at first. `apt-get update` does not wait for it. If a source fails, the installation decides. */
+const updateLists = `
+if command -v cloud-init; then timeout 600 cloud-init status --wait || true; fi
+for attempt in $(seq 120); do
+  said=$(apt-get update 2>&1) || true
+  echo "$said"
+  case $said in *'Could not get lock'*) sleep 5 ;; *) break ;; esac
+done`;
+
+/** The daemon starts its own etcd, so the package's service must not run. */
+const withEtcd = `
+if ! command -v etcd; then
+  systemctl mask etcd.service
+  set -- "$@" etcd-server
+fi`;
+
+/** A user who logs in without being root needs the API's socket. */
+const admitUser = `
+if [ -n "$SUDO_USER" ] && [ "$SUDO_USER" != root ]; then
+  groupadd --force --system docker
+  usermod --append --groups docker "$SUDO_USER"
+  [ ! -e ${socketPath} ] || chgrp docker ${socketPath}
+fi`;
+
+/** Installs an uploaded package. When this returns, the daemon runs that version. */
+export async function install(server: Server, deb: Package, { needsEtcd }: { needsEtcd: boolean }): Promise<void> {
+  const steps = `
+set -e
+export DEBIAN_FRONTEND=noninteractive NEEDRESTART_SUSPEND=1
+set -- ${shellWord(pathOf(deb))}
+${needsEtcd ? withEtcd : ''}
+${admitUser}
+if ! planned=$(apt-get install --simulate "$@") || echo "$planned" | grep ^Inst | grep -v '^Inst skein '; then
+  ${updateLists}
+fi
+[ -z "$(ls /var/lib/dpkg/updates)" ] || dpkg --force-confold --configure --pending || true
+apt-get install --yes --no-remove -o DPkg::Lock::Timeout=600 -o DPkg::Options::=--force-confold "$@"
+systemctl enable skein
+# policy-rc.d may have kept the package from starting the daemon.
+runs() {
+  systemctl is-active --quiet skein &&
+    [ "$(skein --version)" = "$(timeout 90 skein --host unix://${socketPath} version --format 'Skein version {{.Server.Version}}')" ]
+}
+runs || { systemctl restart skein && runs; } || { journalctl _SYSTEMD_UNIT=skein.service --lines 8 --output cat --no-pager; exit 1; }
+touch "$1"
+ls -t ${packageDirectory}/skein_*.deb | tail -n +3 | xargs rm -f`;
+  // The output goes to a file, so that dpkg completes its work if the connection ends.
+  const script = `
+flock --close -w ${installSeconds} ${installLock} sh -c ${shellWord(`exec >${log} 2>&1${steps}`)} && exit
+echo 'the installation failed. ${log} ends with:' >&2
+tail -n 15 ${log} >&2
+exit 1`;
+  await server.run(script, 2 * installSeconds * 1000);
+}

@@ -1,0 +1,169 @@
+/** `cluster upgrade`: one host at a time, and only while the cluster is healthy. */
+import { mkdirSync } from 'node:fs';
+import { dirname } from 'node:path';
+import { CommandError } from '../../../base/command-error.ts';
+import type { SwarmNode } from '../../../base/engine-api/index.ts';
+import type { DoctorReport } from '../../../observe/doctor/index.ts';
+import { settingsPath } from '../../client/settings.ts';
+import type { Context } from '../../command/command.ts';
+import { program } from '../../program.ts';
+import { reportText } from '../doctor.ts';
+import { saveBackup } from '../swarm/backup.ts';
+import { readUnlockKey } from '../swarm/lock.ts';
+import { packageObstacles } from './checks.ts';
+import { Daemon } from './daemon.ts';
+import type { Package } from './deb.ts';
+import { install, packageDirectory } from './install.ts';
+import type { JoinOptions } from './join.ts';
+import { type Existing, lockedObstacle, nodeOf, readSwarm } from './join-plan.ts';
+import { packageFor, packagesFor } from './packages.ts';
+import { announce, examine, failuresIn, HostLines, refuse, resumably, settledReport } from './report.ts';
+import { isManager, nameOf, problemOf, sshLabel, sshOf, upgradeOrder } from './roles.ts';
+import { allOf, Server } from './server.ts';
+import { type Surveyed, surveyAll } from './survey.ts';
+
+const backupMs = 30 * 60_000;
+
+export interface UpgradeOptions extends JoinOptions {
+  /** Empty for the default. */
+  readonly backup: string;
+  /** Checks of the doctor. */
+  readonly skip: readonly string[];
+}
+
+interface Member extends Surveyed {
+  readonly node: SwarmNode;
+  readonly deb: Package;
+}
+
+export async function upgradeCluster(context: Context, options: UpgradeOptions): Promise<void> {
+  const { out, environment } = context;
+  const { sources, isDryRun, skip } = options;
+  using owner = new DisposableStack();
+  const manager = owner.use(new Daemon(context.client.host, context));
+  const known = upgradeOrder((await readSwarm(manager)).nodes);
+  refuse(known.filter((node) => !sshOf(node)).map(addressObstacle));
+  const hosts = await surveyAll(
+    context,
+    known.map((node) => owner.use(new Server(sshOf(node) ?? '', context))),
+  );
+  refuse(hosts.flatMap((host, index) => identityObstacles(host, known.slice(index, index + 1))));
+  const packages = await packagesFor(context, hosts, sources);
+  // The survey has waited for the installation of an interrupted run.
+  const existing = await readSwarm(manager);
+  const members = hosts.map((host) => ({
+    ...host,
+    node: nodeOf(host, existing.nodes) ?? {},
+    deb: packageFor(host, packages),
+  }));
+  const due = members.filter(({ facts, deb }) => facts.installed !== deb.version || !facts.isCurrent);
+  const version = members[0]?.deb.version;
+  const time = new Date().toISOString().replace(/[-:]|\.\d+/g, '');
+  const backup = options.backup || settingsPath(environment, 'skein-backups', `swarm-${time}.tar`);
+  out.write('Running the doctor\n');
+  let report = await manager.ask((client) => examine(client, skip));
+  const steps = [
+    ...[...packages.values()].map(({ source }) => `take Skein ${version} from ${source}`),
+    ...(due.length > 0 ? [`save the swarm's state to ${backup}`] : []),
+    ...due.map(({ server, node, facts }) => `upgrade the ${node.Spec?.Role} ${server.name} from ${facts.installed}`),
+  ];
+  const obstacles = [
+    ...members.flatMap((member) => packageObstacles(member, member.deb)),
+    ...existing.nodes.flatMap((node) => problemOf(node) ?? []),
+    ...doctorObstacles(report),
+  ];
+  if (!announce(context, { steps, notes: [], obstacles }, isDryRun)) return;
+  if (due.length === 0) return void out.write(`All hosts run Skein ${version} already.\n`);
+  const unlockKey = await unlockKeyOf(context, existing);
+  await resumably(context, async () => {
+    if (!options.backup) mkdirSync(dirname(backup), { recursive: true, mode: 0o700 });
+    await manager.ask((client) => saveBackup({ client, out }, backup), backupMs);
+    const lines = new HostLines(context);
+    await allOf(due.map(({ server, deb }) => lines.upload(server, deb)));
+    for (const member of due) {
+      // The word of another manager shows that the node is really back.
+      const witness = members.find((each) => each !== member && isManager(each.node)) ?? member;
+      report = await upgradeHost(context, member, witness.server.daemon, unlockKey, skip).catch((error: unknown) => {
+        throw error instanceof CommandError ? stoppedAt(member, due, error) : error;
+      });
+    }
+  });
+  out.write(`${reportText(report)}All hosts run Skein ${version}.\n`);
+}
+
+const addressObstacle = (node: SwarmNode): string =>
+  `${nameOf(node)} has no ssh address: run "${program} node update --label-add ${sshLabel}=ssh://root@HOST ${node.ID}"`;
+
+function identityObstacles(host: Surveyed, expected: readonly SwarmNode[]): string[] {
+  const { server, facts } = host;
+  if (!facts.swarm) return [`the daemon of ${server.name} does not answer: see "systemctl status skein" there`];
+  if (facts.swarm.LocalNodeState === 'locked') return [lockedObstacle(host)];
+  if (nodeOf(host, expected)) return [];
+  return [`${server.url} is not the node ${expected.map(nameOf).join()}: correct its label ${sshLabel}, or remove it`];
+}
+
+function doctorObstacles(report: DoctorReport): string[] {
+  const checks = new Set(failuresIn(report).map(({ check }) => check));
+  if (checks.size === 0) return [];
+  return [
+    `the doctor does not pass. To upgrade regardless, add --skip ${[...checks].join()}\n${reportText(report).trim()}`,
+  ];
+}
+
+/** @returns an empty string without autolock. */
+async function unlockKeyOf(context: Context, { manager, swarm, nodes }: Existing): Promise<string> {
+  if (!swarm.Spec?.EncryptionConfig?.AutoLockManagers) return '';
+  const key = (await manager.ask((client) => client.get('/swarm/unlockkey'))).UnlockKey ?? '';
+  if (nodes.filter(isManager).length > 1) return key;
+  // After an interruption, nobody else could tell the key.
+  const needed = `the only manager will be locked: enter the key that "${program} swarm unlock-key" shows, and keep it`;
+  if ((await readUnlockKey(context, needed)) !== key) throw new CommandError(needed);
+  return key;
+}
+
+async function upgradeHost(
+  context: Context,
+  { server, node, deb }: Member,
+  witness: Daemon,
+  unlockKey: string,
+  skip: readonly string[],
+): Promise<DoctorReport> {
+  const { out } = context;
+  let running: string | null | undefined;
+  const untilAllAreHealthy = (failure: string): Promise<void> =>
+    witness.until(failure, async (client) => {
+      const nodes = await client.list('/nodes');
+      const reported = nodes.find(({ ID }) => ID === node.ID)?.Description?.Engine?.EngineVersion;
+      if (running && reported !== running) return `the managers know it with version ${reported}`;
+      return nodes.map(problemOf).find(Boolean);
+    });
+  await untilAllAreHealthy('the cluster is not healthy');
+  out.write(`${server.name}: installing\n`);
+  await install(server, deb, { needsEtcd: false });
+  out.write(`${server.name}: waiting until it is healthy\n`);
+  const failure = `${server.name} has not come back`;
+  await server.daemon.until(failure, async (client) => {
+    const { Swarm, ServerVersion } = await client.get('/info');
+    running = ServerVersion;
+    if (Swarm?.LocalNodeState === 'locked') await client.send('/swarm/unlock', { body: { UnlockKey: unlockKey } });
+    if (Swarm?.LocalNodeState !== 'active') return Swarm?.Error || `its node is ${Swarm?.LocalNodeState}`;
+    // A manager answers only when it has caught up with the others.
+    if (isManager(node)) await client.list('/nodes');
+    return undefined;
+  });
+  await untilAllAreHealthy(failure);
+  const report = await settledReport(context, witness, skip);
+  if (failuresIn(report).length > 0) throw new CommandError(`the doctor does not pass:\n${reportText(report).trim()}`);
+  out.write(`${server.name}: upgraded\n`);
+  return report;
+}
+
+function stoppedAt(member: Member, due: readonly Member[], cause: CommandError): CommandError {
+  const later = due.slice(due.indexOf(member) + 1).map(({ server }) => server.name);
+  const lines = [
+    `The upgrade has stopped at ${member.server.name}${later.length > 0 ? `, and has not touched ${later.join(', ')}` : ''}.`,
+    cause.message,
+    `To go back, install ${member.facts.installed} there with "apt install --allow-downgrades FILE". See ${packageDirectory} for the file.`,
+  ];
+  return new CommandError(lines.join('\n'), 1, { cause });
+}
