@@ -25,6 +25,8 @@ const builtIn = [
   'disks',
   // Managers can connect to the node's tasks, and capture their packets.
   'task-reach',
+  // A task resolves the aliases in its label skein.stack.links.
+  'links',
 ] as const;
 
 /** Features that depend on the host or its configuration. The daemon adds them to the executor's `morePlugins`. */

@@ -116,6 +116,21 @@ test('a project gets the names, networks and jobs that it needs in a swarm', asy
   assert.equal(effect.networks['network-mode-none-alone']?.Internal, true);
 });
 
+test('the alias of a link belongs to the service that declares it', async () => {
+  const others = ', other: {image: a, links: ["db2:db", db1]}, db1: {image: db}, db2: {image: db}';
+  const { effect } = await load(web('links: ["db1:db"]', others), compose);
+  const seen = Object.values(effect.services).map(({ TaskTemplate: task }) => [
+    task?.Networks?.flatMap(({ Aliases }) => Aliases),
+    task?.ContainerSpec?.Labels?.['skein.stack.links'],
+  ]);
+  assert.deepEqual(seen, [
+    [['web'], 'app_db1:db'],
+    [['other'], 'app_db2:db'],
+    [['db1'], undefined],
+    [['db2'], undefined],
+  ]);
+});
+
 test('a secret from a variable is deployed, but not printed', async () => {
   const text = `${web('secrets: [s]')}\nsecrets: {s: {environment: S}}`;
   const { effect, printed } = await load(text, compose, { '.env': 'S=hunter2' });
@@ -147,6 +162,8 @@ test('faults are named', async () => {
     [web('depends_on: [b]', ', b: {image: b, profiles: [x]}'), /web depends on b, which needs --profile x/],
     [web('mem_limit: 1g, deploy: {resources: {limits: {memory: 2g}}}'), /mem_limit and deploy\.\S+ differ/],
     [web('network_mode: "service:vpn"'), /network_mode service:vpn is not supported/],
+    [web('links: ["b:x,y"]', ', b: {image: b}'), /service web: invalid link "b:x,y": write SERVICE:ALIAS/],
+    [web('links: ["b:x", "c:x"]', ', b: {image: b}, c: {image: c}'), /links give b and c the alias x: keep one/],
     [web('security_opt: [apparmor=mine]'), /security_opt apparmor=mine is not supported/],
     [web(`user: "\${A:?ask Ann}"`), /services\.web\.user: required variable A is missing a value: ask Ann/],
     [web(`user: "${'${A:-'.repeat(200)}${'}'.repeat(200)}"`), /nested more than 100 levels/],

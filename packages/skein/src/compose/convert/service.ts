@@ -14,6 +14,7 @@ import type {
 import { parseDecimal } from '../../base/input/units.ts';
 import { capability } from '../../base/input/words.ts';
 import type { Attachment, ComposeFile, ComposeService, Rollout } from '../read/schema.ts';
+import { linkLabels } from './links.ts';
 import { memoryMounts, mountOf } from './mounts.ts';
 import { defaultNetwork, isUserDefined, networkName } from './objects.ts';
 import { addressLabels, portsOf } from './ports.ts';
@@ -72,7 +73,7 @@ function containerSpec(
         : undefined,
     Healthcheck: service.healthcheck && healthcheckOf(service.healthcheck),
     Env: environmentOf(service.environment ?? {}),
-    Labels: stackLabels(stack, { ...service.labels, ...deviceLabels(service) }),
+    Labels: stackLabels(stack, { ...service.labels, ...deviceLabels(service), ...linkLabels(stack, service) }),
     Dir: service.working_dir,
     User: service.user,
     Groups: service.group_add,

@@ -7,9 +7,8 @@ import { mapValues } from './values.ts';
 /** @throws CommandError */
 export function adaptedNetworks(reading: Reading, file: ComposeFile): ComposeFile {
   const networks = mapValues(file.networks, (network, key) => asOverlay(reading, key, network));
-  const links = Object.values(file.services).flatMap((service) => (service.links ?? []).map((link) => link.split(':')));
   const services = mapValues(file.services, (whole, name): ComposeService => {
-    const { container_name, links: _links, network_mode: mode, ...service } = whole;
+    const { container_name, network_mode: mode, ...service } = whole;
     const own = Object.keys(service.networks ?? {}).length > 0 ? service.networks : undefined;
     if (mode && own) throw new CommandError(`service ${name}: network_mode and networks conflict: keep one of them`);
     if (mode === 'host' || mode === 'none') {
@@ -25,8 +24,7 @@ export function adaptedNetworks(reading: Reading, file: ComposeFile): ComposeFil
       throw new CommandError(
         `service ${name}: network_mode ${mode} is not supported, as each task has its own network stack: use networks, or run both programs in one container`,
       );
-    const linked = links.flatMap(([target, alias]) => (target === name ? alias : []));
-    const names = [container_name, service.hostname, ...linked].flatMap((alias) =>
+    const names = [container_name, service.hostname].flatMap((alias) =>
       alias && alias !== name && /^[\w.-]+$/.test(alias) ? alias : [],
     );
     if (names.length === 0) return service;

@@ -59,3 +59,16 @@ test('a global service runs on the nodes with the feature, and on the others aft
   cluster.run(500);
   assert.deepEqual(placed(cluster, id), ['n1', 'n2']);
 });
+
+test('a task with links waits for a node that resolves their aliases', async () => {
+  await using cluster = new TestCluster();
+  cluster.changeNode('n1', withoutFeatures);
+  const spec = serviceSpec('app', { replicas: 1 });
+  if (spec.task?.runtime.case === 'container') spec.task.runtime.value.labels['skein.stack.links'] = 'app_db1:db';
+  const { id } = cluster.control.createService(spec);
+  cluster.run(500);
+  assert.match(waiting(cluster, id).join(), /an alias in links is not available on 1 node/);
+  cluster.addNode('n2');
+  cluster.run(500);
+  assert.deepEqual(placed(cluster, id), ['n2']);
+});

@@ -1,4 +1,5 @@
 /** The features that a task needs from its node. A node without them would ignore a setting, or fail the task. */
+import { linksLabel } from '../../base/compose-labels.ts';
 import { type Feature, hasFeature } from '../../base/index.ts';
 import { egressLabel, fromLabel } from '../../base/policy/index.ts';
 import type { Network, Node, Task } from '../../base/swarmkit/gen/objects_pb.js';
@@ -50,6 +51,12 @@ export const needs: readonly Need[] = [
       (task.endpoint?.scopedPorts.length ?? 0) > 0 ||
       // Earlier releases stored the labels without applying them.
       readScopes(labels, task.endpoint?.spec?.ports ?? []).ports.some(({ scope }) => scope),
+  },
+  {
+    feature: 'links',
+    setting: 'an alias in links',
+    remedy: 'run this version of Skein there, or give the linked service that alias on its network',
+    applies: ({ task: { spec } }) => spec?.runtime.case === 'container' && linksLabel in spec.runtime.value.labels,
   },
   {
     feature: 'policy',

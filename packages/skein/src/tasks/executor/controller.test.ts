@@ -26,6 +26,7 @@ function scene(
     network?: Partial<ContainerNetwork>;
     images?: Partial<Images>;
     image?: string;
+    labels?: Record<string, string>;
   },
   networks: string[] = [],
 ) {
@@ -63,7 +64,7 @@ function scene(
     images,
     ...broken.runtime,
   });
-  const value = { image: broken.image ?? 'busybox' };
+  const value = { image: broken.image ?? 'busybox', labels: broken.labels ?? {} };
   const task = create(TaskSchema, {
     id: 'task',
     spec: { runtime: { case: 'container', value } },
@@ -102,6 +103,12 @@ test('a task asks the registry about tags, but not about a local image with a di
   assert.deepEqual(await pulls(digest, true), []);
   assert.deepEqual(await pulls(`app@${digest}`, false), [`app@${digest}`, false]);
   assert.deepEqual(await pulls('app', true), ['app:latest', true]);
+});
+
+test("a task's network gets the links of its label", async () => {
+  const { controller, sandboxes } = scene({ labels: { 'skein.stack.links': 'app_db1:db,app_redis:cache' } });
+  await controller.prepare(never);
+  assert.deepEqual(sandboxes.get(controller.containerId)?.settings.Links, ['app_db1:db', 'app_redis:cache']);
 });
 
 test('a task that cannot be prepared leaves no sandbox: other tasks may get its addresses', async () => {

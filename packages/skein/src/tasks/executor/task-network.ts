@@ -1,5 +1,5 @@
 /** Translates a task's networks and ports for `net/sandbox/`. */
-import { deploymentLabel } from '../../base/compose-labels.ts';
+import { deploymentLabel, linksLabel } from '../../base/compose-labels.ts';
 import { RpcError } from '../../base/index.ts';
 import { stackLabel } from '../../base/policy/index.ts';
 import type { Node, Task } from '../../base/swarmkit/gen/objects_pb.js';
@@ -21,6 +21,7 @@ import {
   spreadValue,
 } from '../../swarm/spec/index.ts';
 import { taskNameOf } from '../../swarm/template/index.ts';
+import { containerSpecOf } from './container-spec.ts';
 import { hostPortsOf, portsOf, protocolName } from './host-ports.ts';
 import { nodePlace } from './node-network.ts';
 import { isOverlay, overlayPlace } from './overlay-network.ts';
@@ -31,12 +32,13 @@ export function taskNetworkSpec(
   container: { id: string; hostname: string; hostConfig: HostConfig },
 ): ContainerNetworkSpec {
   const filtersPackets = mayFilterPackets(container.hostConfig);
+  const links = containerSpecOf(task)?.labels[linksLabel];
   return {
     containerId: container.id,
     containerName: taskNameOf(task),
     hostname: container.hostname,
     networks: placesOf(task),
-    settings: container.hostConfig,
+    settings: { ...container.hostConfig, ...(links && { Links: links.split(',') }) },
     exposedPorts: [],
     filtersPackets,
     stack: task.serviceAnnotations?.labels[stackLabel] ?? '',
