@@ -1,6 +1,7 @@
 /** Converts a stack's networks, secrets and configs to requests of the API. */
 
 import { CommandError } from '../../base/command-error.ts';
+import { networkNameLabel } from '../../base/compose-labels.ts';
 import type { DataSpec, IpamConfig, NetworkCreate } from '../../base/engine-api/index.ts';
 import { readBytes } from '../../base/input/files.ts';
 import type { ComposeFile, ComposeFileObject, ComposeNetwork } from '../read/schema.ts';
@@ -28,10 +29,11 @@ export function usedNetworks({ services }: ComposeFile): string[] {
 
 /** @returns the swarm-wide name of a stack's network. */
 export function networkName(stack: string, key: string, network: ComposeNetwork | undefined): string {
-  return network?.external?.external
-    ? (network.name ?? scoped(stack, key))
-    : swarmName(network?.name ?? scoped(stack, key));
+  return swarmName(writtenName(stack, key, network));
 }
+
+const writtenName = (stack: string, key: string, network: ComposeNetwork | undefined): string =>
+  network?.name ?? scoped(stack, key);
 
 /** @returns the body of POST /networks/create. */
 export function networkRequest(stack: string, key: string, network: ComposeNetwork = {}): NetworkCreate {
@@ -40,11 +42,12 @@ export function networkRequest(stack: string, key: string, network: ComposeNetwo
     ({ subnet, ip_range, gateway, aux_addresses }): IpamConfig =>
       present({ Subnet: subnet, IPRange: ip_range, Gateway: gateway, AuxiliaryAddresses: aux_addresses }),
   );
+  const [Name, written] = [networkName(stack, key, network), writtenName(stack, key, network)];
   return present({
-    Name: networkName(stack, key, network),
+    Name,
     Driver: network.driver || 'overlay',
     Options: network.driver_opts,
-    Labels: stackLabels(stack, network.labels),
+    Labels: stackLabels(stack, { ...network.labels, ...(Name !== written && { [networkNameLabel]: written }) }),
     Internal: network.internal || undefined,
     Attachable: network.attachable || undefined,
     EnableIPv4: network.enable_ipv4,

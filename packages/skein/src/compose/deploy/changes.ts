@@ -1,9 +1,11 @@
 /** Compares service specs as the manager does: a default equals its absence, and some lists have no order. */
-import { deploymentLabel, mayFinishLabel } from '../../base/compose-labels.ts';
+import { containerNamesLabel, deploymentLabel, mayFinishLabel, ranAgainLabel } from '../../base/compose-labels.ts';
 import type { Mount, SecretReference, Service, ServiceSpec, Ulimit } from '../../base/engine-api/index.ts';
 
 /** A deployment sets these on the services that it writes for other reasons. */
-const ownLabels = new Set([deploymentLabel, mayFinishLabel].map((label) => `Labels[${label}]`));
+const ownLabels = new Set(
+  [containerNamesLabel, deploymentLabel, mayFinishLabel, ranAgainLabel].map((label) => `Labels[${label}]`),
+);
 
 export interface Change {
   /** Such as `TaskTemplate.ContainerSpec.Env[PORT]`. */
@@ -74,6 +76,7 @@ export function describe({ path, before, after }: Change): string {
 export const modeOf = (spec: Spec): string => Object.keys(spec?.Mode ?? {})[0] ?? 'Replicated';
 export const isJob = (spec: Spec): boolean => modeOf(spec).endsWith('Job');
 export const deploymentOf = (spec: Spec): number => Number(spec?.Labels?.[deploymentLabel]) || 0;
+export const ranAgain = (spec: Spec): boolean => spec?.Labels?.[ranAgainLabel] === 'true';
 
 export const isPaused = (service: Service | undefined): boolean =>
   service?.UpdateStatus?.State?.endsWith('paused') ?? false;

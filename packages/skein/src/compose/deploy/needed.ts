@@ -1,8 +1,14 @@
 /** A Compose project's deployment only writes the services that need it. Those get its number, for a rollback. */
 
-import { deploymentLabel, mayFinish, mayFinishLabel } from '../../base/compose-labels.ts';
+import {
+  containerNamesLabel,
+  deploymentLabel,
+  mayFinish,
+  mayFinishLabel,
+  ranAgainLabel,
+} from '../../base/compose-labels.ts';
 import type { Service, Task } from '../../base/engine-api/index.ts';
-import { stateOf } from '../../base/engine-client/progress.ts';
+import { isTerminal, stateOf } from '../../base/engine-client/progress.ts';
 import { hasSchedule } from '../../base/engine-client/schedule.ts';
 import type { Stack } from '../read/load.ts';
 import { labelled } from '../stack-objects.ts';
@@ -22,10 +28,12 @@ export async function keepUnchanged({ client }: Target, stack: Stack, plan: read
   for (const service of plan) {
     const { key, spec, existing, changes } = service;
     spec.Labels = { ...spec.Labels, [deploymentLabel]: String(latestDeployment(services) + 1) };
+    spec.Labels[containerNamesLabel] = `${stack.name}-${key}`;
     if (mayRunOnce(service)) spec.Labels[mayFinishLabel] = 'true';
     if (existing === undefined) continue;
     const own = tasks.filter(({ ServiceID }) => ServiceID === existing.ID);
     if (isJob(spec) && !isJob(existing.Spec)) service.action = 'replace';
+    else if (hasFinished(existing, own) && !restarting.has(key)) runAgain(service);
     else if (changes.length > 0 || deploymentOf(existing.Spec) === 0) continue;
     else if (hasSchedule(spec)) service.action = Object.keys(service.headers).length === 0 ? 'keep' : 'update';
     else if (isJob(spec)) {
@@ -42,6 +50,24 @@ function mayRunOnce({ spec, existing }: PlannedService): boolean {
   const policy = spec.TaskTemplate?.RestartPolicy;
   if (policy) return (policy.Condition || 'any') !== 'any';
   return !existing || Boolean(existing.Spec?.TaskTemplate?.RestartPolicy) || mayFinish(existing.Spec?.Labels);
+}
+
+/** @returns whether all tasks have ended, and one has done its work. Services of earlier releases lack the label. */
+function hasFinished(service: Service, tasks: readonly Task[]): boolean {
+  if (!mayFinish(service.Spec?.Labels)) return false;
+  const present = presentTasks(service, tasks);
+  return (
+    present.some((task) => stateOf(task) === 'complete') &&
+    present.every((task) => isTerminal(stateOf(task)) && task.DesiredState === 'shutdown')
+  );
+}
+
+/** As each `docker compose up` does. Without a change, it is no deployment that a rollback would undo. */
+function runAgain(service: PlannedService): void {
+  const { spec, existing, changes } = service;
+  forceUpdate(service);
+  if (changes.length > 0) return;
+  spec.Labels = { ...spec.Labels, [deploymentLabel]: String(deploymentOf(existing?.Spec)), [ranAgainLabel]: 'true' };
 }
 
 /** A job that still runs, or will try again, is not disturbed. */

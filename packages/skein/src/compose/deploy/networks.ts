@@ -1,6 +1,7 @@
 import { CommandError } from '../../base/command-error.ts';
 import type { Network, NetworkCreate } from '../../base/engine-api/index.ts';
 import { isUserDefined, networkName, networkRequest, usedNetworks } from '../convert/objects.ts';
+import { swarmName } from '../convert/scope.ts';
 import type { ComposeFile } from '../read/schema.ts';
 import { labelled, nameOf } from '../stack-objects.ts';
 import { policyChange } from './network-policy.ts';
@@ -38,7 +39,7 @@ async function update({ client, reporter, isDryRun }: Target, network: Network, 
 /** Checks an external network, except for those that Docker predefines on every node. */
 async function checkExternal(target: Target, name: string): Promise<void> {
   if (!isUserDefined(name)) return;
-  const network = await ifFound(target.client.get(`/networks/${encodeURIComponent(name)}`));
+  const network = await ifFound(target.client.get(`/networks/${encodeURIComponent(swarmName(name))}`));
   const declared = `network ${JSON.stringify(name)} is declared as external, but`;
   if (network === undefined)
     throw new CommandError(

@@ -3,7 +3,7 @@
 import { CommandError } from '../../base/command-error.ts';
 import type { Service } from '../../base/engine-api/index.ts';
 import { byName, labelled, nameOf, networkNames } from '../stack-objects.ts';
-import { changesOf, deploymentOf, describe, isJob, latestDeployment } from './changes.ts';
+import { changesOf, deploymentOf, describe, isJob, latestDeployment, ranAgain } from './changes.ts';
 import { Failures, shortPatienceMs, type Waiting } from './failures.ts';
 import { failing, type Target, updateService } from './target.ts';
 
@@ -33,7 +33,9 @@ function ofLatestDeployment(services: readonly Service[]): readonly Service[] {
   if (services.every(({ Spec }) => deploymentOf(Spec) === 0)) return services;
   const latest = latestDeployment(services);
   const changed = services.filter(({ Spec }) => deploymentOf(Spec) === latest);
-  const lost = changed.filter(({ Spec, PreviousSpec }) => !isJob(Spec) && deploymentOf(PreviousSpec) === latest);
+  const lost = changed.filter(
+    ({ Spec, PreviousSpec }) => !isJob(Spec) && !ranAgain(Spec) && deploymentOf(PreviousSpec) === latest,
+  );
   if (lost.length === 0) return changed;
   throw new CommandError(
     `${lost.map(nameOf).join(', ')} changed after the latest deployment, and a service keeps only one previous spec: deploy the earlier files instead`,
@@ -43,6 +45,7 @@ function ofLatestDeployment(services: readonly Service[]): readonly Service[] {
 function whyItStays(service: Service): string | undefined {
   // An earlier migration rarely undoes a later one, and may fail on its data.
   if (isJob(service.Spec)) return 'jobs are not rolled back';
+  if (ranAgain(service.Spec)) return 'it has run again since, which replaced its previous spec';
   if (service.UpdateStatus?.State?.startsWith('rollback')) return 'it was rolled back already';
   if (!service.PreviousSpec) return 'it has no previous spec';
   // Without `--compose`, equal specs may stand for two images that were loaded under one name.

@@ -8,7 +8,7 @@ import { imageLabel, serviceSpec } from '../convert/service.ts';
 import type { Stack } from '../read/load.ts';
 import { labelled, nameOf, networkNames } from '../stack-objects.ts';
 import type { BuiltImages, Credentials } from './build.ts';
-import { type Change, changesOf, describe, isJob, isPaused, modeOf, restartsTasks } from './changes.ts';
+import { type Change, changesOf, describe, isJob, isPaused, modeOf, ranAgain, restartsTasks } from './changes.ts';
 import { create, failing, remove, type Target, updateService } from './target.ts';
 import type { Versions } from './versions.ts';
 
@@ -160,7 +160,7 @@ export function describePlanned(service: PlannedService): string[] {
     return [`Would fail to update ${noun}: its mode cannot change, so remove it first`, ...details];
   if (hasSchedule(spec))
     return [changes.length === 0 ? `Would not change ${noun}` : `Would update ${noun} for its next run`, ...details];
-  if (action === 'update' && isJob(spec)) return [`Would run ${noun} again`, ...details];
+  if (action === 'update' && (isJob(spec) || ranAgain(spec))) return [`Would run ${noun} again`, ...details];
   const isForced = forceOf(spec) !== forceOf(existing?.Spec);
   if (isForced || changes.some(restartsTasks)) return [`Would update ${noun} and restart its tasks`, ...details];
   if (isPaused(existing)) return [`Would continue the paused update of ${noun}`, ...details];

@@ -10,7 +10,7 @@ import {
   recordType,
   responseCode,
 } from './message.ts';
-import type { Names, SearchedNetwork } from './names.ts';
+import { hasName, type Names, type SearchedNetwork } from './names.ts';
 import type { Resolver } from './types.ts';
 
 /**
@@ -55,11 +55,24 @@ function findAnswers(
     return name === undefined ? undefined : [{ type: 'PTR', name }];
   }
   if (!ownTypes.includes(question.type)) return undefined;
-  const linked = links?.targets.get(question.name.toLowerCase().replace(/\.$/, ''));
+  const linked = links && linkedName(question.name, links);
   const addresses =
     linked === undefined ? table.addresses(question.name, networks) : table.addresses(linked, links?.networks ?? []);
   if (addresses === undefined) return undefined;
   return addresses.map(answerOf).filter(({ type }) => wants(recordType[type]));
+}
+
+/** @returns what `ALIAS` or `ALIAS.NETWORK` stands for. It hides a service that has the alias as its name. */
+function linkedName(asked: string, { targets, networks }: NonNullable<Resolver['links']>): string | undefined {
+  if (targets.size === 0) return undefined;
+  const name = asked.toLowerCase().replace(/\.$/, '');
+  if (targets.has(name)) return targets.get(name);
+  for (const [alias, target] of targets) {
+    const suffix = name.slice(alias.length + 1);
+    if (name.startsWith(`${alias}.`) && networks.some((network) => hasName(network, suffix)))
+      return `${target}.${suffix}`;
+  }
+  return undefined;
 }
 
 /** @returns whether the question asks for addresses. Only then does a missing answer mean that the name is unknown. */

@@ -182,6 +182,10 @@ class NameService implements Discovery {
     this.#starting.announce(containerId, endpoints);
   }
 
+  setFailing(containerId: string, isFailing: boolean): void {
+    this.#starting.setFailing(containerId, isFailing);
+  }
+
   disable(endpointId: string): void {
     const own = this.#own.get(endpointId);
     if (own !== undefined && !own.isDisabled) this.#put(own.endpoint, true);

@@ -178,3 +178,17 @@ test('names depend only on the current records, not on earlier ones', () => {
     }),
   );
 });
+
+test("a link's alias and a network's alias work in NAME.NETWORK", () => {
+  const table = new NameTable();
+  const networks = [{ id: 'n', name: 'meet-jitsi-0123abcd', alias: 'Meet.jitsi' }];
+  table.set('n', 'a', endpoint({ name: 'a', serviceName: 'db', virtualIp: '10.0.1.10' }));
+  table.set('n', 'b', endpoint({ name: 'b', serviceName: 'db2', virtualIp: '10.0.1.20' }));
+  const found = (name: string, targets: [string, string][]) =>
+    answerQuestion({ name, type: 1, class: 1 }, table, networks, undefined, { targets: new Map(targets), networks });
+  for (const name of ['db', 'db.meet.jitsi.', 'DB.meet-jitsi-0123abcd']) {
+    assert.deepEqual(found(name, [])?.answers, [{ type: 'A', address: '10.0.1.10' }], name);
+    assert.deepEqual(found(name, [['db', 'db2']])?.answers, [{ type: 'A', address: '10.0.1.20' }], name);
+  }
+  assert.equal(found('db.example.com', [['db', 'db2']]), undefined);
+});

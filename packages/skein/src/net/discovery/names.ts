@@ -17,7 +17,13 @@ export type NamedEndpoint = Pick<
 export interface SearchedNetwork {
   readonly id: string;
   readonly name: string;
+  /** Stands for the name in `SERVICE.NETWORK`. */
+  readonly alias?: string | undefined;
 }
+
+/** @param name in lower case. */
+export const hasName = (network: SearchedNetwork, name: string): boolean =>
+  network.name.toLowerCase() === name || network.alias?.toLowerCase() === name;
 
 /** `tasks.web` resolves to the addresses of the tasks instead of the virtual IP. */
 export const tasksPrefix = 'tasks.';
@@ -163,7 +169,7 @@ export class NameTable {
     for (let dot = wanted.lastIndexOf('.'); dot > 0; dot = wanted.lastIndexOf('.', dot - 1)) {
       const suffix = wanted.slice(dot + 1);
       for (const network of networks) {
-        if (network.name.toLowerCase() !== suffix) continue;
+        if (!hasName(network, suffix)) continue;
         const found = this.#networks.get(network.id)?.addresses(wanted.slice(0, dot));
         if (found !== undefined) return found;
       }

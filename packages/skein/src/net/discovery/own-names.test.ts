@@ -45,3 +45,21 @@ for (const isCompose of [false, true]) {
     assert.equal(found('client', 'db'), undefined);
   });
 }
+
+test('a health check keeps reaching a peer that still starts, and other clients never do', () => {
+  const starting = new StartingNames(silentLogger());
+  const found = (asker: string) => starting.seenBy(asker, new NameTable()).addresses('db', networks)?.join();
+  starting.announce('db', [task('db', 1, true)]);
+  starting.announce('checks', [task('checks', 2, true)]);
+  starting.announce('other', [task('other', 3, true)]);
+  assert.equal(found('checks'), '10.0.0.1');
+  for (const healthy of ['checks', 'other']) starting.announce(healthy, []);
+  assert.deepEqual([found('checks'), found('other')], ['10.0.0.1', '10.0.0.100']);
+
+  starting.announce('db', [task('db', 4, true)]);
+  assert.equal(found('checks'), '10.0.0.100', 'the next task of db');
+  starting.setFailing('checks', true);
+  assert.equal(found('checks'), '10.0.0.4');
+  starting.setFailing('checks', false);
+  assert.deepEqual([found('checks'), found('other')], ['10.0.0.4', '10.0.0.100']);
+});

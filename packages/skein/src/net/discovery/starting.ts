@@ -11,12 +11,21 @@ import type { PublishedEndpoint } from './types.ts';
 
 export const startingTable = 'skein_starting_table';
 
+interface Starting {
+  readonly networkId: string;
+  readonly record: EndpointRecord;
+  /** Containers of this host that have found the task by the name of its service. BOUNDED by the time that it starts. */
+  readonly finders: Set<string>;
+}
+
 export class StartingNames {
   readonly #logger: Logger;
   /** This host's endpoints by container ID. BOUNDED by its containers. */
   readonly #own = new Map<string, readonly PublishedEndpoint[]>();
   /** The records of all hosts by endpoint ID. BOUNDED by the records in gossip and `#own`. */
-  readonly #records = new Map<string, { networkId: string; record: EndpointRecord }>();
+  readonly #records = new Map<string, Starting>();
+  /** Tasks that were healthy, and whose last check has failed. BOUNDED by the containers of this host. */
+  readonly #failing = new Set<string>();
   /** The names that every container finds. */
   readonly #public = new NameTable();
   #gossip: { db: NetworkDB; unwatch: () => void } | undefined;
@@ -44,6 +53,7 @@ export class StartingNames {
 
   /** Replaces the endpoints of a container of this host. */
   announce(containerId: string, endpoints: readonly PublishedEndpoint[]): void {
+    this.#failing.delete(containerId);
     for (const old of this.#own.get(containerId) ?? [])
       if (!endpoints.some(({ id }) => id === old.id)) this.#put(old, undefined);
     if (endpoints.length === 0) this.#own.delete(containerId);
@@ -51,32 +61,52 @@ export class StartingNames {
     for (const endpoint of endpoints) this.#put(endpoint, recordOf(endpoint, false));
   }
 
+  setFailing(containerId: string, isFailing: boolean): void {
+    if (isFailing) this.#failing.add(containerId);
+    else this.#failing.delete(containerId);
+  }
+
   /** @returns the names that a container finds: those in `ready`, and those of starting tasks as a last resort. */
   seenBy(containerId: string, ready: Names): Names {
     if (this.#records.size === 0) return ready;
     const serviceId = this.#own.get(containerId)?.[0]?.serviceId;
-    // Another service's task is found directly, as a virtual IP leads nowhere yet. For its own, see `own-names.ts`.
-    const ofPeer = (record: EndpointRecord): NamedEndpoint =>
-      record.earlyNames && record.serviceId !== serviceId
-        ? { ...record, virtualIp: '', virtualIpv6: '' }
-        : ownNames(record);
-    const tasks = serviceId === undefined ? this.#public : this.#table(ofPeer);
-    const siblings = this.#table((record) => (record.serviceId === serviceId ? siblingNames(record) : undefined));
+    const tasks = serviceId === undefined ? this.#public : this.#table(({ record }) => ownNames(record));
+    const siblings = this.#table(({ record }) => (record.serviceId === serviceId ? siblingNames(record) : undefined));
     return {
       addresses: (name, networks) => {
         const found = ready.addresses(name, networks);
         const more = siblings.addresses(name, networks);
-        return more ? [...new Set([...(found ?? []), ...more])] : (found ?? tasks.addresses(name, networks));
+        if (more) return [...new Set([...(found ?? []), ...more])];
+        return found ?? this.#findPeers(containerId, name, networks) ?? tasks.addresses(name, networks);
       },
       nameOf: (address, networks) => ready.nameOf(address, networks) ?? tasks.nameOf(address, networks),
     };
   }
 
-  #table(named: (record: EndpointRecord) => NamedEndpoint | undefined): NameTable {
+  /**
+   * A health check may call another service of a Compose project, whose virtual IP leads nowhere yet. So a task whose check
+   * does not pass gets the starting tasks themselves. It keeps getting them, or its next check would fail again.
+   * For the names of its own service, see `own-names.ts`.
+   */
+  #findPeers(containerId: string, ...query: Parameters<Names['addresses']>): readonly string[] | undefined {
+    const serviceId = this.#own.get(containerId)?.[0]?.serviceId;
+    const isWaiting = serviceId !== undefined || this.#failing.has(containerId);
+    const isPeer = ({ record, finders }: Starting): boolean =>
+      record.earlyNames && record.serviceId !== serviceId && (isWaiting || finders.has(containerId));
+    const peers = this.#table((task) =>
+      isPeer(task) ? { ...task.record, virtualIp: '', virtualIpv6: '' } : undefined,
+    );
+    const found = peers.addresses(...query);
+    for (const { record, finders } of this.#records.values())
+      if (found?.includes(record.endpointIp)) finders.add(containerId);
+    return found;
+  }
+
+  #table(named: (task: Starting) => NamedEndpoint | undefined): NameTable {
     const table = new NameTable();
-    for (const [id, { networkId, record }] of this.#records) {
-      const names = named(record);
-      if (names) table.set(networkId, id, names);
+    for (const [id, task] of this.#records) {
+      const names = named(task);
+      if (names) table.set(task.networkId, id, names);
     }
     return table;
   }
@@ -88,7 +118,7 @@ export class StartingNames {
       this.#public.delete(networkId, serviceKey(id));
       return;
     }
-    this.#records.set(id, { networkId, record });
+    this.#records.set(id, { networkId, record, finders: this.#records.get(id)?.finders ?? new Set() });
     // A host name such as `db` must not lead the clients of service `db` to a task that is not ready.
     const ofService = new Set([record.serviceName, ...record.aliases].map((name) => name.toLowerCase()));
     const taskAliases = record.taskAliases.filter((name) => !ofService.has(name.toLowerCase()));

@@ -4,19 +4,20 @@
  */
 import type { NetworkDB } from '@skein/gossip';
 import type { TableRepair } from '../nftables/index.ts';
+import type { SearchedNetwork } from './names.ts';
 
 /** A container that gets DNS. Its networks are searched in this order. */
 export interface Resolver {
   readonly containerId: string;
   /** nsfs file of its network namespace. */
   readonly networkNamespace: string;
-  readonly networks: readonly { readonly id: string; readonly name: string }[];
+  readonly networks: readonly SearchedNetwork[];
   /** If it is a task: its own endpoints. */
   readonly own?: readonly PublishedEndpoint[];
   /** Names that only this container has for others (`--link`), and the networks on which those are found. */
   readonly links?: {
     readonly targets: ReadonlyMap<string, string>;
-    readonly networks: readonly { readonly id: string; readonly name: string }[];
+    readonly networks: readonly SearchedNetwork[];
   };
   /**
    * Upstream servers, at port 53 by default. They are asked from the host's namespace unless `fromContainer` is set.
@@ -156,6 +157,8 @@ export interface Discovery extends AsyncDisposable {
   publish(endpoint: PublishedEndpoint): void;
   /** Sets the endpoints of a task that is not healthy yet; none when that is over. They get names, but no traffic of its service. */
   announce(containerId: string, endpoints: readonly PublishedEndpoint[]): void;
+  /** While a task's health check fails, it finds starting tasks as if it were one of them. `announce` resets this. */
+  setFailing(containerId: string, isFailing: boolean): void;
   /** Disables the record, so that the endpoint gets no new traffic before it stops. */
   disable(endpointId: string): void;
   /** Waits until the other hosts on the endpoint's network respond, so that none of them stalls. Never rejects. */

@@ -225,6 +225,11 @@ export class ContainerNetwork implements Disposable {
     if (record !== undefined) this.#options.discovery.announce(containerId, this.#namedEndpoints(record));
   }
 
+  /** Call it with the result of a running task's last health check, which may need a task that still starts. */
+  setFailing(containerId: string, isFailing: boolean): void {
+    this.#options.discovery.setFailing(containerId, isFailing);
+  }
+
   #namedEndpoints(record: SandboxRecord): PublishedEndpoint[] {
     const endpoints = this.#topology.endpoints(record).filter(({ isIngress }) => !isIngress);
     return endpoints.map((endpoint) => publishedEndpoint(record.spec, endpoint));
@@ -439,7 +444,7 @@ export class ContainerNetwork implements Disposable {
     const own = spec.settings.Dns ?? [];
     const inOrder = { ...record, spec: { ...spec, networks: this.#topology.sorted(spec, bySearchOrder) } };
     const endpoints = this.#topology.endpoints(inOrder).filter(({ isIngress }) => !isIngress);
-    const searched = ({ networkId, networkName }: Endpoint) => ({ id: networkId, name: networkName });
+    const searched = ({ networkId: id, networkName: name, networkAlias: alias }: Endpoint) => ({ id, name, alias });
     return {
       containerId: spec.containerId,
       networkNamespace: this.#options.namespaces.path(spec.containerId),

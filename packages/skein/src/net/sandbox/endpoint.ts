@@ -15,6 +15,8 @@ export interface Endpoint extends EndpointView {
   /** The network exists on this host only. */
   readonly isLocal: boolean;
   readonly isIngress: boolean;
+  /** The network's name in its stack's file, if that is another one. */
+  readonly networkAlias?: string | undefined;
   readonly aliases: readonly string[];
 }
 
@@ -38,7 +40,7 @@ export function publishedEndpoint(spec: ContainerNetworkSpec, endpoint: Endpoint
     ingressPorts: endpoint.isIngress ? (service?.ingressPorts ?? []) : [],
     balancing: service?.balancing && { ...service.balancing, place: node?.property(service.balancing.prefer) ?? '' },
     aliases: endpoint.aliases,
-    taskAliases: [...new Set([containerId.slice(0, shortIdLength), hostname])],
+    taskAliases: [...new Set([containerId.slice(0, shortIdLength), hostname, service?.composeName ?? hostname])],
     local: endpoint.isLocal,
     ...(service?.hasEarlyNames && { hasEarlyNames: true }),
   };

@@ -1,5 +1,6 @@
 /** How containers are connected: their endpoints, and the ways between them and the outside. */
 import type { Family } from '@skein/netlink';
+import { networkNameLabel } from '../../base/compose-labels.ts';
 import { gatewayBridgeName, plainAddress } from '../links/index.ts';
 import {
   bridgeSettings,
@@ -57,7 +58,9 @@ export class Topology {
         const isOff = !network.ingress && turnsIpv6Off(spec, place, found.interfaceName);
         const ipv6Address = isOff ? undefined : found.ipv6Address;
         const named = { networkId: network.id, networkName: network.name, gateway: '', ipv6Gateway: '' };
-        return [{ ...named, id, address, ipv6Address, mac, aliases, isLocal: false, isIngress: network.ingress }];
+        const networkAlias = network.labels[networkNameLabel];
+        const own = { id, address, ipv6Address, mac, aliases, ...(networkAlias && { networkAlias }) };
+        return [{ ...named, ...own, isLocal: false, isIngress: network.ingress }];
       }
       const network = this.#nodeNetworks.get(place.networkId);
       const endpoint = bridgeEndpoints[place.networkId];

@@ -43,6 +43,7 @@ function scene(
     openPorts: nothing,
     announce: () => undefined,
     publish: () => undefined,
+    setFailing: () => undefined,
     setBalancing: () => undefined,
     drain: nothing,
     down: async (id: string) => void sandboxes.delete(id),

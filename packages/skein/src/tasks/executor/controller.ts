@@ -72,6 +72,7 @@ export interface ControllerContext {
     | 'openPorts'
     | 'announce'
     | 'publish'
+    | 'setFailing'
     | 'setBalancing'
     | 'drain'
     | 'down'
@@ -411,7 +412,9 @@ export class ContainerController implements TaskController {
     if (state.Health === undefined) return new Promise(() => {});
     for (;;) {
       await sleep(healthPollMs, undefined, { signal });
-      if (this.#context.runtime.state(this.containerId).Health?.Status === 'unhealthy') return 'unhealthy';
+      const health = this.#context.runtime.state(this.containerId).Health;
+      if (health?.Status === 'unhealthy') return 'unhealthy';
+      this.#context.network.setFailing(this.containerId, (health?.FailingStreak ?? 0) > 0);
     }
   }
 }

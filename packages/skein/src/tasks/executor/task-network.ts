@@ -1,5 +1,5 @@
 /** Translates a task's networks and ports for `net/sandbox/`. */
-import { deploymentLabel, linksLabel } from '../../base/compose-labels.ts';
+import { containerNamesLabel, deploymentLabel, linksLabel } from '../../base/compose-labels.ts';
 import { RpcError } from '../../base/index.ts';
 import { stackLabel } from '../../base/policy/index.ts';
 import type { Node, Task } from '../../base/swarmkit/gen/objects_pb.js';
@@ -88,6 +88,7 @@ function serviceOf(task: Task, filtersPackets: boolean): ServiceMembership {
       : [],
   );
   const balancing = balancingOf(serviceAnnotations?.labels ?? {});
+  const prefix = serviceAnnotations?.labels[containerNamesLabel];
   return {
     id: serviceId,
     name: serviceAnnotations?.name ?? '',
@@ -102,10 +103,14 @@ function serviceOf(task: Task, filtersPackets: boolean): ServiceMembership {
     ...(scopedHostPorts.length > 0 && { scopedHostPorts }),
     ...(balancing && { balancing }),
     ...(serviceAnnotations?.labels[deploymentLabel] !== undefined && { hasEarlyNames: true }),
+    ...(prefix && { composeName: `${prefix}-${composeNumber(task)}` }),
     // A container's own routes and firewall, such as a VPN's, expect clients of the mesh in a local subnet.
     hidesClients: source === 'masquerade' || (filtersPackets && source !== 'client'),
   };
 }
+
+/** Compose counts from 1. The slots of a job begin at 0, and a global task has none. */
+const composeNumber = ({ slot, jobIteration }: Task): number => (jobIteration ? Number(slot) + 1 : Number(slot) || 1);
 
 const plainScope = ({ addresses, nodes }: PortScope) => ({ addresses, nodes });
 
