@@ -867,6 +867,51 @@ paths:
           description: Success.
         default:
           $ref: "#/components/responses/Failure"
+  /skein/swarm/network:
+    post:
+      operationId: changeSwarmNetwork
+      summary: Adds address pools, and begins to move the swarm to another data path
+      description: Empty members change nothing. The same request again finds the change under way.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              properties:
+                DataPath:
+                  default: ""
+                  type: string
+                DataPathPort:
+                  default: 0
+                  type: integer
+                  minimum: 0
+                  maximum: 4294967295
+                AddAddrPools:
+                  type: array
+                  items:
+                    type: string
+      responses:
+        "200":
+          description: Success.
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/StartedChange"
+        default:
+          $ref: "#/components/responses/Failure"
+    get:
+      operationId: inspectDataPathChange
+      summary: Returns the progress or the result of the last change of the data path
+      responses:
+        "200":
+          description: Success.
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/DataPathChange"
+        default:
+          $ref: "#/components/responses/Failure"
   /skein/swarm/backup:
     get:
       operationId: backUpSwarm
@@ -1687,6 +1732,35 @@ components:
               isOver:
                 description: It has not asked for a minute.
                 type: boolean
+    DataPathChange:
+      description: "Skein's own: the last change of the data path. All members are empty if there was none."
+      type: object
+      required:
+        - ID
+        - DataPath
+        - DataPathPort
+        - Phase
+        - Awaited
+        - Error
+      properties:
+        ID:
+          type: string
+        DataPath:
+          description: "Where it leads: `vxlan` or `wireguard`."
+          type: string
+        DataPathPort:
+          type: number
+        Phase:
+          description: "`offer`, `prove`, `accept`, `send`, `commit`, `close` and `done`; or `undo` and `failed`."
+          type: string
+        Awaited:
+          description: A line about each node that has not finished the phase.
+          type: array
+          items:
+            type: string
+        Error:
+          description: Why it has failed.
+          type: string
     Denial:
       description: Attempts from one client to one port that a policy rule does not allow.
       type: object
@@ -3928,6 +4002,14 @@ components:
                 type: string
         noLeader:
           description: Why this manager could not confirm that it follows a leader; perhaps it was only slow. Undefined if it could, and on workers.
+          type: string
+    StartedChange:
+      type: object
+      required:
+        - ID
+      properties:
+        ID:
+          description: Empty if the swarm has that data path already.
           type: string
     StartedMove:
       type: object

@@ -6,6 +6,7 @@ export type {
   ClusterDisks,
   ClusterPrune,
   ClusterVolumes,
+  DataPathChange,
   DrainPlan,
   Rebalancing,
   VolumeAssignment,
@@ -51,6 +52,11 @@ export interface TaskExec {
 
 export interface StartedMove {
   /** Empty if the volume is on that node already. */
+  readonly ID: string;
+}
+
+export interface StartedChange {
+  /** Empty if the swarm has that data path already. */
   readonly ID: string;
 }
 

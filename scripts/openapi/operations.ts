@@ -11,7 +11,7 @@ import { doctorRequest } from '../../packages/skein/src/api/routes/diagnosis.ts'
 import { createBody } from '../../packages/skein/src/api/routes/exec.ts';
 import { digestsBody } from '../../packages/skein/src/api/routes/images.ts';
 import { growBody, labelsBody } from '../../packages/skein/src/api/routes/network-growth.ts';
-import { addressBody } from '../../packages/skein/src/api/routes/swarm.ts';
+import { addressBody, networkBody as swarmNetworkBody } from '../../packages/skein/src/api/routes/swarm.ts';
 import { window } from '../../packages/skein/src/api/routes/traffic.ts';
 import { requestShape } from '../../packages/skein/src/observe/trace/questions.ts';
 import { reference, type Schema } from './type-schemas.ts';
@@ -331,6 +331,22 @@ export const operations: readonly Operation[] = [
     summary: "Changes this node's addresses, or the address at which it looks for a manager",
     commands: ['swarm readdress'],
     request: addressBody,
+  },
+  {
+    id: 'changeSwarmNetwork',
+    route: 'POST /skein/swarm/network',
+    summary: 'Adds address pools, and begins to move the swarm to another data path',
+    description: 'Empty members change nothing. The same request again finds the change under way.',
+    commands: ['swarm update'],
+    request: swarmNetworkBody,
+    content: json('StartedChange'),
+  },
+  {
+    id: 'inspectDataPathChange',
+    route: 'GET /skein/swarm/network',
+    summary: 'Returns the progress or the result of the last change of the data path',
+    commands: ['swarm update'],
+    content: json('DataPathChange'),
   },
   {
     id: 'backUpSwarm',

@@ -3,6 +3,9 @@ import assert from 'node:assert/strict';
 import type { TestContext } from 'node:test';
 import { Capture, captured } from '../../support/capture.ts';
 import type { Cluster } from '../../support/cluster.ts';
+import { assertVxlanPort } from '../../support/data-path.ts';
+import { createWorkload, OpenConnections } from '../../support/open-connections.ts';
+import { part } from '../parts.ts';
 import { commandsOn, hosts } from './commands.ts';
 
 const dataPath = { node1: '172.31.1.105', node2: '172.31.1.106' } as const;
@@ -57,3 +60,34 @@ export async function createSwarm(context: TestContext, cluster: Cluster): Promi
     for (const host of hosts) await docker(host, `rm -f pooled-${host}`);
   });
 }
+
+export const changes = part('the network of a running swarm changes', async ({ cluster, context }) => {
+  const { docker, inspect, refused } = commandsOn(cluster);
+
+  await context.test('the data path moves to another port, and open connections go on', async () => {
+    await docker('node1', 'network create -d overlay moving');
+    const workload = {
+      name: 'moving',
+      networks: ['moving'],
+      clientHost: 'node1',
+      serverHost: 'node2',
+      publishedPort: 8479,
+    };
+    await createWorkload(cluster, workload);
+    using connections = await OpenConnections.open(cluster, workload);
+    await refused('skein swarm update --data-path-port 80', /not in valid range \(1024-49151\) : 80/);
+    await refused('skein swarm update --data-path ipsec', /invalid DataPath: "ipsec": use vxlan or wireguard/);
+    assert.match(await cluster.mustAsync('node1', 'skein swarm update --data-path-port 5001'), /Swarm updated\.\n$/);
+    await assertVxlanPort(cluster, 'node2', connections, [5001, 4999]);
+    assert.equal(await inspect('node1', 'info', '{{.Swarm.Cluster.DataPathPort}}'), '5001');
+  });
+
+  await context.test('a further address pool follows the first one', async () => {
+    await refused(
+      'skein swarm update --default-addr-pool-add 10.77.8.0/24',
+      /10\.77\.0\.0\/16 and 10\.77\.8\.0\/24 overlap/,
+    );
+    await cluster.mustAsync('node1', 'skein swarm update --default-addr-pool-add 10.79.0.0/24');
+    assert.equal(await inspect('node1', 'info', '{{.Swarm.Cluster.DefaultAddrPool}}'), '[10.77.0.0/16 10.79.0.0/24]');
+  });
+});

@@ -17,7 +17,7 @@ const notLeader = 'skein-not-leader';
 
 /** Requests that only concern the cluster. The leader accepts no others from managers. */
 const clusterPath =
-  /^\/(swarm|swarm\/(update|unlockkey)|(nodes|services|tasks|secrets|configs)(\/.*)?|networks\/(?!prune$)[^/]+|skein\/(networks\/.*|nodes\/.*|volumes(\/.*)?|rebalance))$/;
+  /^\/(swarm|swarm\/(update|unlockkey)|(nodes|services|tasks|secrets|configs)(\/.*)?|networks\/(?!prune$)[^/]+|skein\/(networks\/.*|nodes\/.*|volumes(\/.*)?|rebalance|swarm\/network))$/;
 /** These also have answers without a leader: a host has networks of its own. */
 const mixedPath = /^\/networks(\/.*)?$/;
 

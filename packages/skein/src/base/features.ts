@@ -27,6 +27,8 @@ const builtIn = [
   'task-reach',
   // A task resolves the aliases in its label skein.stack.links.
   'links',
+  // The node follows a change of the swarm's data path.
+  'data-path-change',
 ] as const;
 
 /** Features that depend on the host or its configuration. The daemon adds them to the executor's `morePlugins`. */

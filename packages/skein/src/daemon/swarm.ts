@@ -78,12 +78,12 @@ export async function openSwarm(
   const egressFeature = egressPlugins(host, log('policy'));
   const forKeeper = { execRoot: daemon.paths.execRoot, fastPath: settings['fast-path'], logger: log('keeper') };
 
-  const createExecutor: HostExecutorFactory = ({ nodeId, addresses, tlsInfo, tunnelKey, identity }) => {
+  const createExecutor: HostExecutorFactory = ({ nodeId, addresses, tlsInfo, tunnelKeys, identity }) => {
     const cluster = new ClusterNetwork({
       ...networking,
       nodeId,
       addresses: { bind: addresses.listen.host, advertise: addresses.advertise.host, dataPath: addresses.dataPath },
-      tunnelKey,
+      tunnelKeys,
       logger: log('gossip'),
       announcement: diagnosis.announcement(identity),
       placeChanged: (place) => leavePlace(forKeeper, place),
@@ -164,7 +164,7 @@ export async function forgetFormerSwarm(
   verdicts.forget();
   if (!stored.hasLosses) return;
   await overlay.leaveCluster({ removeGateway: true });
-  await overlay.setTunnel(undefined);
+  await overlay.setTunnels([]);
 }
 
 /** Some people give the images a disk of their own. */

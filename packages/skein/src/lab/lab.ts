@@ -15,7 +15,8 @@ import { tunnelLink } from './vpn.ts';
 import { connectHost, createBridge, hasLink, openGateway } from './wiring.ts';
 
 /** How long a daemon, including its containerd, may take to open its socket. */
-const daemonTimeoutMs = 60_000;
+/** Enough for an emulated machine. A daemon that ends is noticed at once. */
+const daemonTimeoutMs = 300_000;
 const daemonStopTimeoutMs = 60_000;
 const pingTimeoutMs = 2_000;
 const pollMs = 50;

@@ -3,7 +3,10 @@ import { Readable } from 'node:stream';
 
 import { create } from '@bufbuild/protobuf';
 import * as z from 'zod';
+import type { DataPathChange } from '../../base/engine-api/index.ts';
+import { DataPathChange_Phase } from '../../base/swarmkit/gen/objects_pb.js';
 import { EncryptionConfigSchema } from '../../base/swarmkit/gen/types_pb.js';
+import { checkDataPathPort } from '../../swarm/node/index.ts';
 import type { Availability } from '../../swarm/node/types.ts';
 import { rejectUnsupportedFields } from '../compatibility/reject.ts';
 import { mergeClusterSpec, swarm } from '../convert/cluster.ts';
@@ -39,6 +42,8 @@ const joinBody = goStruct({
 });
 
 export const addressBody = goStruct({ AdvertiseAddr: goString, DataPathAddr: goString, ManagerAddr: goString });
+
+export const networkBody = goStruct({ DataPath: goString, DataPathPort: goUint32, AddAddrPools: goStrings });
 
 const unlockBody = goStruct({ UnlockKey: goString });
 
@@ -85,6 +90,17 @@ export function swarmRoutes(engine: Engine): Route[] {
       });
       return empty(200);
     }),
+    post('/skein/swarm/network', async (call) => {
+      const { DataPath, DataPathPort, AddAddrPools } = decodeBody(networkBody, await call.json(), 'NetworkRequest');
+      checkDataPathPort(DataPathPort);
+      const ID = node.control().changeNetwork({
+        ...(DataPath !== '' && { wireguard: usesWireguard(DataPath) }),
+        ...(DataPathPort !== 0 && { port: DataPathPort }),
+        addressPools: AddAddrPools,
+      });
+      return json({ ID });
+    }),
+    get('/skein/swarm/network', () => json(dataPathChange(engine))),
     get('/skein/swarm/backup', async (call) => {
       const archive = await node.backup(call.signal);
       return stream('application/x-tar', (response, signal) =>
@@ -92,6 +108,18 @@ export function swarmRoutes(engine: Engine): Route[] {
       );
     }),
   ];
+}
+
+function dataPathChange({ swarm: node }: Engine): DataPathChange {
+  const { change, awaited } = node.control().dataPathChange();
+  return {
+    ID: change?.id ?? '',
+    DataPath: change?.to ? (change.to.wireguard ? 'wireguard' : 'vxlan') : '',
+    DataPathPort: change?.to?.port ?? 0,
+    Phase: change ? DataPathChange_Phase[change.phase].toLowerCase() : '',
+    Awaited: awaited,
+    Error: change?.error ?? '',
+  };
 }
 
 async function initialise(engine: Engine, call: Call): Promise<Reply<string>> {

@@ -53,6 +53,8 @@ export class FakeControl {
         if (tokens !== undefined && rotation.workerToken) tokens.worker = 'SWMTKN-1-worker-rotated';
         return cluster;
       },
+      changeNetwork: () => '',
+      dataPathChange: () => ({ change: undefined, awaited: [] }),
       unlockKey: () => '',
       rebalance: () => ({ Tasks: [], Skipped: [] }),
       volumes: new VolumeControl({

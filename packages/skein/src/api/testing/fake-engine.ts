@@ -183,7 +183,11 @@ class FakeNetworking {
         throw new Error('the engine must not open sockets between nodes');
       },
       requireWireguard: async () => {},
-      setTunnel: unused,
+      setTunnels: unused,
+      underlayOf: () => {
+        throw new Error('the engine must not open sockets between nodes');
+      },
+      openProbe: unused,
       joinCluster: unused,
       leaveCluster: unused,
       attach: unused,

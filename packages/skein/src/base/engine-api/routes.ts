@@ -3,7 +3,17 @@ import type * as containers from './containers.ts';
 import type { Distribution, Image, ImageLayer, ImageSummary, RegistryAuth } from './images.ts';
 import type { EndpointSettings, IpamConfig, Network, NetworkCreate } from './networks.ts';
 import type { Service, ServiceSpec, Task } from './services.ts';
-import type { DataObject, DataSpec, NodeSpec, Swarm, SwarmInit, SwarmJoin, SwarmNode, SwarmSpec } from './swarm.ts';
+import type {
+  DataObject,
+  DataPathChange,
+  DataSpec,
+  NodeSpec,
+  Swarm,
+  SwarmInit,
+  SwarmJoin,
+  SwarmNode,
+  SwarmSpec,
+} from './swarm.ts';
 import type { ClusterDisks, ClusterPrune, DiskUsage, Info, Pruned, Version } from './system.ts';
 import type {
   ClusterVolumes,
@@ -24,6 +34,7 @@ export interface ObjectRoutes {
   '/swarm': Swarm;
   '/swarm/unlockkey': Sparse<{ UnlockKey: string }>;
   '/volumes': Sparse<{ Volumes: Volume[]; Warnings: string[] }>;
+  '/skein/swarm/network': Sparse<DataPathChange>;
   '/skein/disks': Sparse<ClusterDisks>;
   '/skein/volumes': Sparse<ClusterVolumes>;
   [path: `/skein/volumes/moves/${string}`]: Sparse<VolumeMove>;
@@ -94,6 +105,7 @@ export interface PostRoutes {
   '/skein/volumes/assign': Post<{ Volume: string; Node: string; From: string; Empty: boolean }, VolumeAssignment>;
   '/skein/volumes/remove': Post<{ Volume: string; Node: string }>;
   '/skein/volumes/check': { body: { Services: ServiceSpec[] }; answer: Sparse<VolumeCheck> };
+  '/skein/swarm/network': Post<{ DataPath: string; DataPathPort: number; AddAddrPools: string[] }, { ID: string }>;
   '/skein/disks/prune': Post<never, ClusterPrune>;
   '/skein/rebalance': Post<{ Services: string[]; DryRun: boolean }, Rebalancing>;
   [path: `/containers/${string}/${ContainerAction}`]: Post<never>;

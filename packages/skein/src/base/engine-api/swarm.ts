@@ -51,7 +51,7 @@ export type SwarmSpec = Annotations &
     EncryptionConfig: { AutoLockManagers: boolean };
   }>;
 
-/** Fixed when the swarm is created. `DataPath` is Skein's own. */
+/** `DataPath` is Skein's own. */
 type SwarmNetworking = Sparse<{
   DefaultAddrPool: string[];
   SubnetSize: number;
@@ -72,6 +72,19 @@ export type Swarm = Meta &
 export type SwarmInit = NodeSetup &
   SwarmNetworking &
   Sparse<{ ForceNewCluster: boolean; Spec: SwarmSpec; AutoLockManagers: boolean }>;
+/** Skein's own: the last change of the data path. All members are empty if there was none. */
+export interface DataPathChange {
+  ID: string;
+  /** Where it leads: `vxlan` or `wireguard`. */
+  DataPath: string;
+  DataPathPort: number;
+  /** `offer`, `prove`, `accept`, `send`, `commit`, `close` and `done`; or `undo` and `failed`. */
+  Phase: string;
+  /** A line about each node that has not finished the phase. */
+  Awaited: string[];
+  /** Why it has failed. */
+  Error: string;
+}
 export type SwarmJoin = NodeSetup & Sparse<{ RemoteAddrs: string[]; JoinToken: string }>;
 
 /** Of a secret or a config. `Data` is base64; a secret's is never returned, and a config has no `Driver`. */

@@ -85,6 +85,7 @@ function clusterLines(swarm: SwarmInfo, cluster: Swarm): string[] {
   ];
   if (pools.length > 0)
     lines.push(`  Default Address Pool: ${pools.join('  ')}  `, `  SubnetSize: ${cluster.SubnetSize ?? 0}`);
+  if (cluster.DataPath) lines.push(`  Data Path: ${cluster.DataPath}`);
   if ((cluster.DataPathPort ?? 0) > 0) lines.push(`  Data Path Port: ${cluster.DataPathPort ?? 0}`);
   return [
     ...lines,

@@ -51,14 +51,16 @@ async function followGossip(place: StoredPlace, dataRoot: string, execRoot: stri
   running.update();
   if (running.isEmpty) return;
 
-  const gossip = createGossip(place, { nodeName: newKeeperName(), underlay: overlay.underlay, logger });
+  const publishedVtep = plainAddress(place.addresses.dataPath);
+  const underlay = overlay.underlayOf({ vtep: publishedVtep, dataPathPort: place.dataPathPort });
+  const gossip = createGossip(place, { nodeName: newKeeperName(), underlay, logger });
   await gossip.start();
   await new NodePolicy({ file: layout.policy, enforce: async (rules) => overlay.setRules(rules), logger }).restore();
   await overlay.adopt(keysFor('networking:ipsec', place.keys));
   await gossip.bootstrap(place.managers);
   // Without the others' records, a replaced task would get traffic again for a moment.
   const synced = Promise.all(overlay.networkIds().map((id) => gossip.joinNetwork(id)));
-  await overlay.join({ gossip, vtep: plainAddress(place.addresses.dataPath), dataPathPort: place.dataPathPort });
+  await overlay.join({ ...place.ends, gossip, publishedVtep });
   await Promise.race([synced, sleep(syncTimeoutMs)]);
   logger.info({ nodeName: gossip.nodeName }, 'the keeper follows the gossip');
 

@@ -11,10 +11,12 @@ const key = z.object({
   key: z.base64().transform((text): Uint8Array => Buffer.from(text, 'base64')),
   lamportTime: z.string().transform(BigInt),
 });
+const end = z.object({ vtep: z.string(), dataPathPort: z.number(), pathMtu: z.number().optional() });
 const shape = z.object({
   addresses: z.object({ bind: z.string(), advertise: z.string(), dataPath: z.string() }),
   dataPathPort: z.number(),
   usesTunnel: z.boolean(),
+  ends: end.extend({ spare: end.extend({ vteps: z.record(z.string(), z.string()) }).optional() }),
   keys: z.array(key),
   managers: z.array(z.string()),
   meta: z.string(),

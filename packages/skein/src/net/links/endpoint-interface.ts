@@ -25,7 +25,7 @@ export interface InterfacePlan {
   readonly routes?: readonly SubnetRoute[];
   /** Multicast and broadcast to 255.255.255.255 leave here, instead of following the default route. */
   readonly takesMulticast?: boolean | undefined;
-  /** Limits the IPv4 packets that the container sends to its network, and the TCP segments that it asks for. */
+  /** Limits the IPv4 packets that the container sends to its network, and the TCP segments that it asks for. 0 removes a limit. */
   readonly routeMtu?: number | undefined;
 }
 
@@ -50,15 +50,20 @@ export function configureInterface(
     if (gateway === undefined) continue;
     inside.routes.replace({ destination: defaultRoutes[family], ...(gateway && { gateway }), index });
   }
-  const { routeMtu: mtu } = plan;
-  if (mtu !== undefined) {
-    const destination = Prefix.parse(plan.address).toString();
+  const mtu = plan.routeMtu || undefined;
+  const destination = Prefix.parse(plan.address).toString();
+  if (mtu !== undefined || (plan.routeMtu === 0 && isLimited(inside, index, destination))) {
     inside.routes.replace({ destination, index, preferredSource: address, protocol: 'kernel', mtu });
   }
   for (const route of plan.routes ?? [])
     inside.routes.replace({ ...route, index, ...(familyOf(route.gateway) === 'ipv4' && { mtu }) });
-  if (plan.takesMulticast) routeMulticast(inside, index, plan);
+  if (plan.takesMulticast) routeMulticast(inside, index, { ...plan, routeMtu: mtu });
 }
+
+const isLimited = (inside: RouteSocket, index: number, destination: string): boolean =>
+  inside.routes
+    .list({ family: 'ipv4' })
+    .some((route) => route.index === index && route.destination === destination && Boolean(route.mtu));
 
 /** RT_TABLE_LOCAL, where the kernel gives each link a route to ff00::/8 with the metric 256. */
 const localTable = 255;

@@ -33,6 +33,7 @@ export {
   plainAddress,
   plainAddresses,
   randomMac,
+  spareVxlanName,
   vethName,
   vxlanName,
 } from './names.ts';

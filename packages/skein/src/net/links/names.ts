@@ -25,6 +25,8 @@ export const isNetworkNamespaceName = (name: string): boolean => /^(1-[0-9a-z]{1
 export const vethName = (endpointId: string): string => `veth${endpointId.slice(0, vethIdLength)}`;
 export const bridgeName = (subnetIndex: number): string => `br${subnetIndex}`;
 export const vxlanName = (subnetIndex: number): string => `vxlan${subnetIndex}`;
+/** Receives on the other path while the swarm changes its data path. Rules for `vxlan*` cover it. */
+export const spareVxlanName = (subnetIndex: number): string => `vxlan${subnetIndex}-spare`;
 /** The inner and the host's end of a network's gate (fast-path/gate.ts). */
 export const gateName = 'gate0';
 export const hostGateName = (networkId: string): string => `skein${networkId.slice(0, 10)}`;

@@ -32,9 +32,13 @@ import type {
   OverlayContainerSpec,
   OverlayDriver,
   OverlayNetwork,
+  PathProbe,
+  ProbeSpec,
+  TunnelEnd,
   TunnelSpec,
   VerdictCount,
 } from './types.ts';
+import { openProbe } from './vxlan/probe.ts';
 import { linkMtu } from './vxlan/underlay.ts';
 import { wireguardMtu } from './wireguard/underlay.ts';
 
@@ -83,6 +87,8 @@ class Driver implements OverlayDriver {
   readonly #queue = new SerialQueue("this host's networks", turn);
   readonly #tables: TableWatch;
   readonly #resync: NodeJS.Timeout;
+  /** Networks have other ends, and endpoints may still have the MTU of the former ones. */
+  #hasMoved = false;
 
   constructor(options: OverlayDriverOptions) {
     const { stateDirectory, namespaceDirectory, logger, events } = options;
@@ -132,24 +138,43 @@ class Driver implements OverlayDriver {
     return this.#networks.guards().flatMap((guard) => guard.inspect() ?? []);
   }
 
-  async joinCluster(attachment: ClusterAttachment): Promise<void> {
-    await this.#queue.run(async () => {
-      orLog(this.#host, {}, cannotUpdateFirewall, () => this.#hostFirewall.enterSwarm(attachment.dataPathPort));
+  joinCluster(attachment: ClusterAttachment): Promise<string[]> {
+    return this.#queue.run(async () => {
+      const { dataPathPort, spare } = attachment;
+      orLog(this.#host, {}, cannotUpdateFirewall, () =>
+        this.#hostFirewall.enterSwarm(dataPathPort, spare?.dataPathPort),
+      );
       this.#repairGateway();
-      await this.#networks.join(attachment);
+      this.#hasMoved ||= this.#networks.wouldMove(attachment);
+      const failures = await this.#networks.join(attachment);
+      if (this.#hasMoved) failures.push(...(await this.#containers.repairAll()));
+      this.#hasMoved &&= failures.length > 0;
+      return failures;
     });
   }
 
   get underlay(): NetworkNamespace {
-    return this.#host.underlay.namespace;
+    return this.#host.underlay.namespaceOf(this.#networks.ends);
+  }
+
+  underlayOf(end: TunnelEnd): NetworkNamespace {
+    return this.#host.underlay.namespaceOf(end);
+  }
+
+  openProbe(spec: ProbeSpec): Promise<PathProbe> {
+    return this.#queue.run(() => openProbe(this.#host, spec));
   }
 
   async requireWireguard(port: number): Promise<void> {
     await this.#host.underlay.requireWireguard(port);
   }
 
-  async setTunnel(spec: TunnelSpec | undefined): Promise<void> {
-    await this.#queue.run(() => this.#host.underlay.apply(spec));
+  async setTunnels(specs: readonly TunnelSpec[], options?: { keepsOthers: boolean }): Promise<void> {
+    await this.#queue.run(() => {
+      const taken = new Set(this.#networks.plainEnds().map(({ dataPathPort }) => dataPathPort));
+      const wanted = specs.map((spec) => (taken.has(spec.port) ? { ...spec, sharesPort: true } : spec));
+      this.#host.underlay.apply(wanted, options);
+    });
   }
 
   async setEncryptionKeys(keys: readonly EncryptionKey[]): Promise<void> {
@@ -157,11 +182,11 @@ class Driver implements OverlayDriver {
   }
 
   encryption(): EncryptionReport {
-    return { ...this.#host.encryption.report(), tunnels: this.#host.underlay.tunnels() };
+    return { ...this.#host.encryption.report(), tunnels: this.#host.underlay.tunnels(this.#networks.ends) };
   }
 
   requireEncryption(network: Pick<OverlayNetwork, 'name'>): void {
-    if (this.#host.underlay.tunnels() === undefined)
+    if (this.#host.underlay.tunnels(this.#networks.ends) === undefined)
       this.#host.encryption.requireKernel(network, this.#networks.family);
   }
 

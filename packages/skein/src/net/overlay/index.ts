@@ -12,4 +12,5 @@ export { decodePeer, peerTable } from './peers/peer-exchange.ts';
 export { overlayRecords } from './state.ts';
 export { subnetsOf } from './subnets.ts';
 export type * from './types.ts';
-export { tunnelNamespaceName } from './wireguard/underlay.ts';
+export { usesEsp } from './vxlan/ends.ts';
+export { tunnelNamespaceNames } from './wireguard/underlay.ts';

@@ -15,7 +15,7 @@ import { LocalNetworks } from './local-networks.ts';
 import { type OverlayHost, openOverlayHost, resyncIntervalMs } from './overlay-host.ts';
 import { decodePeer, peerTable } from './peers/peer-exchange.ts';
 import { OverlayState, type StoredContainer } from './state.ts';
-import type { ClusterAttachment, EncryptionKey } from './types.ts';
+import type { ClusterAttachment, EncryptionKey, TunnelEnd } from './types.ts';
 
 export interface KeeperOverlayOptions {
   /** Both as for the daemon's driver. The first one is only read. */
@@ -56,9 +56,9 @@ export class KeeperOverlay {
     this.#containers = [...state.containers.all().values()].filter(({ endpoints }) => endpoints.length > 0);
   }
 
-  /** The namespace that has the VTEP's address. */
-  get underlay(): NetworkNamespace {
-    return this.#host.underlay.namespace;
+  /** @returns the namespace that has the VTEP's address. */
+  underlayOf(end: TunnelEnd): NetworkNamespace {
+    return this.#host.underlay.namespaceOf(end);
   }
 
   /** @returns the containers that are on overlay networks. */
@@ -87,7 +87,7 @@ export class KeeperOverlay {
 
   /** Publishes this host's endpoints, and follows those of the others. */
   async join(attachment: ClusterAttachment): Promise<void> {
-    const { gossip, vtep } = attachment;
+    const { gossip, publishedVtep: vtep = attachment.vtep } = attachment;
     await this.#networks.join(attachment);
     gossip.watch(peerTable, undefined, (change) => this.#yieldTo(change, gossip, vtep));
     everyTick(resyncIntervalMs, () => {

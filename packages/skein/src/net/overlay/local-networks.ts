@@ -17,7 +17,10 @@ import type {
   LocalNetwork,
   OverlayContainerSpec,
   OverlayNetwork,
+  TunnelEnd,
+  TunnelEnds,
 } from './types.ts';
+import { isInWireguard, plainEnds } from './vxlan/ends.ts';
 import { ethernetMtu } from './vxlan/underlay.ts';
 
 /** This node's load-balancer address by network ID. */
@@ -47,6 +50,21 @@ export class LocalNetworks {
 
   get isInCluster(): boolean {
     return this.#cluster !== undefined;
+  }
+
+  /** Undefined outside of the cluster. */
+  get ends(): TunnelEnds | undefined {
+    return this.#cluster?.attachment;
+  }
+
+  /** @returns the ends that networks have in the host's own namespace. */
+  plainEnds(): TunnelEnd[] {
+    return [...this.#networks.values()].flatMap(({ ends }) => plainEnds(ends));
+  }
+
+  /** @returns whether a network has other ends than these. */
+  wouldMove(ends: TunnelEnds): boolean {
+    return this.#networks.values().some((overlay) => !overlay.hasEnds(ends));
   }
 
   has(networkId: string): boolean {
@@ -95,32 +113,38 @@ export class LocalNetworks {
   /**
    * Joins the cluster's gossip for all networks. Failures to repair a network are logged, because its containers may still
    * work.
+   * @returns these failures.
    */
-  async join(attachment: ClusterAttachment): Promise<void> {
+  async join(attachment: ClusterAttachment): Promise<string[]> {
     this.#connect(attachment);
+    const failures: string[] = [];
     if (this.#networks.size === 0) this.#host.fastPath.release(attachment.vtep);
     for (const overlay of this.#networks.values()) {
       try {
         await overlay.ensure(attachment);
       } catch (error) {
         this.#host.logger.error({ network: overlay.network.name, error: errorText(error) }, 'cannot repair a network');
+        failures.push(`network ${overlay.network.name}: ${errorText(error)}`);
       }
       this.#announce(overlay);
       this.#tryLoadBalancer(overlay);
     }
+    // A daemon that died while it moved may have left the program that receives plaintext.
+    if (isInWireguard(attachment)) for (const { vtep } of plainEnds(attachment)) this.#host.fastPath.release(vtep);
+    return failures;
   }
 
   #connect(attachment: ClusterAttachment): void {
     const before = this.#cluster?.attachment;
-    if (before?.gossip === attachment.gossip && before.vtep === attachment.vtep) {
+    if (before?.gossip === attachment.gossip && publishedVtep(before) === publishedVtep(attachment)) {
       this.#cluster = this.#cluster && { ...this.#cluster, attachment };
       return;
     }
     this.#cluster?.exchange.close();
     for (const overlay of this.#networks.values()) overlay.tables.forgetPeersIn(this.#adoptionGraceMs);
-    const { gossip, vtep } = attachment;
+    const { gossip } = attachment;
     const { logger, fastPath } = this.#host;
-    const own = { vtep, takesLargeSegments: fastPath.takesLargeSegments };
+    const own = { vtep: publishedVtep(attachment), takesLargeSegments: fastPath.takesLargeSegments };
     const exchange = new PeerExchange(gossip, own, logger, (networkId, change) =>
       this.#networks.get(networkId)?.tables.apply(change),
     );
@@ -315,6 +339,8 @@ function withCommonMtu(network: OverlayNetwork, { gossip }: ClusterAttachment): 
     .some(({ name, state, meta }) => name !== gossip.nodeName && state !== 'left' && !meta);
   return hasDockerd ? { ...network, mtu: ethernetMtu } : network;
 }
+
+const publishedVtep = (attachment: ClusterAttachment): string => attachment.publishedVtep ?? attachment.vtep;
 
 function withdraw(overlay: LocalOverlay, exchange: PeerExchange): void {
   const { id } = overlay.network;

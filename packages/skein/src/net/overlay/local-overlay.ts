@@ -23,10 +23,11 @@ import type { OverlayHost } from './overlay-host.ts';
 import { RecentCheck } from './recent-check.ts';
 import type { StoredEndpoint, StoredNetwork } from './state.ts';
 import { hasGrown, subnetOf, subnetRoutes } from './subnets.ts';
-import type { EndpointState, OverlayNetwork } from './types.ts';
+import type { EndpointState, OverlayNetwork, TunnelEnd, TunnelEnds } from './types.ts';
+import { endsOf, plainEnds, usesEsp } from './vxlan/ends.ts';
 import { ForwardingTables } from './vxlan/forwarding-tables.ts';
-import { ensureOverlayNamespace, removeTunnels, type TunnelEnd } from './vxlan/overlay-namespace.ts';
-import { hasAddress, overlayMtu } from './vxlan/underlay.ts';
+import { ensureOverlayNamespace, removeTunnels } from './vxlan/overlay-namespace.ts';
+import { hasAddress, overlayMtu, withSpareMtu } from './vxlan/underlay.ts';
 
 /** An endpoint of this host. */
 export interface LocalEndpoint {
@@ -54,7 +55,7 @@ export class LocalOverlay {
   readonly #host: OverlayHost;
   readonly #namespaceName: string;
   #network: OverlayNetwork;
-  #tunnel: TunnelEnd;
+  #tunnel: TunnelEnds;
   /** 0 = not known yet. */
   #mtu = 0;
   #routeMtu: number | undefined;
@@ -67,10 +68,10 @@ export class LocalOverlay {
     this.#host = host;
     this.#network = stored.network;
     this.created = new Date(stored.created);
-    this.#tunnel = { vtep: stored.vtep, dataPathPort: stored.dataPathPort };
+    this.#tunnel = endsOf(stored);
     this.#loadBalancer = stored.loadBalancer;
     this.#namespaceName = networkNamespaceName(stored.network.id);
-    this.tables = new ForwardingTables(host, adopted, () => ({
+    this.tables = new ForwardingTables(host, adopted, this.#tunnel, () => ({
       network: this.#network,
       tunnel: this.#tunnel,
       mtu: this.#mtu,
@@ -87,13 +88,12 @@ export class LocalOverlay {
   }
 
   /** Creates a network that is not on this host yet. @throws SkeinError FailedPrecondition if it cannot be encrypted. */
-  static async build(host: OverlayHost, network: OverlayNetwork, tunnel: TunnelEnd): Promise<LocalOverlay> {
-    if (network.encrypted) {
+  static async build(host: OverlayHost, network: OverlayNetwork, tunnel: TunnelEnds): Promise<LocalOverlay> {
+    if (usesEsp(network, tunnel)) {
       host.encryption.requireKernel(network, familyOf(tunnel.vtep));
       host.encryption.requireKeys(network);
     }
-    const { vtep, dataPathPort } = tunnel;
-    const stored = { network, created: new Date().toISOString(), vtep, dataPathPort, loadBalancer: undefined };
+    const stored = { network, created: new Date().toISOString(), ...endsOf(tunnel), loadBalancer: undefined };
     const overlay = new LocalOverlay(host, stored, false);
     try {
       await overlay.ensure(tunnel);
@@ -144,19 +144,30 @@ export class LocalOverlay {
   }
 
   /** @returns whether `ensure` has found everything complete a moment ago. */
-  isCompleteFor({ vtep, dataPathPort }: TunnelEnd): boolean {
-    return this.#check.isValid && this.#tunnel.vtep === vtep && this.#tunnel.dataPathPort === dataPathPort;
+  isCompleteFor(ends: TunnelEnds): boolean {
+    return this.#check.isValid && this.hasEnds(ends);
   }
 
-  /** Makes namespace, bridges and tunnels, or repairs them. */
-  async ensure({ vtep, dataPathPort }: TunnelEnd): Promise<void> {
-    const before = { mtu: this.#mtu, ...this.#tunnel };
-    this.#tunnel = { vtep, dataPathPort };
-    ({ link: this.#mtu, route: this.#routeMtu } = overlayMtu(this.#host.underlay.namespace, this.network, vtep));
-    if (usesLargeSegments(this.network)) this.#largestSegment = this.#host.fastPath.largestSegment(vtep);
+  hasEnds(ends: TunnelEnds): boolean {
+    return isDeepStrictEqual(this.#tunnel, endsOf(ends));
+  }
+
+  get ends(): TunnelEnds {
+    return this.#tunnel;
+  }
+
+  /** Makes namespace, bridges and tunnels, or repairs them. With another MTU, the endpoints need another `attach`. */
+  async ensure(ends: TunnelEnds): Promise<void> {
+    const [mtuBefore, isMoving] = [this.#mtu, !this.hasEnds(ends)];
+    const mtuAt = (end: TunnelEnd) => overlayMtu(this.#host.underlay.namespaceOf(end), this.network, end);
+    const mtu = ends.spare ? withSpareMtu(mtuAt(ends), mtuAt(ends.spare)) : mtuAt(ends);
+    this.#tunnel = endsOf(ends);
+    ({ link: this.#mtu, route: this.#routeMtu } = mtu);
+    if (usesLargeSegments(this.network)) this.#largestSegment = this.#host.fastPath.largestSegment(ends.vtep);
     this.#store();
-    const hasNewTunnel = await this.#make(this.network);
-    if (hasNewTunnel || !isDeepStrictEqual(before, { mtu: this.#mtu, ...this.#tunnel })) this.tables.rebuild();
+    const hasNewTunnel = await this.#make(this.network).finally(() => isMoving && this.tables.moveTo(this.#tunnel));
+    if (isMoving) this.tables.flush();
+    else if (hasNewTunnel || mtuBefore !== this.#mtu) this.tables.rebuild();
     this.#check.passed();
   }
 
@@ -172,7 +183,7 @@ export class LocalOverlay {
       ipv6Address: endpoint.ipv6Address,
       mac: endpoint.mac,
       mtu: this.#mtu || undefined,
-      routeMtu: this.#routeMtu,
+      routeMtu: this.#routeMtu ?? 0,
       largestSegment: this.#largestSegment,
       alias: linkAlias(this.network.id, owner),
       port: containerPort,
@@ -239,18 +250,26 @@ export class LocalOverlay {
 
   /** @returns whether a tunnel was created. */
   async #make(network: OverlayNetwork): Promise<boolean> {
-    if (network.encrypted) this.#host.encryption.protect(network, this.#tunnel);
-    using overlay = this.#host.namespaces.ensure(this.#namespaceName);
-    const { namespace: underlay } = this.#host.underlay;
-    // The security associations are those of the VTEP's address.
-    const isTranslated = !network.encrypted && !hasAddress(underlay, this.#tunnel.vtep);
-    const hasNewTunnel = await ensureOverlayNamespace(underlay, overlay, {
+    const { encryption, underlay, namespaces } = this.#host;
+    const ends = this.#tunnel;
+    const isProtected = network.encrypted && plainEnds(ends).length > 0;
+    if (isProtected) encryption.protect(network, ends);
+    using overlay = namespaces.ensure(this.#namespaceName);
+    const planned = (end: TunnelEnd) => {
+      const namespace = underlay.namespaceOf(end);
+      // The security associations are those of the VTEP's address.
+      return { ...end, underlay: namespace, isTranslated: !usesEsp(network, end) && !hasAddress(namespace, end.vtep) };
+    };
+    const sending = planned(ends);
+    const hasNewTunnel = await ensureOverlayNamespace(sending.underlay, overlay, {
+      ...sending,
       network,
       mtu: this.#mtu,
-      isTranslated,
-      ...this.#tunnel,
+      spare: ends.spare && planned(ends.spare),
+      beforeUp: () => this.guard.enforce(),
     });
-    if (hasNewTunnel) this.guard.enforce();
+    // Only now: a device outside of WireGuard would accept plaintext without the rules.
+    if (!isProtected) encryption.forget(network.id);
     return hasNewTunnel;
   }
 

@@ -109,6 +109,18 @@ export class OverlayContainers {
     this.#host.encryption.retain(this.#networks.ids());
   }
 
+  /** Gives all endpoints the MTU that their networks have now. @returns the failures, which are logged. */
+  async repairAll(): Promise<string[]> {
+    const failures: string[] = [];
+    for (const stored of this.#containers.values()) {
+      const { containerName, networkNamespace } = stored.spec;
+      const isComplete = !NetworkNamespace.exists(networkNamespace) || (await this.#repairAdopted(stored));
+      if (!isComplete)
+        failures.push(`cannot change the endpoints of container ${containerName}: the daemon's log says why`);
+    }
+    return failures;
+  }
+
   gatewayAddresses(): Set<string> {
     return addressesOf([...this.#containers.values()].flatMap(({ gateway }) => gateway ?? []));
   }

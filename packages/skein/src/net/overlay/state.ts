@@ -8,7 +8,7 @@ import * as z from 'zod';
 import type { Logger } from '../../base/index.ts';
 import { Collection } from '../../base/state/index.ts';
 import type { NetworkConfig, NodeSubnet } from '../local/index.ts';
-import type { Ipv6Subnet, OverlayContainerSpec, OverlayNetwork } from './types.ts';
+import type { Ipv6Subnet, OverlayContainerSpec, OverlayNetwork, TunnelEnds } from './types.ts';
 
 /** An endpoint as it was created. */
 export interface StoredEndpoint {
@@ -30,12 +30,10 @@ export interface StoredContainer {
   readonly gateway: StoredEndpoint | undefined;
 }
 
-export interface StoredNetwork {
+export interface StoredNetwork extends TunnelEnds {
   readonly network: OverlayNetwork;
   /** ISO 8601. */
   readonly created: string;
-  readonly vtep: string;
-  readonly dataPathPort: number;
   readonly loadBalancer: StoredEndpoint | undefined;
 }
 
@@ -78,6 +76,9 @@ const shapes = {
     created: z.string(),
     vtep: z.string(),
     dataPathPort: z.number(),
+    spare: z
+      .looseObject({ vtep: z.string(), dataPathPort: z.number(), vteps: z.record(z.string(), z.string()) })
+      .optional(),
     loadBalancer: endpointShape.optional(),
   }),
   keyUse: z.looseObject({ lamportTime: z.string(), since: z.string() }),

@@ -178,6 +178,8 @@ export interface TunnelSpec {
   readonly address: string;
   /** UDP port on the host. */
   readonly port: number;
+  /** VXLAN outside of the tunnel is about to need the same port. */
+  readonly sharesPort?: boolean;
   /** An address of the link that WireGuard's packets take. It determines the MTU. */
   readonly outerAddress: string;
   readonly peers: readonly TunnelPeer[];
@@ -215,13 +217,50 @@ export interface HostNetwork {
   readonly wireguardMtu: number;
 }
 
-/** This host's place in the cluster, once the node has joined. */
-export interface ClusterAttachment {
-  readonly gossip: NetworkDB;
+/** This host's end of a data path. */
+export interface TunnelEnd {
   /** Plain address of this host's VTEP. */
   readonly vtep: string;
   /** UDP port of VXLAN, 4789 unless the cluster says otherwise. */
   readonly dataPathPort: number;
+  /** Limits the MTU option of networks. */
+  readonly pathMtu?: number | undefined;
+}
+
+/** The end at which this host sends and receives. */
+export interface TunnelEnds extends TunnelEnd {
+  /** While the swarm changes its data path: the other end, which only receives. */
+  readonly spare?: SpareEnd | undefined;
+}
+
+export interface SpareEnd extends TunnelEnd {
+  /** Each node's VTEP on the spare's path → its VTEP on the path that sends. */
+  readonly vteps: Readonly<Record<string, string>>;
+}
+
+/** This host's place in the cluster, once the node has joined. */
+export interface ClusterAttachment extends TunnelEnds {
+  readonly gossip: NetworkDB;
+  /** The VTEP in this host's records, which is that of the gossip's path. Default: `vtep`. */
+  readonly publishedVtep?: string;
+}
+
+/** A network without containers that tests a data path. */
+export interface ProbeSpec {
+  readonly end: TunnelEnd;
+  /** Of all nodes with this one, in the same order on each. */
+  readonly vteps: readonly string[];
+  /** As in `OverlayNetwork`. */
+  readonly mtu: number | undefined;
+  readonly encrypted: boolean;
+}
+
+/** It answers the probes of other nodes until it is disposed of. */
+export interface PathProbe extends Disposable {
+  /** Sends a small and a full packet to each node that has not answered both. */
+  send(): void;
+  /** @returns which packets have come back from the node at this index of `vteps`. */
+  answered(index: number): 'none' | 'small' | 'all';
 }
 
 /**
@@ -247,17 +286,25 @@ export interface OverlayDriver extends AsyncDisposable {
   takeVerdicts(): VerdictCount[];
   /** Compares the guarded networks of this host with their rules, for diagnosis. Changes nothing. */
   guards(): GuardReport[];
-  /** Creates docker_gwbridge, publishes this host's endpoints in the gossip, and programs those of other hosts. */
-  joinCluster(attachment: ClusterAttachment): Promise<void>;
+  /**
+   * Creates docker_gwbridge, publishes this host's endpoints in the gossip, and programs those of other hosts. Networks with
+   * other ends move to these while their containers run.
+   * @returns why some networks do not have these ends. That is logged, too.
+   */
+  joinCluster(attachment: ClusterAttachment): Promise<string[]>;
   /** The namespace that has this host's VTEP: the host's own, or that of the WireGuard tunnel. */
   readonly underlay: NetworkNamespace;
+  /** @returns the same for any end. */
+  underlayOf(end: TunnelEnd): NetworkNamespace;
+  /** @throws SkeinError FailedPrecondition if this host cannot have the end. */
+  openProbe(spec: ProbeSpec): Promise<PathProbe>;
   /** @throws SkeinError FailedPrecondition if this host cannot have the tunnel at this UDP port, and why. */
   requireWireguard(port: number): Promise<void>;
   /**
-   * Sends all traffic between nodes through WireGuard from now on, or changes its peers. Undefined removes the tunnel.
+   * Creates WireGuard's tunnels or changes their peers, and removes others. There are two while the swarm changes their port.
    * @throws SkeinError FailedPrecondition if the kernel has no WireGuard, or another program uses the UDP port.
    */
-  setTunnel(spec: TunnelSpec | undefined): Promise<void>;
+  setTunnels(specs: readonly TunnelSpec[], options?: { keepsOthers: boolean }): Promise<void>;
   /** Takes the previous, the current and the next key of encrypted networks. The current one encrypts. */
   setEncryptionKeys(keys: readonly EncryptionKey[]): Promise<void>;
   encryption(): EncryptionReport;

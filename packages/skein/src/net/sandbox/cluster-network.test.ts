@@ -1,7 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { create } from '@bufbuild/protobuf';
 import type { NetworkNamespace } from '@skein/netlink';
 import { silentLogger } from '../../base/index.ts';
+import { SessionMessageSchema } from '../../base/swarmkit/gen/dispatcher_pb.js';
 import { partOf } from '../../base/testing.ts';
 import type { LoadBalancer } from '../balancer/types.ts';
 import type { Discovery } from '../discovery/types.ts';
@@ -18,7 +20,10 @@ function clusterWith(overlay: Partial<OverlayDriver>): ClusterNetwork {
   return new ClusterNetwork({
     nodeId: 'node',
     addresses: { bind: address, advertise: address, dataPath: address },
-    tunnelKey: new Uint8Array(32),
+    tunnelKeys: {
+      ensure: () => ({ privateKey: new Uint8Array(32), publicKey: new Uint8Array(32) }),
+      retire: () => undefined,
+    },
     overlay: partOf<OverlayDriver>(overlay),
     discovery: partOf<Discovery>({ joinCluster: () => undefined, leaveCluster: () => undefined }),
     balancer: partOf<LoadBalancer>({ joinCluster: () => undefined, leaveCluster: () => undefined }),
@@ -34,8 +39,9 @@ test('leaving stops the gossip even if docker_gwbridge cannot be removed, so tha
   const failure = new Error('cannot remove docker_gwbridge');
   await using cluster = clusterWith({
     setEncryptionKeys: async () => undefined,
-    joinCluster: async () => undefined,
-    setTunnel: async () => undefined,
+    underlayOf: () => partOf<NetworkNamespace>({}),
+    joinCluster: async () => [],
+    setTunnels: async () => undefined,
     leaveCluster: async () => {
       throw failure;
     },
@@ -49,12 +55,12 @@ test('leaving stops the gossip even if docker_gwbridge cannot be removed, so tha
 test('a task that waits for the gossip learns that the tunnel cannot be created', async () => {
   const failure = new Error('WireGuard cannot use UDP 4789');
   await using cluster = clusterWith({
-    setTunnel: async () => {
+    setTunnels: async () => {
       throw failure;
     },
   });
   const node = { nodeId: 'node', publicKey: new Uint8Array(32), address: 'fd73::1', endpoint: address };
-  await assert.rejects(cluster.setTunnel([node]), failure);
+  await assert.rejects(cluster.setDataPath(create(SessionMessageSchema, { tunnel: [node] })), failure);
   await assert.rejects(cluster.joined(AbortSignal.abort()), {
     message: "the node is not in the cluster's gossip: WireGuard cannot use UDP 4789",
   });

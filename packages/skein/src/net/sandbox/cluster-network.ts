@@ -1,15 +1,17 @@
 import { randomBytes } from 'node:crypto';
 import type { Socket } from 'node:net';
+import { isDeepStrictEqual } from 'node:util';
 import { type NetworkDB, type NetworkDBStats, type PeerInfo, parseAddress } from '@skein/gossip';
 import { dialTcpIn } from '@skein/netlink';
 import { errorText, type Logger, SkeinError } from '../../base/index.ts';
+import { DataPathChange_Phase as Phase } from '../../base/swarmkit/gen/objects_pb.js';
 import type { LoadBalancer } from '../balancer/types.ts';
 import { isKeeperName } from '../discovery/index.ts';
 import type { Discovery } from '../discovery/types.ts';
-import { plainAddress } from '../links/index.ts';
-import type { OverlayDriver } from '../overlay/types.ts';
+import type { ClusterAttachment, OverlayDriver } from '../overlay/types.ts';
 import { type ClusterKey, keysFor } from './cluster-keys.ts';
-import { ClusterTunnel, type TunnelNode } from './cluster-tunnel.ts';
+import { DataPathPlan, type DataPathSettings, type Path, type TunnelKey } from './data-path.ts';
+import { DataPathProgress } from './data-path-progress.ts';
 import {
   type ClusterAddresses,
   createGossip,
@@ -40,14 +42,23 @@ export interface GossipReport extends Pick<NetworkDBStats, 'drops' | 'localHealt
   readonly tableEvents: Readonly<Record<string, number>>;
 }
 
+/** Where this node keeps its key for WireGuard. */
+export interface TunnelKeyStore {
+  /** @returns the key, which it creates if there is none. */
+  ensure(): TunnelKey;
+  /** The swarm does not use WireGuard. */
+  retire(): void;
+}
+
 /**
  * This host's membership in the cluster's gossip. It starts with the first keys from the manager, and follows the
- * rotation of the keys and the list of managers. The overlay driver, DNS and the load balancer share the gossip.
+ * rotation of the keys, the list of managers and the data path. The overlay driver, DNS and the load balancer share the gossip.
  */
 export class ClusterNetwork implements AsyncDisposable {
+  readonly progress: DataPathProgress;
   readonly #nodeId: string;
   readonly #hostAddresses: ClusterAddresses;
-  readonly #tunnel: ClusterTunnel;
+  readonly #tunnelKeys: TunnelKeyStore;
   readonly #overlay: OverlayDriver;
   readonly #discovery: Discovery;
   readonly #balancer: LoadBalancer;
@@ -56,20 +67,27 @@ export class ClusterNetwork implements AsyncDisposable {
   readonly #announcement: GossipAnnouncement;
   /** BOUNDED by the one manager of this host. */
   readonly #lossListeners = new Set<() => void>();
+  /** By `gossipKey`. There is a second one while the gossip moves to another path. */
+  readonly #gossips = new Map<string, NetworkDB>();
+  /** The one that has this host's records. */
   #gossip: NetworkDB | undefined;
+  /** The last one that the overlay driver applied completely. */
+  #attachment: ClusterAttachment | undefined;
+  #plan: DataPathPlan;
+  /** Why this host does not have its data path. */
+  #pathError: unknown;
   readonly #placeChanged: (place: GossipPlace | undefined) => void;
   #keys: readonly ClusterKey[] = [];
   #keyTimes = '';
   #isRestarting = false;
   #managers: readonly ManagerPeer[] = [];
   #joined = Promise.withResolvers<void>();
-  #dataPathPort = defaultDataPathPort;
+  #nodePort = defaultDataPathPort;
 
   constructor(options: {
     nodeId: string;
     addresses: ClusterAddresses;
-    /** This node's private key for WireGuard. */
-    tunnelKey?: Uint8Array | undefined;
+    tunnelKeys: TunnelKeyStore;
     overlay: OverlayDriver;
     discovery: Discovery;
     balancer: LoadBalancer;
@@ -81,9 +99,9 @@ export class ClusterNetwork implements AsyncDisposable {
   }) {
     this.#nodeId = options.nodeId;
     this.#hostAddresses = options.addresses;
-    const outerAddress = plainAddress(options.addresses.dataPath);
-    const own = { nodeId: options.nodeId, privateKey: options.tunnelKey, outerAddress };
-    this.#tunnel = new ClusterTunnel(options.overlay, own);
+    this.#tunnelKeys = options.tunnelKeys;
+    this.#plan = new DataPathPlan(options.nodeId, options.addresses, { tunnel: [] }, defaultDataPathPort);
+    this.progress = new DataPathProgress(options.nodeId, options.addresses, options.logger);
     this.#overlay = options.overlay;
     this.#discovery = options.discovery;
     this.#balancer = options.balancer;
@@ -95,18 +113,17 @@ export class ClusterNetwork implements AsyncDisposable {
 
   /** UDP port of VXLAN in this cluster. */
   get dataPathPort(): number {
-    return this.#dataPathPort;
+    return this.#plan.paths.sending.port;
   }
 
   /** With WireGuard, gossip and VXLAN only use the address inside the tunnel. */
   get addresses(): ClusterAddresses {
-    const own = this.#tunnel.addressOf(this.#nodeId);
-    return own === undefined ? this.#hostAddresses : { bind: own, advertise: own, dataPath: own };
+    return this.#plan.addressesOn(this.#plan.paths.gossip);
   }
 
   /** @returns where hosts outside of the swarm reach a node. @param address as in gossip. */
   outerAddress(address: string): string {
-    return this.#tunnel.endpointOf(address) ?? address;
+    return this.#plan.endpointOf(address) ?? address;
   }
 
   /** @returns undefined before the first keys. */
@@ -162,7 +179,8 @@ export class ClusterNetwork implements AsyncDisposable {
 
   /** Connects to the gossip port of another node, also if WireGuard leads there. @param address as in gossip. */
   dial(address: string): Socket {
-    return dialTcpIn(this.#overlay.underlay, { address, port: gossipPort });
+    const underlay = this.#overlay.underlayOf(this.#plan.endOn(this.#plan.paths.gossip));
+    return dialTcpIn(underlay, { address, port: gossipPort });
   }
 
   /** @returns whether the host answers a connection, even if it refuses it. Never rejects. */
@@ -174,7 +192,7 @@ export class ClusterNetwork implements AsyncDisposable {
   async joined(signal: AbortSignal): Promise<void> {
     const aborted = Promise.withResolvers<never>();
     const abort = (): void => {
-      const why = errorText(this.#tunnel.error ?? 'no network keys from a manager yet');
+      const why = errorText(this.#pathError ?? 'no network keys from a manager yet');
       const message = `the node is not in the cluster's gossip: ${why}`;
       aborted.reject(new SkeinError('Unavailable', message, { cause: signal.reason }));
     };
@@ -189,7 +207,7 @@ export class ClusterNetwork implements AsyncDisposable {
 
   /** Applies the manager's settings for this node. @param dataPathPort UDP port of VXLAN; 0 = 4789. */
   async configure(dataPathPort: number, attachments: readonly NodeAttachment[]): Promise<void> {
-    this.#dataPathPort = dataPathPort || defaultDataPathPort;
+    this.#nodePort = dataPathPort || defaultDataPathPort;
     // On the ingress network, the entrance to the routing mesh has the address.
     const others = attachments.filter(({ network }) => !network.ingress);
     await this.#overlay.setLoadBalancerAddresses(new Map(others.map((each) => [each.network.id, each])));
@@ -210,13 +228,31 @@ export class ClusterNetwork implements AsyncDisposable {
   }
 
   /**
-   * Sends the traffic between nodes through WireGuard, or follows changes of the nodes. An empty list removes the tunnel.
-   * @throws SkeinError FailedPrecondition if this host cannot have the tunnel.
+   * Follows the swarm's data path: WireGuard's peers, and each phase of a change. Containers keep running.
+   * @throws SkeinError FailedPrecondition if this host cannot have the path.
    */
-  async setTunnel(nodes: readonly TunnelNode[]): Promise<void> {
-    const before = this.#managerHosts().join();
-    await this.#tunnel.apply(nodes, this.#dataPathPort);
-    if (this.#managerHosts().join() !== before) this.#tellPlace();
+  async setDataPath(settings: DataPathSettings): Promise<void> {
+    const plan = new DataPathPlan(this.#nodeId, this.#hostAddresses, settings, this.#nodePort);
+    const { id, phase } = plan.change ?? {};
+    if (phase !== undefined)
+      this.#logger.info({ change: id, phase: Phase[phase] }, 'following a change of the data path');
+    try {
+      this.progress.endProof();
+      const key = plan.needsKey ? this.#tunnelKeys.ensure() : undefined;
+      this.progress.wireguardKey = key?.publicKey;
+      const tunnels = plan.tunnels(key);
+      // A running gossip and its networks leave the other tunnels first.
+      await this.#overlay.setTunnels(tunnels, { keepsOthers: this.#gossip !== undefined });
+      if (this.#gossip) await this.#enter(plan);
+      else this.#plan = plan;
+      if (key === undefined && settings.dataPath) this.#tunnelKeys.retire();
+      if (this.#gossip) await this.#finish(plan);
+      this.#pathError = undefined;
+    } catch (error) {
+      this.#pathError = error;
+      this.progress.tell(plan.change, { error });
+      throw error;
+    }
   }
 
   /** Takes new keys. The first ones start the gossip. @throws Error unless there are three keys for each subsystem. */
@@ -228,8 +264,8 @@ export class ClusterNetwork implements AsyncDisposable {
     if (times === this.#keyTimes) return;
     this.#keys = keys;
     const { keys: all, primary } = gossipKeys(keys);
-    if (this.#gossip) this.#gossip.setKeys(all, primary);
-    else await this.#start();
+    for (const gossip of this.#gossips.values()) gossip.setKeys(all, primary);
+    if (!this.#gossip) await this.#start();
     this.#keyTimes = times;
     this.#tellPlace();
   }
@@ -238,8 +274,8 @@ export class ClusterNetwork implements AsyncDisposable {
   async leave(): Promise<void> {
     this.#placeChanged(undefined);
     await this.#entrance.remove();
-    await using gossip = this.#gossip;
-    this.#gossip = undefined;
+    const gossip = this.#gossip;
+    await using _gossips = this.#takeGossips();
     this.#keyTimes = '';
     this.#joined = Promise.withResolvers<void>();
     this.#discovery.leaveCluster();
@@ -248,7 +284,7 @@ export class ClusterNetwork implements AsyncDisposable {
       await this.#overlay.leaveCluster({ removeGateway: true });
     } finally {
       await gossip?.leave();
-      await this.#overlay.setTunnel(undefined);
+      await this.#overlay.setTunnels([]);
     }
   }
 
@@ -262,18 +298,27 @@ export class ClusterNetwork implements AsyncDisposable {
   /** Changes nothing in the kernel: containers stay connected while no daemon runs. */
   async [Symbol.asyncDispose](): Promise<void> {
     await this.#entrance[Symbol.asyncDispose]();
-    const gossip = this.#gossip;
-    this.#gossip = undefined;
-    await gossip?.[Symbol.asyncDispose]();
+    await this.#takeGossips().disposeAsync();
   }
 
-  #place(): GossipPlace {
+  /** Ends this host's part in the gossips and in a proof. The caller closes them. */
+  #takeGossips(): AsyncDisposableStack {
+    const gossips = new AsyncDisposableStack();
+    for (const gossip of this.#gossips.values()) gossips.use(gossip);
+    gossips.use(this.progress);
+    this.#gossips.clear();
+    [this.#gossip, this.#attachment] = [undefined, undefined];
+    return gossips;
+  }
+
+  #place(plan = this.#plan, path = plan.paths.gossip): GossipPlace {
     return {
-      addresses: this.addresses,
-      dataPathPort: this.#dataPathPort,
-      usesTunnel: this.#tunnel.isUsed,
+      addresses: plan.addressesOn(path),
+      dataPathPort: path.port,
+      usesTunnel: path.wireguard,
+      ends: plan.ends,
       keys: this.#keys,
-      managers: this.#managerHosts(),
+      managers: this.#managerHosts(plan, path),
       meta: this.#announcement.meta ?? '',
       isRestarting: this.#isRestarting,
     };
@@ -284,44 +329,104 @@ export class ClusterNetwork implements AsyncDisposable {
   }
 
   async #start(): Promise<void> {
-    const { dataPath } = this.addresses;
-    const gossip = createGossip(this.#place(), {
-      ...this.#announcement,
-      nodeName: randomBytes(6).toString('hex'),
-      underlay: this.#overlay.underlay,
-      logger: this.#logger,
-    });
+    const plan = this.#plan;
+    try {
+      this.#gossip = await this.#gossipOn(plan, plan.paths.gossip);
+      await this.#bootstrap();
+      await this.#join(plan, this.#gossip);
+      this.#joined.resolve();
+    } catch (error) {
+      await this.#takeGossips().disposeAsync();
+      this.progress.tell(plan.change, { error });
+      throw error;
+    }
+    if (plan.change === undefined) return;
+    // The present path works, whatever happens to the change.
+    await this.#enter(plan)
+      .then(() => this.#finish(plan))
+      .catch((error: unknown) => {
+        this.#logger.error({ err: error }, 'cannot follow the change of the data path');
+        this.progress.tell(plan.change, { error });
+      });
+  }
+
+  /** Moves the networks and the records to the plan's paths. @throws SkeinError FailedPrecondition if some cannot move. */
+  async #enter(plan: DataPathPlan): Promise<void> {
+    const former = this.#gossip;
+    const gossip = await this.#gossipOn(plan, plan.paths.gossip);
+    const hasMoved = !isDeepStrictEqual(plan.ends, this.#plan.ends);
+    [this.#plan, this.#gossip] = [plan, gossip];
+    const failures = await this.#join(plan, gossip);
+    this.#tellPlace();
+    if (gossip !== former) void this.#bootstrap();
+    if (failures.length > 0 && (hasMoved || plan.change))
+      throw new SkeinError('FailedPrecondition', failures.join('; '));
+  }
+
+  /** Closes what the plan does not need, and tells the managers. */
+  async #finish(plan: DataPathPlan): Promise<void> {
+    const needed = new Set(plan.open.map(gossipKey));
+    for (const [key, gossip] of this.#gossips) {
+      if (needed.has(key)) continue;
+      this.#gossips.delete(key);
+      await gossip[Symbol.asyncDispose]();
+    }
+    await this.#overlay.setTunnels(plan.tunnels(plan.needsKey ? this.#tunnelKeys.ensure() : undefined));
+    for (const path of plan.open) await this.#gossipOn(plan, path);
+    const { candidate: path } = plan.paths;
+    if (path === undefined) return this.progress.tell(plan.change);
+    const gossip = this.#gossips.get(gossipKey(path));
+    const moved = gossip === this.#gossip ? undefined : gossip;
+    await this.progress.prove({ nodeId: this.#nodeId, plan, path, overlay: this.#overlay, gossip: moved });
+  }
+
+  /** @returns why some networks do not have the plan's ends. */
+  async #join(plan: DataPathPlan, gossip: NetworkDB): Promise<string[]> {
+    const attachment = { ...plan.ends, gossip, publishedVtep: plan.endOn(plan.paths.gossip).vtep };
+    const before = this.#attachment;
+    if (before?.gossip === gossip && isDeepStrictEqual(before, attachment)) return [];
+    this.#attachment = undefined;
+    const failures = await this.#overlay.joinCluster(attachment);
+    this.#discovery.joinCluster(gossip);
+    this.#balancer.joinCluster(gossip);
+    if (failures.length === 0) this.#attachment = attachment;
+    return failures;
+  }
+
+  /** @returns the gossip on a path, which it starts if there is none. */
+  async #gossipOn(plan: DataPathPlan, path: Path): Promise<NetworkDB> {
+    const known = this.#gossips.get(gossipKey(path));
+    if (known !== undefined) return known;
+    await using starting = new AsyncDisposableStack();
+    const gossip = starting.use(
+      createGossip(this.#place(plan, path), {
+        ...this.#announcement,
+        nodeName: randomBytes(6).toString('hex'),
+        underlay: this.#overlay.underlayOf(plan.endOn(path)),
+        logger: this.#logger,
+      }),
+    );
     gossip.onPeerLost(() => {
       for (const listener of this.#lossListeners) listener();
     });
-    try {
-      await gossip.start();
-      this.#gossip = gossip;
-      await this.#bootstrap();
-      await this.#overlay.joinCluster({ gossip, vtep: plainAddress(dataPath), dataPathPort: this.#dataPathPort });
-      this.#discovery.joinCluster(gossip);
-      this.#balancer.joinCluster(gossip);
-      this.#joined.resolve();
-    } catch (error) {
-      this.#gossip = undefined;
-      await gossip[Symbol.asyncDispose]();
-      throw error;
-    }
+    await gossip.start();
+    starting.move();
+    this.#gossips.set(gossipKey(path), gossip);
+    return gossip;
   }
 
   /** A node that was removed is cut off from the tunnel, and cannot tell the gossip that it leaves. */
   #isMember(address: string): boolean {
-    return !this.#tunnel.isUsed || this.#tunnel.endpointOf(parseAddress(address, gossipPort).host) !== undefined;
+    const plan = this.#plan;
+    return !plan.paths.gossip.wireguard || plan.endpointOf(parseAddress(address, gossipPort).host) !== undefined;
   }
 
-  /** @returns undefined for this host, and for a manager that is not in the tunnel yet. */
-  #gossipAddressOf(peer: ManagerPeer['peer']): string | undefined {
-    if (peer === undefined || peer.nodeId === this.#nodeId || peer.addr === '') return undefined;
-    return this.#tunnel.isUsed ? this.#tunnel.addressOf(peer.nodeId) : hostOf(peer.addr);
-  }
-
-  #managerHosts(): string[] {
-    return this.#managers.flatMap(({ peer }) => this.#gossipAddressOf(peer) ?? []);
+  /** Leaves out this host, and a manager that is not in the tunnel yet. */
+  #managerHosts(plan = this.#plan, path = plan.paths.gossip): string[] {
+    return this.#managers.flatMap(({ peer }) => {
+      if (peer === undefined || peer.nodeId === this.#nodeId || peer.addr === '') return [];
+      return path.wireguard ? (plan.tunnelAddress(peer.nodeId) ?? []) : hostOf(peer.addr);
+    });
   }
 
   async #bootstrap(): Promise<void> {
@@ -335,6 +440,9 @@ export class ClusterNetwork implements AsyncDisposable {
     }
   }
 }
+
+/** Outside of WireGuard, the gossip has a port of its own, and so does not depend on the path's. */
+const gossipKey = ({ wireguard, port }: Path): string => (wireguard ? `wireguard ${port}` : 'host');
 
 /** A keeper gossips, but answers no questions. For diagnosis, its host's daemon has failed. */
 const asDaemon = (peer: PeerInfo): PeerInfo =>

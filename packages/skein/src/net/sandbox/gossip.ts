@@ -2,6 +2,7 @@
 import { type Logger as GossipLogger, NetworkDB, type NetworkDBOptions, type SocketFactory } from '@skein/gossip';
 import { dialTcpIn, type NetworkNamespace, tcpServerIn, udpSocketIn } from '@skein/netlink';
 import { errorText, type Logger } from '../../base/index.ts';
+import type { TunnelEnds } from '../overlay/types.ts';
 import { type ClusterKey, keysFor } from './cluster-keys.ts';
 
 /** TCP and UDP port of the gossip on every node (libnetwork networkdb). */
@@ -25,6 +26,8 @@ export interface GossipPlace {
   readonly addresses: ClusterAddresses;
   readonly dataPathPort: number;
   readonly usesTunnel: boolean;
+  /** Those of the networks. While the data path changes, they may send on another path than the gossip. */
+  readonly ends: TunnelEnds;
   readonly keys: readonly ClusterKey[];
   /** Hosts of the other managers. */
   readonly managers: readonly string[];

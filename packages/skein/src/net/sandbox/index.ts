@@ -11,6 +11,7 @@ export { defaultNetworkName } from '../local/index.ts';
 export type { HostNetwork } from '../overlay/index.ts';
 export { ClusterNetwork, defaultDataPathPort, type GossipReport } from './cluster-network.ts';
 export { ContainerNetwork } from './container-network.ts';
+export type { DataPathSettings } from './data-path.ts';
 export type { GossipAnnouncement, GossipPlace } from './gossip.ts';
 export { ingressSandboxId } from './ingress-entrance.ts';
 export { presumedStack, projectLabel } from './member.ts';

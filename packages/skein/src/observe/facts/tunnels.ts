@@ -10,7 +10,7 @@ import { join } from 'node:path';
 import { hasCode, NetworkNamespace, RouteSocket } from '@skein/netlink';
 import { decodeRecord, endpointTable } from '../../net/discovery/index.ts';
 import { loadBalancerNamespaceName, plainAddress } from '../../net/links/index.ts';
-import { decodePeer, peerTable } from '../../net/overlay/index.ts';
+import { decodePeer, peerTable, usesEsp } from '../../net/overlay/index.ts';
 import type { LocalNetwork, OverlayDriver, OverlayNetwork } from '../../net/overlay/types.ts';
 import { type ClusterNetwork, type ContainerReport, ingressSandboxId } from '../../net/sandbox/index.ts';
 import type { NodeFacts, TunnelFacts } from '../doctor/facts.ts';
@@ -139,7 +139,15 @@ async function probeHosts(
       const size = fitsMtu ? mtu : learnedSize(namespace, targets, mtu);
       const [fits] = size === mtu ? [fitsMtu] : await probe(namespace, address, [{ destinations: targets, size }]);
       const largest = fits ? size : arrives ? await largestSize(namespace, address, targets, size) : 0;
-      const facts = { address: host, network: name, path, arrives, size, largest, ...(encrypted && { encrypted }) };
+      const facts = {
+        address: host,
+        network: name,
+        path,
+        arrives,
+        size,
+        largest,
+        ...(usesEsp({ encrypted }, { vtep: host }) && { encrypted }),
+      };
       const lost = path === 'kernel' && fits ? await lossOf(namespace, address, targets, sent) : undefined;
       return lost === undefined ? facts : { ...facts, burst: { sent, lost } };
     }),

@@ -1,7 +1,9 @@
 /** Reads what this host knows about the way between two endpoints: records, the kernel's tables, and listening sockets. */
+
 import { hasCode, listListeners, NetworkNamespace, type Route, RouteSocket } from '@skein/netlink';
 import { linkAlias, plainAddress, plainAddresses, vxlanName } from '../../net/links/index.ts';
 import { fastPathPeer, openPortMaps } from '../../net/overlay/fast-path/index.ts';
+import { usesEsp } from '../../net/overlay/index.ts';
 import { subnetOf } from '../../net/overlay/subnets.ts';
 import type { LocalNetwork, OverlayContainer, OverlayNetwork } from '../../net/overlay/types.ts';
 import { peersOn, shortName } from './directory.ts';
@@ -66,7 +68,13 @@ export function readSide(host: TracedHost, ends: Ends): SideFacts {
   return {
     node: host.hostname,
     vtep: tunnel?.local ?? '',
-    network: { id: network.id, name: network.name, vni, mtu: link?.mtu ?? 0, encrypted: network.encrypted },
+    network: {
+      id: network.id,
+      name: network.name,
+      vni,
+      mtu: link?.mtu ?? 0,
+      encrypted: usesEsp(network, { vtep: tunnel?.local ?? '' }),
+    },
     endpoint: holder
       ? {
           name: shortName(holder.container.containerName),

@@ -143,6 +143,7 @@ export class SessionLoop {
       sessionId: this.#lastSessionId,
       worker,
       reporter,
+      dataPath: this.#options.executor.dataPathProgress,
       clock,
       logger,
       message: async (message) => {

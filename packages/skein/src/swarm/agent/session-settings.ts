@@ -1,6 +1,6 @@
-import { clone, equals, toJson } from '@bufbuild/protobuf';
+import { clone, create, equals } from '@bufbuild/protobuf';
 import { type Logger, SerialQueue } from '../../base/index.ts';
-import { type SessionMessage, type TunnelNode, TunnelNodeSchema } from '../../base/swarmkit/gen/dispatcher_pb.js';
+import { type SessionMessage, SessionMessageSchema } from '../../base/swarmkit/gen/dispatcher_pb.js';
 import { type Node, NodeSchema } from '../../base/swarmkit/gen/objects_pb.js';
 import { type EncryptionKey, IssuanceStatus_State, NodeRole } from '../../base/swarmkit/gen/types_pb.js';
 import { type CertificateRole, managerRole, type NodeIdentity, workerRole } from '../identity/index.ts';
@@ -24,7 +24,7 @@ export class SessionSettings {
   #desiredRole: CertificateRole;
   #appliedManagers = '';
   #appliedNode: Node | undefined;
-  #appliedTunnel: string | undefined;
+  #appliedPath: SessionMessage | undefined;
   #appliedKeys = '';
   /** The last message, if the executor could not apply all of it. */
   #unapplied: SessionMessage | undefined;
@@ -53,8 +53,8 @@ export class SessionSettings {
   }
 
   /**
-   * In dockerd's order: managers, node, root CA, keys. A part that fails does not stop the others. Only without the tunnel
-   * between the nodes, the keys have to wait: they start the gossip, which uses it.
+   * In dockerd's order: managers, node, root CA, keys. A part that fails does not stop the others. Only without the data
+   * path, the keys have to wait: they start the gossip, which uses it.
    */
   async #apply(message: SessionMessage): Promise<void> {
     const hasManagers = await this.#applyManagers(message);
@@ -62,8 +62,8 @@ export class SessionSettings {
     if (message.rootCa.length > 0) {
       await this.#options.identity.adoptRootCa(Buffer.from(message.rootCa).toString('latin1'));
     }
-    const hasTunnel = await this.#applyTunnel(message.tunnel);
-    const hasKeys = hasTunnel && (await this.#applyKeys(message.networkBootstrapKeys));
+    const hasPath = await this.#applyDataPath(message);
+    const hasKeys = hasPath && (await this.#applyKeys(message.networkBootstrapKeys));
     this.#unapplied = hasManagers && hasNode && hasKeys ? undefined : message;
   }
 
@@ -101,11 +101,14 @@ export class SessionSettings {
     }
   }
 
-  async #applyTunnel(nodes: readonly TunnelNode[]): Promise<boolean> {
-    const wanted = JSON.stringify(nodes.map((node) => toJson(TunnelNodeSchema, node)));
-    if (wanted === this.#appliedTunnel) return true;
-    const isDone = await this.#attempt('WireGuard tunnel', () => this.#options.executor.setTunnel(nodes));
-    if (isDone) this.#appliedTunnel = wanted;
+  async #applyDataPath({ node, tunnel, dataPath, dataPathChange }: SessionMessage): Promise<boolean> {
+    // Without `dataPath`, the port is the one that `configure` has got.
+    const port = { vxlanUdpPort: node?.vxlanUdpPort };
+    const wanted = create(SessionMessageSchema, { node: port, tunnel, dataPath, dataPathChange });
+    if (this.#appliedPath !== undefined && equals(SessionMessageSchema, this.#appliedPath, wanted)) return true;
+    const isDone = await this.#attempt('data path', () => this.#options.executor.setDataPath(wanted));
+    // A part of a failed one may be in effect.
+    this.#appliedPath = isDone ? wanted : undefined;
     return isDone;
   }
 

@@ -19,7 +19,7 @@ import {
 } from '../identity/index.ts';
 import { LogPublisher } from './log-publisher.ts';
 import type { StatusReporter } from './status-reporter.ts';
-import type { AttachmentRequest } from './types.ts';
+import type { AttachmentRequest, DataPathProgress } from './types.ts';
 import type { Worker } from './worker.ts';
 
 /** Time for a manager to answer if another one could take over (swarmkit agent/session.go: dispatcherRPCTimeout). */
@@ -46,6 +46,7 @@ export interface SessionOptions {
   readonly sessionId: string;
   readonly worker: Worker;
   readonly reporter: StatusReporter;
+  readonly dataPath?: DataPathProgress | undefined;
   readonly clock: Clock;
   readonly logger: Logger;
   /** Handles a Session message, before the next one is read and before the first assignments. */
@@ -194,12 +195,21 @@ export class Session {
     }
   }
 
+  /** A new report about the data path does not wait for the next period. */
   async #heartbeat(signal: AbortSignal): Promise<void> {
     while (!signal.aborted) {
+      const news = new AbortController();
+      using listening = new DisposableStack();
+      listening.adopt(
+        this.#options.dataPath?.onReport(() => news.abort()),
+        (stop) => stop?.(),
+      );
       const { period } = await this.#beat(signal);
       const periodMs = period === undefined ? 0 : durationMs(period);
       if (periodMs <= 0) throw new SkeinError('Internal', 'the manager requested an invalid heartbeat period');
-      await delay(this.#options.clock, periodMs, signal);
+      await delay(this.#options.clock, periodMs, AbortSignal.any([signal, news.signal])).catch(() =>
+        signal.throwIfAborted(),
+      );
     }
   }
 
@@ -213,6 +223,7 @@ export class Session {
     const { unfit } = this.#options.worker;
     const request = {
       sessionId: this.#sessionId,
+      dataPath: this.#options.dataPath?.report,
       ...(unfit && { unfit: { subject: unfit.subject, remedy: unfit.remedy } }),
     };
     const answer = this.#dispatcher.heartbeat(request, call);

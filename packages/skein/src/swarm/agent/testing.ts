@@ -99,8 +99,8 @@ export class FakeExecutor implements Executor {
     this.told.push(`managers ${managers.length}`);
   }
 
-  async setTunnel(nodes: readonly TunnelNode[]): Promise<void> {
-    if (nodes.length > 0) this.told.push(`tunnel ${nodes.length}`);
+  async setDataPath({ tunnel }: { tunnel: readonly TunnelNode[] }): Promise<void> {
+    if (tunnel.length > 0) this.told.push(`tunnel ${tunnel.length}`);
   }
 
   async setNetworkKeys(keys: readonly EncryptionKey[]): Promise<void> {

@@ -2,7 +2,7 @@
  * The contract between agent and executor. The agent owns the session with the manager, the assignments and the task
  * state machine. The executor owns containers and networks.
  */
-import type { PolicyRules, TunnelNode } from '../../base/swarmkit/gen/dispatcher_pb.js';
+import type { DataPathReport, PolicyRules, SessionMessage } from '../../base/swarmkit/gen/dispatcher_pb.js';
 import type { Config, Node, Secret, Task } from '../../base/swarmkit/gen/objects_pb.js';
 import type { EncryptionKey, NodeDescription, PortStatus, WeightedPeer } from '../../base/swarmkit/gen/types_pb.js';
 
@@ -100,7 +100,15 @@ export interface Fitness {
   check(): Promise<Unfit | undefined>;
 }
 
+/** How far this host is with a change of the data path. */
+export interface DataPathProgress {
+  readonly report: DataPathReport | undefined;
+  /** @returns a function that ends the calls. */
+  onReport(listener: () => void): () => void;
+}
+
 export interface Executor {
+  readonly dataPathProgress?: DataPathProgress | undefined;
   readonly fitness?: Fitness | undefined;
   /** A different description than before renews the session. */
   describe(): Promise<NodeDescription>;
@@ -108,8 +116,8 @@ export interface Executor {
   configure(node: Node): Promise<void>;
   /** Applies the list of managers from a Session message, which the gossip joins. */
   setManagers(managers: readonly WeightedPeer[]): Promise<void>;
-  /** Applies the ends of the WireGuard tunnels. None if the nodes reach each other directly. */
-  setTunnel(nodes: readonly TunnelNode[]): Promise<void>;
+  /** Applies the data path with the ends of WireGuard's tunnels, or a phase of a change to another one. */
+  setDataPath(settings: Pick<SessionMessage, 'tunnel' | 'dataPath' | 'dataPathChange'>): Promise<void>;
   /** Applies a new key set: three gossip keys and three IPsec keys. */
   setNetworkKeys(keys: readonly EncryptionKey[]): Promise<void>;
   /** Resolves when the rules are in force. undefined: the manager does not know policy. */

@@ -8,7 +8,9 @@ import type { NodeVolumes } from '../rpc/index.ts';
 import { Quarantine } from './allocator/index.ts';
 import { createControl } from './control/index.ts';
 import { DataKeyRotation } from './data-key-rotation.ts';
+import { DataPathChanger } from './data-path/index.ts';
 import { type KeyExchange, ManagerStatuses, managersService, type Peers, RoleManager } from './group/index.ts';
+import { Loop } from './loop.ts';
 import { type LocalRoute, startManagerLoops } from './loops.ts';
 import { LeaderServices, type ManagerPort } from './server/index.ts';
 import type { ClusterLogs, Control, HostWitness } from './types.ts';
@@ -52,10 +54,12 @@ export class Leader implements AsyncDisposable {
     // Started before any node can report the end of a task.
     const quarantine = parts.use(new Quarantine(store, systemClock));
     const managers: ServiceImpl<typeof Managers> = managersService(options);
-    const services = parts.use(
-      new LeaderServices({ ...options, store, nodeId: own.nodeId, clock: systemClock, managers }),
-    );
     const context = { store, clock: systemClock, logger };
+    const dataPath = new DataPathChanger(context);
+    const services = parts.use(
+      new LeaderServices({ ...options, store, nodeId: own.nodeId, clock: systemClock, managers, dataPath }),
+    );
+    parts.use(new Loop(context, dataPath)).start();
     const survey = nodeVolumes && parts.use(new Survey(context, nodeVolumes));
     parts.use(startManagerLoops({ ...context, localRoutes, quarantine, survey }));
     const mover = survey && parts.use(new Mover(context, nodeVolumes, survey));
@@ -63,7 +67,7 @@ export class Leader implements AsyncDisposable {
     const members = () => replication.members();
     parts.use(new DataKeyRotation({ ...options, store, ownId: own.nodeId, members }));
     const copied = (move: string): number => mover?.copied(move) ?? 0;
-    const control = createControl({ store, logger, localRoutes, quarantine, members, nodeVolumes, copied });
+    const control = createControl({ store, logger, localRoutes, quarantine, members, nodeVolumes, copied, dataPath });
     return new Leader(control, services, parts.move());
   }
 

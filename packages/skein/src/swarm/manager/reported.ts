@@ -1,7 +1,9 @@
 /** Checks of what nodes report. A node may lie, and what it says reaches everyone who asks for tasks or logs. */
+
 import { create, toBinary } from '@bufbuild/protobuf';
 import { type Timestamp, timestampFromMs } from '@bufbuild/protobuf/wkt';
 import { rpcInvalid } from '../../base/index.ts';
+import { type DataPathReport, DataPathReportSchema } from '../../base/swarmkit/gen/dispatcher_pb.js';
 import {
   type NodeDescription,
   NodeDescriptionSchema,
@@ -11,6 +13,7 @@ import {
   type Unfitness,
   UnfitnessSchema,
 } from '../../base/swarmkit/gen/types_pb.js';
+import { keyBytes } from './tunnel.ts';
 
 /** The years 1 to 9999 in seconds since 1970 (protobuf's timestamp.proto). No other time has an RFC 3339 form. */
 const earliestSecond = -62_135_596_800n;
@@ -50,6 +53,24 @@ export function checkedStatus(status: TaskStatus, now: number): TaskStatus {
 export function checkedUnfitness({ subject, remedy }: Unfitness): Unfitness {
   const checked = (text: string): string => text.slice(0, maxLineLength).replace(/\p{Cc}/gu, ' ');
   return create(UnfitnessSchema, { subject: checked(subject), remedy: checked(remedy) });
+}
+
+/** Its texts go into the store, and to the terminal of the user. */
+export function checkedDataPathReport(report: DataPathReport): DataPathReport {
+  const checked = (text: string): string => text.slice(0, maxTextLength).replace(/\p{Cc}/gu, ' ');
+  const unreached = Object.entries(report.unreached).map(([nodeId, text]) => [nodeId, checked(text)]);
+  const { vtep = '', advertiseAddr = '', wireguardKey = new Uint8Array() } = report.end ?? {};
+  return create(DataPathReportSchema, {
+    changeId: report.changeId,
+    phase: report.phase,
+    end: {
+      vtep: checked(vtep),
+      advertiseAddr: checked(advertiseAddr),
+      ...(wireguardKey.length === keyBytes && { wireguardKey }),
+    },
+    error: checked(report.error),
+    unreached: Object.fromEntries(unreached),
+  });
 }
 
 /** @throws RpcError InvalidArgument for a description that is too large. */

@@ -5,13 +5,12 @@ import { create } from '@bufbuild/protobuf';
 import { invalid, SkeinError } from '../../base/index.ts';
 import { type TunnelNode, TunnelNodeSchema } from '../../base/swarmkit/gen/dispatcher_pb.js';
 import type { Node } from '../../base/swarmkit/gen/objects_pb.js';
+import { wireguardPrefix } from '../../net/overlay/vxlan/ends.ts';
 import type { ReadTransaction, StoreEvent } from '../store/types.ts';
 
 /** Metadata with which a node requests its first certificate. */
 const joining = { key: 'skein-wireguard-key', address: 'skein-wireguard-address' } as const;
-const keyBytes = 32;
-/** A prefix for local use (RFC 4193). It exists only inside the tunnels, so it need not be unique. */
-const prefix = 'fd73:6b65:696e';
+export const keyBytes = 32;
 /** 80 bits of a hash follow the prefix. */
 const hashDigits = 20;
 
@@ -45,19 +44,19 @@ export function tunnelOffer(metadata: Headers): TunnelOffer {
 }
 
 /** @returns whether other nodes can use the address. One with a zone (`fe80::1%eth0`) is only valid on its own host. */
-const isReachable = (address: string): boolean => isIP(address) !== 0 && !address.includes('%');
+export const isReachable = (address: string): boolean => isIP(address) !== 0 && !address.includes('%');
 
 /** @returns the address of a node inside the tunnels. It depends only on the node's ID. */
 export function tunnelAddress(nodeId: string): string {
   const digits = createHash('sha256').update(nodeId).digest('hex').slice(0, hashDigits);
-  const address = [prefix, ...(digits.match(/.{4}/g) ?? [])].join(':');
+  const address = [wireguardPrefix, ...(digits.match(/.{4}/g) ?? [])].join(':');
   // In the notation of RFC 5952, as the kernel and the gossip have it.
   return new SocketAddress({ address, family: 'ipv6' }).address;
 }
 
 /** @returns the address at which the gossip knows a node. */
-export const gossipAddress = ({ id, wireguardKey }: Pick<Node, 'id' | 'wireguardKey'>, address: string): string =>
-  wireguardKey.length > 0 ? tunnelAddress(id) : address;
+export const gossipAddress = (transaction: ReadTransaction, nodeId: string, address: string): string =>
+  transaction.list('cluster').some(({ wireguard }) => wireguard) ? tunnelAddress(nodeId) : address;
 
 /** @returns the node that has this public key. */
 export const nodeWithKey = (transaction: ReadTransaction, publicKey: Uint8Array): Node | undefined =>

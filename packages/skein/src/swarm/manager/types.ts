@@ -8,7 +8,16 @@ import type {
   VolumeCheck,
   VolumeMove,
 } from '../../base/engine-api/index.ts';
-import type { Cluster, Config, Network, Node, Secret, Service, Task } from '../../base/swarmkit/gen/objects_pb.js';
+import type {
+  Cluster,
+  Config,
+  DataPathChange,
+  Network,
+  Node,
+  Secret,
+  Service,
+  Task,
+} from '../../base/swarmkit/gen/objects_pb.js';
 import type {
   ClusterSpec,
   ConfigSpec,
@@ -45,6 +54,15 @@ export interface Control {
     spec: ClusterSpec,
     rotation: { workerToken: boolean; managerToken: boolean; unlockKey: boolean },
   ): Promise<Cluster>;
+
+  /**
+   * Adds address pools, and begins to move the swarm to another data path. What the request leaves out stays.
+   * @returns the ID of the change that leads there; '' if the swarm has that path.
+   * @throws SkeinError InvalidArgument, FailedPrecondition. Then nothing has changed.
+   */
+  changeNetwork(request: { wireguard?: boolean; port?: number; addressPools: readonly string[] }): string;
+  /** @returns the last change, and a line about each node that it waits for. @throws NotLeader while it is under way. */
+  dataPathChange(): { change: DataPathChange | undefined; awaited: string[] };
 
   /** The key that unlocks restarted managers, in Docker's form; '' if they are not locked. */
   unlockKey(): string;

@@ -14,6 +14,7 @@ export {
   tunnelAddress,
 } from './addresses.ts';
 export { auditSwarm } from './audit.ts';
+export { checkDataPathPort } from './enrolment.ts';
 export { openSwarmNode } from './node.ts';
 export { agentDirectory, certificateDirectory, managerDirectory, readMembership, writeMembership } from './state.ts';
 export type {

@@ -16,9 +16,9 @@ import {
   managerDirectory,
   recordRemoving,
   removeMembership,
+  tunnelKeys,
   writeMembership,
 } from './state.ts';
-import { readTunnelKey } from './tunnel-key.ts';
 import type { HostExecutor, HostExecutorFactory } from './types.ts';
 
 export interface MembershipContext {
@@ -93,7 +93,7 @@ export class Membership implements AsyncDisposable {
         identity,
         addresses: state.addresses,
         tlsInfo: () => identity.tlsInfo(),
-        tunnelKey: readTunnelKey(context.stateDirectory)?.privateKey,
+        tunnelKeys: tunnelKeys(context.stateDirectory),
       }),
     );
     const membership = new Membership(context, state, identity, host);

@@ -39,13 +39,13 @@ test('a manager behind NAT, which cannot reach its advertised address, still adv
   assert.equal(itself?.managerStatus?.addr, advertiseAddress);
 });
 
-test('an existing swarm cannot change to WireGuard', async (t) => {
+test('--force-new-cluster does not change to WireGuard', async (t) => {
   const { node } = await openNode(t);
   const plain = { ...request, listenAddress: '127.0.0.1:23775' };
   await node.init(plain);
   await assert.rejects(node.init({ ...plain, forceNewCluster: true, usesWireguard: true }), {
     code: 'InvalidArgument',
-    message: /cannot change its data path/,
+    message: /keeps the data path: change it afterwards/,
   });
   assert.equal(node.status().localNodeState, 'active');
 });

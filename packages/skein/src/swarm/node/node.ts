@@ -42,7 +42,7 @@ import {
   removeMembership,
   writeMembership,
 } from './state.ts';
-import { createTunnelKey, readTunnelKey } from './tunnel-key.ts';
+import { ensureTunnelKey, readTunnelKey } from './tunnel-key.ts';
 import type { AddressChange, InitRequest, JoinRequest, ManagerGroup, SwarmNode, SwarmStatus } from './types.ts';
 
 const sessionPollMs = 50;
@@ -127,7 +127,9 @@ class Node implements SwarmNode {
     if (this.#phase.kind === 'locked') throw swarmLocked();
     if (current.role === 'worker') throw notManagerWorker();
     if (request.usesWireguard && !readTunnelKey(this.#context.stateDirectory))
-      throw invalid('an existing swarm cannot change its data path to WireGuard');
+      throw invalid(
+        '--force-new-cluster keeps the data path: change it afterwards with "skein swarm update --data-path wireguard"',
+      );
     const state: MembershipState = {
       role: 'manager',
       addresses: resolveAddresses(request),
@@ -191,7 +193,7 @@ class Node implements SwarmNode {
   /** @throws SkeinError FailedPrecondition if this host cannot have WireGuard at this UDP port. */
   async #offerTunnel(addresses: NodeAddresses, port: number): Promise<TunnelOffer> {
     await this.#context.requireWireguard(port);
-    const publicKey = await createTunnelKey(this.#context.stateDirectory);
+    const { publicKey } = ensureTunnelKey(this.#context.stateDirectory);
     return { publicKey, address: tunnelAddress(addresses) };
   }
 

@@ -12,11 +12,10 @@ import {
   removeDurably,
   renameDurably,
   unfinishedSuffix,
-  writeDurably,
   writeDurablySync,
 } from '../../base/state/index.ts';
 import { killStrayEtcd } from '../replication/index.ts';
-import { tunnelKeyFile } from './tunnel-key.ts';
+import { ensureTunnelKey, retireTunnelKey, type TunnelKey, tunnelKeyFile } from './tunnel-key.ts';
 
 const hostPort = z.object({ host: z.string(), port: z.number() });
 const schema = z.object({
@@ -55,9 +54,38 @@ export function readMembership(directory: string): MembershipState | undefined {
 /** Stores the membership durably. */
 export async function writeMembership(directory: string, state: MembershipState): Promise<void> {
   makeDirectoryDurably(directory);
-  const usesWireguard = existsSync(join(directory, tunnelKeyFile));
-  await writeDurably(membershipPath(directory), JSON.stringify({ ...state, ...(usesWireguard && { usesWireguard }) }));
+  write(directory, state, existsSync(join(directory, tunnelKeyFile)));
   clearIntentions(directory);
+}
+
+/** Synchronous, so that the key cannot come or go meanwhile. */
+function write(directory: string, state: MembershipState, usesWireguard: boolean): void {
+  writeDurablySync(membershipPath(directory), JSON.stringify({ ...state, usesWireguard: usesWireguard || undefined }));
+}
+
+export interface TunnelKeys {
+  ensure(): TunnelKey;
+  retire(): void;
+}
+
+/** The key of a member whose swarm may change its data path. The membership never names a key that is not there. */
+export function tunnelKeys(directory: string): TunnelKeys {
+  const record = (usesWireguard: boolean): void => {
+    const state = readMembership(directory);
+    if (state && (state.usesWireguard ?? false) !== usesWireguard) write(directory, state, usesWireguard);
+  };
+  return {
+    ensure: () => {
+      const key = ensureTunnelKey(directory);
+      record(true);
+      return key;
+    },
+    retire: () => {
+      if (!existsSync(join(directory, tunnelKeyFile))) return;
+      record(false);
+      retireTunnelKey(directory);
+    },
+  };
 }
 
 /** Call it before the first file of a new membership is written. */

@@ -1,10 +1,13 @@
 /** The node's key pair for WireGuard (X25519). */
 import { createPrivateKey, createPublicKey, generateKeyPairSync, type KeyObject } from 'node:crypto';
+import { existsSync } from 'node:fs';
 import { join } from 'node:path';
-import { makeDirectoryDurably, readStored, writeDurably } from '../../base/state/index.ts';
+import { makeDirectoryDurably, readStored, renameDurably, writeDurablySync } from '../../base/state/index.ts';
 
 /** In the node's state directory. */
 export const tunnelKeyFile = 'wireguard.key';
+/** The key while the swarm does not use WireGuard. A restored backup of the managers may expect it again. */
+const retiredFile = 'wireguard.retired.key';
 
 export interface TunnelKey {
   /** 32 bytes each. */
@@ -12,12 +15,20 @@ export interface TunnelKey {
   readonly publicKey: Uint8Array;
 }
 
-/** Creates the key of a node that joins a swarm. @returns the public key. */
-export async function createTunnelKey(directory: string): Promise<Uint8Array> {
+/** @returns the node's key. It takes a retired one back, or creates one. */
+export function ensureTunnelKey(directory: string): TunnelKey {
+  const [path, retired] = [join(directory, tunnelKeyFile), join(directory, retiredFile)];
+  if (!existsSync(path) && existsSync(retired)) renameDurably(retired, path);
+  const stored = readTunnelKey(directory);
+  if (stored !== undefined) return stored;
   const { privateKey } = generateKeyPairSync('x25519');
   makeDirectoryDurably(directory);
-  await writeDurably(join(directory, tunnelKeyFile), `${privateKey.export({ format: 'pem', type: 'pkcs8' })}`);
-  return keyOf(privateKey).publicKey;
+  writeDurablySync(path, `${privateKey.export({ format: 'pem', type: 'pkcs8' })}`);
+  return keyOf(privateKey);
+}
+
+export function retireTunnelKey(directory: string): void {
+  renameDurably(join(directory, tunnelKeyFile), join(directory, retiredFile));
 }
 
 /** @returns undefined if the swarm does not use WireGuard. */

@@ -8,6 +8,7 @@ import type { NodeIdentity } from '../identity/index.ts';
 import type { ClusterLogs, Control, HostWitness } from '../manager/types.ts';
 import type { CurrentOptions, EtcdCondition } from '../replication/index.ts';
 import type { NodeAddresses } from './addresses.ts';
+import type { TunnelKeys } from './state.ts';
 
 export type Availability = 'active' | 'pause' | 'drain';
 
@@ -134,8 +135,7 @@ export type HostExecutorFactory = (host: {
   readonly nodeId: string;
   readonly addresses: NodeAddresses;
   readonly tlsInfo: () => NodeTLSInfo | undefined;
-  /** This node's private key for WireGuard, if WireGuard carries the traffic between nodes. */
-  readonly tunnelKey: Uint8Array | undefined;
+  readonly tunnelKeys: TunnelKeys;
   /** For connections with other nodes. */
   readonly identity: Pick<NodeIdentity, 'nodeId' | 'credentials' | 'onChange'>;
 }) => HostExecutor;

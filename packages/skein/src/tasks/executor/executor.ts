@@ -7,7 +7,7 @@ import {
   RepeatedMessages,
   requireAllowed,
 } from '../../base/index.ts';
-import type { PolicyRules, TunnelNode } from '../../base/swarmkit/gen/dispatcher_pb.js';
+import type { PolicyRules } from '../../base/swarmkit/gen/dispatcher_pb.js';
 import type { Node, Task } from '../../base/swarmkit/gen/objects_pb.js';
 import {
   type EncryptionKey,
@@ -18,7 +18,7 @@ import {
   PlatformSchema,
   type WeightedPeer,
 } from '../../base/swarmkit/gen/types_pb.js';
-import type { ClusterNetwork, ContainerNetwork, HostNetwork } from '../../net/sandbox/index.ts';
+import type { ClusterNetwork, ContainerNetwork, DataPathSettings, HostNetwork } from '../../net/sandbox/index.ts';
 import { logDrivers } from '../../runtime/container/index.ts';
 import type { ContainerRuntime } from '../../runtime/container/types.ts';
 import type { Dependencies, Executor, Fitness, TaskController } from '../../swarm/agent/types.ts';
@@ -139,8 +139,12 @@ export class ContainerExecutor implements Executor, AsyncDisposable {
     this.#options.cluster.setManagers(managers);
   }
 
-  async setTunnel(nodes: readonly TunnelNode[]): Promise<void> {
-    await this.#options.cluster.setTunnel(nodes);
+  async setDataPath(settings: DataPathSettings): Promise<void> {
+    await this.#options.cluster.setDataPath(settings);
+  }
+
+  get dataPathProgress(): Executor['dataPathProgress'] {
+    return this.#options.cluster.progress;
   }
 
   async setNetworkKeys(keys: readonly EncryptionKey[]): Promise<void> {

@@ -7,7 +7,7 @@
 import type { GenEnum, GenFile, GenMessage, GenService } from "@bufbuild/protobuf/codegenv2";
 import type { Message } from "@bufbuild/protobuf";
 import type { EncryptionKey, NodeDescription, TaskStatus, Unfitness, VolumeAssignment, WeightedPeer } from "./types_pb.js";
-import type { Config, Node, Secret, Task } from "./objects_pb.js";
+import type { Config, DataPath, DataPathChange, DataPathChange_Phase, DataPathEnd, Node, Secret, Task } from "./objects_pb.js";
 import type { Duration } from "@bufbuild/protobuf/wkt";
 
 /**
@@ -77,6 +77,20 @@ export declare type SessionMessage = Message<"docker.swarmkit.v1.SessionMessage"
    * @generated from field: repeated docker.swarmkit.v1.TunnelNode tunnel = 1000;
    */
   tunnel: TunnelNode[];
+
+  /**
+   * Skein's own. Without it, `tunnel` and the node's port describe the path.
+   *
+   * @generated from field: docker.swarmkit.v1.DataPath data_path = 1001;
+   */
+  dataPath?: DataPath | undefined;
+
+  /**
+   * Skein's own: only while it is under way. `tunnel` then has all nodes if either path is WireGuard.
+   *
+   * @generated from field: docker.swarmkit.v1.DataPathChange data_path_change = 1002;
+   */
+  dataPathChange?: DataPathChange | undefined;
 };
 
 /**
@@ -144,6 +158,13 @@ export declare type HeartbeatRequest = Message<"docker.swarmkit.v1.HeartbeatRequ
    * @generated from field: docker.swarmkit.v1.Unfitness unfit = 1001;
    */
   unfit?: Unfitness | undefined;
+
+  /**
+   * Skein's own: set while the data path changes.
+   *
+   * @generated from field: docker.swarmkit.v1.DataPathReport data_path = 1002;
+   */
+  dataPath?: DataPathReport | undefined;
 };
 
 /**
@@ -151,6 +172,46 @@ export declare type HeartbeatRequest = Message<"docker.swarmkit.v1.HeartbeatRequ
  * Use `create(HeartbeatRequestSchema)` to create a new message.
  */
 export declare const HeartbeatRequestSchema: GenMessage<HeartbeatRequest>;
+
+/**
+ * A node has finished a phase of a DataPathChange, or has failed in it.
+ *
+ * @generated from message docker.swarmkit.v1.DataPathReport
+ */
+export declare type DataPathReport = Message<"docker.swarmkit.v1.DataPathReport"> & {
+  /**
+   * @generated from field: string change_id = 1;
+   */
+  changeId: string;
+
+  /**
+   * @generated from field: docker.swarmkit.v1.DataPathChange.Phase phase = 2;
+   */
+  phase: DataPathChange_Phase;
+
+  /**
+   * @generated from field: docker.swarmkit.v1.DataPathEnd end = 3;
+   */
+  end?: DataPathEnd | undefined;
+
+  /**
+   * @generated from field: string error = 4;
+   */
+  error: string;
+
+  /**
+   * After PROVE: node ID → what does not pass between the two nodes.
+   *
+   * @generated from field: map<string, string> unreached = 5;
+   */
+  unreached: { [key: string]: string };
+};
+
+/**
+ * Describes the message docker.swarmkit.v1.DataPathReport.
+ * Use `create(DataPathReportSchema)` to create a new message.
+ */
+export declare const DataPathReportSchema: GenMessage<DataPathReport>;
 
 /**
  * @generated from message docker.swarmkit.v1.HeartbeatResponse

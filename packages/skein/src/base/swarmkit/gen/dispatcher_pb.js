@@ -13,7 +13,7 @@ import { file_types } from "./types_pb.js";
  * Describes the file dispatcher.proto.
  */
 export const file_dispatcher = /*@__PURE__*/
-  fileDesc("ChBkaXNwYXRjaGVyLnByb3RvEhJkb2NrZXIuc3dhcm1raXQudjEiXgoOU2Vzc2lvblJlcXVlc3QSOAoLZGVzY3JpcHRpb24YASABKAsyIy5kb2NrZXIuc3dhcm1raXQudjEuTm9kZURlc2NyaXB0aW9uEhIKCnNlc3Npb25faWQYAiABKAkihQIKDlNlc3Npb25NZXNzYWdlEhIKCnNlc3Npb25faWQYASABKAkSJgoEbm9kZRgCIAEoCzIYLmRvY2tlci5zd2FybWtpdC52MS5Ob2RlEjIKCG1hbmFnZXJzGAMgAygLMiAuZG9ja2VyLnN3YXJta2l0LnYxLldlaWdodGVkUGVlchJBChZuZXR3b3JrX2Jvb3RzdHJhcF9rZXlzGAQgAygLMiEuZG9ja2VyLnN3YXJta2l0LnYxLkVuY3J5cHRpb25LZXkSDwoHcm9vdF9jYRgFIAEoDBIvCgZ0dW5uZWwY6AcgAygLMh4uZG9ja2VyLnN3YXJta2l0LnYxLlR1bm5lbE5vZGUiVAoKVHVubmVsTm9kZRIPCgdub2RlX2lkGAEgASgJEhIKCnB1YmxpY19rZXkYAiABKAwSDwoHYWRkcmVzcxgDIAEoCRIQCghlbmRwb2ludBgEIAEoCSJqChBIZWFydGJlYXRSZXF1ZXN0EhIKCnNlc3Npb25faWQYASABKAkSEwoKcmVzdGFydGluZxjoByABKAgSLQoFdW5maXQY6QcgASgLMh0uZG9ja2VyLnN3YXJta2l0LnYxLlVuZml0bmVzcyI+ChFIZWFydGJlYXRSZXNwb25zZRIpCgZwZXJpb2QYASABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24i0QEKF1VwZGF0ZVRhc2tTdGF0dXNSZXF1ZXN0EhIKCnNlc3Npb25faWQYASABKAkSTQoHdXBkYXRlcxgDIAMoCzI8LmRvY2tlci5zd2FybWtpdC52MS5VcGRhdGVUYXNrU3RhdHVzUmVxdWVzdC5UYXNrU3RhdHVzVXBkYXRlGlMKEFRhc2tTdGF0dXNVcGRhdGUSDwoHdGFza19pZBgBIAEoCRIuCgZzdGF0dXMYAiABKAsyHi5kb2NrZXIuc3dhcm1raXQudjEuVGFza1N0YXR1cyIaChhVcGRhdGVUYXNrU3RhdHVzUmVzcG9uc2UiuQEKGVVwZGF0ZVZvbHVtZVN0YXR1c1JlcXVlc3QSEgoKc2Vzc2lvbl9pZBgBIAEoCRJRCgd1cGRhdGVzGAIgAygLMkAuZG9ja2VyLnN3YXJta2l0LnYxLlVwZGF0ZVZvbHVtZVN0YXR1c1JlcXVlc3QuVm9sdW1lU3RhdHVzVXBkYXRlGjUKElZvbHVtZVN0YXR1c1VwZGF0ZRIKCgJpZBgBIAEoCRITCgt1bnB1Ymxpc2hlZBgCIAEoCCIcChpVcGRhdGVWb2x1bWVTdGF0dXNSZXNwb25zZSIiCgxUYXNrc1JlcXVlc3QSEgoKc2Vzc2lvbl9pZBgBIAEoCSI3CgxUYXNrc01lc3NhZ2USJwoFdGFza3MYASADKAsyGC5kb2NrZXIuc3dhcm1raXQudjEuVGFzayI/ChJBc3NpZ25tZW50c1JlcXVlc3QSEgoKc2Vzc2lvbl9pZBgBIAEoCRIVCgx3YW50c19wb2xpY3kY6AcgASgIIocCChJBc3NpZ25tZW50c01lc3NhZ2USOQoEdHlwZRgBIAEoDjIrLmRvY2tlci5zd2FybWtpdC52MS5Bc3NpZ25tZW50c01lc3NhZ2UuVHlwZRISCgphcHBsaWVzX3RvGAIgASgJEhIKCnJlc3VsdHNfaW4YAyABKAkSNQoHY2hhbmdlcxgEIAMoCzIkLmRvY2tlci5zd2FybWtpdC52MS5Bc3NpZ25tZW50Q2hhbmdlEjAKBnBvbGljeRjoByABKAsyHy5kb2NrZXIuc3dhcm1raXQudjEuUG9saWN5UnVsZXMiJQoEVHlwZRIMCghDT01QTEVURRAAEg8KC0lOQ1JFTUVOVEFMEAEijQEKC1BvbGljeVJ1bGVzEjIKCG5ldHdvcmtzGAEgAygLMiAuZG9ja2VyLnN3YXJta2l0LnYxLlBvbGljeU9iamVjdBIyCghzZXJ2aWNlcxgCIAMoCzIgLmRvY2tlci5zd2FybWtpdC52MS5Qb2xpY3lPYmplY3QSFgoObm9kZV9hZGRyZXNzZXMYAyADKAkiqgEKDFBvbGljeU9iamVjdBIKCgJpZBgBIAEoCRIMCgRuYW1lGAIgASgJEjwKBmxhYmVscxgDIAMoCzIsLmRvY2tlci5zd2FybWtpdC52MS5Qb2xpY3lPYmplY3QuTGFiZWxzRW50cnkSEwoLbmV0d29ya19pZHMYBCADKAkaLQoLTGFiZWxzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASK5AQoQQXNzaWdubWVudENoYW5nZRIyCgphc3NpZ25tZW50GAEgASgLMh4uZG9ja2VyLnN3YXJta2l0LnYxLkFzc2lnbm1lbnQSRQoGYWN0aW9uGAIgASgOMjUuZG9ja2VyLnN3YXJta2l0LnYxLkFzc2lnbm1lbnRDaGFuZ2UuQXNzaWdubWVudEFjdGlvbiIqChBBc3NpZ25tZW50QWN0aW9uEgoKBlVQREFURRAAEgoKBlJFTU9WRRABItIBCgpBc3NpZ25tZW50EigKBHRhc2sYASABKAsyGC5kb2NrZXIuc3dhcm1raXQudjEuVGFza0gAEiwKBnNlY3JldBgCIAEoCzIaLmRvY2tlci5zd2FybWtpdC52MS5TZWNyZXRIABIsCgZjb25maWcYAyABKAsyGi5kb2NrZXIuc3dhcm1raXQudjEuQ29uZmlnSAASNgoGdm9sdW1lGAQgASgLMiQuZG9ja2VyLnN3YXJta2l0LnYxLlZvbHVtZUFzc2lnbm1lbnRIAEIGCgRpdGVtMtQECgpEaXNwYXRjaGVyElMKB1Nlc3Npb24SIi5kb2NrZXIuc3dhcm1raXQudjEuU2Vzc2lvblJlcXVlc3QaIi5kb2NrZXIuc3dhcm1raXQudjEuU2Vzc2lvbk1lc3NhZ2UwARJYCglIZWFydGJlYXQSJC5kb2NrZXIuc3dhcm1raXQudjEuSGVhcnRiZWF0UmVxdWVzdBolLmRvY2tlci5zd2FybWtpdC52MS5IZWFydGJlYXRSZXNwb25zZRJtChBVcGRhdGVUYXNrU3RhdHVzEisuZG9ja2VyLnN3YXJta2l0LnYxLlVwZGF0ZVRhc2tTdGF0dXNSZXF1ZXN0GiwuZG9ja2VyLnN3YXJta2l0LnYxLlVwZGF0ZVRhc2tTdGF0dXNSZXNwb25zZRJzChJVcGRhdGVWb2x1bWVTdGF0dXMSLS5kb2NrZXIuc3dhcm1raXQudjEuVXBkYXRlVm9sdW1lU3RhdHVzUmVxdWVzdBouLmRvY2tlci5zd2FybWtpdC52MS5VcGRhdGVWb2x1bWVTdGF0dXNSZXNwb25zZRJSCgVUYXNrcxIgLmRvY2tlci5zd2FybWtpdC52MS5UYXNrc1JlcXVlc3QaIC5kb2NrZXIuc3dhcm1raXQudjEuVGFza3NNZXNzYWdlIgOIAgEwARJfCgtBc3NpZ25tZW50cxImLmRvY2tlci5zd2FybWtpdC52MS5Bc3NpZ25tZW50c1JlcXVlc3QaJi5kb2NrZXIuc3dhcm1raXQudjEuQXNzaWdubWVudHNNZXNzYWdlMAFiBnByb3RvMw", [file_google_protobuf_duration, file_objects, file_types]);
+  fileDesc("ChBkaXNwYXRjaGVyLnByb3RvEhJkb2NrZXIuc3dhcm1raXQudjEiXgoOU2Vzc2lvblJlcXVlc3QSOAoLZGVzY3JpcHRpb24YASABKAsyIy5kb2NrZXIuc3dhcm1raXQudjEuTm9kZURlc2NyaXB0aW9uEhIKCnNlc3Npb25faWQYAiABKAki9gIKDlNlc3Npb25NZXNzYWdlEhIKCnNlc3Npb25faWQYASABKAkSJgoEbm9kZRgCIAEoCzIYLmRvY2tlci5zd2FybWtpdC52MS5Ob2RlEjIKCG1hbmFnZXJzGAMgAygLMiAuZG9ja2VyLnN3YXJta2l0LnYxLldlaWdodGVkUGVlchJBChZuZXR3b3JrX2Jvb3RzdHJhcF9rZXlzGAQgAygLMiEuZG9ja2VyLnN3YXJta2l0LnYxLkVuY3J5cHRpb25LZXkSDwoHcm9vdF9jYRgFIAEoDBIvCgZ0dW5uZWwY6AcgAygLMh4uZG9ja2VyLnN3YXJta2l0LnYxLlR1bm5lbE5vZGUSMAoJZGF0YV9wYXRoGOkHIAEoCzIcLmRvY2tlci5zd2FybWtpdC52MS5EYXRhUGF0aBI9ChBkYXRhX3BhdGhfY2hhbmdlGOoHIAEoCzIiLmRvY2tlci5zd2FybWtpdC52MS5EYXRhUGF0aENoYW5nZSJUCgpUdW5uZWxOb2RlEg8KB25vZGVfaWQYASABKAkSEgoKcHVibGljX2tleRgCIAEoDBIPCgdhZGRyZXNzGAMgASgJEhAKCGVuZHBvaW50GAQgASgJIqIBChBIZWFydGJlYXRSZXF1ZXN0EhIKCnNlc3Npb25faWQYASABKAkSEwoKcmVzdGFydGluZxjoByABKAgSLQoFdW5maXQY6QcgASgLMh0uZG9ja2VyLnN3YXJta2l0LnYxLlVuZml0bmVzcxI2CglkYXRhX3BhdGgY6gcgASgLMiIuZG9ja2VyLnN3YXJta2l0LnYxLkRhdGFQYXRoUmVwb3J0IpECCg5EYXRhUGF0aFJlcG9ydBIRCgljaGFuZ2VfaWQYASABKAkSNwoFcGhhc2UYAiABKA4yKC5kb2NrZXIuc3dhcm1raXQudjEuRGF0YVBhdGhDaGFuZ2UuUGhhc2USLAoDZW5kGAMgASgLMh8uZG9ja2VyLnN3YXJta2l0LnYxLkRhdGFQYXRoRW5kEg0KBWVycm9yGAQgASgJEkQKCXVucmVhY2hlZBgFIAMoCzIxLmRvY2tlci5zd2FybWtpdC52MS5EYXRhUGF0aFJlcG9ydC5VbnJlYWNoZWRFbnRyeRowCg5VbnJlYWNoZWRFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBIj4KEUhlYXJ0YmVhdFJlc3BvbnNlEikKBnBlcmlvZBgBIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbiLRAQoXVXBkYXRlVGFza1N0YXR1c1JlcXVlc3QSEgoKc2Vzc2lvbl9pZBgBIAEoCRJNCgd1cGRhdGVzGAMgAygLMjwuZG9ja2VyLnN3YXJta2l0LnYxLlVwZGF0ZVRhc2tTdGF0dXNSZXF1ZXN0LlRhc2tTdGF0dXNVcGRhdGUaUwoQVGFza1N0YXR1c1VwZGF0ZRIPCgd0YXNrX2lkGAEgASgJEi4KBnN0YXR1cxgCIAEoCzIeLmRvY2tlci5zd2FybWtpdC52MS5UYXNrU3RhdHVzIhoKGFVwZGF0ZVRhc2tTdGF0dXNSZXNwb25zZSK5AQoZVXBkYXRlVm9sdW1lU3RhdHVzUmVxdWVzdBISCgpzZXNzaW9uX2lkGAEgASgJElEKB3VwZGF0ZXMYAiADKAsyQC5kb2NrZXIuc3dhcm1raXQudjEuVXBkYXRlVm9sdW1lU3RhdHVzUmVxdWVzdC5Wb2x1bWVTdGF0dXNVcGRhdGUaNQoSVm9sdW1lU3RhdHVzVXBkYXRlEgoKAmlkGAEgASgJEhMKC3VucHVibGlzaGVkGAIgASgIIhwKGlVwZGF0ZVZvbHVtZVN0YXR1c1Jlc3BvbnNlIiIKDFRhc2tzUmVxdWVzdBISCgpzZXNzaW9uX2lkGAEgASgJIjcKDFRhc2tzTWVzc2FnZRInCgV0YXNrcxgBIAMoCzIYLmRvY2tlci5zd2FybWtpdC52MS5UYXNrIj8KEkFzc2lnbm1lbnRzUmVxdWVzdBISCgpzZXNzaW9uX2lkGAEgASgJEhUKDHdhbnRzX3BvbGljeRjoByABKAgihwIKEkFzc2lnbm1lbnRzTWVzc2FnZRI5CgR0eXBlGAEgASgOMisuZG9ja2VyLnN3YXJta2l0LnYxLkFzc2lnbm1lbnRzTWVzc2FnZS5UeXBlEhIKCmFwcGxpZXNfdG8YAiABKAkSEgoKcmVzdWx0c19pbhgDIAEoCRI1CgdjaGFuZ2VzGAQgAygLMiQuZG9ja2VyLnN3YXJta2l0LnYxLkFzc2lnbm1lbnRDaGFuZ2USMAoGcG9saWN5GOgHIAEoCzIfLmRvY2tlci5zd2FybWtpdC52MS5Qb2xpY3lSdWxlcyIlCgRUeXBlEgwKCENPTVBMRVRFEAASDwoLSU5DUkVNRU5UQUwQASKNAQoLUG9saWN5UnVsZXMSMgoIbmV0d29ya3MYASADKAsyIC5kb2NrZXIuc3dhcm1raXQudjEuUG9saWN5T2JqZWN0EjIKCHNlcnZpY2VzGAIgAygLMiAuZG9ja2VyLnN3YXJta2l0LnYxLlBvbGljeU9iamVjdBIWCg5ub2RlX2FkZHJlc3NlcxgDIAMoCSKqAQoMUG9saWN5T2JqZWN0EgoKAmlkGAEgASgJEgwKBG5hbWUYAiABKAkSPAoGbGFiZWxzGAMgAygLMiwuZG9ja2VyLnN3YXJta2l0LnYxLlBvbGljeU9iamVjdC5MYWJlbHNFbnRyeRITCgtuZXR3b3JrX2lkcxgEIAMoCRotCgtMYWJlbHNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBIrkBChBBc3NpZ25tZW50Q2hhbmdlEjIKCmFzc2lnbm1lbnQYASABKAsyHi5kb2NrZXIuc3dhcm1raXQudjEuQXNzaWdubWVudBJFCgZhY3Rpb24YAiABKA4yNS5kb2NrZXIuc3dhcm1raXQudjEuQXNzaWdubWVudENoYW5nZS5Bc3NpZ25tZW50QWN0aW9uIioKEEFzc2lnbm1lbnRBY3Rpb24SCgoGVVBEQVRFEAASCgoGUkVNT1ZFEAEi0gEKCkFzc2lnbm1lbnQSKAoEdGFzaxgBIAEoCzIYLmRvY2tlci5zd2FybWtpdC52MS5UYXNrSAASLAoGc2VjcmV0GAIgASgLMhouZG9ja2VyLnN3YXJta2l0LnYxLlNlY3JldEgAEiwKBmNvbmZpZxgDIAEoCzIaLmRvY2tlci5zd2FybWtpdC52MS5Db25maWdIABI2CgZ2b2x1bWUYBCABKAsyJC5kb2NrZXIuc3dhcm1raXQudjEuVm9sdW1lQXNzaWdubWVudEgAQgYKBGl0ZW0y1AQKCkRpc3BhdGNoZXISUwoHU2Vzc2lvbhIiLmRvY2tlci5zd2FybWtpdC52MS5TZXNzaW9uUmVxdWVzdBoiLmRvY2tlci5zd2FybWtpdC52MS5TZXNzaW9uTWVzc2FnZTABElgKCUhlYXJ0YmVhdBIkLmRvY2tlci5zd2FybWtpdC52MS5IZWFydGJlYXRSZXF1ZXN0GiUuZG9ja2VyLnN3YXJta2l0LnYxLkhlYXJ0YmVhdFJlc3BvbnNlEm0KEFVwZGF0ZVRhc2tTdGF0dXMSKy5kb2NrZXIuc3dhcm1raXQudjEuVXBkYXRlVGFza1N0YXR1c1JlcXVlc3QaLC5kb2NrZXIuc3dhcm1raXQudjEuVXBkYXRlVGFza1N0YXR1c1Jlc3BvbnNlEnMKElVwZGF0ZVZvbHVtZVN0YXR1cxItLmRvY2tlci5zd2FybWtpdC52MS5VcGRhdGVWb2x1bWVTdGF0dXNSZXF1ZXN0Gi4uZG9ja2VyLnN3YXJta2l0LnYxLlVwZGF0ZVZvbHVtZVN0YXR1c1Jlc3BvbnNlElIKBVRhc2tzEiAuZG9ja2VyLnN3YXJta2l0LnYxLlRhc2tzUmVxdWVzdBogLmRvY2tlci5zd2FybWtpdC52MS5UYXNrc01lc3NhZ2UiA4gCATABEl8KC0Fzc2lnbm1lbnRzEiYuZG9ja2VyLnN3YXJta2l0LnYxLkFzc2lnbm1lbnRzUmVxdWVzdBomLmRvY2tlci5zd2FybWtpdC52MS5Bc3NpZ25tZW50c01lc3NhZ2UwAWIGcHJvdG8z", [file_google_protobuf_duration, file_objects, file_types]);
 
 /**
  * Describes the message docker.swarmkit.v1.SessionRequest.
@@ -44,87 +44,94 @@ export const HeartbeatRequestSchema = /*@__PURE__*/
   messageDesc(file_dispatcher, 3);
 
 /**
+ * Describes the message docker.swarmkit.v1.DataPathReport.
+ * Use `create(DataPathReportSchema)` to create a new message.
+ */
+export const DataPathReportSchema = /*@__PURE__*/
+  messageDesc(file_dispatcher, 4);
+
+/**
  * Describes the message docker.swarmkit.v1.HeartbeatResponse.
  * Use `create(HeartbeatResponseSchema)` to create a new message.
  */
 export const HeartbeatResponseSchema = /*@__PURE__*/
-  messageDesc(file_dispatcher, 4);
+  messageDesc(file_dispatcher, 5);
 
 /**
  * Describes the message docker.swarmkit.v1.UpdateTaskStatusRequest.
  * Use `create(UpdateTaskStatusRequestSchema)` to create a new message.
  */
 export const UpdateTaskStatusRequestSchema = /*@__PURE__*/
-  messageDesc(file_dispatcher, 5);
+  messageDesc(file_dispatcher, 6);
 
 /**
  * Describes the message docker.swarmkit.v1.UpdateTaskStatusRequest.TaskStatusUpdate.
  * Use `create(UpdateTaskStatusRequest_TaskStatusUpdateSchema)` to create a new message.
  */
 export const UpdateTaskStatusRequest_TaskStatusUpdateSchema = /*@__PURE__*/
-  messageDesc(file_dispatcher, 5, 0);
+  messageDesc(file_dispatcher, 6, 0);
 
 /**
  * Describes the message docker.swarmkit.v1.UpdateTaskStatusResponse.
  * Use `create(UpdateTaskStatusResponseSchema)` to create a new message.
  */
 export const UpdateTaskStatusResponseSchema = /*@__PURE__*/
-  messageDesc(file_dispatcher, 6);
+  messageDesc(file_dispatcher, 7);
 
 /**
  * Describes the message docker.swarmkit.v1.UpdateVolumeStatusRequest.
  * Use `create(UpdateVolumeStatusRequestSchema)` to create a new message.
  */
 export const UpdateVolumeStatusRequestSchema = /*@__PURE__*/
-  messageDesc(file_dispatcher, 7);
+  messageDesc(file_dispatcher, 8);
 
 /**
  * Describes the message docker.swarmkit.v1.UpdateVolumeStatusRequest.VolumeStatusUpdate.
  * Use `create(UpdateVolumeStatusRequest_VolumeStatusUpdateSchema)` to create a new message.
  */
 export const UpdateVolumeStatusRequest_VolumeStatusUpdateSchema = /*@__PURE__*/
-  messageDesc(file_dispatcher, 7, 0);
+  messageDesc(file_dispatcher, 8, 0);
 
 /**
  * Describes the message docker.swarmkit.v1.UpdateVolumeStatusResponse.
  * Use `create(UpdateVolumeStatusResponseSchema)` to create a new message.
  */
 export const UpdateVolumeStatusResponseSchema = /*@__PURE__*/
-  messageDesc(file_dispatcher, 8);
+  messageDesc(file_dispatcher, 9);
 
 /**
  * Describes the message docker.swarmkit.v1.TasksRequest.
  * Use `create(TasksRequestSchema)` to create a new message.
  */
 export const TasksRequestSchema = /*@__PURE__*/
-  messageDesc(file_dispatcher, 9);
+  messageDesc(file_dispatcher, 10);
 
 /**
  * Describes the message docker.swarmkit.v1.TasksMessage.
  * Use `create(TasksMessageSchema)` to create a new message.
  */
 export const TasksMessageSchema = /*@__PURE__*/
-  messageDesc(file_dispatcher, 10);
+  messageDesc(file_dispatcher, 11);
 
 /**
  * Describes the message docker.swarmkit.v1.AssignmentsRequest.
  * Use `create(AssignmentsRequestSchema)` to create a new message.
  */
 export const AssignmentsRequestSchema = /*@__PURE__*/
-  messageDesc(file_dispatcher, 11);
+  messageDesc(file_dispatcher, 12);
 
 /**
  * Describes the message docker.swarmkit.v1.AssignmentsMessage.
  * Use `create(AssignmentsMessageSchema)` to create a new message.
  */
 export const AssignmentsMessageSchema = /*@__PURE__*/
-  messageDesc(file_dispatcher, 12);
+  messageDesc(file_dispatcher, 13);
 
 /**
  * Describes the enum docker.swarmkit.v1.AssignmentsMessage.Type.
  */
 export const AssignmentsMessage_TypeSchema = /*@__PURE__*/
-  enumDesc(file_dispatcher, 12, 0);
+  enumDesc(file_dispatcher, 13, 0);
 
 /**
  * @generated from enum docker.swarmkit.v1.AssignmentsMessage.Type
@@ -137,27 +144,27 @@ export const AssignmentsMessage_Type = /*@__PURE__*/
  * Use `create(PolicyRulesSchema)` to create a new message.
  */
 export const PolicyRulesSchema = /*@__PURE__*/
-  messageDesc(file_dispatcher, 13);
+  messageDesc(file_dispatcher, 14);
 
 /**
  * Describes the message docker.swarmkit.v1.PolicyObject.
  * Use `create(PolicyObjectSchema)` to create a new message.
  */
 export const PolicyObjectSchema = /*@__PURE__*/
-  messageDesc(file_dispatcher, 14);
+  messageDesc(file_dispatcher, 15);
 
 /**
  * Describes the message docker.swarmkit.v1.AssignmentChange.
  * Use `create(AssignmentChangeSchema)` to create a new message.
  */
 export const AssignmentChangeSchema = /*@__PURE__*/
-  messageDesc(file_dispatcher, 15);
+  messageDesc(file_dispatcher, 16);
 
 /**
  * Describes the enum docker.swarmkit.v1.AssignmentChange.AssignmentAction.
  */
 export const AssignmentChange_AssignmentActionSchema = /*@__PURE__*/
-  enumDesc(file_dispatcher, 15, 0);
+  enumDesc(file_dispatcher, 16, 0);
 
 /**
  * @generated from enum docker.swarmkit.v1.AssignmentChange.AssignmentAction
@@ -170,7 +177,7 @@ export const AssignmentChange_AssignmentAction = /*@__PURE__*/
  * Use `create(AssignmentSchema)` to create a new message.
  */
 export const AssignmentSchema = /*@__PURE__*/
-  messageDesc(file_dispatcher, 16);
+  messageDesc(file_dispatcher, 17);
 
 /**
  * Workers and managers, each with its node certificate.

@@ -648,6 +648,20 @@ export declare type Cluster = Message<"docker.swarmkit.v1.Cluster"> & {
    * @generated from field: repeated docker.swarmkit.v1.VolumeMove volume_moves = 1003;
    */
   volumeMoves: VolumeMove[];
+
+  /**
+   * Skein's own: as DataPath.mtu.
+   *
+   * @generated from field: uint32 data_path_mtu = 1020;
+   */
+  dataPathMtu: number;
+
+  /**
+   * Skein's own: the change under way, or the last one.
+   *
+   * @generated from field: docker.swarmkit.v1.DataPathChange data_path_change = 1021;
+   */
+  dataPathChange?: DataPathChange | undefined;
 };
 
 /**
@@ -655,6 +669,203 @@ export declare type Cluster = Message<"docker.swarmkit.v1.Cluster"> & {
  * Use `create(ClusterSchema)` to create a new message.
  */
 export declare const ClusterSchema: GenMessage<Cluster>;
+
+/**
+ * Skein's own: what carries the traffic between nodes.
+ *
+ * @generated from message docker.swarmkit.v1.DataPath
+ */
+export declare type DataPath = Message<"docker.swarmkit.v1.DataPath"> & {
+  /**
+   * @generated from field: bool wireguard = 1;
+   */
+  wireguard: boolean;
+
+  /**
+   * UDP.
+   *
+   * @generated from field: uint32 port = 2;
+   */
+  port: number;
+
+  /**
+   * Limits the MTU option of networks, which may have been chosen for another path. 0 means no limit.
+   *
+   * @generated from field: uint32 mtu = 3;
+   */
+  mtu: number;
+};
+
+/**
+ * Describes the message docker.swarmkit.v1.DataPath.
+ * Use `create(DataPathSchema)` to create a new message.
+ */
+export declare const DataPathSchema: GenMessage<DataPath>;
+
+/**
+ * Skein's own: a running swarm moves to another data path. A phase begins when all nodes have finished the one before.
+ *
+ * @generated from message docker.swarmkit.v1.DataPathChange
+ */
+export declare type DataPathChange = Message<"docker.swarmkit.v1.DataPathChange"> & {
+  /**
+   * @generated from field: string id = 1;
+   */
+  id: string;
+
+  /**
+   * @generated from field: docker.swarmkit.v1.DataPath from = 2;
+   */
+  from?: DataPath | undefined;
+
+  /**
+   * @generated from field: docker.swarmkit.v1.DataPath to = 3;
+   */
+  to?: DataPath | undefined;
+
+  /**
+   * @generated from field: docker.swarmkit.v1.DataPathChange.Phase phase = 4;
+   */
+  phase: DataPathChange_Phase;
+
+  /**
+   * All nodes, from PROVE on.
+   *
+   * @generated from field: repeated docker.swarmkit.v1.DataPathEnd ends = 5;
+   */
+  ends: DataPathEnd[];
+
+  /**
+   * Size of the largest probes, like the MTU option of a network. 0: the new path carries the same sizes as the former one.
+   *
+   * @generated from field: uint32 probe_mtu = 6;
+   */
+  probeMtu: number;
+
+  /**
+   * Encrypted networks will depend on ESP.
+   *
+   * @generated from field: bool probes_esp = 7;
+   */
+  probesEsp: boolean;
+
+  /**
+   * @generated from field: string error = 8;
+   */
+  error: string;
+};
+
+/**
+ * Describes the message docker.swarmkit.v1.DataPathChange.
+ * Use `create(DataPathChangeSchema)` to create a new message.
+ */
+export declare const DataPathChangeSchema: GenMessage<DataPathChange>;
+
+/**
+ * @generated from enum docker.swarmkit.v1.DataPathChange.Phase
+ */
+export enum DataPathChange_Phase {
+  /**
+   * Nodes tell their addresses and keys.
+   *
+   * @generated from enum value: OFFER = 0;
+   */
+  OFFER = 0,
+
+  /**
+   * Each node exchanges probes with each other one on the new path.
+   *
+   * @generated from enum value: PROVE = 1;
+   */
+  PROVE = 1,
+
+  /**
+   * Networks also receive on the new path.
+   *
+   * @generated from enum value: ACCEPT = 2;
+   */
+  ACCEPT = 2,
+
+  /**
+   * Networks send on the new path. From here on, there is no way back.
+   *
+   * @generated from enum value: SEND = 3;
+   */
+  SEND = 3,
+
+  /**
+   * The cluster has the new path, and the gossip moves there.
+   *
+   * @generated from enum value: COMMIT = 4;
+   */
+  COMMIT = 4,
+
+  /**
+   * Nodes close the former path.
+   *
+   * @generated from enum value: CLOSE = 5;
+   */
+  CLOSE = 5,
+
+  /**
+   * @generated from enum value: DONE = 6;
+   */
+  DONE = 6,
+
+  /**
+   * Nodes close the new path, because `error` has happened before SEND.
+   *
+   * @generated from enum value: UNDO = 7;
+   */
+  UNDO = 7,
+
+  /**
+   * @generated from enum value: FAILED = 8;
+   */
+  FAILED = 8,
+}
+
+/**
+ * Describes the enum docker.swarmkit.v1.DataPathChange.Phase.
+ */
+export declare const DataPathChange_PhaseSchema: GenEnum<DataPathChange_Phase>;
+
+/**
+ * Skein's own: a node's addresses outside of WireGuard, and its key.
+ *
+ * @generated from message docker.swarmkit.v1.DataPathEnd
+ */
+export declare type DataPathEnd = Message<"docker.swarmkit.v1.DataPathEnd"> & {
+  /**
+   * @generated from field: string node_id = 1;
+   */
+  nodeId: string;
+
+  /**
+   * @generated from field: string vtep = 2;
+   */
+  vtep: string;
+
+  /**
+   * Of the gossip.
+   *
+   * @generated from field: string advertise_addr = 3;
+   */
+  advertiseAddr: string;
+
+  /**
+   * As in Node. Empty unless one of the paths is WireGuard.
+   *
+   * @generated from field: bytes wireguard_key = 4;
+   */
+  wireguardKey: Uint8Array;
+};
+
+/**
+ * Describes the message docker.swarmkit.v1.DataPathEnd.
+ * Use `create(DataPathEndSchema)` to create a new message.
+ */
+export declare const DataPathEndSchema: GenMessage<DataPathEnd>;
 
 /**
  * Skein's own: a slot has used a volume on a node.

@@ -7,6 +7,7 @@ import { program } from '../../program.ts';
 import { backup } from './backup.ts';
 import { certificateAuthority } from './ca.ts';
 import { printUnlockKey, unlock, unlockKey } from './lock.ts';
+import { networkFlags, updateNetwork } from './network.ts';
 import { readdress } from './readdress.ts';
 import { applySettings, settingFlags, updateSwarm } from './settings.ts';
 
@@ -39,7 +40,7 @@ const init = command(
 async function requireWireguard(context: Context): Promise<void> {
   if ((await context.client.get('/swarm')).DataPath === 'wireguard') return;
   throw new CommandError(
-    'the swarm was initialized without WireGuard, because this daemon does not support it: install the current Skein, and create the swarm again',
+    'the swarm was initialized without WireGuard, because this daemon does not support it: install the current Skein, and run "skein swarm update --data-path wireguard"',
   );
 }
 
@@ -135,7 +136,8 @@ const leave = command(
   },
 );
 
-const update = command('update [OPTIONS]', 'Update the swarm', settingFlags, async (context, flags) => {
+const update = command('update [OPTIONS]', 'Update the swarm', networkFlags + settingFlags, async (context, flags) => {
+  await updateNetwork(context, flags);
   await updateSwarm(context, (spec) => applySettings(spec, flags, false));
   context.out.write('Swarm updated.\n');
   if (flags.on('autolock')) await printUnlockKey(context);

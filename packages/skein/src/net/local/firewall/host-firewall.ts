@@ -33,6 +33,8 @@ const stored = z.looseObject({
   separated: z.object({ ipv4: z.array(z.string()).optional(), ipv6: z.array(z.string()).optional() }),
   /** UDP port of VXLAN, while the host is in a swarm. */
   dataPathPort: z.number().optional(),
+  /** The other one, while the swarm changes it. */
+  sparePort: z.number().optional(),
 });
 type FirewallState = z.infer<typeof stored>;
 
@@ -116,8 +118,8 @@ export class HostFirewall implements Disposable {
   }
 
   /** Closes the swarm's ports to containers on bridges. They stay closed while no daemon runs. */
-  enterSwarm(dataPathPort: number): void {
-    this.#save({ dataPathPort });
+  enterSwarm(dataPathPort: number, sparePort?: number): void {
+    this.#save({ dataPathPort, sparePort });
     this.#apply();
   }
 
@@ -171,12 +173,12 @@ export class HostFirewall implements Disposable {
   }
 
   #apply(): void {
-    const { separated, dataPathPort } = this.#state;
+    const { separated, dataPathPort, sparePort } = this.#state;
     const hasContainers = dataPathPort !== undefined || this.#hasBridges();
     for (const family of families) {
       if (this.#isForwarding(family) === undefined) continue;
       const links = (this.#separatesLinks && separated[family]) || [];
-      if (hasContainers || links.length > 0) this.#tables[family].apply({ separated: links, dataPathPort });
+      if (hasContainers || links.length > 0) this.#tables[family].apply({ separated: links, dataPathPort, sparePort });
       else this.#tables[family].remove();
       if (hasContainers) this.#passages[family].open();
       else this.#passages[family].close();

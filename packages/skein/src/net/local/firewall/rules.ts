@@ -27,6 +27,8 @@ export interface FirewallRules {
   readonly separated: readonly string[];
   /** UDP port of VXLAN, while the host is in a swarm. */
   readonly dataPathPort: number | undefined;
+  /** The other one, while the swarm changes it. */
+  readonly sparePort?: number | undefined;
 }
 
 const fromContainer = link('iifgroup', bridgeGroup);
@@ -35,7 +37,7 @@ const toOutside = link('oifgroup', bridgeGroup, '!=');
 export function firewallObjects(
   table: TableBuilder,
   family: TableFamily,
-  { separated, dataPathPort }: FirewallRules,
+  { separated, dataPathPort, sparePort }: FirewallRules,
 ): NftObject[] {
   return [
     table.chain('prerouting', 'filter', priority.raw, 'early'),
@@ -48,7 +50,9 @@ export function firewallObjects(
     ...(family === 'ip'
       ? [table.rule('early', 'to 127.0.0.1 of the host', fromContainer, within('ip', 'daddr', '127.0.0.0/8'), drop)]
       : []),
-    ...(dataPathPort === undefined ? [] : swarmRules(table, family, dataPathPort)),
+    ...(dataPathPort === undefined
+      ? []
+      : swarmRules(table, family, new Set([dataPathPort, sparePort ?? dataPathPort]))),
     ...separated.flatMap((name) => [
       // With br_netfilter, packets between two ports of a bridge pass these rules, too.
       table.rule('forward', 'within one network', link('iifname', name), link('oifname', name), accept),
@@ -66,9 +70,9 @@ export const separatedLinks = (objects: readonly NftObject[]): string[] =>
     return typeof name === 'string' ? [matchedLink(name)] : [];
   });
 
-function swarmRules(table: TableBuilder, family: TableFamily, dataPathPort: number): NftObject[] {
+function swarmRules(table: TableBuilder, family: TableFamily, dataPathPorts: ReadonlySet<number>): NftObject[] {
   const ports = [
-    ['udp', dataPathPort],
+    ...[...dataPathPorts].map((port) => ['udp', port] as const),
     ['udp', GOSSIP_PORT],
     ['tcp', GOSSIP_PORT],
     ['tcp', managerPort],

@@ -10,8 +10,8 @@ import {
   type XfrmState,
   type XfrmStateSpec,
 } from '@skein/netlink';
-import type { EncryptionKey } from '../types.ts';
-import { encryptedPorts, type TunnelEnd } from '../vxlan/overlay-namespace.ts';
+import type { EncryptionKey, TunnelEnd } from '../types.ts';
+import { encryptedPorts } from '../vxlan/overlay-namespace.ts';
 
 /** Tells Skein's associations and policies from those of other programs, except dockerd: it uses the same number. */
 export const requestId = 0xd0c4e3;

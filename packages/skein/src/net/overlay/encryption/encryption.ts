@@ -14,16 +14,20 @@ import {
 import { errorText, ignoring, type Logger, SkeinError } from '../../../base/index.ts';
 import { ManagedTable, type TableWatch } from '../../nftables/index.ts';
 import type { OverlayState } from '../state.ts';
-import type { EncryptionKey, EncryptionReport, OverlayNetwork } from '../types.ts';
-import type { TunnelEnd } from '../vxlan/overlay-namespace.ts';
+import type { EncryptionKey, EncryptionReport, OverlayNetwork, TunnelEnd, TunnelEnds } from '../types.ts';
+import { plainEnds } from '../vxlan/ends.ts';
 import { type Associations, associationsWith, changesTo } from './associations.ts';
 import { type EncryptedTunnels, encryptionTable, plaintextSenders } from './firewall.ts';
 import { missingModule } from './support.ts';
 
 const currentKey = 'current';
 
+type ProtectedNetwork = Pick<OverlayNetwork, 'id'> & { readonly subnets: readonly { readonly vni: number }[] };
+
 interface EncryptedNetwork {
   readonly vnis: readonly number[];
+  /** Two while the swarm changes the port. */
+  readonly ports: readonly number[];
   /** VTEPs of the other hosts on the network. */
   readonly peers: ReadonlySet<string>;
   /** False until gossip has announced all peers of a network that an earlier daemon created. */
@@ -38,7 +42,7 @@ export class Encryption implements Disposable {
   /** By network ID. BOUNDED by the networks of this host's containers. */
   readonly #networks = new Map<string, EncryptedNetwork>();
   /** Undefined before the first encrypted network. */
-  #tunnel: TunnelEnd | undefined;
+  #vtep: string | undefined;
   /** Oldest first. Empty until a manager has sent them. */
   #keys: readonly EncryptionKey[] = [];
   /** False if the kernel may have associations and rules, from this daemon or an earlier one. */
@@ -59,8 +63,8 @@ export class Encryption implements Disposable {
     this.#logger = logger;
     this.#table = ManagedTable.open(host, encryptionTable);
     tables.keep(this.#table, 'of encrypted networks');
-    for (const { network, vtep, dataPathPort } of state.networks.all().values())
-      if (network.encrypted) this.#add(network, { vtep, dataPathPort });
+    for (const stored of state.networks.all().values())
+      if (stored.network.encrypted) this.#add(stored.network, plainEnds(stored));
   }
 
   /**
@@ -103,9 +107,9 @@ export class Encryption implements Disposable {
     throw new SkeinError('FailedPrecondition', `cannot join secure network ${name}: encryption keys not present`);
   }
 
-  /** From now on, tunnel packets of the network leave and enter this host only with ESP. */
-  protect(network: OverlayNetwork, tunnel: TunnelEnd): void {
-    this.#add(network, tunnel);
+  /** From now on, tunnel packets of the network leave and enter this host only with ESP, or inside WireGuard. */
+  protect(network: ProtectedNetwork, ends: TunnelEnds): void {
+    this.#add(network, plainEnds(ends));
     this.#reconcile();
   }
 
@@ -143,27 +147,33 @@ export class Encryption implements Disposable {
     this.#table[Symbol.dispose]();
   }
 
-  #add({ id, subnets }: OverlayNetwork, { vtep, dataPathPort }: TunnelEnd): void {
+  #add({ id, subnets }: ProtectedNetwork, ends: readonly TunnelEnd[]): void {
+    if (ends.length === 0) return;
     const { peers, knowsAllPeers } = this.#networks.get(id) ?? { peers: new Set<string>(), knowsAllPeers: false };
-    this.#networks.set(id, { vnis: subnets.map(({ vni }) => vni), peers, knowsAllPeers });
-    this.#tunnel = { vtep, dataPathPort };
+    const ports = ends.map(({ dataPathPort }) => dataPathPort);
+    this.#networks.set(id, { vnis: subnets.map(({ vni }) => vni), ports, peers, knowsAllPeers });
+    this.#vtep = ends[0]?.vtep;
   }
 
   #reconcile(): void {
-    if (this.#networks.size === 0 || this.#tunnel === undefined) {
+    const vtep = this.#vtep;
+    if (this.#networks.size === 0 || vtep === undefined) {
       this.#clean();
       return;
     }
     this.#isClean = false;
     const networks = [...this.#networks.values()];
-    const { vtep, dataPathPort } = this.#tunnel;
+    const ports = [...new Set(networks.flatMap((network) => network.ports))].sort((a, b) => a - b);
     const vnis = networks.flatMap((network) => network.vnis).sort((a, b) => a - b);
-    this.#table.apply({ family: familyOf(vtep), port: dataPathPort, vnis });
+    this.#table.apply({ family: familyOf(vtep), ports, vnis });
     // Until a manager has sent the keys, the associations of an earlier daemon work.
     if (this.#keys.length === 0) return;
     const peers = new Set(networks.flatMap((network) => [...network.peers]));
     using xfrm = Xfrm.open(this.#host);
-    reconcileAssociations(xfrm, associationsWith(this.#tunnel, peers, this.#keys), {
+    const wanted = ports.map((dataPathPort) => associationsWith({ vtep, dataPathPort }, peers, this.#keys));
+    // Only the policies depend on the port.
+    const desired = { states: wanted[0]?.states ?? [], policies: wanted.flatMap(({ policies }) => policies) };
+    reconcileAssociations(xfrm, desired, {
       prune: networks.every(({ knowsAllPeers }) => knowsAllPeers),
     });
   }
@@ -173,7 +183,7 @@ export class Encryption implements Disposable {
     // A dockerd on this host marks its associations in the same way. Without these rules, none is Skein's.
     const hasRules = this.#table.exists();
     if (hasRules) this.#removeAssociations();
-    if (hasRules || this.#tunnel !== undefined) this.#table.remove();
+    if (hasRules || this.#vtep !== undefined) this.#table.remove();
     this.#isClean = true;
   }
 

@@ -49,19 +49,19 @@ for (const family of ['ipv4', 'ipv6'] as const)
       await arrives(200);
       return inside.drain().some(({ data }) => Buffer.from(data).includes('knock'));
     };
-    receiver.apply({ family, port: 4789, vnis });
+    receiver.apply({ family, ports: [4789], vnis });
     fillSenders(right.namespace, family);
     assert.equal(await isReceived(), false, 'a full set lets plaintext in');
     receiver.remove();
     assert.equal(await isReceived(), true);
-    receiver.apply({ family, port: 4789, vnis });
+    receiver.apply({ family, ports: [4789], vnis });
     assert.equal(await isReceived(), false);
     assert.deepEqual(plaintextSenders(right.namespace), [left.vtep]);
     assert.equal(receiver.repair(), false, 'the remembered sender is no change by another program');
     receiver.remove();
 
     using sender = ManagedTable.open(left.namespace, encryptionTable);
-    sender.apply({ family, port: 4789, vnis });
+    sender.apply({ family, ports: [4789], vnis });
     using capture = PacketSocket.open(right.namespace, 'eth0');
     assert.equal(await arrives(200), false);
     assert.ok(capture.drain().every(({ data }) => !Buffer.from(data).includes('knock')));
@@ -78,7 +78,7 @@ for (const family of ['ipv4', 'ipv6'] as const)
     left.driver.pauseRepairs(false);
     assert.equal(await arrives(200), false);
     assert.ok((readXfrmStatistics(left.namespace).XfrmOutNoStates ?? 0) > 0, 'the policy did not apply');
-    sender.apply({ family, port: 4789, vnis });
+    sender.apply({ family, ports: [4789], vnis });
 
     // The next daemon finds no encrypted network.
     await left.driver[Symbol.asyncDispose]();

@@ -20,14 +20,16 @@ export const mostSenders = 1024;
 export interface EncryptedTunnels {
   /** Family of the VTEPs. */
   readonly family: Family;
-  /** UDP port of VXLAN. */
-  readonly port: number;
+  /** UDP ports of VXLAN, in ascending order. */
+  readonly ports: readonly number[];
   readonly vnis: readonly number[];
 }
 
 export const encryptionTable: TableShape<EncryptedTunnels> = {
   table,
-  objects: ({ family, port, vnis }) => {
+  objects: ({ family, ports, vnis }) => {
+    const [only] = ports;
+    const port = ports.length === 1 && only !== undefined ? only : { set: [...ports] };
     const source = { payload: { protocol: family === 'ipv4' ? 'ip' : 'ip6', field: 'saddr' } };
     const remember = { set: { op: 'update', elem: source, set: `@${sendersSet}` } };
     const isFromNode = equals({ ipsec: { key: 'reqid', dir: 'in', spnum: 0 } }, requestId);

@@ -1,7 +1,7 @@
 /** The fast path of a host whose kernel supports it. */
 import { detachFromLink, type NetworkNamespace, Prefix, supportedAttachment } from '@skein/netlink';
 import { errorText, type Logger } from '../../../base/index.ts';
-import type { TunnelEnd } from '../vxlan/overlay-namespace.ts';
+import type { TunnelEnd } from '../types.ts';
 import { HostPolicies } from './host-policies.ts';
 import { NetworkPath } from './network-path.ts';
 import { NoFastPath } from './no-fast-path.ts';
@@ -121,7 +121,7 @@ class KernelFastPath implements FastPath {
   }
 
   release(vtep: string): void {
-    if (this.#networks.size > 0) return;
+    if (this.#networks.size > 0 && this.#tunnel?.vtep === vtep) return;
     this.#underlay = underlayLink(this.#host, vtep);
     this.#leaveUnderlay();
   }

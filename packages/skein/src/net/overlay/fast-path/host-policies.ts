@@ -2,7 +2,8 @@
 import { type NetworkNamespace, watchXfrmPolicies, Xfrm, type XfrmDirection, type XfrmSelection } from '@skein/netlink';
 import { errorText } from '../../../base/index.ts';
 import { requestId } from '../encryption/associations.ts';
-import { plainPorts, type TunnelEnd } from '../vxlan/overlay-namespace.ts';
+import type { TunnelEnd } from '../types.ts';
+import { plainPorts } from '../vxlan/overlay-namespace.ts';
 
 /** IPPROTO_UDP */
 const udp = 17;

@@ -164,6 +164,18 @@ export class PeerTable {
     for (const id of this.#records.keys()) this.orphan(id, expires);
   }
 
+  /** Gives each record another VTEP, or removes it for undefined. Its age and its expiry stay. */
+  readdress(vtepFor: (vtep: string) => string | undefined): void {
+    for (const [id, known] of this.#records) {
+      const vtep = vtepFor(known.peer.vtep);
+      if (vtep === undefined) this.delete(id);
+      if (vtep === undefined || vtep === known.peer.vtep) continue;
+      this.#records.set(id, { ...known, peer: { ...known.peer, vtep } });
+      if (known.peer.takesLargeSegments) this.#acceptsLarge.add(vtep);
+      for (const key of claimsOf(known.peer)) this.#touched.add(key);
+    }
+  }
+
   /** Removes expired records. */
   expire(now: number): void {
     for (const id of this.#expiring) {

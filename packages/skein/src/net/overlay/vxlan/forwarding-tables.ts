@@ -2,7 +2,7 @@
  * Where the packets of one overlay network go: the forwarding database and neighbour table of its VXLAN devices, and the
  * maps of the fast path. All of them follow the peer records from gossip and this host's own endpoints.
  */
-import type { NetworkNamespace } from '@skein/netlink';
+import { familyOf, type NetworkNamespace } from '@skein/netlink';
 import { errorText } from '../../../base/index.ts';
 import { networkNamespaceName, plainAddress, plainAddresses } from '../../links/index.ts';
 import { carriesBroadcast, reconcileFloodRows } from '../broadcast/index.ts';
@@ -13,8 +13,8 @@ import type { PeerChange } from '../peers/peer-exchange.ts';
 import { type LocalView, type PeerRows, PeerTable } from '../peers/peers.ts';
 import type { StoredEndpoint } from '../state.ts';
 import { subnetOf } from '../subnets.ts';
-import type { EndpointState, ForwardingReport, OverlayNetwork } from '../types.ts';
-import type { TunnelEnd } from './overlay-namespace.ts';
+import type { EndpointState, ForwardingReport, OverlayNetwork, TunnelEnds } from '../types.ts';
+import { plainVteps, sendingVtep } from './ends.ts';
 import { inspectPeerRows, inspectTunnel, reconcilePeerRows } from './peer-rows.ts';
 
 /** Changes within this time are programmed together. */
@@ -26,7 +26,7 @@ const rememberedRepairs = 16;
 /** This host's part of the network. */
 export interface LocalPart {
   readonly network: OverlayNetwork;
-  readonly tunnel: TunnelEnd;
+  readonly tunnel: TunnelEnds;
   readonly mtu: number;
   readonly endpoints: readonly EndpointState[];
   /** Endpoint ID → name of its port on the bridge. */
@@ -43,7 +43,9 @@ interface MutableRows extends PeerRows {
 export class ForwardingTables {
   readonly #host: OverlayHost;
   readonly #local: () => LocalPart;
+  /** With the VTEPs to which `#ends` sends. */
   readonly #peers = new PeerTable();
+  #ends: TunnelEnds;
   /** Rows without a record stay while this is set: an earlier daemon wrote them, and gossip may not be complete yet. */
   #keepsUnknownRows: boolean;
   #timer: NodeJS.Timeout | undefined;
@@ -55,8 +57,9 @@ export class ForwardingTables {
   readonly #repairs: number[] = [];
   #isClosed = false;
 
-  constructor(host: OverlayHost, keepsUnknownRows: boolean, local: () => LocalPart) {
+  constructor(host: OverlayHost, keepsUnknownRows: boolean, ends: TunnelEnds, local: () => LocalPart) {
     this.#host = host;
+    this.#ends = ends;
     this.#keepsUnknownRows = keepsUnknownRows;
     this.#local = local;
   }
@@ -64,9 +67,21 @@ export class ForwardingTables {
   /** Applies news from gossip about an endpoint on another host. */
   apply(change: PeerChange): void {
     const { endpointId } = change;
-    if (change.type === 'present' && this.#peers.set(endpointId, change.peer)) this.#schedule();
+    if (change.type === 'present') {
+      const vtep = this.#vtepFor(change.peer.vtep);
+      if (vtep ? this.#peers.set(endpointId, { ...change.peer, vtep }) : this.#peers.delete(endpointId))
+        this.#schedule();
+    }
     if (change.type === 'gone' && this.#peers.delete(endpointId)) this.#schedule();
     if (change.type === 'lost') this.#peers.orphan(endpointId, performance.now() + change.keepMs);
+  }
+
+  /** Sends to the peers on another path from now on. Its devices are new, so their missing rows are nobody's damage. */
+  moveTo(ends: TunnelEnds): void {
+    this.#ends = ends;
+    this.#peers.readdress((vtep) => this.#vtepFor(vtep));
+    [this.#written, this.#before] = [undefined, undefined];
+    this.#schedule();
   }
 
   /** Forgets all peers after `keepMs`, except those that a new gossip announces again. */
@@ -131,6 +146,12 @@ export class ForwardingTables {
     this.#timer = undefined;
   }
 
+  /** @returns undefined for a host that is not on the path, such as one that was removed from the swarm. */
+  #vtepFor(recorded: string): string | undefined {
+    const vtep = sendingVtep(this.#ends, recorded);
+    return familyOf(vtep) === familyOf(this.#ends.vtep) ? vtep : undefined;
+  }
+
   #schedule(): void {
     if (this.#isClosed) return;
     this.#timer ??= setTimeout(() => {
@@ -144,12 +165,17 @@ export class ForwardingTables {
     const local = this.#local();
     try {
       using overlay = this.#host.namespaces.open(networkNamespaceName(local.network.id));
-      this.#peers.expire(performance.now());
+      // While the gossip moves to another path, a missing record may be that of a host that has not moved yet.
+      if (this.#ends.spare === undefined) this.#peers.expire(performance.now());
       if (this.#written === undefined) local.guard.distrust();
       // The guard comes first, so that it knows a new peer before a packet can be sent there.
       local.guard.enforceOrLog();
       if (local.network.encrypted)
-        this.#host.encryption.connect(local.network.id, this.#peers.vteps(), !this.#keepsUnknownRows);
+        this.#host.encryption.connect(
+          local.network.id,
+          plainVteps(this.#ends, this.#peers.vteps()),
+          !this.#keepsUnknownRows,
+        );
       const written = this.#written;
       // If a step fails, the kernel's rows are unknown.
       this.#written = undefined;
@@ -203,7 +229,8 @@ export class ForwardingTables {
       networkId: network.id,
       mtu,
       isMesh: network.ingress,
-      ...tunnel,
+      vtep: tunnel.vtep,
+      dataPathPort: tunnel.dataPathPort,
       endpoints: planEndpoints(network, endpoints, ports),
       peers: planPeers(network, rows, this.#peers),
       beforeOpen: () => local.guard.enforce(),

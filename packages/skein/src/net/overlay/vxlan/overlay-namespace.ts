@@ -15,7 +15,7 @@ import {
   type VxlanSpec,
   writeSysctl,
 } from '@skein/netlink';
-import { ignoring, retryMs } from '../../../base/index.ts';
+import { ignoring, retryMs, SkeinError } from '../../../base/index.ts';
 import {
   bridgeName,
   ensureIpv6Address,
@@ -23,24 +23,31 @@ import {
   gateName,
   linkAlias,
   randomMac,
+  spareVxlanName,
   vxlanName,
 } from '../../links/index.ts';
 import { carriesBroadcast, ensureFloodRules } from '../broadcast/index.ts';
-import type { OverlayNetwork, OverlaySubnet } from '../types.ts';
+import type { OverlayNetwork, OverlaySubnet, TunnelEnd } from '../types.ts';
 
-/** This host's end of the tunnels. */
-export interface TunnelEnd {
-  /** Plain address. */
-  readonly vtep: string;
-  /** UDP port. */
-  readonly dataPathPort: number;
-}
-
-export interface NamespacePlan extends TunnelEnd {
-  readonly network: OverlayNetwork;
-  readonly mtu: number;
+export interface PlannedEnd extends TunnelEnd {
   /** No link has the VTEP's address, as behind 1:1 NAT. The route to each peer then chooses the source of packets. */
   readonly isTranslated?: boolean;
+}
+
+export interface NamespacePlan extends PlannedEnd {
+  readonly network: OverlayNetwork;
+  readonly mtu: number;
+  /** Its devices only receive, because they get no forwarding rows. Their UDP sockets are in `underlay`. */
+  readonly spare?: (PlannedEnd & { readonly underlay: NetworkNamespace }) | undefined;
+  /** Runs when new devices exist, before packets pass them. */
+  readonly beforeUp?: () => void;
+}
+
+/** A VXLAN device as it should be. */
+interface Device {
+  readonly name: string;
+  readonly underlay: NetworkNamespace;
+  readonly end: PlannedEnd;
 }
 
 /**
@@ -60,9 +67,13 @@ export const encryptedPorts = { first: 0xf000, last: 0xffff } as const;
 export const plainPorts = { first: 32_768, last: encryptedPorts.first - 1 } as const;
 /**
  * Frames to unknown MACs go to the tunnel, whose forwarding database decides, unless it would copy them to all hosts. No MACs are
- * learned from it.
+ * learned from it. Beside a spare it is isolated, or a flooded frame would return to the other hosts.
  */
-const tunnelPortOf = (network: OverlayNetwork) => ({ learning: false, unicastFlood: !carriesBroadcast(network) });
+const tunnelPortOf = ({ network, spare }: NamespacePlan) => ({
+  learning: false,
+  unicastFlood: !carriesBroadcast(network),
+  isolated: spare !== undefined,
+});
 
 /**
  * Creates or repairs the devices of every subnet in the network's namespace. The tunnels' UDP sockets are in `host`.
@@ -126,7 +137,11 @@ function ensureBridge(overlay: NetworkNamespace, plan: NamespacePlan, subnet: Ov
   return link.index;
 }
 
-/** @returns whether the device was created. */
+/**
+ * The kernel cannot change the port or the namespace of a device's socket. So both devices are replaced when they swap their
+ * ends, and packets are lost for that moment.
+ * @returns whether the device that sends was created.
+ */
 async function ensureVxlan(
   host: NetworkNamespace,
   overlay: NetworkNamespace,
@@ -136,51 +151,76 @@ async function ensureVxlan(
   master: number,
 ): Promise<boolean> {
   using route = RouteSocket.open(overlay);
-  const name = vxlanName(position);
-  const tunnelPort = tunnelPortOf(plan.network);
-  const existing = route.links.get(name);
-  if (existing !== undefined && isTunnel(existing, plan, subnet)) {
-    const { mtu } = plan;
-    if (existing.mtu !== mtu || !existing.up || existing.master !== master || existing.bridgePort?.learning !== false) {
-      route.links.set(existing.index, { mtu, up: true, master, bridgePort: tunnelPort });
-    }
-    return false;
+  const { network, mtu, spare } = plan;
+  const devices: Device[] = [{ name: vxlanName(position), underlay: host, end: plan }];
+  if (spare) devices.push({ name: spareVxlanName(position), underlay: spare.underlay, end: spare });
+  const present = [vxlanName(position), spareVxlanName(position)].flatMap((name) => route.links.get(name) ?? []);
+  const kept = present.filter((link) =>
+    devices.some(({ name, end }) => name === link.name && isTunnel(link, network, end, subnet)),
+  );
+  if (kept.length < present.length)
+    route.links.deleteAll(present.flatMap((link) => (kept.includes(link) ? [] : link.index)));
+  const missing = devices.filter(({ name }) => !kept.some((link) => link.name === name));
+  for (const { name, underlay, end } of missing) {
+    await createVxlan(underlay, {
+      ...vxlanOf(end, network.encrypted),
+      name,
+      namespace: overlay,
+      vni: subnet.vni,
+      proxy: !carriesBroadcast(network),
+      mac: randomMac(),
+      mtu,
+      alias: linkAlias(network.id, 'tunnel'),
+    });
   }
-  if (existing !== undefined) route.links.delete(existing.index);
-  await createVxlan(host, {
-    kind: 'vxlan',
-    name,
-    namespace: overlay,
-    vni: subnet.vni,
-    port: plan.dataPathPort,
-    local: sourceOf(plan),
-    sourcePorts: plan.network.encrypted ? encryptedPorts : plainPorts,
-    learning: false,
-    proxy: !carriesBroadcast(plan.network),
-    mac: randomMac(),
-    mtu: plan.mtu,
-    alias: linkAlias(plan.network.id, 'tunnel'),
-    master,
-    bridgePort: tunnelPort,
-    up: true,
-  });
-  return true;
+  const bridgePort = tunnelPortOf(plan);
+  const links = [...kept, ...missing.flatMap(({ name }) => route.links.get(name) ?? [])];
+  if (links.some(({ up }) => !up)) plan.beforeUp?.();
+  for (const link of links) {
+    const { learning, isolated = false } = link.bridgePort ?? {};
+    if (link.mtu !== mtu || link.master !== master) route.links.set(link.index, { mtu, master });
+    if (learning !== false || isolated !== bridgePort.isolated) route.links.set(link.index, { bridgePort });
+    if (!link.up) openVxlan(route, link);
+  }
+  return missing.some(({ end }) => end === plan);
 }
 
-const sourceOf = ({ vtep, isTranslated }: NamespacePlan): string => (isTranslated ? anyAddress[familyOf(vtep)] : vtep);
+/** @returns the settings of a device that follow from its end. */
+export const vxlanOf = (end: PlannedEnd, encrypted: boolean) =>
+  ({
+    kind: 'vxlan',
+    port: end.dataPathPort,
+    local: sourceOf(end),
+    sourcePorts: encrypted ? encryptedPorts : plainPorts,
+    learning: false,
+  }) as const;
 
-function isTunnel({ vxlan }: Link, plan: NamespacePlan, subnet: OverlaySubnet): boolean {
+const sourceOf = ({ vtep, isTranslated }: PlannedEnd): string => (isTranslated ? anyAddress[familyOf(vtep)] : vtep);
+
+function isTunnel({ vxlan }: Link, network: OverlayNetwork, end: PlannedEnd, subnet: OverlaySubnet): boolean {
   return (
     vxlan?.vni === subnet.vni &&
-    vxlan.port === plan.dataPathPort &&
-    (vxlan.local ?? anyAddress[familyOf(plan.vtep)]) === sourceOf(plan) &&
-    (vxlan.sourcePorts?.first === encryptedPorts.first) === plan.network.encrypted &&
-    vxlan.proxy !== carriesBroadcast(plan.network) &&
+    vxlan.port === end.dataPathPort &&
+    (vxlan.local ?? anyAddress[familyOf(end.vtep)]) === sourceOf(end) &&
+    (vxlan.sourcePorts?.first === encryptedPorts.first) === network.encrypted &&
+    vxlan.proxy !== carriesBroadcast(network) &&
     !vxlan.learning
   );
 }
 
-async function createVxlan(host: NetworkNamespace, spec: VxlanSpec): Promise<void> {
+/** Brings the device up, which binds its UDP port. @throws SkeinError FailedPrecondition if the port is taken. */
+export function openVxlan(route: RouteSocket, { index, vxlan }: Link): void {
+  try {
+    route.links.set(index, { up: true });
+  } catch (cause) {
+    if (!hasCode(cause, 'EADDRINUSE')) throw cause;
+    const remedy = 'stop it, or choose another --data-path-port';
+    const message = `VXLAN cannot use UDP ${vxlan?.port}, because another program on this host does: ${remedy}`;
+    throw new SkeinError('FailedPrecondition', message, { cause });
+  }
+}
+
+export async function createVxlan(host: NetworkNamespace, spec: VxlanSpec): Promise<void> {
   for (let attempt = 0; ; attempt++) {
     try {
       using route = RouteSocket.open(host);

@@ -1,7 +1,8 @@
 /** The link that carries this host's tunnels, and the MTU of overlay networks on it. */
 import { type Family, familyOf, type NetworkNamespace, RouteSocket, readSysctl } from '@skein/netlink';
 import { routeTowards } from '../../links/index.ts';
-import type { OverlayNetwork } from '../types.ts';
+import type { OverlayNetwork, TunnelEnd } from '../types.ts';
+import { usesEsp } from './ends.ts';
 
 /** Outer Ethernet, IP, UDP and VXLAN headers (RFC 7348 section 5), by the family of the VTEPs. */
 const vxlanOverhead: Readonly<Record<Family, number>> = { ipv4: 50, ipv6: 70 };
@@ -31,15 +32,25 @@ export interface OverlayMtu {
  * The network's MTU option says what the underlay carries, and is the same on all nodes. Only networks of earlier versions lack
  * it, and follow this host's link. A network with IPv6 has at least IPv6's minimum, even if the underlay has to fragment.
  */
-export function overlayMtu(host: NetworkNamespace, network: OverlayNetwork, vtep: string): OverlayMtu {
+export function overlayMtu(
+  host: NetworkNamespace,
+  network: Pick<OverlayNetwork, 'mtu' | 'encrypted' | 'subnets'>,
+  end: TunnelEnd,
+): OverlayMtu {
+  const { vtep, pathMtu = Number.POSITIVE_INFINITY } = end;
   const inside = (underlay: number): number => {
     const withoutVxlan = underlay - vxlanOverhead[familyOf(vtep)];
-    return Math.max(smallestMtu, network.encrypted ? withoutEsp(withoutVxlan) : withoutVxlan);
+    return Math.max(smallestMtu, usesEsp(network, end) ? withoutEsp(withoutVxlan) : withoutVxlan);
   };
   const own = linkMtu(host, vtep) ?? ethernetMtu;
   const least = network.subnets.some(({ ipv6 }) => ipv6) ? smallestIpv6Mtu : smallestMtu;
-  const link = Math.max(least, inside(network.mtu ?? own));
+  const link = Math.max(least, inside(Math.min(network.mtu ?? own, pathMtu)));
   return { link, route: inside(own) < link ? inside(own) : undefined };
+}
+
+/** While the data path changes, links accept what either path brings, and containers send only what the sending one carries. */
+export function withSpareMtu(sending: OverlayMtu, spare: OverlayMtu): OverlayMtu {
+  return spare.link > sending.link ? { link: spare.link, route: sending.route ?? sending.link } : sending;
 }
 
 /** The headers of UDP, VXLAN and the inner Ethernet frame, and the trailer of ESP add 32 bytes, which is aligned. */

@@ -8,8 +8,9 @@ import { NetworkNamespace, PacketSocket, RouteSocket, udpSocketIn, Wireguard } f
 import { silentLogger } from '../../../base/index.ts';
 import { reaches } from '../../links/testing.ts';
 import type { TunnelSpec } from '../types.ts';
-import { tunnelNamespaceName, Underlay } from './underlay.ts';
+import { tunnelNamespaceNames, Underlay } from './underlay.ts';
 
+const [tunnelNamespaceName = ''] = tunnelNamespaceNames;
 const outerAddress = '192.0.2.1';
 const node = (number: number) => ({
   publicKey: new Uint8Array(32).fill(number),
@@ -32,7 +33,7 @@ function testHost(t: TestContext): { host: NetworkNamespace; directory: string }
   const { index } = route.links.create({ kind: 'bridge', name: 'eth0', mtu: 1500, up: true });
   route.addresses.add({ index, address: outerAddress, prefixLength: 24 });
   t.after(() => {
-    NetworkNamespace.delete(join(directory, tunnelNamespaceName));
+    for (const name of tunnelNamespaceNames) NetworkNamespace.delete(join(directory, name));
     host[Symbol.dispose]();
     rmSync(directory, { recursive: true });
   });
@@ -47,10 +48,10 @@ test('a kernel without WireGuard is refused, and the missing module named', { sk
   using underlay = new Underlay(host, directory, silentLogger());
   const error = { code: 'FailedPrecondition', message: /this node's kernel lacks the module wireguard$/ };
   await assert.rejects(underlay.requireWireguard(4789), error);
-  assert.throws(() => underlay.apply(spec), error);
-  assert.deepEqual(underlay.tunnels(), []);
-  underlay.apply(undefined);
-  assert.ok(underlay.namespace.equals(host));
+  assert.throws(() => underlay.apply([spec]), error);
+  assert.deepEqual(underlay.tunnels(undefined), []);
+  underlay.apply([]);
+  assert.ok(underlay.namespaceOf(undefined).equals(host));
 });
 
 test('a UDP port that another program uses is refused before the node joins', async (t) => {
@@ -70,21 +71,22 @@ const skip = !hasWireguard && 'the kernel lacks the module wireguard';
 
 test('the tunnel is created, repaired, taken over by the next daemon, and removed', { skip }, (t) => {
   const { host, directory } = testHost(t);
-  const peersOf = (underlay: Underlay) => underlay.tunnels()?.map(({ address, endpoint }) => [address, endpoint]);
+  const peersOf = (underlay: Underlay) =>
+    underlay.tunnels(undefined)?.map(({ address, endpoint }) => [address, endpoint]);
   const expected = [
     ['fd73::2', '192.0.2.2'],
     ['fd73::3', '192.0.2.3'],
   ];
   {
     using underlay = new Underlay(host, directory, silentLogger());
-    for (const _ of [1, 2]) underlay.apply(spec);
+    for (const _ of [1, 2]) underlay.apply([spec]);
     assert.deepEqual(peersOf(underlay)?.sort(), expected);
-    using route = RouteSocket.open(underlay.namespace);
+    using route = RouteSocket.open(underlay.namespaceOf(undefined));
     assert.equal(route.links.get('wg0')?.mtu, 1440);
     using outside = RouteSocket.open(host);
     const outer = outside.links.get('eth0')?.index ?? 0;
     outside.links.set(outer, { mtu: 1280 });
-    underlay.apply(spec);
+    underlay.apply([spec]);
     assert.equal(route.links.get('wg0')?.mtu, 1280, 'the minimum of IPv6');
     outside.links.set(outer, { mtu: 1500 });
     route.links.delete(route.links.get('wg0')?.index ?? 0);
@@ -92,15 +94,15 @@ test('the tunnel is created, repaired, taken over by the next daemon, and remove
     assert.deepEqual(peersOf(underlay)?.sort(), expected);
   }
   using next = new Underlay(host, directory, silentLogger());
-  assert.ok(!next.namespace.equals(host));
-  next.apply({ ...spec, peers: [node(3)] });
+  assert.ok(!next.namespaceOf(undefined).equals(host));
+  next.apply([{ ...spec, peers: [node(3)] }]);
   assert.deepEqual(peersOf(next), expected.slice(1));
   // Keeps the namespace, as an open connection does.
   using _held = NetworkNamespace.open(join(directory, tunnelNamespaceName));
-  next.apply(undefined);
-  assert.ok(next.namespace.equals(host));
+  next.apply([]);
+  assert.ok(next.namespaceOf(undefined).equals(host));
   assert.equal(NetworkNamespace.exists(join(directory, tunnelNamespaceName)), false);
-  next.apply(spec);
+  next.apply([spec]);
   assert.deepEqual(peersOf(next)?.sort(), expected);
 });
 
@@ -121,7 +123,7 @@ test('the tunnel carries packets between two hosts, and the wire shows none of t
     const { directory } = testHost(t);
     const underlay = opened.use(new Underlay(namespace, directory, silentLogger()));
     const peers = hosts.map((host) => host.peer).filter((other) => other !== peer);
-    underlay.apply({ privateKey, address: peer.address, port: 4789, outerAddress: peer.endpoint.address, peers });
+    underlay.apply([{ privateKey, address: peer.address, port: 4789, outerAddress: peer.endpoint.address, peers }]);
     return join(directory, tunnelNamespaceName);
   });
   using capture = PacketSocket.open(right, 'eth0');

@@ -4,7 +4,7 @@
  *
  * The device is the only link of a namespace of its own, which also has the sockets of the VXLAN devices and the gossip. So
  * no packet can get around WireGuard, whatever happens to routes and firewalls. Only WireGuard's UDP socket is in the host's
- * namespace.
+ * namespace. While the swarm changes that socket's port, there are two such devices and namespaces.
  */
 import {
   type Family,
@@ -14,16 +14,19 @@ import {
   RouteSocket,
   udpSocketIn,
   Wireguard,
-  type WireguardPeer,
+  type WireguardDevice,
 } from '@skein/netlink';
 import { errorText, type Logger, SkeinError } from '../../../base/index.ts';
-import { ensureIpv6Address, NamespaceDirectory, plainAddress } from '../../links/index.ts';
-import type { TunnelSpec, TunnelState } from '../types.ts';
+import { ensureIpv6Address, linkAlias, NamespaceDirectory, plainAddress } from '../../links/index.ts';
+import { ManagedTable } from '../../nftables/index.ts';
+import type { TunnelEnd, TunnelSpec, TunnelState } from '../types.ts';
+import { isInWireguard } from '../vxlan/ends.ts';
 import { linkMtu, smallestIpv6Mtu } from '../vxlan/underlay.ts';
 import { changesTo, hasSession } from './peers.ts';
+import { listenPorts, type SharedPort, sharedPortTable } from './shared-port.ts';
 
-/** File of the namespace. */
-export const tunnelNamespaceName = 'wireguard';
+/** Files of the namespaces. A new tunnel takes the first that is free. */
+export const tunnelNamespaceNames: readonly string[] = ['wireguard', 'wireguard-2', 'wireguard-3'];
 const device = 'wg0';
 /** All addresses inside the tunnel are in this prefix. */
 const prefixLength = 48;
@@ -41,38 +44,60 @@ export function wireguardMtu(host: NetworkNamespace, outerAddress: string): numb
   return outer && Math.max(smallestIpv6Mtu, outer - overhead[familyOf(outerAddress)]);
 }
 
+interface Tunnel {
+  readonly name: string;
+  readonly namespace: NetworkNamespace;
+  /** On the wire. Undefined if an earlier daemon did not finish the device. */
+  port: number | undefined;
+}
+
 export class Underlay implements Disposable {
   readonly #host: NetworkNamespace;
   readonly #directory: NamespaceDirectory;
   readonly #logger: Logger;
-  #tunnel: NetworkNamespace | undefined;
-  #spec: TunnelSpec | undefined;
+  readonly #sharedPort: ManagedTable<SharedPort>;
+  /** BOUNDED by `tunnelNamespaceNames`. */
+  #tunnels: Tunnel[];
+  #specs: readonly TunnelSpec[] = [];
 
-  /** Continues to use the tunnel of an earlier daemon. */
+  /** Continues to use the tunnels of an earlier daemon. */
   constructor(host: NetworkNamespace, namespaceDirectory: string, logger: Logger) {
     this.#host = host;
     this.#logger = logger;
-    this.#directory = new NamespaceDirectory(namespaceDirectory, (name) => name === tunnelNamespaceName);
-    if (this.#directory.has(tunnelNamespaceName)) this.#tunnel = this.#directory.open(tunnelNamespaceName);
+    this.#sharedPort = ManagedTable.open(host, sharedPortTable);
+    this.#directory = new NamespaceDirectory(namespaceDirectory, (name) => tunnelNamespaceNames.includes(name));
+    this.#tunnels = tunnelNamespaceNames
+      .filter((name) => this.#directory.has(name))
+      .map((name) => {
+        const namespace = this.#directory.open(name);
+        return { name, namespace, port: portOf(namespace) };
+      });
   }
 
-  /** The namespace that has the VTEP's address. */
-  get namespace(): NetworkNamespace {
-    return this.#tunnel ?? this.#host;
+  /**
+   * @param end undefined while this host does not know its end.
+   * @returns the namespace that has the VTEP's address. @throws SkeinError FailedPrecondition if its tunnel is missing.
+   */
+  namespaceOf(end: TunnelEnd | undefined): NetworkNamespace {
+    const tunnel = this.#tunnelOf(end);
+    if (tunnel === undefined && end !== undefined && isInWireguard(end))
+      throw new SkeinError('FailedPrecondition', `this node has no WireGuard tunnel at UDP ${end.dataPathPort}`);
+    return tunnel?.namespace ?? this.#host;
   }
 
   /** @throws SkeinError FailedPrecondition if the kernel has no IPv6 or WireGuard, or another program uses the UDP port. */
   async requireWireguard(port: number): Promise<void> {
-    // A former tunnel that is still there has the port, and `apply` continues to use it.
-    if (this.#tunnel === undefined) for (const address of anyAddresses) await requirePort(this.#host, address, port);
+    // A former tunnel that is still there may have the port, and `apply` continues to use it.
+    if (this.#tunnels.length === 0) for (const address of anyAddresses) await requirePort(this.#host, address, port);
     openWireguard(this.#host)[Symbol.dispose]();
   }
 
-  /** @returns the tunnels to other nodes. Undefined without WireGuard. */
-  tunnels(): TunnelState[] | undefined {
-    if (this.#tunnel === undefined || this.#spec === undefined) return undefined;
+  /** @param end as for `namespaceOf`. @returns the tunnels to other nodes. Undefined without WireGuard. */
+  tunnels(end: TunnelEnd | undefined): TunnelState[] | undefined {
+    const tunnel = this.#tunnelOf(end);
+    if (tunnel === undefined || this.#specs.length === 0) return undefined;
     const now = Date.now();
-    return peersOf(this.#tunnel).map((peer) => ({
+    return (deviceOf(tunnel.namespace)?.peers ?? []).map((peer) => ({
       address: plainAddress(peer.allowedIps[0] ?? ''),
       endpoint: peer.endpoint?.address ?? '',
       keySince: hasSession(peer, now) ? peer.lastHandshake : undefined,
@@ -80,43 +105,83 @@ export class Underlay implements Disposable {
   }
 
   /**
-   * Creates the tunnel or changes its peers. Undefined removes it.
+   * Creates the tunnels or changes their peers, and removes others.
    * @throws SkeinError FailedPrecondition if the kernel has no WireGuard, or another program uses the UDP port.
    */
-  apply(spec: TunnelSpec | undefined): void {
-    this.#spec = spec;
-    if (spec === undefined) this.#remove();
-    else this.#reconcile(spec);
+  apply(specs: readonly TunnelSpec[], { keepsOthers } = { keepsOthers: false }): void {
+    this.#specs = specs;
+    const isWanted = ({ port }: Tunnel) => specs.some((spec) => port === undefined || port === spec.port);
+    if (!keepsOthers) for (const tunnel of this.#tunnels.filter((each) => !isWanted(each))) this.#remove(tunnel);
+    for (const spec of specs) this.#reconcile(spec);
+    const isShared = keepsOthers || specs.some(({ sharesPort }) => sharesPort);
+    if (!isShared && this.#sharedPort.exists()) this.#sharedPort.remove();
   }
 
   /** Repairs what other programs changed. Failures are logged. */
   resynchronize(): void {
     try {
-      if (this.#spec !== undefined) this.#reconcile(this.#spec);
+      for (const spec of this.#specs) this.#reconcile(spec);
     } catch (error) {
       this.#logger.error({ error: errorText(error) }, 'cannot repair the WireGuard tunnel between nodes');
     }
   }
 
-  /** The tunnel stays for the next daemon. */
+  /** The tunnels stay for the next daemon. */
   [Symbol.dispose](): void {
-    this.#tunnel?.[Symbol.dispose]();
-    this.#tunnel = undefined;
+    for (const { namespace } of this.#tunnels) namespace[Symbol.dispose]();
+    this.#tunnels = [];
+    this.#sharedPort[Symbol.dispose]();
   }
 
-  #reconcile({ privateKey, address, port, outerAddress, peers }: TunnelSpec): void {
-    this.#tunnel ??= this.#directory.ensure(tunnelNamespaceName);
-    using wireguard = openWireguard(this.#tunnel);
-    using route = RouteSocket.open(this.#tunnel);
-    const link = route.links.get(device) ?? this.#create(this.#tunnel);
-    wireguard.set(device, { privateKey, port });
-    const mtu = wireguardMtu(this.#host, outerAddress) ?? link.mtu;
-    if (link.mtu !== mtu) route.links.set(link.index, { mtu });
-    if (!link.up) this.#open(route, link.index, port);
-    ensureIpv6Address(this.#tunnel, route, link, `${address}/${prefixLength}`);
+  #tunnelOf(end: TunnelEnd | undefined): Tunnel | undefined {
+    if (end === undefined) return this.#tunnels[0];
+    return isInWireguard(end) ? this.#tunnelAt(end.dataPathPort) : undefined;
+  }
+
+  #tunnelAt(port: number): Tunnel | undefined {
+    return this.#tunnels.find((each) => each.port === port) ?? this.#tunnels.find((each) => each.port === undefined);
+  }
+
+  #reconcile(spec: TunnelSpec): void {
+    const { privateKey, address, port, outerAddress, peers } = spec;
+    const tunnel = this.#tunnelAt(port) ?? this.#add();
+    tunnel.port = port;
+    using wireguard = openWireguard(tunnel.namespace);
+    using route = RouteSocket.open(tunnel.namespace);
+    const link = route.links.get(device) ?? this.#create(tunnel.namespace);
+    const [mtu, alias] = [wireguardMtu(this.#host, outerAddress) ?? link.mtu, linkAlias('wireguard', String(port))];
+    if (link.mtu !== mtu || link.alias !== alias) route.links.set(link.index, { mtu, alias });
+    this.#listen(spec, wireguard.get(device).port, (listenPort) => {
+      wireguard.set(device, { privateKey, port: listenPort });
+      if (!link.up) route.links.set(link.index, { up: true });
+    });
+    ensureIpv6Address(tunnel.namespace, route, link, `${address}/${prefixLength}`);
     const changes = changesTo(peers, wireguard.get(device).peers, Date.now());
     for (const publicKey of changes.remove) wireguard.removePeer(device, publicKey);
     for (const peer of changes.set) wireguard.setPeer(device, peer);
+  }
+
+  /** The rules come first: peers would answer a packet from the port of the socket there. */
+  #listen({ port, sharesPort }: TunnelSpec, present: number, bind: (listenPort: number) => void): void {
+    const candidates = sharesPort ? [...listenPorts.filter((each) => each === present), ...listenPorts] : [port];
+    for (const [attempt, listenPort] of candidates.entries()) {
+      try {
+        if (sharesPort) this.#sharedPort.apply({ port, listenPort });
+        bind(listenPort);
+        return;
+      } catch (cause) {
+        if (!hasCode(cause, 'EADDRINUSE')) throw cause;
+        if (attempt === candidates.length - 1) throw portTaken(listenPort, cause);
+      }
+    }
+  }
+
+  #add(): Tunnel {
+    const name = tunnelNamespaceNames.find((free) => this.#tunnels.every((each) => each.name !== free));
+    if (name === undefined) throw new Error('this node has too many WireGuard tunnels');
+    const tunnel = { name, namespace: this.#directory.ensure(name), port: undefined };
+    this.#tunnels.push(tunnel);
+    return tunnel;
   }
 
   /** Creates the device from the host's namespace, where its UDP socket stays. */
@@ -125,21 +190,19 @@ export class Underlay implements Disposable {
     return route.links.create({ kind: 'wireguard', name: device, namespace });
   }
 
-  #open(route: RouteSocket, index: number, port: number): void {
-    try {
-      route.links.set(index, { up: true });
-    } catch (cause) {
-      throw hasCode(cause, 'EADDRINUSE') ? portTaken(port, cause) : cause;
-    }
-  }
-
-  #remove(): void {
+  #remove(tunnel: Tunnel): void {
     // Sockets can keep a deleted namespace for minutes, and the device in it would keep WireGuard's UDP port.
-    if (this.#tunnel !== undefined) deleteDevice(this.#tunnel);
-    this.#tunnel?.[Symbol.dispose]();
-    this.#tunnel = undefined;
-    this.#directory.delete(tunnelNamespaceName);
+    deleteDevice(tunnel.namespace);
+    this.#directory.delete(tunnel.name);
+    tunnel.namespace[Symbol.dispose]();
+    this.#tunnels = this.#tunnels.filter((each) => each !== tunnel);
   }
+}
+
+/** The alias has the port, because the device may listen elsewhere. Earlier releases set none. */
+function portOf(namespace: NetworkNamespace): number | undefined {
+  using route = RouteSocket.open(namespace);
+  return Number(route.links.get(device)?.alias?.split(':').at(-1)) || deviceOf(namespace)?.port || undefined;
 }
 
 function deleteDevice(namespace: NetworkNamespace): void {
@@ -148,13 +211,13 @@ function deleteDevice(namespace: NetworkNamespace): void {
   if (link !== undefined) route.links.delete(link.index);
 }
 
-/** @returns no peers if the device could not be created. `apply` has reported why. */
-function peersOf(namespace: NetworkNamespace): readonly WireguardPeer[] {
+/** @returns undefined if the device could not be created. `apply` reports why. */
+function deviceOf(namespace: NetworkNamespace): WireguardDevice | undefined {
   try {
     using wireguard = openWireguard(namespace);
-    return wireguard.get(device).peers;
+    return wireguard.get(device);
   } catch {
-    return [];
+    return undefined;
   }
 }
 
@@ -165,7 +228,7 @@ async function requirePort(host: NetworkNamespace, address: string, port: number
   } catch (cause) {
     if (hasCode(cause, 'EADDRINUSE')) throw portTaken(port, cause);
     if (!hasCode(cause, 'EAFNOSUPPORT')) throw cause;
-    const message = "the swarm's data path is WireGuard, which needs IPv6, and this node's kernel has none";
+    const message = "WireGuard cannot be the data path, because this node's kernel has no IPv6";
     throw new SkeinError('FailedPrecondition', message, { cause });
   }
 }
@@ -173,7 +236,7 @@ async function requirePort(host: NetworkNamespace, address: string, port: number
 const portTaken = (port: number, cause: unknown): SkeinError =>
   new SkeinError(
     'FailedPrecondition',
-    `WireGuard cannot use UDP ${port}, because another program on this host does: stop it, or create the swarm with another --data-path-port`,
+    `WireGuard cannot use UDP ${port}, because another program on this host does: stop it, or choose another --data-path-port`,
     { cause },
   );
 
@@ -182,6 +245,6 @@ function openWireguard(namespace: NetworkNamespace): Wireguard {
   if (wireguard !== undefined) return wireguard;
   throw new SkeinError(
     'FailedPrecondition',
-    "the swarm's data path is WireGuard, and this node's kernel lacks the module wireguard",
+    "WireGuard cannot be the data path, because this node's kernel lacks the module wireguard",
   );
 }

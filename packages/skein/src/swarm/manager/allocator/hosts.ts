@@ -69,7 +69,17 @@ function hostSubnet(text: string, kind: HostSubnet['kind'], owner: string): Host
  */
 export function underlayMtu(tx: ReadTransaction, first?: Pick<HostNetwork, 'mtu' | 'wireguardMtu'>): number {
   const usesWireguard = tx.list('cluster').some(({ wireguard }) => wireguard);
+  return Math.min(ethernetMtu, smallestHostMtu(tx, usesWireguard, first) ?? ethernetMtu);
+}
+
+/** @returns the largest packet that all of Skein's nodes can send, inside WireGuard or outside. Undefined if none has said. */
+export function smallestHostMtu(
+  tx: ReadTransaction,
+  usesWireguard: boolean,
+  first?: Pick<HostNetwork, 'mtu' | 'wireguardMtu'>,
+): number | undefined {
   const hosts = [first, ...tx.list('node').map(({ description }) => description?.hostNetwork)];
   const reported = hosts.map((host) => (usesWireguard ? host?.wireguardMtu : host?.mtu) ?? 0);
-  return Math.min(ethernetMtu, ...reported.filter((mtu) => mtu >= smallestMtu));
+  const believed = reported.filter((mtu) => mtu >= smallestMtu);
+  return believed.length > 0 ? Math.min(...believed) : undefined;
 }

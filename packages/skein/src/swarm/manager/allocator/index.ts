@@ -11,7 +11,7 @@ export { Allocator } from './allocator.ts';
 export { allocateNodeFor, attachedNetworks, overlayNetworks } from './attachments.ts';
 export { growNetwork, knowsSubnet } from './growth.ts';
 export { permanentObstacle } from './holder.ts';
-export { type LocalRoute, mtuOption } from './hosts.ts';
+export { type LocalRoute, mtuOption, smallestHostMtu } from './hosts.ts';
 export {
   allocateNetwork,
   defaultIpamDriver,
@@ -22,7 +22,7 @@ export {
   networkName,
   predefinedLabel,
 } from './networks.ts';
-export { checkAddressPools, defaultAddressPools, defaultSubnetSize } from './pools.ts';
+export { checkAddressPools, defaultAddressPools, defaultSubnetSize, withFurtherPools } from './pools.ts';
 export { isIngressPort, publishesThroughIngress } from './ports.ts';
 export { Quarantine } from './quarantine.ts';
 export { attachmentConfigs, virtualIpLabel, wantedVirtualIps } from './services.ts';

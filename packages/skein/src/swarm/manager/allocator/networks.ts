@@ -1,5 +1,5 @@
 import { clone, create } from '@bufbuild/protobuf';
-import { RpcError, rpcInvalid } from '../../../base/index.ts';
+import { hasFeature, RpcError, rpcInvalid } from '../../../base/index.ts';
 import {
   contains,
   type Family,
@@ -131,10 +131,14 @@ function commonMtu(tx: ReadTransaction, network: Network, options: NetworkAlloca
   return mtu === undefined ? {} : { [mtuOption]: mtu };
 }
 
-/** WireGuard encrypts all networks, so the nodes need not encrypt this one again with ESP. */
+/**
+ * WireGuard encrypts all networks, and nodes of earlier releases would encrypt this one again with ESP. Other nodes keep the
+ * option for the day when the swarm leaves WireGuard.
+ */
 function nodeOptions(tx: ReadTransaction, given: Readonly<Record<string, string>> = {}): Record<string, string> {
   const { [encryptedOption]: encrypted, ...others } = given;
-  const isDone = encrypted === undefined || tx.list('cluster').some(({ wireguard }) => wireguard);
+  const hasEarlierNode = () => tx.list('node').some((node) => !hasFeature(node, 'data-path-change'));
+  const isDone = encrypted === undefined || (tx.list('cluster').some(({ wireguard }) => wireguard) && hasEarlierNode());
   return isDone ? others : { ...others, [encryptedOption]: encrypted };
 }
 
@@ -271,7 +275,7 @@ function automaticSubnet(
   const { pools, size } = addressPools(cluster);
   throw new RpcError(
     'FailedPrecondition',
-    `no subnet left for network ${networkName(network)}: the address pools ${pools.map(formatSubnet).join(', ')}, divided into /${size}, are used up by ${held.length} subnets: remove unused networks or give a subnet outside the pools`,
+    `no subnet left for network ${networkName(network)}: the address pools ${pools.map(formatSubnet).join(', ')}, divided into /${size}, are used up by ${held.length} subnets: remove unused networks or give a subnet outside the pools, or add a pool with "skein swarm update --default-addr-pool-add"`,
   );
 }
 

@@ -40,6 +40,15 @@ export function checkAddressPools(texts: readonly string[], subnetSize: number):
   }
 }
 
+/** @returns the cluster's pools, followed by those that it does not have yet. @throws SkeinError InvalidArgument */
+export function withFurtherPools({ defaultAddressPool, subnetSize }: Cluster, further: readonly string[]): string[] {
+  const present = defaultAddressPool.length > 0 ? defaultAddressPool : defaultAddressPools;
+  const added = further.filter((text) => !present.includes(text));
+  if (added.length === 0) return defaultAddressPool;
+  checkAddressPools([...present, ...added], subnetSize);
+  return [...present, ...added];
+}
+
 /** @returns the cluster's address pools and the prefix length of their subnets. */
 export function addressPools(cluster: Cluster | undefined): { pools: Subnet[]; size: number } {
   const texts = cluster?.defaultAddressPool.length ? cluster.defaultAddressPool : defaultAddressPools;

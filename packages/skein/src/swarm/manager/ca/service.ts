@@ -1,6 +1,6 @@
 import { create } from '@bufbuild/protobuf';
 import type { ServiceImpl } from '@connectrpc/connect';
-import { newObjectId, RpcError, rpcInvalid } from '../../../base/index.ts';
+import { newObjectId, RpcError, rpcInvalid, SkeinError } from '../../../base/index.ts';
 import type {
   CA,
   IssueNodeCertificateRequest,
@@ -17,6 +17,7 @@ import {
 } from '../../../base/swarmkit/gen/types_pb.js';
 import { managerRole, sameToken, Wakeup } from '../../identity/index.ts';
 import type { Store } from '../../store/types.ts';
+import { runningChange } from '../data-path/index.ts';
 import { checkJoinMetadata } from '../group/requirements.ts';
 import { callerKey } from '../server/peer.ts';
 import { nodeWithKey, tunnelOffer } from '../tunnel.ts';
@@ -26,6 +27,8 @@ import { replaceNode } from './signer.ts';
 const settledStates = [IssuanceStatus_State.ISSUED, IssuanceStatus_State.FAILED, IssuanceStatus_State.ROTATE];
 /** Attempts to find an unused ID. More collisions mean that the random source is broken. */
 const idAttempts = 3;
+const joinLater =
+  'the swarm is changing its data path: join when "skein swarm update" has finished. Run it again on a manager to see what it waits for';
 
 /** @returns the CA service, which only reads. @param current resolves when the store is as new as it can be. */
 export function caService(
@@ -97,6 +100,7 @@ export class CertificateService {
       throw rpcInvalid('A valid join token is necessary to join this cluster');
     }
     // Checked before a Node object exists, because nothing would remove it.
+    if (runningChange(cluster)) throw new SkeinError('FailedPrecondition', joinLater);
     if (role === NodeRole.MANAGER)
       checkJoinMetadata(
         metadata,

@@ -1,4 +1,4 @@
-import { clone, create } from '@bufbuild/protobuf';
+import { clone, create, equals } from '@bufbuild/protobuf';
 import { durationMs } from '@bufbuild/protobuf/wkt';
 import { RpcError, rpcInvalid } from '../../../base/index.ts';
 import { type Cluster, ClusterSchema } from '../../../base/swarmkit/gen/objects_pb.js';
@@ -6,9 +6,10 @@ import type { ClusterSpec } from '../../../base/swarmkit/gen/specs_pb.js';
 import { JoinTokensSchema, type RootCA, RootCASchema } from '../../../base/swarmkit/gen/types_pb.js';
 import { generateJoinToken } from '../../identity/index.ts';
 import { formatUnlockKey, parseUnlockKey } from '../../keys/index.ts';
-import type { ReadTransaction } from '../../store/index.ts';
-import { defaultSubnetSize } from '../allocator/index.ts';
+import { NotLeader, type ReadTransaction } from '../../store/index.ts';
+import { defaultSubnetSize, withFurtherPools } from '../allocator/index.ts';
 import { nextRootCa, withoutAuthority } from '../ca/index.ts';
+import { beginChange, currentPath, runningChange } from '../data-path/index.ts';
 import { clusterName } from '../predefined.ts';
 import type { Control } from '../types.ts';
 import { unlockKeyOf, updateUnlockKey, withKnownKey } from '../unlock-key.ts';
@@ -17,11 +18,16 @@ import type { ControlOptions } from './options.ts';
 
 /** swarmkit ca: MinNodeCertExpiration. */
 const minCertificateExpiryMs = 3_600_000;
-const defaultDataPathPort = 4789;
 
-export function clusterControl({
-  store,
-}: ControlOptions): Pick<Control, 'cluster' | 'updateCluster' | 'unlockKey' | 'confirmUnlockKey'> {
+type ClusterControl =
+  | 'cluster'
+  | 'updateCluster'
+  | 'unlockKey'
+  | 'confirmUnlockKey'
+  | 'changeNetwork'
+  | 'dataPathChange';
+
+export function clusterControl({ store, dataPath }: ControlOptions): Pick<Control, ClusterControl> {
   return {
     cluster: () => redacted(store.view(theCluster)),
     updateCluster: async (version, spec, rotation) => {
@@ -40,6 +46,21 @@ export function clusterControl({
         tx.update('cluster', cluster);
         return redacted(cluster);
       });
+    },
+    changeNetwork: ({ addressPools, ...path }) =>
+      store.update((tx) => {
+        const stored = theCluster(tx);
+        const defaultAddressPool = withFurtherPools(stored, addressPools);
+        const change = beginChange(tx, stored, path);
+        const next = { ...stored, defaultAddressPool, ...(change && { dataPathChange: change }) };
+        if (!equals(ClusterSchema, stored, next)) tx.update('cluster', next);
+        return change?.id ?? '';
+      }),
+    dataPathChange: () => {
+      const cluster = store.view(theCluster);
+      if (runningChange(cluster) === undefined) return { change: cluster.dataPathChange, awaited: [] };
+      if (dataPath === undefined) throw new NotLeader();
+      return { change: cluster.dataPathChange, awaited: dataPath.awaited() };
     },
     unlockKey: () => {
       const found = unlockKeyOf(store.view(theCluster));
@@ -70,7 +91,7 @@ function redacted({ id, meta, spec, rootCa, ...cluster }: Cluster): Cluster {
       blacklistedCertificates: cluster.blacklistedCertificates,
       defaultAddressPool: cluster.defaultAddressPool,
       subnetSize: cluster.subnetSize || defaultSubnetSize,
-      vxlanUdpPort: cluster.vxlanUdpPort || defaultDataPathPort,
+      vxlanUdpPort: currentPath(cluster).port,
       fips: cluster.fips,
       wireguard: cluster.wireguard,
     }),

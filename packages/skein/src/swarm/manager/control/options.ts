@@ -3,6 +3,7 @@ import type { ReplicationMember } from '../../replication/index.ts';
 import type { NodeVolumes } from '../../rpc/index.ts';
 import type { Store } from '../../store/index.ts';
 import type { LocalRoute, Quarantine } from '../allocator/index.ts';
+import type { DataPathChanger } from '../data-path/index.ts';
 
 /** Everything that the control needs from the manager. */
 export interface ControlOptions {
@@ -17,6 +18,8 @@ export interface ControlOptions {
   readonly nodeVolumes?: NodeVolumes | undefined;
   /** Only on the leader. @returns the bytes that a move of volumes has copied. */
   readonly copied?: ((move: string) => number) | undefined;
+  /** Only on the leader. */
+  readonly dataPath?: Pick<DataPathChanger, 'awaited'> | undefined;
   /** Milliseconds since the epoch. */
   readonly now?: () => number;
 }

@@ -19,12 +19,13 @@ import { type WeightedPeer, WeightedPeerSchema } from '../../../base/swarmkit/ge
 import { Wakeup } from '../../identity/index.ts';
 import { NotLeader } from '../../store/index.ts';
 import type { ReadTransaction, Store, StoreEvent } from '../../store/types.ts';
+import { type DataPathChanger, dataPathSettings } from '../data-path/index.ts';
 import { runsSkein } from '../group/requirements.ts';
 import { LatestCalls } from '../latest-calls.ts';
 import { checkDescription, checkedStatus, checkedUnfitness } from '../reported.ts';
 import { callerOf, hostOf, peerKey } from '../server/peer.ts';
 import { isAlive, isAttachment } from '../tasks.ts';
-import { concernsTunnels, gossipAddress, tunnelNodes } from '../tunnel.ts';
+import { concernsTunnels, gossipAddress } from '../tunnel.ts';
 import type { HostWitness } from '../types.ts';
 import { AssignmentSet } from './assignments.ts';
 import {
@@ -54,6 +55,7 @@ export interface DispatcherOptions {
   readonly logger: Logger;
   /** Without a witness, only heartbeats tell whether a node is down. */
   readonly witness?: HostWitness | undefined;
+  readonly dataPath?: Pick<DataPathChanger, 'take'> | undefined;
 }
 
 /**
@@ -126,7 +128,7 @@ export class Dispatcher {
   }
 
   #watchHosts(witness: HostWitness): HostWatch {
-    const { clock, logger, nodeId: own } = this.#options;
+    const { store, clock, logger, nodeId: own } = this.#options;
     return new HostWatch({
       witness,
       nodes: () => {
@@ -134,6 +136,7 @@ export class Dispatcher {
         const expected = this.#hasOtherManagers() ? this.#statuses.expected() : [];
         return [...this.#sessions.all(), ...expected].filter(({ nodeId }) => nodeId !== own);
       },
+      gossipAddress: ({ nodeId, address }) => store.view((tx) => gossipAddress(tx, nodeId, address)),
       silenceMs: () => this.#heartbeatPeriodMs() * silentHostPeriods,
       gone: (nodeId) => {
         const graceMs = this.#sessions.graceMs(nodeId) || this.#heartbeatPeriodMs() * gracePeriods;
@@ -167,13 +170,14 @@ export class Dispatcher {
   service(): Partial<ServiceImpl<typeof DispatcherService>> {
     return {
       session: (request, context) => this.#session(request, context),
-      heartbeat: ({ sessionId, restarting, unfit }, { values }) => {
+      heartbeat: ({ sessionId, restarting, unfit, dataPath }, { values }) => {
         this.#checkRunning();
         const { nodeId } = callerOf(values);
         if (restarting) this.#sessions.expectRestart(nodeId, sessionId);
         const periodMs = this.#sessions.heartbeat(nodeId, sessionId);
         if (restarting) this.#statuses.restarting(nodeId);
         else this.#statuses.fitness(nodeId, unfit && checkedUnfitness(unfit));
+        if (dataPath) this.#options.dataPath?.take(nodeId, dataPath);
         return { period: durationFromMs(Math.round(periodMs)) };
       },
       updateTaskStatus: (request, { values }) => this.#updateTaskStatus(callerOf(values).nodeId, request),
@@ -196,7 +200,7 @@ export class Dispatcher {
     const address = node.managerStatus?.addr ? hostOf(node.managerStatus.addr) : caller;
     // A forwarded call's connection is that of another manager.
     const ping = isForwarded ? async () => false : context.values.get(peerKey).ping;
-    const connection = { address: gossipAddress(node, address), ping };
+    const connection = { address, ping };
     const session =
       this.#sessions.resume(nodeId, request.sessionId, connection) ?? this.#sessions.register(nodeId, connection);
     this.#options.logger.info({ node: nodeId, address, session: session.sessionId }, 'session');
@@ -305,7 +309,7 @@ export class Dispatcher {
         managers: managersOf(transaction),
         networkBootstrapKeys: cluster?.networkBootstrapKeys ?? [],
         rootCa: cluster?.rootCa?.caCert ?? new Uint8Array(),
-        tunnel: cluster?.wireguard ? tunnelNodes(transaction) : [],
+        ...(cluster && dataPathSettings(transaction, cluster)),
       });
     });
   }

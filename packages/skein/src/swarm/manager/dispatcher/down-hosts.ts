@@ -55,11 +55,11 @@ export class DownHosts {
   }
 
   async #look(): Promise<void> {
-    const { witness, answers, logger } = this.#options;
+    const { store, witness, answers, logger } = this.#options;
     const before = this.#silences;
     this.#silences = new Map();
     const ask = async (node: Node): Promise<void> => {
-      const does = await witness.answers(gossipAddress(node, node.status?.addr ?? ''));
+      const does = await witness.answers(store.view((tx) => gossipAddress(tx, node.id, node.status?.addr ?? '')));
       const now = this.#watched().find(({ id }) => id === node.id);
       if (this.#isClosed || !now) return;
       const silences = does ? 0 : (before.get(node.id) ?? 0) + 1;

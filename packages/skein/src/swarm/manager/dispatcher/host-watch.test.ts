@@ -24,6 +24,7 @@ function setUp(t: { after(action: () => void): void }, count: number, more: Part
     return { nodeId, address, ping, sessionId: nodeId, ended: new AbortController().signal };
   });
   const watch = new HostWatch({
+    gossipAddress: ({ address }) => address,
     witness: { lost: () => [...lost], answers: (address) => Promise.resolve(answering.has(address)), ...more },
     nodes: () => nodes.filter(({ nodeId }) => !gone.some((each) => each.startsWith(`${nodeId} `))),
     silenceMs: () => silenceMs,

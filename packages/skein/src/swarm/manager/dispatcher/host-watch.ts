@@ -10,6 +10,8 @@ export interface HostWatchOptions {
   readonly witness: HostWitness;
   /** The nodes with a session, and those that a new leader expects, except the manager's own. */
   readonly nodes: () => readonly WatchedNode[];
+  /** It changes with the data path. */
+  readonly gossipAddress: (node: WatchedNode) => string;
   /** Time without an answer after which a host is gone. */
   readonly silenceMs: () => number;
   /** Called when a node's host is gone. */
@@ -79,14 +81,14 @@ export class HostWatch {
     const lost = new Set(this.#options.witness.lost());
     if (lost.size === 0) return [];
     const nodes = this.#options.nodes();
-    const suspects = nodes.filter(({ address }) => lost.has(address));
+    const suspects = nodes.filter((node) => lost.has(this.#options.gossipAddress(node)));
     return suspects.length * 2 > nodes.length ? [] : suspects;
   }
 
   async #ask(node: WatchedNode, since: number | undefined): Promise<void> {
-    const { clock, witness, silenceMs, gone } = this.#options;
+    const { clock, witness, gossipAddress, silenceMs, gone } = this.#options;
     const asked = clock.elapsed();
-    const answers = await Promise.all([node.ping(), witness.answers(node.address)]);
+    const answers = await Promise.all([node.ping(), witness.answers(gossipAddress(node))]);
     if (answers.includes(true) || node.ended.aborted || this.#stop.signal.aborted) return;
     const silentSince = since ?? asked;
     if (clock.elapsed() - silentSince >= silenceMs()) gone(node.nodeId);

@@ -13,7 +13,6 @@ import {
 } from '../../../base/swarmkit/gen/types_pb.js';
 import type { Store } from '../../store/types.ts';
 import { isOnNode } from '../tasks.ts';
-import { gossipAddress } from '../tunnel.ts';
 import {
   gracePeriods,
   messages,
@@ -71,7 +70,7 @@ export class NodeStatuses {
       const connected = new AbortController();
       const node = {
         nodeId: id,
-        address: gossipAddress(stored, status?.addr ?? ''),
+        address: status?.addr ?? '',
         ping: async () => false,
         ended: connected.signal,
       };

@@ -7,6 +7,7 @@ import { Managers } from '../../../base/swarmkit/gen/managers_pb.js';
 import { ResourceAllocator } from '../../../base/swarmkit/gen/resource_pb.js';
 import type { Store } from '../../store/index.ts';
 import { CertificateService, CertificateSigner } from '../ca/index.ts';
+import type { DataPathChanger } from '../data-path/index.ts';
 import { Dispatcher } from '../dispatcher/index.ts';
 import { LogBroker } from '../logbroker/index.ts';
 import type { ClusterLogs, HostWitness } from '../types.ts';
@@ -31,6 +32,7 @@ export interface LeaderServicesOptions {
   readonly refusals: RefusalLog;
   /** This host's view of the nodes' hosts. */
   readonly witness?: HostWitness | undefined;
+  readonly dataPath?: DataPathChanger | undefined;
   /** Without it, this manager accepts no others. */
   readonly managers?: ServiceImpl<typeof Managers> | undefined;
 }

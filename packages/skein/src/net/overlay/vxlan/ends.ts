@@ -1,0 +1,35 @@
+/** This host's ends of the data path. There are two while the swarm changes it. Pure. */
+import type { OverlayNetwork, TunnelEnd, TunnelEnds } from '../types.ts';
+
+/** Of all addresses inside WireGuard. A prefix for local use (RFC 4193): it exists only there, so it need not be unique. */
+export const wireguardPrefix = 'fd73:6b65:696e';
+
+export const isInWireguard = ({ vtep }: Pick<TunnelEnd, 'vtep'>): boolean => vtep.startsWith(`${wireguardPrefix}:`);
+
+/** WireGuard encrypts all networks, so none needs ESP there. */
+export const usesEsp = (network: Pick<OverlayNetwork, 'encrypted'>, end: Pick<TunnelEnd, 'vtep'>): boolean =>
+  network.encrypted && !isInWireguard(end);
+
+/** @returns the ends without other members of the object, in a form that can be compared and stored. */
+export const endsOf = ({ vtep, dataPathPort, pathMtu, spare }: TunnelEnds): TunnelEnds => ({
+  vtep,
+  dataPathPort,
+  ...(pathMtu !== undefined && { pathMtu }),
+  ...(spare && { spare }),
+});
+
+export const bothEnds = (ends: TunnelEnds): TunnelEnd[] => (ends.spare ? [ends, ends.spare] : [ends]);
+
+/** @returns the ends in the host's own namespace. */
+export const plainEnds = (ends: TunnelEnds): TunnelEnd[] => bothEnds(ends).filter((end) => !isInWireguard(end));
+
+/** @returns the VTEP to which this host sends. Records have that of the gossip's path, which may be the other one. */
+export const sendingVtep = ({ spare }: TunnelEnds, vtep: string): string => spare?.vteps[vtep] ?? vtep;
+
+/** @returns the VTEPs outside of WireGuard of the nodes to which this host sends at these. */
+export function plainVteps(ends: TunnelEnds, vteps: ReadonlySet<string>): ReadonlySet<string> {
+  if (!isInWireguard(ends)) return vteps;
+  return new Set(
+    Object.entries(ends.spare?.vteps ?? {}).flatMap(([plain, inside]) => (vteps.has(inside) ? plain : [])),
+  );
+}

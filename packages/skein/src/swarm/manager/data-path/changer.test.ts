@@ -1,0 +1,195 @@
+import assert from 'node:assert/strict';
+import { type TestContext, test } from 'node:test';
+import { create, type MessageInitShape } from '@bufbuild/protobuf';
+import { featurePlugin, silentLogger } from '../../../base/index.ts';
+import { DataPathReportSchema } from '../../../base/swarmkit/gen/dispatcher_pb.js';
+import { type Node, DataPathChange_Phase as Phase } from '../../../base/swarmkit/gen/objects_pb.js';
+import { NetworkSpecSchema } from '../../../base/swarmkit/gen/specs_pb.js';
+import { HostNetworkSchema, NodeStatus_State } from '../../../base/swarmkit/gen/types_pb.js';
+import { TestCluster, withoutFeatures } from '../testing/cluster.ts';
+import { DataPathChanger, dataPathSettings } from './index.ts';
+
+const ids = ['n1', 'n2', 'n3'];
+const phases = [Phase.OFFER, Phase.PROVE, Phase.ACCEPT, Phase.SEND, Phase.COMMIT, Phase.CLOSE];
+const down = ({ status }: Node): void => void Object.assign(status ?? {}, { state: NodeStatus_State.DOWN });
+
+function swarmOf(t: TestContext) {
+  const cluster = new TestCluster();
+  t.after(() => cluster[Symbol.asyncDispose]());
+  const { store, clock } = cluster;
+  for (const id of ids)
+    cluster.addNode(id, ({ description }) => {
+      description?.engine?.plugins.push({
+        $typeName: 'docker.swarmkit.v1.PluginDescription',
+        ...featurePlugin('manager'),
+      });
+      const mtu = id === 'n3' ? 1450 : 1500;
+      if (description) description.hostNetwork = create(HostNetworkSchema, { mtu, wireguardMtu: mtu - 60 });
+    });
+  const stored = () => store.view((tx) => tx.get('cluster', 'cluster')) ?? assert.fail();
+  const change = () => stored().dataPathChange ?? assert.fail('no change');
+  const newLeader = () => new DataPathChanger({ store, clock, logger: silentLogger() });
+  const swarm = {
+    cluster,
+    stored,
+    change,
+    leader: newLeader(),
+    elect: () => {
+      swarm.leader = newLeader();
+    },
+    begin: (path: { wireguard?: boolean; port?: number }) =>
+      cluster.control.changeNetwork({ ...path, addressPools: [] }),
+    settings: () => store.view((tx) => dataPathSettings(tx, stored())),
+    /** These nodes report the present phase. @returns the phase afterwards. */
+    report: (nodes: readonly string[], more: MessageInitShape<typeof DataPathReportSchema> = {}): Phase => {
+      for (const id of nodes) {
+        const number = Number(id.slice(1));
+        const end = { vtep: `192.0.2.${number}`, advertiseAddr: `192.0.2.${number === 3 ? 30 : number}` };
+        const report = {
+          changeId: change().id,
+          phase: change().phase,
+          end: { ...end, wireguardKey: Buffer.alloc(32, number) },
+        };
+        swarm.leader.take(id, Object.assign(create(DataPathReportSchema, report), more));
+      }
+      swarm.leader.run();
+      return change().phase;
+    },
+    reach: (phase: Phase): void => {
+      while (change().phase < phase) assert.equal(change().phase + 1, swarm.report(ids));
+    },
+  };
+  return swarm;
+}
+
+test('each phase waits for all nodes, whichever manager leads, and the cluster gets the path with COMMIT', (t) => {
+  const swarm = swarmOf(t);
+  swarm.begin({ wireguard: true, port: 5000 });
+  for (const phase of phases) {
+    assert.equal(swarm.report(['n1', 'n2']), phase);
+    assert.deepEqual(swarm.leader.awaited(), ['node host-n3 has not answered']);
+    const { dataPath, tunnel } = swarm.settings();
+    const expected = phase >= Phase.COMMIT ? [true, 5000, 1390] : [false, 4789, 0];
+    assert.deepEqual([dataPath?.wireguard, dataPath?.port, dataPath?.mtu], expected);
+    assert.equal(tunnel.length, phase === Phase.OFFER ? 0 : 3);
+    swarm.elect();
+    assert.equal(swarm.report(['n3']), phase);
+    swarm.report(ids);
+  }
+  assert.deepEqual([swarm.change().phase, swarm.settings().dataPathChange], [Phase.DONE, undefined]);
+  const nodes = ids.map((id) => swarm.cluster.node(id));
+  assert.deepEqual(
+    nodes.map(({ vxlanUdpPort, wireguardKey, wireguardAddr }) => [vxlanUdpPort, wireguardKey[0], wireguardAddr]),
+    [
+      [5000, 1, ''],
+      [5000, 2, ''],
+      [5000, 3, '192.0.2.3'],
+    ],
+  );
+  assert.equal(swarm.begin({ wireguard: true }), '');
+
+  swarm.begin({ wireguard: false });
+  swarm.reach(Phase.CLOSE);
+  assert.equal(swarm.settings().tunnel.length, 3, 'nodes that are still in COMMIT need their peers');
+  swarm.reach(Phase.DONE);
+  assert.deepEqual(
+    [swarm.settings().tunnel, swarm.stored().dataPathMtu, swarm.cluster.node('n3').wireguardKey.length],
+    [[], 0, 0],
+  );
+});
+
+test('a pair that does not reach each other is named once, and nothing stays', (t) => {
+  const swarm = swarmOf(t);
+  swarm.begin({ wireguard: true });
+  swarm.reach(Phase.PROVE);
+  swarm.report(['n2'], { unreached: { n3: 'UDP 4789', removed: 'UDP 4789' } });
+  swarm.report(['n3'], { unreached: { n2: 'UDP 4789' } });
+  assert.equal(swarm.report(['n1']), Phase.UNDO);
+  assert.match(swarm.change().error, /^host-n2 and host-n3 do not reach each other with UDP 4789: open it[^\n]*$/);
+  assert.equal(swarm.report(ids), Phase.FAILED);
+  assert.deepEqual(
+    [swarm.stored().wireguard, swarm.settings().tunnel, swarm.cluster.node('n1').wireguardKey.length],
+    [false, [], 0],
+  );
+});
+
+for (const phase of phases) {
+  const isUndone = phase < Phase.SEND;
+  test(`a node that fails, is down or is silent in ${Phase[phase]} ${isUndone ? 'undoes the change' : 'is awaited'}`, (t) => {
+    const troubles: [RegExp, (swarm: ReturnType<typeof swarmOf>) => void][] = [
+      [/^node host-n3 has failed: no {2}module$/, (swarm) => swarm.report(['n3'], { error: 'no\u001b module' })],
+      [/^node host-n3 is down: start its daemon, or remove it/, (swarm) => swarm.cluster.changeNode('n3', down)],
+      [/^node host-n3 has not answered$/, (swarm) => swarm.cluster.run(121_000, 121_000)],
+    ];
+    for (const [message, cause] of troubles) {
+      const swarm = swarmOf(t);
+      swarm.begin({ port: 5000 });
+      swarm.reach(phase);
+      swarm.report(['n1', 'n2']);
+      cause(swarm);
+      assert.equal(swarm.report([]), isUndone ? Phase.UNDO : phase);
+      assert.match(isUndone ? swarm.change().error : swarm.leader.awaited().join(), message);
+      swarm.cluster.store.update((tx) => tx.delete('node', 'n3'));
+      assert.equal(swarm.report(['n1', 'n2']), isUndone ? Phase.FAILED : phase + 1);
+    }
+  });
+}
+
+test('nodes that cannot take part are named with the remedy, and no pool is added', (t) => {
+  const { cluster, stored } = swarmOf(t);
+  cluster.changeNode('n1', ({ description }) => {
+    const engine = description?.engine ?? assert.fail();
+    engine.plugins = engine.plugins.filter(({ name }) => name !== 'data-path-change');
+  });
+  cluster.changeNode('n2', withoutFeatures);
+  cluster.changeNode('n3', down);
+  const before = stored();
+  assert.throws(() => cluster.control.changeNetwork({ port: 7946, addressPools: ['192.168.0.0/16'] }), {
+    message: [
+      'the data path cannot change: node host-n1 runs an earlier release of Skein: upgrade it',
+      'node host-n2 runs dockerd: run "skein migrate" there',
+      'node host-n3 is not ready: start its daemon, or remove it with "docker node rm --force n3"',
+      'the gossip uses UDP 7946: choose another port',
+    ].join('\n'),
+  });
+  assert.deepEqual(stored(), before);
+});
+
+test('the same request finds the change under way, and another one is refused', (t) => {
+  const swarm = swarmOf(t);
+  const id = swarm.begin({ wireguard: true });
+  swarm.reach(Phase.COMMIT);
+  assert.equal(swarm.begin({ wireguard: true }), id);
+  assert.throws(() => swarm.begin({ wireguard: false }), /still changing to WireGuard on UDP 4789/);
+});
+
+test('no network loses its encryption when the swarm leaves WireGuard', (t) => {
+  const swarm = swarmOf(t);
+  const { control } = swarm.cluster;
+  const encrypted = (name: string) =>
+    control.createNetwork(
+      create(NetworkSpecSchema, {
+        annotations: { name },
+        driverConfig: { name: 'overlay', options: { encrypted: '' } },
+      }),
+    ).id;
+  swarm.begin({ wireguard: true });
+  swarm.reach(Phase.DONE);
+  encrypted('new');
+  swarm.cluster.addNode('earlier', withoutFeatures);
+  const old = encrypted('old');
+  swarm.cluster.store.update((tx) => tx.delete('node', 'earlier'));
+  assert.throws(() => swarm.begin({ wireguard: false }), /cannot change: network old would lose its encryption[^\n]*$/);
+  swarm.cluster.store.update((tx) => tx.delete('network', old));
+  swarm.begin({ wireguard: false });
+  assert.equal(swarm.change().probesEsp, true);
+});
+
+test('networks get subnets from a further pool when the first one is used up', async () => {
+  await using cluster = new TestCluster({ pools: ['10.1.0.0/24'] });
+  assert.throws(() => cluster.createNetwork('full'));
+  for (const _ of [1, 2]) cluster.control.changeNetwork({ addressPools: ['10.2.0.0/16'] });
+  assert.deepEqual(cluster.control.cluster().defaultAddressPool, ['10.1.0.0/24', '10.2.0.0/16']);
+  const id = cluster.createNetwork('further');
+  assert.equal(cluster.store.view((tx) => tx.get('network', id))?.ipam?.configs[0]?.subnet, '10.2.0.0/24');
+});

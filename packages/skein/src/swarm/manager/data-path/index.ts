@@ -1,0 +1,7 @@
+/**
+ * data-path: moves a running swarm to another data path (ADR 0018). The phase is in the cluster's object, and the nodes repeat
+ * their reports in each heartbeat. So any leader continues.
+ */
+export { beginChange } from './begin.ts';
+export { DataPathChanger } from './changer.ts';
+export { currentPath, dataPathSettings, runningChange } from './paths.ts';
