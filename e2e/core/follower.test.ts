@@ -249,6 +249,14 @@ test('every swarm route works on a follower', { timeout: 480_000 }, async (conte
     assert.match(curl('GET', '/skein/swarm/backup', '| tar t'), /store\.db/);
   });
 
+  await step('the data path moves to another port', async () => {
+    const ID = at(await call('POST', '/skein/swarm/network', { DataPathPort: 4790 }), 'ID');
+    const isDone = async () => at(await call('GET', '/skein/swarm/network'), 'Phase') === 'done';
+    await eventually('all nodes have moved', isDone, 120_000);
+    assert.equal(at(await onLeader('/skein/swarm/network'), 'ID'), ID);
+    assert.equal(at(await onLeader('/swarm'), 'DataPathPort'), 4790);
+  });
+
   await step('a follower takes new addresses', async () => {
     const AdvertiseAddr = at(await call('GET', '/info'), 'Swarm', 'NodeAddr');
     await call('POST', '/skein/swarm/address', { AdvertiseAddr });

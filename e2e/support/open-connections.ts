@@ -9,7 +9,7 @@ import { type Cluster, eventually } from './cluster.ts';
 /** All packets of the connections contain it. */
 export const secret = 'for the containers only';
 const message = Buffer.alloc(48 * 1024, secret);
-const pauseMs = 100;
+const [pauseMs, longestPauseMs] = [100, 3_000];
 /** TCP doubles its pauses, and an emulated machine is slow. */
 const patienceMs = 120_000;
 
@@ -133,8 +133,10 @@ export class OpenConnections implements Disposable {
     this.#busy.push(busy);
     try {
       for (; !this.#parts.disposed; busy.rounds++) {
+        const began = performance.now();
         await exchange(socket);
-        await sleep(pauseMs);
+        // A slow machine needs most of its time for the daemons.
+        await sleep(Math.min(pauseMs + 10 * (performance.now() - began), longestPauseMs));
       }
     } catch (error) {
       busy.error = error;
