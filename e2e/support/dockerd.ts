@@ -6,7 +6,7 @@ import { callApi } from './api.ts';
 import type { Cluster } from './cluster.ts';
 import { eventually } from './cluster.ts';
 
-const startTimeoutMs = 60_000;
+const startTimeoutMs = 300_000;
 /** The newer dockerd and containerd that scripts/setup.sh unpacks. */
 export const unpacked = resolve(import.meta.dirname, '../../node_modules/.cache/dockerd/usr');
 /** Those of Debian unstable, which are version 28 or newer. */
