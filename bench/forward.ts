@@ -11,7 +11,12 @@ const goal = 0.8;
 const [manager, worker] = ['node1', 'node2'];
 /** Only its loopback and its way to the manager's sshd are used. */
 const laptop = worker;
-const ciphers = { default: '', 'aes128-gcm': 'Ciphers aes128-gcm@openssh.com' };
+/** Without a setting, `ssh -L` takes ChaCha20 and Skein takes AES. The others compare like with like. */
+const ciphers = {
+  'no cipher set': '',
+  'both ChaCha20': 'Ciphers chacha20-poly1305@openssh.com',
+  'both AES': 'Ciphers aes256-gcm@openssh.com',
+};
 
 await using cluster = await Cluster.start('bench-forward', 2, { managers: 1, image: false });
 await loadBareImage(cluster, 'iperf3', programFiles('/usr/bin/iperf3'));
@@ -32,7 +37,7 @@ for (const [index, host] of [manager, worker].entries()) {
     const ssh = ['ssh', '-L', way, sshd.address, 'echo ready; exec sleep infinity'];
     await parts.use(startCommand(cluster, laptop, ssh, sshd.variables)).says(/ready/);
     for (const [direction, flags] of Object.entries({ upload: [], download: ['-R'] })) {
-      const name = `${host === manager ? 'manager' : 'other node'}, ${direction}, ${cipher} cipher`;
+      const name = `${host === manager ? 'manager' : 'other node'}, ${direction}, ${cipher}`;
       pairs.push({ name, ports: { ssh: sshPort, skein: forward.port }, flags });
     }
   }

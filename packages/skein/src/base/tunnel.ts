@@ -61,13 +61,33 @@ export function breakOff(connection: Duplex): void {
   }
 }
 
+/** Calls `listener` at the end of a connection's input. A stream of HTTP/2 also emits `end` when it is cut. */
+export function onEnd(connection: Duplex, listener: (isWhole: boolean) => void): void {
+  if (connection.readableEnded) listener(!connection.destroyed);
+  else connection.once('end', () => listener(!connection.destroyed));
+}
+
+/** Begins to copy one direction. @returns a function that writes what it still holds. */
+type Copy = (from: Duplex, to: Duplex) => () => void;
+
+const pipe: Copy = (from, to) => {
+  from.on('data', notePassed).pipe(to, { end: false });
+  return () => {};
+};
+
 /** Copies in both directions until both have ended. A failure of either connection is passed on as a reset. */
-export async function joinConnections(one: Duplex, other: Duplex): Promise<void> {
+export async function joinConnections(one: Duplex, other: Duplex, copy = pipe): Promise<void> {
   const pass = async (from: Duplex, to: Duplex): Promise<void> => {
-    // A stream of HTTP/2 also emits `end` when it is cut.
-    from.once('end', () => (from.destroyed ? breakOff(to) : to.end()));
-    from.on('data', notePassed).pipe(to, { end: false });
-    await finished(from).catch(() => breakOff(to));
+    const flush = copy(from, to);
+    onEnd(from, (isWhole) => {
+      flush();
+      if (isWhole) to.end();
+      else breakOff(to);
+    });
+    await finished(from).catch(() => {
+      flush();
+      breakOff(to);
+    });
   };
   await Promise.all([pass(one, other), pass(other, one)]);
 }

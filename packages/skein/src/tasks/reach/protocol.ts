@@ -5,11 +5,11 @@ export const connectChannel = 'connect';
 export const captureChannel = 'capture';
 
 export const frames = {
-  /** From the node: the connection or the capture is open. */
+  /** From the node: the capture or the connection is open. A connection goes on as `relay.ts` says. */
   opened: 1,
-  /** Bytes of the connection, or whole packet blocks of pcapng. */
+  /** From the node: whole packet blocks of pcapng. */
   data: 2,
-  /** The sender's direction of the connection has ended. From the manager, it also ends a capture. */
+  /** From the manager: the capture is to stop. */
   end: 3,
   /** From the node: `dropsShape`. */
   drops: 4,

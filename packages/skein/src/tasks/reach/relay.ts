@@ -1,45 +1,98 @@
-/** Carries a connection through a channel. Each direction ends by itself, and waits for its reader. */
+/**
+ * Carries a forwarded connection. Each direction ends by itself, and waits for its reader.
+ *
+ * Between nodes, the bytes are in frames: a length, and that many bytes. An empty frame ends the sender's direction. The node
+ * sends a second one when it has delivered everything, and the manager then closes the channel. Any other end is a reset.
+ */
 import { once } from 'node:events';
+import { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { finished } from 'node:stream/promises';
-import { breakOff } from '../../base/tunnel.ts';
+import { invalid } from '../../base/index.ts';
+import { breakOff, joinConnections, onEnd } from '../../base/tunnel.ts';
 import type { Channel } from '../../swarm/rpc/index.ts';
-import { frames } from './protocol.ts';
+import { headerBytes, Outlet, readAll } from './pump.ts';
 
-/** Ends when both directions have. A failure on either side resets the other. @throws the failure. */
+/** After this much silence, the kernel asks whether the other node is there. */
+const keepAliveMs = 20_000;
+const emptyFrame = Buffer.alloc(headerBytes);
+
+/** For a task on this node. */
+export const relayLocally = (client: Duplex, task: Duplex): Promise<void> =>
+  joinConnections(client, task, (from, to) => {
+    const outlet = new Outlet(from, to);
+    readAll(from, (bytes) => outlet.add(bytes));
+    return () => outlet.flush();
+  });
+
+/** For a task on another node. Ends when both directions have. @throws the failure of the connection or the channel. */
 export async function relay(channel: Channel, connection: Duplex, side: 'manager' | 'node'): Promise<void> {
-  const sent = async (): Promise<void> => {
-    await Promise.all([send(connection, channel), finished(connection)]);
-    if (side === 'node') await channel.send(frames.done);
-  };
   try {
-    await Promise.all([sent(), receive(channel, connection)]);
+    const peer = await channel.raw();
+    if (peer instanceof Socket) peer.setKeepAlive(true, keepAliveMs);
+    const [outward, inward] = [new Outlet(connection, peer, { isFramed: true }), new Outlet(peer, connection)];
+    const delivered = Promise.all([send(connection, outward, peer), finished(connection)]).then(() => {
+      if (side === 'node') peer.write(emptyFrame);
+    });
+    await Promise.all([delivered, receive(channel, peer, inward, connection)]).finally(() => {
+      // The last words of a server often say why it resets.
+      outward.flush();
+      inward.flush();
+    });
   } catch (error) {
     breakOff(connection);
     throw error;
   }
 }
 
-function send(connection: Duplex, channel: Channel): Promise<void> {
+function send(connection: Duplex, outlet: Outlet, peer: Duplex): Promise<void> {
+  readAll(connection, (bytes) => outlet.add(bytes));
   return new Promise((resolve, reject) => {
-    connection.on('data', (chunk: Buffer) => {
-      connection.pause();
-      channel.send(frames.data, chunk).then(() => connection.resume(), reject);
-    });
-    connection.once('end', () => {
-      // A stream of HTTP/2 also emits `end` when it is cut.
-      if (connection.destroyed) reject(new Error('the connection was reset'));
-      else channel.send(frames.end).then(resolve, reject);
+    onEnd(connection, (isWhole) => {
+      if (!isWhole) return reject(new Error('the connection was reset'));
+      outlet.flush();
+      peer.write(emptyFrame);
+      resolve();
     });
   });
 }
 
-async function receive(channel: Channel, connection: Duplex): Promise<void> {
-  for (;;) {
-    const { kind, payload } = await channel.receive();
-    if (kind === frames.done) return;
-    if (kind === frames.end) connection.end();
-    else if (kind === frames.data && !connection.write(payload))
-      await once(connection, 'drain', { signal: channel.closed });
-  }
+/** Resolves at the second empty frame. */
+async function receive(channel: Channel, peer: Duplex, outlet: Outlet, connection: Duplex): Promise<void> {
+  const done = Promise.withResolvers<void>();
+  let hasEnded = false;
+  const take = (piece: Buffer): void => {
+    if (hasEnded && piece.length > 0) channel.close(invalid('bytes after the end of a connection'));
+    else if (piece.length > 0) outlet.add(piece);
+    else if (hasEnded) done.resolve();
+    else {
+      hasEnded = true;
+      setImmediate(() => {
+        outlet.flush();
+        connection.end();
+      });
+    }
+  };
+  readAll(peer, frameReader(take));
+  const lost = async (): Promise<never> => {
+    if (!channel.closed.aborted) await once(channel.closed, 'abort');
+    throw channel.closed.reason;
+  };
+  await Promise.race([done.promise, lost()]);
+}
+
+/** @returns a function for the bytes of frames, cut anywhere. @param take gets their payload in pieces, and each empty frame. */
+export function frameReader(take: (piece: Buffer) => void): (bytes: Buffer) => void {
+  let [missingHeader, length] = [headerBytes, 0];
+  return (bytes) => {
+    for (let at = 0; at < bytes.length; ) {
+      for (; missingHeader > 0 && at < bytes.length; missingHeader--) length = length * 256 + bytes.readUInt8(at++);
+      if (missingHeader > 0 || (length > 0 && at === bytes.length)) return;
+      const piece = bytes.subarray(at, at + length);
+      at += piece.length;
+      length -= piece.length;
+      if (length === 0) missingHeader = headerBytes;
+      take(piece);
+    }
+  };
 }

@@ -1,7 +1,6 @@
 /** The manager's side: checks a client's wish, leaves an event, and opens the ways to tasks. */
 import type { Duplex } from 'node:stream';
 import { type EventBus, errorText, hasCode, SkeinError } from '../../base/index.ts';
-import { joinConnections } from '../../base/tunnel.ts';
 import type { SwarmNode } from '../../swarm/node/index.ts';
 import type { Channel, JsonValue, NodeChannels } from '../../swarm/rpc/index.ts';
 import { type ChosenTask, chooseTask, findTasks } from '../exec/index.ts';
@@ -11,7 +10,7 @@ import { type Carrier, Forward } from './forward.ts';
 import { Limit } from './limit.ts';
 import { connectTask, type LocalTasks } from './local-tasks.ts';
 import { captureChannel, connectChannel, frames } from './protocol.ts';
-import { relay } from './relay.ts';
+import { relay, relayLocally } from './relay.ts';
 
 export interface TaskReachOptions extends LocalTasks {
   readonly queries: Pick<NodeChannels, 'open'>;
@@ -107,7 +106,7 @@ export class TaskReach {
     // A channel to this node itself would only add copies.
     if (task.nodeId === this.#options.swarm.status().nodeId) {
       const socket = await connectTask(this.#options, task.taskId, port, signal);
-      return (client) => joinConnections(client, socket);
+      return (client) => relayLocally(client, socket);
     }
     const opened = await this.#open(task, connectChannel, { port }, signal);
     return async (client) => {
