@@ -28,13 +28,16 @@ async function fill(socket: Socket): Promise<number> {
 test('forwards and captures', { timeout: 1_200_000 }, async (context) => {
   await using cluster = await Cluster.start('reach', hosts.length, { managers: 1, image: false });
   const skein = (line: string) => cluster.mustAsync('node1', `skein ${line}`);
-  await loadBareImage(cluster, 'bare', { '/nc': '/bin/busybox', '/hostname': '/bin/busybox' });
+  await loadBareImage(cluster, 'bare', { '/nc': '/bin/busybox', '/hostname': '/bin/busybox', '/cat': '/bin/busybox' });
   await skein('network create -d overlay net');
   const create = (name: string, options: string) =>
     skein(
       `service create --no-resolve-image --stop-signal SIGKILL --name ${name} --hostname {{.Task.ID}} ${options} bare /nc -ll -p 80 -e /hostname`,
     );
+  await skein('network create -d overlay closed');
+  const policy = '--network closed --label skein.policy.from=nobody --label skein.policy.egress=none';
   await Promise.all([
+    skein(`service create --no-resolve-image --name guarded ${policy} --constraint node.hostname==node2 bare /nc -ll -p 81 -e /cat`),
     ...hosts.map((host) => create(`on-${host}`, `--network net --constraint node.hostname==${host}`)),
     create('moving', '--network net --constraint node.hostname==node2'),
     create('bare-host', '--network host --constraint node.hostname==node2'),
@@ -55,6 +58,9 @@ test('forwards and captures', { timeout: 1_200_000 }, async (context) => {
     ssh: { client: 'node2', variables: sshd.variables },
     'an sshd that does not forward': { client: 'node2', variables: strictSshd.variables },
   };
+
+  const idleForward = parts.use(await startForward(cluster, 'node2', ['guarded', '0:81'], strictSshd.variables));
+  const [idle, idleSince] = [await idleForward.connect(), performance.now()];
 
   for (const host of hosts) {
     const server = await tcpServerIn(namespaces[host], { address: '0.0.0.0', port: 7000 });
@@ -102,6 +108,19 @@ test('forwards and captures', { timeout: 1_200_000 }, async (context) => {
           one?.resetAndDestroy();
           await assert.rejects(whole(other ?? assert.fail()), { code: 'ECONNRESET' });
         }
+
+        // Connections break in the middle of their bytes, while another one has to stay whole.
+        const [kept, keptFar] = await pair();
+        const arriving = whole(kept);
+        for (let round = 0; round < 40; round++) {
+          const both = await pair();
+          for (const each of both) each.resume().write(input);
+          keptFar.write(input.subarray(round * 125_000, (round + 1) * 125_000));
+          await sleep(round);
+          both[round % 2]?.resetAndDestroy();
+        }
+        keptFar.end();
+        assert.ok((await arriving).equals(input));
 
         assert.ok(strictSshd.logins() - logins <= 2, 'connections need no login of their own');
         const [, open] = await pair();
@@ -179,6 +198,28 @@ test('forwards and captures', { timeout: 1_200_000 }, async (context) => {
       assert.match(await text(await onHost.connect()), /^\w+\n$/);
     },
   );
+
+  await context.test("ssh's own settings: a shared connection, and a list of ciphers", async () => {
+    const wordsOfSsh = async () => {
+      await using forward = await startForward(cluster, 'node2', ['on-node1', '7080:80'], sshd.variables);
+      assert.match(await text((await forward.connect()).end()), /^\w+\n$/);
+      const words = await cluster.mustAsync('node2', `ps -o args --ppid ${forward.child.pid}`);
+      assert.equal(await forward.stop(), 0);
+      await assert.rejects(forward.connect(), { code: 'ECONNREFUSED' });
+      return words;
+    };
+    assert.match(await wordsOfSsh(), / -L 127.* -c aes256-gcm@openssh\.com,chacha20/);
+    sshd.configure(`Ciphers aes128-ctr\nControlMaster auto\nControlPath ${sshd.variables.HOME}/shared\nControlPersist 5`);
+    const words = await wordsOfSsh().finally(() => sshd.configure(''));
+    assert.match(words, / -L 127/);
+    assert.doesNotMatch(words, / -c /);
+  });
+
+  await context.test('a connection that was idle through all of this still works, although policy forbids it', async () => {
+    await eventually('two pings have passed', () => performance.now() - idleSince > 65_000, 70_000);
+    assert.equal(await text(idle.end('still here')), 'still here');
+    assert.equal(await idleForward.stop(), 0);
+  });
 
   await context.test('bad input names the value and the remedy', async () => {
     await using forward = await startForward(cluster, 'node1', ['on-node1', '0:80']);

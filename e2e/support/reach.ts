@@ -44,7 +44,7 @@ export function startCommand(cluster: Cluster, host: string, words: readonly str
     errors: () => errors,
     /** Waits for text on standard error, or on standard output if that is text. */
     says: async (pattern: RegExp): Promise<RegExpExecArray> => {
-      const text = () => `${errors}${chunks.length < 10 ? output() : ''}`;
+      const text = () => `${errors}${chunks.length < 50 ? output() : ''}`;
       const look = () => isOver || (pattern.exec(text()) ?? assert.fail(errors));
       await eventually(`${words.join(' ')} says ${pattern}`, look, patienceMs);
       return pattern.exec(text()) ?? assert.fail(`it ended without ${pattern}: ${errors}`);

@@ -33,6 +33,9 @@ export const reach = part('forwards and captures', async ({ cluster, context }) 
   await docker(`service create -d ${options} --name reach-db ${echo}`);
   const isUp = async () => (await docker('service ls --filter name=reach-db --format {{.Replicas}}')).startsWith('2/2');
   await eventually('both tasks run', isUp, 90_000);
+  const filters = '--filter event=forward --filter event=capture --since 1m --format'.split(' ');
+  const format = '{{.Action}} {{.Actor.Attributes.name}}';
+  await using events = startCommand(cluster, 'node1', ['docker', 'events', ...filters, format]);
   await using sshd = await startSshd(cluster, 2201);
   const [plain = '', slot = ''] = commandsOf('docs/guides/reach.md#forward-a-port', 2);
 
@@ -74,11 +77,7 @@ export const reach = part('forwards and captures', async ({ cluster, context }) 
   });
 
   await context.test('each use has left an event', async () => {
-    const filters = '--filter event=forward --filter event=capture';
-    const actions = await docker(
-      `events --since 10m --until 0s ${filters} --format {{.Action}}:{{.Actor.Attributes.name}}`,
-    );
-    assert.match(actions, /^(forward:reach-db\n){0,2}(capture:reach-db\n){1,2}$/);
+    await events.says(/^(forward reach-db\n){2}(capture reach-db\n){2}$/);
   });
 
   await docker('service rm reach-db');
