@@ -37,7 +37,9 @@ test('forwards and captures', { timeout: 1_200_000 }, async (context) => {
   await skein('network create -d overlay closed');
   const policy = '--network closed --label skein.policy.from=nobody --label skein.policy.egress=none';
   await Promise.all([
-    skein(`service create --no-resolve-image --name guarded ${policy} --constraint node.hostname==node2 bare /nc -ll -p 81 -e /cat`),
+    skein(
+      `service create --no-resolve-image --name guarded ${policy} --constraint node.hostname==node2 bare /nc -ll -p 81 -e /cat`,
+    ),
     ...hosts.map((host) => create(`on-${host}`, `--network net --constraint node.hostname==${host}`)),
     create('moving', '--network net --constraint node.hostname==node2'),
     create('bare-host', '--network host --constraint node.hostname==node2'),
@@ -209,17 +211,22 @@ test('forwards and captures', { timeout: 1_200_000 }, async (context) => {
       return words;
     };
     assert.match(await wordsOfSsh(), / -L 127.* -c aes256-gcm@openssh\.com,chacha20/);
-    sshd.configure(`Ciphers aes128-ctr\nControlMaster auto\nControlPath ${sshd.variables.HOME}/shared\nControlPersist 5`);
+    sshd.configure(
+      `Ciphers aes128-ctr\nControlMaster auto\nControlPath ${sshd.variables.HOME}/shared\nControlPersist 5`,
+    );
     const words = await wordsOfSsh().finally(() => sshd.configure(''));
     assert.match(words, / -L 127/);
     assert.doesNotMatch(words, / -c /);
   });
 
-  await context.test('a connection that was idle through all of this still works, although policy forbids it', async () => {
-    await eventually('two pings have passed', () => performance.now() - idleSince > 65_000, 70_000);
-    assert.equal(await text(idle.end('still here')), 'still here');
-    assert.equal(await idleForward.stop(), 0);
-  });
+  await context.test(
+    'a connection that was idle through all of this still works, although policy forbids it',
+    async () => {
+      await eventually('two pings have passed', () => performance.now() - idleSince > 65_000, 70_000);
+      assert.equal(await text(idle.end('still here')), 'still here');
+      assert.equal(await idleForward.stop(), 0);
+    },
+  );
 
   await context.test('bad input names the value and the remedy', async () => {
     await using forward = await startForward(cluster, 'node1', ['on-node1', '0:80']);
