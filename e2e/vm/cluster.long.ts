@@ -52,7 +52,12 @@ function commandsOn(laptop: Container, context: TestContext) {
       .replace(/Leader|Reachable/g, 'manager')
       .trim()
       .split(/ *\n/);
-  return { exits, nodes };
+  const interrupt = (command: string, line: string, delay = 0): Promise<string> =>
+    exits(
+      143,
+      `${command} >out 2>&1 & until grep -q '${line}' out || ! kill -0 $!; do sleep 0.1; done; sleep ${delay}; kill $!; wait $!; code=$?; cat out; (exit $code)`,
+    );
+  return { exits, interrupt, nodes };
 }
 
 test('a laptop creates, upgrades, extends and shrinks a cluster', async (context) => {
@@ -61,7 +66,7 @@ test('a laptop creates, upgrades, extends and shrinks a cluster', async (context
   const [one, two, three, four] = servers;
   assert.ok(one && two && three && four);
   const first = [one, two, three];
-  const { exits, nodes } = commandsOn(laptop, context);
+  const { exits, interrupt, nodes } = commandsOn(laptop, context);
   const [create = '', add = '', remove = '', upgrade = ''] = commandsOf(
     'docs/operations/cluster.md#a-cluster-over-ssh',
     4,
@@ -130,12 +135,6 @@ test('a laptop creates, upgrades, extends and shrinks a cluster', async (context
     for (const [index, server] of first.entries())
       await server.run(`ip address del 203.0.113.${index + 1}/24 dev eth0`);
   });
-
-  const interrupt = (command: string, line: string, delay = 0): Promise<string> =>
-    exits(
-      143,
-      `${command} >out 2>&1 & until grep -q '${line}' out || ! kill -0 $!; do sleep 0.1; done; sleep ${delay}; kill $!; wait $!; code=$?; cat out; (exit $code)`,
-    );
 
   await step('create continues after interruptions', async () => {
     assert.match(await interrupt(create, 'node1: installing', 3), /Run the same command to continue/);
@@ -272,7 +271,7 @@ test('a user with sudo installs the last release on two hosts, and upgrades it',
   const release = releasePackage('0.2.0');
   await using ethernet = new Ethernet();
   const { servers, laptop } = await rentServers(ethernet, 2);
-  const { exits, nodes } = commandsOn(laptop, context);
+  const { exits, interrupt, nodes } = commandsOn(laptop, context);
   const onAll = (script: string) => Promise.all(servers.map((server) => server.run(script)));
   await onAll("useradd -m -p '*' renter && cp -r .ssh ~renter && chown -R renter ~renter");
   laptop.give(release, 'release.deb');
@@ -289,7 +288,11 @@ test('a user with sudo installs the last release on two hosts, and upgrades it',
     await exits(1, 'skein cluster upgrade --package skein.deb </dev/null'),
     /the only manager will be locked/,
   );
-  await exits(0, 'skein cluster upgrade --package skein.deb <key');
+  const upgrade = 'skein cluster upgrade --package skein.deb --backup before.tar <key';
+  await interrupt(upgrade, 'node2: installing');
+  const backup = await laptop.run('sha256sum before.tar');
+  assert.doesNotMatch(await exits(0, upgrade), /node1: installing/);
+  assert.equal(await laptop.run('sha256sum before.tar'), backup);
   const version = (await laptop.run('skein --version')).trim().split(' ')[2];
   assert.deepEqual(await nodes('{{.EngineVersion}}'), [`node1 ${version}`, `node2 ${version}`]);
 

@@ -1,5 +1,5 @@
 /** `cluster upgrade`: one host at a time, and only while the cluster is healthy. */
-import { mkdirSync } from 'node:fs';
+import { mkdirSync, statSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { CommandError } from '../../../base/command-error.ts';
 import type { SwarmNode } from '../../../base/engine-api/index.ts';
@@ -59,7 +59,9 @@ export async function upgradeCluster(context: Context, options: UpgradeOptions):
   const due = members.filter(({ facts, deb }) => facts.installed !== deb.version || !facts.isCurrent);
   const version = members[0]?.deb.version;
   const time = new Date().toISOString().replace(/[-:]|\.\d+/g, '');
-  const backup = options.backup || settingsPath(environment, 'skein-backups', `swarm-${time}.tar`);
+  const wanted = options.backup || settingsPath(environment, 'skein-backups', `swarm-${time}.tar`);
+  // The file of an interrupted run has the only state from before the upgrade.
+  const backup = statSync(wanted, { throwIfNoEntry: false })?.isFile() ? `${wanted}.${time}` : wanted;
   out.write('Running the doctor\n');
   let report = await manager.ask((client) => examine(client, skip));
   const steps = [
