@@ -958,6 +958,17 @@ components:
         value:
           description: The label's whole value, with that item.
           type: string
+    BpfRefusal:
+      type: object
+      required:
+        - consequence
+        - reason
+      properties:
+        consequence:
+          type: string
+        reason:
+          description: One line.
+          type: string
     Cause:
       description: Why something does not arrive, and what to do about it.
       type: object
@@ -2715,6 +2726,10 @@ components:
             lacksAppArmorParser:
               description: The kernel has AppArmor, but the program that loads profiles is not installed.
               type: boolean
+        bpfRefusals:
+          type: array
+          items:
+            $ref: "#/components/schemas/BpfRefusal"
         blocked:
           description: Published ports that another program has.
           type: array

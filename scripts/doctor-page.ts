@@ -3,7 +3,7 @@ import { availableChecks, type CheckName, symptomChecks } from '../packages/skei
 
 /** A new check does not compile until it has a text here. */
 const reports: Readonly<Record<CheckName, string>> = {
-  host: 'each [problem of a host](../operations/hosts.md): disks, memory, processors, limits, its link, containerd and other programs; a data root that is low on space, with what takes the room; a table of the kernel that is over 80 % full; a clock that is 5 s off; a node certificate that was not renewed; containers without their confinement; AppArmor without its parser',
+  host: 'each [problem of a host](../operations/hosts.md): disks, memory, processors, limits, its link, containerd and other programs; a data root that is low on space, with what takes the room; a table of the kernel that is over 80 % full; a clock that is 5 s off; a node certificate that was not renewed; containers without their confinement; AppArmor without its parser; BPF programs that the kernel refuses',
   control: 'a node that does not answer; a blocked port 7946; an address that the host has lost',
   tunnel:
     'VXLAN or ESP that does not arrive; no WireGuard handshake; plaintext on an encrypted network; hosts with different address families; firewall rules that the fast path bypasses',

@@ -15,7 +15,7 @@ const builtIn = [
   'broadcast',
   // Tasks get images that were built or loaded on a manager from there.
   'shared-images',
-  // The kernel enforces skein.policy.from. If it cannot, tasks fail with the reason.
+  // The daemon knows skein.policy.from. A node announces it only if its kernel can enforce the label.
   'policy',
   // Managers can run commands in the node's tasks.
   'task-exec',

@@ -3,6 +3,7 @@
  * the data root's files, policy, templates and the messages of the protocols. It imports no other folder.
  */
 
+export { type BpfRefusal, bpfRefusals, forgetBpfRefusal, noteBpfRefusal } from './bpf-refusals.ts';
 export { type Clock, delay, longestTimeoutMs, systemClock, type Timer, unlessAborted, withTimeout } from './clock.ts';
 export { closest, didYouMean, editDistance } from './closest.ts';
 export { descriptorLimit } from './descriptor-limit.ts';

@@ -1,7 +1,7 @@
 /** Connects the diagnosis with the daemon's components and with the host's membership in a swarm. */
 
 import type { Diagnosis } from '../api/index.ts';
-import type { Logger } from '../base/index.ts';
+import { bpfRefusals, type Logger } from '../base/index.ts';
 import type { ClusterNetwork, GossipAnnouncement, GossipReport } from '../net/sandbox/index.ts';
 import {
   BackgroundDoctor,
@@ -102,6 +102,7 @@ export class DaemonDiagnosis implements Diagnosis, Disposable {
         ...(diskContents && { diskContents }),
         condition,
         confinement,
+        bpfRefusals: bpfRefusals(),
         failing,
         strains,
         ...(swarm && { swarm }),

@@ -2,10 +2,10 @@
 import { hostname } from 'node:os';
 import { join } from 'node:path';
 import type { NetworkNamespace } from '@skein/netlink';
-import { featurePlugin, type Logger } from '../base/index.ts';
+import { featurePlugin, forgetBpfRefusal, type Logger, noteBpfRefusal } from '../base/index.ts';
 import { Egress, egressObstacle } from '../net/egress/index.ts';
 import { networkNamespaceName } from '../net/links/index.ts';
-import type { OverlayDriver } from '../net/overlay/index.ts';
+import { type OverlayDriver, probeGuard } from '../net/overlay/index.ts';
 import type { ContainerNetwork } from '../net/sandbox/index.ts';
 import type { HostFacts } from '../observe/index.ts';
 import { Verdicts } from '../observe/traffic/index.ts';
@@ -19,16 +19,33 @@ export function openEgress(host: NetworkNamespace, namespaceDirectory: string, l
   return new Egress({ host, networkNamespace: (id) => join(namespaceDirectory, networkNamespaceName(id)), logger });
 }
 
-/** @returns the node's feature `egress`, if its kernel can enforce the label. It asks the kernel until it can. */
-export function egressPlugins(host: NetworkNamespace, logger: Logger): () => ReturnType<typeof featurePlugin>[] {
+/**
+ * Without these features, a node gets no tasks with enforced rules, and managers refuse to enforce rules for the tasks it has.
+ * @returns the features `policy` and `egress`, as far as the kernel can enforce them. It asks the kernel until it can.
+ */
+export function policyPlugins(host: NetworkNamespace, logger: Logger): () => ReturnType<typeof featurePlugin>[] {
+  let hasGuard = false;
   let obstacle: string | undefined = '';
   return () => {
+    hasGuard ||= runsGuard(logger);
+    if (!hasGuard) return [];
     const found = obstacle === undefined ? undefined : egressObstacle(host);
     if (found !== undefined && found !== obstacle)
       logger.warn({ error: found }, 'this node cannot enforce skein.policy.egress, and gets no tasks with it');
     obstacle = found;
-    return obstacle === undefined ? [featurePlugin('egress')] : [];
+    return [featurePlugin('policy'), ...(obstacle === undefined ? [featurePlugin('egress')] : [])];
   };
+}
+
+function runsGuard(logger: Logger): boolean {
+  try {
+    probeGuard();
+    forgetBpfRefusal('policy');
+    return true;
+  } catch (error) {
+    noteBpfRefusal('policy', error, logger);
+    return false;
+  }
 }
 
 /** @returns why the rules are not in force completely on this host. */

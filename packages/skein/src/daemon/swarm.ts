@@ -19,7 +19,7 @@ import { DaemonDiagnosis } from './diagnosis.ts';
 import { leavePlace } from './keeper/index.ts';
 import { hostNameservers } from './nameservers.ts';
 import type { Networking } from './networking.ts';
-import { egressPlugins, openVerdicts, policyFacts } from './policy.ts';
+import { openVerdicts, policyFacts, policyPlugins } from './policy.ts';
 import type { DaemonProcess } from './process.ts';
 import { removeTaskContainers } from './removal.ts';
 import { labelsOf } from './translate.ts';
@@ -75,7 +75,7 @@ export async function openSwarm(
   // Before the swarm opens: its manager asks this host at once.
   serveVolumes({ queries, runtime, mayOrder: (caller) => diagnosis.mayOrder(caller), logger: log('volumes') });
   const genericResources = settings['node-generic-resources'].map(parseGenericResource);
-  const egressFeature = egressPlugins(host, log('policy'));
+  const policyFeatures = policyPlugins(host, log('policy'));
   const forKeeper = { execRoot: daemon.paths.execRoot, fastPath: settings['fast-path'], logger: log('keeper') };
 
   const createExecutor: HostExecutorFactory = ({ nodeId, addresses, tlsInfo, tunnelKeys, identity }) => {
@@ -97,7 +97,7 @@ export async function openSwarm(
       engineLabels: () => labelsOf(daemon.live.current),
       morePlugins: () => [
         ...managerPlugins(),
-        ...egressFeature(),
+        ...policyFeatures(),
         ...allowancePlugins(settings['service-devices'], settings['service-privileged']),
       ],
       hostNetwork: () => overlay.hostNetwork(addresses.dataPath),

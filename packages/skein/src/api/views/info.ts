@@ -2,7 +2,7 @@
 
 import { readdirSync } from 'node:fs';
 import type * as api from '../../base/engine-api/index.ts';
-import { errorText } from '../../base/index.ts';
+import { bpfRefusals, errorText } from '../../base/index.ts';
 import { NodeRole } from '../../base/swarmkit/gen/types_pb.js';
 import { logDrivers } from '../../runtime/container/index.ts';
 import { unlockKeyOf } from '../../swarm/manager/index.ts';
@@ -23,7 +23,8 @@ export async function systemInfo(engine: Engine, eventListeners: number): Promis
   const facts = await runtime.info();
   const machine = readMachine();
   const ofSettings = host.warnings?.map((warning) => `WARNING: ${warning}`) ?? [];
-  const warnings = [...engine.diagnosis.warnings(), ...lockWarnings(engine), ...ofSettings];
+  const ofKernel = bpfRefusals().map(({ consequence, reason }) => `WARNING: ${consequence}: ${reason}`);
+  const warnings = [...engine.diagnosis.warnings(), ...lockWarnings(engine), ...ofSettings, ...ofKernel];
   const commit = (id: string): api.Commit => ({ ID: id, Expected: id });
   return {
     ID: host.id,

@@ -1,7 +1,7 @@
 /** DNS for this host's containers: a server in each namespace, a shared table of names, and records in gossip. */
 import { type NetworkDB, NetworkDBError, type TableChange } from '@skein/gossip';
 import { type BpfProgram, NetworkNamespace } from '@skein/netlink';
-import { errorText, KeyedQueue, type Logger, SkeinError } from '../../base/index.ts';
+import { errorText, KeyedQueue, type Logger, noteBpfRefusal, SkeinError } from '../../base/index.ts';
 import { TableWatch } from '../nftables/index.ts';
 import { Forwarder } from './forwarder.ts';
 import type { EndpointRecord } from './gen/agent_pb.js';
@@ -347,7 +347,7 @@ function openPortProgram(logger: Logger): BpfProgram | undefined {
   try {
     return loadPortProgram();
   } catch (error) {
-    logger.warn({ error: errorText(error) }, 'cannot lead queries to DNS servers with BPF, using nftables');
+    noteBpfRefusal('dns', error, logger);
     return undefined;
   }
 }

@@ -8,6 +8,7 @@
  * Every function can be repeated after a crash at any line, and repairs what differs. Nothing here talks to the manager.
  */
 export { createOverlayDriver } from './driver.ts';
+export { probeGuard } from './guard/index.ts';
 export { decodePeer, peerTable } from './peers/peer-exchange.ts';
 export { overlayRecords } from './state.ts';
 export { subnetsOf } from './subnets.ts';

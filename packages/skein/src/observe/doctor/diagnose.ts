@@ -1,6 +1,7 @@
 /** Runs the checks on a snapshot. Pure. */
 import { checkAddresses } from './checks/addresses.ts';
 import { checkBalancing } from './checks/balancing.ts';
+import { checkBpf } from './checks/bpf.ts';
 import { checkCondition } from './checks/condition.ts';
 import { checkConfinement } from './checks/confinement.ts';
 import { checkConnections } from './checks/connections.ts';
@@ -32,7 +33,7 @@ import { isProblem, verdictOf } from './verdict.ts';
 import { View } from './view.ts';
 
 const checks: Readonly<Partial<Record<CheckName, (view: View) => Finding[]>>> = {
-  host: (view) => [...checkCondition(view), ...checkHost(view), ...checkConfinement(view)],
+  host: (view) => [...checkCondition(view), ...checkHost(view), ...checkConfinement(view), ...checkBpf(view)],
   control: checkControl,
   tunnel: (view) => [...checkWireguard(view), ...checkTunnel(view), ...checkEncryption(view)],
   mtu: checkMtu,

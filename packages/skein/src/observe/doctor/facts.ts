@@ -3,6 +3,7 @@
  * bug reports. New fields are optional, and the meaning of a field never changes.
  */
 
+import type { BpfRefusal } from '../../base/index.ts';
 import type { EtcdCondition } from '../../swarm/replication/types.ts';
 import type { DiskContents } from '../host/disk-contents.ts';
 import type { HostCondition, HostUsage } from '../host/types.ts';
@@ -71,6 +72,7 @@ export type HostFacts = {
     /** The kernel has AppArmor, but the program that loads profiles is not installed. */
     readonly lacksAppArmorParser?: boolean;
   };
+  readonly bpfRefusals?: readonly BpfRefusal[];
   /** Published ports that another program has. */
   readonly blocked: readonly PortFacts[];
   /** Rules of other programs that drop packets to published ports. */

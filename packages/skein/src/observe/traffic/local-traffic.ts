@@ -1,6 +1,6 @@
 /** Reads the counters of this host, and gives them names. */
 import type { NetworkNamespace } from '@skein/netlink';
-import { type EventBus, errorText, type Logger } from '../../base/index.ts';
+import { type EventBus, errorText, type Logger, noteBpfRefusal } from '../../base/index.ts';
 import { linkAlias, plainAddress } from '../../net/links/index.ts';
 import { Attempts, pairOf } from './attempts.ts';
 import { isClient } from './direction.ts';
@@ -239,10 +239,7 @@ function openCounters(host: NetworkNamespace, logger: Logger): PortCounters {
     opened.move();
     return counters;
   } catch (error) {
-    logger.info(
-      { error: errorText(error) },
-      'traffic is counted without its destination: the kernel cannot run the programs',
-    );
+    noteBpfRefusal('traffic', error, logger);
     return new LinkCounters(host);
   }
 }
@@ -252,7 +249,7 @@ function openLosses(logger: Logger): Losses | undefined {
   try {
     return new Losses(logger);
   } catch (error) {
-    logger.info({ error: errorText(error) }, 'lost packets and unanswered connections are not counted');
+    noteBpfRefusal('losses', error, logger);
     return undefined;
   }
 }

@@ -42,7 +42,8 @@ const plugins = [
   { type: 'Network', name: 'null' },
   { type: 'Network', name: 'overlay' },
   { type: 'Volume', name: 'local' },
-  ...builtInFeaturePlugins,
+  // `policy` depends on the kernel, so it is among `morePlugins`.
+  ...builtInFeaturePlugins.filter(({ name }) => name !== 'policy'),
 ];
 /** Node's architecture names → those of `uname -m`, which the swarm protocol uses. */
 const machineNames: Readonly<Record<string, string>> = { x64: 'x86_64', arm64: 'aarch64', ia32: 'i686' };

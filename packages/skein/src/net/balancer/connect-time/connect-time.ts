@@ -1,6 +1,6 @@
 /** Virtual IPs at the socket, where the kernel can. */
 import { NetworkNamespace, TcpConnections, UdpConnections } from '@skein/netlink';
-import { errorText, type Logger } from '../../../base/index.ts';
+import { errorText, type Logger, noteBpfRefusal } from '../../../base/index.ts';
 import type { WrongBalance } from '../types.ts';
 import { NamespaceMaps, type Services, servicesInMaps } from './namespace-maps.ts';
 import { balancedServices, ConnectPrograms, detachPrograms } from './programs.ts';
@@ -75,7 +75,7 @@ function openInKernel(cgroup: string, options: ConnectTimeOptions, logger: Logge
   try {
     return KernelConnectTime.open(cgroup, options, logger);
   } catch (error) {
-    logger.warn({ error: errorText(error) }, 'cannot balance virtual IPs at the socket, using only nftables');
+    noteBpfRefusal('connect-time', error, logger);
     return undefined;
   }
 }

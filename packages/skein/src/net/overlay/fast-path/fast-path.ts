@@ -1,6 +1,6 @@
 /** The fast path of a host whose kernel supports it. */
 import { detachFromLink, type NetworkNamespace, Prefix, supportedAttachment } from '@skein/netlink';
-import { errorText, type Logger } from '../../../base/index.ts';
+import { errorText, type Logger, noteBpfRefusal } from '../../../base/index.ts';
 import type { TunnelEnd } from '../types.ts';
 import { HostPolicies } from './host-policies.ts';
 import { NetworkPath } from './network-path.ts';
@@ -30,8 +30,7 @@ export function openFastPath(
     const attachment = mode === 'auto' ? supportedAttachment() : mode;
     return new KernelFastPath(host, load(attachment), logger);
   } catch (error) {
-    logger.info({ error: errorText(error) }, 'the fast path is off: the kernel cannot run its programs');
-    return new NoFastPath(host, logger, errorText(error));
+    return new NoFastPath(host, logger, noteBpfRefusal('fast-path', error, logger));
   }
 }
 

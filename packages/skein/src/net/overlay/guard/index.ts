@@ -7,3 +7,4 @@
 export { Enforcement } from './enforcement.ts';
 export { enforceAll, type GuardedEndpoint, NetworkGuard } from './network-guard.ts';
 export { attachSourceCheck, detachSourceCheck, hasSourceCheck } from './source-check.ts';
+export { probeGuard } from './support.ts';

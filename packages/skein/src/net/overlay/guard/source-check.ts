@@ -1,5 +1,13 @@
 /** The source check without rules, for a container's port on any bridge. */
-import { attachToLink, detachFromLink, type LinkAttachment, type LinkTarget, linkPrograms } from '@skein/netlink';
+import {
+  attachToLink,
+  type BpfMap,
+  type BpfProgram,
+  detachFromLink,
+  type LinkAttachment,
+  type LinkTarget,
+  linkPrograms,
+} from '@skein/netlink';
 import { bytesOf, encodeAccess, identityOf, indexKey, memberValue, nameless, portValue } from './entries.ts';
 import { readObject } from './programs.ts';
 import type { GuardedPort } from './types.ts';
@@ -17,12 +25,18 @@ export function attachSourceCheck(
   { addresses, mac }: Pick<GuardedPort, 'addresses' | 'mac'>,
   attachment: LinkAttachment,
 ): void {
+  const member = memberValue(identityOf(nameless), mac, true, encodeAccess({ ports: [], icmp: 'deny', other: 'deny' }));
+  const value = portValue(member, { addresses, bridgeMac: mac });
+  using program = loadSourceCheck((ports) => ports.set(bytesOf(indexKey(port.index)), bytesOf(value)));
+  attachToLink({ ...port, direction: 'ingress' }, program, attachment, 'first');
+}
+
+/** @param fill writes the program's map. */
+export function loadSourceCheck(fill: (ports: BpfMap) => void): BpfProgram {
   const object = readObject();
   using ports = object.createMap('ports');
-  const member = memberValue(identityOf(nameless), mac, true, encodeAccess({ ports: [], icmp: 'deny', other: 'deny' }));
-  ports.set(bytesOf(indexKey(port.index)), bytesOf(portValue(member, { addresses, bridgeMac: mac })));
-  using program = object.loadProgram(programName, new Map([['ports', ports]]));
-  attachToLink({ ...port, direction: 'ingress' }, program, attachment, 'first');
+  fill(ports);
+  return object.loadProgram(programName, new Map([['ports', ports]]));
 }
 
 export function hasSourceCheck(port: Omit<LinkTarget, 'direction'>): boolean {
