@@ -71,6 +71,7 @@ if [ "$purpose" = "--long" ]; then
   # They make the disks of test machines.
   need_command debootstrap debootstrap
   need_command mkfs.ext4 e2fsprogs
+  need_command qemu-system-aarch64 qemu-system-arm
   purpose=--full
 fi
 if [ "$purpose" = "--full" ]; then
@@ -199,6 +200,16 @@ if [ "$purpose" = "--full" ]; then
   unpack unstable dockerd-unstable docker.io containerd
   sh e2e/vm/stock-kernel.sh
   sh e2e/vm/rented.sh
+  # Only test servers install these: on this machine, they would restart services and filter packets.
+  downloads="$PWD/node_modules/.cache/neighbours"
+  if [ ! -e "$downloads" ]; then
+    echo "skein setup: downloading firewalld and needrestart to $downloads"
+    mkdir -p "$downloads.new/partial"
+    apt-get update -qq
+    apt-get install -y -qq --download-only --reinstall --no-install-recommends -o Dir::Cache::archives="$downloads.new" \
+      -o APT::Sandbox::User=root firewalld needrestart >/dev/null
+    mv "$downloads.new" "$downloads"
+  fi
 fi
 for package in $from_conda; do
   program="${package%=*}"

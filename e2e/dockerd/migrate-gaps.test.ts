@@ -4,7 +4,7 @@
  */
 
 import assert from 'node:assert/strict';
-import { existsSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, readFileSync, renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { isLong } from '../../packages/skein/src/base/testing.ts';
@@ -77,16 +77,6 @@ async function migrateWithGaps(context: TestContext, store: ImageStore): Promise
     );
     for (const object of ['network rm inner', 'service rm windows', 'config rm broken']) docker(object);
     mkdirSync(disk);
-  });
-
-  await context.test("the dry run asks for a zone of firewalld for Skein's bridges", () => {
-    // It answers like a firewalld that has only dockerd's bridges in a zone.
-    const script = `case "$*" in --state) ;; --get-default-zone) echo public ;; *--get-zones) echo docker public ;; *=docker_gwbridge) ;; *) exit 2 ;; esac`;
-    writeFileSync(join(other, 'firewall-cmd'), `#!/bin/sh\n${script}\n`, { mode: 0o755 });
-    const command = ['env', `PATH=${other}:${process.env.PATH}`, ...swarm.migrateCommand(host, ['--dry-run'])];
-    const { stdout, exitCode } = cluster.run(host, command);
-    assert.match(stdout, /--zone=docker --add-interface=skein0 --add-interface=br-\+ && firewall-cmd --reload/);
-    assert.equal(exitCode, 1);
   });
 
   await context.test('a task gets its grace period, and a power cut loses nothing', async () => {

@@ -2,7 +2,7 @@ import { ignoring } from '../errors.ts';
 import type { NetworkNamespace } from '../namespace.ts';
 import type { NftFamily } from '../nftables/schema.ts';
 import type { NetlinkConnection } from '../route/connection.ts';
-import { attributes, be32, string } from '../wire/attributes.ts';
+import { attributes, be32, bytes, string } from '../wire/attributes.ts';
 import { messageType, nfgenmsg, nfnetlinkPayload, openNetfilter } from './nfnetlink.ts';
 
 /** enum nf_tables_msg_types, linux/netfilter/nf_tables.h */
@@ -11,7 +11,7 @@ const NFT_MSG_GETGEN = 16;
 /** NFTA_GEN_* */
 const generationAttributes = attributes({ id: [1, be32] });
 /** NFTA_TABLE_* */
-const tableAttributes = attributes({ name: [1, string], flags: [2, be32] });
+const tableAttributes = attributes({ name: [1, string], flags: [2, be32], handle: [4, bytes] });
 /** NFPROTO_*, linux/netfilter.h */
 const protocols: Readonly<Record<NftFamily, number>> = { inet: 1, ip: 2, arp: 3, netdev: 5, bridge: 7, ip6: 10 };
 
@@ -49,12 +49,23 @@ export class RulesetGeneration implements Disposable {
 
   /** @returns the bits of enum nft_table_flags, or undefined if the table does not exist. */
   tableFlags({ family, name }: { family: NftFamily; name: string }): number | undefined {
+    const table = this.#table(family, name);
+    return table && (table.flags ?? 0);
+  }
+
+  /** @returns a number that changes when the table is deleted and created again, or undefined if it does not exist. */
+  tableHandle({ family, name }: { family: NftFamily; name: string }): bigint | undefined {
+    const handle = this.#table(family, name)?.handle;
+    return handle && Buffer.from(handle).readBigUInt64BE();
+  }
+
+  #table(family: NftFamily, name: string) {
     const type = messageType('nftables', NFT_MSG_GETTABLE);
     const header = nfgenmsg.encode({ family: protocols[family] });
     const payload = Buffer.concat([header, tableAttributes.encode({ name })]);
     return ignoring(['ENOENT'], () => {
       const [answer] = this.#connection.request({ type, payload, operation: `NFT_MSG_GETTABLE ${family} ${name}` });
-      return answer && (tableAttributes.decode(answer.payload.subarray(nfgenmsg.size)).flags ?? 0);
+      return answer && tableAttributes.decode(answer.payload.subarray(nfgenmsg.size));
     });
   }
 

@@ -4,7 +4,7 @@ import { NetworkNamespace } from '@skein/netlink';
 import { predefinedId } from '../api/index.ts';
 import { createLoadBalancer } from '../net/balancer/index.ts';
 import { createDiscovery } from '../net/discovery/index.ts';
-import { HostFirewall, NodeNetworks } from '../net/local/index.ts';
+import { FirewalldZone, HostFirewall, NodeNetworks } from '../net/local/index.ts';
 import { createOverlayDriver } from '../net/overlay/index.ts';
 import { ContainerNamespaces, ContainerNetwork, ingressSandboxId } from '../net/sandbox/index.ts';
 import { type ContainerInspect, type ContainerRuntime, unifiedCgroup } from '../runtime/container/index.ts';
@@ -24,6 +24,7 @@ export async function openNetworking(daemon: DaemonProcess) {
     new HostFirewall({ host, stateDirectory: layout.hostFirewall, separatesLinks, logger }),
   );
   hostFirewall.keepUserChain();
+  const firewalld = parts.use(new FirewalldZone(host, logger));
   const addressPools = settings['default-address-pools'];
   const shared = { hostFirewall, addressPools, nameservers: hostNameservers, events, logger };
   const fastPath = settings['fast-path'];
@@ -46,7 +47,7 @@ export async function openNetworking(daemon: DaemonProcess) {
     new NodeNetworks({ ...shared, host, stateDirectory: layout.nodeNetworks, defaultId, defaultNetwork }),
   );
   const egress = parts.use(openEgress(host, namespaceDirectory, log('policy')));
-  const below = { host, namespaces, overlay, nodeNetworks, discovery, balancer, egress };
+  const below = { host, namespaces, overlay, nodeNetworks, discovery, balancer, egress, firewalld };
   const hostResolver = () => resolverOf(settings);
   const network = parts.use(
     new ContainerNetwork({ ...below, stateDirectory: layout.sandboxes, hostResolver, logger: log('sandbox') }),
@@ -66,7 +67,7 @@ async function connectTime({ settings }: DaemonProcess) {
 export async function adoptNetworks(
   { stored, isPurge }: DaemonProcess,
   runtime: ContainerRuntime,
-  { network, nodeNetworks, defaultId }: Networking,
+  { network, nodeNetworks, defaultId, firewalld }: Networking,
 ): Promise<void> {
   const lost = (await runtime.list()).filter(({ Id, State }) => stored.toStop.has(Id) && State.Running);
   await Promise.all(lost.map(({ Id }) => runtime.stop(Id)));
@@ -76,6 +77,7 @@ export async function adoptNetworks(
   if (stored.hasLosses) await network.down(ingressSandboxId);
   nodeNetworks.renewDefault(network.nodeEndpoints(defaultId).length > 0);
   if (!isPurge) nodeNetworks.provideDefault();
+  void firewalld.settle();
 }
 
 const hasNetwork = ({ State }: ContainerInspect): boolean =>

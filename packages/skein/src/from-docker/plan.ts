@@ -7,7 +7,6 @@ import { Flags, flagTable } from '../cli/command/flags.ts';
 import { humanSize } from '../cli/output/units.ts';
 import { daemonFlags, readSettings } from '../daemon/configuration/index.ts';
 import { checkSettings, containerDefaults } from '../daemon/translate.ts';
-import { defaultBridgeName } from '../net/links/index.ts';
 import { plainDefaults } from '../runtime/container/defaults.ts';
 import type { ContainerDefaults } from '../runtime/container/index.ts';
 import { findEtcd } from '../swarm/replication/index.ts';
@@ -15,13 +14,11 @@ import { containersOf, isInSwarm, type ListedContainer, tasksIn, untilRoleIsSett
 import { readGracePeriods } from './docker-tasks.ts';
 import { difference, type Finding, objectRefusals, refusal, refusalsOf } from './findings.ts';
 import { findDaemon } from './host/daemon.ts';
-import { checkFirewalld } from './host/firewalld.ts';
 import { dropsInLegacyTables } from './host/leftovers.ts';
 import { unitProperty } from './host/systemd.ts';
 import type { JournalRecord } from './journal.ts';
 import { retiredName } from './migration.ts';
 import {
-  bridgeNames,
   bridgeSettings,
   checkInventory,
   checkNames,
@@ -92,7 +89,6 @@ export async function makePlan(directory: string, dropped: readonly string[], te
     ...(swarm ? checkNode(swarm, dockerd) : []),
     ...merged.findings,
     ...settings.findings,
-    ...checkFirewalld(futureBridges(inventory)),
     ...checkNames({ dockerRoot: dockerd.record.dataRoot, skeinRoot: skeind.record.dataRoot }, inventory, ofSkein),
     ...(await checkInventory(inventory, settings.defaults, ofSkein?.networks)),
     ...(await checkTasks(engine, tasks, inventory, settings.defaults)),
@@ -203,12 +199,6 @@ function checkMerged(text: string, configFile: string): { findings: Finding[]; d
     refusal(`${problem.replace(path, configFile)}. Set it in ${configFile}, or add --drop-setting KEY`),
   );
   return { findings, defaults };
-}
-
-/** Networks get new IDs, and with them their bridges get new names. */
-function futureBridges({ networks }: Inventory): string[] {
-  const others = bridgeNames(networks.filter(({ Name }) => Name !== 'bridge'));
-  return [...new Set([defaultBridgeName, ...others.map((name) => name.replace(/^br-[0-9a-f]{12}$/, 'br-+'))])];
 }
 
 /** A worker does not know the services, but it knows their containers. */

@@ -14,6 +14,7 @@ export {
 } from './bridge/bridge-link.ts';
 export { removeLeftover } from './bridge/leftovers.ts';
 export { bridgeSettings, checkBridgeOptions, interfacePrefixOf, linkOption, mtuOf } from './bridge/options.ts';
+export { FirewalldZone } from './firewall/firewalld-zone.ts';
 export { HostFirewall } from './firewall/host-firewall.ts';
 export { bridgeGroup } from './firewall/rules.ts';
 export { allocateAddress, halfOf } from './node/addresses.ts';

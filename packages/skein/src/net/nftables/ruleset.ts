@@ -58,6 +58,10 @@ export class Ruleset implements Disposable {
     return this.#open.generation.hasTable(table);
   }
 
+  tableHandle(table: { readonly family: NftFamily; readonly name: string }): bigint | undefined {
+    return this.#open.generation.tableHandle(table);
+  }
+
   /** Records that this user's rules were correct in a generation. Undefined means that they have to be read again. */
   verify(generation: number | undefined): void {
     this.#verified = generation;

@@ -14,7 +14,7 @@ import type { ResolvConf } from '../discovery/index.ts';
 import type { Discovery, PublishedEndpoint, Resolver } from '../discovery/types.ts';
 import type { Egress, EgressTask } from '../egress/index.ts';
 import { plainAddress, plainAddresses } from '../links/index.ts';
-import { defaultNetworkName, type NodeNetworks } from '../local/index.ts';
+import { defaultNetworkName, type FirewalldZone, type NodeNetworks } from '../local/index.ts';
 import type { TableRepair } from '../nftables/index.ts';
 import type { OverlayContainer, OverlayDriver } from '../overlay/types.ts';
 import { ContainerInterfaces } from './container-interfaces.ts';
@@ -57,6 +57,7 @@ export interface ContainerNetworkOptions {
   readonly balancer: LoadBalancer;
   /** Without it, no task has an egress rule, and ports of mode `host` give a task on internal networks a way out. */
   readonly egress?: Egress;
+  readonly firewalld?: Pick<FirewalldZone, 'settle'>;
   /** The host's resolver settings, read for each container because they may change. */
   readonly hostResolver: () => ResolvConf;
   readonly logger: Logger;
@@ -143,6 +144,7 @@ export class ContainerNetwork implements Disposable {
     if (isIsolated(spec)) await this.#stopServing(spec.containerId);
     else await this.#serve(record, attached);
     this.#ports.apply();
+    await this.#options.firewalld?.settle();
     const name = spec.domain ? `${spec.hostname}.${spec.domain}` : spec.hostname;
     if (isIsolated(spec)) {
       return { networkNamespace, ...isolatedFiles(name, this.#filesOptions(spec.settings)) };

@@ -259,7 +259,7 @@ const faults: Readonly<Record<string, { facts: Snapshot; finding: Partial<Findin
     })),
     finding: {
       check: 'ports',
-      remedy: 'on node1: firewall-cmd --permanent --zone=trusted --add-interface=skein0 && firewall-cmd --reload',
+      remedy: 'on node1: firewall-cmd --permanent --zone=trusted --change-interface=skein0 && firewall-cmd --reload',
     },
   },
   'a port that nobody listens on': {

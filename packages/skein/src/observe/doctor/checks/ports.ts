@@ -35,7 +35,7 @@ export function checkPorts(view: View): Finding[] {
         affects: `containers on the bridge ${bridge}`,
         cause: `${rule}; Skein did not create it`,
         remedy: rule.includes('table inet firewalld')
-          ? `on ${hostname}: firewall-cmd --permanent --zone=trusted --add-interface=${bridge} && firewall-cmd --reload`
+          ? `on ${hostname}: firewall-cmd --permanent --zone=trusted --change-interface=${bridge} && firewall-cmd --reload`
           : `on ${hostname}, accept packets from ${bridge} before this rule: nft -a list ruleset`,
       };
     }),
