@@ -3,7 +3,9 @@
 # apt uses. apt checks their signatures. Its own lists and settings stay as they are.
 # Usage: debian-archive.sh mirror                                prints the mirror's URL
 #        debian-archive.sh unpack RELEASE DIRECTORY PACKAGE...   DIRECTORY appears when it is complete
+#        debian-archive.sh system RELEASE DIRECTORY PACKAGE...   the same, with all that the packages depend on
 #        debian-archive.sh kernel RELEASE                        prints the name of the release's kernel package
+# RELEASE can name another architecture: trixie/arm64.
 set -eu
 
 # The security archive and backports have other labels.
@@ -20,10 +22,11 @@ archive() {
 
 # Points apt at the lists of one release. They are renewed each time, because point releases replace files.
 use_release() {
+  case "$1" in */*) architecture="${1#*/}" ;; *) architecture="$(dpkg --print-architecture)" ;; esac
   work="$(dirname "$(readlink -f "$0")")/../node_modules/.cache/apt/$1"
   source="$(archive)"
   mkdir -p "$work/lists/partial" "$work/archives/partial"
-  echo "deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg target=Packages] $source $1 main" >"$work/sources.list"
+  echo "deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg target=Packages] $source ${1%/*} main" >"$work/sources.list"
   with_release apt-get -qq --error-on=any update >&2
 }
 
@@ -31,7 +34,8 @@ use_release() {
 with_release() {
   "$@" -o Dir::Etc::SourceList="$work/sources.list" -o Dir::Etc::SourceParts=/dev/null -o APT::Default-Release= \
     -o Dir::Etc::Preferences=/dev/null -o Dir::Etc::PreferencesParts=/dev/null -o APT::Sandbox::User=root \
-    -o Dir::State::Lists="$work/lists" -o Dir::State::Status=/dev/null -o Dir::Cache="$work"
+    -o Dir::State::Lists="$work/lists" -o Dir::State::Status=/dev/null -o Dir::Cache="$work" \
+    -o APT::Architecture="$architecture" -o APT::Architectures="$architecture"
 }
 
 case "${1:-}" in
@@ -43,20 +47,27 @@ case "${1:-}" in
     ;;
   kernel)
     use_release "$2"
-    with_release apt-cache depends linux-image-amd64 | grep -m 1 -o 'linux-image-[0-9][^ ]*'
+    with_release apt-cache depends "linux-image-$architecture" | grep -m 1 -o 'linux-image-[0-9][^ ]*'
     ;;
-  unpack)
+  unpack | system)
     use_release "$2"
-    directory="$3"
+    action="$1" directory="$3"
     shift 3
     rm -rf "$directory" "$directory.new"
     mkdir -p "$directory.new"
+    if [ "$action" = system ]; then
+      plan="$(with_release apt-get --simulate --no-install-recommends install "$@")"
+      # shellcheck disable=SC2046 # a list of package names
+      set -- $(echo "$plan" | awk '$1 == "Inst" { print $2 }')
+      for folder in bin lib lib64 sbin; do mkdir -p "$directory.new/usr/$folder" && ln -s "usr/$folder" "$directory.new/$folder"; done
+    fi
     (cd "$directory.new" && with_release apt-get -qq download "$@" >&2)
     for package in "$directory.new"/*.deb; do
-      dpkg-deb --extract "$package" "$directory.new"
-      rm "$package"
+      dpkg-deb --fsys-tarfile "$package" >"$package.tar"
+      tar --extract --keep-directory-symlink --file "$package.tar" --directory "$directory.new"
+      rm "$package" "$package.tar"
     done
     mv "$directory.new" "$directory"
     ;;
-  *) echo "debian-archive.sh: unknown command '${1:-}'; use mirror, unpack or kernel" >&2 && exit 2 ;;
+  *) echo "debian-archive.sh: unknown command '${1:-}'; use mirror, unpack, system or kernel" >&2 && exit 2 ;;
 esac

@@ -9,15 +9,15 @@ import { pack } from 'tar-stream';
 
 const busyboxPath = '/bin/busybox';
 
-/** Writes the image's root file system as a tar archive for `docker import`. */
-export async function writeUbuntuRootfs(path: string): Promise<void> {
+/** Writes the image's root file system as a tar archive for `docker import`. @param busybox may be for another processor. */
+export async function writeUbuntuRootfs(path: string, busybox = busyboxPath): Promise<void> {
   const applets = execFileSync(busyboxPath, ['--list'], { encoding: 'utf8' }).split('\n').filter(Boolean);
   const archive = pack();
   const written = pipeline(archive, createWriteStream(path));
   for (const directory of ['bin/', 'dev/', 'etc/', 'proc/', 'root/', 'sys/', 'tmp/', 'usr/', 'usr/bin/', 'var/']) {
     archive.entry({ name: directory, type: 'directory', mode: directory === 'tmp/' ? 0o1777 : 0o755 });
   }
-  archive.entry({ name: 'bin/busybox', mode: 0o755 }, readFileSync(busyboxPath));
+  archive.entry({ name: 'bin/busybox', mode: 0o755 }, readFileSync(busybox));
   for (const applet of applets.filter((name) => name !== 'busybox')) {
     archive.entry({ name: `bin/${applet}`, type: 'symlink', linkname: 'busybox' });
   }

@@ -1,6 +1,7 @@
 #!/bin/sh
 # Boots a server that shares this machine's kernel: systemd as the first process in namespaces of its own. Its files are
-# this machine's, with a layer on top that survives a reboot. Usage: container.sh DIRECTORY NAME, in the server's network.
+# this machine's, with a layer on top that survives a reboot. Usage: container.sh DIRECTORY NAME [ROOT], in the server's
+# network. With ROOT, it has those files instead, and no systemd.
 set -e
 directory=$1 name=$2
 for hierarchy in $(awk '$3 ~ /^cgroup/ { print $2 }' /proc/mounts); do
@@ -12,7 +13,7 @@ done
 exec unshare --mount --pid --uts --ipc --cgroup --fork --kill-child --propagation private sh -ec '
   cd "$0"
   mkdir -p upper work root data
-  mount -t overlay -o lowerdir=/,upperdir=upper,workdir=work overlay root
+  mount -t overlay -o "lowerdir=${3:-/}",upperdir=upper,workdir=work overlay root
   cd root
   # Containers need a file system that is no overlay itself.
   if [ ! -e ../data/dpkg ]; then
@@ -36,8 +37,16 @@ exec unshare --mount --pid --uts --ipc --cgroup --fork --kill-child --propagatio
   hostname "$1"
   echo "$1" >etc/hostname
   # Processes that enter a container see the root of the mount namespace, so a chroot alone would not do.
+  if [ -n "$3" ]; then
+    mount -t tmpfs -o mode=755 tmpfs run
+    grep " /sys/fs/cgroup" /proc/mounts | while read -r source place type options rest; do
+      mount --mkdir -t $type -o $options $source ".$place"
+    done
+    pivot_root . mnt
+    exec chroot . sh -ec "umount --lazy /mnt; touch /run/booted; exec tini -- sleep infinity"
+  fi
   pivot_root . mnt
   exec chroot . sh -c "umount --lazy /mnt; exec env -i container=skein PATH=/usr/sbin:/usr/bin:/sbin:/bin \
     /lib/systemd/systemd systemd.unified_cgroup_hierarchy=$2 systemd.mask=systemd-udevd.service systemd.mask=systemd-sysctl.service \
     systemd.mask=tmp.mount systemd.unit=multi-user.target systemd.show_status=no"
-' "$directory" "$name" "$([ -e /sys/fs/cgroup/cgroup.controllers ] && echo 1 || echo 0)"
+' "$directory" "$name" "$([ -e /sys/fs/cgroup/cgroup.controllers ] && echo 1 || echo 0)" "${3:-}"

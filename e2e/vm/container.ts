@@ -23,11 +23,14 @@ export class Container implements AsyncDisposable, Server {
   readonly #connect: () => string;
   /** overlayfs needs a real file system for its upper layer. */
   readonly #directory = mkdtempSync('/var/lib/skein-server-');
+  /** Another system's files. It runs no systemd, because newer ones refuse a kernel that has cgroup v1 mounted. */
+  readonly #root: string | undefined;
   #process: ChildProcess | undefined;
   /** Of systemd. */
   #pid = '';
 
-  constructor(name: string, address: string, connect: () => string) {
+  constructor(name: string, address: string, connect: () => string, root?: string) {
+    this.#root = root;
     this.name = name;
     this.address = address;
     this.#connect = connect;
@@ -36,14 +39,14 @@ export class Container implements AsyncDisposable, Server {
 
   async boot(): Promise<void> {
     const script = join(import.meta.dirname, 'container.sh');
-    const command = ['nsenter', `--net=${this.#connect()}`, 'sh', script, this.#directory, this.name];
+    const command = ['nsenter', `--net=${this.#connect()}`, 'sh', script, this.#directory, this.name, this.#root ?? ''];
     const child = spawn('setpriv', ['--pdeathsig', 'KILL', ...command], { stdio: 'inherit' });
     this.#process = child;
     await eventually(
       `${this.name} has booted`,
       async () => {
         this.#pid = readFileSync(`/proc/${child.pid}/task/${child.pid}/children`, 'utf8').trim();
-        await this.run('systemctl is-active multi-user.target');
+        await this.run(this.#root ? 'test -e /run/booted' : 'systemctl is-active multi-user.target');
         return true;
       },
       bootTimeoutMs,

@@ -8,6 +8,7 @@ import { Container } from './container.ts';
 import { type DebianRelease, DebianServer } from './debian.ts';
 import type { Machine } from './machine.ts';
 import { StockKernelMachine } from './stock-kernel.ts';
+import { Arm64Machine } from './system.ts';
 
 type Member = AsyncDisposable & { readonly name: string };
 
@@ -33,10 +34,15 @@ export class Ethernet implements AsyncDisposable {
     return this.#start((name, address) => new DebianServer(name, address, this.#namespace, release));
   }
 
-  /** Boots a server that shares this machine's kernel. */
-  async bootContainer(name = this.#next().name): Promise<Container> {
+  /** Boots an emulated arm64 machine. @param root from `unpackSystem`. */
+  bootArm64(root: string): Promise<Arm64Machine> {
+    return this.#start((name, address) => new Arm64Machine(name, address, this.#namespace, root));
+  }
+
+  /** Boots a server that shares this machine's kernel. @param root from `unpackSystem`; by default this machine's files. */
+  async bootContainer(name = this.#next().name, root?: string): Promise<Container> {
     const { address } = this.#next();
-    const container = new Container(name, address, () => this.#connect(name, address));
+    const container = new Container(name, address, () => this.#connect(name, address), root);
     this.#machines.push(container);
     await container.boot();
     return container;

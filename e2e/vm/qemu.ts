@@ -5,8 +5,12 @@ import { join } from 'node:path';
 /** Some machines have /dev/kvm without a processor for it. Then QEMU emulates one, which is slow. */
 const accelerator = /\b(vmx|svm)\b/.test(readFileSync('/proc/cpuinfo', 'utf8')) ? 'kvm' : 'tcg';
 /** Linux 6.12 crashes on two emulated processors. An old model costs less than `max`. */
-const hardware = ['-accel', accelerator, '-cpu', 'Nehalem', '-m', '2048', '-nodefaults', '-display', 'none'];
-const commonParameters = 'mitigations=off net.ifnames=0 console=ttyS0 loglevel=1 panic=-1';
+const architectures = {
+  amd64: { command: ['qemu-system-x86_64', '-accel', accelerator, '-cpu', 'Nehalem'], console: 'ttyS0' },
+  arm64: { command: ['qemu-system-aarch64', '-machine', 'virt', '-cpu', 'neoverse-n1'], console: 'ttyAMA0' },
+} as const;
+const hardware = ['-m', '2048', '-nodefaults', '-display', 'none'];
+const commonParameters = 'mitigations=off net.ifnames=0 loglevel=1 panic=-1';
 
 interface QemuOptions {
   /** Also the name of the tap device. */
@@ -17,17 +21,19 @@ interface QemuOptions {
   readonly folder: string;
   /** For the kernel's command line. */
   readonly parameters: string;
+  readonly architecture?: keyof typeof architectures;
 }
 
 /** @returns the command of a machine that still lacks its root file system. */
-export function qemu({ name, address, share, folder, parameters }: QemuOptions): string[] {
+export function qemu({ name, address, share, folder, parameters, architecture = 'amd64' }: QemuOptions): string[] {
+  const { command, console } = architectures[architecture];
   const hardwareAddress = `52:54:00:00:00:${address.split('.').at(-1)?.padStart(2, '0')}`;
   return [
-    'qemu-system-x86_64',
+    ...command,
     ...hardware,
     ...['-serial', 'stdio'],
     ...['-kernel', join(folder, 'vmlinuz'), '-initrd', join(folder, 'initrd.img')],
-    ...['-append', `${commonParameters} ${parameters}`],
+    ...['-append', `${commonParameters} console=${console} ${parameters}`],
     ...['-virtfs', `local,path=${share},mount_tag=share,security_model=none`],
     ...['-netdev', `tap,id=net,ifname=${name},script=no,downscript=no`],
     ...['-device', `virtio-net-pci,netdev=net,mac=${hardwareAddress},romfile=`],

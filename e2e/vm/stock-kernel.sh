@@ -2,34 +2,14 @@
 # Unpacks Debian 13's kernel for stock-kernel.ts, and makes a RAM disk that mounts this machine's files. Does so once, and
 # again after changes of this script. `scripts/setup.sh --full` installs the tools.
 set -eu
-root=$(dirname "$(readlink -f "$0")")/../..
+here=$(dirname "$(readlink -f "$0")")
+root=$here/../..
 kernel=$root/node_modules/.cache/vm/stock-kernel
-if cmp -s "$0" "$kernel/made-by"; then exit; fi
+if cat "$0" "$here/ram-disk.sh" | cmp -s - "$kernel/made-by"; then exit; fi
 
 package=$(sh "$root/scripts/debian-archive.sh" kernel trixie)
 version=${package#linux-image-}
 echo "skein setup: unpacking Debian 13's $package"
 sh "$root/scripts/debian-archive.sh" unpack trixie "$kernel" "$package"
-mv "$kernel/boot/vmlinuz-$version" "$kernel/vmlinuz"
-# depmod would spend most of its time on hardware that the machine lacks.
-(cd "$kernel/usr/lib/modules/$version/kernel" && rm -rf sound drivers/gpu drivers/media drivers/scsi drivers/net/ethernet drivers/net/wireless)
-depmod -b "$kernel/usr" "$version"
-
-disk=$kernel/disk
-mkdir -p "$disk/modules" "$disk/host"
-cp "$(command -v busybox)" "$disk"
-# The numbers give the order in which the modules are loaded.
-modprobe -d "$kernel/usr" -S "$version" --show-depends -a virtio_pci virtio_net 9pnet_virtio 9p overlay |
-  awk '$1 == "insmod" && !seen[$2]++ { print 100 + NR, $2 }' |
-  while read -r number file; do busybox xzcat "$file" >"$disk/modules/$number.ko"; done
-cat >"$disk/init" <<'EOF'
-#!/busybox sh
-set -e
-for module in /modules/*; do /busybox insmod "$module"; done
-/busybox mount -t 9p -o ro,trans=virtio,cache=loose,msize=512000 host /host
-exec /busybox switch_root /host /bin/sh "$start"
-EOF
-chmod +x "$disk/init"
-(cd "$disk" && find . | busybox cpio -o -H newc) >"$kernel/initrd.img"
-rm -r "$disk"
-cp "$0" "$kernel/made-by"
+sh "$here/ram-disk.sh" "$kernel" "$version" "$(command -v busybox)"
+cat "$0" "$here/ram-disk.sh" >"$kernel/made-by"
