@@ -61,6 +61,9 @@ SetEnv PATH=${dirname(skeinBinary)}:/usr/bin:/bin SKEIN_HOST=unix://${socket} HO
   await context.test('requests in a row share one login', async () => {
     const { code, out, err } = await skein(['volume', 'create', 'far']);
     assert.deepEqual([code, String(out), err, logins.total], [0, 'far\n', '', 1]);
+    // Node warns from the eleventh listener on.
+    const many = await skein(['volume', 'inspect', '--format={{.Name}}', ...Array<string>(20).fill('far')]);
+    assert.deepEqual([String(many.out), many.err, logins.total], ['far\n'.repeat(20), '', 2]);
   });
 
   await context.test('input and output pass whole, with the end of the input and the exit code', async () => {

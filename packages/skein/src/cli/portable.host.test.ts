@@ -75,8 +75,9 @@ test('on Windows, a stack file is read, and a context leads to ssh', () => {
   writeFileSync(join(home, 'shop.yml'), 'services: { web: { image: nginx } }');
   assert.match(skein(windows, 'stack', 'config', '-c', 'shop.yml'), /^0 [\s\S]*image: nginx/);
   const ssh = `#!${process.execPath}\nconsole.error(process.argv.slice(-2).join(': ')); process.exit(255)`;
-  writeFileSync(join(programs, 'ssh'), ssh, { mode: 0o755 });
   assert.match(skein(windows, 'context', 'create', 'far', '--docker', 'host=ssh://root@a'), /^0 /);
+  assert.match(skein(windows, '--context', 'far', 'service', 'ls'), /^1 .*cannot start ssh: .*ENOENT/);
+  writeFileSync(join(programs, 'ssh'), ssh, { mode: 0o755 });
   assert.match(skein(windows, '--context', 'far', 'service', 'ls'), /^1 .*status 255: a: skein system dial-stdio/);
 });
 

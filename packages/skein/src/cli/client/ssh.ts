@@ -45,7 +45,7 @@ export class SshConnection extends Duplex {
     this.#ssh.stdout.on('data', (chunk: Buffer) => this.push(chunk) || this.#ssh.stdout.pause());
     // A write fails when ssh has ended, and its status tells why.
     this.#ssh.stdin.on('error', () => {});
-    this.#ssh.once('error', (error) => this.destroy(error));
+    this.#ssh.once('error', (cause) => this.destroy(new Error(`cannot start ssh: ${cause.message}`, { cause })));
     this.#ssh.once('close', (status, signal) => {
       if (status === 0) return void this.push(null);
       const remedy = status === notFound ? ' (this machine needs ssh, and the other one needs skein in its PATH)' : '';
