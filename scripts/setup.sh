@@ -64,6 +64,7 @@ if [ "$purpose" = "--bench" ]; then
   need_command ethtool ethtool
 fi
 if [ "$purpose" = "--long" ]; then
+  need_command pebble pebble
   need_command lintian lintian
   need_command tshark tshark
   need_command iperf3 iperf3
@@ -72,7 +73,7 @@ if [ "$purpose" = "--long" ]; then
   need_command debootstrap debootstrap
   need_command mkfs.ext4 e2fsprogs
   need_command qemu-system-aarch64 qemu-system-arm
-  purpose=--full
+  purpose=--full is_long=yes
 fi
 if [ "$purpose" = "--full" ]; then
   # For the test machine with Debian's kernel.
@@ -211,6 +212,8 @@ if [ "$purpose" = "--full" ]; then
     mv "$downloads.new" "$downloads"
   fi
 fi
+# The tutorial's application.
+[ -z "${is_long:-}" ] || unpack trixie miniflux miniflux
 for package in $from_conda; do
   program="${package%=*}"
   prefix="node_modules/.cache/$program"

@@ -60,8 +60,9 @@ test('the README and the short guides', { timeout: 540_000 }, async (context) =>
   const shop = fileOf('README.md#install-a-cluster', 'yaml');
 
   await context.test('README: three servers become a cluster, and run the shop', async () => {
-    const commands = commandsOf('README.md#install-a-cluster', 5).map(inLab);
-    const [init = '', joinSwarm = '', deploy = '', list = '', doctor = ''] = commands;
+    const [init = '', joinSwarm = ''] = commandsOf('docs/start/installation.md#by-hand', 2).map(inLab);
+    // A lab has no sshd. The tutorial's test runs the first command.
+    const [, deploy = '', list = '', doctor = ''] = commandsOf('README.md#install-a-cluster', 4);
     const [gateway = ''] = commandsOf('docs/guides/networks.md#the-way-to-the-outside-docker_gwbridge', 1);
     await type('node3', gateway);
     const [token = ''] = /SWMTKN\S+/.exec(await type('node1', init)) ?? [];

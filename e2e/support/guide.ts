@@ -1,6 +1,7 @@
 /**
  * Gives tests the commands of the README and the guides. `followGuide` runs console blocks, which have `node1# command`
- * and its output. `commandsOf` returns the commands of other blocks. scripts/manual.test.ts looks for the calls of both.
+ * or `laptop$ command`, and its output. `commandsOf` returns the commands of other blocks. scripts/manual.test.ts looks
+ * for the calls of both.
  */
 import assert from 'node:assert/strict';
 import type { TestContext } from 'node:test';
@@ -81,10 +82,10 @@ export async function followGuide(
 function stepsOf({ language, text }: Block): (Step | string)[] {
   if (language === 'test') return [text];
   if (language !== 'console') return [];
-  const commands = text.split(/^(?=node\d# )/m).filter(Boolean);
+  const commands = text.split(/^(?=node\d# |laptop\$ )/m).filter(Boolean);
   return commands.map((lines) => {
     const [first = '', ...shows] = lines.trimEnd().split('\n');
-    const [, host = '', command = ''] = /^(node\d)# (.*)$/.exec(first) ?? [];
+    const [, host = '', command = ''] = /^(node\d|laptop)[#$] (.*)$/.exec(first) ?? [];
     return { host, command, shows };
   });
 }
