@@ -187,7 +187,8 @@ test('forwards and captures', { timeout: 1_200_000 }, async (context) => {
             )
           )[0],
         );
-      for (let count = 0; count < 128; count++) assert.equal(await greeting(), 'here');
+      // The idle connection is the first.
+      for (let count = 1; count < 128; count++) assert.equal(await greeting(), 'here');
       await assert.rejects(greeting(), { code: 'ECONNRESET' });
       await forward.says(/the manager has 128 forwarded connections already/);
       for (const far of held) far.resetAndDestroy();
@@ -320,6 +321,7 @@ test('forwards and captures', { timeout: 1_200_000 }, async (context) => {
       await using capture = await startCapture(cluster, 'node1', ['on-node2']);
       const broken = assert.rejects(text(await forward.connect()), { code: 'ECONNRESET' });
       await forward.says(/Connected to/);
+      await eventually('the node has sent a packet', () => readCapture(['tcpdump', '-n'], capture.output()) !== '');
       await cluster.lab.stopDaemon('node2', 'SIGKILL');
       await broken;
       await capture.says(/WARNING: lost on-node2\.1 on node2/);
