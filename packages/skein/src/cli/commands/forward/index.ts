@@ -4,8 +4,6 @@ import { CommandError } from '../../../base/command-error.ts';
 import { errorText, hasCode } from '../../../base/errors.ts';
 import { command } from '../../command/command.ts';
 import { openSession } from '../service/session.ts';
-import { loopback, SshForward } from './ssh-forward.ts';
-import { Tunnel } from './tunnel.ts';
 
 /** `service forward`. It runs until Ctrl-C, and fails if it loses the daemon. */
 export const forward = command(
@@ -14,6 +12,11 @@ export const forward = command(
   '',
   async ({ client, out, err, signal, environment }, _flags, [target = '', ports = '']) => {
     const { local, remote } = parsePorts(ports);
+    // The other commands of `service` start faster without these.
+    const [{ loopback, SshForward }, { Tunnel }] = await Promise.all([
+      import('./ssh-forward.ts'),
+      import('./tunnel.ts'),
+    ]);
     using opened = new DisposableStack();
     const tunnel = opened.use(new Tunnel(await openSession(client, target, 'forward', { port: remote }), err));
     const listen = async (port: number): Promise<Server> => {
