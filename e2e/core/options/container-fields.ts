@@ -96,8 +96,10 @@ async function recreate(socket: string, id: string): Promise<string> {
   if (Id === undefined) return JSON.stringify(created.body);
   const copy = await inspect(Id);
   await callApi(socket, 'DELETE', `/v1.51/containers/${Id}?v=1`);
-  const settings = { ...Config, ...HostConfig };
-  const copied: Body = { ...copy.Config, ...copy.HostConfig };
+  // As with dockerd, a link shows the container's own name.
+  const linksOf = (host?: Body) => String(host?.Links).replace(/:\/[^/]+\//g, ':');
+  const settings: Body = { ...Config, ...HostConfig, Links: linksOf(HostConfig) };
+  const copied: Body = { ...copy.Config, ...copy.HostConfig, Links: linksOf(copy.HostConfig) };
   return [...new Set([...Object.keys(settings), ...Object.keys(copied)])]
     .filter((name) => !isDeepStrictEqual(settings[name], copied[name]))
     .map((name) => `${name} was ${JSON.stringify(settings[name])}, is ${JSON.stringify(copied[name])}`)

@@ -20,7 +20,7 @@ export const otherStatus: Readonly<Record<string, number>> = {
   'restarting/resize': 409,
   'networks/missing/connect': 404,
   'networks/ingress/connect': 403,
-  ...Object.fromEntries(['macvlan_mode', '"parent":"lo"', 'name":"xxxx'].map((part) => [part, 400])),
+  ...Object.fromEntries(['macvlan_mode', '"parent":"lo"', 'bridge.name":"xxxx'].map((part) => [part, 400])),
   // Skein answers as a dockerd that is no manager.
   'create {"Name":"bridge"}': 403,
   'create {"Name":"host"}': 403,
