@@ -1,4 +1,4 @@
-/** What the story's commands have to print. */
+/** Checks the output of the story's commands. */
 import assert from 'node:assert/strict';
 import type { Story } from './story.ts';
 

@@ -1,4 +1,4 @@
-/** What the hosts of a lab send to each other, and listen for. */
+/** Observes the packets and the listening ports of a lab's hosts. */
 import assert from 'node:assert/strict';
 import { decodeFrame, NetworkNamespace, PacketSocket } from '@skein/netlink';
 import type { Cluster } from './cluster.ts';

@@ -21,7 +21,7 @@ export const otherStatus: Readonly<Record<string, number>> = {
   'networks/missing/connect': 404,
   'networks/ingress/connect': 403,
   ...Object.fromEntries(['macvlan_mode', '"parent":"lo"', 'bridge.name":"xxxx'].map((part) => [part, 400])),
-  // Skein answers as a dockerd that is no manager.
+  // dockerd answers with 409 only on a manager.
   'create {"Name":"bridge"}': 403,
   'create {"Name":"host"}': 403,
   // No container fits into it.

@@ -1,4 +1,4 @@
-/** What rented servers need from the internet, on a machine of their Ethernet: a registry for Docker Hub's names, and an ACME server. */
+/** One machine stands in for the internet. It runs a registry for Docker Hub's names, and an ACME server. */
 import { createHash } from 'node:crypto';
 import { statSync } from 'node:fs';
 import { eventually } from '../../../packages/skein/src/base/testing.ts';

@@ -2,7 +2,7 @@
 import { errorText } from './errors.ts';
 import type { Logger } from './logger.ts';
 
-/** What happens without each set of programs. */
+/** The effect of a refusal, for each set of programs. */
 const consequences = {
   'fast-path': "the fast path is off, and packets take the kernel's path",
   'connect-time': 'nftables balances virtual IPs, instead of the socket',

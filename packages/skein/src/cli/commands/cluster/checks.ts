@@ -1,4 +1,4 @@
-/** What keeps hosts from running Skein, and what their owner should know. Pure. */
+/** Finds the obstacles and warnings for hosts that should run Skein. Pure. */
 import { humanSize } from '../../output/index.ts';
 import { program } from '../../program.ts';
 import { compareVersions, type Package } from './deb.ts';

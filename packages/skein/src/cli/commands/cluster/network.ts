@@ -21,7 +21,7 @@ export interface Probe {
   readonly port: string;
 }
 
-/** What the user or the existing swarm has decided. */
+/** The choices of the user or of the existing swarm. */
 export interface Wish {
   readonly dataPath: DataPath | undefined;
   readonly dataPort: number;

@@ -136,7 +136,7 @@ async function findNode(nodes: readonly SwarmNode[], reference: string, server?:
     found = nodes.filter(({ ID }) => ID === Swarm?.NodeID);
   }
   const [node, second] = found;
-  if (!node) throw new CommandError(`${reference} is no node of this cluster: see "${program} node ls"`);
+  if (!node) throw new CommandError(`${reference} is not in this cluster: see "${program} node ls"`);
   if (second)
     throw new CommandError(`${reference} names several nodes: use one of ${found.map(({ ID }) => ID).join(', ')}`);
   return node;
