@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
-import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
+import { mkdtempDisposableSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
@@ -31,4 +31,12 @@ test('where a value does not fit on the disk the one before it stays', () => {
   } finally {
     rmSync(directory, { recursive: true });
   }
+});
+
+test('the next owner removes the writes that a crash has interrupted, and no other file', () => {
+  using directory = mkdtempDisposableSync(join(tmpdir(), 'skein-state-'));
+  new Collection(directory.path, silentLogger()).put('kept', 'old');
+  for (const name of ['kept.json.new', 'first.json.new', 'notes.new']) writeFileSync(join(directory.path, name), '"ne');
+  assert.deepEqual([...new Collection(directory.path, silentLogger()).all()], [['kept', 'old']]);
+  assert.deepEqual(readdirSync(directory.path), ['kept.json', 'notes.new']);
 });

@@ -1,9 +1,10 @@
+import { readdirSync, rmSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import * as z from 'zod';
 import type { Logger } from '../index.ts';
 import { DamagedState, damagedSuffix } from './damage.ts';
 import { json, namesIn, readStored } from './reader.ts';
-import { makeDirectoryDurably, removeDurably, renameDurably, writeDurablySync } from './writer.ts';
+import { makeDirectoryDurably, removeDurably, renameDurably, unfinishedSuffix, writeDurablySync } from './writer.ts';
 
 const suffix = '.json';
 
@@ -12,7 +13,7 @@ export const recordPath = (directory: string, key: string): string => join(direc
 export const keysIn = (directory: string): string[] =>
   namesIn(directory).flatMap((name) => (name.endsWith(suffix) ? [basename(name, suffix)] : []));
 
-/** A folder of JSON files, one for each key. */
+/** A folder of JSON files, one for each key. Only the process that owns the folder may open it. */
 export class Collection<T> {
   readonly #directory: string;
   readonly #logger: Logger;
@@ -31,6 +32,9 @@ export class Collection<T> {
     this.#shape = shape;
     this.#logger = logger;
     makeDirectoryDurably(directory);
+    // A crash in a write leaves these, and their keys may never be written again.
+    for (const entry of readdirSync(directory, { withFileTypes: true }))
+      if (entry.isFile() && entry.name.endsWith(suffix + unfinishedSuffix)) rmSync(join(directory, entry.name));
   }
 
   /** Writes the value so that a crash leaves the old one or the new one. */
