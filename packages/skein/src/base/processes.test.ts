@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { skeinArguments } from './own-processes.ts';
-import { allProcesses, commandLineOf, hasEnded, openFilesOf, signalProcess, statOf } from './processes.ts';
+import { allProcesses, commandLineOf, hasEnded, openFilesOf, programOf, signalProcess, statOf } from './processes.ts';
 import { eventually } from './testing.ts';
 
 test('a process is read whatever its name is, and has no content after its end', async (t) => {
@@ -21,6 +21,7 @@ test('a process is read whatever its name is, and has no content after its end',
   assert.ok(allProcesses().includes(pid));
   assert.deepEqual(commandLineOf(pid), [program, '-c', 'echo ready; read line']);
   assert.deepEqual([statOf(pid).parent, statOf(pid).threads, hasEnded(pid)], [process.pid, 1, false]);
+  assert.deepEqual([programOf(pid), programOf(process.pid)], ['a) Z 7 (b', 'node']);
   assert.match(openFilesOf(pid)[0] ?? '', /^socket:/);
 
   signalProcess(pid, 'SIGSTOP');

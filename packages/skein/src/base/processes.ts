@@ -1,5 +1,6 @@
 /** Reads about this host's processes in /proc (proc(5)). Any process may end at any moment, and then has no content. */
 import { readdirSync, readFileSync, readlinkSync } from 'node:fs';
+import { basename } from 'node:path';
 import { ignoring } from './errors.ts';
 
 /** The kernel also answers with the last four for a process that is ending, or that the caller may not inspect. */
@@ -21,6 +22,12 @@ export const processEntries = (pid: number, name: string): string[] =>
 
 /** @returns no words for a zombie. */
 export const commandLineOf = (pid: number): string[] => processFile(pid, 'cmdline').split('\0').slice(0, -1);
+
+/** @returns the name of the process. Node and some other runtimes name their first thread, so their file is used. */
+export function programOf(pid: number): string {
+  const name = processFile(pid, 'comm').trim();
+  return (name.endsWith('MainThread') && basename(commandLineOf(pid)[0] ?? '')) || name;
+}
 
 /** @returns the targets of the open descriptors, such as `socket:[1234]`. */
 export const openFilesOf = (pid: number): string[] =>

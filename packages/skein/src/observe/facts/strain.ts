@@ -3,7 +3,7 @@ import { availableParallelism } from 'node:os';
 import { setImmediate as turn } from 'node:timers/promises';
 import { evidenceText } from '../../base/evidence.ts';
 import { everyTick, ifCode, ignoring, printable } from '../../base/index.ts';
-import { processFile } from '../../base/processes.ts';
+import { programOf } from '../../base/processes.ts';
 import type { CgroupCounters, ContainerInspect, ContainerRuntime, HostConfig } from '../../runtime/container/index.ts';
 import { skippedChecks } from '../../swarm/spec/index.ts';
 import type { StrainFacts } from '../doctor/task-facts.ts';
@@ -125,10 +125,10 @@ export class StrainMeter implements Disposable {
         isKilling && { memoryKills: { count: now.kills, limit: counters.hasReachedMemoryLimit() ? Memory : 0 } }),
       ...(PidsLimit > 0 && now.refusedForks > 0 && isRefusing && { pidsLimit: PidsLimit }),
       ...(throttled && { throttled }),
-      ...(exhausted && { descriptors: { program: programOf(exhausted.pid), limit: exhausted.limit } }),
+      ...(exhausted && { descriptors: { program: printable(programOf(exhausted.pid)), limit: exhausted.limit } }),
       ...(zombies && {
         zombies: {
-          program: programOf(zombies.pid),
+          program: printable(programOf(zombies.pid)),
           count: zombies.count,
           needsInit: zombies.pid === State.Pid && !Init,
         },
@@ -145,8 +145,6 @@ export class StrainMeter implements Disposable {
     return { evidence, isLate: FailingStreak > 1 || ageOf(container) > longestStartMs };
   }
 }
-
-const programOf = (pid: number): string => printable(processFile(pid, 'comm').trim());
 
 function throttlingOf(limits: HostConfig, before: Reading, now: Reading): StrainFacts['throttled'] {
   const [ms, limit] = [now.at - before.at, cpusOf(limits)];

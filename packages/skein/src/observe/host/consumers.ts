@@ -1,6 +1,6 @@
 /** Finds out who has taken the memory, the processors or the threads. It reads all processes, so only the doctor asks. */
 import { setTimeout as sleep, setImmediate as turn } from 'node:timers/promises';
-import { allProcesses, processFile, statOf } from '../../base/processes.ts';
+import { allProcesses, processFile, programOf, statOf } from '../../base/processes.ts';
 import { bytesSize } from '../../base/size.ts';
 import type { RunningContainer } from '../../runtime/container/index.ts';
 import type { HostProblem } from './types.ts';
@@ -50,7 +50,12 @@ function ownerOf(pid: number, resource: Resource, containers: ReadonlyMap<string
     return [`service ${service}`, `give it a limit, from a manager: docker service update ${flags.service} ${service}`];
   const id = container?.id.slice(0, 12);
   if (id !== undefined) return [`container ${id}`, `give it a limit: docker update ${flags.container} ${id}`];
-  const name = JSON.stringify(processFile(pid, 'comm').trim());
+  if (pid === process.pid)
+    return [
+      'skeind',
+      `give this host more ${resource}, or fewer tasks. This shows what the daemon does: journalctl -u skein`,
+    ];
+  const name = JSON.stringify(programOf(pid));
   return [
     `the program ${name}, outside of containers,`,
     `stop or limit it. This shows its unit: systemctl status ${pid}`,

@@ -4,7 +4,7 @@ import { readFileSync } from 'node:fs';
 import { isIPv6 } from 'node:net';
 import { endianness } from 'node:os';
 import { type NetworkNamespace, normalizeAddress } from '@skein/netlink';
-import { allProcesses, fromProc, openFilesOf, processFile } from '../../../base/processes.ts';
+import { allProcesses, fromProc, openFilesOf, programOf } from '../../../base/processes.ts';
 import { overlap, type PortPlace } from './port-place.ts';
 
 /** Columns of /proc/net/tcp and udp: local address, state, inode. */
@@ -26,7 +26,7 @@ export function holderOf(host: NetworkNamespace, { protocol, address, port }: Po
   const links = new Set(inodes.map((inode) => `socket:[${inode}]`));
   const pid = allProcesses().find((each) => openFilesOf(each).some((link) => links.has(link)));
   if (pid === undefined) return 'a process that is not visible from here';
-  return `${processFile(pid, 'comm').trim() || 'a process'} (process ${pid})`;
+  return `${programOf(pid) || 'a process'} (process ${pid})`;
 }
 
 function socketsAt(table: string, port: number, isThere: (address: string) => boolean): string[] {
