@@ -25,6 +25,7 @@ export interface Need {
 }
 
 const upgrade = 'run this version of Skein there, or exclude such nodes with a constraint';
+const upgradeOrBpf = `${upgrade}. If they have this version, "skein info" there shows why the kernel refuses BPF`;
 
 export const needs: readonly Need[] = [
   {
@@ -61,13 +62,13 @@ export const needs: readonly Need[] = [
   {
     feature: 'policy',
     setting: `a network with ${fromLabel}`,
-    remedy: upgrade,
+    remedy: upgradeOrBpf,
     applies: ({ networks, tx }) => networks.some((network) => isEnforced(tx, network)),
   },
   {
     feature: 'egress',
     setting: egressLabel,
-    remedy: upgrade,
+    remedy: upgradeOrBpf,
     applies: ({ task, tx }) => enforcesEgress(tx.get('service', task.serviceId)),
   },
 ];

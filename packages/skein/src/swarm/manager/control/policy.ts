@@ -113,7 +113,7 @@ function refuseUnable(tx: ReadTransaction, tasks: readonly Task[], feature: Feat
   throw new RpcError(
     'FailedPrecondition',
     `cannot enforce ${what}, because some nodes do not support it: ${unable.sort().slice(0, shownMembers).join(', ')}${more}. ` +
-      `Run this version of Skein there, move these containers, or set ${modeLabel}=audit`,
+      `They need this version of Skein, and a kernel that accepts its BPF programs (see "skein info" there). Move these containers, or set ${modeLabel}=audit`,
   );
 }
 

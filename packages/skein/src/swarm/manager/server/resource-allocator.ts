@@ -25,7 +25,7 @@ export function resourceAllocator(store: Store, clock: Clock): ServiceImpl<typeo
         const network = attachableNetwork(transaction, config.target);
         const node = transaction.get('node', nodeId);
         if (node && !hasFeature(node, 'policy') && isEnforced(transaction, network)) {
-          const text = `network ${networkName(network)} has policy rules, which this node cannot enforce: run the container on a node with the managers' version of Skein`;
+          const text = `network ${networkName(network)} has policy rules, which this node cannot enforce: run the container on a node with the managers' version of Skein and a kernel that accepts its BPF programs (see "skein info")`;
           throw new RpcError('FailedPrecondition', text);
         }
         // Nodes give out the addresses of other networks themselves.
