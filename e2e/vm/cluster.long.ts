@@ -288,6 +288,7 @@ test('a user with sudo installs the last release on two hosts, and upgrades it',
     await exits(1, 'skein cluster upgrade --package skein.deb </dev/null'),
     /the only manager will be locked/,
   );
+  assert.match(await exits(1, 'skein cluster remove node2'), /cannot move volumes: run "skein cluster upgrade" first/);
   const upgrade = 'skein cluster upgrade --package skein.deb --backup before.tar <key';
   await interrupt(upgrade, 'node2: installing');
   const backup = await laptop.run('sha256sum before.tar');

@@ -1,6 +1,7 @@
 /** `cluster remove`: moves a node's volumes, tasks and role to others, and then takes it out of the swarm. */
 import { CommandError } from '../../../base/command-error.ts';
 import type { ClusterVolume, ClusterVolumes, DrainPlan, SwarmNode } from '../../../base/engine-api/index.ts';
+import { EngineError } from '../../../base/engine-client/errors.ts';
 import type { Context } from '../../command/command.ts';
 import { program } from '../../program.ts';
 import { carryOutDrain, describeDrain } from '../data/drain.ts';
@@ -148,10 +149,12 @@ async function inspect(
   server: Server | undefined,
 ): Promise<Pick<Removal, 'state' | 'drain' | 'volumes' | 'containers'>> {
   const state = await stateOf(node, server);
-  const { Volumes: volumes, Warnings } = (await manager.ask(
-    (client) => client.get('/skein/volumes'),
-    measureMs,
-  )) as ClusterVolumes;
+  const { Volumes: volumes, Warnings } = (await manager
+    .ask((client) => client.get('/skein/volumes'), measureMs)
+    .catch((error: unknown) => {
+      if (!(error instanceof EngineError && error.status === 404)) throw error;
+      throw new CommandError(`the managers' release cannot move volumes: run "${program} cluster upgrade" first`);
+    })) as ClusterVolumes;
   if (state !== 'member' || !server) return { state, drain: undefined, volumes, containers: [] };
   const plan = (await manager.ask((client) => client.get(`/skein/nodes/${node.ID}/drain`), measureMs)) as DrainPlan;
   const unknown = Warnings.filter((warning) => warning.includes(` of ${nameOf(node)}: `));
