@@ -3,6 +3,7 @@ import { execFileSync } from 'node:child_process';
 import { mkdtempSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
+import { installDebian } from './debian.ts';
 import { Ethernet } from './ethernet.ts';
 import { buildServerFiles, liveOnServers } from './servers.ts';
 
@@ -15,8 +16,8 @@ function compress(file: string, folder: string): string {
 }
 
 test('a Debian 12 manager and a Debian 13 worker live with the package', async () => {
-  for (const release of ['bookworm', 'trixie'])
-    execFileSync('sh', [join(import.meta.dirname, 'debian.sh'), release], { stdio: 'inherit' });
+  installDebian('bookworm');
+  installDebian('trixie');
   await using ethernet = new Ethernet();
   const { folder } = ethernet;
   const { current, released, image } = await buildServerFiles(folder);

@@ -48,7 +48,8 @@ unshare --mount chroot "$tree" sh -ec '
   mount -t proc proc /proc
   echo MODULES=list >/etc/initramfs-tools/conf.d/modules
   printf "virtio_pci\nvirtio_blk\next4\n" >>/etc/initramfs-tools/modules
-  apt-get install -y -q --no-install-recommends linux-image-amd64 $0
+  apt-get install -y -q --no-install-recommends linux-image-amd64 openssh-server etcd-server $0
+  systemctl disable ssh etcd
   systemctl enable systemd-networkd commands
   cd /tmp
   apt-get download "$1"

@@ -2,6 +2,7 @@
  * A server under QEMU with Debian's own kernel, systemd and files, and without network access. `debian.sh` installs it.
  * Each one starts from the same disk, and keeps its changes until it is disposed.
  */
+import { execFileSync } from 'node:child_process';
 import { join, resolve } from 'node:path';
 import { Machine } from './machine.ts';
 import { qemu } from './qemu.ts';
@@ -12,6 +13,11 @@ export type DebianRelease = 'bookworm' | 'trixie';
 const cache = resolve(import.meta.dirname, '../../node_modules/.cache/vm');
 /** On a busy machine, an installation takes more than ten minutes. */
 const commandTimeoutMs = 1_800_000;
+
+/** Installs the release's disk, unless it is there. */
+export function installDebian(release: DebianRelease): void {
+  execFileSync('sh', [join(import.meta.dirname, 'debian.sh'), release], { stdio: 'inherit' });
+}
 
 export class DebianServer extends Machine implements Server {
   constructor(name: string, address: string, ethernet: string, release: DebianRelease) {

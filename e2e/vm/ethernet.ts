@@ -48,6 +48,11 @@ export class Ethernet implements AsyncDisposable {
     return container;
   }
 
+  /** @returns the words that run a command on the switch, where each machine's link has its name. */
+  enter(words: readonly string[]): string[] {
+    return ['nsenter', `--net=${this.#namespace}`, ...words];
+  }
+
   async #start<M extends Machine>(create: (name: string, address: string) => M): Promise<M> {
     const { name, address } = this.#next();
     const network = `--net=${this.#namespace}`;

@@ -5,6 +5,7 @@ import { join, resolve } from 'node:path';
 import { buildPackage } from '../support/package.ts';
 import type { Container } from './container.ts';
 import type { Ethernet } from './ethernet.ts';
+import type { Server } from './servers.ts';
 
 const root = resolve(import.meta.dirname, '../..');
 const client = join(root, 'packages/skein');
@@ -33,11 +34,16 @@ echo 'deb [trusted=yes] file:/tmp/share ./' >/etc/apt/sources.list`;
 
 /** The machines take the next addresses of the Ethernet, the laptop last. */
 export async function rentServers(ethernet: Ethernet, count: number): Promise<Rented> {
+  const servers = await Promise.all(Array.from({ length: count }, () => ethernet.bootContainer()));
+  for (const server of servers) for (const file of readdirSync(archive)) server.give(join(archive, file), file);
+  await Promise.all(servers.map((server) => server.run(`set -e\n${empty}`)));
+  return { servers, laptop: await bootLaptop(ethernet, servers) };
+}
+
+/** Also starts sshd on the servers, with the laptop's key. */
+export async function bootLaptop(ethernet: Ethernet, servers: readonly Server[]): Promise<Container> {
   const debianPackage = buildPackage();
-  const [servers, laptop] = await Promise.all([
-    Promise.all(Array.from({ length: count }, () => ethernet.bootContainer())),
-    ethernet.bootContainer('laptop'),
-  ]);
+  const laptop = await ethernet.bootContainer('laptop');
   const machines = [...servers, laptop];
   const hosts = ['127.0.0.1 localhost', ...machines.map(({ address, name }) => `${address} ${name}`)].join('\n');
   await Promise.all(machines.map((machine) => machine.run(`set -e\n${forget}\necho '${hosts}' >/etc/hosts`)));
@@ -47,14 +53,12 @@ export async function rentServers(ethernet: Ethernet, count: number): Promise<Re
   laptop.give(debianPackage, 'skein.deb');
   await laptop.run('cp /tmp/share/skein.deb .');
   await installClient(laptop, ethernet.folder);
-  return { servers, laptop };
+  return laptop;
 }
 
 /** @returns the server's line for known_hosts. */
-async function handOver(server: Container, key: string): Promise<string> {
-  for (const file of readdirSync(archive)) server.give(join(archive, file), file);
+async function handOver(server: Server, key: string): Promise<string> {
   await server.run(`set -e
-${empty}
 echo '${key}' >.ssh/authorized_keys
 ssh-keygen -q -t ed25519 -N '' -f /etc/ssh/ssh_host_ed25519_key
 systemctl enable --now ssh.service`);
