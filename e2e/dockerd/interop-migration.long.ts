@@ -3,14 +3,13 @@
 import assert from 'node:assert/strict';
 import { existsSync } from 'node:fs';
 import { type TestContext, test } from 'node:test';
-import { isLong } from '../../packages/skein/src/base/testing.ts';
 import { eventually } from '../support/cluster.ts';
 import { type DockerdVersion, dockerdSocket } from '../support/dockerd.ts';
 import { followGuide } from '../support/guide.ts';
 import { MigratingSwarm } from '../support/migration.ts';
-import { type Database, postgres, textFile } from './migrate/databases.ts';
+import * as database from './migrate/postgres.ts';
 
-async function deploy(swarm: MigratingSwarm, database: Database): Promise<void> {
+async function deploy(swarm: MigratingSwarm): Promise<void> {
   await database.loadImages(swarm);
   // dockerd's default gives a node 15 s, which four of them on a busy machine can miss.
   swarm.docker('node1', 'swarm update --dispatcher-heartbeat 10s');
@@ -39,7 +38,7 @@ async function deploy(swarm: MigratingSwarm, database: Database): Promise<void> 
 }
 
 /** Asks from a task of `web`, which has the secret. @returns the number of rows, after adding `row` unless it is there. */
-function countRows(swarm: MigratingSwarm, database: Database, host: string, row: number): string {
+function countRows(swarm: MigratingSwarm, host: string, row: number): string {
   const [web = ''] = swarm.docker(host, 'ps --quiet --filter name=^web').split('\n');
   return swarm.docker(host, ['exec', web, 'sh', '-ec', database.client, `${row}`]);
 }
@@ -58,11 +57,11 @@ function describe(swarm: MigratingSwarm): string[] {
   ];
 }
 
-async function followMigration(context: TestContext, version: DockerdVersion, database: Database): Promise<void> {
+async function followMigration(context: TestContext, version: DockerdVersion): Promise<void> {
   await using swarm = await MigratingSwarm.start('interop-migration', 4, 3, version);
-  await deploy(swarm, database);
+  await deploy(swarm);
   const ask = (host: string, row: number): Promise<string> =>
-    eventually(`the database answers ${host}`, () => countRows(swarm, database, host, row), 120_000, 1_000);
+    eventually(`the database answers ${host}`, () => countRows(swarm, host, row), 120_000, 1_000);
   await ask('node1', 0);
   const original = describe(swarm);
   let rows = 1;
@@ -97,6 +96,6 @@ async function followMigration(context: TestContext, version: DockerdVersion, da
   });
 }
 
-for (const version of isLong ? (['26.1', '20.10'] as const) : (['26.1'] as const))
+for (const version of ['26.1', '20.10'] as const)
   test(`a swarm of dockerd ${version} moves to Skein and back, and loses no row`, (context) =>
-    followMigration(context, version, isLong ? postgres : textFile));
+    followMigration(context, version));

@@ -15,7 +15,7 @@ import { MigratingSwarm } from '../support/migration.ts';
 import { deployRandomWorkload } from './migrate/random-workload.ts';
 
 const stepsThere = 8;
-const undoneSteps = isLong ? [1, 2, 3, 4, 5, 6, 7, 8] : [2, 4];
+const undoneSteps = isLong ? [1, 2, 3, 4, 5, 6, 7, 8] : [4];
 /** A manager gives a node up after three heartbeats of at most 5.5 s. */
 const silenceMs = 18_000;
 const secret = 'correct horse battery staple';

@@ -4,7 +4,6 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { isLong } from '../../packages/skein/src/base/testing.ts';
 import { Cluster } from '../support/cluster.ts';
 import { followGuide, type Step } from '../support/guide.ts';
 
@@ -38,8 +37,6 @@ test('three managers, from installation to a restored backup', async (context) =
     if (act === 'worker') {
       const workers = cluster.must('node1', 'docker swarm join-token --quiet worker').trim();
       cluster.must(host, ['docker', 'swarm', 'join', '--token', workers, '172.31.1.5:2377']);
-      // The guide waits twice until dead managers are down, for six heartbeats each time.
-      if (!isLong) cluster.must('node1', 'docker swarm update --dispatcher-heartbeat 2s');
       return;
     }
     await lab.stopDaemon(host, act === 'kill' ? 'SIGKILL' : 'SIGTERM');
@@ -47,7 +44,6 @@ test('three managers, from installation to a restored backup', async (context) =
   };
 
   await followGuide(context, 'operations/managers.md', { run, prepare });
-  if (!isLong) return;
   await context.test("the copy of a stopped manager's directory", async (again) => {
     await lab.stopDaemon('node1', 'SIGKILL');
     const other = (step: Step) => run({ ...step, command: step.command.replace('swarm.tar', 'swarm-files.tar') });

@@ -237,32 +237,34 @@ export function testMixedSwarm(manager: Engine, dockerd: DockerdVersion): void {
       });
     }
 
-    await context.test(
-      'scaling, rolling updates and a drain: addresses that are used again leave no stale entry',
-      async () => {
-        const used = new Set(swarm.members('red').map(({ address }) => address));
-        await swarm.scale('red', 2);
-        await swarm.scale('red', nodes);
-        for (const { address } of swarm.members('red')) used.add(address);
-        const again = await updateUntilReuse(swarm, used);
-        context.diagnostic(`used again: ${again.join(', ')}`);
-        await swarm.rowsAgreeAcross('red', restartMs);
-        await swarm.everyoneTalksAcross('red', 'red');
-        for (const { host, container } of swarm.members('red'))
-          assert.match(swarm.must(host, ['exec', container, 'env']), /^ROUND=\d$/m);
+    // In the gate, one direction suffices: both have both kinds of workers.
+    if (isLong || manager === 'skeind')
+      await context.test(
+        'scaling, rolling updates and a drain: addresses that are used again leave no stale entry',
+        async () => {
+          const used = new Set(swarm.members('red').map(({ address }) => address));
+          await swarm.scale('red', 2);
+          await swarm.scale('red', nodes);
+          for (const { address } of swarm.members('red')) used.add(address);
+          const again = await updateUntilReuse(swarm, used);
+          context.diagnostic(`used again: ${again.join(', ')}`);
+          await swarm.rowsAgreeAcross('red', restartMs);
+          await swarm.everyoneTalksAcross('red', 'red');
+          for (const { host, container } of swarm.members('red'))
+            assert.match(swarm.must(host, ['exec', container, 'env']), /^ROUND=\d$/m);
 
-        swarm.must('node1', 'node update --availability drain node2');
-        await eventually('node2 has no task', () => swarm.must('node2', 'ps -q') === '' || undefined);
-        await eventually(
-          'node2 has none of the networks',
-          () => !/red|blue|green/.test(swarm.must('node2', 'network ls')) || undefined,
-        );
-        await swarm.converged('red', nodes);
-        await swarm.rowsAgreeAcross('red', restartMs);
-        await swarm.everyoneTalksAcross('red', 'red');
-        swarm.must('node1', 'node update --availability active node2');
-      },
-    );
+          swarm.must('node1', 'node update --availability drain node2');
+          await eventually('node2 has no task', () => swarm.must('node2', 'ps -q') === '' || undefined);
+          await eventually(
+            'node2 has none of the networks',
+            () => !/red|blue|green/.test(swarm.must('node2', 'network ls')) || undefined,
+          );
+          await swarm.converged('red', nodes);
+          await swarm.rowsAgreeAcross('red', restartMs);
+          await swarm.everyoneTalksAcross('red', 'red');
+          swarm.must('node1', 'node update --availability active node2');
+        },
+      );
 
     if (isLong && manager === 'skeind') {
       await context.test('both kinds agree again after a partition of 30 s', async () => {
