@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { NetworkDB } from '../index.ts';
+import { systemSockets } from '../transport/index.ts';
 
 const key = (byte: number): Uint8Array => new Uint8Array(16).fill(byte);
 const options = {
@@ -83,4 +84,28 @@ test('an entry can be sent to all peers without gossip, also by a node that has 
   await second.sendEntry('overlay_peer_table', 'net', 'key');
   await until('the entry has arrived', () => first.getEntry('overlay_peer_table', 'net', 'key') !== undefined);
   await assert.rejects(second.sendEntry('overlay_peer_table', 'net', 'other'), { code: 'not-found' });
+});
+
+test('a stateful firewall lets the pings of two nodes through, and still counts as closed', async () => {
+  const sentTo = new Set();
+  let isStateful = false;
+  const bindUdp = async (address) => {
+    const socket = await systemSockets.bindUdp(address);
+    const [send, emit] = [socket.send.bind(socket), socket.emit.bind(socket)];
+    socket.send = (bytes, port, ...rest) => sentTo.add(port) && send(bytes, port, ...rest);
+    socket.emit = (event, ...given) =>
+      (event === 'message' && isStateful && !sentTo.has(given[1].port)) || emit(event, ...given);
+    return socket;
+  };
+  await using guarded = new NetworkDB({ ...options, sockets: { ...systemSockets, bindUdp } });
+  await guarded.start();
+  const { port } = guarded.address;
+  await using asker = new NetworkDB({ ...options, bindAddress: '127.0.0.2', advertiseAddress: '127.0.0.2', port });
+  await asker.start();
+  await asker.bootstrap([`127.0.0.1:${port}`]);
+  assert.equal(await asker.isUdpOpen('127.0.0.1'), true);
+  sentTo.clear();
+  isStateful = true;
+  await until('the guarded node has pinged', () => sentTo.has(port));
+  assert.deepEqual([await asker.answersPing('127.0.0.1'), await asker.isUdpOpen('127.0.0.1')], [true, false]);
 });

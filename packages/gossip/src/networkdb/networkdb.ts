@@ -1,6 +1,6 @@
 import { type Channel, type Member, Memberlist } from '../memberlist/index.ts';
 import { withoutRestartMark } from '../memberlist/restart.ts';
-import { NetTransport, type Transport } from '../transport/index.ts';
+import { NetTransport, systemSockets, type Transport } from '../transport/index.ts';
 import { type Address, formatAddress, Keyring } from '../wire/index.ts';
 import { BulkSyncer } from './bulk-sync.ts';
 import { ClusterLink } from './cluster-link.ts';
@@ -8,6 +8,7 @@ import { type Context, newContext } from './context.ts';
 import { EntryWriter } from './entry-writer.ts';
 import { Inbox } from './inbox.ts';
 import { Newcomers } from './newcomers.ts';
+import { answersNewPort } from './open-port.ts';
 import { NetworkDBError, type NetworkDBOptions, type NetworkDBStats, type PeerInfo } from './options.ts';
 import { newOwnNetwork, type OwnNetwork } from './own-network.ts';
 import type { Peer } from './peers.ts';
@@ -369,6 +370,13 @@ export class NetworkDB implements AsyncDisposable {
     const peer = this.#context.peers.all().find(({ address, state }) => address.host === host && state === 'alive');
     if (peer === undefined || !this.#link.isOpen) return false;
     return this.#link.memberlist.answers(peer.name, peer.address, LONGEST_ROUND_TRIP);
+  }
+
+  /** Whether a host's firewalls admit UDP that its node has not asked for. Takes up to a second. */
+  isUdpOpen(host: string): Promise<boolean> {
+    const { sockets = systemSockets, bindAddress = '0.0.0.0' } = this.#options;
+    const parts = { sockets, keyring: this.#keyring, random: this.#context.random };
+    return answersNewPort(parts, bindAddress, { host, port: this.address.port }, LONGEST_ROUND_TRIP);
   }
 
   /**

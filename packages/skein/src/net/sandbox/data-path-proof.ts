@@ -90,7 +90,8 @@ export class DataPathProof implements Disposable {
       const strangers: string[] = [];
       const check = async ([nodeId, address]: [string, string]): Promise<void> => {
         const connects = await accepts(underlay, address, signal);
-        if (connects && (await gossip.answersPing(address))) missing.delete(nodeId);
+        if (connects && (await gossip.answersPing(address)) && (await gossip.isUdpOpen(address)))
+          missing.delete(nodeId);
         else lost.set(nodeId, `${connects ? 'UDP' : 'TCP'} ${gossipPort}`);
         if (connects && missing.has(nodeId)) strangers.push(address);
       };
