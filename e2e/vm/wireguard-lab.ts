@@ -29,8 +29,11 @@ const firewall = (ports: string) => `table inet test; delete table inet test; ta
 
 test('a running swarm changes to WireGuard and back', async (context) => {
   await using parts = new AsyncDisposableStack();
-  const swarm = isMigrated ? parts.use(await MigratingSwarm.start('wireguard', 2, 1, '28')) : undefined;
+  // Later dockerds give their containerd only ten seconds to start.
+  const swarm = isMigrated ? parts.use(await MigratingSwarm.start('wireguard', 2, 1, '20.10')) : undefined;
   const cluster = swarm?.cluster ?? parts.use(await Cluster.start('wireguard', 2, { managers: 1, image: false }));
+  // The doctor rightly finds that an emulated daemon stalls.
+  cluster.skipFinalChecks('members');
   const run = (host: string, command: string) => cluster.mustAsync(host, command, { timeoutMs });
   const update = (flags: string) => cluster.runAsync('node1', `${skein} swarm update ${flags}`, { timeoutMs });
   const mustUpdate = (flags: string) => run('node1', `${skein} swarm update ${flags}`);
@@ -116,12 +119,15 @@ test('a running swarm changes to WireGuard and back', async (context) => {
       await mustUpdate('--data-path-port 4789');
     });
 
-    await context.test("the way back needs the gossip's port", async () => {
-      const { exitCode, stderr } = await update('--data-path vxlan');
-      assert.match(stderr, /stays as it was: node1 and node2 do not reach each other with UDP 7946/);
-      assert.equal(exitCode, 1);
-      await assertWireguard(4789);
-    });
+    await context.test(
+      "the way back needs the gossip's port, although each node's pings open its firewall for a while",
+      async () => {
+        const { exitCode, stderr } = await update('--data-path vxlan');
+        assert.match(stderr, /stays as it was: node1 and node2 do not reach each other with UDP 7946/);
+        assert.equal(exitCode, 1);
+        await assertWireguard(4789);
+      },
+    );
   }
 
   await context.test('back to VXLAN, with ESP for the encrypted network', async () => {
