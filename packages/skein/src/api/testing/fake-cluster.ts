@@ -208,6 +208,7 @@ export class FakeSwarmNode implements SwarmNode {
   /** The engine's listener for connections from other managers. */
   acceptEngine: (connection: Duplex) => void = (connection) => connection.destroy();
   #role: 'none' | 'manager' | 'worker' = 'none';
+  #roleChanged = (): void => {};
   #nodeId = '';
 
   constructor(caCertificate: string) {
@@ -217,6 +218,7 @@ export class FakeSwarmNode implements SwarmNode {
   async init(request: Parameters<SwarmNode['init']>[0]): Promise<string> {
     this.#refuseMember();
     this.#role = 'manager';
+    queueMicrotask(this.#roleChanged);
     this.#nodeId = newObjectId();
     this.store.put('cluster', this.#cluster(request) as never);
     this.store.put('node', this.#node() as never);
@@ -247,6 +249,7 @@ export class FakeSwarmNode implements SwarmNode {
       );
     }
     this.#role = 'none';
+    this.#roleChanged();
     this.store.tables.clear();
   }
 
@@ -294,6 +297,11 @@ export class FakeSwarmNode implements SwarmNode {
 
   managerGroup(): ManagerGroup | undefined {
     return this.group;
+  }
+
+  onRoleChange(listener: () => void): () => void {
+    this.#roleChanged = listener;
+    return () => {};
   }
 
   onEngineConnection(listener: (connection: Duplex) => void): void {

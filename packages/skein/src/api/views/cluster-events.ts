@@ -2,7 +2,7 @@
  * Publishes changes to the cluster's objects as `docker events` shows them (moby daemon/events.go:
  * generateClusterEvent).
  */
-import { type EngineEvent, everyTick } from '../../base/index.ts';
+import type { EngineEvent } from '../../base/index.ts';
 import type { Service } from '../../base/swarmkit/gen/objects_pb.js';
 import { NodeSpec_Availability as Availability } from '../../base/swarmkit/gen/specs_pb.js';
 import {
@@ -17,9 +17,6 @@ import type { Engine } from '../types.ts';
 import { volumeEvents } from './volume-events.ts';
 
 type Attributes = Record<string, string>;
-
-/** How often the engine checks whether this node is a manager. */
-const followIntervalMs = 500;
 
 /** Publishes the store's changes on the event bus while this node is a manager. @returns a function that stops it. */
 export function publishClusterEvents(engine: Engine): () => void {
@@ -40,18 +37,10 @@ export function publishClusterEvents(engine: Engine): () => void {
         }
       }) ?? (() => {});
   };
-  const tryToFollow = (): void => {
-    try {
-      follow();
-    } catch (error) {
-      // This node stopped being a manager in the meantime; the next round handles it.
-      engine.logger.debug({ error }, 'cluster events are not available');
-    }
-  };
-  tryToFollow();
-  const timer = everyTick(followIntervalMs, tryToFollow);
+  follow();
+  const unwatch = engine.swarm.onRoleChange(follow);
   return () => {
-    timer[Symbol.dispose]();
+    unwatch();
     stop();
   };
 }

@@ -71,7 +71,9 @@ class Node implements SwarmNode {
   readonly #keys: KeyHolder;
   readonly #closing = new AbortController();
   readonly #addresses: AddressWatch;
-  #phase: Phase = { kind: 'outside' };
+  #currentPhase: Phase = { kind: 'outside' };
+  /** BOUNDED by the API's one server. */
+  readonly #roleListeners = new Set<() => void>();
   #error = '';
   /** Changes of the membership run one after the other. */
   readonly #changes = new SerialQueue("this node's membership");
@@ -84,6 +86,20 @@ class Node implements SwarmNode {
     this.#context = { ...context, keys: this.#keys, closing: this.#closing.signal };
     const move = (from: MembershipState, to: MembershipState) => this.#move(from, to);
     this.#addresses = new AddressWatch({ ...this.#context, state: () => this.#phase.state, move });
+  }
+
+  get #phase(): Phase {
+    return this.#currentPhase;
+  }
+
+  set #phase(phase: Phase) {
+    this.#currentPhase = phase;
+    for (const listener of this.#roleListeners) listener();
+  }
+
+  onRoleChange(listener: () => void): () => void {
+    this.#roleListeners.add(listener);
+    return () => void this.#roleListeners.delete(listener);
   }
 
   async resume(): Promise<void> {

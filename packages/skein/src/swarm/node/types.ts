@@ -110,6 +110,8 @@ export interface SwarmNode extends AsyncDisposable {
   logs(): ClusterLogs;
   /** undefined on a node that is not a manager. */
   managerGroup(): ManagerGroup | undefined;
+  /** Calls `listener` when this node may have got or lost its manager. @returns a function that ends the calls. */
+  onRoleChange(listener: () => void): () => void;
   /** Calls `listener` for each connection from another manager's engine. */
   onEngineConnection(listener: (connection: Duplex) => void): void;
   /**

@@ -2,7 +2,7 @@ import { rmSync } from 'node:fs';
 import { connect, createServer, type Server } from 'node:net';
 import { join } from 'node:path';
 import type { Duplex } from 'node:stream';
-import { errorText, type Logger, SkeinError } from '../../base/index.ts';
+import { errorText, everyTick, type Logger, SkeinError } from '../../base/index.ts';
 import { peerSocket } from './etcd-client.ts';
 import { readLine } from './read-line.ts';
 import type { SocketDirectory } from './sockets.ts';
@@ -77,13 +77,13 @@ export class Peers implements Disposable {
   /** BOUNDED by what etcd opens, about ten for each manager. */
   readonly #streams = new Set<Duplex>();
   readonly #stopListening: () => void;
-  readonly #timer: NodeJS.Timeout;
+  readonly #timer: Disposable;
   readonly #ended = new AbortController();
 
   constructor(options: PeersOptions) {
     this.#options = options;
     // After a pause of this process, what has arrived meanwhile is read first.
-    this.#timer = setInterval(() => setImmediate(() => this.#replaceSilent()), checkMs);
+    this.#timer = everyTick(checkMs, () => setImmediate(() => this.#replaceSilent()));
     this.#stopListening = options.network.onStream((nodeId, stream) => {
       this.#keep(stream);
       this.#accept(nodeId, stream).catch((error: unknown) => {
@@ -136,7 +136,7 @@ export class Peers implements Disposable {
 
   [Symbol.dispose](): void {
     this.#ended.abort();
-    clearInterval(this.#timer);
+    this.#timer[Symbol.dispose]();
     this.#stopListening();
     this.setManagers([]);
     for (const stream of this.#streams) stream.destroy();
