@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { NetworkDB } from '../index.ts';
-import { systemSockets } from '../transport/index.ts';
+import { type SocketFactory, systemSockets } from '../transport/index.ts';
 
 const key = (byte: number): Uint8Array => new Uint8Array(16).fill(byte);
 const options = {
@@ -89,13 +89,14 @@ test('an entry can be sent to all peers without gossip, also by a node that has 
 test('a stateful firewall lets the pings of two nodes through, and still counts as closed', async () => {
   const sentTo = new Set();
   let isStateful = false;
-  const bindUdp = async (address) => {
+  const bindUdp: SocketFactory['bindUdp'] = async (address) => {
     const socket = await systemSockets.bindUdp(address);
     const [send, emit] = [socket.send.bind(socket), socket.emit.bind(socket)];
-    socket.send = (bytes, port, ...rest) => sentTo.add(port) && send(bytes, port, ...rest);
-    socket.emit = (event, ...given) =>
-      (event === 'message' && isStateful && !sentTo.has(given[1].port)) || emit(event, ...given);
-    return socket;
+    return Object.assign(socket, {
+      send: (bytes: Uint8Array, port: number, host: string) => sentTo.add(port) && send(bytes, port, host),
+      emit: (event: string, bytes: Buffer, from: { port: number }) =>
+        (event === 'message' && isStateful && !sentTo.has(from.port)) || emit(event, bytes, from),
+    });
   };
   await using guarded = new NetworkDB({ ...options, sockets: { ...systemSockets, bindUdp } });
   await guarded.start();
