@@ -3,7 +3,7 @@ import { type ChildProcess, fork, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { connect, type Socket } from 'node:net';
-import { tmpdir } from 'node:os';
+import { setPriority, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -20,6 +20,9 @@ import {
 } from '../../identity/index.ts';
 import { defaultLimits, fitToDescriptors } from './limits.ts';
 import { connectNode, joinTestCluster, startTestCluster, type TestCluster } from './testing/port.ts';
+
+// This process is the manager. Without a daemon's priority, the daemons of other tests starve it.
+setPriority(-10);
 
 /** Source addresses of the attackers. Nodes come from 127.0.0.1. */
 const strangers = ['127.0.0.2', '127.0.0.3'];
