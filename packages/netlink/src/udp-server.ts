@@ -46,7 +46,8 @@ export class UdpServer implements Disposable {
     socket.on('message', (request, peer) => {
       // Port 0 means that no answer is expected (RFC 768).
       if (peer.port !== 0) this.#send(this.#answer(request), peer);
-      if (!this.#isClosed && batchesInTurn < BATCHES_PER_TURN) this.#answerWaiting();
+      for (let hasMore = true; hasMore && !this.#isClosed && batchesInTurn < BATCHES_PER_TURN; )
+        hasMore = this.#answerWaiting();
     });
   }
 
@@ -63,11 +64,12 @@ export class UdpServer implements Disposable {
     this.#socket.close();
   }
 
-  #answerWaiting(): void {
+  /** @returns whether any datagram was waiting. */
+  #answerWaiting(): boolean {
     shared ??= new DatagramBatch(BATCH.count, BATCH.size);
     const batch = shared;
     const received = batch.receive(this.#fd);
-    if (received === 0) return;
+    if (received === 0) return false;
     countBatch();
     const answers: Uint8Array[] = [];
     for (let slot = 0; slot < received; slot++) {
@@ -75,10 +77,11 @@ export class UdpServer implements Disposable {
       if (answer instanceof Uint8Array && batch.put(answers.length, answer, slot)) answers.push(answer);
       else this.#send(answer, batch.peer(slot));
     }
-    if (this.#isClosed) return;
+    if (this.#isClosed) return true;
     // Node waits for room, or reports why the kernel refuses them.
     for (let slot = batch.send(this.#fd, answers.length); slot < answers.length; slot++)
       this.#send(answers[slot], batch.peer(slot));
+    return true;
   }
 
   #answer(request: Buffer): Answer | Promise<Answer> {

@@ -1,6 +1,5 @@
 /** Answers questions about names and addresses of the cluster. Pure. */
 
-import { isIPv6 } from 'node:net';
 import {
   type Answer,
   addressOfReverseName,
@@ -79,7 +78,7 @@ function linkedName(asked: string, { targets, networks }: NonNullable<Resolver['
 export const asksForAddress = ({ type }: Question): boolean => type === recordType.A || type === recordType.AAAA;
 
 function answerOf(address: string): Answer {
-  return isIPv6(address) ? { type: 'AAAA', address } : { type: 'A', address };
+  return address.includes(':') ? { type: 'AAAA', address } : { type: 'A', address };
 }
 
 /** Fisher-Yates shuffle. Math.random is good enough to spread load. */

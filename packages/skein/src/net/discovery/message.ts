@@ -141,7 +141,8 @@ export function encodeReply(query: Query, reply: Reply, limit: number): Uint8Arr
   });
   const kept = cut < 0 ? encoded : encoded.slice(0, cut);
   if (cut >= 0) size -= answerSize + (encoded[cut]?.data.length ?? 0);
-  const bytes = Buffer.alloc(size);
+  // Only this function of Node takes small buffers from a pool.
+  const bytes = Buffer.allocUnsafe(size).fill(0);
   writeHeader(bytes, {
     id: query.id,
     flags:
@@ -232,7 +233,6 @@ function hasOnlyAdditional(view: DataView): boolean {
 
 /** Reads the name in the question. It cannot have a pointer, because no name comes before it. */
 function readName(bytes: Uint8Array, start: number): { name: string; end: number } {
-  const text = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
   let name = '';
   let offset = start;
   for (;;) {
@@ -243,8 +243,11 @@ function readName(bytes: Uint8Array, start: number): { name: string; end: number
     const end = offset + 1 + length;
     if (end - start >= maximumNameSize) throw new DnsMessageError('the name is too long', responseCode.formatError);
     if (end > bytes.length) throw new DnsMessageError('the name is truncated', responseCode.formatError);
-    const label = text.toString('latin1', offset + 1, end);
-    name += (name === '' ? '' : '.') + (label.includes('.') ? label.replaceAll('.', '\\.') : label);
+    if (name !== '') name += '.';
+    for (let at = offset + 1; at < end; at++) {
+      const character = String.fromCharCode(bytes[at] ?? 0);
+      name += character === '.' ? '\\.' : character;
+    }
     offset = end;
   }
 }
