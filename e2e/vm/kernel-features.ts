@@ -15,7 +15,10 @@ export const kernelFeatureTests: Readonly<Record<string, { all: RegExp; inGate?:
     all: /^segments of more than 64 KB travel whole/,
     inGate: false,
   },
-  'packages/skein/src/net/overlay/fast-path/host-policies.host.test.ts': { all: /^the hosts' own IPsec encrypts/ },
+  'packages/skein/src/net/overlay/fast-path/host-policies.host.test.ts': {
+    all: /^the hosts' own IPsec encrypts/,
+    inGate: false,
+  },
   'packages/skein/src/net/local/macvlan/parent-driver.host.test.ts': {
     all: /^a VLAN link|^without a parent|an ipvlan network/,
   },
