@@ -135,7 +135,6 @@ export class Manager implements AsyncDisposable {
     const { refusals } = port;
     const forwarder = parts.use(
       new Forwarder({
-        own: () => leader.services?.calls,
         target: async (signal) => {
           const found = await leader.find(signal);
           return 'services' in found ? found.services.calls : found;

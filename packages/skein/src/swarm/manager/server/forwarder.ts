@@ -15,7 +15,6 @@ import { leaderTimeoutMs } from '../../replication/index.ts';
 import { forwardedIdentity, isForwarded } from './authorization.ts';
 import { managerWindowBytes } from './connections.ts';
 import { type Caller, type CallHandler, withinBudget } from './grpc-calls.ts';
-import { refuse, status } from './grpc-status.ts';
 import { peerKey } from './peer.ts';
 
 /** One connection carries the calls of all nodes that are connected to this manager. */
@@ -26,8 +25,6 @@ const mostStreams = 20_000;
 export type CallTarget = CallHandler | { readonly nodeId: string };
 
 export interface ForwarderOptions {
-  /** @returns this manager's services while it leads. Most calls end there, without the cost of a wait. */
-  readonly own?: () => CallHandler | undefined;
   /** @returns who leads. Waits for a leader until the signal aborts. @throws SkeinError without one. */
   readonly target: (signal: AbortSignal) => Promise<CallTarget>;
   /** Opens a connection for gRPC to another manager. */
@@ -48,8 +45,6 @@ export class Forwarder implements CallHandler, Disposable {
   }
 
   async serve(stream: ServerHttp2Stream, headers: IncomingHttpHeaders, caller: Caller): Promise<void> {
-    const own = this.#options.own?.();
-    if (own) return own.serve(stream, headers, caller);
     const ended = new AbortController();
     stream.once('close', () => ended.abort());
     stream.once('error', () => ended.abort());
@@ -58,7 +53,7 @@ export class Forwarder implements CallHandler, Disposable {
       const signal = AbortSignal.any([ended.signal, AbortSignal.timeout(leaderTimeoutMs)]);
       found = await this.#find(signal, isForwarded(headers));
     } catch (error) {
-      if (!ended.signal.aborted) refuse(stream, Code.Unavailable, errorText(error));
+      if (!ended.signal.aborted) refuse(stream, errorText(error));
       return;
     }
     if ('serve' in found) return found.serve(stream, headers, caller);
@@ -67,8 +62,7 @@ export class Forwarder implements CallHandler, Disposable {
       if (waitMs > 0) await sleep(waitMs, undefined, { signal: ended.signal }).catch(() => {});
       if (ended.signal.aborted) return;
       const identity = forwardedIdentity(caller.contextValues().get(peerKey));
-      if (session.closed || session.destroyed)
-        refuse(stream, Code.Unavailable, 'the connection to the leader was lost');
+      if (session.closed || session.destroyed) refuse(stream, 'the connection to the leader was lost');
       else pass(stream, session.request({ ...headers, ...identity, ':authority': managerRole }));
     });
   }
@@ -150,10 +144,22 @@ function pass(stream: ServerHttp2Stream, request: ClientHttp2Stream): void {
   request.once('close', () => {
     if (stream.closed || stream.destroyed) return;
     if (responded) stream.end();
-    else refuse(stream, Code.Unavailable, 'the leader did not answer');
+    else refuse(stream, 'the leader did not answer');
   });
   request.once('end', () => stream.end());
   stream.once('wantTrailers', () => stream.sendTrailers({ ...trailers }));
   stream.once('close', () => request.close(constants.NGHTTP2_CANCEL));
   stream.pipe(request);
 }
+
+/** gRPC over HTTP/2: "Trailers-Only". */
+function refuse(stream: ServerHttp2Stream, message: string): void {
+  if (stream.closed || stream.destroyed || stream.headersSent) return;
+  const headers = { ':status': 200, 'content-type': 'application/grpc', ...status(Code.Unavailable, message) };
+  stream.respond(headers, { endStream: true });
+}
+
+const status = (code: Code, message: string): Record<string, string> => ({
+  'grpc-status': String(code),
+  'grpc-message': encodeURIComponent(message),
+});

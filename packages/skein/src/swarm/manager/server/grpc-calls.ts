@@ -13,9 +13,7 @@ import type { UniversalHandler, UniversalServerResponse } from '@connectrpc/conn
 import { errorText, type Logger } from '../../../base/index.ts';
 import { connectCode, managerRole } from '../../identity/index.ts';
 import type { CallBudget, CallShare } from './call-budget.ts';
-import { refuse } from './grpc-status.ts';
 import { MessageMeter } from './message-meter.ts';
-import type { QuickCall } from './quick-call.ts';
 
 /** Largest accepted message (swarmkit manager: gRPC's default). */
 const readMaxBytes = 4 * 1024 * 1024;
@@ -27,12 +25,17 @@ const writers: ReadonlySet<string> = new Set([
   '/docker.swarmkit.v1.ResourceAllocator/AttachNetwork',
   '/docker.swarmkit.v1.ResourceAllocator/DetachNetwork',
 ]);
+/** Answer to an unknown service: "Trailers-Only" with UNIMPLEMENTED (gRPC over HTTP/2). */
+const unimplemented = {
+  ':status': 200,
+  'content-type': 'application/grpc',
+  'grpc-status': String(Code.Unimplemented),
+  'grpc-message': 'unknown service or method',
+};
 
 export interface GrpcCallsOptions {
   readonly interceptors: Interceptor[];
   readonly routes: (router: ConnectRouter) => void;
-  /** Answers the usual form of one method in place of its route. */
-  readonly quick?: QuickCall;
   readonly logger: Logger;
 }
 
@@ -55,10 +58,8 @@ export interface Caller {
 export class GrpcCalls implements CallHandler {
   readonly #logger: Logger;
   readonly #handlers: ReadonlyMap<string, UniversalHandler>;
-  readonly #quick: QuickCall | undefined;
 
-  constructor({ interceptors, routes, quick, logger }: GrpcCallsOptions) {
-    this.#quick = quick;
+  constructor({ interceptors, routes, logger }: GrpcCallsOptions) {
     this.#logger = logger;
     const router = createConnectRouter({ interceptors, grpcWeb: false, connect: false, readMaxBytes });
     routes(router);
@@ -77,11 +78,7 @@ export class GrpcCalls implements CallHandler {
   ): Promise<void> {
     const path = headers[':path'] ?? '';
     const handler = this.#handlers.get(path);
-    if (handler === undefined) return refuse(stream, Code.Unimplemented, 'unknown service or method');
-    const body = requestBody(stream, share, handler.method.methodKind);
-    const request = { header: webHeaders(headers), body, contextValues: contextValues() };
-    if (share.waitMs === 0 && this.#quick?.takes(headers))
-      return await this.#quick.serve(stream, { ...request, mostBytes: readMaxBytes });
+    if (handler === undefined) return stream.respond(unimplemented, { endStream: true });
     const ended = new AbortController();
     stream.once('close', () => ended.abort(new ConnectError('call ended by the client', Code.Canceled)));
     if (share.waitMs > 0) await sleep(share.waitMs, undefined, { signal: ended.signal });
@@ -90,8 +87,10 @@ export class GrpcCalls implements CallHandler {
       method: headers[':method'] ?? '',
       // Clients send any authority, or none.
       url: new URL(path, `https://${managerRole}`).href,
+      header: webHeaders(headers),
+      body: requestBody(stream, share, handler.method.methodKind),
       signal: ended.signal,
-      ...request,
+      contextValues: contextValues(),
     });
     await respond(stream, response, ended.signal);
   }

@@ -14,7 +14,6 @@ import type { ClusterLogs, HostWitness } from '../types.ts';
 import { authorization } from './authorization.ts';
 import { errorMapping } from './errors.ts';
 import { GrpcCalls } from './grpc-calls.ts';
-import { quickCall } from './quick-call.ts';
 import type { RefusalLog } from './refusal-log.ts';
 import { resourceAllocator } from './resource-allocator.ts';
 import { settledAnswers } from './settled.ts';
@@ -57,11 +56,9 @@ export class LeaderServices implements AsyncDisposable {
     this.logs = logs;
     this.#dispatcher = dispatcher;
     this.#signer = new CertificateSigner({ store, clusterId, clock, logger });
-    const interceptors = [errorMapping(logger, refusals), settledAnswers(store), authorization(store, clusterId)];
     this.calls = new GrpcCalls({
       logger,
-      interceptors,
-      quick: quickCall(DispatcherService.method.heartbeat, (...call) => dispatcher.heartbeat(...call), interceptors),
+      interceptors: [errorMapping(logger, refusals), settledAnswers(store), authorization(store, clusterId)],
       routes: (router) => {
         router
           .service(NodeCA, certificates.nodeCa(), small)

@@ -16,13 +16,7 @@ import {
   GetRootCACertificateResponseSchema,
   NodeCA,
 } from '../../../base/swarmkit/gen/ca_pb.js';
-import {
-  Dispatcher,
-  HeartbeatRequestSchema,
-  HeartbeatResponseSchema,
-  SessionMessageSchema,
-  SessionRequestSchema,
-} from '../../../base/swarmkit/gen/dispatcher_pb.js';
+import { Dispatcher, SessionMessageSchema, SessionRequestSchema } from '../../../base/swarmkit/gen/dispatcher_pb.js';
 import { Health } from '../../../base/swarmkit/gen/health_pb.js';
 import { ClusterSchema, NetworkSchema, TaskSchema } from '../../../base/swarmkit/gen/objects_pb.js';
 import { ResourceAllocator } from '../../../base/swarmkit/gen/resource_pb.js';
@@ -156,26 +150,6 @@ test('grpc-js can call the server with and without a certificate', async (t) => 
   assert.equal(message.node?.id, identity.nodeId);
   assert.equal(message.managers[0]?.peer?.addr, cluster.address);
   assert.equal(message.networkBootstrapKeys.length, 3);
-
-  const beat = (caller: grpc.Client, bytes: Uint8Array) =>
-    new Promise((resolve) => {
-      const period = (answer: Buffer) => fromBinary(HeartbeatResponseSchema, answer).period !== undefined;
-      const path = '/docker.swarmkit.v1.Dispatcher/Heartbeat';
-      caller.makeUnaryRequest(
-        path,
-        () => Buffer.from(bytes),
-        period,
-        {},
-        (error, value) => resolve(error?.code ?? value),
-      );
-    });
-  const request = (sessionId: string) =>
-    toBinary(HeartbeatRequestSchema, create(HeartbeatRequestSchema, { sessionId }));
-  assert.equal(await beat(worker, request(message.sessionId)), true);
-  assert.equal(await beat(anonymous, request(message.sessionId)), grpc.status.PERMISSION_DENIED);
-  assert.equal(await beat(worker, request('another')), grpc.status.INVALID_ARGUMENT);
-  assert.equal(await beat(worker, Uint8Array.of(0x0a, 0x7f)), grpc.status.INVALID_ARGUMENT);
-  assert.equal(await beat(worker, new Uint8Array(5_000_000)), grpc.status.RESOURCE_EXHAUSTED);
 
   const code = await new Promise<number | undefined>((resolve) => {
     const empty = () => Buffer.alloc(0);
