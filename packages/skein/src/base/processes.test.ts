@@ -45,3 +45,10 @@ test("the command lines of all releases are Skein's, and those of wrappers and o
   for (const line of ['', 'node /app/main.js daemon', 'timeout 9 node /usr/lib/skein/dist/main.js daemon'])
     assert.equal(wordsOf(line), undefined, line);
 });
+
+test('a Node program cannot give itself a longer name than others have', async (t) => {
+  const child = spawn(process.execPath, ['-e', 'console.log(); process.stdin.resume()'], { argv0: 'x'.repeat(10_000) });
+  t.after(() => child.kill('SIGKILL'));
+  await once(child.stdout, 'data');
+  assert.equal(programOf(child.pid ?? assert.fail()), 'x'.repeat(15));
+});

@@ -7,6 +7,8 @@ import { ignoring } from './errors.ts';
 const unreadable = ['ENOENT', 'ESRCH', 'EACCES', 'EPERM', 'ENOTDIR', 'EINVAL'];
 /** The kernel sets this flag before a process loses its files and namespaces (linux/sched.h: PF_EXITING). */
 const exitingFlag = 0x4;
+/** The kernel's limit for the name of a process. */
+const longestName = 15;
 
 /** @returns the result of a read in /proc; undefined if the file is gone or hidden. */
 export const fromProc = <T>(read: () => T): T | undefined => ignoring(unreadable, read);
@@ -26,7 +28,7 @@ export const commandLineOf = (pid: number): string[] => processFile(pid, 'cmdlin
 /** @returns the name of the process. Node and some other runtimes name their first thread, so their file is used. */
 export function programOf(pid: number): string {
   const name = processFile(pid, 'comm').trim();
-  return (name.endsWith('MainThread') && basename(commandLineOf(pid)[0] ?? '')) || name;
+  return (name.endsWith('MainThread') && basename(commandLineOf(pid)[0] ?? '').slice(0, longestName)) || name;
 }
 
 /** @returns the targets of the open descriptors, such as `socket:[1234]`. */
