@@ -18,8 +18,9 @@ async function packetsDuring(ethernet: Ethernet, work: () => Promise<unknown>): 
   const [file = '', ...words] = ethernet.enter('tcpdump -Z root -lnnA -i node1 ip and net 203.0.113.0/24'.split(' '));
   const tcpdump = spawn(file, words);
   const output = text(tcpdump.stdout);
-  await once(tcpdump.stderr, 'data');
-  await work().finally(() => tcpdump.kill());
+  await once(tcpdump.stderr, 'data', { signal: AbortSignal.timeout(60_000) })
+    .then(work)
+    .finally(() => tcpdump.kill());
   return (await output).split('\n');
 }
 
