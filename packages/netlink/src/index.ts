@@ -8,6 +8,7 @@
 
 export { Btf, BtfError } from './bpf/btf.ts';
 export { attachToCgroup, type CgroupProgramKind, cgroupPrograms, detachFromCgroup } from './bpf/cgroup.ts';
+export { KernelFunctions } from './bpf/kernel-functions.ts';
 export {
   attachToLink,
   detachFromLink,
@@ -22,6 +23,7 @@ export { type BpfEntry, BpfMap, type BpfMapSpec, type BpfMapType } from './bpf/m
 export { BpfObject, BpfObjectError } from './bpf/object.ts';
 export { BpfProgram, type BpfProgramKind, type BpfProgramSpec, BpfVerifierError } from './bpf/program.ts';
 export { attachRawTracepoint } from './bpf/raw-tracepoint.ts';
+export { BpfRingBuffer, type RingHandlers } from './bpf/ring-buffer.ts';
 export { decodeFrame, type Layer } from './capture/decode.ts';
 export { type CapturedFrame, type CaptureOptions, PacketSocket } from './capture/packet-socket.ts';
 export { encodePcap, pcapFileHeader, pcapRecord } from './capture/pcap.ts';

@@ -88,6 +88,17 @@ export const commands = {
     ...nameFields,
     interfaceIndex: 'u32',
     expectedAttachType: 'u32',
+    btfFd: 'u32',
+    functionInfoSize: 'u32',
+    functionInfo: 'u64',
+    functionInfoCount: 'u32',
+    lineInfoSize: 'u32',
+    lineInfo: 'u64',
+    lineInfoCount: 'u32',
+    attachBtfId: 'u32',
+    attachFd: 'u32',
+    relocationCount: 'u32',
+    descriptors: 'u64',
   }),
   programAttach: command(8, 'BPF_PROG_ATTACH', attachment),
   programDetach: command(9, 'BPF_PROG_DETACH', attachment),
@@ -123,6 +134,8 @@ export const commands = {
     padding: 'u32',
     cookie: 'u64',
   }),
+  btfById: command(19, 'BPF_BTF_GET_FD_BY_ID', { id: 'u32', nextId: 'u32', openFlags: 'u32' }),
+  btfNextId: command(23, 'BPF_BTF_GET_NEXT_ID', { id: 'u32', nextId: 'u32', openFlags: 'u32' }),
   mapLookupBatch: command(24, 'BPF_MAP_LOOKUP_BATCH', batch),
   mapUpdateBatch: command(26, 'BPF_MAP_UPDATE_BATCH', batch),
   mapDeleteBatch: command(27, 'BPF_MAP_DELETE_BATCH', batch),
@@ -154,6 +167,9 @@ export const mapInfo = struct({
   flags: 'u32',
   ...nameFields,
 });
+
+/** struct bpf_btf_info */
+export const btfInfo = struct({ btf: 'u64', size: 'u32', id: 'u32', name: 'u64', nameSize: 'u32', isKernel: 'u32' });
 
 /** The result of a call, which may be a descriptor, or its error; and the attributes as the kernel left them. */
 export interface Answer<F extends Record<string, FieldType>> {

@@ -4,7 +4,7 @@
  */
 import { readFileSync } from 'node:fs';
 
-const VMLINUX = '/sys/kernel/btf/vmlinux';
+const DIRECTORY = '/sys/kernel/btf';
 const MAGIC = 0xeb9f;
 const HEADER_SIZE = 24;
 /** struct btf_type: name, information, size or type */
@@ -12,7 +12,7 @@ const TYPE_SIZE = 12;
 const BITS_PER_BYTE = 8;
 
 /** BTF_KIND_* that this file uses. */
-const [STRUCT, UNION, ENUM] = [4, 5, 6];
+const [STRUCT, UNION, ENUM, FUNC] = [4, 5, 6, 12];
 /** Bytes after the type: a constant, and some for each of its `vlen` elements. */
 const extraBytes: Readonly<Record<number, readonly [constant: number, each: number]>> = {
   1: [4, 0], // INT
@@ -45,9 +45,12 @@ export class Btf {
   readonly #strings: number;
   /** By type ID, which starts at 1. */
   readonly #types: Type[];
+  /** The kernel's, if these are a module's. Its IDs and strings continue those of the kernel. */
+  readonly #base: Btf | undefined;
 
-  private constructor(bytes: Buffer) {
+  private constructor(bytes: Buffer, base: Btf | undefined) {
     this.#bytes = bytes;
+    this.#base = base;
     if (bytes.length < HEADER_SIZE || bytes.readUInt16LE(0) !== MAGIC) throw new BtfError('not a BTF file');
     const [headerSize, typeOffset, typeLength, stringOffset] = [4, 8, 12, 16].map((at) => bytes.readUInt32LE(at));
     this.#strings = (headerSize ?? 0) + (stringOffset ?? 0);
@@ -60,12 +63,23 @@ export class Btf {
    * @throws BtfError if the kernel has none.
    */
   static ofKernel(): Btf {
-    try {
-      return new Btf(readFileSync(VMLINUX));
-    } catch (cause) {
-      if (cause instanceof BtfError) throw cause;
-      throw new BtfError(`cannot read the kernel's types from ${VMLINUX}`, { cause });
-    }
+    return new Btf(readTypes('vmlinux'), undefined);
+  }
+
+  /** Reads the types of a loaded module. The result only knows `functionId`. @throws BtfError if it has none. */
+  withModule(name: string): Pick<Btf, 'functionId'> {
+    return new Btf(readTypes(name), this);
+  }
+
+  /** Returns the type ID of a function, or undefined if there is none of this name. */
+  functionId(name: string): number | undefined {
+    const base = this.#base;
+    // The header has the size of the strings at byte 20.
+    const shared = base === undefined ? 0 : base.#bytes.readUInt32LE(20);
+    const nameAt = (at: number): string =>
+      base !== undefined && at < shared ? base.#text(at) : this.#text(at - shared);
+    const index = this.#types.findIndex((type) => type.kind === FUNC && nameAt(type.name) === name);
+    return index < 0 ? undefined : (base === undefined ? 0 : base.#types.length) + index + 1;
   }
 
   /** Returns the offset of a member in bytes, also within anonymous structs. @throws BtfError if there is none. */
@@ -114,6 +128,14 @@ export class Btf {
   #text(offset: number): string {
     const start = this.#strings + offset;
     return this.#bytes.toString('latin1', start, this.#bytes.indexOf(0, start));
+  }
+}
+
+function readTypes(name: string): Buffer {
+  try {
+    return readFileSync(`${DIRECTORY}/${name}`);
+  } catch (cause) {
+    throw new BtfError(`cannot read the kernel's types from ${DIRECTORY}/${name}`, { cause });
   }
 }
 

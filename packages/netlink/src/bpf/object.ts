@@ -5,11 +5,13 @@
  *     struct { __u32 type, key_size, value_size, max_entries, map_flags; } peers __attribute__((section("maps")));
  *
  * A per-CPU array is a program's own memory: each loaded program gets a new one, which no process can read.
- * Nothing else is supported: no functions that are not inlined, no global variables.
+ * Nothing else is supported: no own functions that are not inlined, no global variables.
  */
 import { closeSync } from 'node:fs';
+import type { KernelFunctions } from './kernel-functions.ts';
 import { BpfMap, type BpfMapType, createMapDescriptor, type MapShape, mapTypes } from './map.ts';
 import { BpfProgram, type BpfProgramKind, INSTRUCTION_SIZE } from './program.ts';
+import type { BpfRingBuffer } from './ring-buffer.ts';
 
 /** The file is not a BPF object, or uses an unsupported feature. */
 export class BpfObjectError extends Error {
@@ -33,7 +35,11 @@ const RELOCATION_SIZE = 16;
 const STT_FUNC = 2;
 /** R_BPF_64_64: the relocation of a 64-bit load */
 const R_BPF_64_64 = 1n;
+/** R_BPF_64_32: that of a call */
+const R_BPF_64_32 = 10n;
+const SHN_UNDEF = 0;
 // linux/bpf.h
+const BPF_PSEUDO_KFUNC_CALL = 2;
 const BPF_LD_IMM64 = 0x18;
 const BPF_PSEUDO_MAP_FD = 1;
 const BPF_MAP_TYPE_PERCPU_ARRAY = 6;
@@ -65,6 +71,8 @@ interface Definition {
 interface ProgramDefinition extends Definition {
   /** Instructions that use a map, by their offset in `bytes`. */
   readonly references: readonly { readonly offset: number; readonly map: string }[];
+  /** The same for calls of the kernel's functions. */
+  readonly calls: readonly { readonly offset: number; readonly name: string }[];
 }
 
 /** A parsed object file. Nothing is loaded into the kernel until a map or program is requested. */
@@ -99,22 +107,28 @@ export class BpfObject {
     return [...this.#programs.keys()];
   }
 
-  /** Creates one of the file's maps. @throws BpfObjectError, SystemError */
-  createMap(name: string): BpfMap {
+  /** Creates one of the file's maps, by default with the size in the file. @throws BpfObjectError, SystemError */
+  createMap(name: string, maximumEntries?: number): BpfMap {
     const definition = this.#maps.get(name);
     if (definition === undefined) throw new BpfObjectError(`no map ${name} in the object`);
     const number = definition.bytes.readUInt32LE(0);
     const type = Object.entries(mapTypes).find(([, value]) => value === number)?.[0] as BpfMapType | undefined;
     if (type === undefined) throw new BpfObjectError(`map ${name}: type ${number} is not supported`);
-    return BpfMap.create({ ...shapeOf(definition), type });
+    return BpfMap.create({ ...shapeOf(definition), type, ...(maximumEntries !== undefined && { maximumEntries }) });
   }
 
   /**
    * Loads one of the file's programs. Equivalent to `bpftool prog load`.
    * @param maps by name; all that the program uses, except per-CPU arrays.
+   * @param functions needed if the program calls functions of the kernel by name.
    * @throws BpfObjectError if a map is missing; BpfVerifierError if the kernel refuses the program.
    */
-  loadProgram(name: string, maps: ReadonlyMap<string, BpfMap>, kind: BpfProgramKind = 'traffic-control'): BpfProgram {
+  loadProgram(
+    name: string,
+    maps: ReadonlyMap<string, BpfMap | BpfRingBuffer>,
+    kind: BpfProgramKind = 'traffic-control',
+    functions?: KernelFunctions,
+  ): BpfProgram {
     const definition = this.#programs.get(name);
     if (definition === undefined) throw new BpfObjectError(`no program ${name} in the object`);
     const instructions = Buffer.from(definition.bytes);
@@ -134,7 +148,14 @@ export class BpfObject {
       instructions.writeUInt8(registers | (BPF_PSEUDO_MAP_FD << 4), offset + 1);
       instructions.writeInt32LE(fd, offset + 4);
     }
-    return BpfProgram.load({ name, instructions, license: this.#license, kind });
+    const moduleFd = functions?.moduleFd;
+    for (const { offset, name: called } of definition.calls) {
+      if (functions === undefined) throw new BpfObjectError(`program ${name} needs the kernel's function ${called}`);
+      instructions.writeUInt8(BPF_PSEUDO_KFUNC_CALL << 4, offset + 1);
+      instructions.writeInt16LE(moduleFd === undefined ? 0 : 1, offset + 2);
+      instructions.writeInt32LE(functions.id(called), offset + 4);
+    }
+    return BpfProgram.load({ name, instructions, license: this.#license, kind, moduleFd });
   }
 }
 
@@ -213,11 +234,13 @@ function programDefinition(
     throw new BpfObjectError(`section ${section?.name} has ${functions.length} functions instead of one`);
   }
   const relocations = sections.filter(({ type, info }) => type === SHT_REL && info === index);
-  const references = relocations.flatMap(({ bytes }) =>
+  const uses = relocations.flatMap(({ bytes }) =>
     Array.from({ length: Math.floor(bytes.length / RELOCATION_SIZE) }, (_, entry) => {
       const offset = Number(bytes.readBigUInt64LE(entry * RELOCATION_SIZE));
       const information = bytes.readBigUInt64LE(entry * RELOCATION_SIZE + 8);
-      const map = symbols[Number(information >> 32n)]?.name ?? '';
+      const symbol = symbols[Number(information >> 32n)];
+      const map = symbol?.name ?? '';
+      if ((information & 0xffffffffn) === R_BPF_64_32 && symbol?.section === SHN_UNDEF) return { offset, name: map };
       const isWideLoad =
         section.bytes.length >= offset + 2 * INSTRUCTION_SIZE && section.bytes[offset] === BPF_LD_IMM64;
       if ((information & 0xffffffffn) !== R_BPF_64_64 || !isWideLoad || !maps.has(map)) {
@@ -226,7 +249,9 @@ function programDefinition(
       return { offset, map };
     }),
   );
-  return [first.name, { name: first.name, bytes: section.bytes, references }];
+  const references = uses.flatMap(({ offset, map }) => (map === undefined ? [] : { offset, map }));
+  const calls = uses.flatMap(({ offset, name }) => (name === undefined ? [] : { offset, name }));
+  return [first.name, { name: first.name, bytes: section.bytes, references, calls }];
 }
 
 function slice(bytes: Buffer, offset: number, length: number): Buffer {

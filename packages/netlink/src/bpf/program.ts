@@ -62,6 +62,8 @@ export interface BpfProgramSpec {
   readonly license?: string;
   /** Default `traffic-control`. */
   readonly kind?: BpfProgramKind;
+  /** Descriptor of a module's types. Calls of its functions have the offset 1. */
+  readonly moduleFd?: number | undefined;
 }
 
 /** A loaded program. It exists until this object is disposed and the program is detached everywhere. */
@@ -103,6 +105,7 @@ export class BpfProgram implements Disposable {
       instructions: instructions,
       license: license,
       ...encodeName(name),
+      ...(spec.moduleFd !== undefined && { descriptors: new Uint8Array(Int32Array.of(0, spec.moduleFd).buffer) }),
     };
     for (let attempts = 1; attempts <= LOAD_ATTEMPTS; attempts++) {
       const { error, result } = attempt(commands.programLoad, attributes, name);

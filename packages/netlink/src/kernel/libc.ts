@@ -27,6 +27,9 @@ const c = {
   // Variadic in C; declared here for F_DUPFD_CLOEXEC.
   fcntl: libc.func('int fcntl(int fd, int command, int argument)'),
   ioctl: libc.func('int ioctl(int fd, unsigned long request, void *argument)'),
+  getpagesize: libc.func('int getpagesize()'),
+  mmap: libc.func('void *mmap(void *address, size_t length, int protection, int flags, int fd, int64_t offset)'),
+  munmap: libc.func('int munmap(void *address, size_t length)'),
   setns: libc.func('int setns(int fd, int type)'),
   unshare: libc.func('int unshare(int flags)'),
   mount: libc.func(
@@ -203,6 +206,28 @@ export function receiveMany(fd: number, headers: Uint8Array, count: number): num
 /** Never waits. @returns how many datagrams were sent. The caller learns the reason by sending the next one alone. */
 export function sendMany(fd: number, headers: Uint8Array, count: number): number {
   return Math.max(0, c.sendmmsg(fd, headers, count, MSG_DONTWAIT));
+}
+
+export const pageSize = (): number => c.getpagesize();
+
+/** PROT_READ and PROT_WRITE, MAP_SHARED and MAP_FAILED, sys/mman.h */
+const protections = { read: 1, write: 3 } as const;
+const MAP_SHARED = 1;
+const MAP_FAILED = 2n ** 64n - 1n;
+
+/** Shares memory with a descriptor. Using the bytes after their disposal kills the process. */
+export function mapMemory(
+  fd: number,
+  offset: number,
+  length: number,
+  access: keyof typeof protections,
+): Disposable & { readonly bytes: ArrayBuffer } {
+  const start: unknown = c.mmap(null, length, protections[access], MAP_SHARED, fd, offset);
+  if (BigInt.asUintN(64, koffi.address(start)) === MAP_FAILED) throw new SystemError('mmap', koffi.errno());
+  return {
+    bytes: koffi.view(start, length),
+    [Symbol.dispose]: () => void must('munmap', () => c.munmap(start, length)),
+  };
 }
 
 /** Returns the memory address of a buffer, for structs that contain pointers. */

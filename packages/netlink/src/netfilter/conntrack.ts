@@ -12,6 +12,7 @@ import { attributes, be16, be32, bytes, type Codec, ip, nested, u8 } from '../wi
 import { messageType, nfgenmsg, nfnetlinkPayload, openNetfilter } from './nfnetlink.ts';
 
 /** enum cntl_msg_types */
+const IPCTNL_MSG_CT_NEW = 0;
 const IPCTNL_MSG_CT_GET = 1;
 const IPCTNL_MSG_CT_DELETE = 2;
 
@@ -25,10 +26,16 @@ const tupleAttributes = attributes({
 });
 /** Kept as the kernel wrote it, because `delete` sends it back. */
 const rawTuple: Codec<Uint8Array> = { ...bytes, nested: true };
+/** CTA_PROTOINFO_TCP with CTA_PROTOINFO_TCP_FLAGS_ORIGINAL and _REPLY */
+const protocolAttributes = attributes({ tcp: [1, nested(attributes({ original: [4, bytes], reply: [5, bytes] }))] });
+/** struct nf_ct_tcp_flags, flags and mask: IP_CT_TCP_FLAG_BE_LIBERAL */
+const liberal = Uint8Array.of(8, 8);
 /** CTA_* */
 const entryAttributes = attributes({
   original: [1, rawTuple],
   reply: [2, rawTuple],
+  protocol: [4, nested(protocolAttributes)],
+  helper: [5, rawTuple],
   timeout: [7, be32],
   id: [12, be32],
 });
@@ -52,6 +59,8 @@ export interface ConntrackEntry {
   readonly reply: ConntrackFlow;
   /** Seconds until the entry expires if no packet arrives. */
   readonly timeout: number;
+  /** Present if a helper such as that for FTP reads the packets. */
+  readonly hasHelper?: true;
   /** Identifies the entry for `delete`. */
   readonly key: { readonly original: Uint8Array; readonly id: number | undefined };
 }
@@ -75,6 +84,31 @@ export class Conntrack implements Disposable {
     const payload = nfnetlinkPayload(filter.family);
     const answers = this.#connection.dump({ type, payload, operation: 'IPCTNL_MSG_CT_GET' });
     return answers.flatMap((answer) => decodeConntrack(answer.payload) ?? []);
+  }
+
+  /** Returns the IPv4 flow that has these packets in either direction, or undefined. Equivalent to `conntrack -G`. */
+  find(protocol: number, flow: ConntrackFlow): ConntrackEntry | undefined {
+    const original = tupleAttributes.encode({
+      addresses: { source4: flow.source, destination4: flow.destination },
+      protocol: { number: protocol, sourcePort: flow.sourcePort, destinationPort: flow.destinationPort },
+    });
+    const type = messageType('conntrack', IPCTNL_MSG_CT_GET);
+    const payload = nfnetlinkPayload('ipv4', entryAttributes.encode({ original }));
+    const answers = ignoring(['ENOENT'], () =>
+      this.#connection.request({ type, payload, operation: 'IPCTNL_MSG_CT_GET' }),
+    );
+    return answers?.[0] && decodeConntrack(answers[0].payload);
+  }
+
+  /**
+   * Lets a TCP flow have packets outside of the windows that conntrack knows, as `nf_conntrack_tcp_be_liberal` does for all.
+   * @returns whether the flow still exists.
+   */
+  acceptAnyWindow({ original: { source }, key: { original } }: ConntrackEntry): boolean {
+    const changes = entryAttributes.encode({ original, protocol: { tcp: { original: liberal, reply: liberal } } });
+    const type = messageType('conntrack', IPCTNL_MSG_CT_NEW);
+    const request = { type, payload: nfnetlinkPayload(familyOf(source), changes), operation: 'IPCTNL_MSG_CT_NEW' };
+    return ignoring(['ENOENT'], () => this.#connection.request(request)) !== undefined;
   }
 
   /** Deletes a flow, if it exists. Its next packet then starts a new flow. Equivalent to `conntrack -D`. */
@@ -101,7 +135,7 @@ export class Conntrack implements Disposable {
 export function decodeConntrack(payload: Uint8Array): ConntrackEntry | undefined {
   const { family } = nfgenmsg.decode(payload);
   if (typeof familyName(family) !== 'string') return undefined;
-  const { original, reply, timeout = 0, id } = entryAttributes.decode(payload.subarray(nfgenmsg.size));
+  const { original, reply, timeout = 0, id, helper } = entryAttributes.decode(payload.subarray(nfgenmsg.size));
   if (original === undefined || reply === undefined) return undefined;
   const [first, answer] = [decodeTuple(original), decodeTuple(reply)];
   return {
@@ -109,6 +143,7 @@ export function decodeConntrack(payload: Uint8Array): ConntrackEntry | undefined
     original: first.flow,
     reply: answer.flow,
     timeout,
+    ...(helper !== undefined && { hasHelper: true }),
     key: { original, id },
   };
 }
