@@ -25,7 +25,13 @@ const rowsIn = {
     ['identity', 'store'],
     ['keys', 'spec', 'template'],
   ],
-  'net/': [['sandbox'], ['balancer', 'egress'], ['overlay', 'discovery'], ['local'], ['links', 'nftables']],
+  'net/': [
+    ['sandbox'],
+    ['balancer', 'egress'],
+    ['overlay', 'discovery', 'flow-cache'],
+    ['local'],
+    ['links', 'nftables', 'programs'],
+  ],
 };
 
 const rowRules = Object.entries(rowsIn).flatMap(([parent, rows]) =>

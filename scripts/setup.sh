@@ -82,6 +82,7 @@ if [ "$purpose" = "--full" ]; then
   need_file "/usr/lib/postgresql/*/bin/initdb" postgresql
   need_command restic restic
   need_command keepalived keepalived
+  need_command ethtool ethtool
   need_command avahi-daemon avahi-daemon
   need_command redis-cli redis-tools
   need_file /usr/sbin/sshd openssh-server

@@ -3,7 +3,8 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { decodeFrame, linkPrograms, NetworkNamespace, PacketSocket, RouteSocket, udpSocketIn } from '@skein/netlink';
+import { decodeFrame, NetworkNamespace, PacketSocket, RouteSocket, udpSocketIn } from '@skein/netlink';
+import { attachedProgram } from '../../packages/skein/src/net/programs/index.ts';
 import { Cluster } from '../support/cluster.ts';
 import { assertVxlanPort, framesOf, plaintextPorts } from '../support/data-path.ts';
 import { dockerdSocket } from '../support/dockerd.ts';
@@ -94,7 +95,11 @@ test('a running swarm changes to WireGuard and back', async (context) => {
     assert.deepEqual([...new Set(ports.map((udp) => `${udp.sourcePort} ${udp.destinationPort}`))], [`${port} ${port}`]);
     assert.equal(await acceptsPlaintext(), false);
     // The fast path would take packets without a UDP checksum, which a socket cannot send.
-    assert.deepEqual(linkPrograms({ namespace: receiver, index: underlay.index, direction: 'ingress' }), []);
+    using receiving = attachedProgram(
+      { namespace: receiver, index: underlay.index, direction: 'ingress' },
+      'skein_receive',
+    );
+    assert.equal(receiving, undefined);
     assert.deepEqual(mtus(), [1370, 1370, 1370, 1370]);
     for (const host of hosts) {
       assert.doesNotMatch(await run(host, 'nft list tables'), /skein-shared-port|skein-encryption/);

@@ -1,6 +1,8 @@
 /** A value of each struct in a BPF map, in C and in TypeScript. Give fields different values, so that a swap shows. */
 import { Prefix } from '@skein/netlink';
 import * as balancer from '../../packages/skein/src/net/balancer/connect-time/records.ts';
+import * as mesh from '../../packages/skein/src/net/balancer/programs/records.ts';
+import * as cache from '../../packages/skein/src/net/flow-cache/records.ts';
 import * as fast from '../../packages/skein/src/net/overlay/fast-path/records.ts';
 import * as guard from '../../packages/skein/src/net/overlay/guard/entries.ts';
 import * as trace from '../../packages/skein/src/observe/trace/drops.ts';
@@ -45,7 +47,49 @@ const fastPath: Sample[] = [
     `.vtep = ${A}, .device = 1, .udp_port = htons(4789), .network = htonl(0x0a000000), .mask = htonl(0xff000000)`,
     fast.hostValue(a, 1, 4789, Prefix.parse('10.0.0.0/8')),
   ),
+  written('mesh', '.vni = 1, .until = 2', fast.meshValue(1, 2n)),
   written('sandbox', '.gate = 1, .mtu = 2, .mesh_until = 3', fast.sandboxValue(1, 2, 3n)),
+];
+
+const connection = read('connection', '.seen = 1, .slot = 2, .progress[1] = HAS_FINISHED', mesh.decodeConnection, {
+  seenNs: 1n,
+  hasSlot: true,
+  isHalfClosed: true,
+});
+const entrance: Sample[] = [
+  connection,
+  written('place', '.list = 1, .index = 2', mesh.placeKey(1, 2)),
+  written(
+    'entrance',
+    `.until = 1, .address = ${A}, .outside = 2, .inside = 3, .outside_mac = ${MAC}, .inside_mac = { 8, 9 }`,
+    mesh.entranceValue(1n, a, { index: 2, mac }, { index: 3, mac: '08:09:00:00:00:00' }),
+  ),
+  written(
+    'service',
+    '.list = 2, .tasks = 3, .is_sticky = 1, .turn = 4, .hidden[0] = { htonl(0x0a000000), htonl(0xff000000) }',
+    mesh.serviceValue({ list: 2, count: 3, isSticky: true, turn: 4, hidden: [Prefix.parse('10.0.0.0/8')] }),
+  ),
+];
+const task: Sample[] = [
+  connection,
+  written(
+    'task',
+    '.ports[0] = { .published = htons(1), .target = htons(2) }',
+    mesh.taskValue([{ protocol: 'tcp', publishedPort: 1, targetPort: 2 }]),
+  ),
+];
+
+const ends = { source: a, destination: b, sourcePort: 1, destinationPort: 2 };
+const ENDS = `{ ${A}, ${B} }, { htons(1), htons(2) }`;
+const flowCache: Sample[] = [
+  written('ends', ENDS, cache.endsKey(ends)),
+  read('ends', ENDS, cache.decodeEnds, ends),
+  written('flow', `.translated = { ${ENDS} }`, cache.flowValue(ends)),
+  written(
+    'settings',
+    '.is_on = 1, .is_at_port = 1, .idle_ms = 2, .repeating_ms = 3',
+    cache.settingsValue(true, true, 2, 3),
+  ),
 ];
 
 const SERVICE = `{ .namespace = 1, .virtual_ip = ${mapped(A)} }`;
@@ -193,6 +237,9 @@ const drops: Sample[] = [
 export const layouts: Readonly<Record<string, Layouts>> = {
   'fast-path': { samples: fastPath },
   'connect-time': { samples: connectTime },
+  entrance: { samples: entrance, unshared: ['tuple'] },
+  task: { samples: task, unshared: ['tuple'] },
+  'flow-cache': { samples: flowCache, unshared: ['arrival'] },
   guard: { samples: guarded, unshared: ['flow', 'pass'] },
   traffic: { samples: counted },
   drops: { samples: drops },

@@ -58,6 +58,11 @@ export function probesFor(address: string, dir: string): Readonly<Record<keyof S
       host: 'docker swarm init --advertise-addr $address; docker network create -d overlay --attachable over; docker run -d --name fast --network over ubuntu sleep 100; ip -br link | grep -cE "^skein\\w{10}"; docker rm -f fast',
       prints: /^0$/m,
     },
+    'flow-cache': {
+      value: false,
+      host: 'docker info -f {{.ServerVersion}}; curl -s --unix-socket /run/skein.sock http://x/info',
+      prints: /"Flow Cache","off"/,
+    },
     flows: { value: 'off', host: 'curl -s --unix-socket /run/skein.sock http://x/skein/flows', prints: /--flows=off/ },
     group: { value: '4242', host: 'stat -c %g /run/skein.sock', prints: /^4242$/m },
     hosts: {

@@ -110,6 +110,7 @@ export interface EngineOptions {
   readonly headersTimeoutMs?: number;
   readonly runtime: ContainerRuntime;
   readonly networking: OverlayDriver;
+  readonly flowCache?: { readonly status: string };
   readonly standalone: StandaloneContainers;
   /** The classic builder. Its size and its prune include BuildKit's cache. */
   readonly builder: Builder;

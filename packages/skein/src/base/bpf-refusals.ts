@@ -5,6 +5,8 @@ import type { Logger } from './logger.ts';
 /** The effect of a refusal, for each set of programs. */
 const consequences = {
   'fast-path': "the fast path is off, and packets take the kernel's path",
+  mesh: 'nftables balances the routing mesh',
+  'flow-cache': 'all packets of published ports pass the firewall',
   'connect-time': 'nftables balances virtual IPs, instead of the socket',
   dns: 'nftables leads queries to the DNS servers',
   traffic: 'traffic is counted without its destination',

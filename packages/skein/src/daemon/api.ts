@@ -22,7 +22,7 @@ import { productVersion } from './version.ts';
 
 export async function openApi(
   { parts, isPurge, settings, live, paths, layout, disk, stored, keeper, events, logger, log }: DaemonProcess,
-  { overlay, network, nodeNetworks }: Networking,
+  { overlay, balancer, network, nodeNetworks }: Networking,
   { swarm, taskExecs, nodeVolumes, diagnosis, verdicts }: SwarmParts,
   { runtime, ...others }: Pick<EngineOptions, 'runtime' | 'standalone' | 'tracer' | 'traffic'>,
 ): Promise<void> {
@@ -73,6 +73,7 @@ export async function openApi(
     metrics: metricsAddress(settings),
     runtime,
     networking: overlay,
+    flowCache: balancer.flowCache,
     builder,
     buildKit,
     containerNetwork: network,

@@ -1,4 +1,5 @@
 /** Opens the parts that make up containers' networks, and adopts the networks of an earlier daemon. */
+import { existsSync } from 'node:fs';
 import { relative } from 'node:path';
 import { NetworkNamespace } from '@skein/netlink';
 import { predefinedId } from '../api/index.ts';
@@ -39,7 +40,10 @@ export async function openNetworking(daemon: DaemonProcess) {
       usesPrograms: settings['connect-time'] === 'auto',
     }),
   );
-  const balancer = parts.use(createLoadBalancer({ logger: log('balancer'), connectTime: await connectTime(daemon) }));
+  const cachesFlows = settings['flow-cache'] ?? existsSync(layout.newInstallation);
+  const balancer = parts.use(
+    createLoadBalancer({ logger: log('balancer'), fastPath, cachesFlows, connectTime: await connectTime(daemon) }),
+  );
   const namespaces = new ContainerNamespaces(namespaceDirectory);
   const defaultId = predefinedId({ host: { id: daemon.stored.engineId } }, 'bridge');
   const defaultNetwork = { address: settings.bip, mtu: settings.mtu };

@@ -83,7 +83,13 @@ export async function systemInfo(engine: Engine, eventListeners: number): Promis
     RuncCommit: commit(facts.runcVersion),
     InitCommit: commit(''),
     SecurityOptions: [...facts.securityOptions, ...encryptionOptions(engine)],
-    FirewallBackend: { Driver: 'nftables', Info: [['Fast Path', engine.networking.fastPath]] },
+    FirewallBackend: {
+      Driver: 'nftables',
+      Info: [
+        ['Fast Path', engine.networking.fastPath],
+        ['Flow Cache', engine.flowCache?.status ?? 'off'],
+      ],
+    },
     CDISpecDirs: [...(settings.cdiDirectories ?? [])],
     Warnings: warnings.length > 0 ? warnings : null,
   };

@@ -104,6 +104,11 @@ export const keys = {
     'auto',
     'Forward containers\' TCP and UDP with BPF, bypassing the bridges ("auto" attaches the programs with tcx or, before Linux 6.6, with clsact; "clsact"; "off")',
   ),
+  'flow-cache': optional(
+    '--flow-cache',
+    z.boolean(),
+    'Let busy TCP connections of published ports bypass the firewall for 100 ms at a time (on in new installations)',
+  ),
   flows: key(
     '--flows string',
     mode,

@@ -6,6 +6,7 @@
 import type { NetworkDB } from '@skein/gossip';
 import { NetworkNamespace } from '@skein/netlink';
 import { everyTick, type Logger } from '../../base/index.ts';
+import { FlowCache } from '../flow-cache/index.ts';
 import { TableWatch } from '../nftables/index.ts';
 import { Clients, isSctpLoaded } from './clients/clients.ts';
 import { type ConnectTime, type ConnectTimeOptions, openConnectTime } from './connect-time/index.ts';
@@ -16,6 +17,8 @@ import { PortScopes } from './mesh/port-scopes.ts';
 import { Passes } from './passes.ts';
 import { Reservations } from './ports/reservations.ts';
 import { createReport, type Report } from './problems.ts';
+import type { ProgramOptions } from './programs/loaded-programs.ts';
+import { TaskPrograms } from './programs/task-programs.ts';
 import { ClusterServices } from './services/cluster-services.ts';
 import type { BalancedClient, BalancerReport, IngressEntrance, LoadBalancer, ThisNode } from './types.ts';
 
@@ -25,6 +28,10 @@ export interface LoadBalancerOptions {
   readonly hostNamespace?: NetworkNamespace;
   /** Balances connections of some processes at connect(); by default nftables balances all. */
   readonly connectTime?: ConnectTimeOptions;
+  /** Whether BPF programs take TCP through the routing mesh, and how they are attached; by default `off`. */
+  readonly fastPath?: ProgramOptions['mode'];
+  /** Whether busy connections of published ports bypass the host's firewall. It needs `fastPath`. */
+  readonly cachesFlows?: boolean;
   /** How often records are checked, and tables instead of waiting for the kernel's notifications; milliseconds. */
   readonly auditIntervalMs?: number;
   /** How often tasks are checked for servers that listen on IPv6; milliseconds. */
@@ -48,11 +55,13 @@ export function createLoadBalancer(options: LoadBalancerOptions): LoadBalancer {
 class Balancer implements LoadBalancer {
   readonly reservations: Reservations;
   readonly scopes: PortScopes;
+  readonly flowCache: FlowCache;
   readonly #host: NetworkNamespace;
   readonly #ownsHost: boolean;
   readonly #report: Report;
   readonly #tables: TableWatch;
   readonly #connectTime: ConnectTime;
+  readonly #taskPrograms: TaskPrograms;
   readonly #services: ClusterServices;
   readonly #meshPorts: MeshPorts;
   readonly #clients: Clients;
@@ -75,16 +84,26 @@ class Balancer implements LoadBalancer {
     this.scopes = new PortScopes(this.#host);
     this.#meshPorts = new MeshPorts(this.#host, this.reservations, this.scopes, logger);
     this.#tables.keep(this.#meshPorts, 'of published ports');
+    const mode = options.fastPath ?? 'off';
+    this.#taskPrograms = new TaskPrograms({ mode, logger });
+    this.flowCache = new FlowCache({ host: this.#host, fastPath: mode, isOn: options.cachesFlows ?? false, logger });
     const shared = { tables: this.#tables, scopes: this.scopes, logger, report: this.#report };
     const context = {
       ...shared,
       services: this.#services.table,
       connectTime: this.#connectTime,
+      taskPrograms: this.#taskPrograms,
       canLeaveUntracked: true,
       hasSctp: isSctpLoaded(),
     };
     this.#clients = new Clients({ services: this.#services, context });
-    this.#entrance = new MeshEntrance({ services: this.#services, meshPorts: this.#meshPorts, ...shared });
+    this.#entrance = new MeshEntrance({
+      services: this.#services,
+      meshPorts: this.#meshPorts,
+      flowCache: this.flowCache,
+      mode,
+      ...shared,
+    });
     this.#addresses = new AddressWatch(
       this.#host,
       () => this.#checkAddresses(),
@@ -153,8 +172,10 @@ class Balancer implements LoadBalancer {
     await this.#meshPorts.settled();
     this.#clients[Symbol.dispose]();
     this.#connectTime[Symbol.dispose]();
+    this.#taskPrograms[Symbol.dispose]();
     this.#entrance[Symbol.dispose]();
     this.#meshPorts[Symbol.dispose]();
+    this.flowCache[Symbol.dispose]();
     this.reservations[Symbol.dispose]();
     if (this.#ownsHost) this.#host[Symbol.dispose]();
   }
@@ -167,6 +188,7 @@ class Balancer implements LoadBalancer {
   }
 
   #checkAddresses(): void {
+    this.flowCache.findLinks();
     try {
       this.scopes.checkAddresses();
     } catch (error) {

@@ -4,6 +4,7 @@
  */
 import type { NetworkDB } from '@skein/gossip';
 import type { PortScope } from '../discovery/types.ts';
+import type { FlowCache } from '../flow-cache/index.ts';
 import type { TableRepair } from '../nftables/index.ts';
 import type { PortProtocol } from './ports/port-place.ts';
 import type { Reservations } from './ports/reservations.ts';
@@ -80,6 +81,8 @@ export interface IngressPort {
 /** This node's entrance to the routing mesh: a namespace that connects docker_gwbridge to the ingress network. */
 export interface IngressEntrance {
   readonly networkId: string;
+  /** The owner in the aliases of its ports. The flow cache needs it. */
+  readonly containerId?: string | undefined;
   /** nsfs file of its network namespace. */
   readonly networkNamespace: string;
   /** Its interface on the ingress network, and its address there, which is the load-balancer address of this node. */
@@ -128,6 +131,8 @@ export interface LoadBalancer extends AsyncDisposable {
   readonly reservations: Reservations;
   /** Where this host opens ports that have a scope. All components that publish ports share it. */
   readonly scopes: HostScopes;
+  /** All components that publish ports share it, too. */
+  readonly flowCache: FlowCache;
   /** Applies the node's labels to scopes and to near balancing. */
   setNode(node: ThisNode): void;
   /** Follows the endpoint records in this gossip. */

@@ -88,6 +88,7 @@ export class ContainerNetwork implements Disposable {
     this.#ports = new PublishedPorts({
       host,
       reservations: balancer.reservations,
+      flowCache: balancer.flowCache,
       scopes: balancer.scopes,
       logger,
       records: () => this.#records.all(),

@@ -107,6 +107,7 @@ export class IngressEntrance implements AsyncDisposable {
     if (!endpoint || !attached.gateway) throw new Error(`${ingressSandboxId} has no endpoint or no gateway`);
     this.#balancer.setEntrance({
       networkId: network.id,
+      containerId: ingressSandboxId,
       networkNamespace: attached.networkNamespace,
       ingressInterface: endpoint.interfaceName,
       loadBalancerAddress: plainAddress(address),

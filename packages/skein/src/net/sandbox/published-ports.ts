@@ -16,6 +16,7 @@ import {
   portKey,
   type Reservations,
 } from '../balancer/index.ts';
+import type { FlowCache } from '../flow-cache/index.ts';
 import { type TableRepair, TableWatch } from '../nftables/index.ts';
 import { HostPorts, requestedPorts } from './host-ports.ts';
 import { isScoped, type SandboxRecord } from './records.ts';
@@ -47,6 +48,7 @@ interface PublishedPortsParts {
   readonly host: NetworkNamespace;
   readonly reservations: Reservations;
   readonly scopes: HostScopes;
+  readonly flowCache?: Pick<FlowCache, 'follow'>;
   readonly logger: Logger;
   readonly records: () => readonly SandboxRecord[];
   /** @returns undefined if nothing from outside reaches the container in this family. */
@@ -174,6 +176,8 @@ export class PublishedPorts implements Disposable {
       ports.flatMap(({ record, port }) => this.#publication(port, this.#ipv6Target(record, port))),
       linkBound,
     );
+    const withTcp = ports.flatMap(({ record, port }) => (port.protocol === 'tcp' ? record.spec.containerId : []));
+    this.#parts.flowCache?.follow('containers', withTcp);
   }
 
   /** The rules stay for the next daemon. */

@@ -6,6 +6,7 @@ import { errorText, type Logger } from '../../../base/index.ts';
 import type { TableWatch } from '../../nftables/index.ts';
 import type { ConnectTime } from '../connect-time/index.ts';
 import type { Report } from '../problems.ts';
+import type { TaskPrograms } from '../programs/task-programs.ts';
 import { type Backends, portKey, type ServiceKey, type ServiceTable } from '../services/service-table.ts';
 import { Steering } from '../services/steering.ts';
 import { BalancedNamespace } from '../tables/balanced-namespace.ts';
@@ -15,13 +16,14 @@ import { type AddressFamily, roundRobinOffset } from '../tables/rules.ts';
 import { clientTable, ingressTable, ipv6ClientTable } from '../tables/tables.ts';
 import type { BalancedClient, HostScopes, IngressTarget } from '../types.ts';
 import { ipv6Listeners, udpPortsAt } from './listeners.ts';
-import { ReturnPath } from './return-path.ts';
+import { ReturnPath, routeBySource } from './return-path.ts';
 
 /** Shared by all clients of a host. */
 export interface ClientContext {
   readonly services: Pick<ServiceTable, 'virtualServices' | 'steered'>;
   readonly scopes: Pick<HostScopes, 'node'>;
   readonly connectTime: ConnectTime;
+  readonly taskPrograms: TaskPrograms;
   readonly tables: TableWatch;
   readonly logger: Logger;
   /** Whether the kernel supports rules for untracked connections. True until it has refused them. */
@@ -41,6 +43,8 @@ export class Client implements Disposable {
   #translatesServices: boolean;
   /** Undefined if it is not wanted, or not supported on this host. */
   #returnPath: ReturnPath | undefined;
+  /** Whether BPF programs serve its ports in the mesh over IPv4, instead of a table. */
+  #hasPrograms = false;
   /** Target ports where the container listened on IPv6 at the last check. */
   #takingIpv6: ReadonlySet<ServiceKey> = new Set();
   /** Target ports whose UDP server was bound to the ingress address at the last check. */
@@ -112,6 +116,7 @@ export class Client implements Disposable {
   apply(spec: BalancedClient): void {
     this.#spec = spec;
     this.#ensureReturnPath();
+    this.#ensurePrograms();
     this.#boundUdpPorts = this.#findBoundUdpPorts();
     this.program();
   }
@@ -162,6 +167,7 @@ export class Client implements Disposable {
   /** Removes the container. */
   forget(): void {
     this.#context.connectTime.forget(this.kernel.namespace);
+    this.#context.taskPrograms.forget(this.#spec.containerId);
     this[Symbol.dispose]();
   }
 
@@ -182,6 +188,20 @@ export class Client implements Disposable {
       this.#context.tables.keep(this.#returnPath, `for the return path of container ${this.#spec.containerId}`);
     } catch (error) {
       this.#context.report('tasks on this host cannot see client addresses behind the routing mesh', error);
+    }
+  }
+
+  /** A task that has a table keeps it, because its connections depend on it. So may the firewall of a task. */
+  #ensurePrograms(): void {
+    const { containerId, ingress, filtersPackets } = this.#spec;
+    if (ingress === undefined) return;
+    const { namespace } = this.kernel;
+    const mayBegin = !this.#hasTables && !filtersPackets && this.#returnPath !== undefined;
+    try {
+      this.#hasPrograms = this.#context.taskPrograms.serve(containerId, namespace, ingress, mayBegin);
+      if (this.#hasPrograms && ingress.returnPath) routeBySource(namespace, ingress.address, ingress.returnPath);
+    } catch (error) {
+      this.#context.report(`cannot attach the BPF programs of the routing mesh to container ${containerId}`, error);
     }
   }
 
@@ -216,7 +236,8 @@ export class Client implements Disposable {
       new Map([...services].filter(([address]) => isWanted(address)));
     const ofIpv4 = ofFamily((address) => !isIPv6(address));
     const untracked = isAtSocket && !spec.filtersPackets ? subnetsOf(spec, 'ip') : [];
-    this.#applyTable((subnets) => clientTable(spec.containerId, ofIpv4, ingress, subnets), untracked);
+    const ipv4Ingress = this.#hasPrograms ? undefined : ingress;
+    this.#applyTable((subnets) => clientTable(spec.containerId, ofIpv4, ipv4Ingress, subnets), untracked);
     kernel.setIpv6(hasIpv6(spec));
     if (hasIpv6(spec)) kernel.apply(ipv6ClientTable(spec.containerId, ofFamily(isIPv6), ingress));
   }
@@ -224,7 +245,8 @@ export class Client implements Disposable {
   #writeIngress(ingress: IngressTarget): void {
     const { spec, kernel } = this;
     const { address, ipv6Address } = ingress;
-    this.#applyTable((subnets) => ingressTable(ingress, address, subnets), subnetsOf(spec, 'ip'));
+    if (!this.#hasPrograms)
+      this.#applyTable((subnets) => ingressTable(ingress, address, subnets), subnetsOf(spec, 'ip'));
     kernel.setIpv6(ipv6Address !== undefined);
     if (ipv6Address === undefined) return;
     this.#applyTable((subnets) => ingressTable(ingress, ipv6Address, subnets), subnetsOf(spec, 'ip6'));

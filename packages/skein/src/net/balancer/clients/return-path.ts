@@ -4,6 +4,7 @@
  * is deleted with it.
  */
 import { type NetworkNamespace, Prefix, RouteSocket, type Rule, readSysctl, writeSysctl } from '@skein/netlink';
+import { ignoring } from '../../../base/index.ts';
 import { macOfAddress } from '../../links/index.ts';
 import { ManagedTable } from '../../nftables/index.ts';
 import { type DispatchTable, dispatchShape } from '../tables/dispatch.ts';
@@ -13,6 +14,8 @@ import type { ReturnPathSpec } from '../types.ts';
 
 /** An arbitrary number: 'SK' in ASCII. */
 const routingTable = 0x534b;
+/** RT_TABLE_MAIN, linux/rtnetlink.h */
+const mainTable = 254;
 /** Before the rule for the main table. */
 const rulePriority = 100;
 /**
@@ -67,6 +70,17 @@ export class ReturnPath implements Disposable {
   [Symbol.dispose](): void {
     this.#table[Symbol.dispose]();
   }
+}
+
+/** For a task whose BPF programs mark no packets (programs/task.bpf.c). Everything from this address takes the same way. */
+export function routeBySource(namespace: NetworkNamespace, address: string, { subnet }: ReturnPathSpec): void {
+  using route = RouteSocket.open(namespace);
+  const from = { family: 'ipv4', source: `${address}/32` } as const;
+  const rules: Rule[] = [
+    { ...from, priority: rulePriority + 1, table: mainTable, destination: `${Prefix.parse(subnet)}` },
+    { ...from, priority: rulePriority + 2, table: routingTable },
+  ];
+  for (const rule of rules) ignoring(['EEXIST'], () => route.rules.add(rule));
 }
 
 function ensureRoute(

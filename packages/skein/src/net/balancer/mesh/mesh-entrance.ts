@@ -1,9 +1,11 @@
 /** This node's entrance to the routing mesh: its rules, and the ports of the host that lead to it. */
 import { type Family, familyOf, writeSysctl } from '@skein/netlink';
-import type { Logger } from '../../../base/index.ts';
+import type { FlowCache } from '../../flow-cache/index.ts';
 import type { TableWatch } from '../../nftables/index.ts';
 import { parseRangeKey, portsIn } from '../ports/port-ranges.ts';
 import type { Report } from '../problems.ts';
+import { EntrancePrograms } from '../programs/entrance-programs.ts';
+import type { ProgramOptions } from '../programs/loaded-programs.ts';
 import type { ClusterServices } from '../services/cluster-services.ts';
 import { type Backends, portKey, type ServiceKey } from '../services/service-table.ts';
 import { Steering } from '../services/steering.ts';
@@ -17,19 +19,20 @@ import type { Ipv6Mesh, MeshPorts } from './mesh-ports.ts';
 const forwarding = 'net.ipv4.ip_forward';
 const ipv6Forwarding = 'net.ipv6.conf.all.forwarding';
 
-export interface MeshEntranceOptions {
+export interface MeshEntranceOptions extends ProgramOptions {
   readonly services: ClusterServices;
   readonly meshPorts: MeshPorts;
+  readonly flowCache: FlowCache;
   readonly scopes: HostScopes;
   readonly tables: TableWatch;
-  readonly logger: Logger;
   readonly report: Report;
 }
 
 export class MeshEntrance implements Disposable {
   readonly #options: MeshEntranceOptions;
-  #open: { spec: IngressEntrance; readonly kernel: BalancedNamespace } | undefined;
+  #open: { spec: IngressEntrance; readonly kernel: BalancedNamespace; readonly programs: EntrancePrograms } | undefined;
   #steering = steeringOf(new Map());
+  #cached: IngressEntrance | undefined;
 
   constructor(options: MeshEntranceOptions) {
     this.#options = options;
@@ -50,10 +53,16 @@ export class MeshEntrance implements Disposable {
     if (addresses === undefined) return;
     this.#apply();
     this.#open?.kernel.forgetFlows(addresses, this.#options.logger);
+    try {
+      this.#open?.programs.forgetFlows(addresses);
+    } catch (error) {
+      this.#options.report('cannot end the connections to tasks that are gone', error);
+    }
   }
 
   /** The rules stay. */
   [Symbol.dispose](): void {
+    this.#open?.programs[Symbol.dispose]();
     this.#open?.kernel[Symbol.dispose]();
   }
 
@@ -61,8 +70,10 @@ export class MeshEntrance implements Disposable {
     const { tables, services } = this.#options;
     const before = this.#open;
     // If the new namespace cannot be opened, the old entrance stays.
-    this.#open = spec && { spec, kernel: BalancedNamespace.open(spec.networkNamespace) };
+    const kernel = spec && BalancedNamespace.open(spec.networkNamespace);
+    this.#open = spec && kernel && { spec, kernel, programs: new EntrancePrograms(kernel.namespace, this.#options) };
     if (before !== undefined) tables.release(before.kernel);
+    before?.programs[Symbol.dispose]();
     before?.kernel[Symbol.dispose]();
     if (spec === undefined || this.#open === undefined) return;
     tables.keep(this.#open.kernel, "of the routing mesh's entrance");
@@ -80,6 +91,7 @@ export class MeshEntrance implements Disposable {
     } catch (error) {
       report('cannot program the entrance of the routing mesh', error);
     }
+    this.#cacheFlows(ports);
     const ipv6: Ipv6Mesh | undefined = spec?.ipv6 && {
       address: spec.ipv6.gatewayAddress,
       ports: portsWithIpv6(ports),
@@ -94,16 +106,29 @@ export class MeshEntrance implements Disposable {
     meshPorts.set(mesh).catch((error) => report('cannot publish the ports of the routing mesh', error));
   }
 
+  /** Once for each entrance, because its port stays. */
+  #cacheFlows(ports: Backends): void {
+    const spec = this.#open?.spec;
+    if (spec?.containerId === undefined || spec === this.#cached) return;
+    if (!ports.keys().some((key) => parsePortKey(key).protocol === 'tcp')) return;
+    this.#cached = spec;
+    this.#options.flowCache.follow('mesh', [spec.containerId]);
+  }
+
   #applyTables(ports: Backends, scoped: ReadonlyMap<ServiceKey, unknown>): void {
     if (this.#open === undefined) return;
-    const { spec, kernel } = this.#open;
+    const { spec, kernel, programs } = this.#open;
     const { services, scopes } = this.#options;
     const returning = services.table.returning(spec.networkId);
     const steered = (family: Family): Backends =>
       this.#steering[family].steer([[onlyOf(family, ports), services.table.steered(spec.networkId)]], scopes.node);
-    kernel.apply(
-      withHiddenRouters(entranceTable(spec, steered('ipv4'), returning, spec, scoped), spec.ingressInterface),
-    );
+    const ipv4 = steered('ipv4');
+    try {
+      programs.apply(spec, ipv4, returning);
+    } catch (error) {
+      this.#options.report("cannot update the BPF programs of the routing mesh's entrance", error);
+    }
+    kernel.apply(withHiddenRouters(entranceTable(spec, ipv4, returning, spec, scoped), spec.ingressInterface));
     if (spec.ipv6 === undefined) return;
     kernel.apply(entranceTable(spec, steered('ipv6'), returning, spec.ipv6, scoped));
   }

@@ -16,16 +16,24 @@ import { silentLogger } from '../../../base/index.ts';
 import { eventually } from '../../../base/testing.ts';
 import { macOfAddress } from '../../links/index.ts';
 import { createLoadBalancer } from '../balancer.ts';
-import { entranceOf, greeting, TestSegment, ToldGossip } from '../testing.ts';
+import { greeting, ToldGossip } from '../testing.ts';
 import { sendInit } from '../testing-sctp.ts';
-import type { IngressEntrance, IngressTarget, LoadBalancer, ReturnPathSpec } from '../types.ts';
+import {
+  addBridge,
+  client,
+  defaultRoute,
+  hosts,
+  ports,
+  publish,
+  publishedPort,
+  scene,
+  startBalancer,
+  subnet,
+  targetPort,
+  taskAddress,
+  wait,
+} from './testing.ts';
 
-const subnet = '10.88.0.0/24';
-const [targetPort, publishedPort] = [8000, 8888];
-const ports = (['tcp', 'udp', 'sctp'] as const).map((protocol) => ({ protocol, targetPort, publishedPort }));
-const client = '192.0.2.9';
-const hosts = { asked: '192.0.2.1', running: '172.28.9.1' };
-const taskAddress = '10.88.0.11';
 const six = {
   client: 'fd00:6::9',
   host: 'fd00:6::1',
@@ -33,90 +41,10 @@ const six = {
   task: 'fd00:88::11',
   taskGateway: 'fd00:29::2',
 } as const;
-const wait = { tries: 100, ms: 50 };
-
-/**
- * A client outside, a host with the entrance, and a task on another host. Only the ingress network connects the hosts.
- */
-async function scene(name: string, more: SceneParts = {}): Promise<Scene> {
-  const segment = new TestSegment(name);
-  segment.alone('host');
-  addBridge(segment.get('host'), 'docker_gwbridge', '172.28.0.1');
-  addBridge(segment.get('host'), 'lan', hosts.asked);
-  writeSysctl(segment.get('host'), 'net.ipv4.ip_forward', 1);
-  defaultRoute(segment.add('outside', client, 'host', 'eth0', 'lan'), hosts.asked);
-  segment.add('entrance', '10.88.0.4');
-  defaultRoute(segment.add('entrance', '172.28.0.2', 'host', 'eth1', 'docker_gwbridge'), '172.28.0.1');
-  segment.alone('other-host');
-  addBridge(segment.get('other-host'), 'docker_gwbridge', hosts.running);
-  await segment.serve('task', taskAddress, targetPort);
-  const task = segment.add('task', '172.28.9.2', 'other-host', 'eth1', 'docker_gwbridge');
-  defaultRoute(task, hosts.running);
-  // As on a host with strict reverse path filtering.
-  for (const link of ['all', 'eth0', 'eth1']) writeSysctl(task, `net/ipv4/conf/${link}/rp_filter`, 1);
-  const gossip = new ToldGossip();
-  const ipv6Calls: string[] = [];
-  more.prepare?.(segment);
-  return { segment, gossip, ipv6Calls, balancer: startBalancer(segment, gossip, { ...more, ipv6Calls }) };
-}
-
-interface Scene {
-  readonly segment: TestSegment;
-  readonly gossip: ToldGossip;
-  readonly balancer: LoadBalancer;
-  /** Counts the calls of `onIpv6`. */
-  readonly ipv6Calls: string[];
-}
-
-/** Options of a scene. */
-interface SceneParts {
-  readonly prepare?: (segment: TestSegment) => void;
-  readonly ingress?: Partial<IngressTarget>;
-  readonly returnPath?: Partial<ReturnPathSpec>;
-  readonly entrance?: Partial<IngressEntrance>;
-  readonly ipv6Calls?: string[];
-}
-
-/** One balancer for both hosts: that of the entrance and that of the task. */
-function startBalancer(segment: TestSegment, gossip: ToldGossip, more: SceneParts = {}): LoadBalancer {
-  const balancer = createLoadBalancer({
-    logger: silentLogger(),
-    hostNamespace: segment.get('host'),
-    auditIntervalMs: 50,
-    listenersIntervalMs: 50,
-  });
-  balancer.joinCluster(gossip.asNetworkDB());
-  balancer.attach({
-    containerId: 'task',
-    networkNamespace: segment.path('task'),
-    networks: [],
-    ingress: {
-      address: taskAddress,
-      ports,
-      returnPath: { interfaceName: 'eth0', subnet, gatewayAddress: '172.28.9.2', ...more.returnPath },
-      ...more.ingress,
-    },
-    onIpv6: () => void more.ipv6Calls?.push('IPv6'),
-  });
-  balancer.setEntrance({ ...entranceOf(segment), ...more.entrance });
-  return balancer;
-}
-
-function addBridge(namespace: NetworkNamespace, name: string, address: string): void {
-  using route = RouteSocket.open(namespace);
-  const { index } = route.links.create({ kind: 'bridge', name, up: true });
-  route.addresses.add({ index, address, prefixLength: 24 });
-}
-
 function addIpv6(namespace: NetworkNamespace, link: string, address: string): void {
   using route = RouteSocket.open(namespace);
   const index = route.links.get(link)?.index ?? 0;
   route.addresses.add({ index, address, prefixLength: 64, skipDuplicateDetection: true });
-}
-
-function defaultRoute(namespace: NetworkNamespace, gateway: string, destination = '0.0.0.0/0'): void {
-  using route = RouteSocket.open(namespace);
-  route.routes.add({ destination, gateway });
 }
 
 /** Enables connection tracking, as on any host with a firewall. */
@@ -128,21 +56,6 @@ function trackConnections(namespace: NetworkNamespace): void {
     { chain: { ...inTable, name: 'input', type: 'filter', hook: 'input', prio: 0, policy: 'accept' } },
     { rule: { ...inTable, chain: 'input', expr: [isKnown, { accept: null }] } },
   ]);
-}
-
-/** Publishes the task and waits until the mesh forwards to it. */
-async function publish(
-  { segment, gossip }: Awaited<ReturnType<typeof scene>>,
-  returnsToEntrance: boolean,
-  masqueradedSubnets: readonly string[] = [],
-): Promise<void> {
-  const ingressPorts = ports.map((each) => ({ ...each, name: '' }));
-  gossip.tell(taskAddress, { virtualIp: '', ingressPorts, returnsToEntrance, masqueradedSubnets });
-  for (let tries = 0; tries < wait.tries; tries++) {
-    if ((await greeting(segment.get('host'), '127.0.0.1', publishedPort)).startsWith('task')) return;
-    await sleep(wait.ms);
-  }
-  assert.fail('the published port does not answer');
 }
 
 /** Starts a UDP server, by default at all addresses. It answers with its name and the client's address. */

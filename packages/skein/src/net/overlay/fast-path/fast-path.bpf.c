@@ -8,14 +8,11 @@
  * their peers. So a veth pair, the gate, connects the two, but nothing is ever sent on it. The programs pass
  * unusual packets, and those without an entry in the maps, to the kernel. Addresses are in network order.
  */
-#include "../../../base/bpf.h"
+#include "../../programs/frames.h"
 
-/* linux/socket.h */
-#define AF_INET 2
 /* linux/if_packet.h */
 #define PACKET_HOST 0
-/* RFC 791: the flag MF and the fragment offset. RFC 3168: ECN. */
-#define FRAGMENT 0x3fff
+/* RFC 3168 */
 #define ECN_MASK 3
 #define ECN_CONGESTION 3
 #define ECN_CAPABLE 2
@@ -26,27 +23,10 @@
 #define VXLAN_HAS_VNI 0x08000000
 #define FIRST_SOURCE_PORT 49152
 #define SOURCE_PORTS 16384
+/* BPF_F_ADJ_ROOM_DECAP_L4_UDP: clears the packet's tunnel mark. Older kernels refuse it. */
+#define ENDS_TUNNEL (1 << 10)
 /* net.ipv4.ip_default_ttl, which VXLAN devices use, too */
 #define TTL 64
-
-struct ethernet {
-	u8 destination[6];
-	u8 source[6];
-	u16 type;
-} __attribute__((packed));
-
-struct ipv4 {
-	u8 version_and_length;
-	u8 service;
-	u16 length;
-	u16 identification;
-	u16 fragment;
-	u8 ttl;
-	u8 protocol;
-	u16 checksum;
-	u32 source;
-	u32 destination;
-} __attribute__((packed));
 
 struct udp {
 	u16 source;
@@ -132,7 +112,16 @@ struct sandbox {
 	u64 mesh_until;
 };
 
+/* The ingress network, as the underlay sees it. */
+struct mesh {
+	u32 vni;
+	u32 padding;
+	/* As `mesh_until`. */
+	u64 until;
+};
+
 /* Shared by all networks of the host. */
+struct map mesh ARRAY(struct mesh, 1);
 struct map peers SECTION("maps") = {
 	BPF_MAP_TYPE_HASH, sizeof(struct address), sizeof(struct peer), 1 << 17, BPF_F_NO_PREALLOC
 };
@@ -149,16 +138,12 @@ struct map residents SECTION("maps") = {
 };
 struct map sandbox SECTION("maps") = { BPF_MAP_TYPE_ARRAY, sizeof(u32), sizeof(struct sandbox), 1, 0 };
 
-static u64 (*nanoseconds)(void) = (void *)BPF_FUNC_ktime_get_ns;
 static u32 (*random)(void) = (void *)BPF_FUNC_get_prandom_u32;
-static long (*store_bytes)(struct __sk_buff *packet, u32 offset, const void *from, u32 length, u64 flags) =
-	(void *)BPF_FUNC_skb_store_bytes;
 static long (*pull_data)(struct __sk_buff *packet, u32 length) = (void *)BPF_FUNC_skb_pull_data;
 static long (*change_type)(struct __sk_buff *packet, u32 type) = (void *)BPF_FUNC_skb_change_type;
 static long (*adjust_room)(struct __sk_buff *packet, int difference, u32 mode, u64 flags) =
 	(void *)BPF_FUNC_skb_adjust_room;
 static u32 (*flow_hash)(struct __sk_buff *packet) = (void *)BPF_FUNC_get_hash_recalc;
-static long (*redirect_peer)(u32 index, u64 flags) = (void *)BPF_FUNC_redirect_peer;
 static long (*redirect_neigh)(u32 index, void *neighbour, int length, u64 flags) = (void *)BPF_FUNC_redirect_neigh;
 
 /* @returns the first `length` bytes of the packet as contiguous memory, or 0. */
@@ -195,12 +180,20 @@ INLINE int fits(struct __sk_buff *packet, u8 protocol, u32 mtu)
 }
 
 /* @returns whether the packet is a TCP segment that neither opens nor refuses a connection. */
-INLINE int continues_connection(struct __sk_buff *packet, u8 protocol)
+INLINE int continues_connection(struct __sk_buff *packet, u8 protocol, u32 offset)
 {
 	u8 flags;
 	/* RFC 9293: byte 13 has the flags. */
-	return protocol == PROTOCOL_TCP && !load_bytes(packet, sizeof(struct frame) + 13, &flags, sizeof(flags)) &&
+	return protocol == PROTOCOL_TCP && !load_bytes(packet, offset + 13, &flags, sizeof(flags)) &&
 	       (flags & (SYN | RST | ACK)) == ACK;
+}
+
+/* On the ingress network, packets have the addresses of clients. But a MAC address ends with the endpoint's address. */
+INLINE u32 address_in(const u8 *mac)
+{
+	u32 address;
+	__builtin_memcpy(&address, mac + 2, sizeof(address));
+	return address;
 }
 
 /* RFC 1071, for a header without options whose checksum field is 0. */
@@ -238,10 +231,9 @@ SECTION("from_container") int skein_send(struct __sk_buff *packet)
 	u8 protocol = frame->ip.protocol, congestion = frame->ip.service & ECN_MASK;
 	if (here->mesh_until) {
 		/* Handshakes stay on the bridge, whose rules decide who may connect (egress/ingress-table.ts). */
-		if (!continues_connection(packet, protocol) || nanoseconds() > here->mesh_until)
+		if (!continues_connection(packet, protocol, sizeof(*frame)) || nanoseconds() > here->mesh_until)
 			return NEXT;
-		/* Packets have the addresses of clients. But a MAC address ends with the endpoint's address. */
-		__builtin_memcpy(&destination, frame->ethernet.destination + 2, sizeof(destination));
+		destination = address_in(frame->ethernet.destination);
 	} else if (frame->ip.source != own->ip) {
 		/* A container may use only its own addresses. */
 		return NEXT;
@@ -341,6 +333,16 @@ SECTION("from_underlay") int skein_receive(struct __sk_buff *packet)
 	u32 vni = ntohl(carried->tunnel.vxlan.vni) >> 8;
 	struct address to = { .vni = vni, .ip = carried->inner.destination };
 	struct address from = { .vni = vni, .ip = carried->inner.source };
+	struct mesh *ingress = lookup(&mesh, &zero);
+	u64 flags = BPF_F_ADJ_ROOM_FIXED_GSO;
+	if (ingress && ingress->vni == vni) {
+		if (!continues_connection(packet, carried->inner.protocol, sizeof(*carried)) || nanoseconds() > ingress->until)
+			return NEXT;
+		to.ip = address_in(carried->tunnel.inner.destination);
+		from.ip = address_in(carried->tunnel.inner.source);
+		/* An entrance forwards packets, which fails while they have the mark. Else the VXLAN device unpacks them. */
+		flags |= ENDS_TUNNEL;
+	}
 	struct endpoint *endpoint = lookup(&endpoints, &to);
 	if (!endpoint || !same_mac(carried->tunnel.inner.destination, endpoint->mac))
 		return NEXT;
@@ -351,7 +353,7 @@ SECTION("from_underlay") int skein_receive(struct __sk_buff *packet)
 
 	inner = carried->tunnel.inner;
 	u32 gate = endpoint->gate;
-	if (adjust_room(packet, -(int)sizeof(struct tunnel), BPF_ADJ_ROOM_MAC, BPF_F_ADJ_ROOM_FIXED_GSO))
+	if (adjust_room(packet, -(int)sizeof(struct tunnel), BPF_ADJ_ROOM_MAC, flags))
 		return NEXT;
 	if (store_bytes(packet, 0, &inner, sizeof(inner), 0))
 		return DROP;
@@ -361,10 +363,12 @@ SECTION("from_underlay") int skein_receive(struct __sk_buff *packet)
 /* A decapsulated frame for a container, at the gate's end in the overlay's namespace. */
 SECTION("from_host") int skein_enter(struct __sk_buff *packet)
 {
+	u32 zero = 0;
 	struct frame *frame = head(packet, sizeof(*frame));
-	if (!frame || packet->protocol != htons(ETHERTYPE_IPV4))
+	struct sandbox *here = lookup(&sandbox, &zero);
+	if (!frame || !here || packet->protocol != htons(ETHERTYPE_IPV4))
 		return DROP;
-	u32 destination = frame->ip.destination;
+	u32 destination = here->mesh_until ? address_in(frame->ethernet.destination) : frame->ip.destination;
 	struct resident *resident = lookup(&residents, &destination);
 	if (!resident || !same_mac(frame->ethernet.destination, resident->mac))
 		return DROP;

@@ -74,7 +74,7 @@ class KernelFastPath implements FastPath {
         new NetworkPath(this.#host, this.#programs, (vtep) => this.#obstacle(vtep) === undefined, this.#logger);
       this.#networks.set(plan.networkId, path);
       path.reconcile(overlay, plan, link);
-      if (link !== undefined && !path.isMesh) this.#programs.attach(this.#host, link, this.#programs.receive);
+      if (link !== undefined) this.#programs.attach(this.#host, link, this.#programs.receive);
     } catch (error) {
       this.#giveUp(plan.networkId, error);
     }
@@ -115,8 +115,9 @@ class KernelFastPath implements FastPath {
     if (path === undefined) return;
     this.#networks.delete(networkId);
     path.clear();
-    if (this.#networks.size === 0) this.#policies[Symbol.dispose]();
-    if (this.#networks.values().every(({ isMesh }) => isMesh)) this.#leaveUnderlay();
+    if (this.#networks.size > 0) return;
+    this.#policies[Symbol.dispose]();
+    this.#leaveUnderlay();
   }
 
   release(vtep: string): void {

@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
+import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
-import { decodeFrame, linkPrograms, NetworkNamespace, PacketSocket, RouteSocket } from '@skein/netlink';
+import { decodeFrame, NetworkNamespace, PacketSocket, RouteSocket } from '@skein/netlink';
 import { eventually } from '../../../base/testing.ts';
 import { networkNamespaceName } from '../../links/index.ts';
 import { reaches } from '../../links/testing.ts';
@@ -11,6 +12,8 @@ import { indexKey } from './records.ts';
 import { echoes } from './testing.ts';
 
 const client = '198.51.100.7';
+/** Other kernels leave the unpacking to the VXLAN device. */
+const endsTunnels = readFileSync('/sys/kernel/btf/vmlinux').includes('BPF_F_ADJ_ROOM_DECAP_L4_UDP');
 const [syn, rst] = [2, 4];
 const ip = (namespace: string, words: string) =>
   execFileSync('nsenter', [`--net=${namespace}`, 'ip', ...words.split(' ')]);
@@ -49,23 +52,22 @@ for (const mode of ['auto', 'clsact'] as const)
     const toNear = () => echoes(entrance, near, '10.77.62.3', 20_000, client);
     assert.ok(await reaches(entrance, far, '10.77.62.4'));
 
-    const fast = 'in handshake, in segments, out handshake';
+    const atPort = 'in handshake, in segments, out handshake';
+    const fast = endsTunnels ? 'in handshake, out handshake' : atPort;
+    const slow = `${atPort}, out segments`;
     for (const [overlay, link, action] of [
       [here, 'vxlan0', toFar],
       [there, 'vxlan0', toFar],
       ...ports.map(({ name }) => [here, name, toNear] as const),
     ] as const) {
       await eventually(`only handshakes leave the bridge for ${link}`, async () => {
-        assert.equal(await framesAt(overlay, link, action), fast);
+        assert.equal(await framesAt(overlay, link, action), link === 'vxlan0' ? fast : atPort);
         return true;
       });
     }
     assert.ok(await echoes(entrance, far, '10.77.62.4', 4_000_000, client));
     const datagrams = await framesAt(here, 'vxlan0', () => reaches(entrance, far, '10.77.62.4'));
     assert.match(datagrams, /in datagrams.*out datagrams/);
-    using hostRoute = RouteSocket.open(left.namespace);
-    const index = hostRoute.links.get('eth0')?.index ?? 0;
-    assert.deepEqual(linkPrograms({ namespace: left.namespace, index, direction: 'ingress' }), []);
 
     // A killed daemon cannot end the lease.
     using maps = openPortMaps(here, ports[0]?.index ?? 0);
@@ -75,11 +77,11 @@ for (const mode of ['auto', 'clsact'] as const)
     assert.ok(until > 1n && until <= process.hrtime.bigint() + 15_000_000_000n, `the lease ends at ${until}`);
 
     await left.driver[Symbol.asyncDispose]();
-    assert.equal(await framesAt(here, 'vxlan0', toFar), `${fast}, out segments`);
+    assert.equal(await framesAt(here, 'vxlan0', toFar), slow);
     // Without a daemon, the kernel ends the lease on its own.
     for (const [remainingNs, frames] of [
-      [600_000_000_000n, fast],
-      [0n, `${fast}, out segments`],
+      [600_000_000_000n, atPort],
+      [0n, slow],
     ] as const) {
       value.writeBigUInt64LE(process.hrtime.bigint() + remainingNs, 8);
       sandbox.set(indexKey(0), value);

@@ -1,8 +1,8 @@
 /** The fast path of one network: its gate, its map entries, and the programs on its links. */
 import { type NetworkNamespace, RouteSocket } from '@skein/netlink';
 import type { Logger } from '../../../base/index.ts';
+import { MeshLease } from '../../programs/index.ts';
 import { ensureGate } from './gate.ts';
-import { MeshLease } from './mesh-lease.ts';
 import { OwnedEntries } from './owned-entries.ts';
 import type { HostPrograms, NetworkPrograms } from './programs.ts';
 import {
@@ -10,6 +10,7 @@ import {
   endpointValue,
   indexKey,
   ipKey,
+  meshValue,
   peerValue,
   type RemoteEndpoint,
   type Resident,
@@ -84,7 +85,12 @@ export class NetworkPath implements Disposable {
     this.#gate = gate.outside;
     const write = (until?: bigint): void =>
       this.#own.sandbox.set(indexKey(0), sandboxValue(gate.inside, plan.mtu, until));
-    if (this.#isMesh) this.#lease.keep(write);
+    const vni = residents[0]?.vni ?? 0;
+    const writeLease = (until: bigint): void => {
+      write(until);
+      this.#shared.mesh.set(indexKey(0), meshValue(vni, until));
+    };
+    if (this.#isMesh) this.#lease.keep(writeLease);
     else write();
     this.#residents.reconcile(residents);
     this.#ports.reconcile(residents);
@@ -161,7 +167,6 @@ export class NetworkPath implements Disposable {
   }
 
   #behindGate(residents: readonly Resident[]): (Resident & { readonly gate: number })[] {
-    if (this.#isMesh) return [];
     return residents.map((resident) => ({ ...resident, gate: this.#gate }));
   }
 }

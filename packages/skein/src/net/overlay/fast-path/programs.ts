@@ -42,6 +42,7 @@ export class HostPrograms implements Disposable {
   readonly peers: BpfMap;
   readonly endpoints: BpfMap;
   readonly host: BpfMap;
+  readonly mesh: BpfMap;
   readonly leave: BpfProgram;
   readonly receive: BpfProgram;
   /** How programs are attached to links. */
@@ -55,7 +56,9 @@ export class HostPrograms implements Disposable {
     this.peers = opened.use(object.createMap('peers'));
     this.endpoints = opened.use(object.createMap('endpoints'));
     this.host = opened.use(object.createMap('host'));
-    const maps = new Map(Object.entries({ peers: this.peers, endpoints: this.endpoints, host: this.host }));
+    this.mesh = opened.use(object.createMap('mesh'));
+    const { peers, endpoints, host, mesh } = this;
+    const maps = new Map(Object.entries({ peers, endpoints, host, mesh }));
     this.leave = opened.use(object.loadProgram(programNames.leave, maps));
     this.receive = opened.use(object.loadProgram(programNames.receive, maps));
     this.#opened = opened;

@@ -13,10 +13,7 @@ export interface PlannedEndpoint {
 export interface NetworkPlan {
   readonly networkId: string;
   readonly mtu: number;
-  /**
-   * The ingress network. Its packets are forwarded, which those that a program has decapsulated cannot be. So the kernel
-   * receives all that come from other hosts.
-   */
+  /** The ingress network. The programs carry only its TCP segments after the handshake. */
   readonly isMesh?: boolean;
   /** Plain address of this host's VTEP. With an IPv6 address, the kernel carries all packets to other hosts. */
   readonly vtep: string;

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { silentLogger } from '../../../base/index.ts';
+import { silentLogger } from '../../base/index.ts';
 import { MeshLease } from './mesh-lease.ts';
 
 test('a lease never runs out while it is kept, goes on after a failed write, and ends with its owner', (t) => {

@@ -1,8 +1,8 @@
 /**
- * The time until which the maps of the ingress network count. Earlier releases do not update them, and the entrance's port
- * outlives every daemon. Without an end, it would send packets to the former place of an address after a downgrade.
+ * The time until which the maps of the routing mesh count. Earlier releases do not update them, and the entrance's links
+ * outlive every daemon. Without an end, they would send packets to the former place of an address after a downgrade.
  */
-import { errorText, type Logger } from '../../../base/index.ts';
+import { errorText, type Logger } from '../../base/index.ts';
 
 const renewalMs = 10_000;
 const leaseNs = 15_000_000_000n;
@@ -25,9 +25,14 @@ export class MeshLease implements Disposable {
     this.#timer ??= setInterval(() => this.#writeOrLog(nextEnd()), renewalMs).unref();
   }
 
-  /** Hands the packets to the kernel. */
   [Symbol.dispose](): void {
+    this.end();
+  }
+
+  /** Hands the packets to the kernel, until the next `keep`. */
+  end(): void {
     clearInterval(this.#timer);
+    this.#timer = undefined;
     this.#writeOrLog(expired);
     this.#write = undefined;
   }

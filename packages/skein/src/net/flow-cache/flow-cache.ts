@@ -1,0 +1,146 @@
+/** Keeps the programs of the flow cache on the host's uplinks, and on the ports of containers that have published ports. */
+import {
+  type BpfMap,
+  detachFromLink,
+  type Link,
+  type NetworkNamespace,
+  RouteSocket,
+  supportedAttachment,
+} from '@skein/netlink';
+import { errorText, ignoring, type Logger, noteBpfRefusal } from '../../base/index.ts';
+import { isOurAlias } from '../links/index.ts';
+import { attachedProgram } from '../programs/index.ts';
+import { CachePrograms, programNames } from './programs.ts';
+
+export interface FlowCacheOptions {
+  readonly host: NetworkNamespace;
+  /** How programs are attached. */
+  readonly fastPath: 'auto' | 'clsact' | 'off';
+  readonly isOn: boolean;
+  readonly logger: Logger;
+}
+
+export class FlowCache implements Disposable {
+  readonly #options: FlowCacheOptions;
+  /** A caller's name → IDs of containers. BOUNDED by the containers of this host. */
+  readonly #followed = new Map<string, readonly string[]>();
+  /** Indices of the links with this daemon's programs. BOUNDED by the host's links. */
+  #attached: ReadonlySet<number> = new Set();
+  #inherited: BpfMap | undefined;
+  #programs: CachePrograms | undefined;
+  #refusal: string | undefined;
+
+  /** Takes over the connections of an earlier daemon, also if the cache is off now: conntrack depends on the programs. */
+  constructor(options: FlowCacheOptions) {
+    this.#options = { ...options, isOn: options.isOn && options.fastPath !== 'off' };
+    this.#try(() => {
+      const links = this.#linksWithPrograms();
+      this.#inherited = links
+        .values()
+        .map((link) => this.#flowsAt(link))
+        .find(Boolean);
+      if ((this.#inherited?.entries().length ?? 0) > 0) this.#attach(links);
+      else this.#detach(links);
+    });
+  }
+
+  /** `on`, or `off` with a reason unless that is the setting. */
+  get status(): string {
+    if (this.#options.fastPath === 'off') return 'off (--fast-path=off)';
+    if (!this.#options.isOn) return 'off';
+    return this.#refusal === undefined ? 'on' : `off (${this.#refusal})`;
+  }
+
+  /** Whether packets can bypass the firewall now. */
+  get isInUse(): boolean {
+    return this.#options.isOn && this.#attached.size > 0;
+  }
+
+  /** Sets one caller's containers that have published TCP ports. Call it after their links and rules exist. */
+  follow(caller: string, containerIds: Iterable<string>): void {
+    this.#followed.set(caller, [...containerIds]);
+    this.findLinks();
+  }
+
+  /** Call it when the host's addresses have changed. A link keeps its programs until it is deleted. */
+  findLinks(): void {
+    if (!this.#options.isOn || this.#refusal !== undefined) return;
+    const containers = new Set([...this.#followed.values()].flat());
+    if (containers.size === 0) return;
+    this.#try(() => {
+      using route = RouteSocket.open(this.#options.host);
+      const addressed = new Set(route.addresses.list({ family: 'ipv4' }).map(({ index }) => index));
+      const isUplink = ({ index, mac, loopback, alias }: Link): boolean =>
+        addressed.has(index) && mac?.length === 17 && !loopback && !isOurAlias(alias);
+      const isPort = ({ alias = '' }: Link): boolean => isOurAlias(alias) && containers.has(alias.split(':')[2] ?? '');
+      this.#attach(
+        route.links.list().filter((link) => isUplink(link) || isPort(link) || this.#attached.has(link.index)),
+      );
+    });
+  }
+
+  /** The programs stay as long as a container's port has them. */
+  [Symbol.dispose](): void {
+    this.#try(() => {
+      const links = this.#attached.size > 0 ? this.#linksWithPrograms() : [];
+      if (!links.some(({ alias }) => isOurAlias(alias))) this.#detach(links);
+    });
+    this.#followed.clear();
+    this.#programs?.[Symbol.dispose]();
+    this.#inherited?.[Symbol.dispose]();
+  }
+
+  #attach(links: readonly Link[]): void {
+    const { fastPath, ...settings } = this.#options;
+    try {
+      this.#programs ??= new CachePrograms(
+        { ...settings, attachment: fastPath === 'clsact' ? fastPath : supportedAttachment() },
+        this.#inherited,
+      );
+    } catch (error) {
+      this.#refusal = noteBpfRefusal('flow-cache', error, settings.logger);
+      this.#detach(links);
+      return;
+    }
+    for (const { index, alias } of links) {
+      if (!this.#attached.has(index)) ignoring(['ENODEV'], () => this.#programs?.attach(index, isOurAlias(alias)));
+    }
+    this.#attached = new Set(links.map(({ index }) => index));
+  }
+
+  #detach(links: readonly Link[]): void {
+    for (const { index } of links) {
+      for (const direction of ['ingress', 'egress'] as const)
+        detachFromLink({ namespace: this.#options.host, index, direction }, programNames[direction]);
+    }
+  }
+
+  #linksWithPrograms(): Link[] {
+    using route = RouteSocket.open(this.#options.host);
+    return route.links.list().filter((link) => {
+      using program = this.#programAt(link);
+      return program !== undefined;
+    });
+  }
+
+  #flowsAt(link: Link): BpfMap | undefined {
+    using program = this.#programAt(link);
+    const maps = program?.maps() ?? [];
+    const flows = maps.find(({ spec }) => spec.name === 'flows');
+    for (const map of maps) if (map !== flows) map[Symbol.dispose]();
+    return flows;
+  }
+
+  #programAt({ index }: Link) {
+    const target = { namespace: this.#options.host, index, direction: 'egress' } as const;
+    return ignoring(['ENODEV'], () => attachedProgram(target, programNames.egress));
+  }
+
+  #try(action: () => void): void {
+    try {
+      action();
+    } catch (error) {
+      this.#options.logger.error({ error: errorText(error) }, 'cannot change the links of the flow cache');
+    }
+  }
+}
