@@ -3942,6 +3942,11 @@ components:
                 type: string
               isSelective:
                 type: boolean
+        sampled:
+          description: Rules that need every packet, if the flow cache is in use.
+          type: array
+          items:
+            type: string
         userChains:
           description: "Commands whose chain DOCKER-USER has rules, but is not called: `iptables-legacy`."
           type: array

@@ -14,7 +14,7 @@ const reports: Readonly<Record<CheckName, string>> = {
   rows: "wrong forwarding entries, and a program that keeps deleting them; a container's interface that was changed; policy that a host does not enforce",
   balancing: "a virtual IP that leads to the wrong tasks; a program that keeps changing Skein's rules for it",
   ports:
-    'a published port that another program has, or that is open on no node; firewall rules that drop packets to published ports, to the outside or in a container; rules in `DOCKER-USER` that nothing calls',
+    'a published port that another program has, or that is open on no node; firewall rules that drop packets to published ports, to the outside or in a container; rules in `DOCKER-USER` that nothing calls; rules that need every packet, while the flow cache shows them a sample',
   listener: 'a published port on which no program listens, or only on the loopback address',
   names:
     'lookups of a service on another network; a DNS server that has failed 5 queries for outside names in a row, or at least 5 and over 10 % in the last 45 s; one that took half a second for at least 5 and over 25 %; names in policy labels that match no service',

@@ -147,7 +147,7 @@ async function inspectHost(
     dnsServers: names.upstreams,
     ...encryptionOf(overlay),
     leftovers: leftoversOf({ ...sources, containers: reports }),
-    skippedRules: await skippedRulesOf(host, dataPathPort, [...fastPathHosts]),
+    skippedRules: await skippedRulesOf(host, dataPathPort, [...fastPathHosts], sources.balancer.flowCache.isInUse),
   };
 }
 

@@ -1,6 +1,7 @@
-/** Reduces the rules of nft and of iptables to one form: what each has to do with a UDP port. Pure. */
+/** Reduces the rules of nft and of iptables to one form: what each has to do with a UDP port, and with open TCP connections. Pure. */
 import type { NftObject, NftStatement } from '@skein/netlink';
 import { includes, placeOf } from './firewall.ts';
+import { iptablesWithOpenConnections, nftWithOpenConnections, type WithOpenConnections } from './sampled-rules.ts';
 
 export interface RuleOutline {
   /** Lets a user find the rule. */
@@ -15,6 +16,7 @@ export interface RuleOutline {
   readonly verdict: 'drop' | 'accept' | undefined;
   /** It tells the packets of one tunnel apart: by rate, size or content. */
   readonly isSelective: boolean;
+  readonly withOpenConnections: WithOpenConnections;
 }
 
 interface Match {
@@ -53,6 +55,7 @@ export function outlineNft(objects: readonly NftObject[], port: number): RuleOut
       port: (['other', 'named'] as const).find((answer) => ports.includes(answer)) ?? 'any',
       verdict: verdictOf(has('drop', 'reject'), has('accept', 'return')),
       isSelective: selectiveNft.test(JSON.stringify(rule.expr)),
+      withOpenConnections: nftWithOpenConnections(rule.expr),
     };
   });
 }
@@ -88,6 +91,7 @@ export function outlineIptables(saved: string, command: string, port: number): R
       verdict: verdictOf(target === 'DROP' || target === 'REJECT', target === 'ACCEPT' || target === 'RETURN'),
       // dockerd's rules for its encrypted networks have a VNI, but Skein's fast path never carries those.
       isSelective: selectiveIptables.test(text) && !isOfEncryptedNetwork(line, saved),
+      withOpenConnections: iptablesWithOpenConnections(text),
     };
   });
 }

@@ -19,13 +19,13 @@ const tunnel = '-p udp --dport 4789';
 const vni = `-m u32 --u32 '0>>22&0x3C@12&0xFFFFFF00=1048832'`;
 
 /** @returns the findings, a line each, after the first host has run the script. */
-async function findings(script: string, { arrives = true, isFast = true } = {}): Promise<string> {
+async function findings(script: string, { arrives = true, isFast = true, caches = false } = {}): Promise<string> {
   using host = NetworkNamespace.temporary();
   host.run(() => execSync(script));
   const [first, second] = recorded.hosts;
   assert.ok(first && second);
   const address = second.node.dataPath;
-  const skippedRules = await skippedRulesOf(host, 4789, isFast ? [address] : []);
+  const skippedRules = await skippedRulesOf(host, 4789, isFast ? [address] : [], caches);
   const tunnels = [{ address, network: 'shop', path: 'kernel', arrives, size: 1450, largest: 1450 } as const];
   const found = diagnose({ ...recorded, hosts: [{ ...first, skippedRules, tunnels }, second] }, ['tunnel', 'ports']);
   return found.map(({ severity, subject, cause, remedy }) => `${severity} ${subject}: ${cause}: ${remedy}`).join('\n');
@@ -79,6 +79,103 @@ test('rules in DOCKER-USER of iptables-legacy are reported until the remedy is a
   const found = await findings(script, { isFast: false });
   assert.match(found, /^warn node1: the rules in the chain DOCKER-USER of iptables-legacy have no effect/);
   assert.equal(await findings(`${script} && ${found.split(': ').at(-1)}`), '');
+});
+
+const forward = (rules: string, more = ''): string => nft(rules, 'forward', more);
+/** The same rules in both kinds of iptables. */
+const iptables = (...rules: string[]): string[] =>
+  ['iptables', 'iptables-legacy'].map((command) => rules.map((rule) => `${command} ${rule}`).join(' && '));
+const overLimit = 'limit rate over 10/second drop';
+const quota = '-m quota --quota 1000 -j ACCEPT';
+const established = '-m conntrack --ctstate RELATED,ESTABLISHED';
+
+/** Asserts that each script has this many rules that the flow cache affects. */
+async function assertSampled(count: number, scripts: readonly string[]): Promise<void> {
+  const wrong: Record<string, unknown> = {};
+  for (const script of scripts) {
+    using host = NetworkNamespace.temporary();
+    host.run(() => execSync(script));
+    const { sampled, unread } = await skippedRulesOf(host, 4789, [], true);
+    if (sampled?.length !== count || unread.length > 0) wrong[script] = { sampled, unread };
+  }
+  assert.deepEqual(wrong, {});
+}
+
+test('the flow cache affects quotas, limits and rules that only count', () =>
+  assertSampled(1, [
+    forward('tcp dport 80 quota over 1 mbytes drop'),
+    forward('quota name monthly drop', 'quota monthly { over 1 mbytes; };'),
+    forward(`ct state established ${overLimit}`),
+    forward(`tcp flags != syn ${overLimit}`),
+    forward('ip daddr 172.18.0.2 counter'),
+    forward('tcp dport 80 counter name web accept', 'counter web { };'),
+    forward('update @clients { ip saddr counter }', 'set clients { type ipv4_addr; flags dynamic; };'),
+    forward('tcp dport 80 jump slow', `chain slow { ${overLimit}; };`),
+    nft(overLimit, 'prerouting'),
+    nft(overLimit, 'postrouting'),
+    ...iptables(`-A FORWARD -p tcp ${quota}`),
+    ...iptables('-A FORWARD -p tcp ! --syn -m limit --limit 10/s -j ACCEPT'),
+    ...iptables('-t mangle -A POSTROUTING -d 172.18.0.2'),
+    ...iptables('-N DOCKER-USER', '-A FORWARD -j DOCKER-USER', `-A DOCKER-USER ${quota}`),
+  ]));
+
+test('the flow cache affects rules that some open connections still reach', () =>
+  assertSampled(1, [
+    forward(`${overLimit}; ct state established accept`),
+    forward(`iifname eth1 ct state established accept; ${overLimit}`),
+    forward(`iifname eth1 jump open; ${overLimit}`, 'chain open { ct state established accept; };'),
+    forward(`jump open; ${overLimit}`, 'chain open { ct state established return; accept; };'),
+    forward('ct state established accept', `chain later { type filter hook forward priority 1; ${overLimit}; };`),
+    ...iptables('-N open', `-A open ${established} -j ACCEPT`, '-A FORWARD -i eth1 -j open', `-A FORWARD ${quota}`),
+  ]));
+
+test('the flow cache does not affect rules behind one that takes all open connections', () =>
+  assertSampled(0, [
+    forward(`ct state established,related counter accept; ${overLimit}; counter`),
+    forward(`meta l4proto tcp ct state { established, related } accept; ${overLimit}`),
+    forward(`ct state vmap { established : accept, invalid : drop }; ${overLimit}`),
+    forward(`jump open; ${overLimit}`, 'chain open { ct state established accept; };'),
+    forward('jump slow', `chain slow { ct state established return; ${overLimit}; };`),
+    ...iptables(`-A FORWARD ${established} -j ACCEPT`, `-A FORWARD ${quota}`),
+    ...iptables(`-A FORWARD -p tcp -m comment --comment 'open ones' ${established} -j ACCEPT`, `-A FORWARD ${quota}`),
+    ...iptables('-N open', `-A open ${established} -j ACCEPT`, '-A FORWARD -j open', `-A FORWARD ${quota}`),
+    ...iptables('-N slow', '-A FORWARD -j slow', `-A slow ${established} -j RETURN`, `-A slow ${quota}`),
+  ]));
+
+test('the flow cache does not affect rules for packets that it never takes', () =>
+  assertSampled(0, [
+    forward(`ct state new ${overLimit}; ct state != established counter`),
+    forward(`tcp flags syn ${overLimit}; tcp flags & (fin | syn | rst | ack) == syn counter`),
+    forward(`tcp flags rst ${overLimit}; tcp flags & (syn | ack) == syn | ack counter`),
+    forward(`udp dport 53 ${overLimit}; meta l4proto udp counter; icmp type echo-request ${overLimit}`),
+    forward(`ip6 saddr fd00::/8 ${overLimit}; meta nfproto ipv6 counter`),
+    forward('ct state new jump slow', `chain slow { ${overLimit}; };`),
+    forward('tcp dport 80 counter drop', `chain unused { ${overLimit}; };`),
+    nft(overLimit, 'input'),
+    ...iptables(`-A FORWARD -m conntrack --ctstate NEW ${quota}`),
+    ...iptables(`-A FORWARD -p tcp --syn ${quota}`, `-A FORWARD -p tcp --tcp-flags SYN,ACK,FIN,RST RST ${quota}`),
+    ...iptables(`-A FORWARD -p udp ${quota}`, `-A FORWARD ! -p tcp ${quota}`, `-A INPUT ${quota}`),
+    ...iptables(`-A FORWARD -m comment --comment 'no -m limit here' -j DROP`),
+  ]));
+
+test('the flow cache does not affect NAT chains, which see only the first packet', () =>
+  assertSampled(0, [
+    `nft 'table ip nat { chain first { type nat hook prerouting priority 0; counter; }; }'`,
+    `nft 'table ip mine { chain first { type nat hook postrouting priority 0; counter; limit rate 1/second masquerade; }; }'`,
+    ...iptables('-t nat -A POSTROUTING -d 172.18.0.2'),
+    ...iptables('-t nat -A PREROUTING -p tcp -m statistic --mode nth --every 2 --packet 0 -j DNAT --to 172.18.0.2'),
+  ]));
+
+test('the doctor names the rules that see a sample, and only while the flow cache is in use', async () => {
+  const script = `${forward(overLimit)} && iptables-legacy -A FORWARD ${quota}`;
+  assert.equal(
+    await findings(script, { isFast: false, caches: true }),
+    'warn node1: the flow cache shows firewall rules only a sample of the packets: ' +
+      `table inet mine, chain first, handle 2; iptables-legacy -t filter -A FORWARD ${quota}: ` +
+      'to apply the rules to all packets, set "flow-cache": false in daemon.json on node1, and restart skeind',
+  );
+  for (const isFast of [true, false]) assert.equal(await findings(script, { isFast }), '');
+  assert.equal(await findings(forward('tcp dport 80 drop'), { caches: true }), '');
 });
 
 test('no comment changes the meaning of a rule', () => {

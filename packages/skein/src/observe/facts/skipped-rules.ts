@@ -1,4 +1,4 @@
-/** Finds firewall rules that packets skip: those for the tunnels' port, and those in a DOCKER-USER that nothing calls. */
+/** Finds firewall rules that packets skip: those for the tunnels' port, those that the flow cache affects, and those in a DOCKER-USER that nothing calls. */
 import { execFile } from 'node:child_process';
 import { existsSync, readFileSync } from 'node:fs';
 import { promisify } from 'node:util';
@@ -7,6 +7,7 @@ import { errorText } from '../../base/index.ts';
 import type { SkippedRules } from '../doctor/facts.ts';
 import { foreignTables } from './firewall.ts';
 import { outlineIptables, outlineNft, type RuleOutline } from './rule-outlines.ts';
+import { sampledRules } from './sampled-rules.ts';
 
 const saveLimits = { timeout: 2_000, maxBuffer: 16 * 1024 * 1024 } as const;
 const tunnelHooks = ['ingress', 'prerouting', 'input', 'output', 'postrouting'];
@@ -18,6 +19,7 @@ export async function skippedRulesOf(
   host: NetworkNamespace,
   port: number,
   fastPathHosts: readonly string[],
+  cachesFlows = false,
 ): Promise<SkippedRules> {
   const unread: string[] = [];
   const save = async (command: string, isNeeded: boolean): Promise<RuleOutline[]> => {
@@ -31,7 +33,7 @@ export async function skippedRulesOf(
       return [];
     }
   };
-  const objects = fastPathHosts.length === 0 ? [] : foreignTables(host, ['ip', 'inet', 'netdev']);
+  const objects = fastPathHosts.length === 0 && !cachesFlows ? [] : foreignTables(host, ['ip', 'inet', 'netdev']);
   const [current, legacy, legacy6] = await Promise.all([
     save('iptables-nft', objects.some(hasExtension)),
     save('iptables-legacy', hasLegacyTables(host, 'ip')),
@@ -39,7 +41,8 @@ export async function skippedRulesOf(
   ]);
   const saved = new Set(current.map(({ chain }) => chain.replace('iptables-nft -t', 'ip')));
   const native = outlineNft(objects, port).filter(({ chain }) => !saved.has(chain));
-  const rules = fastPathHosts.length === 0 ? [] : rulesForPort([...native, ...current, ...legacy]);
+  const ipv4 = [...native, ...current, ...legacy];
+  const rules = fastPathHosts.length === 0 ? [] : rulesForPort(ipv4);
   return {
     fastPathHosts,
     tunnel: rules.slice(0, mostRules).map(({ place, isSelective }) => ({ rule: place, isSelective })),
@@ -47,6 +50,7 @@ export async function skippedRulesOf(
       isUncalled(all, `${command} -t filter DOCKER-USER`) ? command : [],
     ),
     unread,
+    ...(cachesFlows && { sampled: sampledRules(ipv4).slice(0, mostRules) }),
   };
 }
 

@@ -12,7 +12,7 @@ export function checkBpf({ hosts }: View): Finding[] {
         severity: 'note',
         subject: `${hostname}: the kernel cannot run some BPF programs, so ${bpfRefusals.map(({ consequence }) => consequence).join('; ')}`,
         cause: first.reason,
-        remedy: `on ${hostname}, use Linux 6.1 or newer, and let skeind call bpf(2). Then restart skeind`,
+        remedy: `on ${hostname}, use Linux 6.1 or newer with BTF, and let skeind call bpf(2). Then restart skeind`,
         evidence: bpfRefusals.map(({ reason }) => reason),
       },
     ];

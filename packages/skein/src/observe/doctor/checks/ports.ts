@@ -3,7 +3,7 @@ import type { Finding } from '../types.ts';
 import { shortName, type View } from '../view.ts';
 import { repairFindings } from './repairs.ts';
 import { checkScopes } from './scopes.ts';
-import { checkUserChains } from './skipped-rules.ts';
+import { checkSampledRules, checkUserChains } from './skipped-rules.ts';
 
 export function checkPorts(view: View): Finding[] {
   const findings = view.hosts.flatMap(({ node: { hostname }, blocked, drops, outwardDrops = [] }) => [
@@ -61,6 +61,7 @@ export function checkPorts(view: View): Finding[] {
     ...inside,
     ...checkScopes(view),
     ...checkUserChains(view),
+    ...checkSampledRules(view),
     ...repairFindings(view, 'ports', 'published ports'),
   ];
 }

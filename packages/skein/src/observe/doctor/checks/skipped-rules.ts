@@ -60,3 +60,18 @@ export function checkUserChains({ hosts }: View): Finding[] {
     })),
   );
 }
+
+export function checkSampledRules({ hosts }: View): Finding[] {
+  return hosts.flatMap(({ node: { hostname }, skippedRules }): Finding | [] => {
+    const { sampled = [] } = skippedRules ?? {};
+    if (sampled.length === 0) return [];
+    return {
+      check: 'ports',
+      severity: 'warn',
+      subject: `${hostname}: the flow cache shows firewall rules only a sample of the packets`,
+      affects: 'busy TCP connections to published ports, which these rules count or limit wrongly',
+      cause: sampled.join('; '),
+      remedy: `to apply the rules to all packets, set "flow-cache": false in daemon.json on ${hostname}, and restart skeind`,
+    };
+  });
+}
