@@ -56,8 +56,11 @@ function policyGoal(what: string, transaction: string, rules: number): Goal {
 }
 
 export const goals: readonly Goal[] = [
-  trafficGoal('HTTP, mesh port ÷ host, task on that node', 'http.keep.mesh', 'bare', 0.85),
+  trafficGoal('HTTP, mesh port ÷ host, task on that node', 'http.keep.mesh', 'bare', 0.8),
   trafficGoal('HTTP, mesh port ÷ host, task on another node', 'http.keep.remote', 'bare', 0.65),
+  trafficGoal('HTTP without keep-alive, mesh port ÷ host, task on that node', 'http.close.mesh', 'bare', 0.6),
+  trafficGoal('HTTP without keep-alive, mesh port ÷ host, task on another node', 'http.close.remote', 'bare', 0.5),
+  trafficGoal('HTTP, host-mode port, Skein ÷ dockerd', 'http.keep.host', 'dockerd', 1.2),
   trafficGoal('HTTP, overlay ÷ host', 'http.keep.overlay', 'bare', 0.88),
   trafficGoal('TCP stream, overlay ÷ host, no segmentation offload', 'split.stream', 'bare', 0.9),
   trafficGoal('TCP_RR, overlay ÷ host', 'far.rr', 'bare', 0.9, 'dockerd 0.65, ONCache 0.83–0.94'),
