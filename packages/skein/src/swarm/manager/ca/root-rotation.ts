@@ -25,8 +25,10 @@ const busyStates: readonly (IssuanceStatus_State | undefined)[] = [PENDING, RENE
 export class RootRotation implements LoopTask {
   readonly name = 'root rotation';
   readonly #context: LoopContext;
-  /** When each node was asked. BOUNDED by the nodes. */
+  /** When each node was asked during `#rotation`. BOUNDED by the nodes. */
   readonly #asked = new Map<string, number>();
+  /** The cross-signed root, which is new for each rotation. One rotation can follow another between two runs. */
+  #rotation = '';
 
   constructor(context: LoopContext) {
     this.#context = context;
@@ -39,10 +41,10 @@ export class RootRotation implements LoopTask {
   run(): number | undefined {
     const { store } = this.#context;
     const cluster = store.view((tx) => tx.list('cluster').find(({ rootCa }) => rootCa?.rootRotation));
-    if (!cluster) {
-      this.#asked.clear();
-      return undefined;
-    }
+    const rotation = Buffer.from(cluster?.rootCa?.rootRotation?.crossSignedCaCert ?? []).toString('latin1');
+    if (rotation !== this.#rotation) this.#asked.clear();
+    this.#rotation = rotation;
+    if (!cluster) return undefined;
     const former = this.#nodesToConvert(cluster);
     if (former.length === 0) {
       this.#finish(cluster);
