@@ -153,7 +153,12 @@ export class Cluster implements AsyncDisposable {
   start(
     host: string,
     words: readonly string[],
-  ): { pid: number; finished: Promise<Outcome>; stop(signal?: NodeJS.Signals): Promise<Outcome> } {
+  ): {
+    pid: number;
+    finished: Promise<Outcome>;
+    stderrSoFar(): string;
+    stop(signal?: NodeJS.Signals): Promise<Outcome>;
+  } {
     const target = this.lab.host(host);
     const { file, arguments: args } = target.enter(withBinary(words));
     const child = spawn(file, args, {
@@ -176,7 +181,7 @@ export class Cluster implements AsyncDisposable {
       child.kill(signal);
       return finished;
     };
-    return { pid: child.pid ?? 0, finished, stop };
+    return { pid: child.pid ?? 0, finished, stderrSoFar: () => stderr, stop };
   }
 
   /**

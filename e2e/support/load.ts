@@ -6,7 +6,8 @@
  * at once: that would overflow the listen queue of a small server (busybox httpd's has nine entries), and the kernel
  * would drop connections.
  *
- * Prints one JSON object, a LoadReport.
+ * Prints `sendingNotice` on standard error when it begins. Before that, SIGTERM may kill it without a report. At the
+ * end, it prints one JSON object, a LoadReport.
  */
 import { get } from 'node:http';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -22,6 +23,7 @@ export interface LoadReport {
   readonly slowestMs: number;
 }
 
+export const sendingNotice = 'sending requests';
 const requestTimeoutMs = 10_000;
 
 function request(url: string): Promise<string> {
@@ -80,6 +82,7 @@ async function run(url: string, seconds: number, perSecond: number): Promise<Loa
   process.once('SIGTERM', () => ending.abort());
   for await (const _ of ticks(Math.round(seconds * perSecond), 1000 / perSecond)) {
     pending.push(one());
+    if (pending.length === 1) console.error(sendingNotice);
     if (ending.signal.aborted) break;
   }
   await Promise.all(pending);

@@ -3,7 +3,8 @@ import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Cluster } from './cluster.ts';
-import type { LoadReport } from './load.ts';
+import { type LoadReport, sendingNotice } from './load.ts';
+import { until } from './patience.ts';
 
 const load = join(import.meta.dirname, 'load.ts');
 /** Longer than any change takes. */
@@ -22,7 +23,7 @@ export interface NamedReport {
   readonly report: LoadReport;
 }
 
-/** Each source sends requests while `change` is in progress, and a little longer. */
+/** Each source sends requests from a little before `change` until a little after it. */
 export async function underLoad(
   cluster: Cluster,
   sources: readonly LoadSource[],
@@ -34,6 +35,12 @@ export async function underLoad(
     return { name, running: cluster.start(host, words) };
   });
   try {
+    // On a busy machine, a client needs seconds to start.
+    for (const { name, running } of loads)
+      await until(
+        () => `${name} sends requests (${running.stderrSoFar()})`,
+        () => running.stderrSoFar().includes(sendingNotice),
+      );
     await sleep(1000);
     await change();
     await sleep(1000);
@@ -43,7 +50,7 @@ export async function underLoad(
   const reports: NamedReport[] = [];
   for (const { name, running } of loads) {
     const { stdout, stderr } = await running.finished;
-    assert.ok(stdout.startsWith('{'), `${name}: ${stderr}`);
+    assert.ok(stdout.startsWith('{'), `${name} has ended without a report: ${stderr}`);
     reports.push({ name, report: JSON.parse(stdout) as LoadReport });
   }
   return reports;
