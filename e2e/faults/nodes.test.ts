@@ -87,12 +87,15 @@ test('hosts and daemons come and go', async (t) => {
   await t.test("a dead host's tasks are replaced before its heartbeats are missed, and get no requests", async () => {
     requests['a forced update'](cluster, 'pinned');
     cluster.setReachable(['node2'], false);
-    await until('its task is given up', () => !wanted().some((task) => task.startsWith('node2')));
-    assert.equal(node2(), 'down:host does not answer');
-    await until('all tasks run elsewhere', () => running().length === hosts.length);
-    await everyoneKnowsAll(cluster, ['node1', 'node3']);
-    assertNoFailure(await underLoad(cluster, entrances('node1', 'node3'), 10, async () => undefined));
-    cluster.setReachable(['node2'], true);
+    try {
+      await until('its task is given up', () => !wanted().some((task) => task.startsWith('node2')));
+      assert.equal(node2(), 'down:host does not answer');
+      await until('all tasks run elsewhere', () => running().length === hosts.length);
+      await everyoneKnowsAll(cluster, ['node1', 'node3']);
+      assertNoFailure(await underLoad(cluster, entrances('node1', 'node3'), 10, async () => undefined));
+    } finally {
+      cluster.setReachable(['node2'], true);
+    }
     await allReady();
     await until('its old task is gone', () => cluster.must('node2', 'docker ps --quiet --filter name=^idle') === '');
   });
