@@ -52,6 +52,14 @@ setInterval(scan, 100);
 process.on('SIGTERM', () => { console.log(JSON.stringify([...open].sort())); process.exit(); });
 `;
 
+const exchanges = 2000;
+/** Answers each of the server's messages, so many times. */
+const talker = `
+let left = ${exchanges};
+const socket = require('node:net').connect({ host: process.argv[1], port: process.argv[2], noDelay: true });
+socket.on('data', () => (left-- > 0 ? socket.write('x') : socket.destroy()));
+`;
+
 test('published ports and balancing follow the labels of their services', async (context) => {
   await using cluster = await startLab('publishing', 3, { managers: 1 });
   await changeVersion(cluster, 'node3', '0.1.0');
@@ -200,6 +208,25 @@ test('published ports and balancing follow the labels of their services', async 
     for (const host of ['node1', 'node2']) cluster.must('node1', `docker node update --label-add zone=a ${host}`);
     await becomes(byClient, /^node1,node2$/);
     assert.equal(tasks(), before);
+  });
+
+  await context.test('the flow cache takes all kinds of ports past DOCKER-USER, and the doctor says so', async () => {
+    const hostMode = '--name direct --constraint node.hostname==node1 -p mode=host,published=7081,target=80';
+    cluster.must('node1', [...create, ...hostMode.split(' '), 'ubuntu', ...server]);
+    cluster.must('node1', [...'docker run -d --stop-timeout 0 -p 7082:80 ubuntu'.split(' '), ...server]);
+    shell(cluster, 'node1', 'iptables -N DOCKER-USER || true; iptables -I DOCKER-USER -p tcp');
+    const seen = () => Number(shell(cluster, 'node1', 'iptables -vxnL DOCKER-USER 1').trim().split(' ')[0]);
+    for (const port of [7080, 7081, 7082]) {
+      await answers('outside', nodes.node1, port);
+      await eventually(`the rule sees a sample of port ${port}`, () => {
+        const before = seen();
+        cluster.must('outside', [process.execPath, '-e', talker, nodes.node1, `${port}`]);
+        return seen() > before && seen() - before < exchanges;
+      });
+    }
+    assert.match(cluster.must('node1', 'skein info'), /Flow Cache: on/);
+    assert.match(cluster.run('node1', 'skein doctor').stdout, /only a sample of the packets.*DOCKER-USER/s);
+    shell(cluster, 'node1', 'iptables -F DOCKER-USER');
   });
 
   await context.test('a sticky client keeps its task, at every entrance and after a restart', async () => {

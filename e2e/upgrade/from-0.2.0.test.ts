@@ -44,6 +44,10 @@ test('a swarm of 0.2.0 is upgraded', async (context) => {
   for (const host of ['node1', 'node2'])
     await context.test(`${host} is upgraded`, () => assertKeepsSocket(host, 'current'));
 
+  await context.test('the flow cache stays off', () =>
+    assert.match(cluster.must('node1', 'skein info'), /Flow Cache: off$/m),
+  );
+
   await context.test('a new network has the jumbo frames of 0.1.0 only with the option', () => {
     const mtuWith = (name: string, option: string): string =>
       shell(

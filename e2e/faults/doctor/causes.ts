@@ -208,16 +208,16 @@ export async function findCauses(t: TestContext, cluster: Cluster): Promise<void
   });
 
   await t.test('leftovers, overlapping routes and tables that another program keeps changing are found', async () => {
-    // Only tasks with a port of the routing mesh have a table.
+    // Only tasks with a port of the routing mesh have a table: that of their return path.
     const id = cluster.must('node1', 'docker ps -q --filter name=^web.').trim();
     const pid = cluster.must('node1', ['docker', 'inspect', '--format', '{{.State.Pid}}', id]).trim();
-    const flush = `while :; do nsenter --target ${pid} --net nft flush table ip skein; sleep 0.1; done 2>/dev/null`;
+    const flush = `while :; do nsenter --target ${pid} --net nft flush table netdev skein; sleep 0.1; done 2>/dev/null`;
     const loop = cluster.start('node1', ['sh', '-c', flush]);
     cluster.must('node1', ['sh', '-c', 'ip link add lost0 type bridge; ip link set lost0 alias skein:gateway:0123']);
     cluster.must('node2', 'ip route add 10.0.0.0/9 dev eth0');
     try {
       await assertFound([
-        /^balancing: node1: another program keeps changing the nft table of container web\.[12]/,
+        /^balancing: node1: another program keeps changing the nft table for the return path of container web\.[12]/,
         /^leftovers: node1: link lost0 belongs to no container/,
         /^addresses: node2: its route to 10\.0\.0\.0\/9 overlaps overlay networks$/,
       ]);
