@@ -9,7 +9,7 @@ export const kernelFeatureTests: Readonly<Record<string, { all: RegExp; inGate?:
   'packages/netlink/src/route/links.host.test.ts': { all: /^VLAN, dummy and ipvlan links|^the GSO size of a veth/ },
   // They never skip. But conntrack is a module there, and the verifier is older.
   'packages/skein/src/net/balancer/programs/programs.slow.test.ts': { all: /./, inGate: false },
-  'packages/skein/src/net/balancer/programs/flow-cache.slow.test.ts': { all: /^(?!a reset)/, inGate: /its end \(auto/ },
+  'packages/skein/src/net/balancer/programs/flow-cache.slow.test.ts': { all: /^(?!a reset)/, inGate: false },
   'packages/skein/src/net/overlay/encryption/encryption.host.test.ts': {
     all: /./,
     inGate: /over ipv4$|^keys rotate|^a host drops/,

@@ -22,7 +22,7 @@ test("the kernel's features work on Debian's", async (context) => {
     await context.test(file, async () => {
       // Stripping types and compiling would take an emulated processor longer than most of the tests.
       const env = { ...process.env, NODE_COMPILE_CACHE: join(machine.share, 'compiled'), NODE_TEST_CONTEXT: undefined };
-      execFileSync('env', [...node, '--test-name-pattern=^$', file], { cwd: root, env });
+      execFileSync('env', [...node, '--test-skip-pattern=.', file], { cwd: root, env });
       const pattern = `'${names.source.replaceAll("'", "'\\''")}'`;
       const report = await machine.run(`cd ${root}
         NODE_COMPILE_CACHE=/tmp/share/compiled ${node.join(' ')} --test-name-pattern=${pattern} ${file}`);

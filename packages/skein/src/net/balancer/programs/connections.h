@@ -28,6 +28,7 @@ struct connection {
 	u8 neighbour[6];
 	union {
 		struct {
+			/* 0 if the kernel has the connection. */
 			u32 task;
 			/* Tells a repeated SYN from a new one. */
 			u32 sequence;

@@ -129,9 +129,10 @@ SECTION("request") int skein_request(struct __sk_buff *packet)
 		struct connection first = { .entrance = { roughly_now() < here->until ? choose(&tuple) : 0, it.tcp.sequence } };
 		if (connection)
 			remove(&connections, &tuple);
-		connection = first.entrance.task ? begin(&tuple, &first) : 0;
+		/* Also without a task, so that a repeated SYN goes to the kernel, too. */
+		connection = begin(&tuple, &first);
 	}
-	if (!connection || is_refused(packet, &it, connection->entrance.task))
+	if (!connection || !connection->entrance.task || is_refused(packet, &it, connection->entrance.task))
 		return NEXT;
 	u32 task = connection->entrance.task;
 	__builtin_memcpy(connection->neighbour, it.ethernet.source, sizeof(connection->neighbour));
@@ -160,7 +161,7 @@ SECTION("answer") int skein_answer(struct __sk_buff *packet)
 	struct tuple tuple = tuple_of(&it, SERVER);
 	tuple.addresses[SERVER] = here->address;
 	struct connection *connection = find(&tuple);
-	if (!connection)
+	if (!connection || !connection->entrance.task)
 		return NEXT;
 	if (connection->entrance.task != it.addresses[SOURCE] || it.ip.ttl <= 1)
 		return DROP;

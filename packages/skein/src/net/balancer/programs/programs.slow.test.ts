@@ -215,6 +215,29 @@ test('open connections outlive daemons with and without programs, and the time w
   }
 });
 
+test('a repeated SYN stays with the kernel if the first one has gone there', async () => {
+  await using all = await tcpScene('repeated');
+  const [host, outside] = [all.segment.get('host'), all.segment.get('outside')];
+  const sent = () => Number(/packets (\d+)/.exec(run(host, 'nft list chain ip lossy pass'))?.[1]);
+  all.gossip.tell(taskAddress, { ...record, returnsToEntrance: false });
+  await answers(all.segment, 'task 10.88.0.4');
+  run(
+    host,
+    `nft 'table ip lossy { chain pass { type filter hook forward priority 0;
+    tcp dport ${secondPort} counter; tcp sport ${secondPort} drop; }; }'`,
+  );
+  const opening = Conversation.open(outside, secondPort);
+  await eventually('the client has sent a SYN', () => sent() > 0);
+  all.gossip.tell(taskAddress, record);
+  await answers(all.segment, `task ${client}`);
+  const before = sent();
+  await eventually('the client has repeated it', () => sent() > before);
+  run(host, 'nft delete table ip lossy');
+  using conversation = await opening;
+  assert.equal(conversation.greeting, 'task 10.88.0.4');
+  await conversation.echo();
+});
+
 test('a full table keeps its connections, and leaves new ones to the kernel', async () => {
   await using all = await tcpScene('full');
   const outside = all.segment.get('outside');

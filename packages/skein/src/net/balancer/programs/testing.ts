@@ -104,7 +104,7 @@ export class Conversation implements Disposable {
   }
 
   static async open(from: NetworkNamespace, port = publishedPort, address = hosts.asked): Promise<Conversation> {
-    const socket = await connectTcpIn(from, { address, port });
+    const socket = await connectTcpIn(from, { address, port, timeoutMs: answerMs });
     // `echo` reports it.
     socket.on('error', () => undefined);
     const [first] = await once(socket, 'data', { signal: AbortSignal.timeout(answerMs) });
