@@ -60,8 +60,8 @@ export function probesFor(address: string, dir: string): Readonly<Record<keyof S
     },
     'flow-cache': {
       value: false,
-      host: 'docker info -f {{.ServerVersion}}; curl -s --unix-socket /run/skein.sock http://x/info',
-      prints: /"Flow Cache","off"/,
+      host: 'skein info',
+      prints: /Flow Cache: off$/m,
     },
     flows: { value: 'off', host: 'curl -s --unix-socket /run/skein.sock http://x/skein/flows', prints: /--flows=off/ },
     group: { value: '4242', host: 'stat -c %g /run/skein.sock', prints: /^4242$/m },

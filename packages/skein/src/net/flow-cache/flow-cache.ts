@@ -33,6 +33,7 @@ export class FlowCache implements Disposable {
   /** Takes over the connections of an earlier daemon, also if the cache is off now: conntrack depends on the programs. */
   constructor(options: FlowCacheOptions) {
     this.#options = { ...options, isOn: options.isOn && options.fastPath !== 'off' };
+    if (options.isOn && !this.#options.isOn) this.#refusal = '--fast-path=off';
     this.#try(() => {
       const links = this.#linksWithPrograms();
       this.#inherited = links
@@ -46,9 +47,8 @@ export class FlowCache implements Disposable {
 
   /** `on`, or `off` with a reason unless that is the setting. */
   get status(): string {
-    if (this.#options.fastPath === 'off') return 'off (--fast-path=off)';
-    if (!this.#options.isOn) return 'off';
-    return this.#refusal === undefined ? 'on' : `off (${this.#refusal})`;
+    if (this.#refusal !== undefined) return `off (${this.#refusal})`;
+    return this.#options.isOn ? 'on' : 'off';
   }
 
   /** Whether packets can bypass the firewall now. */
