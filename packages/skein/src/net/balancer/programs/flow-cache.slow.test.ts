@@ -164,30 +164,33 @@ test('a full cache keeps its connections, others take the firewall, and untracke
   assert.equal(flows.entries().length, 2);
 });
 
-test('a reset arrives after gigabytes that conntrack has not seen', async () => {
-  await using all = await tcpScene('reset', on);
-  const { segment } = all;
-  firewall(segment);
-  run(
-    segment.get('task'),
-    `nft 'table ip sink { chain in { type nat hook prerouting priority 0; tcp dport ${targetPort} redirect to 9; }; }'`,
-  );
-  const closed = Promise.withResolvers<NodeJS.ErrnoException>();
-  const sink = await tcpServerIn(segment.get('task'), { address: '0.0.0.0', port: 9 }, (connection) => {
-    connection.on('error', closed.resolve).resume().write('sink');
+if (isLong)
+  test('a reset arrives after gigabytes that conntrack has not seen', async () => {
+    await using all = await tcpScene('reset', on);
+    const { segment } = all;
+    firewall(segment);
+    run(
+      segment.get('task'),
+      `nft 'table ip sink { chain in { type nat hook prerouting priority 0; tcp dport ${targetPort} redirect to 9; }; }'`,
+    );
+    const closed = Promise.withResolvers<NodeJS.ErrnoException>();
+    const sink = await tcpServerIn(segment.get('task'), { address: '0.0.0.0', port: 9 }, (connection) => {
+      connection.on('error', closed.resolve).resume().write('sink');
+    });
+    try {
+      using conversation = await Conversation.open(segment.get('outside'));
+      const megabyte = Buffer.alloc(1 << 20);
+      for (let sent = 0; sent < 2300; sent++) await new Promise((done) => conversation.socket.write(megabyte, done));
+      await eventually('all has arrived', () =>
+        /^0\s+0 /.test(run(segment.get('outside'), 'ss -Htn state established')),
+      );
+      conversation.socket.resetAndDestroy();
+      const late = sleep(20_000, { code: 'no reset' }, { ref: false });
+      assert.equal((await Promise.race([closed.promise, late])).code, 'ECONNRESET');
+    } finally {
+      sink.close();
+    }
   });
-  try {
-    using conversation = await Conversation.open(segment.get('outside'));
-    const megabyte = Buffer.alloc(1 << 20);
-    for (let sent = 0; sent < 2300; sent++) await new Promise((done) => conversation.socket.write(megabyte, done));
-    await eventually('all has arrived', () => /^0\s+0 /.test(run(segment.get('outside'), 'ss -Htn state established')));
-    conversation.socket.resetAndDestroy();
-    const late = sleep(20_000, { code: 'no reset' }, { ref: false });
-    assert.equal((await Promise.race([closed.promise, late])).code, 'ECONNRESET');
-  } finally {
-    sink.close();
-  }
-});
 
 for (const cachesFlows of [true, false])
   test(`every byte returns while rules, tasks and offloads change (cache ${cachesFlows ? 'on' : 'off'})`, async () => {
