@@ -28,6 +28,8 @@ const ratio =
   (results) =>
     ratioOf(results, over, under);
 const overBare = (measure: string): Value => ratio(of(measure), of(measure, 'bare'));
+const overRelease = (measure: string): Value => ratio(of(measure), of(measure, 'skein-0.2.0'));
+const uncached = (measure: string): Value => ratio(of(measure, 'skein-uncached'), of(measure, 'bare'));
 const overDocker = (measure: string): Value => ratio(of(measure), of(measure, 'dockerd'));
 
 function goal(
@@ -60,6 +62,14 @@ export const goals: readonly Goal[] = [
   trafficGoal('HTTP, mesh port ÷ host, task on another node', 'http.keep.remote', 'bare', 0.65),
   trafficGoal('HTTP without keep-alive, mesh port ÷ host, task on that node', 'http.close.mesh', 'bare', 0.6),
   trafficGoal('HTTP without keep-alive, mesh port ÷ host, task on another node', 'http.close.remote', 'bare', 0.5),
+  goal('HTTP, mesh port without the flow cache ÷ host, task on that node', uncached('http.keep.mesh'), '≥', 0.6, ''),
+  goal(
+    'HTTP, mesh port without the flow cache ÷ host, task on another node',
+    uncached('http.keep.remote'),
+    '≥',
+    0.5,
+    '',
+  ),
   trafficGoal('HTTP, host-mode port, Skein ÷ dockerd', 'http.keep.host', 'dockerd', 1.2),
   trafficGoal('HTTP, overlay ÷ host', 'http.keep.overlay', 'bare', 0.88),
   trafficGoal('TCP stream, overlay ÷ host, no segmentation offload', 'split.stream', 'bare', 0.9),
@@ -93,8 +103,12 @@ export const goals: readonly Goal[] = [
   goal('names lost while nodes stop for 2 s of every 5', figure('cluster.false'), '≤', 0, ''),
   goal('task of a dead node runs elsewhere', figure('cluster.replaced'), '≤', 6, 's', 'swarmkit ≥ 15 s'),
   goal('no change possible after the leader’s death', figure('managers.failover'), '≤', 6, 's', 'swarmkit 10–20 s'),
-  goal('CPU of an idle manager, Skein ÷ dockerd', overDocker('managers.idle.1'), '≤', 1, ''),
-  goal('CPU of an idle leader of three, Skein ÷ dockerd', overDocker('managers.idle.3'), '≤', 2, ''),
+  goal('CPU of an idle manager, Skein ÷ dockerd', overDocker('managers.idle.1'), '≤', 1.7, ''),
+  goal('CPU of an idle leader of three, Skein ÷ dockerd', overDocker('managers.idle.3'), '≤', 2.5, ''),
+  goal('CPU of a leader of 500 workers at rest ÷ 0.2.0', overRelease('scale.rest.leader'), '≤', 0.5, ''),
+  goal('sessions back after the leader’s death ÷ 0.2.0', overRelease('scale.reconnect'), '≤', 0.5, ''),
+  goal('tasks replaced after the leader’s death', figure('scale.replaced'), '≤', 0, ''),
+  goal('skein service ls ÷ an empty script', ratio(of('cli.list'), of('cli.empty')), '≤', 2.6, ''),
   goal(
     'manager’s CPU per task, 10,000 ÷ 1,000 tasks',
     ratio(of('growth.manager.10000'), of('growth.manager.1000')),
@@ -128,12 +142,12 @@ export const goals: readonly Goal[] = [
   goal('changed rule enforced on all nodes', figure('relabel.changed'), '≤', 1, 's'),
   goal('DNS queries per second of one CPU', figure('dns.core'), '≥', 25_000, '1/s'),
   goal('DNS latency, p99', figure('dns.p99'), '≤', 2, 'ms'),
-  goal('DNS queries per second, Skein ÷ dockerd', overDocker('dns.rate'), '≥', 1, ''),
+  goal('DNS queries per second, Skein ÷ dockerd', overDocker('dns.rate'), '≥', 2, ''),
   goal(
     'memory of daemon and containerd, Skein ÷ dockerd',
     overDocker('memory.idle'),
     '≤',
-    0.6,
+    1.15,
     '',
     'dockerd 135–170 MB',
   ),

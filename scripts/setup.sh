@@ -197,9 +197,11 @@ if [ "$purpose" = "--test" ] || [ "$purpose" = "--full" ]; then
   # Debian 12's dockerd is too old to compare Skein with.
   unpack trixie dockerd docker.io containerd
 fi
-if [ "$purpose" = "--full" ]; then
-  # The newest dockerd that Debian has, for the tests of "skein migrate".
+if [ "$purpose" = "--full" ] || [ "$purpose" = "--bench" ]; then
+  # The newest dockerd that Debian has, for the benchmark and the tests of "skein migrate".
   unpack unstable dockerd-unstable docker.io containerd
+fi
+if [ "$purpose" = "--full" ]; then
   sh e2e/vm/stock-kernel.sh
   sh e2e/vm/rented.sh
   # Only test servers install these: on this machine, they would restart services and filter packets.

@@ -23,10 +23,9 @@ interface Panel {
   readonly mark?: number;
 }
 
-const colours: Record<Contestant, string> = {
+const colours: Partial<Record<Contestant, string>> = {
   bare: '#8a8f98',
   skein: '#1f6feb',
-  'skein-variant': '#79b0ff',
   dockerd: '#d97706',
 };
 const width = 860;

@@ -26,9 +26,21 @@ const engineRows = [
   ...['relabel.changed', 'managers.failover'],
 ];
 
+const portRows = ['keep', 'close'].flatMap((mode) => ['mesh', 'remote', 'host'].map((path) => `http.${mode}.${path}`));
+const newestRows = [
+  ...['keep', 'close'].flatMap((mode) => [`http.${mode}.host`, `http.${mode}.overlay`]),
+  ...['dns.rate', 'managers.idle.1', 'managers.idle.3', 'memory.idle', 'managers.failover'],
+];
+
 const of = (measure: string, contestant: Contestant = 'skein'): Figure => ({ measure, contestant });
 /** Ratios between two rows. */
 const costs: readonly [string, Figure, Figure][] = [
+  [
+    'HTTP, mesh port without the flow cache ÷ bare host, task on that node',
+    of('http.keep.mesh', 'skein-uncached'),
+    of('http.keep.mesh', 'bare'),
+  ],
+  ['the same, task on another node', of('http.keep.remote', 'skein-uncached'), of('http.keep.remote', 'bare')],
   ['HTTP forwarded by one more bare host ÷ direct', of('http.keep.forwarded', 'bare'), of('http.keep.remote', 'bare')],
   ['the same without keep-alive', of('http.close.forwarded', 'bare'), of('http.close.remote', 'bare')],
   ['TCP_RR with the fast path ÷ without', of('far.rr'), of('far.rr', 'skein-variant')],
@@ -36,6 +48,7 @@ const costs: readonly [string, Figure, Figure][] = [
   ['TCP_RR with 1,000 rules of policy ÷ without policy', of('policy.rr.1000'), of('policy.rr.0')],
   ['TCP_CRR with 1,000 rules of policy ÷ without policy', of('policy.crr.1000'), of('policy.crr.0')],
   ['manager’s CPU time per task, at 10,000 tasks ÷ at 1,000', of('growth.manager.10000'), of('growth.manager.1000')],
+  ['`skein service ls` ÷ Node with an empty script', of('cli.list'), of('cli.empty')],
 ];
 
 export function headline(run: Run): string {
@@ -57,9 +70,16 @@ export function figures(run: Run, picture: string): string {
     measureTable(run, 'markdown', trafficRows, published),
     '## Engine and cluster',
     measureTable(run, 'markdown', engineRows, published),
+    '## Beside a host with a stateful firewall',
+    measureTable(run, 'markdown', portRows, ['skein', 'bare-stateful']),
+    '## Beside the newest dockerd',
+    measureTable(run, 'markdown', newestRows, ['skein', 'dockerd-28']),
     '## Costs',
     layOut('markdown', ['', 'ratio'], ratios),
-    ...scale.flatMap(({ measures }) => ['## Scale', measureTable(run, 'markdown', Object.keys(measures), published)]),
+    ...scale.flatMap(({ measures }) => [
+      '## Scale',
+      measureTable(run, 'markdown', Object.keys(measures), ['skein', 'skein-0.2.0']),
+    ]),
     ...failures(run),
     '[All measures](../../bench/results/latest.md) name the build, and include the CPU cost of each rate. `bench/results/latest.json` has every value.',
   ].join('\n\n');

@@ -11,8 +11,8 @@ export type Format = 'text' | 'markdown';
 const notMeasured = '–';
 const measures = new Map(sections.flatMap((section) => Object.entries(section.measures)));
 
-/** The ratios of a table: Skein's against the others, and against the variant if it is shown. */
-const divisors = ['dockerd', 'bare', 'skein-variant'] as const;
+/** The ratios of a table: Skein's against those of these that are shown. */
+const divisors = ['dockerd', 'dockerd-28', 'bare', 'bare-stateful', 'skein-0.2.0', 'skein-variant'] as const;
 
 /** One row for each measure that has values. */
 export function resultTable(run: Run, format: Format): string {

@@ -41,9 +41,9 @@ export const cluster: Section = {
     await bench.stage.clear(); // This section needs the memory and CPU time of the other hosts.
     for (const contestant of bench.stage.engines) {
       await bench.attempt(`${bench.options.nodes} hosts of ${contestant}`, async () => {
-        const engine = contestant === 'dockerd' ? 'dockerd' : 'skeind';
+        const options = { contestant, ...bench.stage.program(contestant), nodes: bench.options.nodes };
         bench.say(`starting ${bench.options.nodes} hosts of ${contestant}`);
-        await using swarm = bench.stage.keep(await Swarm.start({ contestant, engine, nodes: bench.options.nodes }));
+        await using swarm = bench.stage.keep(await Swarm.start(options));
         await new ClusterRun(bench, swarm).run();
       });
     }

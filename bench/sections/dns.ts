@@ -26,7 +26,7 @@ export const dns: Section = {
   },
   async run(bench) {
     const clients: { swarm: Swarm; member: Member }[] = [];
-    for (const engine of bench.stage.engines) {
+    for (const engine of [...bench.stage.engines, 'dockerd-28'] as const) {
       await bench.attempt(`a container of ${engine}`, async () => {
         const swarm = await bench.stage.swarm(engine);
         await swarm.createNetwork(network);
@@ -49,6 +49,7 @@ export const dns: Section = {
         await swarm.removeNetwork(network);
       });
     }
+    await bench.stage.release('dockerd-28');
   },
 };
 

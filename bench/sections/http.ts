@@ -33,7 +33,7 @@ interface Route {
 export const http: Section = {
   name: 'http',
   title: `nginx and wrk with ${connections} connections`,
-  budgetSeconds: 110,
+  budgetSeconds: 160,
   measures: Object.fromEntries(
     Object.entries(modes).flatMap(([mode, name]) =>
       Object.entries(paths).flatMap(([path, where]): [string, Measure][] => [
@@ -44,6 +44,7 @@ export const http: Section = {
   ),
   async run(bench) {
     await using made = new AsyncDisposableStack();
+    made.defer(() => bench.stage.release('skein-uncached'));
     await using web = new Web();
     const routes = await bareRoutes(web, made, await bench.stage.bare());
     for (const engine of bench.stage.httpEngines) {
@@ -72,8 +73,12 @@ async function measure(bench: Bench, web: Web, mode: Mode, route: Route): Promis
   });
 }
 
-/** nginx on node2, reached directly, and through node1 as a router in both directions. */
-async function bareRoutes(web: Web, made: AsyncDisposableStack, { hosts, outside }: BareHosts): Promise<Route[]> {
+/** nginx on node2, reached directly, and through node1 as a router in both directions. Another one has a firewall. */
+async function bareRoutes(
+  web: Web,
+  made: AsyncDisposableStack,
+  { hosts, outside, stateful }: BareHosts,
+): Promise<Route[]> {
   const [router, target] = hosts;
   const [near, far] = ['10.86.0.1', '10.86.0.2'];
   const add = (namespace: string, kind: 'address' | 'route', what: string): void => {
@@ -89,9 +94,12 @@ async function bareRoutes(web: Web, made: AsyncDisposableStack, { hosts, outside
   const redirects = ['all', 'eth0'].map((link) => `net.ipv4.conf.${link}.send_redirects=0`).join(' ');
   runIn(router.namespace, `busybox sysctl -w net.ipv4.ip_forward=1 ${redirects}`);
   const common = { contestant: 'bare', from: outside.namespace, server: await web.serve(target.namespace) } as const;
+  const paths = ['mesh', 'remote', 'host', 'overlay'] as const;
+  const server = await web.serve(stateful.namespace);
   return [
+    { ...common, contestant: 'bare-stateful', paths, url: `http://${stateful.address}/`, server },
     { ...common, paths: ['forwarded'], url: `http://${far}/` },
-    { ...common, paths: ['mesh', 'remote', 'host', 'overlay'], url: `http://${target.address}/` },
+    { ...common, paths, url: `http://${target.address}/` },
   ];
 }
 

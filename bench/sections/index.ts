@@ -1,6 +1,7 @@
 /** The sections in the order in which they run. To add one, add it here. */
 import type { Section } from '../types.ts';
 import { api } from './api.ts';
+import { cli } from './cli.ts';
 import { cluster } from './cluster.ts';
 import { dns } from './dns.ts';
 import { doctor } from './doctor.ts';
@@ -19,6 +20,7 @@ export const sections: readonly Section[] = [
   policy,
   http,
   dns,
+  cli,
   api,
   start,
   many,

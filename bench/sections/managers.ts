@@ -1,7 +1,7 @@
 /** Three managers: how long nobody can change anything after the leader dies, and what they cost compared with one. */
 import { readFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { cpuSeconds } from '../stage/processes.ts';
+import { cpuSeconds, engineMemory } from '../stage/processes.ts';
 import { Swarm } from '../stage/swarm.ts';
 import type { Bench, Section } from '../types.ts';
 import { timed } from './start.ts';
@@ -25,11 +25,12 @@ interface ManagerNode {
 export const managers: Section = {
   name: 'managers',
   title: 'three managers, and the death of their leader',
-  budgetSeconds: 240,
+  budgetSeconds: 300,
   measures: {
     'managers.failover': { title: 'no change possible after the leader’s death', unit: 's', better: 'lower' },
     'managers.idle.1': { title: 'CPU of an idle manager, alone', unit: '%', better: 'lower' },
     'managers.idle.3': { title: 'CPU of an idle leader of three managers', unit: '%', better: 'lower' },
+    'memory.idle': { title: 'memory of an idle worker with containerd, RSS', unit: 'MB', better: 'lower' },
     'managers.start.1': { title: '1 task running, one manager', unit: 's', better: 'lower' },
     'managers.start.3': { title: '1 task running, three managers', unit: 's', better: 'lower' },
   },
@@ -37,11 +38,11 @@ export const managers: Section = {
     await bench.stage.clear();
     await using made = new AsyncDisposableStack();
     const groups: Group[] = [];
-    for (const contestant of bench.stage.engines) {
+    for (const contestant of [...bench.stage.engines, 'dockerd-28'] as const) {
       for (const count of [group, 1]) {
         await bench.attempt(`${count} of 3 hosts of ${contestant} as managers`, async () => {
-          const engine = contestant === 'dockerd' ? 'dockerd' : 'skeind';
-          const options = { contestant, engine, nodes: group, managers: count, lab: `${contestant}${count}` } as const;
+          const lab = `${contestant}-${count}`;
+          const options = { contestant, ...bench.stage.program(contestant), nodes: group, managers: count, lab };
           groups.push({ count, swarm: made.use(bench.stage.keep(await Swarm.start(options))) });
         });
       }
@@ -77,6 +78,7 @@ async function measureIdle(bench: Bench, groups: readonly Group[]): Promise<void
   for (const [index, { count, swarm }] of groups.entries()) {
     const seconds = (after[index] ?? Number.NaN) - (before[index] ?? Number.NaN);
     bench.record(`managers.idle.${count}`, swarm.contestant, (seconds / idleSeconds) * 100);
+    if (count === 1) bench.record('memory.idle', swarm.contestant, engineMemory(swarm.namespace('node2')).resident);
   }
 }
 

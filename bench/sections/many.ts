@@ -8,8 +8,8 @@ import { timed } from './start.ts';
 const network = 'bench-many';
 const service = 'many';
 const tasks = 100;
-/** Time to collect the garbage of the start. */
-const settleMs = 5000;
+/** Time to collect garbage. Skein does that after ten quiet seconds. */
+const settleMs = 22_000;
 const adoptionTimeoutMs = 90_000;
 
 export const many: Section = {
@@ -18,7 +18,6 @@ export const many: Section = {
   budgetSeconds: 300,
   measures: {
     'many.running': { title: `${tasks} tasks running, overlay`, unit: 's', better: 'lower' },
-    'memory.idle': { title: 'memory of an idle worker with containerd, RSS', unit: 'MB', better: 'lower' },
     'memory.task': { title: 'memory of engine and shims per container, PSS', unit: 'MB', better: 'lower' },
     'adopt.api': { title: `API answers after kill -9, ${tasks / 2} containers per host`, unit: 's', better: 'lower' },
     'adopt.tasks': { title: `all ${tasks} tasks listed as running after kill -9`, unit: 's', better: 'lower' },
@@ -32,8 +31,8 @@ export const many: Section = {
 };
 
 async function measure(bench: Bench, swarm: Swarm): Promise<void> {
-  const idle = await bench.stage.idleMemory(swarm.contestant === 'dockerd' ? 'dockerd' : 'skein');
-  bench.record('memory.idle', swarm.contestant, idle.resident);
+  await sleep(settleMs);
+  const idle = engineMemory(swarm.namespace('node2'));
   await swarm.createNetwork(network);
   await timed(bench, swarm.contestant, 'many.running', async () => {
     await swarm.createService({ name: service, replicas: tasks, network });

@@ -3,12 +3,15 @@
  * workers run the real agent, but no containers and no gossip. They share the machine with the managers.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
+import type { EngineContestant } from '../stage/engines.ts';
 import { LargeSwarm, type ListedNode, managerHosts } from '../stage/large-swarm.ts';
 import type { Bench, Measure, Section } from '../types.ts';
 
 /** Each service has an overlay network of its own. */
 const tasksPerService = 100;
-const restSeconds = 10;
+/** The work after the deployment ends within this time. */
+const settleMs = 5_000;
+const restSeconds = 30;
 /** Longer than the three heartbeats that a node may miss. */
 const aftermathMs = 20_000;
 
@@ -17,7 +20,7 @@ const lower = (title: string, unit: string): Measure => ({ title, unit, better: 
 export const scale: Section = {
   name: 'scale',
   title: 'three managers with hundreds of simulated workers',
-  budgetSeconds: 240,
+  budgetSeconds: 480,
   measures: {
     'scale.workers': { title: 'simulated workers', unit: '', better: 'higher' },
     'scale.tasks': { title: 'their tasks, 100 on each overlay network', unit: '', better: 'higher' },
@@ -33,41 +36,52 @@ export const scale: Section = {
     'scale.replaced': lower('tasks replaced', ''),
   },
   async run(bench) {
-    const { workers, tasks } = bench.options;
     await bench.stage.clear();
-    await using swarm = bench.stage.keep(await LargeSwarm.start());
-    await swarm.prepare();
-    await timed(bench, 'scale.join', () => swarm.join(workers));
-    bench.record('scale.workers', 'skein', workers);
-    const leader = await swarm.leader('node1');
-    const follower = managerHosts.find((host) => host !== leader) ?? '';
-    const roles = Object.entries({ leader, follower });
-
-    const before = roles.map(([, host]) => swarm.cpuSeconds(host));
-    await timed(bench, 'scale.deploy', () => deploy(swarm, leader, tasks));
-    bench.record('scale.tasks', 'skein', tasks);
-    for (const [index, [role, host]] of roles.entries()) {
-      bench.record(`scale.deploy.${role}`, 'skein', ((swarm.cpuSeconds(host) - (before[index] ?? 0)) / tasks) * 1000);
-      bench.record(`scale.memory.${role}`, 'skein', swarm.megabytes(host));
-    }
-
-    const deployed = swarm.cpuSeconds(leader);
-    await sleep(restSeconds * 1000);
-    bench.record('scale.rest.leader', 'skein', ((swarm.cpuSeconds(leader) - deployed) / restSeconds) * 100);
-
-    if ((await swarm.leader(follower)) !== leader) throw new Error(`${leader} has lost the lead without a fault`);
-    await timed(bench, 'scale.reconnect', () => killLeader(swarm, leader));
-    await sleep(aftermathMs);
-    await recordLosses(bench, swarm, follower);
+    for (const contestant of ['skein', 'skein-0.2.0'] as const)
+      await bench.attempt(`managers of ${contestant}`, () => measure(bench, contestant));
   },
 };
 
-async function timed(bench: Bench, measure: string, action: () => Promise<void>): Promise<void> {
+async function measure(bench: Bench, contestant: EngineContestant): Promise<void> {
+  const { workers, tasks } = bench.options;
+  await using swarm = bench.stage.keep(await LargeSwarm.start(bench.stage.program(contestant)));
+  await swarm.prepare();
+  await timed(bench, contestant, 'scale.join', () => swarm.join(workers));
+  bench.record('scale.workers', contestant, workers);
+  const leader = await swarm.leader('node1');
+  const follower = managerHosts.find((host) => host !== leader) ?? '';
+  const roles = Object.entries({ leader, follower });
+
+  const before = roles.map(([, host]) => swarm.cpuSeconds(host));
+  await timed(bench, contestant, 'scale.deploy', () => deploy(swarm, leader, tasks));
+  bench.record('scale.tasks', contestant, tasks);
+  for (const [index, [role, host]] of roles.entries()) {
+    bench.record(`scale.deploy.${role}`, contestant, ((swarm.cpuSeconds(host) - (before[index] ?? 0)) / tasks) * 1000);
+    bench.record(`scale.memory.${role}`, contestant, swarm.megabytes(host));
+  }
+
+  await sleep(settleMs);
+  const deployed = swarm.cpuSeconds(leader);
+  await sleep(restSeconds * 1000);
+  bench.record('scale.rest.leader', contestant, ((swarm.cpuSeconds(leader) - deployed) / restSeconds) * 100);
+
+  if ((await swarm.leader(follower)) !== leader) throw new Error(`${leader} has lost the lead without a fault`);
+  await timed(bench, contestant, 'scale.reconnect', () => killLeader(swarm, leader));
+  await sleep(aftermathMs);
+  await recordLosses(bench, contestant, swarm, follower);
+}
+
+async function timed(
+  bench: Bench,
+  contestant: EngineContestant,
+  id: string,
+  action: () => Promise<void>,
+): Promise<void> {
   const begin = performance.now();
   await action();
   const seconds = (performance.now() - begin) / 1000;
-  bench.record(measure, 'skein', seconds);
-  bench.say(`${scale.measures[measure]?.title}: ${seconds.toFixed(1)} s`);
+  bench.record(id, contestant, seconds);
+  bench.say(`${contestant}: ${scale.measures[id]?.title}: ${seconds.toFixed(1)} s`);
 }
 
 /** Creates one service after the other, as `docker stack deploy` does, and waits until the leader counts all tasks as running. */
@@ -106,13 +120,18 @@ async function killLeader(swarm: LargeSwarm, leader: string): Promise<void> {
 }
 
 /** Counts over the whole run, so a worker that the deployment has starved counts as well. */
-async function recordLosses(bench: Bench, swarm: LargeSwarm, host: string): Promise<void> {
+async function recordLosses(
+  bench: Bench,
+  contestant: EngineContestant,
+  swarm: LargeSwarm,
+  host: string,
+): Promise<void> {
   const { tasks } = bench.options;
   const workers = (await swarm.call<ListedNode[]>(host, 'GET', '/nodes')).filter(({ ManagerStatus }) => !ManagerStatus);
   const down = swarm.markedDown();
   const isLost = ({ ID, Status }: ListedNode): boolean => down.has(ID) || Status.State !== 'ready';
-  bench.record('scale.down', 'skein', workers.filter(isLost).length);
-  bench.record('scale.replaced', 'skein', (await swarm.agents()).tasks - tasks);
+  bench.record('scale.down', contestant, workers.filter(isLost).length);
+  bench.record('scale.replaced', contestant, (await swarm.agents()).tasks - tasks);
   const running = await runningTasks(swarm, host);
   if (running < tasks) throw new Error(`${running} of ${tasks} tasks run after the leader's death`);
 }

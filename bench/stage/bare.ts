@@ -1,4 +1,5 @@
 /** The contestant without an engine: hosts of a lab, and two namespaces on a bridge on one of them. */
+import { execFileSync } from 'node:child_process';
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { NetworkNamespace, RouteSocket } from '@skein/netlink';
@@ -10,13 +11,25 @@ import { defaultSegment, limitSegments } from './links.ts';
 
 const subnet = '10.87.0';
 const bridgeName = 'bench0';
+/** The least that a server with NAT has. Each packet passes conntrack. */
+const statefulRules = `*filter
+:INPUT DROP
+-A INPUT -m conntrack --ctstate ESTABLISHED,RELATED -j ACCEPT
+-A INPUT -p tcp -j ACCEPT
+COMMIT
+*nat
+-A POSTROUTING -s ${subnet}.0/24 -j MASQUERADE
+COMMIT
+`;
 
 export class BareHosts implements AsyncDisposable {
   readonly cluster: Cluster;
   readonly #folder = `/run/skein-bench-${process.pid}`;
   /** Two hosts. */
   readonly hosts: readonly [Place, Place];
-  /** A third host, for clients. */
+  /** A host with a stateful firewall. */
+  readonly stateful: Place;
+  /** A host for clients. */
   readonly outside: Place;
   /** Two namespaces on a bridge of the first host. */
   readonly neighbours: readonly [Place, Place];
@@ -29,13 +42,15 @@ export class BareHosts implements AsyncDisposable {
       address: cluster.lab.hosts().find((host) => host.name === name)?.address ?? '',
     });
     this.hosts = [place('node1'), place('node2')];
+    this.stateful = place('node3');
+    execFileSync('nsenter', [`--net=${this.stateful.namespace}`, 'iptables-restore'], { input: statefulRules });
     this.outside = { ...place('outside'), address: outsideAddresses('ipv4').gateways[0] ?? '' };
     this.#createBridge();
     this.neighbours = [this.#addNeighbour(1), this.#addNeighbour(2)];
   }
 
   static async start(): Promise<BareHosts> {
-    return new BareHosts(await Cluster.start(labName('bare'), 2, { daemons: false }));
+    return new BareHosts(await Cluster.start(labName('bare'), 3, { daemons: false }));
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

@@ -5,6 +5,7 @@ import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { callApi } from '../../e2e/support/api.ts';
 import { Cluster, eventually } from '../../e2e/support/cluster.ts';
+import type { Program } from './engines.ts';
 import { labName } from './lab-name.ts';
 import { cpuSeconds } from './processes.ts';
 import type { AgentCounts } from './simulated-agents.ts';
@@ -34,9 +35,9 @@ export class LargeSwarm implements AsyncDisposable {
     this.#cluster = cluster;
   }
 
-  static async start(): Promise<LargeSwarm> {
+  static async start({ skein }: Program): Promise<LargeSwarm> {
     const { length } = managerHosts;
-    const cluster = await Cluster.start(labName('scale'), length, { managers: length, image: false });
+    const cluster = await Cluster.start(labName('scale'), length, { managers: length, image: false, skein });
     cluster.skipFinalChecks();
     return new LargeSwarm(cluster);
   }

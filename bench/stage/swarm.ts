@@ -1,9 +1,10 @@
 /** A swarm whose hosts all run the same engine, driven by the Engine API. */
 import { callApi } from '../../e2e/support/api.ts';
-import { Cluster, eventually, skeinBinary } from '../../e2e/support/cluster.ts';
+import { Cluster, eventually } from '../../e2e/support/cluster.ts';
 import { type Engine, Engines } from '../../e2e/support/engines.ts';
 import type { Contestant } from '../contestants.ts';
 import type { Place } from '../probe.ts';
+import type { Program } from './engines.ts';
 import { labName } from './lab-name.ts';
 import { defaultSegment, limitSegments } from './links.ts';
 
@@ -23,18 +24,13 @@ export interface ServiceWish {
   readonly ports?: readonly { PublishMode: 'ingress' | 'host'; PublishedPort: number; TargetPort: number }[];
 }
 
-export interface SwarmOptions {
+export interface SwarmOptions extends Program {
   readonly contestant: Contestant;
-  readonly engine: Engine;
   readonly nodes: number;
   /** The first hosts are managers. Default: one. */
   readonly managers?: number;
   /** Tells apart the labs of one contestant that exist at the same time. */
   readonly lab?: string;
-  /** Further flags of `skein daemon`. */
-  readonly flags?: string;
-  /** The `skein` of another checkout. */
-  readonly command?: string | undefined;
 }
 
 /** The part of `docker inspect` that is read here. */
@@ -61,7 +57,7 @@ export class Swarm implements AsyncDisposable {
     this.contestant = options.contestant;
     this.engine = options.engine;
     this.cluster = cluster;
-    this.engines = new Engines(cluster, Array<Engine>(options.nodes).fill(options.engine));
+    this.engines = new Engines(cluster, Array<Engine>(options.nodes).fill(options.engine), options.dockerd);
   }
 
   get hosts(): readonly string[] {
@@ -71,8 +67,7 @@ export class Swarm implements AsyncDisposable {
   /** Creates the hosts, starts the engines, loads the image, and joins all hosts to node1's swarm. */
   static async start(options: SwarmOptions): Promise<Swarm> {
     const name = labName(options.lab ?? options.contestant);
-    const skein = skeinCommand(options.command ?? skeinBinary, options.flags ?? '');
-    const cluster = await Cluster.start(name, options.nodes, { daemons: false, skein });
+    const cluster = await Cluster.start(name, options.nodes, { daemons: false, skein: options.skein });
     cluster.skipFinalChecks();
     const swarm = new Swarm(options, cluster);
     try {
@@ -237,9 +232,4 @@ async function inBatches(hosts: readonly string[], action: (host: string) => Pro
   for (let first = 0; first < hosts.length; first += batch) {
     await Promise.all(hosts.slice(first, first + batch).map(action));
   }
-}
-
-/** The lab adds further flags after `daemon`. */
-function skeinCommand(command: string, flags: string): string[] {
-  return flags === '' ? [command] : ['sh', '-c', `command="$1"; shift; exec "$0" "$command" ${flags} "$@"`, command];
 }
