@@ -57,7 +57,8 @@ export class Prober {
   }
 
   #schedule(delay: number): void {
-    if (!this.#closed) this.#timer = this.#options.clock.setTimeout(() => this.#tick(), delay);
+    const { clock } = this.#options;
+    if (!this.#closed) this.#timer = clock.setTimeout(() => this.#tick(), clock.shorten?.(delay) ?? delay);
   }
 
   #tick(): void {

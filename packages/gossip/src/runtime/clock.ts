@@ -11,6 +11,8 @@ export interface Clock {
   setTimeout(callback: () => void, delay: number): Timer;
   /** Cancels a timer. Does nothing if it has fired. */
   clearTimeout(timer: Timer): void;
+  /** May shorten the pause between two probes a little, so that they share their wake-ups with other work of the process. */
+  shorten?(pause: number): number;
 }
 
 /** The process's own clock. */
@@ -20,6 +22,7 @@ export const systemClock: Required<Clock> = {
   // On a busy machine, a deadline may have passed already. Node.js warns about negative delays.
   setTimeout: (callback, delay) => setTimeout(callback, Math.max(0, delay)),
   clearTimeout: (timer) => clearTimeout(timer as NodeJS.Timeout),
+  shorten: (pause) => pause,
 };
 
 /** A clock's time of day, in ms since 1970. */

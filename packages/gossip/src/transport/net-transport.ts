@@ -68,6 +68,7 @@ interface Listeners {
   readonly udp: UdpSocket;
   readonly server: Server;
   readonly port: number;
+  readonly family: string;
 }
 
 /** UDP and TCP sockets that share one port number. Create it with `NetTransport.open`. */
@@ -108,7 +109,7 @@ export class NetTransport implements Transport {
   sendPacket(to: Address, bytes: Uint8Array): void {
     if (this.#closed) return;
     const family = isIPv6(to.host) ? 'IPv6' : 'IPv4';
-    const from = this.#listeners.find(({ udp }) => udp.address().family === family) ?? this.#listeners[0];
+    const from = this.#listeners.find((listener) => listener.family === family) ?? this.#listeners[0];
     from?.udp.send(bytes, to.port, to.host, (error) => {
       if (error) this.#logger.debug('could not send packet', { to: formatAddress(to), error });
     });
@@ -208,7 +209,7 @@ async function listenAt(sockets: SocketFactory, { host, port }: Address, onError
   try {
     const udp = await sockets.bindUdp({ host, port: boundPort });
     udp.on('error', onError);
-    return { udp, server, port: boundPort };
+    return { udp, server, port: boundPort, family: udp.address().family };
   } catch (error) {
     server.close();
     throw error;

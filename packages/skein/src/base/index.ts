@@ -50,6 +50,6 @@ export { Backoff, backoffMs, type Pace, paces, retryMs } from './retry.ts';
 export { KeyedQueue, SerialQueue } from './serial-queue.ts';
 export { sizeOf } from './size.ts';
 export { decodeText } from './text-file.ts';
-export { everyTick, untilTick } from './ticks.ts';
+export { everyTick, shortestTickMs, towardsTick, untilTick } from './ticks.ts';
 export { uniqueLocalSubnets } from './unique-local.ts';
 export { parseUserId } from './user-id.ts';

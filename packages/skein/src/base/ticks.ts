@@ -1,11 +1,22 @@
-/** Regular work at multiples of its period, so that the timers of a process share their wake-ups. Each costs more than the work. */
+/**
+ * Regular work at multiples of its period, so that timers share their wake-ups. Each costs more than the work. They follow the
+ * time of day, so the probes of other hosts arrive during the same wake-up. A clock that jumps only shortens one pause.
+ */
 
 /** A timer may fire this much early, in milliseconds. It must not count the same tick twice. */
 const earlyMs = 2;
 
-/** @returns the milliseconds until the next multiple of the period, on the clock of Node's timers. */
-export function untilTick(periodMs: number, nowMs = Number(process.hrtime.bigint() / 1_000_000n)): number {
+/** Every daemon wakes this often, for its gossip. */
+export const shortestTickMs = 500;
+
+/** @returns the milliseconds until the next multiple of the period. */
+export function untilTick(periodMs: number, nowMs = Date.now()): number {
   return periodMs - ((nowMs + earlyMs) % periodMs) + earlyMs;
+}
+
+/** @returns a pause that is up to a tenth shorter, so that repeated work moves to the ticks and stays there. */
+export function towardsTick(pauseMs: number, nowMs = Date.now()): number {
+  return pauseMs - Math.min((nowMs + pauseMs) % shortestTickMs, pauseMs / 10);
 }
 
 /** Like `setInterval`, but the first call may come sooner. It does not keep the process alive. */

@@ -1,13 +1,13 @@
 /** Warns if the event loop was blocked. Everything in the daemon shares it. */
-import { everyTick, type Logger } from '../base/index.ts';
+import { everyTick, type Logger, shortestTickMs } from '../base/index.ts';
 
 /** Clients and other nodes notice longer delays, in milliseconds: gossip expects the answer to a probe within 500 ms. */
 const limitMs = 250;
 /**
- * A block shows as a timer that is late. Each look wakes an idle daemon, so they are only frequent enough to notice every block
- * of 500 ms. The delays are reported every minute.
+ * A block shows as a timer that is late. The looks share the gossip's wake-ups, and notice every block
+ * of 750 ms. The delays are reported every minute.
  */
-const defaultPeriods = { lookMs: 250, reportMs: 60_000 };
+const defaultPeriods = { lookMs: shortestTickMs, reportMs: 60_000 };
 /** Longer delays are remembered: gossip considers a daemon dead that is silent for five seconds. */
 const longMs = 2_000;
 const maximumBlocks = 20;

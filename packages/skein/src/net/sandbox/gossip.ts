@@ -1,7 +1,13 @@
 /** Opens this host's end of the cluster's gossip, for the daemon or for its keeper. */
-import { type Logger as GossipLogger, NetworkDB, type NetworkDBOptions, type SocketFactory } from '@skein/gossip';
+import {
+  type Logger as GossipLogger,
+  NetworkDB,
+  type NetworkDBOptions,
+  type SocketFactory,
+  systemClock,
+} from '@skein/gossip';
 import { dialTcpIn, type NetworkNamespace, tcpServerIn, udpSocketIn } from '@skein/netlink';
-import { errorText, type Logger } from '../../base/index.ts';
+import { errorText, type Logger, towardsTick } from '../../base/index.ts';
 import type { TunnelEnds } from '../overlay/types.ts';
 import { type ClusterKey, keysFor } from './cluster-keys.ts';
 
@@ -54,6 +60,7 @@ export function createGossip(
     advertiseAddress: addresses.advertise,
     ...(usesTunnel && { sockets: socketsIn(underlay) }),
     port: gossipPort,
+    clock: { ...systemClock, shorten: towardsTick },
     ...gossipKeys(keys),
     logger: gossipLogger(logger),
     meta,
