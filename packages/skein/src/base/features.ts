@@ -29,6 +29,8 @@ const builtIn = [
   'links',
   // The node follows a change of the swarm's data path.
   'data-path-change',
+  // As a manager, the node expects the leader's heartbeat only twice a second.
+  'slow-heartbeat',
 ] as const;
 
 /** Features that depend on the host or its configuration. The daemon adds them to the executor's `morePlugins`. */

@@ -24,3 +24,18 @@ test('etcd is not started twice if its process ID cannot be stored', async () =>
   await eventually('etcd leads', async () => (await client.status(AbortSignal.timeout(1_000))).leader !== 0n);
   assert.deepEqual(exits, []);
 });
+
+test('etcd announces its leader without being asked', async () => {
+  const directory = mkdtempSync(join(tmpdir(), 'skein-etcd-'));
+  using cleanup = new DisposableStack();
+  cleanup.defer(() => rmSync(directory, { recursive: true, force: true }));
+  const sockets = cleanup.use(new SocketDirectory(join(directory, 'sockets')));
+  let announcements = 0;
+  const onNewLeader = () => announcements++;
+  const options = { directory, sockets, nodeId: 'a', electionMs: 1_000, logger: silentLogger(), onExit: () => {} };
+  await using _etcd = new EtcdProcess({ ...options, onNewLeader }, { state: 'new', managers: ['a'] });
+  await eventually('etcd announces a leader', () => announcements > 0);
+  using client = new EtcdClient(sockets.socket(clientSocket));
+  assert.notEqual((await client.status(AbortSignal.timeout(5_000))).leader, 0n);
+  assert.equal(announcements, 1);
+});

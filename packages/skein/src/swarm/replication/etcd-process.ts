@@ -24,6 +24,8 @@ const stableMs = 10_000;
 const rememberedLines = 5;
 /** The lines of a Go program's stack trace, which would displace its error. */
 const stackLine = /^(?:$|\t|goroutine |created by |\S+\(.*\)$)/;
+/** etcd's API has no event for this (raft/node.go). */
+const leaderLine = /raft\.node: \w+ (?:elected|changed|lost) leader/;
 /**
  * Changes between two snapshots. A snapshot is the only file that etcd creates without space allocated in advance. So after it
  * has ended on a full disk, it runs with fewer snapshots, and needs more memory.
@@ -34,7 +36,6 @@ const logBytes = 64_000_000;
 export const defaultQuotaBytes = 8 * 1024 ** 3;
 
 const settings = [
-  ['--heartbeat-interval', heartbeatMs],
   ['--pre-vote', true],
   // The leader checks the majority itself. etcd would refuse any new manager while one is dead.
   ['--strict-reconfig-check', false],
@@ -46,7 +47,7 @@ const settings = [
   ['--backend-batch-interval', '1s'],
   ['--logger', 'zap'],
   ['--log-outputs', 'stderr'],
-  ['--log-level', 'warn'],
+  ['--log-level', 'info'],
 ];
 
 /** How a member without data begins. With data, etcd ignores it. */
@@ -65,6 +66,7 @@ export interface EtcdProcessOptions {
   readonly nodeId: string;
   /** Least silence after which a follower calls an election, in milliseconds. etcd waits for up to twice as long. */
   readonly electionMs: number;
+  readonly heartbeatMs?: number;
   /** Size of the database from which etcd refuses writes. */
   readonly quotaBytes?: number;
   readonly logger: Logger;
@@ -72,6 +74,8 @@ export interface EtcdProcessOptions {
   readonly onExit: (times: number, reason: string) => void;
   /** Called when one of etcd's files may lack space to grow. */
   readonly onNewFile?: () => void;
+  /** Called when etcd has found, changed or lost its leader. */
+  readonly onNewLeader?: () => void;
 }
 
 /** Keeps an etcd running until disposal. */
@@ -154,7 +158,8 @@ export class EtcdProcess implements AsyncDisposable {
     log.on('error', (error) => logger.warn({ error: error.message }, 'cannot read the log of etcd'));
     log.on('line', (line) => {
       logger.debug({ etcd: line }, 'etcd');
-      if (stackLine.test(line)) return;
+      if (leaderLine.test(line)) this.#options.onNewLeader?.();
+      if (stackLine.test(line) || line.startsWith('{"level":"info"')) return;
       // At its start, etcd frees the rest of its log, and another writer may take that. It logs a line before its first write.
       if (lackedSpace && performance.now() - this.#started < stableMs) this.#options.onNewFile?.();
       lines.push([...line.matchAll(/"(?:msg|error)":"([^"]*)/g)].map(([, text]) => text).join(': ') || line);
@@ -206,6 +211,7 @@ function parameters(options: EtcdProcessOptions, beginning: EtcdBeginning): stri
   const members = beginning.managers.map((id) => `${id}=${peerUrl(id)}`).join(',');
   const all = [
     ...settings,
+    ['--heartbeat-interval', options.heartbeatMs ?? heartbeatMs.shortest],
     ['--election-timeout', electionMs],
     ['--quota-backend-bytes', quotaBytes],
     ['--name', nodeId],

@@ -1,5 +1,14 @@
-import { delay, errorText, SerialQueue, SkeinError, systemClock, unlessAborted } from '../../base/index.ts';
+import {
+  errorText,
+  everyTick,
+  SerialQueue,
+  SkeinError,
+  shortestTickMs,
+  systemClock,
+  unlessAborted,
+} from '../../base/index.ts';
 import { statOf } from '../../base/processes.ts';
+import { Wakeup } from '../identity/index.ts';
 import type { Sealer } from '../keys/index.ts';
 import { NotLeader } from '../store/index.ts';
 import { Election } from './election.ts';
@@ -17,10 +26,14 @@ import { leaderTimeoutMs, suspiciousSilenceMs } from './timing.ts';
 import type { CurrentOptions, EtcdCondition, ReplicationMember, ReplicationState } from './types.ts';
 import { alarmsOf, Upkeep } from './upkeep.ts';
 
-/** How often a manager asks its etcd who leads: usually, and while that may change. In milliseconds. */
+/**
+ * How often a manager asks for its etcd's status: while nothing is written, while something is, and while the leader may change.
+ * etcd itself announces a new leader. In milliseconds.
+ */
+const restingPollMs = 5_000;
 const steadyPollMs = 1_000;
 const pollMs = 50;
-/** How often it looks for signs of a change. */
+/** How often a waiting request checks its limits. */
 const watchMs = 250;
 /** How often it asks who is a member. */
 const refreshMs = 10_000;
@@ -58,6 +71,9 @@ export class Group implements AsyncDisposable {
   readonly #ended = new AbortController();
   /** Everything that changes who leads waits for its turn. */
   readonly #queue = new SerialQueue("the managers' leadership");
+  /** Signs that the leader may have changed. */
+  readonly #signs = new Wakeup();
+  #hasNews = false;
   #loop: Promise<void> | undefined;
   #raftLeader = 0n;
   /** Whether everything that only the leader runs has started. */
@@ -69,9 +85,14 @@ export class Group implements AsyncDisposable {
   /** Since when etcd has not answered. */
   #silentSince: number | undefined;
 
+  readonly #noteNews = (): void => {
+    this.#hasNews = true;
+    this.#signs.notify();
+  };
+
   constructor(options: GroupOptions, beginning: EtcdBeginning) {
     this.#options = options;
-    this.own = new OwnMember(options, beginning);
+    this.own = new OwnMember({ ...options, onNewLeader: this.#noteNews }, beginning);
     this.client = new EtcdClient(options.sockets.socket(clientSocket));
     const common = { ...options, client: this.client, keyValues: this.client, clock: systemClock };
     this.leadership = new Leadership({
@@ -180,7 +201,7 @@ export class Group implements AsyncDisposable {
       await unlessAborted(journal.drain(), AbortSignal.timeout(drainTimeoutMs)).catch(() => undefined);
       await this.#stepDown();
       await this.client.moveLeader(target.id, this.#ended.signal);
-      // Without this, it notices half a second later.
+      // Without this, an earlier release notices half a second later.
       const soon = AbortSignal.timeout(steadyPollMs);
       await this.#options.peers.ask(target.nodeId, { kind: 'elected' }, soon).catch(() => undefined);
     });
@@ -215,7 +236,7 @@ export class Group implements AsyncDisposable {
     if (question.kind === 'leader') return { hasLeader: await this.#hasLeader() } satisfies LeaderAnswer;
     if (question.kind === 'defragment') return await this.#upkeep.defragment();
     if (question.kind === 'elected') {
-      void this.#check();
+      this.#noteNews();
       return null;
     }
     // After this read, the list of members is current too.
@@ -253,13 +274,24 @@ export class Group implements AsyncDisposable {
 
   async #run(): Promise<void> {
     const { signal } = this.#ended;
-    for (let asked = -Infinity; !signal.aborted; ) {
-      const isUncertain = this.#isUncertain();
-      if (isUncertain || performance.now() - asked >= steadyPollMs) {
-        asked = performance.now();
+    const { peers, store } = this.#options;
+    const wake = () => this.#signs.notify();
+    peers.onDisconnected = wake;
+    // Silence is no event.
+    using _ticks = everyTick(shortestTickMs, wake);
+    for (let asked = { at: -Infinity, revision: store.revision }; !signal.aborted; ) {
+      const pauseMs = store.revision === asked.revision ? restingPollMs : steadyPollMs;
+      if (this.#hasNews || this.#isUncertain() || performance.now() + pollMs - asked.at >= pauseMs) {
+        this.#hasNews = false;
+        asked = { at: performance.now(), revision: store.revision };
         await this.#check();
       }
-      await delay(systemClock, isUncertain ? pollMs : watchMs, signal).catch(() => undefined);
+      if (this.leaderId !== undefined) this.#led = performance.now();
+      this.#tellChanges();
+      this.leadership.journal?.ended.addEventListener('abort', wake);
+      const soon = this.#isUncertain() ? setTimeout(wake, pollMs) : undefined;
+      await this.#signs.next(signal);
+      clearTimeout(soon);
     }
   }
 
@@ -270,8 +302,6 @@ export class Group implements AsyncDisposable {
         if (this.#ended.signal.aborted) return;
         this.#options.logger.warn({ error: errorText(error) }, 'could not find out who leads the swarm');
       });
-    if (this.leaderId !== undefined) this.#led = performance.now();
-    this.#tellChanges();
   }
 
   /** Whether the leader may have changed. Asking etcd each time would cost an idle manager half a percent of a CPU. */

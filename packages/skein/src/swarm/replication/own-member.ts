@@ -6,6 +6,7 @@ import { etcdVersion, hasWrongMembers, isTooOld, mayBeDamaged, releaseBefore36 }
 import type { MembershipAnswer, Peers } from './peers.ts';
 import type { SavedState } from './saved-state.ts';
 import type { SocketDirectory } from './sockets.ts';
+import { heartbeatFor } from './timing.ts';
 import type { Invitation } from './types.ts';
 
 /** Without a leader for this long, a manager asks the others whether it still belongs to them. In milliseconds. */
@@ -48,6 +49,8 @@ export interface OwnMemberOptions {
   readonly onExpelled: (reason: string) => void;
   /** Called when one of etcd's files may lack space to grow. */
   readonly onNewFile: () => void;
+  /** Called when etcd has found, changed or lost its leader, or has ended. */
+  readonly onNewLeader?: () => void;
 }
 
 /** This manager's own membership: its etcd, what it knows of the other managers, and whether it still belongs to them. */
@@ -63,8 +66,8 @@ export class OwnMember implements AsyncDisposable {
   #managers: readonly string[];
   /** `head` as this manager read it last. */
   #head: Head | undefined;
-  /** When this manager last knew that it belongs to the others. */
-  #certain = performance.now();
+  /** Since when this manager has not known that it belongs to the others. Infinity while it has a leader. */
+  #uncertainSince = performance.now();
   #doubt: Promise<void> | undefined;
 
   constructor(options: OwnMemberOptions, beginning: EtcdBeginning) {
@@ -135,13 +138,14 @@ export class OwnMember implements AsyncDisposable {
   /** Takes note of whether there is a leader. After some time without one, the manager asks the others about itself. */
   noteLeader(known: boolean): void {
     if (known && this.#isStarting) this.#options.onNewFile();
-    if (known) [this.#certain, this.#isStarting, this.#isDamaged] = [performance.now(), false, false];
-    if (performance.now() - this.#certain < doubtMs || this.#doubt || this.#ended.signal.aborted) return;
+    if (known) [this.#isStarting, this.#isDamaged] = [false, false];
+    this.#uncertainSince = known ? Infinity : Math.min(this.#uncertainSince, performance.now());
+    if (performance.now() - this.#uncertainSince < doubtMs || this.#doubt || this.#ended.signal.aborted) return;
     this.#doubt = this.#askOthers()
       .catch((error: unknown) => this.#options.logger.error({ err: error }, 'cannot join the other managers again'))
       .finally(() => {
         this.#doubt = undefined;
-        this.#certain = performance.now();
+        this.#uncertainSince = Infinity;
       });
   }
 
@@ -165,9 +169,12 @@ export class OwnMember implements AsyncDisposable {
       // A new manager has no data yet.
       else if (this.#isDamaged && !wasDamaged && !this.#isJoining) this.#options.logger.error(damaged);
       this.#isStarting = true;
-      this.#certain = -Infinity;
+      this.#uncertainSince = -Infinity;
+      this.#options.onNewLeader?.();
     };
-    return new EtcdProcess({ ...this.#options, onExit }, beginning);
+    const { store, nodeId, electionMs } = this.#options;
+    const others = store.view((tx) => tx.list('node')).filter(({ id }) => id !== nodeId);
+    return new EtcdProcess({ ...this.#options, heartbeatMs: heartbeatFor(electionMs, others), onExit }, beginning);
   }
 
   #meet(managers: readonly string[]): void {

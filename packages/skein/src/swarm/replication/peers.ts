@@ -71,6 +71,8 @@ interface Peer {
  * over the managers' network, and end at the other manager's etcd.
  */
 export class Peers implements Disposable {
+  /** Called when the last connection to a manager's etcd has closed. */
+  onDisconnected: (() => void) | undefined;
   readonly #options: PeersOptions;
   /** BOUNDED by the managers. */
   readonly #peers = new Map<string, Peer>();
@@ -202,7 +204,10 @@ export class Peers implements Disposable {
   #join(nodeId: string, local: Duplex, remote: Duplex): void {
     const streams = this.#peers.get(nodeId)?.streams;
     streams?.set(remote, performance.now());
-    remote.once('close', () => streams?.delete(remote));
+    remote.once('close', () => {
+      streams?.delete(remote);
+      if (streams?.size === 0) this.onDisconnected?.();
+    });
     remote.on('data', () => {
       const peer = this.#peers.get(nodeId);
       if (peer) peer.heard = performance.now();
