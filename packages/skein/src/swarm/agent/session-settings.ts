@@ -1,4 +1,4 @@
-import { clone, create, equals } from '@bufbuild/protobuf';
+import { create, equals } from '@bufbuild/protobuf';
 import { type Logger, SerialQueue } from '../../base/index.ts';
 import { type SessionMessage, SessionMessageSchema } from '../../base/swarmkit/gen/dispatcher_pb.js';
 import { type Node, NodeSchema } from '../../base/swarmkit/gen/objects_pb.js';
@@ -134,8 +134,5 @@ export class SessionSettings {
 
 /** The executor does not need changes of status and version (swarmkit agent/agent.go: nodesEqual). */
 function withoutStatus(node: Node): Node {
-  const copy = clone(NodeSchema, node);
-  copy.status = undefined;
-  copy.meta = undefined;
-  return copy;
+  return { ...node, status: undefined, meta: undefined };
 }

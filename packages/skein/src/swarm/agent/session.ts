@@ -158,10 +158,16 @@ export class Session {
     const stream = this.#dispatcher.session({ description, sessionId }, { signal });
     const messages = stream[Symbol.asyncIterator]();
     let timedOut = false;
-    const timer = clock.setTimeout(() => {
+    const giveUp = (): void => {
       timedOut = true;
       ending.abort();
-    }, this.#timeoutMs);
+    };
+    let timer = clock.setTimeout(giveUp, this.#timeoutMs);
+    // After a leader's death, all nodes connect at once. If they gave up after slow handshakes, they would repeat them.
+    this.#connection.onConnected(() => {
+      clock.clearTimeout(timer);
+      timer = clock.setTimeout(giveUp, this.#timeoutMs);
+    });
     try {
       const first = await messages.next();
       if (first.done === true) throw new SkeinError('Unavailable', 'session closed by the manager');
@@ -171,6 +177,7 @@ export class Session {
       if (!timedOut) throw error;
       throw this.#connection.error(new ConnectError('session initiation timed out', Code.DeadlineExceeded));
     } finally {
+      this.#connection.onConnected(undefined);
       clock.clearTimeout(timer);
     }
   }

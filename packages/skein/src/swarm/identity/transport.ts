@@ -9,6 +9,8 @@ export interface ManagerConnection extends Disposable {
   readonly transport: Transport;
   /** Whether there is a connection that has not ended. */
   readonly isOpen: boolean;
+  /** Calls `listener` after each handshake, in place of an earlier listener. */
+  onConnected(listener: (() => void) | undefined): void;
   /** Converts an error of a call into the RpcError that Docker would print. */
   error(thrown: unknown): RpcError;
 }
@@ -32,6 +34,9 @@ export function connectManager(address: string, security: ConnectionSecurity, wa
     transport,
     get isOpen() {
       return sessionManager.isOpen;
+    },
+    onConnected: (listener) => {
+      sessionManager.onConnected = listener;
     },
     error: (thrown) => toRpcError(thrown, address, sessionManager.state() !== 'open'),
     [Symbol.dispose]: () => sessionManager.abort(new ConnectError('connection closed', Code.Canceled)),

@@ -35,6 +35,7 @@ const httpsPort = 443;
  * one connection at a time.
  */
 export class VerifiedSessionManager extends SessionManager {
+  onConnected: (() => void) | undefined;
   readonly #security: ConnectionSecurity;
   readonly #sockets: { next: TLSSocket | undefined };
   readonly #closing = new AbortController();
@@ -77,6 +78,7 @@ export class VerifiedSessionManager extends SessionManager {
     const to = { host: url.hostname.replace(/^\[|\]$/g, ''), port: Number(url.port || httpsPort) };
     this.#sockets.next = await connectTls(to, this.#security, this.#closing.signal);
     await this.connect();
+    this.onConnected?.();
   }
 }
 

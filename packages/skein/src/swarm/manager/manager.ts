@@ -135,6 +135,10 @@ export class Manager implements AsyncDisposable {
     const { refusals } = port;
     const forwarder = parts.use(
       new Forwarder({
+        own: () => {
+          const now = leader.now();
+          return now && 'services' in now ? now.services.calls : undefined;
+        },
         target: async (signal) => {
           const found = await leader.find(signal);
           return 'services' in found ? found.services.calls : found;

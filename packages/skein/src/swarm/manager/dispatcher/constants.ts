@@ -1,13 +1,17 @@
 /** Times and messages of the dispatcher (swarmkit manager/dispatcher/dispatcher.go, nodes.go). */
 
 export const defaultHeartbeatPeriodMs = 5_000;
-/** Each period varies randomly by up to this much. */
+/** A pause between two heartbeats is at least this long, and at most this much longer than the period. */
 export const heartbeatEpsilonMs = 500;
+/** So many nodes send their heartbeats at once, because a wake-up costs the leader more than an answer. The next ones follow later. */
+export const heartbeatGroup = { nodes: 100, apartMs: 1_000 } as const;
 /** Missed periods before a node is down. Nodes that a starting manager only knows from its store get twice as many. */
 export const gracePeriods = 3;
 export const unknownGracePeriods = 6;
 /** Their grace lasts until none of them has connected for this many periods. */
 export const returnGapPeriods = 3;
+/** In a larger swarm, a new leader leaves workers READY while others return: two writes for each would delay them all. */
+export const smallSwarmNodes = 100;
 /** Missed periods of a daemon that has announced its restart: two minutes. */
 export const restartGracePeriods = 24;
 /** A timer that is this late means that the manager itself was suspended. Nodes then get a new grace period. */

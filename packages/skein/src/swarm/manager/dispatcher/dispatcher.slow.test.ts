@@ -98,8 +98,8 @@ test('a node without heartbeats is DOWN after three periods, and its tasks are O
   await clock.advanceAsync(14_000);
   const { period } = await client.heartbeat({ sessionId });
   const periodMs = period === undefined ? 0 : durationMs(period);
-  assert.ok(periodMs >= 4_500 && periodMs <= 5_500, `${periodMs} ms`);
-  await clock.advanceAsync(3 * periodMs - 10);
+  assert.ok(periodMs >= 500 && periodMs <= 5_500, `${periodMs} ms`);
+  await clock.advanceAsync(15_000 - 10);
   assert.equal(node()?.status?.state, NodeStatus_State.READY);
   await clock.advanceAsync(20);
   assert.equal(node()?.status?.state, NodeStatus_State.DOWN);
@@ -299,6 +299,60 @@ test('the grace of a new leader lasts while other nodes still return', async (t)
   statuses.ready('first', '192.0.2.1', undefined);
   await clock.advanceAsync(1_500);
   assert.deepEqual(down(), ['gone']);
+});
+
+test('the new leader of a large swarm writes nothing for workers that return, and gives the others up as late as ever', async (t) => {
+  const clock = new TestClock(Date.now());
+  const logger = silentLogger();
+  const store = openStore({ path: ':memory:', logger });
+  t.after(() => store[Symbol.dispose]());
+  const status = { state: NodeStatus_State.READY, addr: '192.0.2.1' };
+  const returning = Array.from({ length: 100 }, (_, index) => `worker${index}`);
+  store.update((transaction) => {
+    for (const id of [...returning, 'gone']) transaction.create('node', create(NodeSchema, { id, status }));
+    transaction.create('node', create(NodeSchema, { id: 'former', status, managerStatus: { addr: '192.0.2.2:2377' } }));
+  });
+  const written: string[] = [];
+  store.watch((events) => written.push(...events.map(({ object }) => object.id)));
+  const statuses = new NodeStatuses(store, clock, logger);
+  t.after(() => statuses.close());
+  const states = () => ['former', 'gone'].map((id) => store.view((tx) => tx.get('node', id))?.status?.state);
+  statuses.start(5_000);
+  for (const id of returning) {
+    await clock.advanceAsync(80);
+    statuses.ready(id, status.addr, undefined);
+  }
+  assert.deepEqual(written, ['former']);
+  await clock.advanceAsync(5_100);
+  assert.deepEqual(states(), [NodeStatus_State.UNKNOWN, NodeStatus_State.UNKNOWN]);
+  await clock.advanceAsync(16_800);
+  assert.deepEqual(states(), [NodeStatus_State.UNKNOWN, NodeStatus_State.UNKNOWN]);
+  await clock.advanceAsync(200);
+  assert.deepEqual(states(), [NodeStatus_State.DOWN, NodeStatus_State.DOWN]);
+  assert.deepEqual(new Set(written), new Set(['former', 'gone']));
+});
+
+test('nodes send their heartbeats in groups of 100, once in each period', async (t) => {
+  const clock = new TestClock(Date.UTC(2026, 0, 1));
+  const sessions = new SessionTable({ clock, heartbeatPeriodMs: () => 5_000, expired: assert.fail });
+  t.after(() => sessions.endAll());
+  const due = new Map<number, number>();
+  for (let node = 0; node < 250; node++) {
+    await clock.advanceAsync(37);
+    const { nodeId, sessionId } = sessions.register(`n${node}`, { address: '192.0.2.1', ping: async () => true });
+    const pauseMs = sessions.heartbeat(nodeId, sessionId);
+    assert.ok(pauseMs >= 500 && pauseMs <= 5_500, `${pauseMs} ms`);
+    const moment = (clock.date() + pauseMs) % 5_000;
+    due.set(moment, (due.get(moment) ?? 0) + 1);
+  }
+  assert.deepEqual(
+    [...due],
+    [
+      [0, 100],
+      [1_000, 100],
+      [2_000, 50],
+    ],
+  );
 });
 
 test('the next leader gives a restarting node its two minutes, too', async (t) => {

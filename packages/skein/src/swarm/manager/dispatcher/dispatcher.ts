@@ -348,11 +348,11 @@ function heartbeatPeriodMs(cluster: Cluster | undefined): number {
   return milliseconds > 0 ? milliseconds : defaultHeartbeatPeriodMs;
 }
 
-/** @returns all managers, the leader first: agents of Skein try them in this order. */
+/** @returns all managers, the leader first, then in the order in which they would campaign. Agents of Skein try them in this order. */
 function managersOf(transaction: ReadTransaction): WeightedPeer[] {
   const managers = transaction.list('node').filter(({ managerStatus }) => (managerStatus?.addr ?? '') !== '');
   return managers
-    .sort((a, b) => Number(b.managerStatus?.leader) - Number(a.managerStatus?.leader))
+    .sort((a, b) => Number(b.managerStatus?.leader) - Number(a.managerStatus?.leader) || a.id.localeCompare(b.id))
     .map(({ id, managerStatus }) =>
       create(WeightedPeerSchema, { peer: { nodeId: id, addr: managerStatus?.addr ?? '' }, weight: managerWeight }),
     );

@@ -19,6 +19,7 @@ import {
   orphanAfterMs,
   restartGracePeriods,
   returnGapPeriods,
+  smallSwarmNodes,
   unknownGracePeriods,
 } from './constants.ts';
 import type { WatchedNode } from './host-watch.ts';
@@ -54,7 +55,9 @@ export class NodeStatuses {
    * nodes keep their status, and get their longer one.
    */
   start(heartbeatPeriodMs: number): void {
-    for (const stored of this.#store.view((transaction) => transaction.list('node'))) {
+    const nodes = this.#store.view((transaction) => transaction.list('node'));
+    const deadline = this.#clock.elapsed() + heartbeatPeriodMs * unknownGracePeriods;
+    for (const stored of nodes) {
       const { id, status } = stored;
       if (status?.state === NodeStatus_State.DOWN) {
         if (status.message === messages.hostGone) this.hostGone(id, heartbeatPeriodMs * gracePeriods);
@@ -63,10 +66,10 @@ export class NodeStatuses {
       }
       if (isRestarting(stored)) {
         this.#after(id, heartbeatPeriodMs * restartGracePeriods, () => this.down(id, messages.heartbeatFailure));
-      } else {
-        this.#set(id, { state: NodeStatus_State.UNKNOWN, message: messages.unknown });
-        this.#after(id, heartbeatPeriodMs * unknownGracePeriods, () => this.#giveUp(id, heartbeatPeriodMs));
-      }
+      } else if (nodes.length > smallSwarmNodes && status?.state === NodeStatus_State.READY && !stored.managerStatus) {
+        const doubt = () => this.#doubt(id, heartbeatPeriodMs, deadline);
+        this.#after(id, heartbeatPeriodMs, () => this.#afterReturns(id, heartbeatPeriodMs, doubt));
+      } else this.#doubt(id, heartbeatPeriodMs, deadline);
       const connected = new AbortController();
       const node = {
         nodeId: id,
@@ -168,11 +171,19 @@ export class NodeStatuses {
     });
   }
 
-  /** Hundreds of nodes take longer to reconnect than their grace period. So it lasts while others still return. */
-  #giveUp(nodeId: string, periodMs: number): void {
-    const restMs = this.#lastReturn + returnGapPeriods * periodMs - this.#clock.elapsed();
-    if (restMs <= 0) this.down(nodeId, messages.unknownHeartbeatFailure);
-    else this.#schedule(nodeId, restMs, () => this.#giveUp(nodeId, periodMs));
+  /** A node that has not connected becomes UNKNOWN, and DOWN at the deadline. */
+  #doubt(nodeId: string, periodMs: number, deadline: number): void {
+    this.#set(nodeId, { state: NodeStatus_State.UNKNOWN, message: messages.unknown });
+    const giveUp = () => this.down(nodeId, messages.unknownHeartbeatFailure);
+    const restMs = Math.max(0, deadline - this.#clock.elapsed());
+    this.#schedule(nodeId, restMs, () => this.#afterReturns(nodeId, returnGapPeriods * periodMs, giveUp));
+  }
+
+  /** Hundreds of nodes may take longer to reconnect than their grace period. So it lasts until none has returned for `gapMs`. */
+  #afterReturns(nodeId: string, gapMs: number, action: () => void): void {
+    const restMs = this.#lastReturn + gapMs - this.#clock.elapsed();
+    if (restMs <= 0) action();
+    else this.#schedule(nodeId, restMs, () => this.#afterReturns(nodeId, gapMs, action));
   }
 
   #orphanLater(nodeId: string): void {

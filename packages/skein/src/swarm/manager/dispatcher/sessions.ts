@@ -1,5 +1,12 @@
 import { type Clock, newObjectId, RpcError, rpcInvalid, type Timer } from '../../../base/index.ts';
-import { gracePeriods, heartbeatEpsilonMs, registrationLimit, restartGracePeriods, stallMs } from './constants.ts';
+import {
+  gracePeriods,
+  heartbeatEpsilonMs,
+  heartbeatGroup,
+  registrationLimit,
+  restartGracePeriods,
+  stallMs,
+} from './constants.ts';
 
 /** A node's connection to the manager. */
 export interface Connection {
@@ -26,6 +33,8 @@ interface Entry extends RegisteredNode {
   expiresAt: number;
   /** Missed periods that end the session. */
   periods: number;
+  /** Its heartbeats are due this long after each multiple of the period. */
+  readonly offsetMs: number;
   windowStart: number;
   registrations: number;
 }
@@ -71,6 +80,7 @@ export class SessionTable {
       expiry: undefined,
       expiresAt: 0,
       periods: gracePeriods,
+      offsetMs: previous?.offsetMs ?? Math.floor(this.#entries.size / heartbeatGroup.nodes) * heartbeatGroup.apartMs,
       windowStart: sameWindow ? previous.windowStart : now,
       registrations,
     };
@@ -108,9 +118,11 @@ export class SessionTable {
   /** Records a heartbeat. @returns milliseconds until the next one is due. */
   heartbeat(nodeId: string, sessionId: string): number {
     const entry = this.#entry(nodeId, sessionId);
-    const periodMs = this.#options.heartbeatPeriodMs() + (2 * Math.random() - 1) * heartbeatEpsilonMs;
+    const periodMs = this.#options.heartbeatPeriodMs();
     this.#arm(entry, periodMs);
-    return periodMs;
+    const shortestMs = Math.min(heartbeatEpsilonMs, periodMs / 2);
+    const earliest = this.#options.clock.date() + shortestMs;
+    return shortestMs + periodMs - ((earliest + periodMs - (entry.offsetMs % periodMs)) % periodMs);
   }
 
   /** Gives the session a longer grace period, for as long as it lasts. */

@@ -25,6 +25,8 @@ const mostStreams = 20_000;
 export type CallTarget = CallHandler | { readonly nodeId: string };
 
 export interface ForwarderOptions {
+  /** @returns this manager's own services while it leads. */
+  readonly own?: () => CallHandler | undefined;
   /** @returns who leads. Waits for a leader until the signal aborts. @throws SkeinError without one. */
   readonly target: (signal: AbortSignal) => Promise<CallTarget>;
   /** Opens a connection for gRPC to another manager. */
@@ -45,6 +47,8 @@ export class Forwarder implements CallHandler, Disposable {
   }
 
   async serve(stream: ServerHttp2Stream, headers: IncomingHttpHeaders, caller: Caller): Promise<void> {
+    const own = this.#options.own?.();
+    if (own) return own.serve(stream, headers, caller);
     const ended = new AbortController();
     stream.once('close', () => ended.abort());
     stream.once('error', () => ended.abort());

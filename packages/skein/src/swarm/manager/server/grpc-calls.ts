@@ -33,6 +33,9 @@ const unimplemented = {
   'grpc-message': 'unknown service or method',
 };
 
+/** Every call ends with it, so it is made only once. */
+const endedByClient = new ConnectError('call ended by the client', Code.Canceled);
+
 export interface GrpcCallsOptions {
   readonly interceptors: Interceptor[];
   readonly routes: (router: ConnectRouter) => void;
@@ -80,7 +83,7 @@ export class GrpcCalls implements CallHandler {
     const handler = this.#handlers.get(path);
     if (handler === undefined) return stream.respond(unimplemented, { endStream: true });
     const ended = new AbortController();
-    stream.once('close', () => ended.abort(new ConnectError('call ended by the client', Code.Canceled)));
+    stream.once('close', () => ended.abort(endedByClient));
     if (share.waitMs > 0) await sleep(share.waitMs, undefined, { signal: ended.signal });
     const response = await handler({
       httpVersion: '2.0',
