@@ -3,6 +3,7 @@
  * workers run the real agent, but no containers and no gossip. They share the machine with the managers.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
+import { releaseAgents } from '../../e2e/support/releases.ts';
 import type { EngineContestant } from '../stage/engines.ts';
 import { LargeSwarm, type ListedNode, managerHosts } from '../stage/large-swarm.ts';
 import type { Bench, Measure, Section } from '../types.ts';
@@ -44,9 +45,10 @@ export const scale: Section = {
 
 async function measure(bench: Bench, contestant: EngineContestant): Promise<void> {
   const { workers, tasks } = bench.options;
+  const agents = contestant === 'skein-0.2.0' ? releaseAgents() : undefined;
   await using swarm = bench.stage.keep(await LargeSwarm.start(bench.stage.program(contestant)));
   await swarm.prepare();
-  await timed(bench, contestant, 'scale.join', () => swarm.join(workers));
+  await timed(bench, contestant, 'scale.join', () => swarm.join(workers, agents));
   bench.record('scale.workers', contestant, workers);
   const leader = await swarm.leader('node1');
   const follower = managerHosts.find((host) => host !== leader) ?? '';

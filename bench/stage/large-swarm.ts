@@ -62,14 +62,14 @@ export class LargeSwarm implements AsyncDisposable {
     await this.call('node1', 'POST', '/networks/create', ingress);
   }
 
-  /** Starts the workers, and waits until each has a session. */
-  async join(count: number): Promise<void> {
+  /** Starts the workers, and waits until each has a session. @param script their program. */
+  async join(count: number, script = join(import.meta.dirname, 'simulated-agents.ts')): Promise<void> {
     const { JoinTokens } = await this.call<{ JoinTokens: { Worker: string } }>('node1', 'GET', '/swarm');
     const { lab } = this.#cluster;
     const host = lab.host('outside');
     const program = [process.execPath, '--conditions=source', '--disable-warning=ExperimentalWarning'];
     const words = [this.#directory, String(count), `${lab.hosts()[0]?.address}:2377`, JoinTokens.Worker];
-    const command = host.enter([...program, join(import.meta.dirname, 'simulated-agents.ts'), ...words]);
+    const command = host.enter([...program, script, ...words]);
     this.#agents = spawn(command.file, command.arguments, {
       env: host.environment,
       stdio: ['ignore', 'ignore', 'inherit', 'ipc'],

@@ -10,7 +10,7 @@ const commits = { preview: '1eadc96', '0.1.0': '6ed207d', '0.2.0': 'd81713e' } a
 export type Release = keyof typeof commits;
 
 /** Builds a part of a release, unless an earlier run did. @returns its path. */
-function build(release: Release, part: 'bin/skein' | 'skein.deb'): string {
+function build(release: Release, part: 'bin/skein' | 'skein.deb' | 'agents.mjs'): string {
   const commit = commits[release];
   if (spawnSync('git', ['cat-file', '-e', `${commit}^{commit}`], { cwd: root }).status !== 0)
     throw new Error(`this test builds commit ${commit}, which this clone lacks: run "git fetch --unshallow"`);
@@ -27,3 +27,6 @@ export const releaseBinary = (release: Release): string => build(release, 'bin/s
 
 /** @returns the Debian package of a release. The preview had none. */
 export const releasePackage = (release: Exclude<Release, 'preview'>): string => build(release, 'skein.deb');
+
+/** @returns the benchmark's simulated workers, with the agent of 0.2.0. */
+export const releaseAgents = (): string => build('0.2.0', 'agents.mjs');
