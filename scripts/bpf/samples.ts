@@ -87,8 +87,8 @@ const flowCache: Sample[] = [
   written('flow', `.translated = { ${ENDS} }`, cache.flowValue(ends)),
   written(
     'settings',
-    '.is_on = 1, .is_at_port = 1, .idle_ms = 2, .repeating_ms = 3',
-    cache.settingsValue(true, true, 2, 3),
+    '.is_on = 1, .is_at_port = 1, .idle_ms = 2, .repeating_ms = 3, .entrance = 4',
+    cache.settingsValue({ isOn: true, isAtPort: true, idleMs: 2, repeatingMs: 3, entrance: 4 }),
   ),
 ];
 

@@ -38,6 +38,7 @@ struct flow {
 	u32 bypassed_kb;
 	struct ethernet out;
 	u8 mac_in[6];
+	u8 is_to_entrance;
 };
 
 /* The packet that this CPU is passing through the firewall. */
@@ -58,6 +59,8 @@ struct settings {
 	u32 is_at_port;
 	/* Timeouts of conntrack: for an established connection, and for one that repeats a segment. */
 	u32 idle_ms, repeating_ms;
+	/* Link index of the port of the mesh's entrance, or 0. */
+	u32 entrance;
 };
 
 /* By the packet as it arrives. No entry is evicted, because conntrack depends on `keep_tracked`. */
@@ -130,6 +133,19 @@ INLINE long translate(struct __sk_buff *packet, struct parsed *it, const struct 
 	       set_port(packet, it, DESTINATION, flow->translated.ports[DESTINATION]) ?: forward(packet, it);
 }
 
+/* Only the entrance's port is skipped. That of a container may have a queue, and has programs that count its traffic. */
+INLINE long send_on(struct __sk_buff *packet, const struct flow *flow)
+{
+	if (!flow->is_to_entrance) {
+		packet->mark = flow->mark;
+		return redirect(flow->link_out, 0);
+	}
+	/* As the veth pair would. */
+	packet->mark = 0;
+	change_type(packet, PACKET_HOST);
+	return redirect_peer(flow->link_out, 0);
+}
+
 /* Conntrack takes a reset for forged if it has missed 2 GB. So the other end gets a copy, and judges it itself. */
 INLINE long copy_reset(struct __sk_buff *packet, struct parsed *it, const struct flow *flow)
 {
@@ -182,9 +198,8 @@ SECTION("arrive") int skein_arrive(struct __sk_buff *packet)
 	if (is_as_before && size <= flow->largest && roughly_now() < flow->until) {
 		if (flow->bypassed_kb < 1 << 20)
 			flow->bypassed_kb += packet->len / 1024 + 1;
-		packet->mark = flow->mark;
 		packet->priority = flow->priority;
-		return translate(packet, &it, flow) ? DROP : redirect(flow->link_out, 0);
+		return translate(packet, &it, flow) ? DROP : send_on(packet, flow);
 	}
 	/* The cache could not tell a packet that IPsec has decrypted from a forged one. */
 	struct bpf_xfrm_state state;
@@ -281,6 +296,7 @@ SECTION("depart") int skein_depart(struct __sk_buff *packet)
 		flow->largest = arrival->size;
 	flow->link_in = arrival->link;
 	flow->link_out = packet->ifindex;
+	flow->is_to_entrance = packet->ifindex == here->entrance;
 	flow->mark = packet->mark;
 	flow->priority = packet->priority;
 	flow->out = it.ethernet;

@@ -20,10 +20,13 @@ export interface FlowCacheOptions {
   readonly logger: Logger;
 }
 
+/** The container of the mesh is its entrance. */
+type Caller = 'mesh' | 'containers';
+
 export class FlowCache implements Disposable {
   readonly #options: FlowCacheOptions;
-  /** A caller's name → IDs of containers. BOUNDED by the containers of this host. */
-  readonly #followed = new Map<string, readonly string[]>();
+  /** IDs of containers. BOUNDED by the containers of this host. */
+  readonly #followed = new Map<Caller, readonly string[]>();
   /** Indices of the links with this daemon's programs. BOUNDED by the host's links. */
   #attached: ReadonlySet<number> = new Set();
   #inherited: BpfMap | undefined;
@@ -57,7 +60,7 @@ export class FlowCache implements Disposable {
   }
 
   /** Sets one caller's containers that have published TCP ports. Call it after their links and rules exist. */
-  follow(caller: string, containerIds: Iterable<string>): void {
+  follow(caller: Caller, containerIds: Iterable<string>): void {
     this.#followed.set(caller, [...containerIds]);
     this.findLinks();
   }
@@ -72,10 +75,12 @@ export class FlowCache implements Disposable {
       const addressed = new Set(route.addresses.list({ family: 'ipv4' }).map(({ index }) => index));
       const isUplink = ({ index, mac, loopback, alias }: Link): boolean =>
         addressed.has(index) && mac?.length === 17 && !loopback && !isOurAlias(alias);
-      const isPort = ({ alias = '' }: Link): boolean => isOurAlias(alias) && containers.has(alias.split(':')[2] ?? '');
+      const owner = ({ alias = '' }: Link): string => (isOurAlias(alias) && alias.split(':')[2]) || '';
+      const links = route.links.list();
       this.#attach(
-        route.links.list().filter((link) => isUplink(link) || isPort(link) || this.#attached.has(link.index)),
+        links.filter((link) => isUplink(link) || containers.has(owner(link)) || this.#attached.has(link.index)),
       );
+      this.#programs?.setEntrance(links.find((link) => this.#followed.get('mesh')?.includes(owner(link)))?.index ?? 0);
     });
   }
 

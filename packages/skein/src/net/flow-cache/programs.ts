@@ -37,6 +37,7 @@ export class CachePrograms implements Disposable {
   readonly #settings: CacheSettings;
   readonly #opened: DisposableStack;
   readonly #programs: Readonly<Record<'arrive' | 'toUplink' | 'toPort', BpfProgram>>;
+  readonly #portSettings: BpfMap;
 
   /**
    * @param inherited the map `flows` of an earlier daemon, so its layout must never change. It stays the caller's.
@@ -44,7 +45,7 @@ export class CachePrograms implements Disposable {
    */
   constructor(settings: CacheSettings, inherited: BpfMap | undefined) {
     this.#settings = settings;
-    const { host, isOn, logger } = settings;
+    const { host, logger } = settings;
     using opened = new DisposableStack();
     const failed = (error: unknown): void => logger.error({ error: errorText(error) }, 'the flow cache has failed');
     const object = new BpfObject(readFileSync(objectPath));
@@ -61,10 +62,9 @@ export class CachePrograms implements Disposable {
     const requests = opened.use(new BpfRingBuffer('requests', { record, failed }));
     const others = ['candidates', 'arrivals', 'last_request'].map((name) => [name, create(name)] as const);
     using functions = KernelFunctions.of('nf_conntrack');
-    const load = (name: string, isAtPort = false): BpfProgram => {
-      const own = create('settings');
-      const value = settingsValue(isOn, isAtPort, timeoutMs(host, 'established'), timeoutMs(host, 'max_retrans'));
-      own.set(new Bytes().u32(0).done(), value);
+    this.#portSettings = create('settings');
+    const load = (name: string, own = create('settings')): BpfProgram => {
+      this.#writeSettings(own, 0);
       const maps = new Map<string, BpfMap | BpfRingBuffer>([
         ...others,
         ...Object.entries({ flows, settings: own, requests }),
@@ -72,7 +72,7 @@ export class CachePrograms implements Disposable {
       return opened.use(object.loadProgram(name, maps, 'traffic-control', functions));
     };
     const { ingress, egress } = programNames;
-    this.#programs = { arrive: load(ingress), toUplink: load(egress), toPort: load(egress, true) };
+    this.#programs = { arrive: load(ingress), toUplink: load(egress), toPort: load(egress, this.#portSettings) };
     const sweep = setInterval(
       () => forgetUntracked(flows, conntrack, () => this.#opened.disposed).catch(failed),
       sweepMs,
@@ -87,6 +87,18 @@ export class CachePrograms implements Disposable {
     const { arrive, toUplink, toPort } = this.#programs;
     attachToLink({ namespace, index, direction: 'egress' }, isPort ? toPort : toUplink, attachment);
     attachToLink({ namespace, index, direction: 'ingress' }, arrive, attachment);
+  }
+
+  /** @param index of the port of the mesh's entrance, or 0. */
+  setEntrance(index: number): void {
+    this.#writeSettings(this.#portSettings, index);
+  }
+
+  #writeSettings(map: BpfMap, entrance: number): void {
+    const { host, isOn } = this.#settings;
+    const [idleMs, repeatingMs] = [timeoutMs(host, 'established'), timeoutMs(host, 'max_retrans')];
+    const value = settingsValue({ isOn, isAtPort: map === this.#portSettings, idleMs, repeatingMs, entrance });
+    map.set(new Bytes().u32(0).done(), value);
   }
 
   /** Attached programs keep their connections, and get no new ones. */

@@ -23,6 +23,14 @@ export function decodeEnds(key: Uint8Array): ConntrackFlow {
 /** struct flow */
 export const flowValue = (translated: ConntrackFlow): Buffer => ends(translated).done(flowSize);
 
+export interface SettingsRecord {
+  readonly isOn: boolean;
+  readonly isAtPort: boolean;
+  readonly idleMs: number;
+  readonly repeatingMs: number;
+  readonly entrance: number;
+}
+
 /** struct settings */
-export const settingsValue = (isOn: boolean, isAtPort: boolean, idleMs: number, repeatingMs: number): Buffer =>
-  new Bytes().u32(Number(isOn)).u32(Number(isAtPort)).u32(idleMs).u32(repeatingMs).done();
+export const settingsValue = ({ isOn, isAtPort, idleMs, repeatingMs, entrance }: SettingsRecord): Buffer =>
+  new Bytes().u32(Number(isOn)).u32(Number(isAtPort)).u32(idleMs).u32(repeatingMs).u32(entrance).done();

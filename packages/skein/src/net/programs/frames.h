@@ -3,6 +3,8 @@
 
 /* linux/socket.h */
 #define AF_INET 2
+/* linux/if_packet.h */
+#define PACKET_HOST 0
 /* RFC 791: the flag MF and the fragment offset. */
 #define FRAGMENT 0x3fff
 
@@ -28,4 +30,5 @@ struct ipv4 {
 HELPER u64 (*nanoseconds)(void) = (void *)BPF_FUNC_ktime_get_ns;
 HELPER long (*store_bytes)(struct __sk_buff *packet, u32 offset, const void *from, u32 length, u64 flags) =
 	(void *)BPF_FUNC_skb_store_bytes;
+HELPER long (*change_type)(struct __sk_buff *packet, u32 type) = (void *)BPF_FUNC_skb_change_type;
 HELPER long (*redirect_peer)(u32 index, u64 flags) = (void *)BPF_FUNC_redirect_peer;

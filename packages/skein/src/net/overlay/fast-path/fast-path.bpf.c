@@ -10,8 +10,6 @@
  */
 #include "../../programs/frames.h"
 
-/* linux/if_packet.h */
-#define PACKET_HOST 0
 /* RFC 3168 */
 #define ECN_MASK 3
 #define ECN_CONGESTION 3
@@ -140,7 +138,6 @@ struct map sandbox SECTION("maps") = { BPF_MAP_TYPE_ARRAY, sizeof(u32), sizeof(s
 
 static u32 (*random)(void) = (void *)BPF_FUNC_get_prandom_u32;
 static long (*pull_data)(struct __sk_buff *packet, u32 length) = (void *)BPF_FUNC_skb_pull_data;
-static long (*change_type)(struct __sk_buff *packet, u32 type) = (void *)BPF_FUNC_skb_change_type;
 static long (*adjust_room)(struct __sk_buff *packet, int difference, u32 mode, u64 flags) =
 	(void *)BPF_FUNC_skb_adjust_room;
 static u32 (*flow_hash)(struct __sk_buff *packet) = (void *)BPF_FUNC_get_hash_recalc;
