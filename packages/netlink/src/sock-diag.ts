@@ -49,12 +49,16 @@ export interface Listener {
   readonly limit: number;
 }
 
-/** Lists the sockets that wait for connections or datagrams. Equivalent to `ss -ltu`. */
-export function listListeners(namespace: NetworkNamespace | undefined, protocol: 'tcp' | 'udp'): Listener[] {
-  using connection = NetlinkConnection.open(namespace, NETLINK_SOCK_DIAG);
+/** Lists the sockets that wait for connections or datagrams. Equivalent to `ss -ltu`. @param most for each family. */
+export function listListeners(
+  namespace: NetworkNamespace | undefined,
+  protocol: 'tcp' | 'udp',
+  most?: number,
+): Listener[] {
   return [AF_INET, AF_INET6].flatMap((family) => {
+    using connection = NetlinkConnection.open(namespace, NETLINK_SOCK_DIAG);
     const payload = requestOf(family, listening[protocol], new Uint8Array(NAME_SIZE), protocol);
-    const answers = connection.dump({ type: SOCK_DIAG_BY_FAMILY, payload, operation: 'SOCK_DIAG_BY_FAMILY' });
+    const answers = connection.dump({ type: SOCK_DIAG_BY_FAMILY, payload, operation: 'SOCK_DIAG_BY_FAMILY' }, most);
     return answers.map((answer): Listener => {
       const name = Buffer.from(answer.payload.subarray(message.size, message.size + NAME_SIZE));
       const { received, sent } = queues.decode(answer.payload.subarray(message.size + NAME_SIZE));

@@ -97,17 +97,18 @@ export class NetlinkConnection implements Disposable {
 
   /**
    * Dumps a table. If the table changes in the meantime, the dump is repeated.
+   * @param most ends the dump early. Close the connection afterwards: the kernel would refuse another dump.
    * @throws NetlinkError EINTR if the table changed during every attempt.
    */
-  dump(request: Request): Message[] {
+  dump(request: Request, most = Number.POSITIVE_INFINITY): Message[] {
     for (let attempt = 0; attempt < MAX_DUMP_ATTEMPTS; attempt++) {
-      const answers = this.#dumpOnce(request);
+      const answers = this.#dumpOnce(request, most);
       if (answers) return answers;
     }
     throw new NetlinkError(request.operation, EINTR, `the table changed during ${MAX_DUMP_ATTEMPTS} dumps`);
   }
 
-  #dumpOnce(request: Request): Message[] | undefined {
+  #dumpOnce(request: Request, most: number): Message[] | undefined {
     const sequence = this.#send(request, NLM_F_DUMP);
     const answers: Message[] = [];
     let interrupted = false;
@@ -119,6 +120,7 @@ export class NetlinkConnection implements Disposable {
           check(request.operation, decodeDone(message));
           return interrupted ? undefined : answers;
         } else answers.push({ ...message, payload: new Uint8Array(message.payload) });
+        if (answers.length >= most) return answers;
       }
     }
   }

@@ -4,7 +4,7 @@
  */
 import { closeSync, openSync, readSync } from 'node:fs';
 import { endianness } from 'node:os';
-import type { NetworkNamespace } from '@skein/netlink';
+import { listListeners, type NetworkNamespace } from '@skein/netlink';
 import { ignoring } from '../../../base/errors.ts';
 import { portKey, type ServiceKey } from '../services/service-table.ts';
 import type { PortProtocol } from '../types.ts';
@@ -29,11 +29,18 @@ export function ipv6Listeners(
   for (const protocol of ['tcp', 'udp'] as const) {
     const wanted = new Set(ports.filter((port) => port.protocol === protocol).map(({ targetPort }) => targetPort));
     if (wanted.size === 0) continue;
-    for (const port of namespace.run(() => listeningPorts(protocol, `${protocol}6`, anyAddress))) {
+    const listed = protocol === 'tcp' ? tcpPortsOfIpv6(namespace) : undefined;
+    for (const port of listed ?? namespace.run(() => listeningPorts(protocol, `${protocol}6`, anyAddress))) {
       if (wanted.has(port)) found.add(portKey(protocol, port));
     }
   }
   return found;
+}
+
+/** For /proc/net/tcp6, the kernel walks the connections of the whole host. @returns undefined if it lacks tcp_diag. */
+function tcpPortsOfIpv6(namespace: NetworkNamespace): number[] | undefined {
+  const listeners = ignoring(['ENOENT', 'EPROTONOSUPPORT'], () => listListeners(namespace, 'tcp', maximumSockets));
+  return listeners?.filter(({ address }) => address === '::').map(({ port }) => port);
 }
 
 /** @returns the ports where a UDP server in the namespace is bound to exactly this IPv4 address. */
