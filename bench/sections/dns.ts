@@ -1,23 +1,26 @@
 /** The embedded DNS server, queried from inside a container. */
 
-import { trafficCpu } from '../probe.ts';
+import { trafficCpu, turns } from '../probe.ts';
 import { cpuSeconds } from '../stage/processes.ts';
 import type { Member, Swarm } from '../stage/swarm.ts';
 import type { Bench, Section } from '../types.ts';
 
 const network = 'bench-dns';
 const service = 'names';
+const name = `tasks.${service}`;
 /** Outstanding queries while the rate is measured. */
 const outstanding = 64;
 /** Duration of each measurement. */
 const askingSeconds = 0.5;
+/** Node compiles its code during the first load, on the same two CPUs. */
+const warmingSeconds = 1;
 /** If more than this share of queries has no answer, the rate is meaningless. */
 const bearableLoss = 0.01;
 
 export const dns: Section = {
   name: 'dns',
   title: 'queries to 127.0.0.11 from a container',
-  budgetSeconds: 40,
+  budgetSeconds: 60,
   measures: {
     'dns.rate': { title: `DNS queries, ${outstanding} outstanding`, unit: '1/s', better: 'higher' },
     'dns.core': { title: "DNS queries per second of the daemon's CPU time", unit: '1/s', better: 'higher' },
@@ -34,12 +37,14 @@ export const dns: Section = {
         await swarm.running(service, swarm.hosts.length);
         const [member] = await swarm.members('node1', service, network);
         if (member === undefined) throw new Error('no container on node1');
+        await bench.probe.run(member, 'dns', name, warmingSeconds, outstanding, trafficCpu);
         clients.push({ swarm, member });
       });
     }
     for (const _round of bench.rounds()) {
-      for (const { swarm, member } of clients) {
-        await bench.attempt(`queries to ${swarm.contestant}`, () => ask(bench, swarm, member));
+      for (let turn = 1; turn <= turns; turn++) {
+        for (const { swarm, member } of clients)
+          await bench.attempt(`queries to ${swarm.contestant}`, () => ask(bench, swarm, member));
       }
     }
     for (const { swarm } of clients) {
@@ -55,7 +60,6 @@ export const dns: Section = {
 
 /** The client has a CPU of its own, so the daemon can use the other. */
 async function ask(bench: Bench, swarm: Swarm, member: Member): Promise<void> {
-  const name = `tasks.${service}`;
   const seconds = askingSeconds;
   const pid = swarm.engines.pid('node1');
   const before = cpuSeconds(pid);
