@@ -1,7 +1,7 @@
 /** Ports on one address or some nodes, and near and sticky balancing, in a swarm with a node of the last release. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { eventually } from '../support/cluster.ts';
+import { eventually, labDefaults } from '../support/cluster.ts';
 import { changeVersion, patienceMs, shell } from '../support/upgrade.ts';
 import { startLab } from './parts.ts';
 
@@ -210,24 +210,29 @@ test('published ports and balancing follow the labels of their services', async 
     assert.equal(tasks(), before);
   });
 
-  await context.test('the flow cache takes all kinds of ports past DOCKER-USER, and the doctor says so', async () => {
-    const hostMode = '--name direct --constraint node.hostname==node1 -p mode=host,published=7081,target=80';
-    cluster.must('node1', [...create, ...hostMode.split(' '), 'ubuntu', ...server]);
-    cluster.must('node1', [...'docker run -d --stop-timeout 0 -p 7082:80 ubuntu'.split(' '), ...server]);
-    shell(cluster, 'node1', 'iptables -N DOCKER-USER || true; iptables -I DOCKER-USER -p tcp');
-    const seen = () => Number(shell(cluster, 'node1', 'iptables -vxnL DOCKER-USER 1').trim().split(' ')[0]);
-    for (const port of [7080, 7081, 7082]) {
-      await answers('outside', nodes.node1, port);
-      await eventually(`the rule sees a sample of port ${port}`, () => {
-        const before = seen();
-        cluster.must('outside', [process.execPath, '-e', talker, nodes.node1, `${port}`]);
-        return seen() > before && seen() - before < exchanges;
-      });
-    }
-    assert.match(cluster.must('node1', 'skein info'), /Flow Cache: on/);
-    assert.match(cluster.run('node1', 'skein doctor').stdout, /only a sample of the packets.*DOCKER-USER/s);
-    shell(cluster, 'node1', 'iptables -F DOCKER-USER');
-  });
+  await context.test(
+    'the flow cache, if on, takes all kinds of ports past DOCKER-USER, and the doctor says so',
+    async () => {
+      const hostMode = '--name direct --constraint node.hostname==node1 -p mode=host,published=7081,target=80';
+      cluster.must('node1', [...create, ...hostMode.split(' '), 'ubuntu', ...server]);
+      cluster.must('node1', [...'docker run -d --stop-timeout 0 -p 7082:80 ubuntu'.split(' '), ...server]);
+      shell(cluster, 'node1', 'iptables -N DOCKER-USER || true; iptables -I DOCKER-USER -p tcp');
+      const seen = () => Number(shell(cluster, 'node1', 'iptables -vxnL DOCKER-USER 1').trim().split(' ')[0]);
+      for (const port of [7080, 7081, 7082]) {
+        await answers('outside', nodes.node1, port);
+        await eventually(`the rule sees what it should of port ${port}`, () => {
+          const before = seen();
+          cluster.must('outside', [process.execPath, '-e', talker, nodes.node1, `${port}`]);
+          const packets = seen() - before;
+          return labDefaults.cachesFlows ? packets > 0 && packets < exchanges : packets >= 2 * exchanges;
+        });
+      }
+      assert.match(cluster.must('node1', 'skein info'), labDefaults.cachesFlows ? /Flow Cache: on/ : /Flow Cache: off/);
+      const { stdout } = cluster.run('node1', 'skein doctor');
+      assert.equal(/only a sample of the packets.*DOCKER-USER/s.test(stdout), labDefaults.cachesFlows, stdout);
+      shell(cluster, 'node1', 'iptables -F DOCKER-USER');
+    },
+  );
 
   await context.test('a sticky client keeps its task, at every entrance and after a restart', async () => {
     relabel('--label-rm skein.balance.prefer --label-add skein.balance.sticky=client');

@@ -40,6 +40,15 @@ export class CommandError extends Error {
   }
 }
 
+/** For all labs of this process. Their daemons are new installations. */
+export const labDefaults = { cachesFlows: true };
+
+function withDefaults(nodes: number, flags: Readonly<Record<string, readonly string[]>>): typeof flags {
+  if (labDefaults.cachesFlows) return flags;
+  const hosts = Array.from({ length: nodes }, (_, index) => `node${index + 1}`);
+  return Object.fromEntries(hosts.map((host) => [host, ['--flow-cache=false', ...(flags[host] ?? [])]]));
+}
+
 export class Cluster implements AsyncDisposable {
   readonly lab: Lab;
   readonly #temporary: string;
@@ -75,7 +84,8 @@ export class Cluster implements AsyncDisposable {
   ): Promise<Cluster> {
     const skein = options.skein ?? [skeinBinary];
     const { daemons = true, underlay = 'ipv4', profile = 'flat', managers = 0, daemonFlags = {} } = options;
-    const lab = new Lab({ name, skein, logLevel: process.env.SKEIN_LOG_LEVEL ?? 'info', daemonFlags });
+    const logLevel = process.env.SKEIN_LOG_LEVEL ?? 'info';
+    const lab = new Lab({ name, skein, logLevel, daemonFlags: withDefaults(nodes, daemonFlags) });
     await lab.down();
     await lab.up({ nodes, daemons, underlay, profile, managers });
     const cluster = new Cluster(lab, options.symptoms ? [] : symptomChecks);
