@@ -42,11 +42,13 @@ export class CommandError extends Error {
 
 /** For all labs of this process. Their daemons are new installations. */
 export const labDefaults = { cachesFlows: true };
+/** Earlier releases do not know these flags. */
+export const defaultFlags = (): string[] => (labDefaults.cachesFlows ? [] : ['--flow-cache=false']);
 
 function withDefaults(nodes: number, flags: Readonly<Record<string, readonly string[]>>): typeof flags {
   if (labDefaults.cachesFlows) return flags;
   const hosts = Array.from({ length: nodes }, (_, index) => `node${index + 1}`);
-  return Object.fromEntries(hosts.map((host) => [host, ['--flow-cache=false', ...(flags[host] ?? [])]]));
+  return Object.fromEntries(hosts.map((host) => [host, [...defaultFlags(), ...(flags[host] ?? [])]]));
 }
 
 export class Cluster implements AsyncDisposable {

@@ -5,7 +5,7 @@ import { randomUUID } from 'node:crypto';
 import { basename } from 'node:path';
 import { Lab } from '../../packages/skein/src/lab/index.ts';
 import { playStory } from '../quick/story.ts';
-import { type Cluster, eventually, skeinBinary } from './cluster.ts';
+import { type Cluster, defaultFlags, eventually, skeinBinary } from './cluster.ts';
 import { outsideGreeting, startOutsideServer } from './outside.ts';
 import { type Release, releaseBinary } from './releases.ts';
 
@@ -33,7 +33,10 @@ export function commandOf(version: Version): string[] {
 export async function changeVersion({ lab }: Cluster, host: string, version: Version): Promise<void> {
   const skein = commandOf(version);
   await lab.stopDaemon(host, 'SIGTERM');
-  await new Lab({ name: basename(lab.paths.run), skein }).startDaemon(host);
+  await new Lab({ name: basename(lab.paths.run), skein }).startDaemon(
+    host,
+    version === 'current' ? defaultFlags() : [],
+  );
 }
 
 /** Runs a shell script on a host. @returns its output. @throws CommandError at the first command that fails. */
