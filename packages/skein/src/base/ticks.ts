@@ -1,5 +1,5 @@
 /**
- * Regular work at multiples of its period, so that timers share their wake-ups. Each costs more than the work. They follow the
+ * Regular work at multiples of its period, so that timers share their wake-ups. A wake-up costs more than the work. Ticks follow the
  * time of day, so the probes of other hosts arrive during the same wake-up. A clock that jumps only shortens one pause.
  */
 

@@ -140,7 +140,7 @@ INLINE long send_on(struct __sk_buff *packet, const struct flow *flow)
 		packet->mark = flow->mark;
 		return redirect(flow->link_out, 0);
 	}
-	/* As the veth pair would. */
+	/* The veth pair would do both. */
 	packet->mark = 0;
 	change_type(packet, PACKET_HOST);
 	return redirect_peer(flow->link_out, 0);

@@ -277,7 +277,7 @@ export class Group implements AsyncDisposable {
     const { peers, store } = this.#options;
     const wake = () => this.#signs.notify();
     peers.onDisconnected = wake;
-    // Silence is no event.
+    // A silent peer causes no event, so a timer looks for it.
     using _ticks = everyTick(shortestTickMs, wake);
     for (let asked = { at: -Infinity, revision: store.revision }; !signal.aborted; ) {
       const pauseMs = store.revision === asked.revision ? restingPollMs : steadyPollMs;

@@ -18,7 +18,7 @@ test('the heartbeat stays that of earlier releases while one of them is a manage
   assert.equal(beside({ role: NodeRole.MANAGER, description: current }), 500);
 });
 
-test('each election timeout has the five heartbeats that etcd demands, and one late heartbeat is no silence', () => {
+test('five heartbeats fit into each election timeout, as etcd demands, and two fit into the suspicious silence', () => {
   for (const electionMs of [750, 2_000, 3_000, 4_000, 50_000]) {
     const heartbeatMs = heartbeatFor(electionMs, []);
     assert.ok(electionMs >= 5 * heartbeatMs && suspiciousSilenceMs >= 2 * heartbeatMs, `${electionMs}: ${heartbeatMs}`);
