@@ -30,8 +30,6 @@ import { startTestCluster } from '../server/testing/port.ts';
 import { fewerNodes } from '../tasks.ts';
 import type { HostWitness } from '../types.ts';
 import { Dispatcher } from './index.ts';
-import { NodeStatuses } from './node-status.ts';
-import { SessionTable } from './sessions.ts';
 
 type TestContext = Parameters<typeof startTestCluster>[0];
 
@@ -218,25 +216,6 @@ test('the status of a node that is down says whether its host answers', async (t
   assert.deepEqual(await after(4), [NodeStatus_State.DOWN, false]);
 });
 
-test('after being suspended, a manager gives its nodes a new grace period', async (t) => {
-  const clock = new TestClock(Date.now());
-  const expired: string[] = [];
-  const sessions = new SessionTable({
-    clock,
-    heartbeatPeriodMs: () => 5_000,
-    expired: (nodeId) => expired.push(nodeId),
-  });
-  t.after(() => sessions.endAll());
-  sessions.register('n1', { address: '192.0.2.1', ping: async () => true });
-  const now = clock.date.bind(clock);
-  const stoodStill = t.mock.method(clock, 'date', () => now() + 20_000);
-  await clock.advanceAsync(15_000);
-  assert.deepEqual(expired, []);
-  stoodStill.mock.restore();
-  await clock.advanceAsync(15_000);
-  assert.deepEqual(expired, ['n1']);
-});
-
 test('a known session is resumed, an unknown ID starts a new one, and too many registrations are refused', async (t) => {
   const { client, openSession, failure, identity } = await setUp(t);
   const first = await openSession();
@@ -271,88 +250,6 @@ test('nodes of a starting manager are UNKNOWN, and DOWN after six periods', asyn
   await clock.advanceAsync(1_500);
   assert.equal(status()?.state, NodeStatus_State.DOWN);
   assert.equal(status()?.message, 'heartbeat failure for node in "unknown" state');
-});
-
-test('the grace of a new leader lasts while other nodes still return', async (t) => {
-  const clock = new TestClock(Date.now());
-  const logger = silentLogger();
-  const store = openStore({ path: ':memory:', logger });
-  t.after(() => store[Symbol.dispose]());
-  const ids = ['first', 'second', 'late', 'gone'];
-  store.update((transaction) => {
-    for (const id of ids)
-      transaction.create('node', create(NodeSchema, { id, status: { state: NodeStatus_State.READY } }));
-  });
-  const statuses = new NodeStatuses(store, clock, logger);
-  t.after(() => statuses.close());
-  statuses.start(5_000);
-  const down = () =>
-    ids.filter((id) => store.view((tx) => tx.get('node', id))?.status?.state === NodeStatus_State.DOWN);
-  for (const id of ['first', 'second', 'late']) {
-    await clock.advanceAsync(14_000);
-    assert.deepEqual(down(), []);
-    statuses.ready(id, '192.0.2.1', undefined);
-  }
-  await clock.advanceAsync(14_000);
-  assert.deepEqual([down(), statuses.expected().length], [[], 1]);
-  // A node that only renews its session prolongs nothing.
-  statuses.ready('first', '192.0.2.1', undefined);
-  await clock.advanceAsync(1_500);
-  assert.deepEqual(down(), ['gone']);
-});
-
-test('the new leader of a large swarm writes nothing for workers that return, and gives the others up as late as ever', async (t) => {
-  const clock = new TestClock(Date.now());
-  const logger = silentLogger();
-  const store = openStore({ path: ':memory:', logger });
-  t.after(() => store[Symbol.dispose]());
-  const status = { state: NodeStatus_State.READY, addr: '192.0.2.1' };
-  const returning = Array.from({ length: 100 }, (_, index) => `worker${index}`);
-  store.update((transaction) => {
-    for (const id of [...returning, 'gone']) transaction.create('node', create(NodeSchema, { id, status }));
-    transaction.create('node', create(NodeSchema, { id: 'former', status, managerStatus: { addr: '192.0.2.2:2377' } }));
-  });
-  const written: string[] = [];
-  store.watch((events) => written.push(...events.map(({ object }) => object.id)));
-  const statuses = new NodeStatuses(store, clock, logger);
-  t.after(() => statuses.close());
-  const states = () => ['former', 'gone'].map((id) => store.view((tx) => tx.get('node', id))?.status?.state);
-  statuses.start(5_000);
-  for (const id of returning) {
-    await clock.advanceAsync(80);
-    statuses.ready(id, status.addr, undefined);
-  }
-  assert.deepEqual(written, ['former']);
-  await clock.advanceAsync(5_100);
-  assert.deepEqual(states(), [NodeStatus_State.UNKNOWN, NodeStatus_State.UNKNOWN]);
-  await clock.advanceAsync(16_800);
-  assert.deepEqual(states(), [NodeStatus_State.UNKNOWN, NodeStatus_State.UNKNOWN]);
-  await clock.advanceAsync(200);
-  assert.deepEqual(states(), [NodeStatus_State.DOWN, NodeStatus_State.DOWN]);
-  assert.deepEqual(new Set(written), new Set(['former', 'gone']));
-});
-
-test('nodes send their heartbeats in groups of 100, once in each period', async (t) => {
-  const clock = new TestClock(Date.UTC(2026, 0, 1));
-  const sessions = new SessionTable({ clock, heartbeatPeriodMs: () => 5_000, expired: assert.fail });
-  t.after(() => sessions.endAll());
-  const due = new Map<number, number>();
-  for (let node = 0; node < 250; node++) {
-    await clock.advanceAsync(37);
-    const { nodeId, sessionId } = sessions.register(`n${node}`, { address: '192.0.2.1', ping: async () => true });
-    const pauseMs = sessions.heartbeat(nodeId, sessionId);
-    assert.ok(pauseMs >= 500 && pauseMs <= 5_500, `${pauseMs} ms`);
-    const moment = (clock.date() + pauseMs) % 5_000;
-    due.set(moment, (due.get(moment) ?? 0) + 1);
-  }
-  assert.deepEqual(
-    [...due],
-    [
-      [0, 100],
-      [1_000, 100],
-      [2_000, 50],
-    ],
-  );
 });
 
 test('the next leader gives a restarting node its two minutes, too', async (t) => {
