@@ -5,6 +5,7 @@ import type { Section } from '../types.ts';
 
 /** Runs of each command per round. */
 const runs = 10;
+const timeoutMs = 30_000;
 
 export const cli: Section = {
   name: 'cli',
@@ -29,6 +30,6 @@ export const cli: Section = {
 
 function milliseconds([file = '', ...words]: readonly string[]): number {
   const begin = performance.now();
-  execFileSync(file, words);
+  execFileSync(file, words, { timeout: timeoutMs });
   return performance.now() - begin;
 }
