@@ -158,11 +158,11 @@ export class NetworkDB implements AsyncDisposable {
 
   #memberJoined(member: Member): void {
     if (member.name === this.nodeName) return;
-    const other = this.#context.peers.memberJoined(member);
+    const isShared = this.#context.peers.memberJoined(member);
     const peer = this.#context.peers.get(member.name);
     if (!peer) return;
     this.#bulk.met(peer);
-    if (other) void this.#newcomers.resolveSharedAddress(peer, other);
+    if (isShared) void this.#newcomers.resolveSharedAddress(peer);
     else this.#newcomers.met(peer);
   }
 

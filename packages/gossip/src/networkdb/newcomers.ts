@@ -6,6 +6,8 @@ import type { Context } from './context.ts';
 import type { OwnNetwork } from './own-network.ts';
 import type { Peer } from './peers.ts';
 
+const isAlive = ({ state }: Peer): boolean => state === 'alive';
+
 /** Syncs new, returning and late-discovered peers with this node: their networks and their entries. */
 export class Newcomers {
   readonly #context: Context;
@@ -47,27 +49,32 @@ export class Newcomers {
   }
 
   /**
-   * Two names at one address are a daemon before and after its restart. The older name may have been learned last, so
-   * the one that answers is taken for the newer. A starting daemon may be too busy for that, so both are asked
-   * again until one of them answers or fails.
+   * Several names at one address are a daemon before and after its restarts. An older name may have been learned last, so
+   * the one that answers is taken for the newest. A starting daemon may be too busy for that, so all are asked
+   * again until one of them answers or only one is left.
    */
-  async resolveSharedAddress(peer: Peer, other: Peer): Promise<void> {
-    if (other.state !== 'alive' || (await this.#answers(peer))) {
-      this.#end(other);
-      if (!this.#closed) this.returned(peer);
-    } else if (await this.#answers(other)) this.#end(peer);
-    else if (!this.#closed)
+  async resolveSharedAddress(peer: Peer): Promise<void> {
+    const others = this.#context.peers.othersAt(peer);
+    const rivals = others.filter(isAlive);
+    const newest = rivals.length === 0 ? peer : await this.#firstToAnswer([peer, ...rivals]);
+    if (this.#closed) return;
+    if (newest === undefined) {
       this.#later(() => {
-        if (peer.state === 'alive' && other.state === 'alive') void this.resolveSharedAddress(peer, other);
+        const [first, second] = [peer, ...rivals].filter(isAlive);
+        if (first && second) void this.resolveSharedAddress(first);
       });
+      return;
+    }
+    for (const each of [peer, ...others]) if (each !== newest) this.#end(each);
+    if (newest === peer) this.returned(peer);
   }
 
-  #answers({ name, address }: Peer): Promise<boolean> {
-    return this.#link.memberlist.answers(name, address);
+  async #firstToAnswer(peers: readonly Peer[]): Promise<Peer | undefined> {
+    for (const peer of peers) if (await this.#link.memberlist.answers(peer.name, peer.address)) return peer;
+    return undefined;
   }
 
   #end(peer: Peer): void {
-    if (this.#closed) return;
     this.#context.peers.left(peer.name);
     this.#link.memberlist.declareDead(peer.name);
   }

@@ -147,9 +147,9 @@ export class PeerTable {
 
   /**
    * Call it when memberlist reports a living node.
-   * @returns the peer that had its address: the same daemon before or after a restart, as news may arrive out of order.
+   * @returns whether another peer had its address: the same daemon before or after a restart, as news may arrive out of order.
    */
-  memberJoined({ name, address, meta }: Pick<Peer, 'name' | 'address' | 'meta'>): Peer | undefined {
+  memberJoined({ name, address, meta }: Pick<Peer, 'name' | 'address' | 'meta'>): boolean {
     const place = formatAddress(address);
     const tenant = this.#byAddress.get(place);
     this.#byAddress.set(place, name);
@@ -176,7 +176,7 @@ export class PeerTable {
       });
       this.#alive++;
     }
-    return tenant === undefined || tenant === name ? undefined : this.#peers.get(tenant);
+    return tenant !== undefined && tenant !== name;
   }
 
   /**
@@ -192,14 +192,16 @@ export class PeerTable {
     return successor;
   }
 
+  /** The other names at a peer's address. Those that have left may still be members. */
+  othersAt({ name, address: { host, port } }: Peer): Peer[] {
+    return this.all().filter(
+      (other) => other.address.host === host && other.address.port === port && other.name !== name,
+    );
+  }
+
   /** Another living peer at a peer's address. */
-  #otherAt({ name, address }: Peer): Peer | undefined {
-    const { host, port } = address;
-    for (const other of this.#peers.values()) {
-      const isThere = other.address.host === host && other.address.port === port;
-      if (isThere && other.name !== name && other.state === 'alive') return other;
-    }
-    return undefined;
+  #otherAt(peer: Peer): Peer | undefined {
+    return this.othersAt(peer).find(({ state }) => state === 'alive');
   }
 
   /** A node is gone for good. */
