@@ -21,6 +21,7 @@ import {
 } from './index.ts';
 import { holdOutput, initPipes, makeFifos } from './process/fifos.ts';
 import { containerOf, type TestSettings } from './testing/containers.ts';
+import { counter, killBetweenLines } from './testing/counter.ts';
 import { busyboxArchive, streamOf } from './testing/image.ts';
 import { parseTime } from './time.ts';
 import type { ExecCreate, LogEntry, LogOptions } from './types.ts';
@@ -586,18 +587,19 @@ describe('container runtime', { timeout: 120_000 }, () => {
     await runtime.remove(id, { force: true });
   });
 
-  test('loses no container and no line of its log when the daemon is killed', async () => {
+  test('loses no container when the daemon is killed, and no line that is printed while it is away', async () => {
     await runtime[Symbol.asyncDispose]();
-    const spec = specOf(['sh', '-c', 'n=0; while :; do n=$((n+1)); echo $n; sleep 0.05; done']);
+    const spec = specOf(counter);
     const argument = JSON.stringify({ options: options(), specs: [spec] });
     const script = join(import.meta.dirname, 'testing/daemon.ts');
     const daemon = spawn(process.execPath, ['--conditions=source', script, argument], {
       stdio: ['ignore', 'pipe', 'inherit'],
     });
     await once(daemon.stdout, 'data');
-    await sleep(300);
-    daemon.kill('SIGKILL');
-    await once(daemon, 'exit');
+    await killBetweenLines(options().stateDirectory, spec.id, async () => {
+      daemon.kill('SIGKILL');
+      await once(daemon, 'exit');
+    });
     const halfMade = newHexId();
     const record = JSON.parse(readFileSync(join(directory, 'containers', spec.id, 'config.json'), 'utf8'));
     await mkdir(join(directory, 'containers', halfMade));

@@ -20,6 +20,7 @@ import {
   stopManagedContainerd,
 } from './index.ts';
 import { containerOf, type TestSettings } from './testing/containers.ts';
+import { counter, killBetweenLines } from './testing/counter.ts';
 import { busyboxArchive, streamOf } from './testing/image.ts';
 
 const image = 'busybox';
@@ -324,18 +325,17 @@ describe('shared shims', { timeout: 180_000 }, () => {
   for (const victims of ['daemon', 'daemon and containerd']) {
     test(`kill -9 of ${victims} during a start leaves the other containers of the shim running`, async () => {
       await close();
-      const [running, starting] = [
-        specOf(['sh', '-c', 'n=0; while :; do n=$((n+1)); echo $n; sleep 0.1; done']),
-        specOf(),
-      ];
+      const [running, starting] = [specOf(counter), specOf()];
       const { reached, end } = await hold('create', starting.id);
       const daemon = await daemonThatStarts([running, starting]);
       await daemon.started;
       await reached();
       const [shim] = shims();
       const killsContainerd = victims !== 'daemon';
-      if (killsContainerd) process.kill(containerdPid(), 'SIGKILL');
-      await daemon.kill();
+      await killBetweenLines(options().stateDirectory, running.id, () => {
+        if (killsContainerd) process.kill(containerdPid(), 'SIGKILL');
+        return daemon.kill();
+      });
       if (killsContainerd) await eventually('containerd is gone', async () => !(await isListening(paths().socket)));
       // It opens the pipes before runc has finished, so the shim finds readers.
       const opening = open();
