@@ -142,7 +142,8 @@ test('a second daemon on the same cgroup leaves the containers of the first alon
     releasePrograms(segment.cgroup?.path ?? '');
     assert.equal(await greeting(client, virtualIp, port), 'task1 10.88.0.5', 'after the second was removed');
   } finally {
-    container.kill();
+    // Until it has exited, it keeps the cgroup.
+    if (container.kill()) await once(container, 'exit');
   }
 });
 
