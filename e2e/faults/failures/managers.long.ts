@@ -16,12 +16,20 @@ test('etcd shrinks by itself, and the doctor knows its failures', async (t) => {
 
   await t.test('a history that reaches the quota is dropped, and the alarm ends', async () => {
     const hasRecovered = () => managers.some((host) => logOf(cluster, host).includes('accepts changes again'));
-    for (let number = 0; !hasRecovered(); number++) {
-      assert.ok(number < 200, 'no alarm has ended');
+    const addHistory = async () => {
       await createConfig(cluster, 'history');
       await callApi(cluster.lab.host('node1').paths.socket, 'DELETE', '/configs/history');
+    };
+    for (let number = 0; !hasRecovered(); number++) {
+      assert.ok(number < 200, 'no alarm has ended');
+      await addHistory();
     }
-    for (const host of managers) assert.match(logOf(cluster, host), /defragmented etcd/);
+    // A manager that lags behind has not reached the quota yet. Its turn comes in a later round.
+    await until('each manager has defragmented', async () => {
+      if (managers.every((host) => logOf(cluster, host).includes('defragmented etcd'))) return true;
+      await addHistory();
+      return false;
+    });
     await untilManaged(cluster);
   });
 
