@@ -28,6 +28,8 @@ struct ipv4 {
 } __attribute__((packed));
 
 HELPER u64 (*nanoseconds)(void) = (void *)BPF_FUNC_ktime_get_ns;
+/* A tenth of the cost of `nanoseconds`, and up to 10 ms behind. */
+HELPER u64 (*roughly_now)(void) = (void *)BPF_FUNC_ktime_get_coarse_ns;
 HELPER long (*store_bytes)(struct __sk_buff *packet, u32 offset, const void *from, u32 length, u64 flags) =
 	(void *)BPF_FUNC_skb_store_bytes;
 HELPER long (*change_type)(struct __sk_buff *packet, u32 type) = (void *)BPF_FUNC_skb_change_type;

@@ -38,11 +38,9 @@ struct parsed {
 	u32 protocol;
 	/* Offsets in the frame: of the header after the IP header, of a quoted packet or 0, and of the ports. */
 	u32 transport, quoted, ports;
-};
+} __attribute__((aligned(8)));
 
 HELPER long (*remove)(void *map, const void *key) = (void *)BPF_FUNC_map_delete_elem;
-/* A tenth of the cost of `nanoseconds`, and up to 10 ms behind. */
-HELPER u64 (*roughly_now)(void) = (void *)BPF_FUNC_ktime_get_coarse_ns;
 HELPER long (*mend_ip)(struct __sk_buff *packet, u32 offset, u64 from, u64 to, u64 size) =
 	(void *)BPF_FUNC_l3_csum_replace;
 HELPER long (*mend_transport)(struct __sk_buff *packet, u32 offset, u64 from, u64 to, u64 flags) =
@@ -76,16 +74,36 @@ INLINE int parse_error(struct __sk_buff *packet, struct parsed *it)
 	return 1;
 }
 
+/* Reads the headers of a usual TCP packet without a helper, whose call costs more than the copy. */
+INLINE int copy_usual(const struct __sk_buff *packet, struct parsed *it)
+{
+	/* From here on, the frame and `it` are aligned alike. */
+	const u32 aligned = 6, length = sizeof(it->ethernet) + sizeof(it->ip) + sizeof(it->tcp);
+	const u8 *from = (void *)(long)packet->data;
+	const struct ipv4 *ip = (void *)from + ETHERNET_SIZE;
+	u8 *to = (u8 *)&it->ethernet;
+	if (from + length > (u8 *)(long)packet->data_end || ip->version_and_length != VERSION_AND_LENGTH ||
+	    ip->protocol != PROTOCOL_TCP || (ip->fragment & htons(FRAGMENT_OFFSET)))
+		return 0;
+	__builtin_memcpy((u16 *)to, (const u16 *)from, aligned);
+	__builtin_memcpy((u64 *)(to + aligned), (const u64 *)(from + aligned), length - aligned);
+	return 1;
+}
+
 /* @param it is all zeros. @returns whether the frame is IPv4, and has the headers that it announces. */
 INLINE int parse(struct __sk_buff *packet, struct parsed *it)
 {
-	if (packet->protocol != htons(ETHERTYPE_IPV4) ||
-	    load_bytes(packet, 0, &it->ethernet, sizeof(it->ethernet) + sizeof(it->ip)))
+	if (packet->protocol != htons(ETHERTYPE_IPV4))
+		return 0;
+	int is_usual = copy_usual(packet, it);
+	if (!is_usual && load_bytes(packet, 0, &it->ethernet, sizeof(it->ethernet) + sizeof(it->ip)))
 		return 0;
 	it->addresses[SOURCE] = it->ip.source;
 	it->addresses[DESTINATION] = it->ip.destination;
 	it->protocol = it->ip.protocol;
 	it->ports = it->transport = ETHERNET_SIZE + header_size(&it->ip);
+	if (is_usual)
+		return 1;
 	if (header_size(&it->ip) < sizeof(it->ip))
 		return 0;
 	if (it->ip.fragment & htons(FRAGMENT_OFFSET)) {

@@ -228,7 +228,7 @@ SECTION("from_container") int skein_send(struct __sk_buff *packet)
 	u8 protocol = frame->ip.protocol, congestion = frame->ip.service & ECN_MASK;
 	if (here->mesh_until) {
 		/* Handshakes stay on the bridge, whose rules decide who may connect (egress/ingress-table.ts). */
-		if (!continues_connection(packet, protocol, sizeof(*frame)) || nanoseconds() > here->mesh_until)
+		if (!continues_connection(packet, protocol, sizeof(*frame)) || roughly_now() > here->mesh_until)
 			return NEXT;
 		destination = address_in(frame->ethernet.destination);
 	} else if (frame->ip.source != own->ip) {
@@ -333,7 +333,7 @@ SECTION("from_underlay") int skein_receive(struct __sk_buff *packet)
 	struct mesh *ingress = lookup(&mesh, &zero);
 	u64 flags = BPF_F_ADJ_ROOM_FIXED_GSO;
 	if (ingress && ingress->vni == vni) {
-		if (!continues_connection(packet, carried->inner.protocol, sizeof(*carried)) || nanoseconds() > ingress->until)
+		if (!continues_connection(packet, carried->inner.protocol, sizeof(*carried)) || roughly_now() > ingress->until)
 			return NEXT;
 		to.ip = address_in(carried->tunnel.inner.destination);
 		from.ip = address_in(carried->tunnel.inner.source);

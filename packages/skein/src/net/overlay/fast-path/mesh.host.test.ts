@@ -81,7 +81,7 @@ for (const mode of ['auto', 'clsact'] as const)
     // Without a daemon, the kernel ends the lease on its own.
     for (const [remainingNs, frames] of [
       [600_000_000_000n, atPort],
-      [0n, slow],
+      [-1_000_000_000n, slow],
     ] as const) {
       value.writeBigUInt64LE(process.hrtime.bigint() + remainingNs, 8);
       sandbox.set(indexKey(0), value);
