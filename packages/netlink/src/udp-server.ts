@@ -7,10 +7,13 @@ import type { NetworkNamespace } from './namespace.ts';
 import { type BindOptions, bindDatagrams } from './sockets.ts';
 
 type Answer = Uint8Array | undefined;
+type Answerer = (request: Buffer) => Answer | Promise<Answer>;
 
 export interface UdpHandlers {
   /** @returns the answer, or undefined for none. Of a request, it may get only the first 1,500 bytes. */
   answer(request: Buffer): Answer | Promise<Answer>;
+  /** @returns what takes the place of `answer` for the datagrams that wait behind one. Nothing else runs between them. */
+  beginBurst?(): Answerer;
   /** Gets the errors of the socket and of `answer`. The server continues. */
   onError(error: unknown): void;
 }
@@ -43,11 +46,17 @@ export class UdpServer implements Disposable {
     this.#fd = fd;
     this.#handlers = handlers;
     socket.on('error', (error) => handlers.onError(error));
+    const single: Answerer = (request) => handlers.answer(request);
     socket.on('message', (request, peer) => {
       // Port 0 means that no answer is expected (RFC 768).
-      if (peer.port !== 0) this.#send(this.#answer(request), peer);
+      if (peer.port !== 0) this.#send(this.#answer(single, request), peer);
+      let burst: Answerer | undefined;
+      const answer: Answerer = (waiting) => {
+        burst ??= handlers.beginBurst?.() ?? single;
+        return burst(waiting);
+      };
       for (let hasMore = true; hasMore && !this.#isClosed && batchesInTurn < BATCHES_PER_TURN; )
-        hasMore = this.#answerWaiting();
+        hasMore = this.#answerWaiting(answer);
     });
   }
 
@@ -65,7 +74,7 @@ export class UdpServer implements Disposable {
   }
 
   /** @returns whether any datagram was waiting. */
-  #answerWaiting(): boolean {
+  #answerWaiting(answerer: Answerer): boolean {
     shared ??= new DatagramBatch(BATCH.count, BATCH.size);
     const batch = shared;
     const received = batch.receive(this.#fd);
@@ -73,7 +82,7 @@ export class UdpServer implements Disposable {
     countBatch();
     const answers: Uint8Array[] = [];
     for (let slot = 0; slot < received; slot++) {
-      const answer = batch.port(slot) === 0 ? undefined : this.#answer(batch.datagram(slot));
+      const answer = batch.port(slot) === 0 ? undefined : this.#answer(answerer, batch.datagram(slot));
       if (answer instanceof Uint8Array && batch.put(answers.length, answer, slot)) answers.push(answer);
       else this.#send(answer, batch.peer(slot));
     }
@@ -84,9 +93,9 @@ export class UdpServer implements Disposable {
     return true;
   }
 
-  #answer(request: Buffer): Answer | Promise<Answer> {
+  #answer(answerer: Answerer, request: Buffer): Answer | Promise<Answer> {
     try {
-      return this.#handlers.answer(request);
+      return answerer(request);
     } catch (error) {
       return void this.#handlers.onError(error);
     }

@@ -113,7 +113,7 @@ function endpoint(number: number, changes: Partial<PublishedEndpoint> = {}): Pub
   };
 }
 
-const data = ({ answers }: packet.DecodedPacket) =>
+const data = ({ answers }: packet.Packet) =>
   (answers ?? []).map((answer) => ('data' in answer ? String(answer.data) : '')).sort();
 
 /** An upstream server. `prepare` returns its answer, or undefined for none. */
@@ -160,6 +160,38 @@ test('a container resolves names and addresses on its networks', async () => {
   assert.deepEqual(data(await names.ask('A', 'test')), ['10.0.1.3']);
   names.discovery.withdraw(endpoint(3).id);
   assert.equal((await names.ask('A', 'test')).rcode, 'SERVFAIL');
+});
+
+test('queries that repeat in a burst get the answer of a single one, in varying order, and never a stale one', async () => {
+  await using names = new Names('burst');
+  await names.discovery.attach(names.resolver());
+  for (const number of [3, 4, 5]) names.discovery.publish(endpoint(number, { endpointIpv6: `fd00::${number}` }));
+  for (let number = 100; number < 200; number++) names.discovery.publish(endpoint(number, { serviceName: 'many' }));
+  const opt = { type: 'OPT', name: '.', udpPayloadSize: 1232, flags: 0, options: [] };
+  const ids = Array.from({ length: 60 }, (_, id) => id);
+  const essence = (answer: Decoded) => ({ ...answer, id: 0, answers: answer.flag_tc ? [] : data(answer) });
+  const assertBurst = async (type: string, name: string, additionals: object[] = []): Promise<Decoded[]> => {
+    const answers: Decoded[] = [];
+    await using client = await udpClientIn(names.container, { address: '127.0.0.11', port: 53 });
+    client.on('message', (message) => answers.push(packet.decode(message) as Decoded));
+    // The server runs in this process, so they all wait for it.
+    for (const id of ids) client.send(question(type, name, additionals, id));
+    await within(async () => answers.length === ids.length);
+    const single = essence(await names.ask(type, name, additionals));
+    assert.deepEqual(
+      answers.map((answer) => [answer.id, essence(answer)]),
+      ids.map((id) => [id, single]),
+    );
+    return answers;
+  };
+  const firsts = (await assertBurst('A', 'test', [opt])).map(({ answers }) => data({ answers: answers?.slice(0, 1) }));
+  assert.equal(new Set(firsts.flat()).size, 3);
+  assert.equal(names.discovery.inspect().results.own, ids.length + 1);
+  for (const type of ['AAAA', 'ANY', 'MX']) await assertBurst(type, 'test');
+  await assertBurst('PTR', '3.1.0.10.in-addr.arpa');
+  await assertBurst('A', 'many');
+  names.discovery.withdraw(endpoint(3).id);
+  assert.deepEqual(data((await assertBurst('A', 'test', [opt]))[2] ?? {}), ['10.0.1.4', '10.0.1.5']);
 });
 
 test('dig resolves names over UDP and TCP', async (t) => {

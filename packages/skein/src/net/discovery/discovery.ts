@@ -147,6 +147,7 @@ class NameService implements Discovery {
       try {
         const server = await DnsServer.listen(namespace, {
           handler: (...query) => this.#handle(resolver.containerId, ...query),
+          onRepeat: () => this.#history.count('own'),
           connectionSlots: this.#connectionSlots,
           portProgram: this.#portProgram,
           logger: this.#logger,

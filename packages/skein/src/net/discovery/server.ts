@@ -15,6 +15,7 @@ import {
   truncate,
   udpLimit,
 } from './message.ts';
+import { ReadyAnswers } from './ready-answers.ts';
 import type { ServerPorts } from './redirect.ts';
 import { ProgramRedirect, type ServerRedirect, TableRedirect } from './server-port.ts';
 import { type Answer, serveConnection } from './tcp-connection.ts';
@@ -37,6 +38,8 @@ export const connectionSlots = (): FairSlots<DnsServer> => new FairSlots(maximum
 
 export interface DnsServerOptions {
   readonly handler: Handler;
+  /** Called in its place for a query that gets the same authoritative reply as one just before. */
+  readonly onRepeat?: () => void;
   /** Shared by all servers of the host. */
   readonly connectionSlots: FairSlots<DnsServer>;
   /** Translates the port. Without it, an nft table does. */
@@ -103,6 +106,7 @@ export class DnsServer implements Disposable {
     const shared = { address: resolverAddress, reusePort: true };
     const handlers = {
       answer: (message: Uint8Array) => answerMessage(options, message, 'udp'),
+      beginBurst: () => answerBurst(options),
       onError: (error: unknown) => options.logger.warn({ error: errorText(error) }, 'DNS socket failed'),
     };
     const udp = made.use(
@@ -155,11 +159,24 @@ export class DnsServer implements Disposable {
   }
 }
 
-/** @returns undefined if the message gets no answer. */
+function answerBurst(options: DnsServerOptions): (message: Buffer) => Answer | Promise<Answer> {
+  const ready = new ReadyAnswers();
+  return (message) => {
+    const known = ready.get(message);
+    if (known !== undefined) options.onRepeat?.();
+    return known ?? answerMessage(options, message, 'udp', (...reply) => ready.add(message, ...reply));
+  };
+}
+
+/**
+ * @param keep gets a reply that needed no other server.
+ * @returns undefined if the message gets no answer.
+ */
 function answerMessage(
   { handler, logger }: DnsServerOptions,
   message: Uint8Array,
   transport: Transport,
+  keep?: (query: Query, reply: Reply, encoded: Uint8Array) => void,
 ): Answer | Promise<Answer> {
   let query: Query;
   try {
@@ -176,7 +193,10 @@ function answerMessage(
   };
   try {
     const outcome = handler(query, message, transport);
-    return outcome instanceof Promise ? outcome.then(encode).catch(fail) : encode(outcome);
+    if (outcome instanceof Promise) return outcome.then(encode).catch(fail);
+    const encoded = encode(outcome);
+    if (outcome.type === 'reply') keep?.(query, outcome.reply, encoded);
+    return encoded;
   } catch (error) {
     return fail(error);
   }
