@@ -33,6 +33,8 @@ const onlyManagerTimeoutMs = 15_000;
 const stuckMs = 30_000;
 /** Concurrent log subscriptions. Further ones are ignored. */
 const maxPublishers = 256;
+/** Ends the other attempt of each heartbeat, so it is made only once. */
+const answered = new ConnectError('the heartbeat has ended', Code.Canceled);
 
 export interface SessionOptions {
   readonly address: string;
@@ -236,9 +238,9 @@ export class Session {
     const answer = this.#dispatcher.heartbeat(request, call);
     if (this.#options.hasAlternative) return await answer;
     const { address, clock } = this.#options;
-    using connection = connectManager(address, this.#security);
     const second = async (): Promise<HeartbeatResponse> => {
       await delay(clock, callTimeoutMs, call.signal);
+      using connection = connectManager(address, this.#security);
       return await createClient(Dispatcher, connection.transport).heartbeat(request, call);
     };
     const own = answer.then((response) => {
@@ -254,7 +256,7 @@ export class Session {
         ),
       ]);
     } finally {
-      done.abort();
+      done.abort(answered);
     }
   }
 

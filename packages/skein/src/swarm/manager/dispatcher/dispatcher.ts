@@ -1,6 +1,6 @@
 import { create, equals } from '@bufbuild/protobuf';
-import { durationFromMs, durationMs } from '@bufbuild/protobuf/wkt';
-import type { HandlerContext, ServiceImpl } from '@connectrpc/connect';
+import { type Duration, durationFromMs, durationMs } from '@bufbuild/protobuf/wkt';
+import type { ContextValues, HandlerContext, ServiceImpl } from '@connectrpc/connect';
 import { type Clock, delay, type Logger, RpcError } from '../../../base/index.ts';
 import {
   type AssignmentChange,
@@ -9,6 +9,7 @@ import {
   AssignmentsMessageSchema,
   type AssignmentsRequest,
   type Dispatcher as DispatcherService,
+  type HeartbeatRequest,
   type SessionMessage,
   SessionMessageSchema,
   type SessionRequest,
@@ -170,16 +171,7 @@ export class Dispatcher {
   service(): Partial<ServiceImpl<typeof DispatcherService>> {
     return {
       session: (request, context) => this.#session(request, context),
-      heartbeat: ({ sessionId, restarting, unfit, dataPath }, { values }) => {
-        this.#checkRunning();
-        const { nodeId } = callerOf(values);
-        if (restarting) this.#sessions.expectRestart(nodeId, sessionId);
-        const periodMs = this.#sessions.heartbeat(nodeId, sessionId);
-        if (restarting) this.#statuses.restarting(nodeId);
-        else this.#statuses.fitness(nodeId, unfit && checkedUnfitness(unfit));
-        if (dataPath) this.#options.dataPath?.take(nodeId, dataPath);
-        return { period: durationFromMs(Math.round(periodMs)) };
-      },
+      heartbeat: (request, { values }) => this.heartbeat(request, values),
       updateTaskStatus: (request, { values }) => this.#updateTaskStatus(callerOf(values).nodeId, request),
       updateVolumeStatus: ({ sessionId }, { values }) => {
         this.#checkRunning();
@@ -188,6 +180,17 @@ export class Dispatcher {
       },
       assignments: (request, context) => this.#assignments(request, context),
     };
+  }
+
+  heartbeat({ sessionId, restarting, unfit, dataPath }: HeartbeatRequest, values: ContextValues): { period: Duration } {
+    this.#checkRunning();
+    const { nodeId } = callerOf(values);
+    if (restarting) this.#sessions.expectRestart(nodeId, sessionId);
+    const periodMs = this.#sessions.heartbeat(nodeId, sessionId);
+    if (restarting) this.#statuses.restarting(nodeId);
+    else this.#statuses.fitness(nodeId, unfit && checkedUnfitness(unfit));
+    if (dataPath) this.#options.dataPath?.take(nodeId, dataPath);
+    return { period: durationFromMs(Math.round(periodMs)) };
   }
 
   async *#session(request: SessionRequest, context: HandlerContext): AsyncGenerator<SessionMessage> {

@@ -15,6 +15,7 @@ import { leaderTimeoutMs } from '../../replication/index.ts';
 import { forwardedIdentity, isForwarded } from './authorization.ts';
 import { managerWindowBytes } from './connections.ts';
 import { type Caller, type CallHandler, withinBudget } from './grpc-calls.ts';
+import { grpcStatus, refuse } from './grpc-headers.ts';
 import { peerKey } from './peer.ts';
 
 /** One connection carries the calls of all nodes that are connected to this manager. */
@@ -57,7 +58,7 @@ export class Forwarder implements CallHandler, Disposable {
       const signal = AbortSignal.any([ended.signal, AbortSignal.timeout(leaderTimeoutMs)]);
       found = await this.#find(signal, isForwarded(headers));
     } catch (error) {
-      if (!ended.signal.aborted) refuse(stream, errorText(error));
+      if (!ended.signal.aborted) refuse(stream, Code.Unavailable, errorText(error));
       return;
     }
     if ('serve' in found) return found.serve(stream, headers, caller);
@@ -66,7 +67,8 @@ export class Forwarder implements CallHandler, Disposable {
       if (waitMs > 0) await sleep(waitMs, undefined, { signal: ended.signal }).catch(() => {});
       if (ended.signal.aborted) return;
       const identity = forwardedIdentity(caller.contextValues().get(peerKey));
-      if (session.closed || session.destroyed) refuse(stream, 'the connection to the leader was lost');
+      if (session.closed || session.destroyed)
+        refuse(stream, Code.Unavailable, 'the connection to the leader was lost');
       else pass(stream, session.request({ ...headers, ...identity, ':authority': managerRole }));
     });
   }
@@ -132,7 +134,7 @@ export class Forwarder implements CallHandler, Disposable {
 
 /** Connects a caller's stream with that of the leader, in both directions, until either ends. */
 function pass(stream: ServerHttp2Stream, request: ClientHttp2Stream): void {
-  let trailers: IncomingHttpHeaders = status(Code.Unavailable, 'the connection to the leader was lost');
+  let trailers: IncomingHttpHeaders = grpcStatus(Code.Unavailable, 'the connection to the leader was lost');
   let responded = false;
   request.on('response', (headers, flags) => {
     responded = true;
@@ -148,22 +150,10 @@ function pass(stream: ServerHttp2Stream, request: ClientHttp2Stream): void {
   request.once('close', () => {
     if (stream.closed || stream.destroyed) return;
     if (responded) stream.end();
-    else refuse(stream, 'the leader did not answer');
+    else refuse(stream, Code.Unavailable, 'the leader did not answer');
   });
   request.once('end', () => stream.end());
   stream.once('wantTrailers', () => stream.sendTrailers({ ...trailers }));
   stream.once('close', () => request.close(constants.NGHTTP2_CANCEL));
   stream.pipe(request);
 }
-
-/** gRPC over HTTP/2: "Trailers-Only". */
-function refuse(stream: ServerHttp2Stream, message: string): void {
-  if (stream.closed || stream.destroyed || stream.headersSent) return;
-  const headers = { ':status': 200, 'content-type': 'application/grpc', ...status(Code.Unavailable, message) };
-  stream.respond(headers, { endStream: true });
-}
-
-const status = (code: Code, message: string): Record<string, string> => ({
-  'grpc-status': String(code),
-  'grpc-message': encodeURIComponent(message),
-});

@@ -13,7 +13,9 @@ import type { UniversalHandler, UniversalServerResponse } from '@connectrpc/conn
 import { errorText, type Logger } from '../../../base/index.ts';
 import { connectCode, managerRole } from '../../identity/index.ts';
 import type { CallBudget, CallShare } from './call-budget.ts';
+import { refuse, webHeaders } from './grpc-headers.ts';
 import { MessageMeter } from './message-meter.ts';
+import type { ShortCall } from './short-call.ts';
 
 /** Largest accepted message (swarmkit manager: gRPC's default). */
 const readMaxBytes = 4 * 1024 * 1024;
@@ -25,13 +27,6 @@ const writers: ReadonlySet<string> = new Set([
   '/docker.swarmkit.v1.ResourceAllocator/AttachNetwork',
   '/docker.swarmkit.v1.ResourceAllocator/DetachNetwork',
 ]);
-/** Answer to an unknown service: "Trailers-Only" with UNIMPLEMENTED (gRPC over HTTP/2). */
-const unimplemented = {
-  ':status': 200,
-  'content-type': 'application/grpc',
-  'grpc-status': String(Code.Unimplemented),
-  'grpc-message': 'unknown service or method',
-};
 
 /** Every call ends with it, so it is made only once. */
 const endedByClient = new ConnectError('call ended by the client', Code.Canceled);
@@ -39,6 +34,8 @@ const endedByClient = new ConnectError('call ended by the client', Code.Canceled
 export interface GrpcCallsOptions {
   readonly interceptors: Interceptor[];
   readonly routes: (router: ConnectRouter) => void;
+  /** A cheaper way to answer one of the routes. */
+  readonly short?: ShortCall;
   readonly logger: Logger;
 }
 
@@ -61,8 +58,10 @@ export interface Caller {
 export class GrpcCalls implements CallHandler {
   readonly #logger: Logger;
   readonly #handlers: ReadonlyMap<string, UniversalHandler>;
+  readonly #short: ShortCall | undefined;
 
-  constructor({ interceptors, routes, logger }: GrpcCallsOptions) {
+  constructor({ interceptors, routes, short, logger }: GrpcCallsOptions) {
+    this.#short = short;
     this.#logger = logger;
     const router = createConnectRouter({ interceptors, grpcWeb: false, connect: false, readMaxBytes });
     routes(router);
@@ -81,7 +80,11 @@ export class GrpcCalls implements CallHandler {
   ): Promise<void> {
     const path = headers[':path'] ?? '';
     const handler = this.#handlers.get(path);
-    if (handler === undefined) return stream.respond(unimplemented, { endStream: true });
+    if (handler === undefined) return refuse(stream, Code.Unimplemented, 'unknown service or method');
+    const isShort = path === this.#short?.path && share.waitMs === 0;
+    if (isShort && (await this.#short?.answer(stream, headers, contextValues()))) return;
+    // The client may have left while the short call waited for its request.
+    if (stream.destroyed) return;
     const ended = new AbortController();
     stream.once('close', () => ended.abort(endedByClient));
     if (share.waitMs > 0) await sleep(share.waitMs, undefined, { signal: ended.signal });
@@ -170,15 +173,6 @@ async function respond(
   if (signal.aborted) return;
   open();
   stream.end();
-}
-
-function webHeaders(headers: IncomingHttpHeaders): Headers {
-  const result = new Headers();
-  for (const [name, value] of Object.entries(headers)) {
-    if (name.startsWith(':') || value === undefined) continue;
-    for (const item of [value].flat()) result.append(name, item);
-  }
-  return result;
 }
 
 function nodeHeaders(headers: Headers | undefined): Record<string, string> {

@@ -17,6 +17,7 @@ import { GrpcCalls } from './grpc-calls.ts';
 import type { RefusalLog } from './refusal-log.ts';
 import { resourceAllocator } from './resource-allocator.ts';
 import { settledAnswers } from './settled.ts';
+import { shortCall } from './short-call.ts';
 
 export interface LeaderServicesOptions {
   /**
@@ -56,9 +57,11 @@ export class LeaderServices implements AsyncDisposable {
     this.logs = logs;
     this.#dispatcher = dispatcher;
     this.#signer = new CertificateSigner({ store, clusterId, clock, logger });
+    const interceptors = [errorMapping(logger, refusals), settledAnswers(store), authorization(store, clusterId)];
     this.calls = new GrpcCalls({
       logger,
-      interceptors: [errorMapping(logger, refusals), settledAnswers(store), authorization(store, clusterId)],
+      interceptors,
+      short: shortCall(DispatcherService.method.heartbeat, (...call) => dispatcher.heartbeat(...call), interceptors),
       routes: (router) => {
         router
           .service(NodeCA, certificates.nodeCa(), small)
