@@ -1,7 +1,7 @@
 /** Keeps the kernel in line with the egress rules of this host's tasks. */
 import { isDeepStrictEqual } from 'node:util';
 import { type NetworkNamespace, normalizeAddress } from '@skein/netlink';
-import { errorText, type Logger, RepeatedMessages, SkeinError } from '../../base/index.ts';
+import { errorText, everyTick, type Logger, RepeatedMessages, SkeinError } from '../../base/index.ts';
 import { egressLabel, type RuleSet } from '../../base/policy/index.ts';
 import { plainAddresses } from '../links/index.ts';
 import { ManagedTable, TableWatch } from '../nftables/index.ts';
@@ -35,7 +35,7 @@ export class Egress implements Disposable {
   readonly #table: ManagedTable<HostRules>;
   readonly #doors: SideDoors;
   readonly #reader = new AttemptReader();
-  readonly #resync: NodeJS.Timeout;
+  readonly #resync: Disposable;
   #rules: RuleSet | undefined;
   #tasks: (() => readonly EgressTask[]) | undefined;
   /** The content of the host's table. */
@@ -57,7 +57,7 @@ export class Egress implements Disposable {
     this.#ruled = this.#table.exists() ? undefined : [];
     this.#tables.keep(this.#table, 'skein-egress');
     this.#doors = new SideDoors(host, networkNamespace, this.#tables);
-    this.#resync = setInterval(() => this.#update(true), resyncIntervalMs).unref();
+    this.#resync = everyTick(resyncIntervalMs, () => this.#update(true));
   }
 
   /** Call it when all running tasks are known. The kernel keeps the rules of an earlier daemon until then, and until `setRules`. */
@@ -118,7 +118,7 @@ export class Egress implements Disposable {
 
   /** Everything in the kernel stays as it is. */
   [Symbol.dispose](): void {
-    clearInterval(this.#resync);
+    this.#resync[Symbol.dispose]();
     this.#tasks = undefined;
     this.#doors[Symbol.dispose]();
     this.#tables[Symbol.dispose]();

@@ -1,6 +1,6 @@
 /** Reads the counters of this host, and gives them names. */
 import type { NetworkNamespace } from '@skein/netlink';
-import { type EventBus, errorText, type Logger, noteBpfRefusal } from '../../base/index.ts';
+import { type EventBus, errorText, everyTick, type Logger, noteBpfRefusal } from '../../base/index.ts';
 import { linkAlias, plainAddress } from '../../net/links/index.ts';
 import { Attempts, pairOf } from './attempts.ts';
 import { isClient } from './direction.ts';
@@ -60,8 +60,7 @@ export class LocalTraffic implements Disposable {
     this.#losses = openLosses(logger);
     if (this.#losses !== undefined) this.#opened.use(this.#losses);
     this.#follow();
-    const timer = setInterval(() => this.#read(), intervals.usualMs).unref();
-    this.#opened.defer(() => clearInterval(timer));
+    this.#opened.use(everyTick(intervals.usualMs, () => this.#read()));
     this.#opened.defer(
       events.subscribe(({ type, action, actor: { id, attributes } }) => {
         if (type !== 'network' || action !== 'connect') return;
