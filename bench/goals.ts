@@ -71,6 +71,7 @@ export const goals: readonly Goal[] = [
     '',
   ),
   trafficGoal('HTTP, host-mode port, Skein ÷ dockerd', 'http.keep.host', 'dockerd', 1.2),
+  trafficGoal('HTTP, port of docker run, Skein ÷ dockerd', 'http.keep.run', 'dockerd', 1.2),
   trafficGoal('HTTP, overlay ÷ host', 'http.keep.overlay', 'bare', 0.88),
   trafficGoal('TCP stream, overlay ÷ host, no segmentation offload', 'split.stream', 'bare', 0.9),
   trafficGoal('TCP_RR, overlay ÷ host', 'far.rr', 'bare', 0.9, 'dockerd 0.65, ONCache 0.83–0.94'),

@@ -17,7 +17,9 @@ const headlineRows = [
   'memory.idle',
 ];
 const trafficRows = [
-  ...['keep', 'close'].flatMap((mode) => ['mesh', 'remote', 'host', 'overlay'].map((path) => `http.${mode}.${path}`)),
+  ...['keep', 'close'].flatMap((mode) =>
+    ['mesh', 'remote', 'host', 'run', 'overlay'].map((path) => `http.${mode}.${path}`),
+  ),
   ...['far.stream', 'split.stream', 'far.rr', 'far.crr', 'dns.rate'],
 ];
 const engineRows = [
@@ -28,7 +30,7 @@ const engineRows = [
 
 const portRows = ['keep', 'close'].flatMap((mode) => ['mesh', 'remote', 'host'].map((path) => `http.${mode}.${path}`));
 const newestRows = [
-  ...['keep', 'close'].flatMap((mode) => [`http.${mode}.host`, `http.${mode}.overlay`]),
+  ...['keep', 'close'].flatMap((mode) => ['host', 'run', 'overlay'].map((path) => `http.${mode}.${path}`)),
   ...['dns.rate', 'managers.idle.1', 'managers.idle.3', 'memory.idle', 'managers.failover'],
 ];
 

@@ -8,12 +8,13 @@ import type { Bench, Measure, Section } from '../types.ts';
 import { connections, Web, webPort } from '../web.ts';
 
 const network = 'bench-http';
-const [meshPort, hostPort] = [8080, 8081];
+const [meshPort, hostPort, runPort] = [8080, 8081, 8082];
 const paths = {
   mesh: 'mesh port, task on that node',
   remote: 'mesh port, task on another node',
   forwarded: 'forwarded by one more bare host',
   host: 'host-mode port',
+  run: 'port of docker run',
   overlay: 'between containers on two hosts',
 } as const;
 type Path = keyof typeof paths;
@@ -33,7 +34,7 @@ interface Route {
 export const http: Section = {
   name: 'http',
   title: `nginx and wrk with ${connections} connections`,
-  budgetSeconds: 160,
+  budgetSeconds: 190,
   measures: Object.fromEntries(
     Object.entries(modes).flatMap(([mode, name]) =>
       Object.entries(paths).flatMap(([path, where]): [string, Measure][] => [
@@ -94,7 +95,7 @@ async function bareRoutes(
   const redirects = ['all', 'eth0'].map((link) => `net.ipv4.conf.${link}.send_redirects=0`).join(' ');
   runIn(router.namespace, `busybox sysctl -w net.ipv4.ip_forward=1 ${redirects}`);
   const common = { contestant: 'bare', from: outside.namespace, server: await web.serve(target.namespace) } as const;
-  const paths = ['mesh', 'remote', 'host', 'overlay'] as const;
+  const paths = ['mesh', 'remote', 'host', 'run', 'overlay'] as const;
   const server = await web.serve(stateful.namespace);
   return [
     { ...common, contestant: 'bare-stateful', paths, url: `http://${stateful.address}/`, server },
@@ -134,5 +135,7 @@ async function swarmRoutes(web: Web, made: AsyncDisposableStack, swarm: Swarm): 
   }
   await add('overlay', client.namespace, plain.address, await web.serve(plain.namespace));
   await add('host', outside, `${swarm.address('node2')}:${hostPort}`, await web.serve(direct.namespace));
+  const standalone = await swarm.startContainer(made, 'node2', runPort, webPort);
+  await add('run', outside, `${swarm.address('node2')}:${runPort}`, await web.serve(standalone.namespace));
   return routes;
 }

@@ -10,6 +10,9 @@ import { defaultSegment, limitSegments } from './links.ts';
 
 const managerAddress = '172.31.1.5';
 const api = '/v1.41';
+const image = 'ubuntu:latest';
+/** A shell that ends on the stop signal. As process 1, `sleep` alone would ignore it. */
+const sleeper = ['sh', '-c', 'trap "exit 0" TERM; sleep 100000 & wait'];
 /** Number of engines that start or join at a time. */
 const batch = 4;
 const readyTimeoutMs = 120_000;
@@ -115,8 +118,7 @@ export class Swarm implements AsyncDisposable {
       Mode: replicas === undefined ? { Global: {} } : { Replicated: { Replicas: replicas } },
       EndpointSpec: { Ports: ports.map((port) => ({ Protocol: 'tcp', ...port })) },
       TaskTemplate: {
-        // A shell that ends on the stop signal. As process 1, `sleep` alone would ignore it.
-        ContainerSpec: { Image: 'ubuntu:latest', Args: ['sh', '-c', 'trap "exit 0" TERM; sleep 100000 & wait'] },
+        ContainerSpec: { Image: image, Args: sleeper },
         Placement: { Constraints: constraints },
         ...(network === undefined ? {} : { Networks: [{ Target: network }] }),
       },
@@ -140,6 +142,17 @@ export class Swarm implements AsyncDisposable {
     }
     for (const name of created) await this.running(name, 1);
     return (await Promise.all(wishes.map(({ host, name }) => this.members(host, name, network)))).flat();
+  }
+
+  /** Starts a container as `docker run -p` does. It is removed with `made`. */
+  async startContainer(made: AsyncDisposableStack, host: string, port: number, targetPort: number): Promise<Member> {
+    const target = `${targetPort}/tcp`;
+    const HostConfig = { PortBindings: { [target]: [{ HostPort: String(port) }] } };
+    const wish = { Image: image, Cmd: sleeper, ExposedPorts: { [target]: {} }, HostConfig };
+    const { Id } = await this.call<{ Id: string }>(host, 'POST', '/containers/create', wish);
+    made.defer(() => this.call(host, 'DELETE', `/containers/${Id}?force=true`));
+    await this.call(host, 'POST', `/containers/${Id}/start`);
+    return this.member(host, Id, 'bridge');
   }
 
   async removeService(name: string): Promise<void> {
