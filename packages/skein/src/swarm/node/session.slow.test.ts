@@ -1,16 +1,20 @@
 /** Tests the agent together with a real manager. */
 import assert from 'node:assert/strict';
+import { once } from 'node:events';
 import { mkdtempSync, rmSync } from 'node:fs';
+import { createSecureServer } from 'node:http2';
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { clone, create } from '@bufbuild/protobuf';
 import { type Clock, silentLogger, systemClock } from '../../base/index.ts';
 import { NodeSchema, SecretSchema, type Task, TaskSchema } from '../../base/swarmkit/gen/objects_pb.js';
 import { NodeSpec_Availability } from '../../base/swarmkit/gen/specs_pb.js';
 import { IssuanceStatus_State, NodeStatus_State, TaskState } from '../../base/swarmkit/gen/types_pb.js';
 import { eventually } from '../../base/testing.ts';
+import { TestClock } from '../../base/testing-clock.ts';
 import { Agent } from '../agent/index.ts';
 import { FakeExecutor } from '../agent/testing.ts';
 import { NodeIdentity, workerRole } from '../identity/index.ts';
@@ -337,6 +341,47 @@ test('a node whose connection is stuck sends its heartbeats to the only manager 
   // The second one shows that the first was answered.
   await eventually('two more heartbeats', () => proxy.connections() >= before + 2);
   assert.ok(agent.status().connected, 'the session goes on');
+});
+
+test('the time of a slow handshake does not count for the answer to a new session', async (t) => {
+  const cluster = await startTestCluster(t);
+  const { identity, executor, directory, agent: first } = await joinHost(t, cluster);
+  await first.close({ stopTasks: false });
+  const { certificate: cert, key } = cluster.identity.credentials;
+  const greeted = Promise.withResolvers<() => void>();
+  const silent = createSecureServer({ cert, key, SNICallback: (_name, goOn) => greeted.resolve(() => goOn(null)) });
+  silent.on('stream', (stream) => stream.on('error', () => undefined));
+  await once(silent.listen(0, '127.0.0.1'), 'listening');
+  t.after(() => void silent.close());
+  const clock = new TestClock(Date.now());
+  const address = `127.0.0.1:${(silent.address() as AddressInfo).port}`;
+  const agent = await startAgent(t, identity, executor, join(directory, 'anew'), [address], clock);
+  const finishHandshake = await greeted.promise;
+  // The only manager has 15 s.
+  await clock.advanceAsync(10_000);
+  finishHandshake();
+  await once(silent, 'stream');
+  await clock.advanceAsync(10_000);
+  await sleep(100);
+  assert.equal(agent.status().lastError, '');
+  await clock.advanceAsync(5_000);
+  await eventually('the node gives up', () => agent.status().lastError.includes('session initiation timed out'));
+});
+
+test('a node learns the leader first, and then the managers in the order in which they would campaign', async (t) => {
+  const cluster = await startTestCluster(t);
+  cluster.store.update((transaction) => {
+    for (const id of ['z', '0', 'm'])
+      transaction.create('node', create(NodeSchema, { id, managerStatus: { addr: `127.0.0.1:${id.charCodeAt(0)}` } }));
+  });
+  const executor = new FakeExecutor();
+  const told = t.mock.method(executor, 'setManagers');
+  await joinHost(t, cluster, executor);
+  const { arguments: given } = await eventually('the managers', () => told.mock.calls[0]);
+  assert.deepEqual(
+    given[0]?.map(({ peer }) => peer?.nodeId),
+    [cluster.identity.nodeId, '0', 'm', 'z'],
+  );
 });
 
 test('a node renews its certificate when the cluster requests a rotation', async (t) => {
