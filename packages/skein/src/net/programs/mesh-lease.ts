@@ -2,7 +2,7 @@
  * The time until which the maps of the routing mesh count. Earlier releases do not update them, and the entrance's links
  * outlive every daemon. Without an end, they would send packets to the former place of an address after a downgrade.
  */
-import { errorText, everyTick, type Logger } from '../../base/index.ts';
+import { errorText, type Logger } from '../../base/index.ts';
 
 const renewalMs = 10_000;
 const leaseNs = 15_000_000_000n;
@@ -12,7 +12,7 @@ const expired = 1n;
 export class MeshLease implements Disposable {
   readonly #logger: Logger;
   #write: ((until: bigint) => void) | undefined;
-  #timer: Disposable | undefined;
+  #timer: NodeJS.Timeout | undefined;
 
   constructor(logger: Logger) {
     this.#logger = logger;
@@ -22,7 +22,7 @@ export class MeshLease implements Disposable {
   keep(write: (until: bigint) => void): void {
     this.#write = write;
     write(nextEnd());
-    this.#timer ??= everyTick(renewalMs, () => this.#writeOrLog(nextEnd()));
+    this.#timer ??= setInterval(() => this.#writeOrLog(nextEnd()), renewalMs).unref();
   }
 
   [Symbol.dispose](): void {
@@ -31,7 +31,7 @@ export class MeshLease implements Disposable {
 
   /** Hands the packets to the kernel, until the next `keep`. */
   end(): void {
-    this.#timer?.[Symbol.dispose]();
+    clearInterval(this.#timer);
     this.#timer = undefined;
     this.#writeOrLog(expired);
     this.#write = undefined;
