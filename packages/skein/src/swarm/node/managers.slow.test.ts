@@ -273,11 +273,15 @@ test('a node that was demoted while it became a manager can be promoted again', 
   });
   setRole(first.node, nodeId, NodeRole.MANAGER);
   await asked.promise;
-  setRole(first.node, nodeId, NodeRole.WORKER);
-  await eventually('it gives up', () => /removed from the swarm/.test(second.status().error), 15_000);
-  mock.restore();
   const keys = join(stateDirectory, 'keys.json');
-  await eventually("it deletes the cluster's keys", () => !existsSync(keys), 15_000);
+  assert.ok(existsSync(keys));
+  setRole(first.node, nodeId, NodeRole.WORKER);
+  // Its error lasts only until it has a worker's certificate.
+  await eventually(
+    () => `it gives up, and deletes the cluster's keys: ${second.status().error}`,
+    () => !existsSync(keys) && second.status().error === '',
+  );
+  mock.restore();
   assert.equal(readMembership(stateDirectory)?.role, 'worker');
   setRole(first.node, nodeId, NodeRole.MANAGER);
   const areManagers = () =>
