@@ -69,7 +69,9 @@ test('tasks take turns, a draining one keeps its connections, and one that is go
   });
   await old.echo();
   all.gossip.forget(taskAddress);
-  await assert.rejects(old.echo(100, 100_000), { code: 'ECONNRESET' });
+  // Only a client that sends gets the reset. One whose request was acknowledged just before waits for its answer.
+  const error = await eventually('the connection ends', () => old.socket.errored ?? void old.socket.write('?'));
+  assert.match(error.message, /ECONNRESET/);
 });
 
 test('a sticky client gets the same task from the programs as from the table', async () => {
