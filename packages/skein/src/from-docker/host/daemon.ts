@@ -41,10 +41,11 @@ export function flagsOf(name: DaemonName, words: readonly string[]): readonly st
 
 /** @throws SkeinError FailedPrecondition if there are several. */
 export function findDaemon(name: DaemonName): number | undefined {
-  const found = findProcesses((words) => flagsOf(name, words) !== undefined);
-  // A child has its parent's command line between fork and exec.
-  const [pid, ...others] = found.filter((each) => !found.includes(parentOf(each)));
-  if (others.length === 0) return pid;
+  const isDaemon = (words: readonly string[]): boolean => flagsOf(name, words) !== undefined;
+  const all = findProcesses(isDaemon);
+  // A child has its parent's command line between fork and exec. One that has ended since has neither.
+  const found = all.filter((each) => !all.includes(parentOf(each)) && isDaemon(commandLineOf(each)));
+  if (found.length <= 1) return found[0];
   throw new SkeinError('FailedPrecondition', `several ${name} run here (pids ${found.join(', ')}): stop all but one`);
 }
 
