@@ -33,7 +33,7 @@ const onlyManagerTimeoutMs = 15_000;
 const stuckMs = 30_000;
 /** Concurrent log subscriptions. Further ones are ignored. */
 const maxPublishers = 256;
-/** Ends the other attempt of each heartbeat, so it is made only once. */
+/** Ends the other attempt of a heartbeat. All share it, because a new error costs a stack trace. */
 const answered = new ConnectError('the heartbeat has ended', Code.Canceled);
 
 export interface SessionOptions {
