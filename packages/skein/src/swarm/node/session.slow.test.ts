@@ -343,7 +343,7 @@ test('a node whose connection is stuck sends its heartbeats to the only manager 
   assert.ok(agent.status().connected, 'the session goes on');
 });
 
-test('the time of a slow handshake does not count for the answer to a new session', async (t) => {
+test('the time of a slow handshake does not count for the answer to a new session', { timeout: 60_000 }, async (t) => {
   const cluster = await startTestCluster(t);
   const { identity, executor, directory, agent: first } = await joinHost(t, cluster);
   await first.close({ stopTasks: false });

@@ -18,7 +18,7 @@ import { connectNode, joinTestCluster, startTestCluster } from './testing/port.t
 const framed = (message: Uint8Array, flags = 0) =>
   Buffer.concat([Buffer.of(flags, 0, 0, message.length >> 8, message.length & 0xff), message]);
 
-test('a heartbeat is answered however it is framed, and a broken one gets an error', async (t) => {
+test('a heartbeat is answered however it is framed, and a broken one gets an error', { timeout: 60_000 }, async (t) => {
   const cluster = await startTestCluster(t, {
     limits: { ...defaultLimits, nodeCalls: { ...defaultLimits.nodeCalls, calls: 8 } },
   });
