@@ -238,7 +238,7 @@ export const layouts: Readonly<Record<string, Layouts>> = {
   'fast-path': { samples: fastPath },
   'connect-time': { samples: connectTime },
   entrance: { samples: entrance, unshared: ['tuple'] },
-  task: { samples: task, unshared: ['tuple'] },
+  task: { samples: task, unshared: ['tuple', 'attempts'] },
   'flow-cache': { samples: flowCache, unshared: ['arrival'] },
   guard: { samples: guarded, unshared: ['flow', 'pass'] },
   traffic: { samples: counted },

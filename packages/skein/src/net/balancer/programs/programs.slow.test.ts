@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { test } from 'node:test';
-import { connectTcpIn, udpSocketIn, writeSysctl } from '@skein/netlink';
+import { connectTcpIn, type NetworkNamespace, udpSocketIn, writeSysctl } from '@skein/netlink';
 import { eventually } from '../../../base/testing.ts';
 import { macOfAddress } from '../../links/index.ts';
 import {
@@ -217,17 +217,42 @@ test('open connections outlive daemons with and without programs, and the time w
   }
 });
 
-test('a repeated SYN stays with the kernel if the first one has gone there', async () => {
-  await using all = await tcpScene('repeated');
-  const [host, outside] = [all.segment.get('host'), all.segment.get('outside')];
-  const sent = () => Number(/packets (\d+)/.exec(run(host, 'nft list chain ip lossy pass'))?.[1]);
-  all.gossip.tell(taskAddress, { ...record, returnsToEntrance: false });
-  await answers(all.segment, 'task 10.88.0.4');
+/** Drops the answers of the second port. @returns a function that counts the packets to it. */
+function loseAnswers(host: NetworkNamespace) {
   run(
     host,
     `nft 'table ip lossy { chain pass { type filter hook forward priority 0;
     tcp dport ${secondPort} counter; tcp sport ${secondPort} drop; }; }'`,
   );
+  return () => Number(/packets (\d+)/.exec(run(host, 'nft list chain ip lossy pass'))?.[1]);
+}
+
+test('a repeated SYN keeps the other port that the first one has got, although its own is free now', async () => {
+  await using all = await tcpScene('moved');
+  const [host, outside] = [all.segment.get('host'), all.segment.get('outside')];
+  using table = mapAt(all.segment.get('task'), 'eth0', 'skein_task_in', 'connections');
+  writeSysctl(outside, 'net.ipv4.ip_local_port_range', '20000 20000');
+  using _first = await Conversation.open(outside);
+  const keysOf = (port: number) =>
+    table.entries().flatMap(([key]) => (Buffer.from(key).readUInt16BE(8) === port ? [key] : []));
+  const sent = loseAnswers(host);
+  const opening = Conversation.open(outside, secondPort);
+  await eventually('the client has sent a SYN', () => sent() > 0);
+  for (const key of keysOf(20_000)) table.delete(key);
+  const before = sent();
+  await eventually('the client has repeated its SYN', () => sent() > before);
+  run(host, 'nft delete table ip lossy');
+  using moved = await opening;
+  await moved.echo();
+  assert.deepEqual(keysOf(20_000), []);
+});
+
+test('a repeated SYN stays with the kernel if the first one has gone there', async () => {
+  await using all = await tcpScene('repeated');
+  const [host, outside] = [all.segment.get('host'), all.segment.get('outside')];
+  all.gossip.tell(taskAddress, { ...record, returnsToEntrance: false });
+  await answers(all.segment, 'task 10.88.0.4');
+  const sent = loseAnswers(host);
   const opening = Conversation.open(outside, secondPort);
   await eventually('the client has sent a SYN', () => sent() > 0);
   all.gossip.tell(taskAddress, record);

@@ -72,7 +72,7 @@ export class TaskPrograms implements Disposable {
     const known = earlier === undefined ? this.#loaded.values().next().value : this.#loaded.get(earlier.id);
     if (known !== undefined || this.#isRefused) return known;
     try {
-      const programs = new LoadedPrograms(objectPath, this.#options, earlier, ['tasks']);
+      const programs = new LoadedPrograms(objectPath, this.#options, earlier, ['tasks', 'attempts']);
       this.#loaded.set(programs.program(names.egress).id, programs);
       if (earlier !== undefined) this.#loaded.set(earlier.id, programs);
       return programs;

@@ -24,6 +24,13 @@ struct task {
 /* By address on the ingress network. */
 struct map tasks HASH(u32, struct task, 1 << 14);
 
+/* By a client's own port: the highest attempt that has ever given it another one. */
+struct attempts {
+	u8 highest[1 << 16];
+};
+
+struct map attempts ARRAY(struct attempts, 1);
+
 /* @returns the port to which packets for this one go, or 0 if it is closed. */
 INLINE u16 target_of(const struct task *task, u16 port)
 {
@@ -52,19 +59,26 @@ INLINE u16 other_port(u16 port, u32 attempt)
 INLINE struct connection *find(struct tuple *tuple, const struct parsed *it)
 {
 	u16 port = it->tcp.ports[SOURCE], free = 0, closed = 0;
+	u32 zero = 0;
 	u64 now = roughly_now();
-	for (u32 attempt = 0; attempt < TRIES; attempt++) {
+	struct attempts *made = lookup(&attempts, &zero);
+	for (u32 attempt = 0; made && attempt < TRIES; attempt++) {
+		/* Otherwise each new connection would look in all places. */
+		if (free && opens(it) && attempt > made->highest[port])
+			break;
 		tuple->ports[CLIENT] = other_port(port, attempt);
 		struct connection *known = lookup(&connections, tuple);
 		if (known && known->task.ports[CLIENT] == port && known->task.ports[SERVER] == it->tcp.ports[DESTINATION] &&
 		    same_mac(known->neighbour, it->ethernet.source))
 			return known;
-		if (known && is_open(known))
+		if (free || (known && is_open(known)))
 			continue;
 		if (known && known->seen + LINGER_NS > now)
 			closed = tuple->ports[CLIENT];
-		else if (!free)
+		else
 			free = tuple->ports[CLIENT];
+		if (attempt > made->highest[port])
+			made->highest[port] = attempt;
 	}
 	tuple->ports[CLIENT] = free ?: closed;
 	return 0;
