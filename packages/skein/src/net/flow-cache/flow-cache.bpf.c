@@ -16,6 +16,7 @@
 /* So the daemon spends at most about a tenth of a CPU on admissions. */
 #define ADMISSION_NS (SECOND / 1000)
 #define CPUS 1024
+#define CANDIDATE_BITS 16
 /* A ring buffer without its size, which is the daemon's choice. */
 #define RING_BUFFER SECTION("maps") = { BPF_MAP_TYPE_RINGBUF, 0, 0, 0, 0 }
 
@@ -65,8 +66,8 @@ struct settings {
 
 /* By the packet as it arrives. No entry is evicted, because conntrack depends on `keep_tracked`. */
 struct map flows HASH(struct ends, struct flow, 1 << 16);
-/* The packets of connections that are not admitted. */
-struct map candidates RECENT(struct ends, u32, 1 << 13);
+/* The packets of connections that are not admitted, by a hash of their ends. A shared count only moves an admission. */
+struct map candidates ARRAY(u32, 1 << CANDIDATE_BITS);
 struct map arrivals ARRAY(struct arrival, CPUS);
 struct map settings ARRAY(struct settings, 1);
 struct map last_request ARRAY(u64, 1);
@@ -122,6 +123,22 @@ INLINE struct arrival *this_arrival(void)
 {
 	u32 index = cpu() % CPUS;
 	return lookup(&arrivals, &index);
+}
+
+INLINE u32 *count_of(const struct ends *ends)
+{
+	/* Knuth's multiplicative hash. */
+	const u32 factor = 2654435761;
+	u32 addresses = (ntohl(ends->addresses[SOURCE]) * factor ^ ends->addresses[DESTINATION]) * factor;
+	u32 index = (addresses ^ ends->ports[DESTINATION] << 16 ^ ends->ports[SOURCE]) * factor >> (32 - CANDIDATE_BITS);
+	return lookup(&candidates, &index);
+}
+
+INLINE void reset_count(const struct ends *ends)
+{
+	u32 *count = count_of(ends);
+	if (count)
+		*count = 0;
 }
 
 INLINE long translate(struct __sk_buff *packet, struct parsed *it, const struct flow *flow)
@@ -182,14 +199,14 @@ SECTION("arrive") int skein_arrive(struct __sk_buff *packet)
 	if ((it.tcp.flags & (SYN | FIN | RST | ACK)) != ACK) {
 		/* The firewall sees a connection begin and end, and conntrack has its own timeouts then. */
 		if (opens(&it))
-			remove(&candidates, &ends);
+			reset_count(&ends);
 		if (!flow)
 			return NEXT;
 		struct ends back = reversed(&flow->translated);
 		long error = is_as_before && (it.tcp.flags & RST) ? copy_reset(packet, &it, flow) : 0;
 		/* If the packet was forged, the connection can be admitted again. */
-		remove(&candidates, &back);
-		remove(&candidates, &ends);
+		reset_count(&back);
+		reset_count(&ends);
 		remove(&flows, &back);
 		remove(&flows, &ends);
 		return error ? DROP : NEXT;
@@ -220,11 +237,9 @@ SECTION("arrive") int skein_arrive(struct __sk_buff *packet)
 /* Asks the daemon to admit a busy connection. If it declines, the next request comes after eight times as many packets. */
 INLINE void count_candidate(const struct ends *ends)
 {
-	u32 zero = 0, *count = lookup(&candidates, ends);
-	if (!count) {
-		update(&candidates, ends, &zero, BPF_NOEXIST);
+	u32 zero = 0, *count = count_of(ends);
+	if (!count)
 		return;
-	}
 	u32 packets = *count + 1;
 	/* A power of 8. */
 	u32 multiple = packets / WORTH_PACKETS;
