@@ -182,7 +182,7 @@ INLINE int continues_connection(struct __sk_buff *packet, u8 protocol, u32 offse
 	u8 flags;
 	/* RFC 9293: byte 13 has the flags. */
 	return protocol == PROTOCOL_TCP && !load_bytes(packet, offset + 13, &flags, sizeof(flags)) &&
-	       (flags & (SYN | RST | ACK)) == ACK;
+	       (flags & (RST | ACK)) == ACK;
 }
 
 /* On the ingress network, packets have the addresses of clients. But a MAC address ends with the endpoint's address. */
@@ -227,7 +227,7 @@ SECTION("from_container") int skein_send(struct __sk_buff *packet)
 	u32 destination = frame->ip.destination;
 	u8 protocol = frame->ip.protocol, congestion = frame->ip.service & ECN_MASK;
 	if (here->mesh_until) {
-		/* Handshakes stay on the bridge, whose rules decide who may connect (egress/ingress-table.ts). */
+		/* The first SYN stays on the bridge, whose rules decide who may connect (egress/ingress-table.ts). */
 		if (!continues_connection(packet, protocol, sizeof(*frame)) || roughly_now() > here->mesh_until)
 			return NEXT;
 		destination = address_in(frame->ethernet.destination);

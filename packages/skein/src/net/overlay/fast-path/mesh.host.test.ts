@@ -14,7 +14,7 @@ import { echoes } from './testing.ts';
 const client = '198.51.100.7';
 /** Other kernels leave the unpacking to the VXLAN device. */
 const endsTunnels = readFileSync('/sys/kernel/btf/vmlinux').includes('BPF_F_ADJ_ROOM_DECAP_L4_UDP');
-const [syn, rst] = [2, 4];
+const [syn, ack] = [2, 16];
 const ip = (namespace: string, words: string) =>
   execFileSync('nsenter', [`--net=${namespace}`, 'ip', ...words.split(' ')]);
 
@@ -24,7 +24,7 @@ async function framesAt(overlay: NetworkNamespace, link: string, action: () => P
   assert.ok(await action(), 'all data returned');
   const kinds = socket.drain(100_000).flatMap(({ data, direction }) =>
     decodeFrame(data).flatMap((layer) => {
-      if (layer.type === 'tcp') return `${direction} ${layer.flags & (syn | rst) ? 'handshake' : 'segments'}`;
+      if (layer.type === 'tcp') return `${direction} ${(layer.flags & (syn | ack)) === syn ? 'SYN' : 'segments'}`;
       return layer.type === 'udp' ? `${direction} datagrams` : [];
     }),
   );
@@ -32,7 +32,7 @@ async function framesAt(overlay: NetworkNamespace, link: string, action: () => P
 }
 
 for (const mode of ['auto', 'clsact'] as const)
-  test(`on the ingress network, segments skip the bridge after their handshake, while a daemon runs (${mode})`, async () => {
+  test(`on the ingress network, segments skip the bridge after the first SYN, while a daemon runs (${mode})`, async () => {
     await using underlay = new TestUnderlay(`mesh-${mode}`, 1500, mode);
     const [left, right] = [await underlay.addHost(), await underlay.addHost()];
     const network = testNetwork(62, { ingress: true });
@@ -46,22 +46,25 @@ for (const mode of ['auto', 'clsact'] as const)
     using here = open(left);
     using there = open(right);
     using route = RouteSocket.open(here);
-    const ports = route.links.list().filter(({ kind, master }) => kind === 'veth' && master);
-    assert.equal(ports.length, 2);
+    const [entrancePort, nearPort] = route.links
+      .list()
+      .filter(({ kind, master }) => kind === 'veth' && master)
+      .sort((left, right) => left.index - right.index);
+    assert.ok(entrancePort && nearPort);
     const toFar = () => echoes(entrance, far, '10.77.62.4', 20_000, client);
     const toNear = () => echoes(entrance, near, '10.77.62.3', 20_000, client);
     assert.ok(await reaches(entrance, far, '10.77.62.4'));
 
-    const atPort = 'in handshake, in segments, out handshake';
-    const fast = endsTunnels ? 'in handshake, out handshake' : atPort;
-    const slow = `${atPort}, out segments`;
-    for (const [overlay, link, action] of [
-      [here, 'vxlan0', toFar],
-      [there, 'vxlan0', toFar],
-      ...ports.map(({ name }) => [here, name, toNear] as const),
+    const [sending, receiving] = ['in segments, out SYN', 'in SYN, in segments'];
+    const slow = `${sending}, out segments`;
+    for (const [overlay, link, action, frames] of [
+      [here, 'vxlan0', toFar, endsTunnels ? 'out SYN' : sending],
+      [there, 'vxlan0', toFar, endsTunnels ? 'in SYN' : receiving],
+      [here, entrancePort.name, toNear, receiving],
+      [here, nearPort.name, toNear, sending],
     ] as const) {
-      await eventually(`only handshakes leave the bridge for ${link}`, async () => {
-        assert.equal(await framesAt(overlay, link, action), link === 'vxlan0' ? fast : atPort);
+      await eventually(`only the first SYN passes the bridge at ${link}`, async () => {
+        assert.equal(await framesAt(overlay, link, action), frames);
         return true;
       });
     }
@@ -70,7 +73,7 @@ for (const mode of ['auto', 'clsact'] as const)
     assert.match(datagrams, /in datagrams.*out datagrams/);
 
     // A killed daemon cannot end the lease.
-    using maps = openPortMaps(here, ports[0]?.index ?? 0);
+    using maps = openPortMaps(here, entrancePort.index);
     const sandbox = maps?.maps.get('sandbox') ?? assert.fail('the port has no maps');
     const value = Buffer.from(sandbox.get(indexKey(0)) ?? []);
     const until = value.readBigUInt64LE(8);
@@ -80,7 +83,7 @@ for (const mode of ['auto', 'clsact'] as const)
     assert.equal(await framesAt(here, 'vxlan0', toFar), slow);
     // Without a daemon, the kernel ends the lease on its own.
     for (const [remainingNs, frames] of [
-      [600_000_000_000n, atPort],
+      [600_000_000_000n, sending],
       [-1_000_000_000n, slow],
     ] as const) {
       value.writeBigUInt64LE(process.hrtime.bigint() + remainingNs, 8);

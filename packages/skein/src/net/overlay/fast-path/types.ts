@@ -13,7 +13,7 @@ export interface PlannedEndpoint {
 export interface NetworkPlan {
   readonly networkId: string;
   readonly mtu: number;
-  /** The ingress network. The programs carry only its TCP segments after the handshake. */
+  /** The ingress network. The programs carry only its TCP segments after the first SYN. */
   readonly isMesh?: boolean;
   /** Plain address of this host's VTEP. With an IPv6 address, the kernel carries all packets to other hosts. */
   readonly vtep: string;
