@@ -82,13 +82,15 @@ function swarmRules(table: TableBuilder, family: TableFamily, dataPathPorts: Rea
     // Answers would reach the host that has the address, at a port that the container chooses. With br_netfilter, packets from
     // container to container pass `forward`, too, and the host need not have an address on their bridge.
     table.rule('input', 'false source address', fromContainer, hasNoWayBack, drop),
-    table.rule('forward', 'false source address', fromContainer, toOutside, hasNoWayBack, drop),
+    table.target('leaving'),
+    table.rule('forward', 'from a container to the outside', fromContainer, toOutside, { jump: { target: 'leaving' } }),
+    table.rule('leaving', 'false source address', hasNoWayBack, drop),
     ...ports.flatMap(([protocol, port]) => {
       const to = header(protocol, 'dport', port);
       const from = header(protocol, 'sport', port);
       return [
         table.rule('input', 'port of the swarm', fromContainer, to, refuse(family)),
-        table.rule('forward', 'port of the swarm', fromContainer, toOutside, to, refuse(family)),
+        table.rule('leaving', 'port of the swarm', to, refuse(family)),
         // Otherwise, packets from other hosts to this port could be taken for answers to the container.
         table.rule('postrouting', 'not from a port of the swarm', fromContainer, toOutside, from, fromClientPort),
       ];
