@@ -49,7 +49,7 @@ test('without tables, virtual IPs lead to tasks, answer ping, refuse, and surviv
   };
 
   const gossip = new ToldGossip();
-  const first = start(segment, gossip);
+  await using first = start(segment, gossip);
   gossip.tell('10.88.0.11');
   gossip.tell('10.88.0.12');
   first.attach({ ...spec, networks });

@@ -80,6 +80,12 @@ for (const mode of ['auto', 'clsact'] as const)
     assert.ok(until > 1n && until <= process.hrtime.bigint() + 15_000_000_000n, `the lease ends at ${until}`);
 
     await left.driver[Symbol.asyncDispose]();
+    // The underlay needs a driver to remove the containers, also after a failure.
+    await using afterwards = new AsyncDisposableStack();
+    afterwards.defer(async () => {
+      left.driver = underlay.driverFor(left);
+      await left.driver.adopt(new Set(['ee', 'aa'].map((id) => id.padEnd(64, '0'))));
+    });
     assert.equal(await framesAt(here, 'vxlan0', toFar), slow);
     // Without a daemon, the kernel ends the lease on its own.
     for (const [remainingNs, frames] of [
@@ -90,6 +96,4 @@ for (const mode of ['auto', 'clsact'] as const)
       sandbox.set(indexKey(0), value);
       assert.equal(await framesAt(here, 'vxlan0', toFar), frames);
     }
-    left.driver = underlay.driverFor(left);
-    await left.driver.adopt(new Set(['ee', 'aa'].map((id) => id.padEnd(64, '0'))));
   });
