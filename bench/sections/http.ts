@@ -1,6 +1,6 @@
 /** nginx under wrk: through published ports and between containers, compared with nginx on a bare host. */
 import type { Contestant } from '../contestants.ts';
-import { type Started, turns } from '../probe.ts';
+import type { Started } from '../probe.ts';
 import type { BareHosts } from '../stage/bare.ts';
 import { runIn } from '../stage/links.ts';
 import type { Swarm } from '../stage/swarm.ts';
@@ -8,6 +8,8 @@ import type { Bench, Measure, Section } from '../types.ts';
 import { connections, Web, webPort } from '../web.ts';
 
 const network = 'bench-http';
+/** In each round. Single ratios differ by a tenth, and the goals by less. */
+const turns = 8;
 const [meshPort, hostPort, runPort] = [8080, 8081, 8082];
 const paths = {
   mesh: 'mesh port, task on that node',
@@ -34,7 +36,7 @@ interface Route {
 export const http: Section = {
   name: 'http',
   title: `nginx and wrk with ${connections} connections`,
-  budgetSeconds: 190,
+  budgetSeconds: 450,
   measures: Object.fromEntries(
     Object.entries(modes).flatMap(([mode, name]) =>
       Object.entries(paths).flatMap(([path, where]): [string, Measure][] => [
