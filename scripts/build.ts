@@ -85,7 +85,7 @@ async function bundleSkein(): Promise<string[]> {
     entryPoints: ['packaging/entry.ts'],
     outfile: join(outdir, 'main.js'),
     format: 'esm',
-    bundle: false,
+    external: ['./main-*'],
     legalComments: 'none',
     define: { wholeBundle: JSON.stringify(`./${basename(whole)}`) },
   });

@@ -4,11 +4,10 @@
 import { getHeapStatistics } from 'node:v8';
 import { returnFreedMemory } from '@skein/netlink';
 import { collectGarbage } from '../base/garbage.ts';
+import { idleShare, usedCpuMs } from './cpu-time.ts';
 
 /** Interval of the check, in milliseconds. */
 const defaultIntervalMs = 10_000;
-/** The daemon is idle if it has used less than this share of a processor since the last check. */
-const idleShare = 0.05;
 /** Minimum growth of the heap since the last collection, in bytes. */
 const minimumGarbageBytes = 24 * 1024 * 1024;
 /** The thorough collection of a larger heap would block the process for so long that other nodes notice it. */
@@ -25,10 +24,7 @@ export interface ProcessReadings {
 }
 
 const thisProcess: ProcessReadings = {
-  cpuMs: () => {
-    const { user, system } = process.cpuUsage();
-    return (user + system) / 1000;
-  },
+  cpuMs: usedCpuMs,
   // process.memoryUsage() opens a file, and throws if no descriptor is left.
   heapBytes: () => getHeapStatistics().used_heap_size,
   collect: () => {

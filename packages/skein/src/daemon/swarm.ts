@@ -15,6 +15,7 @@ import { Attachments, ContainerExecutor, parseGenericResource } from '../tasks/e
 import { ImageDownloads, serveImages } from '../tasks/image-sharing/index.ts';
 import { serveReach } from '../tasks/reach/index.ts';
 import { serveVolumes } from '../tasks/volumes/index.ts';
+import { releaseCompilers } from './compilers.ts';
 import { DaemonDiagnosis } from './diagnosis.ts';
 import { leavePlace } from './keeper/index.ts';
 import { hostNameservers } from './nameservers.ts';
@@ -90,6 +91,13 @@ export async function openSwarm(
     });
     address = addresses.dataPath;
     diagnosis.join({ identity, network: cluster });
+    const manages = (): boolean => identity.credentials.role === managerRole;
+    // A manager hears from all nodes, and has to be quick from the moment at which it becomes the leader.
+    const followRole = (): void => {
+      if (manages()) releaseCompilers();
+    };
+    followRole();
+    identity.onChange(followRole);
     const executor = new ContainerExecutor({
       nodeId,
       hostname: hostname(),
@@ -104,7 +112,7 @@ export async function openSwarm(
       genericResources,
       runtime,
       downloadImage: (image, signal) => downloads.download(image, signal),
-      isManager: () => identity.credentials.role === managerRole,
+      isManager: manages,
       network,
       cluster,
       attachments,
