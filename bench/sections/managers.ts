@@ -9,9 +9,10 @@ import { timed } from './start.ts';
 const group = 3;
 /** Deaths of a leader. One of dockerd takes 10 to 20 s. */
 const deaths = 2;
-/** The median of two windows is their mean, so work that comes once a minute counts in full. */
+/** The median of two windows is their mean, so rare work counts in full. */
 const idleWindows = 2;
-const idleSeconds = 30;
+/** V8 collects the whole heap about every three minutes. That is a fifth of an idle manager's work in such a minute. */
+const idleSeconds = 150;
 /** The work after an election ends within this time. */
 const settleMs = 5000;
 /** The work after the start of a swarm ends within this time. Skein's doctor first runs after 30 s. */
@@ -25,7 +26,7 @@ interface ManagerNode {
 export const managers: Section = {
   name: 'managers',
   title: 'three managers, and the death of their leader',
-  budgetSeconds: 300,
+  budgetSeconds: 540,
   measures: {
     'managers.failover': { title: 'no change possible after the leader’s death', unit: 's', better: 'lower' },
     'managers.idle.1': { title: 'CPU of an idle manager, alone', unit: '%', better: 'lower' },
