@@ -227,7 +227,7 @@ function loseAnswers(host: NetworkNamespace) {
   return () => Number(/packets (\d+)/.exec(run(host, 'nft list chain ip lossy pass'))?.[1]);
 }
 
-test('a repeated SYN keeps the other port that the first one has got, although its own is free now', async () => {
+test('a repeated SYN keeps the other port that the first one has got, although its own is free and the daemon is new', async () => {
   await using all = await tcpScene('moved');
   const [host, outside] = [all.segment.get('host'), all.segment.get('outside')];
   using table = mapAt(all.segment.get('task'), 'eth0', 'skein_task_in', 'connections');
@@ -238,6 +238,10 @@ test('a repeated SYN keeps the other port that the first one has got, although i
   const sent = loseAnswers(host);
   const opening = Conversation.open(outside, secondPort);
   await eventually('the client has sent a SYN', () => sent() > 0);
+  await all.balancer[Symbol.asyncDispose]();
+  const gossip = new ToldGossip();
+  await using _next = startBalancer(all.segment, gossip, withTcpPorts());
+  gossip.tell(taskAddress, record);
   for (const key of keysOf(20_000)) table.delete(key);
   const before = sent();
   await eventually('the client has repeated its SYN', () => sent() > before);

@@ -37,7 +37,8 @@ export class TaskPrograms implements Disposable {
     const index = returnPath && route.links.get(returnPath.interfaceName)?.index;
     if (index === undefined) return false;
     const at = (direction: keyof typeof names) => ({ namespace, index, direction });
-    using earlier = attachedProgram(at('egress'), names.egress);
+    // The first uses all maps. A crash may have left the second alone.
+    using earlier = attachedProgram(at('ingress'), names.ingress) ?? attachedProgram(at('egress'), names.egress);
     const fits = ports.length <= mostPorts && ports.every(({ protocol }) => protocol === 'tcp');
     if (earlier === undefined && !(mayBegin && fits && this.#options.mode !== 'off')) return false;
     const programs = this.#programsAfter(earlier);
@@ -73,7 +74,7 @@ export class TaskPrograms implements Disposable {
     if (known !== undefined || this.#isRefused) return known;
     try {
       const programs = new LoadedPrograms(objectPath, this.#options, earlier, ['tasks', 'attempts']);
-      this.#loaded.set(programs.program(names.egress).id, programs);
+      for (const name of Object.values(names)) this.#loaded.set(programs.program(name).id, programs);
       if (earlier !== undefined) this.#loaded.set(earlier.id, programs);
       return programs;
     } catch (error) {
