@@ -17,7 +17,7 @@ export function holdCompilers(): void {
     setFlagsFromString(`--no-${name}`);
     return wasOn;
   });
-  // So one thorough collection frees the bytecode of the start. Compiled functions keep theirs.
+  // With this, one thorough collection frees the bytecode of the start. Compiled functions keep theirs.
   setFlagsFromString('--bytecode-old-age=2');
   process.getBuiltinModule('node:diagnostics_channel').subscribe(release, () => {
     for (const name of held.splice(0)) setFlagsFromString(`--${name}`);
