@@ -22,7 +22,11 @@ const program = `${stripTypeScriptTypes(readFileSync(new URL('compilers.ts', imp
 function compilersUsed(...flags: string[]): string[][] {
   const atOnce = ['--no-concurrent-recompilation', '--no-baseline-batch-compilation'];
   const words = ['--trace-opt', '--trace-baseline', ...atOnce, ...flags, '--input-type=module', '--eval', program];
-  const printed = execFileSync('stdbuf', ['-o0', process.execPath, ...words], { encoding: 'utf8', stdio: 'pipe' });
+  const printed = execFileSync('stdbuf', ['-o0', process.execPath, ...words], {
+    encoding: 'utf8',
+    stdio: 'pipe',
+    timeout: 60_000,
+  });
   const [, ...phases] = printed.split(/^(?:held|released)$/m);
   return phases.map((phase) => [...new Set(phase.match(/(?<=compiling.* hot\b.*\(target )[A-Z]+/g))]);
 }
