@@ -36,7 +36,7 @@ export class LoadedPrograms implements Disposable {
 
   /**
    * @param earlier an earlier daemon's program. Its maps of the names in `kept` are used instead of new ones, so their
-   * layout must never change.
+   * layout must never change. A program has only the maps that it uses itself, and any other starts empty.
    * @throws Error if the programs are not built, or the kernel cannot run them.
    */
   constructor(

@@ -37,7 +37,7 @@ export class TaskPrograms implements Disposable {
     const index = returnPath && route.links.get(returnPath.interfaceName)?.index;
     if (index === undefined) return false;
     const at = (direction: keyof typeof names) => ({ namespace, index, direction });
-    // The first uses all maps. A crash may have left the second alone.
+    // Only the ingress program uses all kept maps. It is attached last, so after a crash there may be only the other.
     using earlier = attachedProgram(at('ingress'), names.ingress) ?? attachedProgram(at('egress'), names.egress);
     const fits = ports.length <= mostPorts && ports.every(({ protocol }) => protocol === 'tcp');
     if (earlier === undefined && !(mayBegin && fits && this.#options.mode !== 'off')) return false;
