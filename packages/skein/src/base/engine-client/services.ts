@@ -1,22 +1,25 @@
-/** Reads and writes services, for the `service` commands and for deployments. */
-import type { CallOptions, EngineClient, Service, ServiceSpec } from '../engine-api/index.ts';
+/** Changes services, for the `service` commands and for deployments. */
+import type { CallOptions, EngineClient, ServiceSpec } from '../engine-api/index.ts';
+import { beginUpdate } from './conflicts.ts';
 
-/** Reads a service with the spec as it was sent, without defaults filled in. */
-export async function readService(client: EngineClient, name: string): Promise<Service> {
-  return await client.get(`/services/${encodeURIComponent(name)}`, { query: { insertDefaults: 'false' } });
+export interface ServiceUpdate {
+  /** As it was sent, without defaults filled in. The caller may change it. */
+  readonly spec: ServiceSpec;
+  /** @returns the daemon's warnings. */
+  write(spec: ServiceSpec, options?: Pick<CallOptions, 'query' | 'headers'>): Promise<string[]>;
 }
 
-/** Updates a service's spec. @returns the daemon's warnings. */
-export async function writeService(
-  client: EngineClient,
-  service: Service,
-  spec: ServiceSpec,
-  { query, headers }: Pick<CallOptions, 'query' | 'headers'> = {},
-): Promise<string[]> {
-  const answer = await client.post(`/services/${service.ID}/update`, {
-    query: { ...query, version: service.Version?.Index ?? 0 },
-    headers,
-    body: spec,
-  });
-  return answer.Warnings ?? [];
+export async function beginServiceUpdate(client: EngineClient, name: string): Promise<ServiceUpdate> {
+  const { item: service, commit } = await beginUpdate(() =>
+    client.get(`/services/${encodeURIComponent(name)}`, { query: { insertDefaults: 'false' } }),
+  );
+  return {
+    spec: service.Spec ?? {},
+    async write(body, { query, headers } = {}) {
+      const answer = await commit((version) =>
+        client.post(`/services/${service.ID}/update`, { query: { ...query, version }, headers, body }),
+      );
+      return answer.Warnings ?? [];
+    },
+  };
 }

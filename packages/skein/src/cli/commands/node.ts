@@ -1,5 +1,6 @@
 import { CommandError } from '../../base/command-error.ts';
 import type { NodeSpec, SwarmNode } from '../../base/engine-api/index.ts';
+import { beginUpdate } from '../../base/engine-client/conflicts.ts';
 import { filterQuery } from '../../base/engine-client/filters.ts';
 import { keyValues } from '../../base/input/words.ts';
 import { type Context, command } from '../command/command.ts';
@@ -155,13 +156,12 @@ async function updateNodes(
   done: (name: string) => string,
 ): Promise<void> {
   for (const name of names) {
-    const node = await context.client.get(nodePath(name));
+    const { item: node, commit } = await beginUpdate(() => context.client.get(nodePath(name)));
     const spec = change(node.Spec ?? {}, name);
     if (!spec) continue;
-    await context.client.send(`${nodePath(node.ID ?? '')}/update`, {
-      query: { version: node.Version?.Index ?? undefined },
-      body: spec,
-    });
+    await commit((version) =>
+      context.client.send(`${nodePath(node.ID ?? '')}/update`, { query: { version }, body: spec }),
+    );
     context.out.write(`${done(name)}\n`);
   }
 }

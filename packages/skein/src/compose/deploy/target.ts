@@ -1,10 +1,8 @@
 import { CommandError } from '../../base/command-error.ts';
 import type { CallOptions, EngineClient, PostRoutes, ServiceSpec } from '../../base/engine-api/index.ts';
 import { EngineError } from '../../base/engine-client/errors.ts';
-import { readService, writeService } from '../../base/engine-client/services.ts';
+import { beginServiceUpdate } from '../../base/engine-client/services.ts';
 import type { Reporter } from './reporter.ts';
-
-const maxAttempts = 3;
 
 type Kind = 'network' | 'secret' | 'config' | 'service';
 
@@ -40,24 +38,15 @@ export async function remove(
   if (!isDryRun) await client.text('DELETE', `/${kind}s/${id}`);
 }
 
-/**
- * Writes a service's spec. Its version also grows when only its status changes, so it is read just before, and again
- * if the manager was faster. @returns the daemon's warnings.
- */
+/** Replaces whatever spec the service has now. @returns the daemon's warnings. */
 export async function updateService(
   { client }: Target,
   id: string,
   spec: ServiceSpec,
   options: Pick<CallOptions, 'query' | 'headers'>,
 ): Promise<string[]> {
-  for (let attempt = 1; ; attempt++) {
-    try {
-      return await writeService(client, await readService(client, id), spec, options);
-    } catch (error) {
-      const isStale = error instanceof EngineError && error.reason.includes('update out of sequence');
-      if (!isStale || attempt === maxAttempts) throw error;
-    }
-  }
+  const { write } = await beginServiceUpdate(client, id);
+  return await write(spec, options);
 }
 
 /** @returns undefined if the object or the route does not exist. */

@@ -5,6 +5,7 @@
 
 import { CommandError } from '../../base/command-error.ts';
 import type { ConfigReference, DataObject, DataSpec, SecretReference } from '../../base/engine-api/index.ts';
+import { isConflict } from '../../base/engine-client/conflicts.ts';
 import { EngineError } from '../../base/engine-client/errors.ts';
 import { isTerminal, stateOf } from '../../base/engine-client/progress.ts';
 import { fileSpec } from '../convert/objects.ts';
@@ -133,7 +134,7 @@ export class Versions {
       (error: unknown) => {
         const reason = error instanceof EngineError ? error.reason : '';
         if (reason.includes('only updates to Labels are allowed')) return false;
-        if (isDryRun && reason.includes('update out of sequence')) return true;
+        if (isDryRun && isConflict(error)) return true;
         throw error;
       },
     );

@@ -1,6 +1,7 @@
 /** Changes of nodes that return when they have taken effect. */
 import { CommandError } from '../../../base/command-error.ts';
 import type { NodeSpec } from '../../../base/engine-api/index.ts';
+import { isConflict } from '../../../base/engine-client/conflicts.ts';
 import { EngineError } from '../../../base/engine-client/errors.ts';
 import type { Daemon } from './daemon.ts';
 import { problemOf } from './roles.ts';
@@ -16,7 +17,7 @@ export async function updateNode(manager: Daemon, id: string, change: (spec: Nod
         body: change(Spec ?? {}),
       });
     } catch (error) {
-      if (!(error instanceof EngineError) || error.status >= 500 || /out of sequence/.test(error.message)) throw error;
+      if (!(error instanceof EngineError) || error.status >= 500 || isConflict(error)) throw error;
       refusal = error;
     }
     return undefined;

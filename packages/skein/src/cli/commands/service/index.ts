@@ -2,7 +2,7 @@ import { CommandError } from '../../../base/command-error.ts';
 import { parseAnswer } from '../../../base/engine-api/common.ts';
 import type { Service } from '../../../base/engine-api/index.ts';
 import { EngineError } from '../../../base/engine-client/errors.ts';
-import { readService, writeService } from '../../../base/engine-client/services.ts';
+import { beginServiceUpdate } from '../../../base/engine-client/services.ts';
 import { syntaxError } from '../../../base/input/words.ts';
 import { command } from '../../command/command.ts';
 import { inspectAll } from '../../output/index.ts';
@@ -82,10 +82,9 @@ const scale = command(
     const failures: CommandError[] = [];
     for (const { name, replicas } of wanted) {
       try {
-        const service = await readService(context.client, name);
-        const spec = service.Spec ?? {};
+        const { spec, write } = await beginServiceUpdate(context.client, name);
         setReplicas(spec, replicas);
-        for (const warning of await writeService(context.client, service, spec)) context.err.write(`${warning}\n`);
+        for (const warning of await write(spec)) context.err.write(`${warning}\n`);
         context.out.write(`${name} scaled to ${replicas}\n`);
         scaled.push(name);
       } catch (error) {

@@ -9,7 +9,7 @@ import type {
   TaskSpec,
 } from '../../../base/engine-api/index.ts';
 import { familiarImage, resolveDigest } from '../../../base/engine-client/images.ts';
-import { readService, writeService } from '../../../base/engine-client/services.ts';
+import { beginServiceUpdate } from '../../../base/engine-client/services.ts';
 import { keyValues, splitWords } from '../../../base/input/words.ts';
 import { type Context, command } from '../../command/command.ts';
 import type { Flags } from '../../command/flags.ts';
@@ -26,8 +26,7 @@ export const update = command(
   'Update a service',
   updateFlags,
   async (context, flags, [name = '']) => {
-    const service = await readService(context.client, name);
-    const spec = service.Spec ?? {};
+    const { spec, write } = await beginServiceUpdate(context.client, name);
     const warnings: string[] = [];
     let headers: Readonly<Record<string, string>> = {};
     if (flags.on('rollback')) checkRollback(flags);
@@ -39,7 +38,7 @@ export const update = command(
         warnings.push(...(await resolveDigest(context.client, spec, headers)));
     }
     const query = { registryAuthFrom: 'spec', ...(flags.on('rollback') && { rollback: 'previous' }) };
-    warnings.push(...(await writeService(context.client, service, spec, { query, headers })));
+    warnings.push(...(await write(spec, { query, headers })));
     for (const warning of warnings) context.err.write(`${warning}\n`);
     context.out.write(`${name}\n`);
     if (!flags.on('detach')) await waitForService(context, name, flags.on('quiet'));
@@ -62,10 +61,8 @@ export const rollback = command(
   -q, --quiet   Suppress progress output
   `,
   async (context, flags, [name = '']) => {
-    const service = await readService(context.client, name);
-    const query = { rollback: 'previous' };
-    for (const warning of await writeService(context.client, service, service.Spec ?? {}, { query }))
-      context.err.write(`${warning}\n`);
+    const { spec, write } = await beginServiceUpdate(context.client, name);
+    for (const warning of await write(spec, { query: { rollback: 'previous' } })) context.err.write(`${warning}\n`);
     context.out.write(`${name}\n`);
     if (!flags.on('detach')) await waitForService(context, name, flags.on('quiet'));
   },

@@ -1,5 +1,6 @@
 import { CommandError } from '../../../base/command-error.ts';
 import type { CaConfig, ExternalCa, SwarmSpec } from '../../../base/engine-api/index.ts';
+import { beginUpdate } from '../../../base/engine-client/conflicts.ts';
 import { parseDuration } from '../../../base/input/units.ts';
 import type { Context } from '../../command/command.ts';
 import type { Flags } from '../../command/flags.ts';
@@ -55,9 +56,7 @@ export async function updateSwarm(
   change: (spec: SwarmSpec) => SwarmSpec,
   query: Record<string, boolean> = {},
 ): Promise<void> {
-  const swarm = await context.client.get('/swarm');
-  await context.client.send('/swarm/update', {
-    query: { version: swarm.Version?.Index ?? 0, ...query },
-    body: change(swarm.Spec ?? {}),
-  });
+  const { item: swarm, commit } = await beginUpdate(() => context.client.get('/swarm'));
+  const body = change(swarm.Spec ?? {});
+  await commit((version) => context.client.send('/swarm/update', { query: { version, ...query }, body }));
 }

@@ -1,0 +1,39 @@
+/** An object's version also grows with its status. So an update can fail although nobody else has changed the spec. */
+import { isDeepStrictEqual } from 'node:util';
+import type { Int64 } from '../engine-api/index.ts';
+import { EngineError } from './errors.ts';
+
+const maxAttempts = 5;
+
+interface Versioned {
+  readonly Spec?: unknown;
+  readonly Version?: { readonly Index?: Int64 | null | undefined } | null | undefined;
+}
+
+export interface Update<Item> {
+  /** The caller may change it. */
+  readonly item: Item;
+  /** Writes again with the latest version if only the status has changed. Fails if the spec has. */
+  commit<Result>(write: (version: Int64) => Promise<Result>): Promise<Result>;
+}
+
+export const isConflict = (error: unknown): boolean =>
+  error instanceof EngineError && error.reason.includes('update out of sequence');
+
+export async function beginUpdate<Item extends Versioned>(read: () => Promise<Item>): Promise<Update<Item>> {
+  const first = await read();
+  return {
+    item: structuredClone(first),
+    async commit(write) {
+      for (let attempt = 1, latest = first; ; attempt++) {
+        try {
+          return await write(latest.Version?.Index ?? 0);
+        } catch (error) {
+          if (!isConflict(error) || attempt === maxAttempts) throw error;
+          latest = await read();
+          if (!isDeepStrictEqual(latest.Spec, first.Spec)) throw error;
+        }
+      }
+    },
+  };
+}
