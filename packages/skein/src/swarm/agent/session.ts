@@ -186,10 +186,9 @@ export class Session {
 
   /** Handles the first message, then starts everything that depends on it. */
   async #work(first: SessionMessage, messages: AsyncIterator<SessionMessage>, signal: AbortSignal): Promise<void> {
-    const { worker, reporter, message, registered } = this.#options;
+    const { reporter, message, registered } = this.#options;
     await message(first);
     registered(this.#sessionId);
-    worker.reportAll();
     await Promise.race([
       this.#followMessages(messages),
       this.#followAssignments(signal),

@@ -161,7 +161,7 @@ test('after a restart, a task that was being prepared waits for its config, or i
   worker.assign([change(withConfig('stays')), create(AssignmentChangeSchema, { assignment: { item } })]);
   await settle();
   assert.equal(seen, 'c1');
-  assert.deepEqual(reported.get('stays'), ['READY', 'STARTING', 'RUNNING']);
+  assert.deepEqual(reported.get('stays'), ['PREPARING', 'READY', 'STARTING', 'RUNNING']);
   assert.deepEqual(executor.controllers.get('goes')?.calls, ['update', 'shutdown', 'remove']);
   assert.deepEqual(
     database.tasks().map(({ task }) => task.id),
@@ -222,13 +222,39 @@ test('a task without a controller is rejected', async (t) => {
   assert.equal(kept?.task.status?.err, 'unsupported runtime');
 });
 
-test('all statuses are reported again on demand', async (t) => {
+test('after a complete list, exactly the statuses that the manager lacks are reported again', async (t) => {
   const { worker, reported } = setUp(t);
-  worker.update([change(assigned('t1'))]);
+  worker.update(['stored', 'behind', 'other-error', 'without'].map((id) => change(assigned(id))));
   await settle();
+  const known = (id: string, fields: object) => {
+    const { task } = worker.managers().find(({ task }) => task.id === id) ?? assert.fail(id);
+    const applied = { appliedBy: 'leader', appliedAt: { seconds: 1n } };
+    return {
+      ...task,
+      status: create(TaskStatusSchema, { ...task.status, $typeName: undefined, ...applied, ...fields }),
+    };
+  };
+  const list = [
+    known('stored', {}),
+    known('behind', { state: TaskState.STARTING }),
+    known('other-error', { err: 'an earlier one' }),
+    { ...known('without', {}), status: undefined },
+  ];
   reported.clear();
-  worker.reportAll();
-  assert.deepEqual(reported.get('t1'), ['RUNNING']);
+  worker.assign(list.map((task) => change(task)));
+  await settle();
+  assert.deepEqual(Object.fromEntries(reported), {
+    behind: ['RUNNING'],
+    'other-error': ['RUNNING'],
+    without: ['RUNNING'],
+  });
+});
+
+test('a rejection that the manager has missed is reported again', async (t) => {
+  const { worker, executor, reported } = setUp(t);
+  t.mock.method(executor, 'controller', () => assert.fail('unsupported runtime'));
+  for (const _session of [1, 2]) worker.assign([change(assigned('t1'))]);
+  assert.deepEqual(reported.get('t1'), ['REJECTED', 'REJECTED']);
 });
 
 test('a running task of the former engine starts again once, and other running tasks do not', async (t) => {

@@ -1,4 +1,4 @@
-import { clone, create } from '@bufbuild/protobuf';
+import { clone, create, equals } from '@bufbuild/protobuf';
 import { timestampFromMs } from '@bufbuild/protobuf/wkt';
 import { Backoff, type Clock, delay, errorText, type Logger, paces, RepeatedMessages } from '../../base/index.ts';
 import {
@@ -75,25 +75,21 @@ export class Worker implements Dependencies {
     return [...this.#managers.values()];
   }
 
-  /** Reports the status of every task, for a new session. */
-  reportAll(): void {
-    const tasks = [...this.managers().map(({ task }) => task), ...this.#rejected.values(), ...this.#waiting.values()];
-    for (const { id, status } of tasks) if (status !== undefined) this.#options.report(id, status);
-  }
-
   /** Applies the policy rules of a message. Its tasks must wait for that. */
   async setPolicy(rules: PolicyRules | undefined): Promise<void> {
     await this.#options.executor.setPolicy?.(rules);
   }
 
-  /** Applies a COMPLETE message: it lists all assignments, and everything else is removed. */
+  /** Applies a COMPLETE message: it lists all assignments, and everything else is removed. Each session begins with one. */
   assign(changes: readonly AssignmentChange[]): void {
     const updates = changes.filter(({ action }) => action === AssignmentChange_AssignmentAction.UPDATE);
     this.#secrets.clear();
     this.#configs.clear();
     const listed = new Set<string>();
     for (const { assignment } of updates) {
-      if (assignment?.item.case === 'task') listed.add(assignment.item.value.id);
+      if (assignment?.item.case !== 'task') continue;
+      listed.add(assignment.item.value.id);
+      this.#reportIfMissed(assignment.item.value);
     }
     // Old tasks first, so a crash in between never leaves a task and its replacement both wanted.
     for (const id of this.#taskIds()) if (!listed.has(id)) this.#unassign(id);
@@ -125,6 +121,15 @@ export class Worker implements Dependencies {
   async removeAll(): Promise<void> {
     for (const id of this.#taskIds()) this.#unassign(id);
     await Promise.all(this.#removals.values());
+  }
+
+  /** A leader may have died before it stored a report. Reporting all tasks would keep the next one busy for seconds. */
+  #reportIfMissed({ id, status: stored }: Task): void {
+    const own = (this.#managers.get(id)?.task ?? this.#rejected.get(id) ?? this.#waiting.get(id))?.status;
+    if (own === undefined) return;
+    const { appliedBy, appliedAt } = own;
+    const isStored = stored !== undefined && equals(TaskStatusSchema, own, { ...stored, appliedBy, appliedAt });
+    if (!isStored) this.#options.report(id, own);
   }
 
   #taskIds(): string[] {
