@@ -1,3 +1,4 @@
+import { constants } from 'node:crypto';
 import { once } from 'node:events';
 import type { AddressInfo } from 'node:net';
 import { createServer } from 'node:tls';
@@ -48,7 +49,9 @@ export async function listen(options: ListenerOptions): Promise<Listener> {
   const { identity, logger, refusals } = options;
   const secureContext = () => {
     const { certificate, key, rootCa } = identity.credentials;
-    return { cert: certificate, key, ca: rootCa, minVersion: 'TLSv1.2' as const };
+    // Nodes resume no TLS session, and OpenSSL parses the client's certificate again for each ticket.
+    const secureOptions = constants.SSL_OP_NO_TICKET;
+    return { cert: certificate, key, ca: rootCa, minVersion: 'TLSv1.2' as const, secureOptions };
   };
   const connections = new Connections({ ...options, limits: fitToDescriptors(options.limits ?? defaultLimits) });
   const server = createServer({
