@@ -1,6 +1,6 @@
 import { once } from 'node:events';
 import { constants, type IncomingHttpHeaders, type ServerHttp2Stream } from 'node:http2';
-import { setTimeout as sleep } from 'node:timers/promises';
+import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
 import {
   Code,
   ConnectError,
@@ -15,6 +15,7 @@ import { connectCode, managerRole } from '../../identity/index.ts';
 import type { CallBudget, CallShare } from './call-budget.ts';
 import { refuse, webHeaders } from './grpc-headers.ts';
 import { MessageMeter } from './message-meter.ts';
+import { peerKey } from './peer.ts';
 import type { ShortCall } from './short-call.ts';
 
 /** Largest accepted message (swarmkit manager: gRPC's default). */
@@ -26,6 +27,15 @@ const writers: ReadonlySet<string> = new Set([
   '/docker.swarmkit.v1.Dispatcher/Session',
   '/docker.swarmkit.v1.ResourceAllocator/AttachNetwork',
   '/docker.swarmkit.v1.ResourceAllocator/DetachNetwork',
+]);
+
+/**
+ * Each session opens these streams, which have no deadline. One starts in each turn of the event loop, as Node.js accepts one
+ * connection in each. After a leader's death, long turns would let other nodes time out in the queue of the port.
+ */
+const patient: ReadonlySet<string> = new Set([
+  '/docker.swarmkit.v1.Dispatcher/Assignments',
+  '/docker.swarmkit.v1.LogBroker/ListenSubscriptions',
 ]);
 
 /** Every call ends with it, so it is made only once. */
@@ -59,6 +69,8 @@ export class GrpcCalls implements CallHandler {
   readonly #logger: Logger;
   readonly #handlers: ReadonlyMap<string, UniversalHandler>;
   readonly #short: ShortCall | undefined;
+  /** When the last of the `patient` calls starts. BOUNDED by the call limits. */
+  #lastTurn = Promise.resolve();
 
   constructor({ interceptors, routes, short, logger }: GrpcCallsOptions) {
     this.#short = short;
@@ -88,6 +100,13 @@ export class GrpcCalls implements CallHandler {
     const ended = new AbortController();
     stream.once('close', () => ended.abort(endedByClient));
     if (share.waitMs > 0) await sleep(share.waitMs, undefined, { signal: ended.signal });
+    const values = contextValues();
+    // Strangers and ended calls must not use up the turns.
+    if (patient.has(path) && values.get(peerKey).subject) {
+      this.#lastTurn = this.#lastTurn.then(() => (stream.destroyed ? undefined : nextTurn()));
+      await this.#lastTurn;
+      if (stream.destroyed) return;
+    }
     const response = await handler({
       httpVersion: '2.0',
       method: headers[':method'] ?? '',
@@ -96,7 +115,7 @@ export class GrpcCalls implements CallHandler {
       header: webHeaders(headers),
       body: requestBody(stream, share, handler.method.methodKind),
       signal: ended.signal,
-      contextValues: contextValues(),
+      contextValues: values,
     });
     await respond(stream, response, ended.signal);
   }
