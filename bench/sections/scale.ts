@@ -1,5 +1,5 @@
 /**
- * Three real managers with hundreds of simulated workers over gRPC and TLS: a large deployment, and the death of the leader. The
+ * Three real managers with hundreds of simulated workers over gRPC and TLS: a large deployment, and deaths of leaders. The
  * workers run the real agent, but no containers and no gossip. They share the machine with the managers.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -21,7 +21,7 @@ const lower = (title: string, unit: string): Measure => ({ title, unit, better: 
 export const scale: Section = {
   name: 'scale',
   title: 'three managers with hundreds of simulated workers',
-  budgetSeconds: 480,
+  budgetSeconds: 780,
   measures: {
     'scale.workers': { title: 'simulated workers', unit: '', better: 'higher' },
     'scale.tasks': { title: 'their tasks, 100 on each overlay network', unit: '', better: 'higher' },
@@ -68,8 +68,12 @@ async function measure(bench: Bench, contestant: EngineContestant): Promise<void
   bench.record('scale.rest.leader', contestant, ((swarm.cpuSeconds(leader) - deployed) / restSeconds) * 100);
 
   if ((await swarm.leader(follower)) !== leader) throw new Error(`${leader} has lost the lead without a fault`);
-  await timed(bench, contestant, 'scale.reconnect', () => killLeader(swarm, leader));
-  await sleep(aftermathMs);
+  for (const _round of bench.rounds()) {
+    const victim = await swarm.leader(follower);
+    await timed(bench, contestant, 'scale.reconnect', () => killLeader(swarm, victim));
+    await sleep(aftermathMs);
+    await swarm.restart(victim);
+  }
   await recordLosses(bench, contestant, swarm, follower);
 }
 

@@ -22,7 +22,7 @@ export interface ListedNode {
   readonly Spec: object;
   readonly Description: { readonly Hostname: string };
   readonly Status: { readonly State: string };
-  readonly ManagerStatus?: { readonly Leader?: boolean };
+  readonly ManagerStatus?: { readonly Leader?: boolean; readonly Reachability?: string };
 }
 
 export class LargeSwarm implements AsyncDisposable {
@@ -110,6 +110,15 @@ export class LargeSwarm implements AsyncDisposable {
 
   kill(host: string): Promise<void> {
     return this.#cluster.lab.stopDaemon(host, 'SIGKILL');
+  }
+
+  /** Starts a killed manager again, and waits until all managers are reachable. */
+  async restart(host: string): Promise<void> {
+    await this.#cluster.lab.startDaemon(host);
+    await this.until(`${host} is reachable again`, async () => {
+      const managers = await this.managers(host);
+      return managers.every(({ ManagerStatus }) => ManagerStatus?.Reachability === 'reachable');
+    });
   }
 
   /** CPU time of a manager's daemon and etcd, in seconds. */
