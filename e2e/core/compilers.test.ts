@@ -7,6 +7,8 @@ import { startLab } from './parts.ts';
 
 /** Regular expressions are always compiled. Those of a node in a swarm take about 400 KB. */
 const compiledKilobytes = 600;
+const lists = ['containers/json', 'images/json', 'networks', 'volumes'];
+const mostBatches = 100;
 
 test('a daemon compiles its code only as a manager, or when it is busy', async () => {
   await using cluster = await startLab('compilers', 2, { image: false });
@@ -19,8 +21,9 @@ test('a daemon compiles its code only as a manager, or when it is busy', async (
   cluster.must('node1', 'docker swarm init');
   await eventually('the manager compiles', () => compiles('node1'));
   assert.equal(compiles('node2'), false);
-  await eventually('the busy daemon compiles', () => {
-    cluster.must('node2', 'curl -sSf --unix-socket /run/docker.sock http://skein/info?[1-500]');
-    return compiles('node2');
-  });
+  // The limit counts requests, because a loaded machine needs longer for the same work.
+  for (let batch = 1; !compiles('node2'); batch++) {
+    assert.ok(batch <= mostBatches, 'the busy daemon compiles');
+    cluster.must('node2', `curl -sSf --unix-socket /run/docker.sock http://skein/{${lists.join()}}?[1-100]`);
+  }
 });
