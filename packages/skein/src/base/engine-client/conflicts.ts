@@ -10,17 +10,25 @@ interface Versioned {
   readonly Version?: { readonly Index?: Int64 | null | undefined } | null | undefined;
 }
 
+export interface UpdateOptions {
+  /** The new spec does not depend on the old one, so it also replaces one that has changed meanwhile. */
+  readonly overwrites?: boolean;
+}
+
 export interface Update<Item> {
   /** The caller may change it. */
   readonly item: Item;
-  /** Writes again with the latest version if only the status has changed. Fails if the spec has. */
+  /** Writes again with the latest version if only the status has changed. Fails if the spec has, unless it `overwrites`. */
   commit<Result>(write: (version: Int64) => Promise<Result>): Promise<Result>;
 }
 
 export const isConflict = (error: unknown): boolean =>
   error instanceof EngineError && error.reason.includes('update out of sequence');
 
-export async function beginUpdate<Item extends Versioned>(read: () => Promise<Item>): Promise<Update<Item>> {
+export async function beginUpdate<Item extends Versioned>(
+  read: () => Promise<Item>,
+  { overwrites = false }: UpdateOptions = {},
+): Promise<Update<Item>> {
   const first = await read();
   return {
     item: structuredClone(first),
@@ -31,7 +39,7 @@ export async function beginUpdate<Item extends Versioned>(read: () => Promise<It
         } catch (error) {
           if (!isConflict(error) || attempt === maxAttempts) throw error;
           latest = await read();
-          if (!isDeepStrictEqual(latest.Spec, first.Spec)) throw error;
+          if (!overwrites && !isDeepStrictEqual(latest.Spec, first.Spec)) throw error;
         }
       }
     },

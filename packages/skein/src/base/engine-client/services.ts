@@ -1,6 +1,6 @@
 /** Changes services, for the `service` commands and for deployments. */
 import type { CallOptions, EngineClient, ServiceSpec } from '../engine-api/index.ts';
-import { beginUpdate } from './conflicts.ts';
+import { beginUpdate, type UpdateOptions } from './conflicts.ts';
 
 export interface ServiceUpdate {
   /** As it was sent, without defaults filled in. The caller may change it. */
@@ -9,10 +9,13 @@ export interface ServiceUpdate {
   write(spec: ServiceSpec, options?: Pick<CallOptions, 'query' | 'headers'>): Promise<string[]>;
 }
 
-export async function beginServiceUpdate(client: EngineClient, name: string): Promise<ServiceUpdate> {
-  const { item: service, commit } = await beginUpdate(() =>
-    client.get(`/services/${encodeURIComponent(name)}`, { query: { insertDefaults: 'false' } }),
-  );
+export async function beginServiceUpdate(
+  client: EngineClient,
+  name: string,
+  options?: UpdateOptions,
+): Promise<ServiceUpdate> {
+  const read = () => client.get(`/services/${encodeURIComponent(name)}`, { query: { insertDefaults: 'false' } });
+  const { item: service, commit } = await beginUpdate(read, options);
   return {
     spec: service.Spec ?? {},
     async write(body, { query, headers } = {}) {

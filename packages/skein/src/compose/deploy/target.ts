@@ -45,7 +45,7 @@ export async function updateService(
   spec: ServiceSpec,
   options: Pick<CallOptions, 'query' | 'headers'>,
 ): Promise<string[]> {
-  const { write } = await beginServiceUpdate(client, id);
+  const { write } = await beginServiceUpdate(client, id, { overwrites: true });
   return await write(spec, options);
 }
 
