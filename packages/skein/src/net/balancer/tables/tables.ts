@@ -341,7 +341,7 @@ export function hostTable(
   const base = new BaseBuilder(table).dispatch(portsMap, portKeyType);
   // route_localnet would let bridges and neighbours reach 127.0.0.0/8, and the kernel checks this only after DNAT.
   const early = { type: 'filter', hook: 'prerouting', prio: priority.raw } as const;
-  if (isIpv4) base.chain('early', early, [notFromLoopback, toLoopback, drop]);
+  if (isIpv4) base.chain('early', early, [toLoopback, notFromLoopback, drop]);
   if (linkBound.length > 0) base.chain('links', early, ...linkBoundRules(linkBound));
   // Masquerade, so that answers return through the host: to 127.0.0.1, and between two ports of a bridge.
   const bridges = [...new Set(publications.map(({ bridge }) => bridge))];

@@ -93,14 +93,13 @@ const isAnswer = connection('state', ['established', 'related']);
 
 function tableObjects(family: TableFamily, tableName: string, networks: readonly FilteredNetwork[]): NftObject[] {
   const table = new TableBuilder(family, tableName);
-  // Internal networks come first: the others accept everything that goes to their published ports.
-  const sorted = networks.toSorted((a, b) => Number(b.internal) - Number(a.internal));
   return [
     table.chain('postrouting', 'nat', priority.sourceNat),
     table.chain('forward', 'filter', priority.filter),
-    ...sorted.flatMap((network) =>
-      network.internal ? internalRules(table, family, network) : openRules(table, family, network),
-    ),
+    ...networks.flatMap((network) => (network.internal ? internalRules(table, family, network) : [])),
+    // One rule for all other networks and both directions, because each rule costs these packets time.
+    table.rule('forward', 'published ports', isTranslated, accept),
+    ...networks.flatMap((network) => (network.internal ? [] : openRules(table, family, network))),
   ];
 }
 
@@ -137,7 +136,6 @@ function openRules(table: TableBuilder, family: TableFamily, network: FilteredNe
       ? [table.rule('postrouting', masqueradeComment, source, elsewhere, hidden)]
       : []),
     table.rule('postrouting', 'to its own published port', source, inward, isTranslated, masquerade),
-    table.rule('forward', 'published ports', inward, isTranslated, accept),
     ...(isolated ? neighbourRules(table, family, bridge) : []),
     table.rule('forward', 'answers', fromOutside, inward, isAnswer, accept),
     ...(mode === 'routed' ? [table.rule('forward', 'ping', fromOutside, inward, isPing[family], accept)] : []),

@@ -3,7 +3,6 @@ import { GOSSIP_PORT } from '@skein/gossip';
 import type { NftObject, NftStatement } from '@skein/netlink';
 import { matchedLink } from '../../nftables/index.ts';
 import {
-  accept,
   drop,
   hasNoWayBack,
   header,
@@ -48,15 +47,16 @@ export function firewallObjects(
     table.target('separated'),
     // Published ports need `route_localnet`, which opens the host's 127.0.0.0/8 to its bridges.
     ...(family === 'ip'
-      ? [table.rule('early', 'to 127.0.0.1 of the host', fromContainer, within('ip', 'daddr', '127.0.0.0/8'), drop)]
+      ? [table.rule('early', 'to 127.0.0.1 of the host', within('ip', 'daddr', '127.0.0.0/8'), fromContainer, drop)]
       : []),
     ...(dataPathPort === undefined
       ? []
       : swarmRules(table, family, new Set([dataPathPort, sparePort ?? dataPathPort]))),
     ...separated.flatMap((name) => [
       // With br_netfilter, packets between two ports of a bridge pass these rules, too.
-      table.rule('forward', 'within one network', link('iifname', name), link('oifname', name), accept),
-      table.rule('forward', 'not routed before', link('iifname', name), { jump: { target: 'separated' } }),
+      table.rule('forward', 'not routed before', link('iifname', name), link('oifname', name, '!='), {
+        jump: { target: 'separated' },
+      }),
       table.rule('separated', 'not routed before', link('oifname', name), drop),
     ]),
   ];
