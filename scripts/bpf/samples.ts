@@ -39,13 +39,13 @@ const fastPath: Sample[] = [
   written('endpoint', `.gate = 1, .mac = ${MAC}`, fast.endpointValue(1, mac)),
   written(
     'resident',
-    `.vni = 1, .ip = ${A}, .port = 2, .mac = ${MAC}`,
-    fast.residentValue({ vni: 1, address: a, port: 2, mac }),
+    `.vni = 1, .ip = ${A}, .port = 2, .mac = ${MAC}, .is_entrance = 1`,
+    fast.residentValue({ vni: 1, address: a, port: 2, mac, isEntrance: true }),
   ),
   written(
     'host',
-    `.vtep = ${A}, .device = 1, .udp_port = htons(4789), .network = htonl(0x0a000000), .mask = htonl(0xff000000)`,
-    fast.hostValue(a, 1, 4789, Prefix.parse('10.0.0.0/8')),
+    `.vtep = ${A}, .device = 1, .udp_port = htons(4789), .opens_mesh = htons(1), .network = htonl(0x0a000000), .mask = htonl(0xff000000)`,
+    fast.hostValue(a, 1, 4789, Prefix.parse('10.0.0.0/8'), true),
   ),
   written('mesh', '.vni = 1, .until = 2', fast.meshValue(1, 2n)),
   written('sandbox', '.gate = 1, .mtu = 2, .mesh_until = 3', fast.sandboxValue(1, 2, 3n)),

@@ -29,8 +29,9 @@ export async function openNetworking(daemon: DaemonProcess) {
   const addressPools = settings['default-address-pools'];
   const shared = { hostFirewall, addressPools, nameservers: hostNameservers, events, logger };
   const fastPath = settings['fast-path'];
+  const cachesFlows = settings['flow-cache'] ?? existsSync(layout.newInstallation);
   const overlay = parts.use(
-    createOverlayDriver({ ...shared, stateDirectory: layout.overlay, namespaceDirectory, fastPath }),
+    createOverlayDriver({ ...shared, stateDirectory: layout.overlay, namespaceDirectory, fastPath, cachesFlows }),
   );
   const discovery = parts.use(
     createDiscovery({
@@ -40,7 +41,6 @@ export async function openNetworking(daemon: DaemonProcess) {
       usesPrograms: settings['connect-time'] === 'auto',
     }),
   );
-  const cachesFlows = settings['flow-cache'] ?? existsSync(layout.newInstallation);
   const balancer = parts.use(
     createLoadBalancer({ logger: log('balancer'), fastPath, cachesFlows, connectTime: await connectTime(daemon) }),
   );

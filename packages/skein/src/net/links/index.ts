@@ -23,6 +23,7 @@ export {
   gateName,
   gatewayBridgeName,
   hostGateName,
+  ingressSandboxId,
   isMarked,
   isNetworkNamespaceName,
   isOurAlias,

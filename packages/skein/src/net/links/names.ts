@@ -68,3 +68,6 @@ export function plainAddresses(endpoint: { address: string; ipv6Address?: string
 export function plainAddress(cidr: string): string {
   return cidr.split('/', 1)[0] ?? cidr;
 }
+
+/** Stands for the container ID of the routing mesh's entrance. It is Docker's key in `network inspect ingress`. */
+export const ingressSandboxId = 'ingress-sbox';

@@ -59,6 +59,8 @@ export interface OverlayDriverOptions {
   readonly nameservers?: () => readonly string[];
   /** Default: on if the kernel supports it. */
   readonly fastPath?: FastPathMode;
+  /** Whether the flow cache is set to be on. Then the fast path also carries the first SYN of the mesh's connections. */
+  readonly cachesFlows?: boolean;
   /** Milliseconds between two comparisons of the kernel with the records. */
   readonly resyncIntervalMs?: number;
   /** Milliseconds for which rows of an earlier daemon stay without a peer record. */
@@ -96,8 +98,9 @@ class Driver implements OverlayDriver {
     this.#tables = new TableWatch(logger);
     const namespace = options.hostNamespace ?? NetworkNamespace.current();
     const state = new OverlayState(stateDirectory, logger);
-    const fastPath = options.fastPath ?? 'auto';
-    this.#host = openOverlayHost({ namespace, namespaceDirectory, state, fastPath, tables: this.#tables, logger });
+    const { fastPath = 'auto', cachesFlows = false } = options;
+    const tables = this.#tables;
+    this.#host = openOverlayHost({ namespace, namespaceDirectory, state, fastPath, cachesFlows, tables, logger });
     this.#ownsFirewall = options.hostFirewall === undefined;
     this.#hostFirewall =
       options.hostFirewall ??

@@ -10,6 +10,7 @@ import {
   bridgeName,
   containerInterfaceName,
   ensureEndpoint,
+  ingressSandboxId,
   linkAlias,
   loadBalancerNamespaceName,
   networkNamespaceName,
@@ -77,6 +78,7 @@ export class LocalOverlay {
       mtu: this.#mtu,
       endpoints: [...this.endpoints.values()].map(({ endpoint }) => endpoint),
       ports: this.#ports,
+      entranceId: this.endpoints.values().find(({ containerId }) => containerId === ingressSandboxId)?.endpoint.id,
       loadBalancer: this.#loadBalancer,
       guard: this.guard,
     }));

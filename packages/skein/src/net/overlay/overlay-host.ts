@@ -27,12 +27,12 @@ export interface OverlayHost {
 
 export function openOverlayHost(
   parts: Pick<OverlayHost, 'namespace' | 'state' | 'logger'> &
-    Readonly<{ namespaceDirectory: string; fastPath: FastPathMode; tables: TableWatch }>,
+    Readonly<{ namespaceDirectory: string; fastPath: FastPathMode; cachesFlows?: boolean; tables: TableWatch }>,
 ): OverlayHost {
   const { namespace, namespaceDirectory, state, fastPath, tables, logger } = parts;
   return {
     namespace,
-    fastPath: openFastPath(namespace, fastPath, logger),
+    fastPath: openFastPath(namespace, fastPath, logger, undefined, parts.cachesFlows),
     enforcement: new Enforcement(fastPath === 'clsact' ? 'clsact' : undefined),
     encryption: new Encryption(namespace, state, tables, logger),
     underlay: new Underlay(namespace, namespaceDirectory, logger),

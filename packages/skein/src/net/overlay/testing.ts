@@ -159,6 +159,8 @@ export interface TestHost {
 export class TestUnderlay implements AsyncDisposable {
   readonly gossip = new TestGossip();
   readonly hosts: TestHost[] = [];
+  /** For the drivers that start from now on. */
+  cachesFlows = false;
   readonly #folder: string;
   readonly #state: string;
 
@@ -220,6 +222,7 @@ export class TestUnderlay implements AsyncDisposable {
       events: new EventBus(),
       hostNamespace: host.namespace,
       fastPath,
+      cachesFlows: this.cachesFlows,
       adoptionGraceMs,
       resyncIntervalMs: this.#resyncIntervalMs,
     });

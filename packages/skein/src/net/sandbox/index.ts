@@ -6,14 +6,13 @@
  * the routing mesh. It knows neither tasks nor containerd: `tasks/executor/` and `runtime/standalone/` say what a container needs.
  */
 
-export { plainAddress } from '../links/index.ts';
+export { ingressSandboxId, plainAddress } from '../links/index.ts';
 export { defaultNetworkName } from '../local/index.ts';
 export type { HostNetwork } from '../overlay/index.ts';
 export { ClusterNetwork, defaultDataPathPort, type GossipReport } from './cluster-network.ts';
 export { ContainerNetwork } from './container-network.ts';
 export type { DataPathSettings } from './data-path.ts';
 export type { GossipAnnouncement, GossipPlace } from './gossip.ts';
-export { ingressSandboxId } from './ingress-entrance.ts';
 export { presumedStack, projectLabel } from './member.ts';
 export { ContainerNamespaces, containerNamespaceName } from './namespaces.ts';
 export { gatewayKey, sandboxRecords } from './records.ts';

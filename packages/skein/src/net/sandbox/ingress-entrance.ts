@@ -1,13 +1,12 @@
 import { delay, errorText, type Logger, retryMs, SerialQueue, systemClock } from '../../base/index.ts';
 import type { EntranceAddresses, LoadBalancer } from '../balancer/types.ts';
-import { plainAddress } from '../links/index.ts';
+import { ingressSandboxId, plainAddress } from '../links/index.ts';
 import type { OverlayContainer, OverlayDriver } from '../overlay/types.ts';
 import { twinAddress, withIpv6Twin } from './ingress-twin.ts';
 import type { ContainerNamespaces } from './namespaces.ts';
 import type { NodeAttachment } from './types.ts';
 
-/** Docker's names in `network inspect ingress`: the key of the entry, and the endpoint's name. */
-export const ingressSandboxId = 'ingress-sbox';
+/** Docker's name of the endpoint in `network inspect ingress`. */
 const ingressSandboxName = 'ingress-endpoint';
 
 /**

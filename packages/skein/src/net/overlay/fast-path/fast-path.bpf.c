@@ -87,7 +87,8 @@ struct resident {
 	/* Link index of its port in the overlay's namespace. */
 	u32 port;
 	u8 mac[6];
-	u16 padding;
+	/* Of the routing mesh. */
+	u16 is_entrance;
 };
 
 struct host {
@@ -96,7 +97,8 @@ struct host {
 	u32 device;
 	/* UDP port of VXLAN, in network order. */
 	u16 udp_port;
-	u16 padding;
+	/* The programs also carry the SYNs of the mesh's entrances. */
+	u16 opens_mesh;
 	/* The subnet whose hosts are reached on the link without a gateway. */
 	u32 network;
 	u32 mask;
@@ -176,13 +178,13 @@ INLINE int fits(struct __sk_buff *packet, u8 protocol, u32 mtu)
 	return sizeof(struct ipv4) + header + size <= mtu;
 }
 
-/* @returns whether the packet is a TCP segment that neither opens nor refuses a connection. */
-INLINE int continues_connection(struct __sk_buff *packet, u8 protocol, u32 offset)
+/* @returns whether the packet is a TCP segment that continues a connection, or opens one if it may. */
+INLINE int is_for_mesh(struct __sk_buff *packet, u8 protocol, u32 offset, int may_open)
 {
 	u8 flags;
 	/* RFC 9293: byte 13 has the flags. */
-	return protocol == PROTOCOL_TCP && !load_bytes(packet, offset + 13, &flags, sizeof(flags)) &&
-	       (flags & (RST | ACK)) == ACK;
+	return protocol == PROTOCOL_TCP && !load_bytes(packet, offset + 13, &flags, sizeof(flags)) && !(flags & RST) &&
+	       (may_open || (flags & ACK));
 }
 
 /* On the ingress network, packets have the addresses of clients. But a MAC address ends with the endpoint's address. */
@@ -227,8 +229,9 @@ SECTION("from_container") int skein_send(struct __sk_buff *packet)
 	u32 destination = frame->ip.destination;
 	u8 protocol = frame->ip.protocol, congestion = frame->ip.service & ECN_MASK;
 	if (here->mesh_until) {
-		/* The first SYN stays on the bridge, whose rules decide who may connect (egress/ingress-table.ts). */
-		if (!continues_connection(packet, protocol, sizeof(*frame)) || roughly_now() > here->mesh_until)
+		/* A task's SYN stays on the bridge, whose rules decide whether it may connect (egress/ingress-table.ts). */
+		if (!is_for_mesh(packet, protocol, sizeof(*frame), us->opens_mesh && own->is_entrance) ||
+		    roughly_now() > here->mesh_until)
 			return NEXT;
 		destination = address_in(frame->ethernet.destination);
 	} else if (frame->ip.source != own->ip) {
@@ -333,7 +336,8 @@ SECTION("from_underlay") int skein_receive(struct __sk_buff *packet)
 	struct mesh *ingress = lookup(&mesh, &zero);
 	u64 flags = BPF_F_ADJ_ROOM_FIXED_GSO;
 	if (ingress && ingress->vni == vni) {
-		if (!continues_connection(packet, carried->inner.protocol, sizeof(*carried)) || roughly_now() > ingress->until)
+		if (!is_for_mesh(packet, carried->inner.protocol, sizeof(*carried), us->opens_mesh) ||
+		    roughly_now() > ingress->until)
 			return NEXT;
 		to.ip = address_in(carried->tunnel.inner.destination);
 		from.ip = address_in(carried->tunnel.inner.source);

@@ -14,21 +14,25 @@ import { carriesLargeSegments, largestSegment, neighboursOf, underlayLink } from
 export type FastPathMode = 'auto' | 'clsact' | 'off';
 
 /** Link 0 means that the programs encapsulate nothing. */
-const noTunnel = hostValue('0.0.0.0', 0, 0, Prefix.parse('0.0.0.0'));
+const noTunnel = hostValue('0.0.0.0', 0, 0, Prefix.parse('0.0.0.0'), false);
 /** The status counts hosts instead of listing more than these. */
 const mostListedHosts = 3;
 
-/** @returns the host's fast path. If it is off or not supported, the result removes what an earlier daemon attached. */
+/**
+ * @param cachesFlows the setting of the flow cache. With it, only the entrance's host has to see a connection of the mesh begin.
+ * @returns the host's fast path. If it is off or not supported, the result removes what an earlier daemon attached.
+ */
 export function openFastPath(
   host: NetworkNamespace,
   mode: FastPathMode,
   logger: Logger,
   load: typeof HostPrograms.load = HostPrograms.load,
+  cachesFlows = false,
 ): FastPath {
   if (mode === 'off') return new NoFastPath(host, logger, '--fast-path=off');
   try {
     const attachment = mode === 'auto' ? supportedAttachment() : mode;
-    return new KernelFastPath(host, load(attachment), logger);
+    return new KernelFastPath(host, load(attachment), logger, cachesFlows);
   } catch (error) {
     return new NoFastPath(host, logger, noteBpfRefusal('fast-path', error, logger));
   }
@@ -39,6 +43,7 @@ class KernelFastPath implements FastPath {
   readonly #host: NetworkNamespace;
   readonly #programs: HostPrograms;
   readonly #logger: Logger;
+  readonly #opensMesh: boolean;
   /** By network ID. BOUNDED by the networks of this host's containers. */
   readonly #networks = new Map<string, NetworkPath>();
   readonly #policies: HostPolicies;
@@ -47,7 +52,8 @@ class KernelFastPath implements FastPath {
   /** Index of the underlay's link, which has the receiving program. */
   #underlay: number | undefined;
 
-  constructor(host: NetworkNamespace, programs: HostPrograms, logger: Logger) {
+  constructor(host: NetworkNamespace, programs: HostPrograms, logger: Logger, opensMesh: boolean) {
+    this.#opensMesh = opensMesh;
     this.#host = host;
     this.#programs = programs;
     this.#logger = logger;
@@ -107,7 +113,8 @@ class KernelFastPath implements FastPath {
 
   hosts(networkId: string): readonly string[] {
     const path = this.#networks.get(networkId);
-    return path === undefined || path.isMesh ? [] : path.hosts().filter((vtep) => path.carries(vtep));
+    if (path === undefined || (path.isMesh && !this.#opensMesh)) return [];
+    return path.hosts().filter((vtep) => path.carries(vtep));
   }
 
   forget(networkId: string): void {
@@ -154,7 +161,9 @@ class KernelFastPath implements FastPath {
     if (this.#underlay !== link) this.#leaveUnderlay();
     this.#underlay = link;
     const value =
-      link === undefined ? noTunnel : hostValue(vtep, link, dataPathPort, neighboursOf(this.#host, link, vtep));
+      link === undefined
+        ? noTunnel
+        : hostValue(vtep, link, dataPathPort, neighboursOf(this.#host, link, vtep), this.#opensMesh);
     this.#programs.host.set(indexKey(0), value);
     return link;
   }

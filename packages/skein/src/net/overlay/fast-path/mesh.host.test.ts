@@ -4,7 +4,7 @@ import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
 import { decodeFrame, NetworkNamespace, PacketSocket, RouteSocket } from '@skein/netlink';
 import { eventually } from '../../../base/testing.ts';
-import { networkNamespaceName } from '../../links/index.ts';
+import { ingressSandboxId, networkNamespaceName } from '../../links/index.ts';
 import { reaches } from '../../links/testing.ts';
 import { TestUnderlay, testContainer, testNetwork } from '../testing.ts';
 import { openPortMaps } from './inspect.ts';
@@ -97,3 +97,40 @@ for (const mode of ['auto', 'clsact'] as const)
       assert.equal(await framesAt(here, 'vxlan0', toFar), frames);
     }
   });
+
+test('with the flow cache, the SYN of an entrance skips the bridge too, but not that of a task', async () => {
+  await using underlay = new TestUnderlay('mesh-syn', 1500, 'auto');
+  const network = testNetwork(63, { ingress: true });
+  const addHost = async (cachesFlows: boolean, container: ReturnType<typeof testContainer>) => {
+    underlay.cachesFlows = cachesFlows;
+    const { driver, namespaceDirectory, vtep } = await underlay.addHost();
+    const { networkNamespace: inside } = await driver.attach(container);
+    return { driver, vtep, inside, overlay: `${namespaceDirectory}/${networkNamespaceName(network.id)}` };
+  };
+  const entrance = (number: number) => ({ ...testContainer('ee', number, [network]), containerId: ingressSandboxId });
+  const cached = await addHost(true, entrance(2));
+  const uncached = await addHost(false, entrance(3));
+  const task = await addHost(true, testContainer('aa', 4, [network]));
+
+  const taken = endsTunnels ? [] : ['in SYN'];
+  for (const [from, to, address, sent, received] of [
+    [cached, task, '10.77.63.4', [], taken],
+    [cached, uncached, '10.77.63.3', [], ['in SYN']],
+    [uncached, task, '10.77.63.4', ['out SYN'], undefined],
+    [task, cached, '10.77.63.2', ['out SYN'], undefined],
+  ] as const) {
+    const synsAt = async (path: string) => {
+      using overlay = NetworkNamespace.open(path);
+      const frames = await framesAt(overlay, 'vxlan0', () => echoes(from.inside, to.inside, address, 100));
+      return frames.split(', ').filter((kind) => kind.endsWith('SYN'));
+    };
+    await eventually(`${from.vtep} connects to ${to.vtep}`, async () => {
+      assert.deepEqual(await synsAt(from.overlay), sent);
+      if (received) assert.deepEqual(await synsAt(to.overlay), received);
+      return true;
+    });
+  }
+  // The doctor warns about rules for the tunnels' port only if connections pass none.
+  assert.deepEqual(cached.driver.inspect()[0]?.fastPathHosts?.toSorted(), [uncached.vtep, task.vtep]);
+  assert.deepEqual(uncached.driver.inspect()[0]?.fastPathHosts, []);
+});

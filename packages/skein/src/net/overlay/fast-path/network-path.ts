@@ -175,8 +175,8 @@ export class NetworkPath implements Disposable {
 function residentsOf(overlay: NetworkNamespace, endpoints: readonly PlannedEndpoint[]): Resident[] {
   if (endpoints.length === 0) return [];
   using route = RouteSocket.open(overlay);
-  return endpoints.flatMap(({ address, mac, vni, portName }) => {
+  return endpoints.flatMap(({ address, mac, vni, portName, isEntrance = false }) => {
     const port = route.links.get(portName)?.index;
-    return port === undefined ? [] : [{ address, mac, vni, port }];
+    return port === undefined ? [] : [{ address, mac, vni, port, isEntrance }];
   });
 }

@@ -17,16 +17,18 @@ type PeerHosts = Pick<PeerTable, 'takesLargeSegments'>;
 /**
  * @returns this host's endpoints that have a port.
  * @param ports endpoint ID → name of its port on the bridge.
+ * @param entranceId the endpoint of the routing mesh's entrance.
  */
 export function planEndpoints(
   network: OverlayNetwork,
   endpoints: readonly EndpointState[],
   ports: ReadonlyMap<string, string>,
+  entranceId?: string,
 ): PlannedEndpoint[] {
   return endpoints.flatMap(({ id, address, mac }) => {
     const [portName, vni] = [ports.get(id), vniOf(network, address)];
     const isPlaced = portName !== undefined && vni !== undefined;
-    return isPlaced ? [{ address: plainAddress(address), mac, vni, portName }] : [];
+    return isPlaced ? [{ address: plainAddress(address), mac, vni, portName, isEntrance: id === entranceId }] : [];
   });
 }
 

@@ -10,6 +10,7 @@ export interface Resident {
   readonly vni: number;
   /** Index of its port in the overlay's namespace. */
   readonly port: number;
+  readonly isEntrance: boolean;
 }
 
 /** An endpoint on another host. */
@@ -36,11 +37,16 @@ export const peerValue = ({ vtep, mac, takesLargeSegments }: RemoteEndpoint): Bu
 /** struct endpoint */
 export const endpointValue = (gate: number, mac: string): Buffer => new Bytes().u32(gate).mac(mac).done();
 /** struct resident */
-export const residentValue = ({ vni, address, port, mac }: Resident): Buffer =>
-  new Bytes().u32(vni).address(address).u32(port).mac(mac).done();
+export const residentValue = ({ vni, address, port, mac, isEntrance }: Resident): Buffer =>
+  new Bytes().u32(vni).address(address).u32(port).mac(mac, Number(isEntrance)).done();
 /** struct host. @param neighbours the addresses that are reached on the link without a gateway. */
-export const hostValue = (vtep: string, device: number, udpPort: number, neighbours: Prefix): Buffer =>
-  new Bytes().address(vtep).u32(device).port(udpPort).port(0).subnet(neighbours).done();
+export const hostValue = (
+  vtep: string,
+  device: number,
+  udpPort: number,
+  neighbours: Prefix,
+  opensMesh: boolean,
+): Buffer => new Bytes().address(vtep).u32(device).port(udpPort).port(Number(opensMesh)).subnet(neighbours).done();
 /** struct mesh */
 export const meshValue = (vni: number, until: bigint): Buffer => new Bytes().u32(vni).u32(0).u64(until).done();
 /** struct sandbox */

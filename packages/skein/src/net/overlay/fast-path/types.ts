@@ -7,13 +7,15 @@ export interface PlannedEndpoint {
   readonly mac: string;
   readonly vni: number;
   readonly portName: string;
+  /** Whether it is the entrance of the routing mesh. */
+  readonly isEntrance?: boolean;
 }
 
 /** One network, as the fast path sees it. */
 export interface NetworkPlan {
   readonly networkId: string;
   readonly mtu: number;
-  /** The ingress network. The programs carry only its TCP segments after the first SYN. */
+  /** The ingress network. The programs carry only its TCP, and without the flow cache no first SYN. */
   readonly isMesh?: boolean;
   /** Plain address of this host's VTEP. With an IPv6 address, the kernel carries all packets to other hosts. */
   readonly vtep: string;

@@ -31,6 +31,8 @@ export interface LocalPart {
   readonly endpoints: readonly EndpointState[];
   /** Endpoint ID → name of its port on the bridge. */
   readonly ports: ReadonlyMap<string, string>;
+  /** The endpoint of the routing mesh's entrance. */
+  readonly entranceId: string | undefined;
   readonly loadBalancer: StoredEndpoint | undefined;
   readonly guard: NetworkGuard;
 }
@@ -210,7 +212,7 @@ export class ForwardingTables {
     }
     if (!takesFastPath(network)) return written;
     const own = local.endpoints.filter(({ address }) => keys.has(plainAddress(address)));
-    const endpoints = planEndpoints(network, own, local.ports);
+    const endpoints = planEndpoints(network, own, local.ports, local.entranceId);
     const peers = planPeers(network, rows, this.#peers);
     const isDone = this.#host.fastPath.change(overlay, network.id, keys, { endpoints, peers });
     if (!isDone) this.#writeFastPath(overlay, local, written);
@@ -231,7 +233,7 @@ export class ForwardingTables {
       isMesh: network.ingress,
       vtep: tunnel.vtep,
       dataPathPort: tunnel.dataPathPort,
-      endpoints: planEndpoints(network, endpoints, ports),
+      endpoints: planEndpoints(network, endpoints, ports, local.entranceId),
       peers: planPeers(network, rows, this.#peers),
       beforeOpen: () => local.guard.enforce(),
     });
