@@ -1,8 +1,9 @@
 /** The measuring tool in C (probe/). It is built once per run and started in the measured namespaces. */
-import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
+import { type ChildProcess, type ChildProcessByStdio, execFileSync, spawn } from 'node:child_process';
 import { globSync, mkdtempSync, rmSync } from 'node:fs';
 import { availableParallelism, tmpdir } from 'node:os';
 import { join } from 'node:path';
+import type { Readable } from 'node:stream';
 
 /** A network namespace by its path, and its address. */
 export interface Place {
@@ -91,9 +92,13 @@ export class Probe implements Disposable {
   ): ChildProcess {
     const command = ['nsenter', `--net=${namespace}`, this.#file, ...words.map(String)];
     const enter = cgroup === undefined ? [] : ['sh', '-c', `echo $$ > "$0/cgroup.procs" && exec "$@"`, cgroup];
-    const [program = '', ...rest] = [...enter, ...command];
-    return spawn(program, rest, { stdio: ['ignore', 'pipe', 'pipe'] });
+    return spawnOwned([...enter, ...command]);
   }
+}
+
+/** Starts a process that ends with the benchmark, however that ends. */
+export function spawnOwned(command: readonly string[]): ChildProcessByStdio<null, Readable, Readable> {
+  return spawn('setpriv', ['--pdeathsig', 'KILL', ...command], { stdio: ['ignore', 'pipe', 'pipe'] });
 }
 
 /** @param limitMs 0 means no limit. @returns standard output. @throws Error with standard error. */

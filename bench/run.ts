@@ -9,6 +9,7 @@ import { goalTable, resultTable } from './render/tables.ts';
 import { commit, describeMachine, type Run, readRun, writeRun } from './results.ts';
 import { runSection } from './section.ts';
 import { sections } from './sections/index.ts';
+import { removeLabs } from './stage/lab-name.ts';
 import { Stage } from './stage/stage.ts';
 import type { Section } from './types.ts';
 
@@ -59,7 +60,11 @@ async function measure(run: Run): Promise<void> {
   const interrupt = (): void => {
     isInterrupted = true;
     say('interrupted: taking the hosts down; --resume continues with the next section');
-    void stage.clear().finally(() => process.exit(130));
+    void stage.clear().finally(() => {
+      removeLabs();
+      probe[Symbol.dispose]();
+      process.exit(130);
+    });
   };
   process.once('SIGINT', interrupt).once('SIGTERM', interrupt);
   for (const section of chosen().filter(({ name }) => !(name in run.sections))) {

@@ -1,11 +1,10 @@
 /** nginx and wrk, both on the CPU of the traffic measurements, in the network namespaces that are measured. */
-import { spawn } from 'node:child_process';
 import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { NetworkNamespace, writeSysctl } from '@skein/netlink';
 import { eventually } from '../e2e/support/cluster.ts';
-import { end, finished, type Started, trafficCpu } from './probe.ts';
+import { end, finished, type Started, spawnOwned, trafficCpu } from './probe.ts';
 import { cpuSeconds, softirqThread } from './stage/processes.ts';
 
 export const webPort = 80;
@@ -88,6 +87,5 @@ function spawnIn(path: string, command: readonly string[]) {
   // The kernel's default may be bbr, whose timers would hide the cost of the path. Every namespace may choose reno.
   using namespace = NetworkNamespace.open(path);
   writeSysctl(namespace, 'net.ipv4.tcp_congestion_control', 'reno');
-  const words = [`--net=${path}`, 'taskset', '-c', String(trafficCpu), ...command];
-  return spawn('nsenter', words, { stdio: ['ignore', 'pipe', 'pipe'] });
+  return spawnOwned(['nsenter', `--net=${path}`, 'taskset', '-c', String(trafficCpu), ...command]);
 }

@@ -48,7 +48,7 @@ export const http: Section = {
   async run(bench) {
     await using made = new AsyncDisposableStack();
     made.defer(() => bench.stage.release('skein-uncached'));
-    await using web = new Web();
+    await using web = bench.stage.keep(new Web());
     const routes = await bareRoutes(web, made, await bench.stage.bare());
     for (const engine of bench.stage.httpEngines) {
       await bench.attempt(`containers of ${engine}`, async () => {
