@@ -74,6 +74,30 @@ test(`${seconds} s of faults, seed ${seed}`, { timeout: (seconds + 240) * 1000 }
   assert.ok(longest <= goalMs, `median ${median} ms, longest ${longest} ms`);
 });
 
+// TCP repeats a lost packet after about 3 s, and then after about 6 s. These outages end in between, before the election timeout.
+test('writes resume soon after short outages of the leader', { timeout: 400_000 }, async (context) => {
+  await using cluster = await Cluster.start('deaf', hosts.length, { managers: hosts.length, image: false });
+  const sockets = hosts.map((host) => cluster.lab.host(host).paths.socket);
+  const managers = new ManagerClients(sockets, seededRandom(seed).next);
+  using clientsEnd = new DisposableStack();
+  clientsEnd.defer(() => managers.stop());
+  const running = managers.run(clients);
+  const pauses: number[] = [];
+  for (let outageMs = 3_000; outageMs < 4_000; outageMs += 100) {
+    await sleep(calmMs);
+    const leader = await eventually('a manager knows the leader', () => leaderOf(cluster));
+    const started = Date.now();
+    await faults['loses what arrives at']?.(cluster, leader, outageMs);
+    await sleep(started + longestFaultMs - Date.now());
+    pauses.push(longestPause(managers.writes, started));
+    context.diagnostic(`an outage of ${outageMs} ms paused writes for ${pauses.at(-1)} ms`);
+  }
+  managers.stop();
+  await running;
+  assert.deepEqual(managers.errors, [], `seed ${seed}`);
+  assert.ok(Math.min(...pauses) > calmMs && Math.max(...pauses) <= goalMs, `pauses of ${pauses.join(', ')} ms`);
+});
+
 function leaderOf(cluster: Cluster): string {
   for (const host of hosts) {
     const { stdout } = cluster.run(host, ['docker', 'node', 'ls', '--format', '{{.Hostname}} {{.ManagerStatus}}']);

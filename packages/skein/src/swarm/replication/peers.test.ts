@@ -26,15 +26,18 @@ function openRemote(): { remote: Duplex; opened: Promise<void> } {
   return { remote, opened: opened.promise };
 }
 
-/** Peers of manager `a`, whose connections to `b` are `remote`. Returns one from the etcd of `a`. */
-function openPeers(t: TestContext, remote: Duplex): Socket {
+/** Peers of manager `a`, whose connections to `b` are `remotes`. Returns how the etcd of `a` opens one. */
+function openPeers(t: TestContext, ...remotes: Duplex[]): () => Socket {
   const directory = mkdtempSync(join(tmpdir(), 'skein-peers-'));
   t.after(() => rmSync(directory, { recursive: true }));
   const sockets = new SocketDirectory(directory);
   t.after(() => sockets[Symbol.dispose]());
   const peers = new Peers({
     nodeId: 'a',
-    network: { connect: async () => remote, onStream: () => () => {} },
+    network: {
+      connect: async () => remotes.shift() ?? assert.fail('one connection too many'),
+      onStream: () => () => {},
+    },
     sockets,
     logger: silentLogger(),
     incarnation: () => 1,
@@ -43,12 +46,12 @@ function openPeers(t: TestContext, remote: Duplex): Socket {
   });
   t.after(() => peers[Symbol.dispose]());
   peers.setManagers(['a', 'b']);
-  return connect(sockets.socket(peerSocket('b')));
+  return () => connect(sockets.socket(peerSocket('b')));
 }
 
 test('a connection to a slow manager is closed if etcd has given up meanwhile', async (t) => {
   const { remote, opened } = openRemote();
-  const etcd = openPeers(t, remote);
+  const etcd = openPeers(t, remote)();
   await opened;
   await new Promise<void>((resolve) => etcd.once('close', () => resolve()).destroy());
   await new Promise((resolve) => setTimeout(resolve, 50));
@@ -68,7 +71,7 @@ test('the connections of a manager that is silent for four seconds are replaced'
     }
   };
   const { remote, opened } = openRemote();
-  const etcd = openPeers(t, remote);
+  const etcd = openPeers(t, remote)();
   await opened;
   remote.push('{"answer":null}\nfirst');
   await once(etcd, 'data');
@@ -81,4 +84,36 @@ test('the connections of a manager that is silent for four seconds are replaced'
   pass(1_000);
   await once(etcd, 'close');
   assert.equal(remote.destroyed, true);
+});
+
+test("a stream of raft's messages is replaced if it falls behind after an outage, and other silent connections stay", async (t) => {
+  let now = Math.ceil(performance.now());
+  t.mock.method(performance, 'now', () => now);
+  const requests = ['GET /raft/stream/msgapp/1', 'GET /raft/stream/message/1', 'POST /raft/snapshot', 'POST /raft'];
+  const ends = requests.map(openRemote);
+  const open = openPeers(t, ...ends.map(({ remote }) => remote));
+  const locals: Socket[] = [];
+  for (const [index, { remote, opened }] of ends.entries()) {
+    const etcd = open();
+    locals.push(etcd);
+    await opened;
+    const written = t.mock.method(remote, '_write');
+    etcd.write(`${requests[index]} HTTP/1.1\r\n\r\n`);
+    remote.push('{"answer":null}\n');
+    await eventually('the request is passed on', () => written.mock.callCount() > 0, 2_000);
+  }
+  const afterMessage = async (milliseconds: number) => {
+    now += milliseconds;
+    ends[0]?.remote.push('message');
+    await once(locals[0] ?? assert.fail(), 'data');
+    return ends.slice(0, 3).map(({ remote }) => remote.destroyed);
+  };
+  assert.deepEqual(await afterMessage(2_500), [false, false, false], 'the manager may be overloaded');
+  ends[1]?.remote.push('message');
+  await once(locals[1] ?? assert.fail(), 'data');
+  now += 2_000;
+  ends[3]?.remote.destroy(Object.assign(new Error('no answer to probes'), { code: 'ETIMEDOUT' }));
+  await setImmediate();
+  assert.deepEqual(await afterMessage(400), [false, false, false]);
+  assert.deepEqual(await afterMessage(100), [false, true, false]);
 });

@@ -17,6 +17,12 @@ const connectTimeoutMs = 12_000;
  */
 const silentMs = 4_000;
 const checkMs = 1_000;
+/** If only one stream waits like that, it falls behind the others. */
+const behindMs = 2_500;
+/** How an outage ends a connection. A manager that is only overloaded falls behind too, and has to keep its streams. */
+const outageCodes = ['ETIMEDOUT', 'ECONNRESET'];
+/** How etcd asks for a stream of raft's messages. Its other connections may be silent, also while it sends a snapshot. */
+const streamRequest = 'GET /raft/stream/';
 
 /** The questions of one manager to another, besides opening a connection to its etcd. */
 export type Question =
@@ -58,12 +64,21 @@ export interface PeersOptions {
   readonly onSuperseded: () => void;
 }
 
+/** Times are those of `performance.now()`. */
+interface Activity {
+  readonly since: number;
+  /** When raft's messages were asked for or last arrived. Undefined if the connection brings none. */
+  delivered: number | undefined;
+}
+
 interface Peer {
   readonly server: Server;
-  /** The connections between its etcd and this one, with the time of their start. BOUNDED like all streams. */
-  readonly streams: Map<Duplex, number>;
-  /** When something arrived from it, in milliseconds since the epoch. */
+  /** The connections between its etcd and this one. BOUNDED like all streams. */
+  readonly streams: Map<Duplex, Activity>;
+  /** When something arrived from it. */
   heard: number;
+  /** When an outage last ended one of its connections. */
+  broken: number;
 }
 
 /**
@@ -115,7 +130,7 @@ export class Peers implements Disposable {
       server.on('error', (error) => logger.error({ err: error, nodeId }, 'cannot connect the managers’ etcds'));
       rmSync(join(sockets.path, peerSocket(nodeId)), { force: true });
       server.listen(sockets.socket(peerSocket(nodeId)));
-      this.#peers.set(nodeId, { server, streams: new Map(), heard: -Infinity });
+      this.#peers.set(nodeId, { server, streams: new Map(), heard: -Infinity, broken: -Infinity });
     }
   }
 
@@ -147,8 +162,11 @@ export class Peers implements Disposable {
   async #forward(nodeId: string, local: Duplex): Promise<void> {
     const { stream } = await this.#open(nodeId, { kind: 'etcd' }, this.#ended.signal);
     // etcd may have given up meanwhile.
-    if (local.destroyed) stream.destroy();
-    else this.#join(nodeId, local, stream);
+    if (local.destroyed) return void stream.destroy();
+    const activity = this.#join(nodeId, local, stream);
+    local.on('data', (request: Buffer) => {
+      if (request.toString('latin1', 0, streamRequest.length) === streamRequest) activity.delivered = performance.now();
+    });
   }
 
   async #open(
@@ -201,28 +219,38 @@ export class Peers implements Disposable {
   }
 
   /** Passes everything on in both directions, until one side ends. */
-  #join(nodeId: string, local: Duplex, remote: Duplex): void {
+  #join(nodeId: string, local: Duplex, remote: Duplex): Activity {
     const streams = this.#peers.get(nodeId)?.streams;
-    streams?.set(remote, performance.now());
+    const activity: Activity = { since: performance.now(), delivered: undefined };
+    streams?.set(remote, activity);
     remote.once('close', () => {
       streams?.delete(remote);
       if (streams?.size === 0) this.onDisconnected?.();
     });
     remote.on('data', () => {
       const peer = this.#peers.get(nodeId);
-      if (peer) peer.heard = performance.now();
+      if (peer === undefined) return;
+      peer.heard = performance.now();
+      if (activity.delivered !== undefined) activity.delivered = peer.heard;
+      for (const [stream, { delivered = Infinity }] of peer.streams)
+        if (delivered < peer.broken && peer.heard - delivered >= behindMs) stream.destroy();
+    });
+    remote.on('error', ({ code = '' }: NodeJS.ErrnoException) => {
+      const peer = this.#peers.get(nodeId);
+      if (peer && outageCodes.includes(code)) peer.broken = performance.now();
     });
     local.pipe(remote);
     remote.pipe(local);
     local.once('close', () => remote.destroy());
     remote.once('close', () => local.destroy());
+    return activity;
   }
 
   /** Closes the connections of silent managers, so that the etcds open new ones. */
   #replaceSilent(): void {
     const latest = performance.now() - silentMs;
     for (const { heard, streams } of this.#peers.values())
-      if (heard <= latest) for (const [stream, since] of streams) if (since <= latest) stream.destroy();
+      if (heard <= latest) for (const [stream, { since }] of streams) if (since <= latest) stream.destroy();
   }
 
   #keep(stream: Duplex): void {

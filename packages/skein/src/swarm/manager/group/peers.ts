@@ -13,6 +13,13 @@ const protocols = { replication: 'skein-peer', engine: 'skein-engine', keys: 'sk
 const connectTimeoutMs = 5_000;
 /** The first line of a replication stream: the caller's address. */
 const maxGreetingBytes = 300;
+/**
+ * After a short outage, TCP may wait for seconds before it repeats a packet. So the kernel ends a replication stream whose peer has
+ * missed two probes, and etcd opens a new one. The peer's kernel answers them, so a busy manager keeps its streams.
+ */
+const probes = { firstMs: 1_000, intervalMs: 1_000, count: 2 } as const;
+const probed = (socket: TLSSocket): TLSSocket =>
+  socket.setKeepAlive(true, probes.firstMs, probes.intervalMs, probes.count);
 
 export interface PeersOptions {
   readonly identity: NodeIdentity;
@@ -40,7 +47,7 @@ export class Peers implements PeerNetwork {
 
   /** The handlers for the manager's port. */
   readonly streams: ManagerStreams = new Map<string, (socket: TLSSocket, nodeId: string) => void>([
-    [protocols.replication, (socket, nodeId) => void this.#greeted(socket, nodeId)],
+    [protocols.replication, (socket, nodeId) => void this.#greeted(probed(socket), nodeId)],
     [protocols.engine, (socket, nodeId) => this.#serveEngine(socket, nodeId)],
     [protocols.keys, (socket, nodeId) => (this.#sendKeys ? this.#sendKeys(socket, nodeId) : socket.destroy())],
   ]);
@@ -61,7 +68,7 @@ export class Peers implements PeerNetwork {
   }
 
   async connect(nodeId: string, signal: AbortSignal): Promise<Duplex> {
-    const socket = await this.#dial(nodeId, protocols.replication, signal);
+    const socket = probed(await this.#dial(nodeId, protocols.replication, signal));
     socket.write(`${this.#options.advertise}\n`);
     return socket;
   }
