@@ -328,7 +328,10 @@ export class Group implements AsyncDisposable {
     this.#election.observe(status);
     this.#silentSince = status ? undefined : (this.#silentSince ?? performance.now());
     if (status) this.#upkeep.observe(status);
-    this.own.noteLeader(this.#raftLeader !== 0n);
+    // Without a vote, etcd calls no election, so it would name a vanished leader forever.
+    const { peers, electionMs } = this.#options;
+    const isForsaken = status?.isLearner && !this.own.others.some((nodeId) => peers.heard(nodeId, electionMs));
+    this.own.noteLeader(this.#raftLeader !== 0n && !isForsaken);
     const { journal } = this.leadership;
     const elected = this.#raftLeader !== 0n && this.#raftLeader === status?.header?.memberId;
     if (journal && (!elected || journal.ended.aborted)) await this.#stepDown();

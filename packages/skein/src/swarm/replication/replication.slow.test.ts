@@ -147,6 +147,22 @@ test('a manager stops joining as soon as it is removed or has to stop', { timeou
   await stopped;
 });
 
+test('a joining manager notices its removal although its etcd was not told', { timeout: 60_000 }, async (t) => {
+  await using group = new TestGroup();
+  const a = await group.open('a');
+  const welcome = t.mock.method(Members.prototype, 'welcome', () => Promise.reject(new Error('not yet')));
+  const connects = t.mock.method(SocketNetwork.prototype, 'connect');
+  const removed = assert.rejects(group.join(a, 'b'), /was removed from the swarm/);
+  await eventually('b has the store', () => welcome.mock.callCount() > 0);
+
+  const open = await Promise.allSettled(connects.mock.calls.map(({ result }) => result));
+  connects.mock.mockImplementation(() => Promise.reject(new Error('cut off')));
+  for (const each of open) if (each.status === 'fulfilled') each.value?.destroy();
+  await a.remove('b', soon());
+  connects.mock.restore();
+  await removed;
+});
+
 test('a store of Skein 0.1 gains two managers, loses them again, and is unchanged', async () => {
   await using group = new TestGroup();
   mkdirSync(join(group.directory, 'a'));
