@@ -9,6 +9,8 @@ const who = [process.execPath, join(import.meta.dirname, '../../support/who.ts')
 const count = isLong ? 10_000 : 200;
 /** The last ports of the ranges from 10000 and from 20000. */
 const [last, lastAlone] = [9_999 + count, 19_999 + count];
+/** Other parts publish lower UDP ports at the same time. */
+const ownChains = /(?<=chain )port-udp-(?:91\d\d|1\d{4})\S*/g;
 const [node1, node2] = ['172.31.1.5', '172.31.1.6'];
 
 export const portRanges = part('ranges of published UDP ports', async ({ cluster, context, alone }) => {
@@ -54,16 +56,15 @@ export const portRanges = part('ranges of published UDP ports', async ({ cluster
     await cluster.lab.stopDaemon('node1', 'SIGKILL');
     await cluster.lab.startDaemon('node1');
     await answers(node1, last);
-    // The ports of a service that another part has just removed may still be closing.
     await eventually('each range has one chain', async () => {
-      const chains = (await on('node1', 'nft list table ip skein-ports')).match(/(?<=chain )port-udp-\S+/g);
+      const chains = (await on('node1', 'nft list table ip skein-ports')).match(ownChains);
       assert.deepEqual(chains?.sort(), [`port-udp-10000-${last}`, 'port-udp-9100-9199']);
       return true;
     });
     await on('node1', 'docker service rm media');
     await eventually(
       'the ports are closed',
-      async () => !(await on('node1', 'nft list ruleset')).includes('port-udp-'),
+      async () => (await on('node1', 'nft list ruleset')).match(ownChains) === null,
       120_000,
     );
   });
