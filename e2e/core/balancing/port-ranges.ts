@@ -9,7 +9,7 @@ const who = [process.execPath, join(import.meta.dirname, '../../support/who.ts')
 const count = isLong ? 10_000 : 200;
 /** The last ports of the ranges from 10000 and from 20000. */
 const [last, lastAlone] = [9_999 + count, 19_999 + count];
-/** Other parts publish lower UDP ports at the same time. */
+/** A restarted daemon may keep a port for a minute that another part has just removed. */
 const ownChains = /(?<=chain )port-udp-(?:91\d\d|1\d{4})\S*/g;
 const [node1, node2] = ['172.31.1.5', '172.31.1.6'];
 
