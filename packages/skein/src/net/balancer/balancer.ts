@@ -6,6 +6,7 @@
 import type { NetworkDB } from '@skein/gossip';
 import { NetworkNamespace } from '@skein/netlink';
 import { everyTick, type Logger } from '../../base/index.ts';
+import { recordGraceMs } from '../discovery/records.ts';
 import { FlowCache } from '../flow-cache/index.ts';
 import { TableWatch } from '../nftables/index.ts';
 import { Clients, isSctpLoaded } from './clients/clients.ts';
@@ -44,8 +45,6 @@ export interface LoadBalancerOptions {
 const defaultAuditIntervalMs = 1_000;
 /** Until a server is found to listen on IPv6, a relay serves its IPv6 clients. */
 const defaultListenersIntervalMs = 1_000;
-/** Gossip's bulk syncs run every 30 s: a record that is missing after two of them no longer exists. */
-const defaultLostGraceMs = 60_000;
 
 /** @returns the load balancer of this host; it does nothing before its methods are called. */
 export function createLoadBalancer(options: LoadBalancerOptions): LoadBalancer {
@@ -78,7 +77,7 @@ class Balancer implements LoadBalancer {
     this.#tables = new TableWatch(logger, auditIntervalMs);
     this.#connectTime = openConnectTime(options.connectTime ?? { mode: 'off', cgroup: undefined }, logger);
     this.#passes = new Passes((networks) => this.#program(networks));
-    const graceMs = options.lostGraceMs ?? defaultLostGraceMs;
+    const graceMs = options.lostGraceMs ?? recordGraceMs;
     this.#services = new ClusterServices(graceMs, (networkId) => this.#passes.schedule(networkId));
     this.reservations = new Reservations(this.#host, { logger });
     this.scopes = new PortScopes(this.#host);

@@ -5,7 +5,7 @@ import type { Socket as DatagramSocket } from 'node:dgram';
 import { once } from 'node:events';
 import { closeSync, readdirSync, rmSync } from 'node:fs';
 import type { Socket } from 'node:net';
-import { test } from 'node:test';
+import { type TestContext, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { NetworkDB, type WatchHandler } from '@skein/gossip';
 import { connectTcpIn, NetworkNamespace, Nftables, tcpServerIn, udpClientIn, udpSocketIn } from '@skein/netlink';
@@ -700,53 +700,82 @@ test('tasks that are not healthy yet find each other, and clients of their servi
   await within(async () => (await found('test.3.task3')) === '');
 });
 
-test('names of another host stay while its daemon is down or restarts', async () => {
-  await using here = new Names('peer-restarts', { rememberMs: 300 });
-  let tell: WatchHandler = () => assert.fail('not watched');
-  const gossip = partOf<NetworkDB>({
-    nodeName: 'here',
-    watch: (_table, _network, handler) => {
-      tell = handler;
-      return () => {};
-    },
-  });
-  here.discovery.joinCluster(gossip);
+/** Joins a gossip whose news the test tells, and lets the test pass the time. */
+async function followRecords(t: TestContext, here: Names) {
+  let handler: WatchHandler = () => assert.fail('not watched');
+  const watch: NetworkDB['watch'] = (_table, _network, given) => {
+    handler = given;
+    return () => {};
+  };
+  here.discovery.joinCluster(partOf<NetworkDB>({ nodeName: 'here', watch }));
   await here.discovery.attach(here.resolver());
-  const { id, networkId } = endpoint(3);
-  const value = encodeRecord(recordOf(endpoint(3), false));
-  const record = { table: endpointTable, networkId, key: id, value };
-  const addresses = async (): Promise<string> => data(await here.ask('A', 'test')).join();
-  tell({ ...record, type: 'create', owner: 'before' });
-  tell({ ...record, type: 'delete', owner: 'before', reason: 'unreachable' });
-  await sleep(400);
-  assert.equal(await addresses(), '10.0.1.3', 'its daemon is down');
-  tell({ ...record, type: 'delete', owner: 'before', reason: 'left' });
-  assert.equal(await addresses(), '10.0.1.3', 'its daemon has started');
-  tell({ ...record, type: 'create', owner: 'after' });
-  await sleep(400);
-  assert.equal(await addresses(), '10.0.1.3', 'its daemon has published the record again');
-  tell({ ...record, type: 'delete', owner: 'after', reason: 'left' });
-  await within(async () => (await here.ask('A', 'test')).rcode === 'SERVFAIL');
+  t.mock.timers.enable({ apis: ['setTimeout'] });
+  return {
+    tell(task: PublishedEndpoint, news: 'create' | 'deleted' | 'unreachable' | 'left'): void {
+      const value = encodeRecord(recordOf(task, false));
+      const record = { table: endpointTable, networkId: network.id, key: task.id, value, owner: 'there' };
+      handler(news === 'create' ? { ...record, type: news } : { ...record, type: 'delete', reason: news });
+    },
+    async addressesAfter(seconds: number): Promise<string[]> {
+      for (let passed = 0; passed < seconds; passed++) t.mock.timers.tick(1000);
+      return data(await here.ask('A', 'test'));
+    },
+  };
+}
+
+test('names of another host stay while its daemon is down, and for a minute while it starts', async (t) => {
+  await using here = new Names('peer-restarts');
+  const { tell, addressesAfter } = await followRecords(t, here);
+  tell(endpoint(3), 'create');
+  tell(endpoint(3), 'unreachable');
+  assert.deepEqual(await addressesAfter(300), ['10.0.1.3'], 'its daemon is down');
+  tell(endpoint(3), 'left');
+  assert.deepEqual(await addressesAfter(55), ['10.0.1.3'], 'its daemon starts slowly');
+  tell(endpoint(3), 'create');
+  assert.deepEqual(await addressesAfter(300), ['10.0.1.3'], 'its daemon has published the record again');
+  tell(endpoint(4), 'create');
+  tell(endpoint(3), 'left');
+  assert.deepEqual(await addressesAfter(9), ['10.0.1.3', '10.0.1.4'], 'a quick restart changes nothing');
+  assert.deepEqual(await addressesAfter(2), ['10.0.1.4'], 'the task is a last resort');
+  tell(endpoint(4), 'deleted');
+  assert.deepEqual(await addressesAfter(48), ['10.0.1.3']);
+  assert.deepEqual(await addressesAfter(2), []);
+});
+
+test('the record of an earlier daemon does not keep the name of a task that has stopped', async (t) => {
+  await using here = new Names('replaced');
+  const { tell, addressesAfter } = await followRecords(t, here);
+  const [before, after] = [endpoint(3), endpoint(3, { id: 'of the next daemon' })];
+  tell(before, 'create');
+  tell(before, 'left');
+  tell(after, 'create');
+  tell(after, 'deleted');
+  assert.deepEqual(await addressesAfter(0), []);
+
+  tell(before, 'create');
+  tell(after, 'create');
+  tell(before, 'left');
+  assert.deepEqual(await addressesAfter(11), ['10.0.1.3']);
+  tell(after, 'deleted');
+  assert.deepEqual(await addressesAfter(0), [], 'the news came in the other order');
+
+  tell(before, 'create');
+  tell(before, 'left');
+  here.discovery.publish({ ...after, local: true });
+  here.discovery.withdraw(after.id);
+  assert.deepEqual(await addressesAfter(0), [], 'the task is of this host');
 });
 
 for (const usesPrograms of [true, false]) {
-  test(`the keeper answers as the daemon did, without the tasks of lost hosts (${usesPrograms ? 'BPF' : 'nft'})`, async () => {
+  test(`the keeper answers as the daemon did, without the tasks of lost hosts (${usesPrograms ? 'BPF' : 'nft'})`, async (t) => {
     const files = { namesFile: `${folder}/keeper/names`, serversFile: `${folder}/keeper/servers` };
     await using here = new Names('keeper', { ...files, usesPrograms });
-    let tell: WatchHandler = () => assert.fail('not watched');
-    const watch: NetworkDB['watch'] = (_table, _network, handler) => {
-      tell = handler;
-      return () => {};
-    };
-    here.discovery.joinCluster(partOf<NetworkDB>({ nodeName: 'here', watch }));
+    const { tell } = await followRecords(t, here);
     const links = { targets: new Map([['linked', 'test']]), networks: [network] };
     await here.discovery.attach(here.resolver({ links }));
-    for (const task of [endpoint(3), endpoint(4)]) {
-      const value = encodeRecord(recordOf(task, false));
-      const record = { table: endpointTable, networkId: network.id, key: task.id, value, owner: task.name };
-      tell({ ...record, type: 'create' });
-      if (task.endpointIp === '10.0.1.4') tell({ ...record, type: 'delete', reason: 'unreachable' });
-    }
+    tell(endpoint(3), 'create');
+    tell(endpoint(4), 'create');
+    tell(endpoint(4), 'unreachable');
     await here.discovery[Symbol.asyncDispose]();
     using keeper = new KeeperDns({ ...files, logger: silentLogger() });
     await keeper.load();

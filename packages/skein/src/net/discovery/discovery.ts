@@ -7,7 +7,7 @@ import { Forwarder } from './forwarder.ts';
 import type { EndpointRecord } from './gen/agent_pb.js';
 import { NameTable } from './names.ts';
 import { QueryHistory } from './query-history.ts';
-import { decodeRecord, encodeRecord, endpointTable, recordOf } from './records.ts';
+import { decodeRecord, encodeRecord, endpointTable, recordGraceMs, recordOf } from './records.ts';
 import { RememberedNames } from './remembered.ts';
 import { resolveQuery } from './resolve.ts';
 import { connectionSlots, DnsServer, type Handler } from './server.ts';
@@ -42,8 +42,8 @@ export interface DiscoveryOptions {
  * containers hold for long.
  */
 const programIntervalMs = 10_000;
-/** A restarted daemon gets and publishes records within seconds. Those that are still missing then do not exist. */
-const defaultRememberMs = 10_000;
+/** Most restarted daemons get and publish records within this part of `rememberMs`. Names then become a last resort. */
+const trustedShare = 1 / 6;
 
 /** @returns the DNS service of this host. It answers no queries before `attach`. */
 export function createDiscovery(options: DiscoveryOptions): Discovery {
@@ -102,7 +102,7 @@ class NameService implements Discovery {
       this.#learn(endpointId, networkId, value);
       this.#unconfirmed.set(endpointId, undefined);
     }
-    this.#rememberMs = options.rememberMs ?? defaultRememberMs;
+    this.#rememberMs = options.rememberMs ?? recordGraceMs;
     const servers = () =>
       [...this.#attachments.values()].map(({ resolver, server }) => ({ resolver, ports: server.ports }));
     const listing = () => ({ servers: servers(), lost: this.#lost });
@@ -245,6 +245,7 @@ class NameService implements Discovery {
     this.#lost.delete(endpoint.id);
     this.#remembered?.set(endpoint.id, endpoint.networkId, encodeRecord(record), { isOwn: true });
     this.#names.set(endpoint.networkId, endpoint.id, record);
+    this.#forgetReplaced(endpoint.networkId, endpoint.id);
     this.#write(endpoint, record);
   }
 
@@ -282,6 +283,7 @@ class NameService implements Discovery {
     else {
       this.#confirm(key);
       this.#learn(key, networkId, type === 'delete' ? undefined : value);
+      this.#forgetReplaced(networkId, key);
     }
   }
 
@@ -311,9 +313,24 @@ class NameService implements Discovery {
 
   /** Forgets an endpoint unless its record arrives meanwhile. */
   #forgetSoon(endpointId: string): void {
-    if (!this.#foreign.has(endpointId)) return;
-    this.#confirm(endpointId);
-    this.#unconfirmed.set(endpointId, setTimeout(() => this.#forget(endpointId), this.#rememberMs).unref());
+    const networkId = this.#foreign.get(endpointId);
+    if (networkId === undefined) return;
+    const after = (share: number, action: () => void): void => {
+      this.#confirm(endpointId);
+      this.#unconfirmed.set(endpointId, setTimeout(action, share * this.#rememberMs).unref());
+    };
+    after(trustedShare, () => {
+      after(1 - trustedShare, () => this.#forget(endpointId));
+      this.#lose(networkId, endpointId);
+      this.#forgetReplaced(networkId, endpointId);
+    });
+  }
+
+  /** A restarted daemon gives its containers new endpoint IDs. The old ones must not keep a name that is withdrawn later. */
+  #forgetReplaced(networkId: string, endpointId: string): void {
+    const rivals = this.#names.sharingAddress(networkId, endpointId);
+    if (rivals.every((id) => this.#unconfirmed.has(id) || this.#lost.has(id))) return;
+    for (const id of rivals) if (this.#unconfirmed.has(id)) this.#forget(id);
   }
 
   #forgetOthers(): void {

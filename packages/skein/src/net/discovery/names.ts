@@ -85,6 +85,7 @@ class NetworkNames {
   readonly #lost = new NameIndex();
   /** By endpoint ID. BOUNDED by the tasks and containers of the cluster on this network. */
   readonly #records = new Map<string, { readonly record: NamedEndpoint; readonly index: NameIndex }>();
+  readonly #endpointsByAddress = new CountedValues();
 
   get size(): number {
     return this.#records.size;
@@ -101,8 +102,15 @@ class NetworkNames {
 
   delete(endpointId: string): void {
     const known = this.#records.get(endpointId);
-    known?.index.count(known.record, -1);
+    if (known === undefined) return;
+    known.index.count(known.record, -1);
+    this.#endpointsByAddress.add(known.record.endpointIp, endpointId, -1);
     this.#records.delete(endpointId);
+  }
+
+  sharingAddress(endpointId: string): readonly string[] | undefined {
+    const known = this.#records.get(endpointId);
+    return known && this.#endpointsByAddress.get(known.record.endpointIp);
   }
 
   addresses(name: string): readonly string[] | undefined {
@@ -121,6 +129,7 @@ class NetworkNames {
     this.delete(endpointId);
     this.#records.set(endpointId, { record, index });
     index.count(record, 1);
+    this.#endpointsByAddress.add(record.endpointIp, endpointId, 1);
   }
 }
 
@@ -154,6 +163,11 @@ export class NameTable {
     const network = this.#networks.get(networkId);
     network?.delete(endpointId);
     if (network?.size === 0) this.#networks.delete(networkId);
+  }
+
+  /** @returns the IDs of all endpoints with this one's address, including its own. */
+  sharingAddress(networkId: string, endpointId: string): readonly string[] {
+    return this.#networks.get(networkId)?.sharingAddress(endpointId) ?? [];
   }
 
   /**

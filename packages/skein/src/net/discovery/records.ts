@@ -4,6 +4,8 @@ import { type EndpointRecord, EndpointRecordSchema, PortConfig_Protocol } from '
 import type { PublishedEndpoint } from './types.ts';
 
 export const endpointTable = 'endpoint_table';
+/** Gossip's bulk syncs run every 30 s: a record that is missing after two of them no longer exists. */
+export const recordGraceMs = 60_000;
 /** libnetwork writes this for a service without a virtual IP. It is how Go prints a missing address. */
 const noAddress = '<nil>';
 const protocols = { tcp: PortConfig_Protocol.TCP, udp: PortConfig_Protocol.UDP, sctp: PortConfig_Protocol.SCTP };
