@@ -172,7 +172,9 @@ test('a swarm with several managers', async (context) => {
     for (const host of rest) await until('two managers', () => managers(host).split(', ').length === 2);
     assert.match(refused(first, 'node ls'), /This node is not a swarm manager/);
     on(rest[0] ?? '', `node promote ${first}`);
-    await until('three managers', () => managers(rest[0] ?? '').split(', ').length === 3);
+    // The others list a manager while it still copies the store.
+    await until(`${first} is a manager`, () => on(first, 'info --format {{.Swarm.ControlAvailable}}') === 'true');
+    await showsManagers(first, 'node1', 'node2', 'node4');
   });
 
   await context.test('no packet was lost, and no container was replaced', async () => {
