@@ -26,7 +26,17 @@ const hosts = { node1: '172.31.1.5', node2: '172.31.1.6', node3: '172.31.1.7' };
 const names = Object.keys(hosts);
 /** Port 80 leads to the host's own Traefik, and port 8080 through the routing mesh. */
 const entrances = [...Object.values(hosts), `${hosts.node1}:8080`];
-const sources = entrances.map((name) => ({ name, host: 'outside', url: `http://${name}/cgi-bin/order` }));
+/**
+ * A lookup right after a daemon's crash is repeated after 5 s (ADR 0020). The request's programs then need processors and the
+ * disk, which other labs can take for seconds.
+ */
+const timeoutSeconds = 30;
+const sources = entrances.map((name) => ({
+  name,
+  host: 'outside',
+  url: `http://${name}/cgi-bin/order`,
+  timeoutSeconds,
+}));
 /** Each request starts three programs. */
 const requestsPerSecond = isLong ? 1 : 0.5;
 
@@ -82,8 +92,8 @@ function countOrders(cluster: Cluster): number[] {
   return cluster.must(host, ['docker', 'exec', container, 'sh', '-ec', script]).trim().split('\n').map(Number);
 }
 
-const applicationLog = (cluster: Cluster): string =>
-  cluster.run('node3', 'docker service logs --raw shop_application').stderr;
+const applicationLog = (cluster: Cluster, ...flags: string[]): string =>
+  cluster.run('node3', ['docker', 'service', 'logs', ...flags, 'shop_application']).stderr;
 
 test('a real stack loses no request while policy begins, daemons restart and the leader is killed', async (context) => {
   if (skip) return context.skip(skip);
@@ -96,10 +106,11 @@ test('a real stack loses no request while policy begins, daemons restart and the
   const withoutLoss = (title: string, change: () => Promise<void>): Promise<void> =>
     context.test(title, async (step) => {
       const before = countOrders(cluster);
+      const since = `--since=${new Date().toISOString()}`;
       const reports = await underLoad(cluster, sources, requestsPerSecond, change);
       step.diagnostic(summary(reports));
       if (reports.some(({ report }) => failed(report) > 0))
-        step.diagnostic(applicationLog(cluster).replaceAll(/^order \d+\n/gm, ''));
+        step.diagnostic(applicationLog(cluster, since, '--timestamps').replaceAll(/^.* order \d+\n/gm, ''));
       assertNoFailure(reports);
       assert.deepEqual(
         countOrders(cluster),
@@ -146,7 +157,7 @@ test('a real stack loses no request while policy begins, daemons restart and the
   });
 
   await context.test('the application has logged every order', () => {
-    const lines = applicationLog(cluster).match(/^order \d+$/gm);
+    const lines = applicationLog(cluster, '--raw').match(/^order \d+$/gm);
     assert.equal(new Set(lines).size, countOrders(cluster)[0]);
   });
 

@@ -1,5 +1,5 @@
 /**
- * A load client. Run as `node load.ts <url> <seconds> [requests per second]`.
+ * A load client. Run as `node load.ts <url> <seconds> [requests per second] [timeout in seconds]`.
  *
  * It starts a request at each tick, whether or not earlier ones were answered (open loop), each on its own
  * connection. It ends after all requests, or on SIGTERM. On a busy machine, missed ticks are sent later and not all
@@ -24,11 +24,10 @@ export interface LoadReport {
 }
 
 export const sendingNotice = 'sending requests';
-const requestTimeoutMs = 10_000;
 
-function request(url: string): Promise<string> {
+function request(url: string, timeoutMs: number): Promise<string> {
   return new Promise((resolve, reject) => {
-    const sent = get(url, { agent: false, timeout: requestTimeoutMs }, (response) => {
+    const sent = get(url, { agent: false, timeout: timeoutMs }, (response) => {
       let body = '';
       response.setEncoding('utf8').on('data', (text: string) => {
         body += text;
@@ -58,7 +57,7 @@ export async function* ticks(
   }
 }
 
-async function run(url: string, seconds: number, perSecond: number): Promise<LoadReport> {
+async function run(url: string, seconds: number, perSecond: number, timeoutMs: number): Promise<LoadReport> {
   const answers: Record<string, number> = {};
   const failures: Record<string, number> = {};
   const count = (counts: Record<string, number>, key: string): void => {
@@ -69,7 +68,7 @@ async function run(url: string, seconds: number, perSecond: number): Promise<Loa
   const one = async (): Promise<void> => {
     const start = performance.now();
     try {
-      count(answers, await request(url));
+      count(answers, await request(url, timeoutMs));
     } catch (error) {
       count(
         failures,
@@ -89,6 +88,6 @@ async function run(url: string, seconds: number, perSecond: number): Promise<Loa
   return { sent: pending.length, answers, failures, slowestMs };
 }
 
-const [url, seconds = '1', perSecond = '100'] = process.argv.slice(2);
+const [url, seconds = '1', perSecond = '100', timeout = '10'] = process.argv.slice(2);
 if (import.meta.main && url !== undefined)
-  console.log(JSON.stringify(await run(url, Number(seconds), Number(perSecond))));
+  console.log(JSON.stringify(await run(url, Number(seconds), Number(perSecond), 1000 * Number(timeout))));

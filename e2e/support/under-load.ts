@@ -16,6 +16,8 @@ export interface LoadSource {
   readonly url: string;
   /** A command that enters a container's network. */
   readonly enter?: readonly string[];
+  /** For each request, in place of the client's default. */
+  readonly timeoutSeconds?: number;
 }
 
 export interface NamedReport {
@@ -30,8 +32,9 @@ export async function underLoad(
   requestsPerSecond: number,
   change: () => Promise<unknown>,
 ): Promise<NamedReport[]> {
-  const loads = sources.map(({ name, host, url, enter = [] }) => {
-    const words = [...enter, process.execPath, load, url, String(loadSeconds), String(requestsPerSecond)];
+  const loads = sources.map(({ name, host, url, enter = [], timeoutSeconds = [] }) => {
+    const numbers = [loadSeconds, requestsPerSecond].concat(timeoutSeconds).map(String);
+    const words = [...enter, process.execPath, load, url, ...numbers];
     return { name, running: cluster.start(host, words) };
   });
   try {
