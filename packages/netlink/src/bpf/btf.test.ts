@@ -12,3 +12,10 @@ test("the kernel's types have offsets of members and names of values", () => {
   assert.equal(kernel.enumNames('nf_ip_hook_priorities').get(-300), 'NF_IP_PRI_RAW');
   assert.equal(kernel.enumNames('no_such').size, 0);
 });
+
+test('a function is found by its whole name only', () => {
+  const kernel = Btf.ofKernel();
+  const [whole, longer] = [kernel.functionId('tcp_sendmsg'), kernel.functionId('tcp_sendmsg_locked')];
+  assert.ok(whole !== undefined && longer !== undefined && whole !== longer);
+  for (const name of ['cp_sendmsg', 'tcp_sendms', 'sk_buff']) assert.equal(kernel.functionId(name), undefined);
+});

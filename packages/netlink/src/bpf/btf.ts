@@ -8,24 +8,16 @@ const DIRECTORY = '/sys/kernel/btf';
 const MAGIC = 0xeb9f;
 const HEADER_SIZE = 24;
 /** struct btf_type: name, information, size or type */
-const TYPE_SIZE = 12;
+const TYPE_WORDS = 3;
+const WORD_SIZE = 4;
 const BITS_PER_BYTE = 8;
 
 /** BTF_KIND_* that this file uses. */
 const [STRUCT, UNION, ENUM, FUNC] = [4, 5, 6, 12];
-/** Bytes after the type: a constant, and some for each of its `vlen` elements. */
-const extraBytes: Readonly<Record<number, readonly [constant: number, each: number]>> = {
-  1: [4, 0], // INT
-  3: [12, 0], // ARRAY
-  4: [0, 12], // STRUCT
-  5: [0, 12], // UNION
-  6: [0, 8], // ENUM
-  13: [0, 8], // FUNC_PROTO
-  14: [4, 0], // VAR
-  15: [0, 12], // DATASEC
-  17: [4, 0], // DECL_TAG
-  19: [0, 12], // ENUM64
-};
+/** Words after a type, by its kind: INT, ARRAY, VAR, DECL_TAG. */
+const extraWords: Readonly<Record<number, number>> = { 1: 1, 3: 3, 14: 1, 17: 1 };
+/** The same for each of its `vlen` elements: STRUCT, UNION, ENUM, FUNC_PROTO, DATASEC, ENUM64. */
+const elementWords: Readonly<Record<number, number>> = { 4: 3, 5: 3, 6: 2, 13: 2, 15: 3, 19: 3 };
 
 /** The kernel has no BTF (CONFIG_DEBUG_INFO_BTF), or not the type. */
 export class BtfError extends Error {
@@ -33,18 +25,20 @@ export class BtfError extends Error {
 }
 
 interface Type {
-  readonly name: number;
+  /** Its ID, less one and less those of the base. */
+  readonly index: number;
   readonly kind: number;
   readonly count: number;
   /** Offset of the elements. */
   readonly elements: number;
 }
 
+/** A kernel has over 100,000 types, and a starting daemon has no compiler. So the searches are left to `indexOf`. */
 export class Btf {
   readonly #bytes: Buffer;
-  readonly #strings: number;
-  /** By type ID, which starts at 1. */
-  readonly #types: Type[];
+  readonly #strings: Buffer;
+  /** By a type's index: the offset of its name in the strings, and its own offset in the file. */
+  readonly #types: { readonly names: Uint32Array; readonly starts: Uint32Array };
   /** The kernel's, if these are a module's. Its IDs and strings continue those of the kernel. */
   readonly #base: Btf | undefined;
 
@@ -52,14 +46,17 @@ export class Btf {
     this.#bytes = bytes;
     this.#base = base;
     if (bytes.length < HEADER_SIZE || bytes.readUInt16LE(0) !== MAGIC) throw new BtfError('not a BTF file');
-    const [headerSize, typeOffset, typeLength, stringOffset] = [4, 8, 12, 16].map((at) => bytes.readUInt32LE(at));
-    this.#strings = (headerSize ?? 0) + (stringOffset ?? 0);
-    const start = (headerSize ?? 0) + (typeOffset ?? 0);
-    this.#types = [...typesOf(bytes, start, start + (typeLength ?? 0))];
+    const headerSize = bytes.readUInt32LE(4);
+    const section = (at: number): [start: number, end: number] => {
+      const start = headerSize + bytes.readUInt32LE(at);
+      return [start, start + bytes.readUInt32LE(at + WORD_SIZE)];
+    };
+    this.#types = indexTypes(bytes, ...section(8));
+    this.#strings = bytes.subarray(...section(16));
   }
 
   /**
-   * Reads the running kernel's types. That takes about 70 ms, so keep the result, or what you need of it.
+   * Reads the running kernel's types. They are megabytes, so keep only what you need of them.
    * @throws BtfError if the kernel has none.
    */
   static ofKernel(): Btf {
@@ -73,18 +70,14 @@ export class Btf {
 
   /** Returns the type ID of a function, or undefined if there is none of this name. */
   functionId(name: string): number | undefined {
+    const type = this.#find(name, ({ kind }) => kind === FUNC);
     const base = this.#base;
-    // The header has the size of the strings at byte 20.
-    const shared = base === undefined ? 0 : base.#bytes.readUInt32LE(20);
-    const nameAt = (at: number): string =>
-      base !== undefined && at < shared ? base.#text(at) : this.#text(at - shared);
-    const index = this.#types.findIndex((type) => type.kind === FUNC && nameAt(type.name) === name);
-    return index < 0 ? undefined : (base === undefined ? 0 : base.#types.length) + index + 1;
+    return type && (base === undefined ? 0 : base.#types.names.length) + type.index + 1;
   }
 
   /** Returns the offset of a member in bytes, also within anonymous structs. @throws BtfError if there is none. */
   offset(struct: string, member: string): number {
-    const type = this.#find([STRUCT, UNION], struct);
+    const type = this.#find(struct, hasMembers);
     const bits = type && this.#memberBits(type, member);
     if (bits === undefined) throw new BtfError(`this kernel has no member ${member} in struct ${struct}`);
     return bits / BITS_PER_BYTE;
@@ -93,7 +86,7 @@ export class Btf {
   /** Returns the names of an enum by value, or an empty map if the kernel has no such enum. */
   enumNames(name: string): Map<number, string> {
     const names = new Map<number, string>();
-    const type = this.#find([ENUM], name);
+    const type = this.#find(name, ({ kind, count }) => kind === ENUM && count > 0);
     for (let index = 0; index < (type?.count ?? 0); index++) {
       const at = (type?.elements ?? 0) + index * 8;
       names.set(this.#bytes.readInt32LE(at + 4), this.#text(this.#bytes.readUInt32LE(at)));
@@ -101,11 +94,34 @@ export class Btf {
     return names;
   }
 
-  #find(kinds: readonly number[], name: string): Type | undefined {
-    const wanted = Buffer.from(`${name}\0`);
-    const isNamed = (at: number): boolean =>
-      this.#bytes.compare(wanted, 0, wanted.length, this.#strings + at, this.#strings + at + wanted.length) === 0;
-    return this.#types.find((type) => kinds.includes(type.kind) && type.count > 0 && isNamed(type.name));
+  /** @returns the first type of this name that matches. */
+  #find(name: string, matches: (type: Type) => boolean): Type | undefined {
+    const indexes = this.#nameOffsets(name).flatMap((offset) =>
+      allIndexes((from) => this.#types.names.indexOf(offset, from)),
+    );
+    return indexes
+      .sort((a, b) => a - b)
+      .flatMap((index) => this.#type(index) ?? [])
+      .find(matches);
+  }
+
+  /** A name may be the end of a longer one. */
+  #nameOffsets(name: string): number[] {
+    const own = allIndexes((from) => this.#strings.indexOf(`${name}\0`, from, 'latin1'));
+    const base = this.#base;
+    return base === undefined ? own : [...base.#nameOffsets(name), ...own.map((at) => base.#strings.length + at)];
+  }
+
+  #type(index: number): Type | undefined {
+    const start = this.#types.starts[index];
+    if (start === undefined) return undefined;
+    const information = this.#bytes.readUInt32LE(start + WORD_SIZE);
+    return {
+      index,
+      kind: (information >>> 24) & 0x1f,
+      count: information & 0xffff,
+      elements: start + TYPE_WORDS * WORD_SIZE,
+    };
   }
 
   #memberBits({ elements, count }: Type, member: string): number | undefined {
@@ -118,16 +134,15 @@ export class Btf {
         if (this.#text(name ?? 0) === member) return bits;
         continue;
       }
-      const anonymous = this.#types[(id ?? 0) - 1];
-      const inside = anonymous && [STRUCT, UNION].includes(anonymous.kind) && this.#memberBits(anonymous, member);
+      const anonymous = this.#type((id ?? 0) - 1);
+      const inside = anonymous && hasMembers(anonymous) && this.#memberBits(anonymous, member);
       if (typeof inside === 'number') return bits + inside;
     }
     return undefined;
   }
 
   #text(offset: number): string {
-    const start = this.#strings + offset;
-    return this.#bytes.toString('latin1', start, this.#bytes.indexOf(0, start));
+    return this.#strings.toString('latin1', offset, this.#strings.indexOf(0, offset));
   }
 }
 
@@ -139,13 +154,24 @@ function readTypes(name: string): Buffer {
   }
 }
 
-function* typesOf(bytes: Buffer, start: number, end: number): Generator<Type> {
-  for (let at = start; at < end; ) {
-    const information = bytes.readUInt32LE(at + 4);
-    const [kind, count] = [(information >>> 24) & 0x1f, information & 0xffff];
-    const elements = at + TYPE_SIZE;
-    yield { name: bytes.readUInt32LE(at), kind, count, elements };
-    const [constant, each] = extraBytes[kind] ?? [0, 0];
-    at = elements + constant + each * count;
+const hasMembers = ({ kind, count }: Type): boolean => (kind === STRUCT || kind === UNION) && count > 0;
+
+function allIndexes(indexFrom: (from: number) => number): number[] {
+  const indexes: number[] = [];
+  for (let at = indexFrom(0); at >= 0; at = indexFrom(at + 1)) indexes.push(at);
+  return indexes;
+}
+
+function indexTypes(bytes: Buffer, start: number, end: number): { names: Uint32Array; starts: Uint32Array } {
+  const words = new Uint32Array(bytes.buffer, bytes.byteOffset + start, (end - start) / WORD_SIZE);
+  const [names, starts] = [new Uint32Array(words.length / TYPE_WORDS), new Uint32Array(words.length / TYPE_WORDS)];
+  let count = 0;
+  for (let at = 0; at < words.length; count++) {
+    names[count] = words[at] ?? 0;
+    starts[count] = start + at * WORD_SIZE;
+    const information = words[at + 1] ?? 0;
+    const kind = (information >>> 24) & 0x1f;
+    at += TYPE_WORDS + (extraWords[kind] ?? 0) + (elementWords[kind] ?? 0) * (information & 0xffff);
   }
+  return { names: names.subarray(0, count), starts: starts.subarray(0, count) };
 }
