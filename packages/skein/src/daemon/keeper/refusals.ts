@@ -1,5 +1,5 @@
 /** Answers the API's clients with an error, so that none waits for a daemon that does not come. */
-import { createServer, type Server } from 'node:http';
+import type { Server } from 'node:http';
 import { copyDescriptor } from '@skein/netlink';
 import { errorText, type Logger } from '../../base/index.ts';
 import { backlog } from './files.ts';
@@ -28,6 +28,8 @@ export class Refusals {
   }
 
   #listen(): Server {
+    // An import would also load Node's HTTP client, while the containers' lookups wait for the keeper.
+    const { createServer } = process.getBuiltinModule('node:http');
     const server = createServer((_request, response) => {
       response.writeHead(503, { 'Content-Type': 'application/json', Connection: 'close' });
       response.end(`${JSON.stringify({ message })}\n`);
