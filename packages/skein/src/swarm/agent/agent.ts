@@ -126,10 +126,10 @@ export class Agent {
 
   /**
    * Asks the manager for an attachment task for a standalone container. The executor gets the task as an assignment.
-   * @returns the task's ID. @throws RpcError of the manager, SkeinError Unavailable without a session.
+   * @returns the task's ID. @throws RpcError of the manager, SkeinError Unavailable if no session comes in time.
    */
   async attachNetwork(request: AttachmentRequest): Promise<string> {
-    return this.#sessions.requireSession().attachNetwork(request);
+    return this.#sessions.withSession((session) => session.attachNetwork(request));
   }
 
   /** Releases an attachment. Does nothing if it no longer exists. */

@@ -26,6 +26,8 @@ const pace = { unanswered: { firstMs: 100, longestMs: 8_000 }, answered: { first
 const stableMs = 5_000;
 /** How often the node's description is compared (swarmkit agent/agent.go: nodeUpdatePeriod), and failed settings retried. */
 const checkPeriodMs = 20_000;
+/** A user's command waits this long for a session: enough for an election. With a call, that is dockerd's 20 s. */
+const sessionWaitMs = 15_000;
 
 /** A manager signs its own certificate. */
 const expired =
@@ -65,6 +67,11 @@ export class SessionLoop {
   #connection: Connection = { state: 'disconnected', error: '' };
   /** The manager continues a session that it still knows. */
   #lastSessionId = '';
+  /** Resolves at the next change of the connection. */
+  #nextChange = Promise.withResolvers<void>();
+  #hasEnded = false;
+  /** A renewal waits for them. BOUNDED by the containers of this host. */
+  readonly #calls = new Set<Promise<unknown>>();
 
   constructor(options: SessionLoopOptions) {
     this.#options = options;
@@ -92,6 +99,19 @@ export class SessionLoop {
     throw new SkeinError('Unavailable', `this node has no session with a manager${why}`);
   }
 
+  /** Waits for a session, and keeps it during the call. @throws SkeinError Unavailable if none comes in time. */
+  async withSession<T>(call: (session: Session) => Promise<T>): Promise<T> {
+    const { clock } = this.#options;
+    const timeout = Promise.withResolvers<'late'>();
+    const timer = clock.setTimeout(() => timeout.resolve('late'), sessionWaitMs);
+    while (this.session === undefined && !this.#hasEnded)
+      if ((await Promise.race([this.#nextChange.promise, timeout.promise])) === 'late') break;
+    clock.clearTimeout(timer);
+    const result = call(this.requireSession());
+    this.#calls.add(result);
+    return result.finally(() => this.#calls.delete(result));
+  }
+
   /** Runs until `signal` aborts. */
   async run(signal: AbortSignal): Promise<void> {
     const { managers, identity, clock } = this.#options;
@@ -109,6 +129,7 @@ export class SessionLoop {
       const longest = managers.allFailed ? backoffMs(pace.unanswered, rounds) : backoffMs(pace.answered, failures);
       await delay(clock, longest * Math.random(), signal).catch(() => {});
     }
+    this.#hasEnded = true;
     this.#enter({ state: 'disconnected', error: this.error });
   }
 
@@ -120,7 +141,16 @@ export class SessionLoop {
 
   #enter(connection: Connection): void {
     this.#connection = connection;
+    this.#nextChange.resolve();
+    this.#nextChange = Promise.withResolvers();
     this.#options.changed();
+  }
+
+  /** Ends the session after its open calls. Further ones wait for the next session. */
+  async #renew(renewal: AbortController): Promise<void> {
+    if (this.isConnected) this.#connection = { state: 'renewing' };
+    if (this.#calls.size > 0) await Promise.allSettled(this.#calls);
+    renewal.abort();
   }
 
   /** Resolves when this side ended the session. @throws what else ended it. */
@@ -149,7 +179,7 @@ export class SessionLoop {
       message: async (message) => {
         await settings.apply(message).finally(changed);
         // A node that joins knows one manager until the first message, which names all.
-        if (hasAlternative() !== hadAlternative) renewal.abort();
+        if (hasAlternative() !== hadAlternative) await this.#renew(renewal);
       },
       registered: (sessionId) => {
         managers.succeeded(manager);
@@ -189,7 +219,7 @@ export class SessionLoop {
         changed();
         if (equals(NodeDescriptionSchema, current, await this.#describe())) continue;
         logger.info('node description changed; renewing the session');
-        renewal.abort();
+        await this.#renew(renewal);
       } catch (error) {
         logger.error({ error: errorText(error) }, 'failed to refresh the session');
       }

@@ -10,7 +10,7 @@ import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { clone, create } from '@bufbuild/protobuf';
 import { type Clock, silentLogger, systemClock } from '../../base/index.ts';
-import { NodeSchema, SecretSchema, type Task, TaskSchema } from '../../base/swarmkit/gen/objects_pb.js';
+import { NetworkSchema, NodeSchema, SecretSchema, type Task, TaskSchema } from '../../base/swarmkit/gen/objects_pb.js';
 import { NodeSpec_Availability } from '../../base/swarmkit/gen/specs_pb.js';
 import { IssuanceStatus_State, NodeStatus_State, TaskState } from '../../base/swarmkit/gen/types_pb.js';
 import { eventually } from '../../base/testing.ts';
@@ -382,6 +382,44 @@ test('a node learns the leader first, and then the managers in the order in whic
     given[0]?.map(({ peer }) => peer?.nodeId),
     [cluster.identity.nodeId, '0', 'm', 'z'],
   );
+});
+
+const attachment = { target: 'net', containerId: 'container', addresses: [], aliases: [] };
+
+test('containers attach to a network before the first session, and while the node renews its session', async (t) => {
+  const cluster = await startTestCluster(t);
+  const { store } = cluster;
+  const spec = { annotations: { name: 'net' }, attachable: true };
+  store.update((transaction) => transaction.create('network', create(NetworkSchema, { id: 'n1', spec })));
+  const { agent, executor, identity } = await joinHost(t, cluster, new FakeExecutor(), impatientClock);
+  assert.equal(agent.status().connected, false);
+  const ids: string[] = [];
+  for (const hostname of ['first', 'second', 'third', 'fourth']) {
+    executor.description = { ...executor.description, hostname };
+    do ids.push(await agent.attachNetwork(attachment));
+    while (store.view((tx) => tx.get('node', identity.nodeId))?.description?.hostname !== hostname);
+  }
+  const stored = store.view((tx) => tx.list('task')).map(({ id }) => id);
+  assert.deepEqual(stored.sort(), ids.sort());
+});
+
+test('without a manager, an attachment fails with the reason after 15 s, or when the daemon stops', async (t) => {
+  const cluster = await startTestCluster(t);
+  const { agent, executor, identity, directory } = await joinHost(t, cluster);
+  await agent.close({ stopTasks: false });
+  await cluster.server[Symbol.asyncDispose]();
+  const clock = new TestClock();
+  const again = await startAgent(t, identity, executor, directory, [cluster.address], clock);
+  await eventually('an error', () => again.status().lastError !== '');
+  const outcome = () => again.attachNetwork(attachment).catch(String);
+  const late = outcome();
+  clock.advance(14_000);
+  assert.equal(await Promise.race([late, sleep(50, 'waits')]), 'waits');
+  clock.advance(1_000);
+  assert.match(await late, /no session with a manager: .*connection refused/);
+  const stopped = outcome();
+  await again.close({ stopTasks: false });
+  assert.match(await stopped, /no session with a manager/);
 });
 
 test('a node renews its certificate when the cluster requests a rotation', async (t) => {
