@@ -12,7 +12,8 @@ import type { Bench, Measure, Section } from '../types.ts';
 const tasksPerService = 100;
 /** The work after the deployment ends within this time. */
 const settleMs = 5_000;
-const restSeconds = 30;
+/** One full collection of the leader's heap takes over a second, which would decide a shorter time. */
+const restSeconds = 90;
 /** Longer than the three heartbeats that a node may miss. */
 const aftermathMs = 20_000;
 
@@ -21,7 +22,7 @@ const lower = (title: string, unit: string): Measure => ({ title, unit, better: 
 export const scale: Section = {
   name: 'scale',
   title: 'three managers with hundreds of simulated workers',
-  budgetSeconds: 780,
+  budgetSeconds: 900,
   measures: {
     'scale.workers': { title: 'simulated workers', unit: '', better: 'higher' },
     'scale.tasks': { title: 'their tasks, 100 on each overlay network', unit: '', better: 'higher' },
