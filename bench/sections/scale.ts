@@ -48,16 +48,25 @@ async function measure(bench: Bench, contestant: EngineContestant): Promise<void
   const { workers, tasks } = bench.options;
   const agents = contestant === 'skein-0.2.0' ? releaseAgents() : undefined;
   await using swarm = bench.stage.keep(await LargeSwarm.start(bench.stage.program(contestant)));
+  // The logs go with the hosts, and only they can explain an election or a lost worker.
+  using report = new DisposableStack();
+  report.defer(() => {
+    for (const warning of swarm.warnings()) bench.say(`${contestant}: ${warning}`);
+  });
   await swarm.prepare();
   await timed(bench, contestant, 'scale.join', () => swarm.join(workers, agents));
   bench.record('scale.workers', contestant, workers);
   const leader = await swarm.leader('node1');
   const follower = managerHosts.find((host) => host !== leader) ?? '';
   const roles = Object.entries({ leader, follower });
+  const checkRoles = async (): Promise<void> => {
+    if ((await swarm.leader(follower)) !== leader) throw new Error(`${leader} has lost the lead without a fault`);
+  };
 
   const before = roles.map(([, host]) => swarm.cpuSeconds(host));
   await timed(bench, contestant, 'scale.deploy', () => deploy(swarm, leader, tasks));
   bench.record('scale.tasks', contestant, tasks);
+  await checkRoles();
   for (const [index, [role, host]] of roles.entries()) {
     bench.record(`scale.deploy.${role}`, contestant, ((swarm.cpuSeconds(host) - (before[index] ?? 0)) / tasks) * 1000);
     bench.record(`scale.memory.${role}`, contestant, swarm.megabytes(host));
@@ -66,9 +75,10 @@ async function measure(bench: Bench, contestant: EngineContestant): Promise<void
   await sleep(settleMs);
   const deployed = swarm.cpuSeconds(leader);
   await sleep(restSeconds * 1000);
-  bench.record('scale.rest.leader', contestant, ((swarm.cpuSeconds(leader) - deployed) / restSeconds) * 100);
+  const rested = swarm.cpuSeconds(leader);
+  await checkRoles();
+  bench.record('scale.rest.leader', contestant, ((rested - deployed) / restSeconds) * 100);
 
-  if ((await swarm.leader(follower)) !== leader) throw new Error(`${leader} has lost the lead without a fault`);
   for (const _round of bench.rounds()) {
     const victim = await swarm.leader(follower);
     await timed(bench, contestant, 'scale.reconnect', () => killLeader(swarm, victim));

@@ -135,11 +135,22 @@ export class LargeSwarm implements AsyncDisposable {
 
   /** @returns the nodes that any manager has ever marked as down. The API only shows those that still are. */
   markedDown(): Set<string> {
-    const lines = managerHosts.flatMap((host) =>
-      readFileSync(this.#cluster.lab.host(host).paths.log, 'utf8').split('\n'),
+    const entries = managerHosts.flatMap((host) => this.#warningsOf(host));
+    return new Set(entries.flatMap(({ msg, node = '' }) => (msg === 'node is down' ? node : [])));
+  }
+
+  /** @returns the first warning of each kind from each manager, and how often it came. */
+  warnings(): string[] {
+    return managerHosts.flatMap((host) =>
+      [...Map.groupBy(this.#warningsOf(host), ({ msg }) => msg).values()].map(
+        (same) => `${host} warned ${same.length}×: ${JSON.stringify(same[0])}`,
+      ),
     );
-    const entries = lines.filter((line) => line.includes('"msg":"node is down"'));
-    return new Set(entries.map((line) => (JSON.parse(line) as { node: string }).node));
+  }
+
+  #warningsOf(host: string): { msg: string; node?: string }[] {
+    const log = readFileSync(this.#cluster.lab.host(host).paths.log, 'utf8');
+    return (log.match(/^\{"level":[4-6]0,.*\}$/gm) ?? []).map((line) => JSON.parse(line));
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
