@@ -3,118 +3,29 @@ import { execFile, spawnSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import type { Socket as DatagramSocket } from 'node:dgram';
 import { once } from 'node:events';
-import { closeSync, readdirSync, rmSync } from 'node:fs';
+import { closeSync, readdirSync } from 'node:fs';
 import type { Socket } from 'node:net';
-import { type TestContext, test } from 'node:test';
+import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { NetworkDB, type WatchHandler } from '@skein/gossip';
 import { connectTcpIn, NetworkNamespace, Nftables, tcpServerIn, udpClientIn, udpSocketIn } from '@skein/netlink';
 import packet from 'dns-packet';
 import { connect, send, socket } from '../../../../netlink/src/kernel/libc.ts';
 import { inetAddress } from '../../../../netlink/src/kernel/sockaddr.ts';
 import { silentLogger } from '../../base/index.ts';
-import { partOf } from '../../base/testing.ts';
-import { createDiscovery, type DiscoveryOptions } from './discovery.ts';
-import { KeeperDns } from './keeper-dns.ts';
-import { encodeRecord, endpointTable, recordOf } from './records.ts';
+import { createDiscovery } from './discovery.ts';
 import { openRedirect, redirectedPorts, type ServerPorts } from './redirect.ts';
 import { frame, MessageReader } from './tcp-messages.ts';
-import type { Discovery, PublishedEndpoint, Resolver } from './types.ts';
+import { type Decoded, data, endpoint, folder, Names, question, within } from './testing.ts';
 
 const AF_INET = 2;
 const SOCK_RAW = 3;
 const IPPROTO_UDP = 17;
-
-const network = { id: 'n'.repeat(25), name: 'uber-net' };
-const folder = `/run/skein-test-${process.pid}`;
-
-/** The types of dns-packet lack the name of the response code. */
-type Decoded = packet.DecodedPacket & { rcode: string };
-
-/** Two namespaces that act as a host and a container, and a DNS service. */
-class Names implements AsyncDisposable {
-  readonly host: NetworkNamespace;
-  readonly container: NetworkNamespace;
-  readonly discovery: Discovery;
-  readonly #folder: string;
-
-  constructor(name: string, options: Partial<DiscoveryOptions> = {}) {
-    this.#folder = `${folder}/${name}`;
-    this.host = NetworkNamespace.create(`${this.#folder}/host`, { loopback: true });
-    this.container = NetworkNamespace.create(`${this.#folder}/container`, { loopback: true });
-    const host = { hostNamespace: this.host, auditIntervalMs: 20, forwardTimeoutMs: 200 };
-    this.discovery = createDiscovery({ logger: silentLogger(), ...host, ...options });
-  }
-
-  resolver(changes: Partial<Resolver> = {}): Resolver {
-    const { path } = this.container;
-    return {
-      containerId: 'c1',
-      networkNamespace: path,
-      networks: [network],
-      upstream: [],
-      internalOnly: false,
-      ...changes,
-    };
-  }
-
-  async ask(type: string, name: string, additionals: object[] = []): Promise<Decoded> {
-    const client = await udpClientIn(this.container, { address: '127.0.0.11', port: 53 });
-    try {
-      const answer = once(client, 'message', { signal: AbortSignal.timeout(3000) });
-      client.send(question(type, name, additionals));
-      const [message] = await answer;
-      return packet.decode(message) as Decoded;
-    } finally {
-      client.close();
-    }
-  }
-
-  async [Symbol.asyncDispose](): Promise<void> {
-    await this.discovery[Symbol.asyncDispose]();
-    for (const namespace of [this.host, this.container]) {
-      namespace[Symbol.dispose]();
-      NetworkNamespace.delete(namespace.path);
-    }
-    rmSync(this.#folder, { recursive: true, force: true });
-    if (readdirSync(folder).length === 0) rmSync(folder, { recursive: true, force: true });
-  }
-}
 
 /** @returns the ports to which queries are redirected. */
 function portsIn(namespace: NetworkNamespace): ServerPorts | undefined {
   using redirect = openRedirect(namespace);
   return redirectedPorts(redirect.read());
 }
-
-function question(type: string, name: string, additionals: object[] = [], id = 7): Buffer {
-  return packet.encode({
-    type: 'query',
-    id,
-    flags: packet.RECURSION_DESIRED,
-    questions: [{ type: type as packet.RecordType, name }],
-    additionals: additionals as packet.Answer[],
-  });
-}
-
-function endpoint(number: number, changes: Partial<PublishedEndpoint> = {}): PublishedEndpoint {
-  return {
-    id: String(number).padStart(64, '0'),
-    networkId: network.id,
-    name: `test.${number}.task${number}`,
-    serviceName: 'test',
-    serviceId: 'service',
-    virtualIp: '',
-    endpointIp: `10.0.1.${number}`,
-    ingressPorts: [],
-    aliases: [],
-    taskAliases: [],
-    ...changes,
-  };
-}
-
-const data = ({ answers }: packet.Packet) =>
-  (answers ?? []).map((answer) => ('data' in answer ? String(answer.data) : '')).sort();
 
 /** An upstream server. `prepare` returns its answer, or undefined for none. */
 async function upstream(
@@ -564,56 +475,6 @@ test('a new daemon uses the same ports again, and detach removes the rules', asy
   }
 });
 
-test('a query while no daemon runs is not refused, and the next daemon knows all names at once', async () => {
-  await using names = new Names('gap');
-  const namesFile = `${folder}/gap/names.json`;
-  const start = (rememberMs?: number): Discovery =>
-    createDiscovery({
-      logger: silentLogger(),
-      hostNamespace: names.host,
-      namesFile,
-      ...(rememberMs && { rememberMs }),
-    });
-  const before = start();
-  before.publish(endpoint(3));
-  await before.attach(names.resolver());
-  await before[Symbol.asyncDispose]();
-
-  const client = await udpClientIn(names.container, { address: '127.0.0.11', port: 53 });
-  const refused = once(client, 'error', { signal: AbortSignal.timeout(300) });
-  client.send(question('A', 'test'));
-  await assert.rejects(refused, { name: 'AbortError' }, 'no answer and no refusal');
-  client.close();
-  // The kernel sends the SYN again after a second.
-  const connecting = connectTcpIn(names.container, { address: '127.0.0.11', port: 53 });
-  const early = await Promise.race([connecting.then(() => 'connected', String), sleep(300, 'waits')]);
-  assert.equal(early, 'waits');
-  await using again = start(200);
-  await again.attach(names.resolver());
-  (await connecting).destroy();
-  await sleep(400);
-  assert.deepEqual(data(await names.ask('A', 'test')), ['10.0.1.3'], 'no gossip has told that the name is gone');
-  await using gossip = new NetworkDB({ bindAddress: '127.0.0.1', port: 0 });
-  again.joinCluster(gossip);
-  assert.deepEqual(data(await names.ask('A', 'test')), ['10.0.1.3'], 'its records are on their way');
-  await within(async () => (await names.ask('A', 'test')).rcode === 'SERVFAIL');
-});
-
-test('the next daemon forgets the names of containers that are gone', async () => {
-  await using names = new Names('gone');
-  const options = { logger: silentLogger(), hostNamespace: names.host, namesFile: `${folder}/gone/names.json` };
-  const before = createDiscovery(options);
-  before.publish(endpoint(3));
-  before.publish(endpoint(4));
-  await before[Symbol.asyncDispose]();
-  await using again = createDiscovery(options);
-  await again.attach(names.resolver());
-  again.withdraw(endpoint(3).id);
-  assert.deepEqual(data(await names.ask('A', 'test')), ['10.0.1.4']);
-  again.leaveCluster();
-  assert.equal((await names.ask('A', 'test')).rcode, 'SERVFAIL', 'a host without a swarm has no other names');
-});
-
 test('the rules are restored if another program deletes them, and other tables do not change', async () => {
   await using names = new Names('flushed');
   await names.discovery.attach(names.resolver());
@@ -648,146 +509,3 @@ test('a container can run its own name server at port 53', async () => {
     tcp.close();
   }
 });
-
-test('names spread to other hosts by gossip, and disappear with their records', async () => {
-  await using left = new Names('gossip-left');
-  await using right = new Names('gossip-right');
-  await using one = new NetworkDB({ bindAddress: '127.0.0.1', port: 0 });
-  await using two = new NetworkDB({ bindAddress: '127.0.0.1', port: 0 });
-  await one.start();
-  await two.start();
-  await two.bootstrap([`127.0.0.1:${one.address.port}`]);
-  await Promise.all([one.joinNetwork(network.id), two.joinNetwork(network.id)]);
-  left.discovery.publish(endpoint(3));
-  left.discovery.joinCluster(one);
-  right.discovery.joinCluster(two);
-  await right.discovery.attach(right.resolver());
-  await within(async () => data(await right.ask('A', 'test')).join() === '10.0.1.3');
-  left.discovery.disable(endpoint(3).id);
-  await within(async () => (await right.ask('A', 'test')).rcode === 'SERVFAIL');
-  left.discovery.publish(endpoint(3));
-  await within(async () => data(await right.ask('A', 'test')).join() === '10.0.1.3');
-  left.discovery.leaveCluster();
-  await within(async () => (await right.ask('A', 'test')).rcode === 'SERVFAIL');
-});
-
-test('tasks that are not healthy yet find each other, and clients of their service do not find them', async () => {
-  await using left = new Names('starting-left');
-  await using right = new Names('starting-right');
-  await using one = new NetworkDB({ bindAddress: '127.0.0.1', port: 0 });
-  await using two = new NetworkDB({ bindAddress: '127.0.0.1', port: 0 });
-  await one.start();
-  await two.start();
-  await two.bootstrap([`127.0.0.1:${one.address.port}`]);
-  await Promise.all([one.joinNetwork(network.id), two.joinNetwork(network.id)]);
-  left.discovery.announce('c3', [endpoint(3, { aliases: ['db'], taskAliases: ['m3', 'db'] })]);
-  left.discovery.joinCluster(one);
-  right.discovery.joinCluster(two);
-  await right.discovery.attach(right.resolver());
-  const found = async (name: string): Promise<string> => data(await right.ask('A', name)).join();
-  await within(async () => (await found('m3')) === '10.0.1.3');
-  for (const name of ['test', 'db', 'tasks.test']) assert.equal(await found(name), '', name);
-  assert.deepEqual([...two.entries(endpointTable, network.id)], [], 'no balancer learns of the task');
-
-  right.discovery.publish(endpoint(5, { taskAliases: ['m3'] }));
-  assert.equal(await found('m3'), '10.0.1.5', 'a healthy task with the same name comes first');
-  right.discovery.announce('c1', [endpoint(4, { serviceId: 'other', serviceName: 'other' })]);
-  assert.deepEqual([await found('db'), await found('tasks.test')], ['10.0.1.3', '10.0.1.5']);
-  right.discovery.announce('c1', [endpoint(4)]);
-  assert.deepEqual([await found('test'), await found('tasks.test')], ['10.0.1.5', '10.0.1.3,10.0.1.4,10.0.1.5']);
-
-  left.discovery.announce('c3', []);
-  await within(async () => (await found('test.3.task3')) === '');
-});
-
-/** Joins a gossip whose news the test tells, and lets the test pass the time. */
-async function followRecords(t: TestContext, here: Names) {
-  let handler: WatchHandler = () => assert.fail('not watched');
-  const watch: NetworkDB['watch'] = (_table, _network, given) => {
-    handler = given;
-    return () => {};
-  };
-  here.discovery.joinCluster(partOf<NetworkDB>({ nodeName: 'here', watch }));
-  await here.discovery.attach(here.resolver());
-  t.mock.timers.enable({ apis: ['setTimeout'] });
-  return {
-    tell(task: PublishedEndpoint, news: 'create' | 'deleted' | 'unreachable' | 'left'): void {
-      const value = encodeRecord(recordOf(task, false));
-      const record = { table: endpointTable, networkId: network.id, key: task.id, value, owner: 'there' };
-      handler(news === 'create' ? { ...record, type: news } : { ...record, type: 'delete', reason: news });
-    },
-    async addressesAfter(seconds: number): Promise<string[]> {
-      for (let passed = 0; passed < seconds; passed++) t.mock.timers.tick(1000);
-      return data(await here.ask('A', 'test'));
-    },
-  };
-}
-
-test('names of another host stay while its daemon is down, and for a minute while it starts', async (t) => {
-  await using here = new Names('peer-restarts');
-  const { tell, addressesAfter } = await followRecords(t, here);
-  tell(endpoint(3), 'create');
-  tell(endpoint(3), 'unreachable');
-  assert.deepEqual(await addressesAfter(300), ['10.0.1.3'], 'its daemon is down');
-  tell(endpoint(3), 'left');
-  assert.deepEqual(await addressesAfter(55), ['10.0.1.3'], 'its daemon starts slowly');
-  tell(endpoint(3), 'create');
-  assert.deepEqual(await addressesAfter(300), ['10.0.1.3'], 'its daemon has published the record again');
-  tell(endpoint(4), 'create');
-  tell(endpoint(3), 'left');
-  assert.deepEqual(await addressesAfter(9), ['10.0.1.3', '10.0.1.4'], 'a quick restart changes nothing');
-  assert.deepEqual(await addressesAfter(2), ['10.0.1.4'], 'the task is a last resort');
-  tell(endpoint(4), 'deleted');
-  assert.deepEqual(await addressesAfter(48), ['10.0.1.3']);
-  assert.deepEqual(await addressesAfter(2), []);
-});
-
-test('the record of an earlier daemon does not keep the name of a task that has stopped', async (t) => {
-  await using here = new Names('replaced');
-  const { tell, addressesAfter } = await followRecords(t, here);
-  const [before, after] = [endpoint(3), endpoint(3, { id: 'of the next daemon' })];
-  tell(before, 'create');
-  tell(before, 'left');
-  tell(after, 'create');
-  tell(after, 'deleted');
-  assert.deepEqual(await addressesAfter(0), []);
-
-  tell(before, 'create');
-  tell(after, 'create');
-  tell(before, 'left');
-  assert.deepEqual(await addressesAfter(11), ['10.0.1.3']);
-  tell(after, 'deleted');
-  assert.deepEqual(await addressesAfter(0), [], 'the news came in the other order');
-
-  tell(before, 'create');
-  tell(before, 'left');
-  here.discovery.publish({ ...after, local: true });
-  here.discovery.withdraw(after.id);
-  assert.deepEqual(await addressesAfter(0), [], 'the task is of this host');
-});
-
-for (const usesPrograms of [true, false]) {
-  test(`the keeper answers as the daemon did, without the tasks of lost hosts (${usesPrograms ? 'BPF' : 'nft'})`, async (t) => {
-    const files = { namesFile: `${folder}/keeper/names`, serversFile: `${folder}/keeper/servers` };
-    await using here = new Names('keeper', { ...files, usesPrograms });
-    const { tell } = await followRecords(t, here);
-    const links = { targets: new Map([['linked', 'test']]), networks: [network] };
-    await here.discovery.attach(here.resolver({ links }));
-    tell(endpoint(3), 'create');
-    tell(endpoint(4), 'create');
-    tell(endpoint(4), 'unreachable');
-    await here.discovery[Symbol.asyncDispose]();
-    using keeper = new KeeperDns({ ...files, logger: silentLogger() });
-    await keeper.load();
-    for (const name of ['test', 'linked']) assert.deepEqual(data(await here.ask('A', name)), ['10.0.1.3']);
-  });
-}
-
-/** Waits until `condition` holds, at most five seconds. */
-async function within(condition: () => Promise<boolean>): Promise<void> {
-  for (let tries = 0; tries < 100; tries++) {
-    if (await condition()) return;
-    await sleep(50);
-  }
-  assert.fail('the condition was not met within 5 s');
-}
