@@ -24,6 +24,7 @@ export interface LoadReport {
 }
 
 export const sendingNotice = 'sending requests';
+export const defaultTimeoutSeconds = 10;
 
 function request(url: string, timeoutMs: number): Promise<string> {
   return new Promise((resolve, reject) => {
@@ -88,6 +89,6 @@ async function run(url: string, seconds: number, perSecond: number, timeoutMs: n
   return { sent: pending.length, answers, failures, slowestMs };
 }
 
-const [url, seconds = '1', perSecond = '100', timeout = '10'] = process.argv.slice(2);
+const [url, seconds = '1', perSecond = '100', timeout = defaultTimeoutSeconds] = process.argv.slice(2);
 if (import.meta.main && url !== undefined)
   console.log(JSON.stringify(await run(url, Number(seconds), Number(perSecond), 1000 * Number(timeout))));

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Cluster } from './cluster.ts';
-import { type LoadReport, sendingNotice } from './load.ts';
+import { defaultTimeoutSeconds, type LoadReport, sendingNotice } from './load.ts';
 import { until } from './patience.ts';
 
 const load = join(import.meta.dirname, 'load.ts');
@@ -16,7 +16,7 @@ export interface LoadSource {
   readonly url: string;
   /** A command that enters a container's network. */
   readonly enter?: readonly string[];
-  /** For each request, in place of the client's default. */
+  /** For each request. */
   readonly timeoutSeconds?: number;
 }
 
@@ -32,8 +32,8 @@ export async function underLoad(
   requestsPerSecond: number,
   change: () => Promise<unknown>,
 ): Promise<NamedReport[]> {
-  const loads = sources.map(({ name, host, url, enter = [], timeoutSeconds = [] }) => {
-    const numbers = [loadSeconds, requestsPerSecond].concat(timeoutSeconds).map(String);
+  const loads = sources.map(({ name, host, url, enter = [], timeoutSeconds = defaultTimeoutSeconds }) => {
+    const numbers = [loadSeconds, requestsPerSecond, timeoutSeconds].map(String);
     const words = [...enter, process.execPath, load, url, ...numbers];
     return { name, running: cluster.start(host, words) };
   });
