@@ -16,6 +16,11 @@ export class SessionManager extends Http2SessionManager {
     return this.#session !== undefined && !this.#session.closed && !this.#session.destroyed;
   }
 
+  /** Calls `answered` after an HTTP/2 PING has returned. Never does on a connection that has ended. */
+  ping(answered: () => void): void {
+    if (this.isOpen) this.#session?.ping((error) => error === null && answered());
+  }
+
   override async request(...call: Parameters<Http2SessionManager['request']>): Promise<ClientHttp2Stream> {
     const stream = await super.request(...call);
     const session = stream.session as ClientHttp2Session | undefined;

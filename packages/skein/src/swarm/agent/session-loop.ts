@@ -67,6 +67,7 @@ export class SessionLoop {
   #connection: Connection = { state: 'disconnected', error: '' };
   /** The manager continues a session that it still knows. */
   #lastSessionId = '';
+  #lateAttempts = 0;
   /** Resolves at the next change of the connection. */
   #nextChange = Promise.withResolvers<void>();
   #hasEnded = false;
@@ -168,6 +169,7 @@ export class SessionLoop {
       hasAlternative: hadAlternative,
       // This node's own manager can only fall silent together with it. But it may not find the leader.
       isWatched: hadAlternative && manager.nodeId !== identity.nodeId,
+      lateAttempts: this.#lateAttempts,
       credentials: identity.credentials,
       description,
       sessionId: this.#lastSessionId,
@@ -184,6 +186,7 @@ export class SessionLoop {
       registered: (sessionId) => {
         managers.succeeded(manager);
         this.#lastSessionId = sessionId;
+        this.#lateAttempts = 0;
         if (!renewal.signal.aborted) this.#enter({ state: 'connected', session });
       },
     });
@@ -192,6 +195,7 @@ export class SessionLoop {
       await session.run(ended);
       if (this.isConnected) this.#connection = { state: 'renewing' };
     } catch (error) {
+      if (session.openedLate) this.#lateAttempts++;
       // A manager that still answers has only lost the leader, and finds the next one. The former leader may be gone.
       if (!this.isConnected || !session.managerAnswers) managers.failed(manager);
       throw error;

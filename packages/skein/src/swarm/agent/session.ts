@@ -1,4 +1,4 @@
-import { durationMs } from '@bufbuild/protobuf/wkt';
+import { type Duration, durationMs } from '@bufbuild/protobuf/wkt';
 import { type Client, Code, ConnectError, createClient } from '@connectrpc/connect';
 import { type Clock, delay, errorText, type Logger, SkeinError } from '../../base/index.ts';
 import {
@@ -18,6 +18,7 @@ import {
   managerRole,
 } from '../identity/index.ts';
 import { LogPublisher } from './log-publisher.ts';
+import { watchSilence } from './silence.ts';
 import type { StatusReporter } from './status-reporter.ts';
 import type { AttachmentRequest, DataPathProgress } from './types.ts';
 import type { Worker } from './worker.ts';
@@ -29,6 +30,8 @@ const callTimeoutMs = 5_000;
  * than 5 s. A new session would then take even longer, and the manager would give this node up.
  */
 const onlyManagerTimeoutMs = 15_000;
+/** The time for opening a session doubles with each attempt that has run out of it, up to this. */
+const longestOpeningMs = 40_000;
 /** After this time without an answer on the session's own connection, the node opens another session. */
 const stuckMs = 30_000;
 /** Concurrent log subscriptions. Further ones are ignored. */
@@ -42,6 +45,8 @@ export interface SessionOptions {
   readonly hasAlternative: boolean;
   /** Whether to end the connection when the manager is silent for four seconds. */
   readonly isWatched: boolean;
+  /** How many attempts to open a session have timed out since the last session. */
+  readonly lateAttempts: number;
   readonly credentials: Credentials;
   readonly description: NodeDescription;
   /** ID of the last session, which the manager may continue. */
@@ -70,7 +75,10 @@ export class Session {
   /** BOUNDED by maxPublishers. */
   readonly #publishers = new Map<string, LogPublisher>();
   readonly #security: ConnectionSecurity;
-  readonly #timeoutMs: number;
+  readonly #usualTimeoutMs: number;
+  /** How long an overloaded leader has asked this node to wait for it; otherwise 0. */
+  #patienceMs = 0;
+  #openedLate = false;
   #sessionId = '';
   #managerAnswers = false;
   /** Since when only other connections reach the manager. */
@@ -78,10 +86,10 @@ export class Session {
 
   constructor(options: SessionOptions) {
     this.#options = options;
-    const { address, credentials, hasAlternative, isWatched } = options;
-    this.#timeoutMs = hasAlternative ? callTimeoutMs : onlyManagerTimeoutMs;
+    const { address, credentials, hasAlternative } = options;
+    this.#usualTimeoutMs = hasAlternative ? callTimeoutMs : onlyManagerTimeoutMs;
     this.#security = { rootCa: credentials.rootCa, serverName: managerRole, client: credentials };
-    this.#connection = connectManager(address, this.#security, isWatched);
+    this.#connection = connectManager(address, this.#security);
     this.#dispatcher = createClient(Dispatcher, this.#connection.transport);
     this.#logBroker = createClient(LogBroker, this.#connection.transport);
     this.#resources = createClient(ResourceAllocator, this.#connection.transport);
@@ -92,12 +100,22 @@ export class Session {
     return this.#managerAnswers;
   }
 
+  /** Whether the session failed because the manager did not open it in time. */
+  get openedLate(): boolean {
+    return this.#openedLate;
+  }
+
+  get #timeoutMs(): number {
+    return Math.max(this.#usualTimeoutMs, this.#patienceMs);
+  }
+
   /** Runs until `signal` aborts. @throws RpcError with the reason if the session ends otherwise. */
   async run(signal: AbortSignal): Promise<void> {
     const ending = new AbortController();
     const both = AbortSignal.any([signal, ending.signal]);
     try {
       const { first, messages } = await this.#initiate(both, ending);
+      using _watch = this.#options.isWatched ? watchSilence(this.#connection, () => this.#patienceMs === 0) : undefined;
       const parts = [this.#heartbeat(both), this.#work(first, messages, both)];
       try {
         await Promise.race(parts);
@@ -156,27 +174,29 @@ export class Session {
     signal: AbortSignal,
     ending: AbortController,
   ): Promise<{ first: SessionMessage; messages: AsyncIterator<SessionMessage> }> {
-    const { description, sessionId, clock } = this.#options;
+    const { description, sessionId, lateAttempts, clock } = this.#options;
+    // An overloaded manager also pays for the attempts that were given up.
+    const timeoutMs = Math.min(this.#timeoutMs * 2 ** lateAttempts, longestOpeningMs);
     const stream = this.#dispatcher.session({ description, sessionId }, { signal });
     const messages = stream[Symbol.asyncIterator]();
-    let timedOut = false;
     const giveUp = (): void => {
-      timedOut = true;
+      this.#openedLate = true;
       ending.abort();
     };
-    let timer = clock.setTimeout(giveUp, this.#timeoutMs);
+    let timer = clock.setTimeout(giveUp, timeoutMs);
     // After a leader's death, all nodes connect at once. If they gave up after slow handshakes, they would repeat them.
     this.#connection.onConnected(() => {
       clock.clearTimeout(timer);
-      timer = clock.setTimeout(giveUp, this.#timeoutMs);
+      timer = clock.setTimeout(giveUp, timeoutMs);
     });
     try {
       const first = await messages.next();
       if (first.done === true) throw new SkeinError('Unavailable', 'session closed by the manager');
       this.#sessionId = first.value.sessionId;
+      this.#patienceMs = millisecondsOf(first.value.patience);
       return { first: first.value, messages };
     } catch (error) {
-      if (!timedOut) throw error;
+      if (!this.#openedLate) throw error;
       throw this.#connection.error(new ConnectError('session initiation timed out', Code.DeadlineExceeded));
     } finally {
       this.#connection.onConnected(undefined);
@@ -212,8 +232,9 @@ export class Session {
         this.#options.dataPath?.onReport(() => news.abort()),
         (stop) => stop?.(),
       );
-      const { period } = await this.#beat(signal);
-      const periodMs = period === undefined ? 0 : durationMs(period);
+      const { period, patience } = await this.#beat(signal);
+      this.#patienceMs = millisecondsOf(patience);
+      const periodMs = millisecondsOf(period);
       if (periodMs <= 0) throw new SkeinError('Internal', 'the manager requested an invalid heartbeat period');
       await delay(this.#options.clock, periodMs, AbortSignal.any([signal, news.signal])).catch(() =>
         signal.throwIfAborted(),
@@ -235,7 +256,7 @@ export class Session {
       ...(unfit && { unfit: { subject: unfit.subject, remedy: unfit.remedy } }),
     };
     const answer = this.#dispatcher.heartbeat(request, call);
-    if (this.#options.hasAlternative) return await answer;
+    if (this.#options.hasAlternative || this.#patienceMs > 0) return await answer;
     const { address, clock } = this.#options;
     const second = async (): Promise<HeartbeatResponse> => {
       await delay(clock, callTimeoutMs, call.signal);
@@ -333,3 +354,5 @@ export class Session {
     await this.#dispatcher.updateTaskStatus(request, { signal, timeoutMs: this.#timeoutMs });
   }
 }
+
+const millisecondsOf = (duration: Duration | undefined): number => (duration === undefined ? 0 : durationMs(duration));

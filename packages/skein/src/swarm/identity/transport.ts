@@ -11,6 +11,10 @@ export interface ManagerConnection extends Disposable {
   readonly isOpen: boolean;
   /** Calls `listener` after each handshake, in place of an earlier listener. */
   onConnected(listener: (() => void) | undefined): void;
+  /** Calls `answered` after an HTTP/2 PING has returned. Never does on a connection that has ended. */
+  ping(answered: () => void): void;
+  /** Ends the connection, and fails its calls. */
+  abort(reason: ConnectError): void;
   /** Converts an error of a call into the RpcError that Docker would print. */
   error(thrown: unknown): RpcError;
 }
@@ -20,13 +24,10 @@ const anySize = 0xff_ff_ff_ff;
 /** A server that is not trusted yet is only asked for its root certificates. */
 const untrustedBytes = 1024 * 1024;
 
-/**
- * Prepares a connection to `host:port`. The first call opens it. The caller disposes it.
- * @param watched whether to end the connection when the manager is silent for three seconds.
- */
-export function connectManager(address: string, security: ConnectionSecurity, watched = false): ManagerConnection {
+/** Prepares a connection to `host:port`. The first call opens it. The caller disposes it. */
+export function connectManager(address: string, security: ConnectionSecurity): ManagerConnection {
   const baseUrl = `https://${address}`;
-  const sessionManager = new VerifiedSessionManager(baseUrl, security, watched);
+  const sessionManager = new VerifiedSessionManager(baseUrl, security);
   const readMaxBytes = security.rootCa === undefined ? untrustedBytes : anySize;
   const transport = createGrpcTransport({ baseUrl, sessionManager, readMaxBytes });
   return {
@@ -38,6 +39,8 @@ export function connectManager(address: string, security: ConnectionSecurity, wa
     onConnected: (listener) => {
       sessionManager.onConnected = listener;
     },
+    ping: (answered) => sessionManager.ping(answered),
+    abort: (reason) => sessionManager.abort(reason),
     error: (thrown) => toRpcError(thrown, address, sessionManager.state() !== 'open'),
     [Symbol.dispose]: () => sessionManager.abort(new ConnectError('connection closed', Code.Canceled)),
   };

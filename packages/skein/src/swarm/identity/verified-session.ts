@@ -25,8 +25,6 @@ export interface ConnectionSecurity {
 
 /** Longest accepted chain: the server's certificate, and roots that signed each other during a rotation. */
 const maxChain = 8;
-/** Pings of a watched connection: one after each second without data. Together they match the managers' election timeout. */
-const pings = { pingIntervalMs: 1_000, pingTimeoutMs: 3_000 } as const;
 /** Default port of https URLs. */
 const httpsPort = 443;
 
@@ -41,7 +39,7 @@ export class VerifiedSessionManager extends SessionManager {
   readonly #closing = new AbortController();
   #opening: Promise<void> | undefined;
 
-  constructor(baseUrl: string, security: ConnectionSecurity, watched = false) {
+  constructor(baseUrl: string, security: ConnectionSecurity) {
     const sockets: { next: TLSSocket | undefined } = { next: undefined };
     const createConnection = (): TLSSocket => {
       const socket = sockets.next;
@@ -49,7 +47,7 @@ export class VerifiedSessionManager extends SessionManager {
       if (socket === undefined) throw new ConnectError('connection lost', Code.Unavailable);
       return socket;
     };
-    super(baseUrl, watched ? pings : {}, { createConnection });
+    super(baseUrl, {}, { createConnection });
     this.#security = security;
     this.#sockets = sockets;
   }

@@ -1,108 +1,21 @@
 /** Tests the agent together with a real manager. */
 import assert from 'node:assert/strict';
-import { once } from 'node:events';
-import { mkdtempSync, rmSync } from 'node:fs';
-import { createSecureServer } from 'node:http2';
-import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { clone, create } from '@bufbuild/protobuf';
 import { type Clock, silentLogger, systemClock } from '../../base/index.ts';
 import { NetworkSchema, NodeSchema, SecretSchema, type Task, TaskSchema } from '../../base/swarmkit/gen/objects_pb.js';
-import { NodeSpec_Availability } from '../../base/swarmkit/gen/specs_pb.js';
 import { IssuanceStatus_State, NodeStatus_State, TaskState } from '../../base/swarmkit/gen/types_pb.js';
 import { eventually } from '../../base/testing.ts';
 import { TestClock } from '../../base/testing-clock.ts';
-import { Agent } from '../agent/index.ts';
 import { FakeExecutor } from '../agent/testing.ts';
 import { NodeIdentity, workerRole } from '../identity/index.ts';
-import { startTestCluster, type TestCluster } from '../manager/server/testing/port.ts';
+import { startTestCluster } from '../manager/server/testing/port.ts';
 import { startManagerServer } from '../manager/server/testing/server.ts';
 import type { Store } from '../store/types.ts';
 import { expireCertificate } from './testing.ts';
-
-type TestContext = Parameters<typeof startTestCluster>[0];
-
-interface Host {
-  readonly agent: Agent;
-  readonly executor: FakeExecutor;
-  readonly identity: NodeIdentity;
-  readonly directory: string;
-}
-
-async function joinHost(
-  t: TestContext,
-  cluster: TestCluster,
-  executor = new FakeExecutor(),
-  clock = systemClock,
-): Promise<Host> {
-  const directory = mkdtempSync(join(tmpdir(), 'skein-host-'));
-  t.after(() => rmSync(directory, { recursive: true, force: true }));
-  const identity = await NodeIdentity.join(
-    { directory: join(directory, 'certificates'), clock: systemClock, logger: silentLogger() },
-    {
-      addresses: [cluster.address],
-      token: cluster.workerToken,
-      availability: NodeSpec_Availability.ACTIVE,
-      signal: AbortSignal.timeout(10_000),
-    },
-  );
-  t.after(() => identity[Symbol.dispose]());
-  const agent = await startAgent(t, identity, executor, directory, [cluster.address], clock);
-  return { agent, executor, identity, directory };
-}
-
-async function startAgent(
-  t: TestContext,
-  identity: NodeIdentity,
-  executor: FakeExecutor,
-  directory: string,
-  managers: string[],
-  clock = systemClock,
-): Promise<Agent> {
-  const stateDirectory = join(directory, 'agent');
-  const agent = await Agent.start({
-    executor,
-    identity,
-    managers,
-    stateDirectory,
-    clock,
-    logger: silentLogger(),
-  });
-  t.after(() => agent.close({ stopTasks: false }));
-  return agent;
-}
-
-/** Passes connections on to the manager. @returns its address, its connections so far, and a way to stop their traffic. */
-async function startProxy(t: TestContext, manager: string) {
-  const sockets: Socket[] = [];
-  const proxy = createServer((near) => {
-    const far = connect(Number(manager.split(':')[1]), '127.0.0.1');
-    sockets.push(near, far);
-    for (const [from, to] of [
-      [near, far],
-      [far, near],
-    ] as const) {
-      from.on('data', (data) => to.write(data)).on('close', () => to.destroy());
-      from.on('error', () => to.destroy());
-    }
-  });
-  await new Promise<void>((resolve) => proxy.listen(0, '127.0.0.1', resolve));
-  t.after(() => {
-    for (const socket of sockets) socket.destroy();
-    proxy.close();
-  });
-  return {
-    address: `127.0.0.1:${(proxy.address() as AddressInfo).port}`,
-    connections: () => sockets.length / 2,
-    /** Stops the first connection. On a busy machine, a late heartbeat may already have opened another. */
-    freeze: () => {
-      for (const socket of sockets.slice(0, 2)) socket.pause();
-    },
-  };
-}
+import { joinHost, startAgent } from './testing-hosts.ts';
 
 /** Shortens the agent's 20 s period to 50 ms. */
 const impatientClock: Clock = {
@@ -321,51 +234,6 @@ test('an agent reconnects to a restarted manager, reports its tasks again, and s
   } finally {
     await server.close();
   }
-});
-
-test('a node whose connection is stuck sends its heartbeats to the only manager on new ones', async (t) => {
-  const cluster = await startTestCluster(t);
-  const proxy = await startProxy(t, cluster.address);
-  const { identity, executor, directory, agent: first } = await joinHost(t, cluster);
-  await first.close({ stopTasks: false });
-  // Heartbeats every 50 ms, and an answer is late after 50 ms. Opening the session may take its usual time.
-  const hasty: Clock = {
-    ...systemClock,
-    setTimeout: (action, milliseconds) =>
-      systemClock.setTimeout(action, milliseconds > 4_000 && milliseconds < 6_000 ? 50 : milliseconds),
-  };
-  const agent = await startAgent(t, identity, executor, directory, [proxy.address], hasty);
-  await eventually('session', () => agent.status().connected);
-  proxy.freeze();
-  const before = proxy.connections();
-  // The second one shows that the first was answered.
-  await eventually('two more heartbeats', () => proxy.connections() >= before + 2);
-  assert.ok(agent.status().connected, 'the session goes on');
-});
-
-test('the time of a slow handshake does not count for the answer to a new session', { timeout: 60_000 }, async (t) => {
-  const cluster = await startTestCluster(t);
-  const { identity, executor, directory, agent: first } = await joinHost(t, cluster);
-  await first.close({ stopTasks: false });
-  const { certificate: cert, key } = cluster.identity.credentials;
-  const greeted = Promise.withResolvers<() => void>();
-  const silent = createSecureServer({ cert, key, SNICallback: (_name, goOn) => greeted.resolve(() => goOn(null)) });
-  silent.on('stream', (stream) => stream.on('error', () => undefined));
-  await once(silent.listen(0, '127.0.0.1'), 'listening');
-  t.after(() => void silent.close());
-  const clock = new TestClock(Date.now());
-  const address = `127.0.0.1:${(silent.address() as AddressInfo).port}`;
-  const agent = await startAgent(t, identity, executor, join(directory, 'anew'), [address], clock);
-  const finishHandshake = await greeted.promise;
-  // The only manager has 15 s.
-  await clock.advanceAsync(10_000);
-  finishHandshake();
-  await once(silent, 'stream');
-  await clock.advanceAsync(10_000);
-  await sleep(100);
-  assert.equal(agent.status().lastError, '');
-  await clock.advanceAsync(5_000);
-  await eventually('the node gives up', () => agent.status().lastError.includes('session initiation timed out'));
 });
 
 test('a node learns the leader first, and then the managers in the order in which they would campaign', async (t) => {

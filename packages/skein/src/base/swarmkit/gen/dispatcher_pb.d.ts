@@ -91,6 +91,13 @@ export declare type SessionMessage = Message<"docker.swarmkit.v1.SessionMessage"
    * @generated from field: docker.swarmkit.v1.DataPathChange data_path_change = 1002;
    */
   dataPathChange?: DataPathChange | undefined;
+
+  /**
+   * Skein's own: as in HeartbeatResponse, and only in the first message.
+   *
+   * @generated from field: google.protobuf.Duration patience = 1003;
+   */
+  patience?: Duration | undefined;
 };
 
 /**
@@ -221,6 +228,13 @@ export declare type HeartbeatResponse = Message<"docker.swarmkit.v1.HeartbeatRes
    * @generated from field: google.protobuf.Duration period = 1;
    */
   period?: Duration | undefined;
+
+  /**
+   * Skein's own: set while the leader is overloaded. The node should wait this long for each answer.
+   *
+   * @generated from field: google.protobuf.Duration patience = 1000;
+   */
+  patience?: Duration | undefined;
 };
 
 /**

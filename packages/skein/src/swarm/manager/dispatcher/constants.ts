@@ -12,6 +12,10 @@ export const unknownGracePeriods = 6;
 export const returnGapPeriods = 3;
 /** In a larger swarm, a new leader leaves workers READY while others return: two writes for each would delay them all. */
 export const smallSwarmNodes = 100;
+/** A leader counts as overloaded for `lastsMs` after its thread was busy for this share of a sample. */
+export const overload = { share: 0.8, sampleMs: 2_000, lastsMs: 30_000 } as const;
+/** Meanwhile, nodes wait this many periods for an answer. Their grace has room for that, and for finding another manager. */
+export const overloadPeriods = { patience: 4, grace: 9 } as const;
 /** Missed periods of a daemon that has announced its restart: two minutes. */
 export const restartGracePeriods = 24;
 /** A timer that is this late means that the manager itself was suspended. Nodes then get a new grace period. */

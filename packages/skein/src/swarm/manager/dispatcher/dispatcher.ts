@@ -37,12 +37,14 @@ import {
   gracePeriods,
   managerWeight,
   messages,
+  overloadPeriods,
   silentHostPeriods,
 } from './constants.ts';
 import { DownHosts } from './down-hosts.ts';
 import { HostWatch } from './host-watch.ts';
 import { NodeListeners } from './node-listeners.ts';
 import { NodeStatuses } from './node-status.ts';
+import { Overload } from './overload.ts';
 import { PolicyFeed } from './policy-feed.ts';
 import { type RegisteredNode, SessionTable } from './sessions.ts';
 import { StatusBatch } from './status-batch.ts';
@@ -84,8 +86,10 @@ export class Dispatcher {
     this.#statuses = new NodeStatuses(store, clock, logger, options.witness !== undefined);
     this.#batch = new StatusBatch({ store, clock, logger, managerId: nodeId });
     this.#policy = new PolicyFeed(store);
+    const overload = new Overload(clock, () => store.view((transaction) => transaction.list('node').length));
     this.#sessions = new SessionTable({
       clock,
+      isOverloaded: () => overload.isPresent,
       heartbeatPeriodMs: () => this.#heartbeatPeriodMs(),
       expired: (silent) => this.#statuses.expired(silent, messages.heartbeatFailure),
     });
@@ -182,15 +186,18 @@ export class Dispatcher {
     };
   }
 
-  heartbeat({ sessionId, restarting, unfit, dataPath }: HeartbeatRequest, values: ContextValues): { period: Duration } {
+  heartbeat(
+    { sessionId, restarting, unfit, dataPath }: HeartbeatRequest,
+    values: ContextValues,
+  ): { period: Duration; patience?: Duration } {
     this.#checkRunning();
     const { nodeId } = callerOf(values);
     if (restarting) this.#sessions.expectRestart(nodeId, sessionId);
-    const periodMs = this.#sessions.heartbeat(nodeId, sessionId);
+    const { dueMs, isPatient } = this.#sessions.heartbeat(nodeId, sessionId);
     if (restarting) this.#statuses.restarting(nodeId);
     else this.#statuses.fitness(nodeId, unfit && checkedUnfitness(unfit));
     if (dataPath) this.#options.dataPath?.take(nodeId, dataPath);
-    return { period: durationFromMs(Math.round(periodMs)) };
+    return { period: durationFromMs(Math.round(dueMs)), ...this.#patience(isPatient) };
   }
 
   async *#session(request: SessionRequest, context: HandlerContext): AsyncGenerator<SessionMessage> {
@@ -215,7 +222,7 @@ export class Dispatcher {
     try {
       const ended = AbortSignal.any([context.signal, session.ended, call.replaced]);
       let last = this.#sessionMessage(session);
-      yield last;
+      yield { ...last, ...this.#patience(session.isPatient) };
       while (await wakeup.next(ended)) {
         const next = this.#sessionMessage(session);
         if (equals(SessionMessageSchema, last, next)) continue;
@@ -315,6 +322,10 @@ export class Dispatcher {
         ...(cluster && dataPathSettings(transaction, cluster)),
       });
     });
+  }
+
+  #patience(isPatient: boolean): { patience?: Duration } {
+    return isPatient ? { patience: durationFromMs(this.#heartbeatPeriodMs() * overloadPeriods.patience) } : {};
   }
 
   #isDockerd(nodeId: string): boolean {

@@ -3,6 +3,7 @@ import {
   gracePeriods,
   heartbeatEpsilonMs,
   heartbeatGroup,
+  overloadPeriods,
   registrationLimit,
   restartGracePeriods,
   stallMs,
@@ -22,12 +23,15 @@ export interface RegisteredNode extends Connection {
   readonly sessionId: string;
   /** Aborts when the session ends: replaced, expired, node removed, or manager stopped. */
   readonly ended: AbortSignal;
+  /** Whether the leader was overloaded at the node's last heartbeat, or when it missed them. */
+  readonly isPatient: boolean;
 }
 
 interface Entry extends RegisteredNode {
   readonly controller: AbortController;
   address: string;
   ping: () => Promise<boolean>;
+  isPatient: boolean;
   expiry: Timer | undefined;
   /** Time of the last missed heartbeat in ms since the epoch, which also passes while the host is suspended. */
   expiresAt: number;
@@ -43,6 +47,7 @@ export interface SessionTableOptions {
   readonly clock: Clock;
   /** The cluster's heartbeat period in milliseconds, read for each heartbeat. */
   readonly heartbeatPeriodMs: () => number;
+  readonly isOverloaded: () => boolean;
   /** Called after a session without heartbeats was removed. */
   readonly expired: (nodeId: string) => void;
 }
@@ -77,6 +82,7 @@ export class SessionTable {
       sessionId: newObjectId(),
       controller,
       ended: controller.signal,
+      isPatient: this.#options.isOverloaded(),
       expiry: undefined,
       expiresAt: 0,
       periods: gracePeriods,
@@ -107,6 +113,7 @@ export class SessionTable {
   resume(nodeId: string, sessionId: string, { address, ping }: Connection): RegisteredNode | undefined {
     const entry = this.#entries.get(nodeId);
     if (entry?.sessionId !== sessionId) return undefined;
+    entry.isPatient = this.#options.isOverloaded();
     this.#arm(entry, this.#options.heartbeatPeriodMs());
     return Object.assign(entry, { address, ping });
   }
@@ -115,14 +122,16 @@ export class SessionTable {
     return [...this.#entries.values()];
   }
 
-  /** Records a heartbeat. @returns milliseconds until the next one is due. */
-  heartbeat(nodeId: string, sessionId: string): number {
+  /** Records a heartbeat. @returns the milliseconds until the next one is due. */
+  heartbeat(nodeId: string, sessionId: string): { dueMs: number; isPatient: boolean } {
     const entry = this.#entry(nodeId, sessionId);
     const periodMs = this.#options.heartbeatPeriodMs();
+    entry.isPatient = this.#options.isOverloaded();
     this.#arm(entry, periodMs);
     const shortestMs = Math.min(heartbeatEpsilonMs, periodMs / 2);
     const earliest = this.#options.clock.date() + shortestMs;
-    return shortestMs + periodMs - ((earliest + periodMs - (entry.offsetMs % periodMs)) % periodMs);
+    const dueMs = shortestMs + periodMs - ((earliest + periodMs - (entry.offsetMs % periodMs)) % periodMs);
+    return { dueMs, isPatient: entry.isPatient };
   }
 
   /** Gives the session a longer grace period, for as long as it lasts. */
@@ -166,12 +175,14 @@ export class SessionTable {
   }
 
   #arm(entry: Entry, periodMs: number): void {
-    const { clock, expired } = this.#options;
+    const { clock, isOverloaded, expired } = this.#options;
     clock.clearTimeout(entry.expiry);
-    const graceMs = periodMs * entry.periods;
+    const graceMs = periodMs * Math.max(entry.periods, entry.isPatient ? overloadPeriods.grace : 0);
     entry.expiresAt = clock.date() + graceMs;
     entry.expiry = clock.setTimeout(() => {
-      if (clock.date() - entry.expiresAt > stallMs) {
+      const isNewlyOverloaded = !entry.isPatient && isOverloaded();
+      if (isNewlyOverloaded || clock.date() - entry.expiresAt > stallMs) {
+        entry.isPatient ||= isNewlyOverloaded;
         this.#arm(entry, periodMs);
         return;
       }

@@ -12,6 +12,8 @@ import type { RefusalLog } from './refusal-log.ts';
 
 /** TCP keep-alive finds connections whose host is gone. */
 const keepAliveDelayMs = 30_000;
+/** After a leader's death, all nodes connect at once. Node's 511 would make the kernel drop some. Linux allows this by default. */
+const backlog = 4_096;
 /** Errors of accept(2) when the process or the system has too many open files. */
 const descriptorErrors: readonly (string | undefined)[] = ['EMFILE', 'ENFILE'];
 /** As in Go, both mean all IPv4 and IPv6 addresses. Node.js listens on these if no host is given. */
@@ -72,7 +74,11 @@ export async function listen(options: ListenerOptions): Promise<Listener> {
     socket.destroy();
   });
   const stopFollowing = identity.onChange(() => server.setSecureContext(secureContext()));
-  server.listen({ ...(allAddresses.includes(options.host) ? {} : { host: options.host }), port: options.port });
+  server.listen({
+    ...(allAddresses.includes(options.host) ? {} : { host: options.host }),
+    port: options.port,
+    backlog,
+  });
   await once(server, 'listening');
   const { address, port } = server.address() as AddressInfo;
   server.on('error', (error: NodeJS.ErrnoException) => {
