@@ -8,10 +8,14 @@ test('timers that start at different times meet, and one that fires early waits 
   assert.equal(next(250, 1_999), 2_250);
 });
 
-test('repeated work moves to the ticks, and never waits longer than it asked', () => {
+test('repeated work moves to the ticks by shorter pauses', () => {
   const times = [1_130];
   for (let now = 1_130; times.length < 6; times.push(now)) now += towardsTick(500, now);
   assert.deepEqual(times, [1_130, 1_580, 2_030, 2_500, 3_000, 3_500]);
+});
+
+test('repeated work stays at the ticks when a timer fires early', () => {
+  for (const now of [1_498, 1_499, 1_500, 1_501]) assert.equal(now + towardsTick(500, now), 2_000);
 });
 
 test('an action repeats until its own call ends it', (t) => {

@@ -14,9 +14,12 @@ export function untilTick(periodMs: number, nowMs = Date.now()): number {
   return periodMs - ((nowMs + earlyMs) % periodMs) + earlyMs;
 }
 
-/** @returns a pause that is up to a tenth shorter, so that repeated work moves to the ticks and stays there. */
+/**
+ * @returns a pause that is up to a tenth shorter, so that repeated work moves to the ticks. After a timer that fired early, it is
+ * that much longer, so that the work stays there.
+ */
 export function towardsTick(pauseMs: number, nowMs = Date.now()): number {
-  return pauseMs - Math.min((nowMs + pauseMs) % shortestTickMs, pauseMs / 10);
+  return pauseMs - Math.min(((nowMs + pauseMs + earlyMs) % shortestTickMs) - earlyMs, pauseMs / 10);
 }
 
 /** Like `setInterval`, but the first call may come sooner. It does not keep the process alive. */
