@@ -11,7 +11,7 @@ export interface Clock {
   setTimeout(callback: () => void, delay: number): Timer;
   /** Cancels a timer. Does nothing if it has fired. */
   clearTimeout(timer: Timer): void;
-  /** May shorten the pause between two probes a little, so that they share their wake-ups with other work of the process. */
+  /** May change the pause between two probes a little, so that they share their wake-ups with other work of the process. */
   shorten?(pause: number): number;
 }
 

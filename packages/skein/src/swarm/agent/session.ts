@@ -30,7 +30,7 @@ const callTimeoutMs = 5_000;
  * than 5 s. A new session would then take even longer, and the manager would give this node up.
  */
 const onlyManagerTimeoutMs = 15_000;
-/** The time for opening a session doubles with each attempt that has run out of it, up to this. */
+/** Limit of the time for each step of opening a session, which doubles with each late attempt. */
 const longestOpeningMs = 40_000;
 /** After this time without an answer on the session's own connection, the node opens another session. */
 const stuckMs = 30_000;
@@ -45,7 +45,7 @@ export interface SessionOptions {
   readonly hasAlternative: boolean;
   /** Whether to end the connection when the manager is silent for four seconds. */
   readonly isWatched: boolean;
-  /** How many attempts to open a session have timed out since the last session. */
+  /** How many attempts since the last session have ended with `openedLate`. */
   readonly lateAttempts: number;
   readonly credentials: Credentials;
   readonly description: NodeDescription;
@@ -100,7 +100,7 @@ export class Session {
     return this.#managerAnswers;
   }
 
-  /** Whether the session failed because the manager did not open it in time. */
+  /** Whether the session failed because the manager did not open it in time, although its host answered. */
   get openedLate(): boolean {
     return this.#openedLate;
   }
@@ -175,19 +175,19 @@ export class Session {
     ending: AbortController,
   ): Promise<{ first: SessionMessage; messages: AsyncIterator<SessionMessage> }> {
     const { description, sessionId, lateAttempts, clock } = this.#options;
-    // An overloaded manager also pays for the attempts that were given up.
-    const timeoutMs = Math.min(this.#timeoutMs * 2 ** lateAttempts, longestOpeningMs);
     const stream = this.#dispatcher.session({ description, sessionId }, { signal });
     const messages = stream[Symbol.asyncIterator]();
-    const giveUp = (): void => {
-      this.#openedLate = true;
+    let timedOut = false;
+    const giveUp = (hostAnswers: boolean): void => {
+      timedOut = true;
+      this.#openedLate = hostAnswers;
       ending.abort();
     };
-    let timer = clock.setTimeout(giveUp, timeoutMs);
+    let timer = clock.setTimeout(() => giveUp(false), this.#timeoutMs);
     // After a leader's death, all nodes connect at once. If they gave up after slow handshakes, they would repeat them.
-    this.#connection.onConnected(() => {
+    this.#connection.onProgress(() => {
       clock.clearTimeout(timer);
-      timer = clock.setTimeout(giveUp, timeoutMs);
+      timer = clock.setTimeout(() => giveUp(true), Math.min(this.#timeoutMs * 2 ** lateAttempts, longestOpeningMs));
     });
     try {
       const first = await messages.next();
@@ -196,10 +196,10 @@ export class Session {
       this.#patienceMs = millisecondsOf(first.value.patience);
       return { first: first.value, messages };
     } catch (error) {
-      if (!this.#openedLate) throw error;
+      if (!timedOut) throw error;
       throw this.#connection.error(new ConnectError('session initiation timed out', Code.DeadlineExceeded));
     } finally {
-      this.#connection.onConnected(undefined);
+      this.#connection.onProgress(undefined);
       clock.clearTimeout(timer);
     }
   }

@@ -9,8 +9,8 @@ export interface ManagerConnection extends Disposable {
   readonly transport: Transport;
   /** Whether there is a connection that has not ended. */
   readonly isOpen: boolean;
-  /** Calls `listener` after each handshake, in place of an earlier listener. */
-  onConnected(listener: (() => void) | undefined): void;
+  /** Calls `listener` after the handshakes of TCP and of TLS, in place of an earlier listener. */
+  onProgress(listener: (() => void) | undefined): void;
   /** Calls `answered` after an HTTP/2 PING has returned. Never does on a connection that has ended. */
   ping(answered: () => void): void;
   /** Ends the connection, and fails its calls. */
@@ -36,8 +36,8 @@ export function connectManager(address: string, security: ConnectionSecurity): M
     get isOpen() {
       return sessionManager.isOpen;
     },
-    onConnected: (listener) => {
-      sessionManager.onConnected = listener;
+    onProgress: (listener) => {
+      sessionManager.onProgress = listener;
     },
     ping: (answered) => sessionManager.ping(answered),
     abort: (reason) => sessionManager.abort(reason),

@@ -33,7 +33,7 @@ const httpsPort = 443;
  * one connection at a time.
  */
 export class VerifiedSessionManager extends SessionManager {
-  onConnected: (() => void) | undefined;
+  onProgress: (() => void) | undefined;
   readonly #security: ConnectionSecurity;
   readonly #sockets: { next: TLSSocket | undefined };
   readonly #closing = new AbortController();
@@ -74,9 +74,9 @@ export class VerifiedSessionManager extends SessionManager {
   async #open(): Promise<void> {
     const url = new URL(this.authority);
     const to = { host: url.hostname.replace(/^\[|\]$/g, ''), port: Number(url.port || httpsPort) };
-    this.#sockets.next = await connectTls(to, this.#security, this.#closing.signal);
+    this.#sockets.next = await connectTls(to, this.#security, this.#closing.signal, 'h2', () => this.onProgress?.());
     await this.connect();
-    this.onConnected?.();
+    this.onProgress?.();
   }
 }
 
@@ -94,6 +94,7 @@ function contextOf(client: ConnectionSecurity['client']): SecureContext {
 
 /**
  * Opens a TLS connection and checks the server. @param protocol its ALPN name.
+ * @param accepted is called when the server's kernel has accepted the connection.
  * @throws the system's error, or SkeinError if the server is not trusted.
  */
 export function connectTls(
@@ -101,6 +102,7 @@ export function connectTls(
   { rootCa, serverName, client }: ConnectionSecurity,
   signal: AbortSignal,
   protocol = 'h2',
+  accepted = (): void => {},
 ): Promise<TLSSocket> {
   const socket = connect({
     ...to,
@@ -119,6 +121,7 @@ export function connectTls(
     };
     if (signal.aborted) abort();
     signal.addEventListener('abort', abort, { once: true });
+    socket.once('connect', accepted);
     socket.once('error', reject);
     socket.once('close', () => {
       settle();

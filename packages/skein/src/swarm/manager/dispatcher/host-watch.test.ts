@@ -21,7 +21,7 @@ function setUp(t: { after(action: () => void): void }, count: number, more: Part
     const nodeId = `n${index + 1}`;
     const address = `10.0.0.${index + 1}`;
     const ping = () => Promise.resolve(ponging.has(nodeId));
-    return { nodeId, address, ping, sessionId: nodeId, ended: new AbortController().signal };
+    return { nodeId, address, ping, isPatient: false, sessionId: nodeId, ended: new AbortController().signal };
   });
   const watch = new HostWatch({
     gossipAddress: ({ address }) => address,
