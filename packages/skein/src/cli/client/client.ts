@@ -22,6 +22,9 @@ const fallbackApiVersion = '1.24';
 /** How long connecting to the daemon may take. */
 const connectTimeoutMs = 30_000;
 
+/** A daemon that closed the connection after refusing an upload would fail the next write, before its reason is read. */
+const uploadHeaders = { 'Content-Type': 'application/x-tar', Connection: 'keep-alive' } as const;
+
 /** A connection that has left HTTP and carries raw bytes in both directions (exec, attach). */
 export interface Hijacked {
   readonly socket: Duplex;
@@ -136,13 +139,13 @@ export class Client implements EngineClient, Disposable {
     this.#agent ??= agentFor(host, this.#environment);
     this.#opened = await this.#agent;
     const signal = options.signal === undefined ? this.#signal : options.signal;
-    const type = options.stream ? 'application/x-tar' : options.body === undefined ? undefined : 'application/json';
+    const json = options.body !== undefined && { 'Content-Type': 'application/json' };
     return request({
       ...(host.kind === 'tcp' ? { host: host.address, port: host.port } : { host: 'skein' }),
       method,
       path: path + queryText(options.query ?? {}),
       agent: this.#opened,
-      headers: { ...(type && { 'Content-Type': type }), ...options.headers },
+      headers: { ...(options.stream ? uploadHeaders : json), ...options.headers },
       ...(signal && { signal }),
     });
   }
@@ -159,7 +162,11 @@ export class Client implements EngineClient, Disposable {
         clearTimeout(timer);
         reject(this.explain(error));
       });
-      outgoing.once('response', (body) => resolve({ status: body.statusCode ?? 0, headers: body.headers, body }));
+      outgoing.once('response', (body) => {
+        // After the answer, nobody needs the rest of an upload.
+        body.once('end', () => outgoing.writableEnded || outgoing.destroy());
+        resolve({ status: body.statusCode ?? 0, headers: body.headers, body });
+      });
       if (options.stream) options.stream.once('error', (error) => outgoing.destroy(error)).pipe(outgoing);
       else outgoing.end(options.body === undefined ? undefined : jsonText(options.body));
     });
