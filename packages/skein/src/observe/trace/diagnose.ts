@@ -13,6 +13,8 @@ import { explain } from './verdict.ts';
 export const watchMs = 900;
 /** When the probe is repeated, counted from the question to the other host. */
 const repeatAfterMs = [150, 350, 600];
+/** A busy host begins to watch later. So the probe goes on at this pace until it has answered. */
+const lateRepeatMs = watchMs / 2;
 const repeatTimeoutMs = 20;
 /** Time for the last packets to arrive. */
 const settleMs = 100;
@@ -53,7 +55,7 @@ export async function diagnose(
   };
   const asked = askOtherEnd(host, node.nodeId, { ...common, own: target.address, other: source.address }, signal);
   const near = await observe(host, { ...common, own: source.address, other: target.address }, target.address, () =>
-    repeat(prober, [question], signal),
+    repeat(prober, [question], asked, signal),
   );
   const { far, farProblem } = await asked;
   const neighboursReply =
@@ -80,14 +82,23 @@ async function askNeighbours(
   return (await prober.ask(questions, neighbourTimeoutMs)).some(({ kind }) => kind === 'reset');
 }
 
-/** Repeats the questions while both hosts watch. */
-export async function repeat(prober: Prober, questions: readonly Question[], signal: AbortSignal): Promise<void> {
+/** Repeats the questions while both hosts watch. @param watched resolves when the others have ended. */
+export async function repeat(
+  prober: Pick<Prober, 'ask'>,
+  questions: readonly Question[],
+  watched: Promise<unknown>,
+  signal: AbortSignal,
+): Promise<void> {
   const begin = performance.now();
   for (const after of repeatAfterMs) {
     await sleep(Math.max(0, begin + after - performance.now()), undefined, { signal });
     await prober.ask(questions, repeatTimeoutMs);
   }
-  await sleep(settleMs, undefined, { signal });
+  for (const late = Symbol(); ; ) {
+    await sleep(settleMs, undefined, { signal });
+    if ((await Promise.race([watched, sleep(lateRepeatMs, late)])) !== late) return;
+    await prober.ask(questions, repeatTimeoutMs);
+  }
 }
 
 /** Asks the host of the other end what it sees. Never rejects, so that the caller can wait for something else first. */

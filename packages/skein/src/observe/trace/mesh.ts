@@ -123,8 +123,9 @@ async function causeOf(
     ]);
     return { task, owner, client, port: target, near, far };
   });
-  await repeat(prober, questions, signal);
-  const sides = await Promise.all(watched);
+  const asked = Promise.all(watched);
+  await repeat(prober, questions, asked, signal);
+  const sides = await asked;
   const causes = sides.flatMap(({ task, owner, client, port: target, near, far }): Cause[] => {
     if (near.far === null) return [{ hops: [], because: `${node.hostname} was not asked: ${near.farProblem}` }];
     const evidence = {
