@@ -15,7 +15,7 @@ import { GrpcCalls } from './grpc-calls.ts';
 import { defaultLimits } from './limits.ts';
 import { peerKey } from './peer.ts';
 
-/** Opens the streams of three sessions at once, and then a new session. @returns the calls that start in each turn. */
+/** Opens the streams of three sessions at once, and then 20 new sessions. @returns the calls that start in each turn. */
 async function startsByTurn(subject: CertificateSubject | undefined): Promise<string[]> {
   const turns: string[][] = [];
   using closing = new DisposableStack();
@@ -50,16 +50,21 @@ async function startsByTurn(subject: CertificateSubject | undefined): Promise<st
   const [dispatcher, broker] = [createClient(Dispatcher, transport), createClient(LogBroker, transport)];
 
   const earlier = [1, 2, 3].flatMap(() => [dispatcher.assignments({}), broker.listenSubscriptions({})]);
-  const answers = [...earlier, dispatcher.session({})].map((each) => Readable.from(each).toArray());
+  const answers = [...earlier, ...Array.from({ length: 20 }, () => dispatcher.session({}))].map((each) =>
+    Readable.from(each).toArray(),
+  );
   for (const messages of await Promise.all(answers)) assert.equal(messages.length, 1);
   return turns.map((names) => names.join(' ')).filter(Boolean);
 }
 
-test('a new session goes before the streams of other sessions, which start one in each turn', async () => {
+const sessions = (count: number) => Array(count).fill('session').join(' ');
+
+test('new sessions start in groups, before the streams of other sessions, which start one in each turn', async () => {
   const turns = await startsByTurn({ organization: 'c', units: [workerRole], nodeId: 'n' });
-  assert.match(turns.join(', '), /^session,? assignments, subscriptions(, assignments, subscriptions){2}$/);
+  assert.deepEqual(turns.slice(0, 2), [sessions(15), `assignments ${sessions(5)}`]);
+  assert.deepEqual(turns.slice(2), ['subscriptions', 'assignments', 'subscriptions', 'assignments', 'subscriptions']);
 });
 
 test('the calls of a stranger take no turns from the nodes', async () => {
-  assert.deepEqual(await startsByTurn(undefined), [`${'assignments subscriptions '.repeat(3)}session`]);
+  assert.deepEqual(await startsByTurn(undefined), [`${'assignments subscriptions '.repeat(3)}${sessions(20)}`]);
 });

@@ -30,12 +30,14 @@ const writers: ReadonlySet<string> = new Set([
 ]);
 
 /**
- * Each session opens these streams, which have no deadline. One starts in each turn of the event loop, as Node.js accepts one
- * connection in each. After a leader's death, long turns would let other nodes time out in the queue of the port.
+ * So many calls of each queue start in one turn of the event loop. After a leader's death, hundreds come at once. In a long turn,
+ * Node.js accepts only one connection, and the other managers do not hear the new leader. Only a new session has a deadline.
  */
-const patient: ReadonlySet<string> = new Set([
-  '/docker.swarmkit.v1.Dispatcher/Assignments',
-  '/docker.swarmkit.v1.LogBroker/ListenSubscriptions',
+const perTurn = { sessions: 16, streams: 1 } as const;
+const queues: ReadonlyMap<string, keyof typeof perTurn> = new Map([
+  ['/docker.swarmkit.v1.Dispatcher/Session', 'sessions'],
+  ['/docker.swarmkit.v1.Dispatcher/Assignments', 'streams'],
+  ['/docker.swarmkit.v1.LogBroker/ListenSubscriptions', 'streams'],
 ]);
 
 /** Every call ends with it, so it is made only once. */
@@ -69,8 +71,8 @@ export class GrpcCalls implements CallHandler {
   readonly #logger: Logger;
   readonly #handlers: ReadonlyMap<string, UniversalHandler>;
   readonly #short: ShortCall | undefined;
-  /** When the last of the `patient` calls starts. BOUNDED by the call limits. */
-  #lastTurn = Promise.resolve();
+  /** When the last call of each queue starts, with the number of started calls. BOUNDED by the call limits. */
+  readonly #lastTurns = { sessions: Promise.resolve(0), streams: Promise.resolve(0) };
 
   constructor({ interceptors, routes, short, logger }: GrpcCallsOptions) {
     this.#short = short;
@@ -101,10 +103,14 @@ export class GrpcCalls implements CallHandler {
     stream.once('close', () => ended.abort(endedByClient));
     if (share.waitMs > 0) await sleep(share.waitMs, undefined, { signal: ended.signal });
     const values = contextValues();
+    const queue = queues.get(path);
     // Strangers and ended calls must not use up the turns.
-    if (patient.has(path) && values.get(peerKey).subject) {
-      this.#lastTurn = this.#lastTurn.then(() => (stream.destroyed ? undefined : nextTurn()));
-      await this.#lastTurn;
+    if (queue && values.get(peerKey).subject) {
+      this.#lastTurns[queue] = this.#lastTurns[queue].then((started) => {
+        if (stream.destroyed) return started;
+        return (started + 1) % perTurn[queue] === 0 ? nextTurn(started + 1) : started + 1;
+      });
+      await this.#lastTurns[queue];
       if (stream.destroyed) return;
     }
     const response = await handler({
