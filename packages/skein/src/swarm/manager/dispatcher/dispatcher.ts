@@ -83,13 +83,14 @@ export class Dispatcher {
   constructor(options: DispatcherOptions) {
     this.#options = options;
     const { store, clock, logger, nodeId } = options;
-    this.#statuses = new NodeStatuses(store, clock, logger, options.witness !== undefined);
+    const overload = new Overload(clock, () => store.view((transaction) => transaction.list('node').length));
+    const isOverloaded = (): boolean => overload.isPresent;
+    this.#statuses = new NodeStatuses(store, clock, logger, options.witness !== undefined, isOverloaded);
     this.#batch = new StatusBatch({ store, clock, logger, managerId: nodeId });
     this.#policy = new PolicyFeed(store);
-    const overload = new Overload(clock, () => store.view((transaction) => transaction.list('node').length));
     this.#sessions = new SessionTable({
       clock,
-      isOverloaded: () => overload.isPresent,
+      isOverloaded,
       heartbeatPeriodMs: () => this.#heartbeatPeriodMs(),
       expired: (silent) => this.#statuses.expired(silent, messages.heartbeatFailure),
     });

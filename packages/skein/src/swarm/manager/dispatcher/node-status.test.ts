@@ -66,3 +66,24 @@ test('the new leader of a large swarm writes nothing for workers that return, an
   assert.deepEqual(states(), [NodeStatus_State.DOWN, NodeStatus_State.DOWN]);
   assert.deepEqual(new Set(written), new Set(['former', 'gone']));
 });
+
+test('an overloaded leader gives an expected node up when none has returned for 45 s', async (t) => {
+  const clock = new TestClock(Date.now());
+  const logger = silentLogger();
+  const store = openStore({ path: ':memory:', logger });
+  t.after(() => store[Symbol.dispose]());
+  store.update((transaction) => {
+    for (const id of ['first', 'gone'])
+      transaction.create('node', create(NodeSchema, { id, status: { state: NodeStatus_State.READY } }));
+  });
+  const statuses = new NodeStatuses(store, clock, logger, false, () => true);
+  t.after(() => statuses.close());
+  const state = () => store.view((tx) => tx.get('node', 'gone'))?.status?.state;
+  statuses.start(5_000);
+  await clock.advanceAsync(10_000);
+  statuses.ready('first', '192.0.2.1', undefined);
+  await clock.advanceAsync(44_000);
+  assert.equal(state(), NodeStatus_State.UNKNOWN);
+  await clock.advanceAsync(1_000);
+  assert.equal(state(), NodeStatus_State.DOWN);
+});

@@ -17,6 +17,7 @@ import {
   gracePeriods,
   messages,
   orphanAfterMs,
+  overloadPeriods,
   restartGracePeriods,
   returnGapPeriods,
   smallSwarmNodes,
@@ -40,9 +41,11 @@ export class NodeStatuses {
   /** The time at which the last of them connected. */
   #lastReturn = Number.NEGATIVE_INFINITY;
   readonly #watchesHosts: boolean;
+  readonly #isOverloaded: () => boolean;
 
   /** @param watchesHosts whether somebody finds out when the host of a silent daemon is gone, too. */
-  constructor(store: Store, clock: Clock, logger: Logger, watchesHosts = false) {
+  constructor(store: Store, clock: Clock, logger: Logger, watchesHosts = false, isOverloaded = (): boolean => false) {
+    this.#isOverloaded = isOverloaded;
     this.#watchesHosts = watchesHosts;
     this.#store = store;
     this.#clock = clock;
@@ -174,7 +177,12 @@ export class NodeStatuses {
   /** A node that has not connected becomes UNKNOWN, and DOWN at the deadline. */
   #doubt(nodeId: string, periodMs: number, deadline: number): void {
     this.#set(nodeId, { state: NodeStatus_State.UNKNOWN, message: messages.unknown });
-    const giveUp = () => this.down(nodeId, messages.unknownHeartbeatFailure);
+    const giveUp = (): void => {
+      // The last nodes may be waiting in a queue of this leader, or pausing after attempts that timed out.
+      const isEarly = this.#clock.elapsed() - this.#lastReturn < periodMs * overloadPeriods.grace;
+      if (isEarly && this.#isOverloaded()) this.#schedule(nodeId, periodMs, giveUp);
+      else this.down(nodeId, messages.unknownHeartbeatFailure);
+    };
     const restMs = Math.max(0, deadline - this.#clock.elapsed());
     this.#schedule(nodeId, restMs, () => this.#afterReturns(nodeId, returnGapPeriods * periodMs, giveUp));
   }
