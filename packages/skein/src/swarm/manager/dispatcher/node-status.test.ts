@@ -80,7 +80,8 @@ test('an overloaded leader gives an expected node up when none has returned for 
   t.after(() => statuses.close());
   const state = () => store.view((tx) => tx.get('node', 'gone'))?.status?.state;
   statuses.start(5_000);
-  await clock.advanceAsync(10_000);
+  // Even the first node may take longer than the usual 30 s.
+  await clock.advanceAsync(40_000);
   statuses.ready('first', '192.0.2.1', undefined);
   await clock.advanceAsync(44_000);
   assert.equal(state(), NodeStatus_State.UNKNOWN);

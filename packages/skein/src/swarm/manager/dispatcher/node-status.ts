@@ -38,7 +38,7 @@ export class NodeStatuses {
   readonly #timers = new Map<string, Timer>();
   /** Nodes that have not connected to this leader yet. BOUNDED by the number of nodes. */
   readonly #expected = new Map<string, { readonly node: WatchedNode; readonly connected: AbortController }>();
-  /** The time at which the last of them connected. */
+  /** The time at which the last of them connected, or else that of `start`. */
   #lastReturn = Number.NEGATIVE_INFINITY;
   readonly #watchesHosts: boolean;
   readonly #isOverloaded: () => boolean;
@@ -59,7 +59,8 @@ export class NodeStatuses {
    */
   start(heartbeatPeriodMs: number): void {
     const nodes = this.#store.view((transaction) => transaction.list('node'));
-    const deadline = this.#clock.elapsed() + heartbeatPeriodMs * unknownGracePeriods;
+    this.#lastReturn = this.#clock.elapsed();
+    const deadline = this.#lastReturn + heartbeatPeriodMs * unknownGracePeriods;
     for (const stored of nodes) {
       const { id, status } = stored;
       if (status?.state === NodeStatus_State.DOWN) {
