@@ -8,6 +8,7 @@ import { type AddressInfo, createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { buffer, text } from 'node:stream/consumers';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { eventually, skeinBinary } from '../../support/cluster.ts';
 import { commandsOf } from '../../support/guide.ts';
@@ -34,10 +35,10 @@ SetEnv PATH=${dirname(skeinBinary)}:/usr/bin:/bin SKEIN_HOST=unix://${socket} HO
   writeFileSync(file('ssh'), `#!/bin/sh\nexec /usr/bin/ssh -F ${file('ssh_config')} "$@"\n`, { mode: 0o755 });
   mkdirSync('/run/sshd', { recursive: true });
 
-  const logins = { total: 0, open: 0 };
-  await using server = createServer({ pauseOnConnect: true }, (connection) => {
-    logins.total++;
+  const logins = { total: 0, open: 0, slow: 0 };
+  await using server = createServer({ pauseOnConnect: true }, async (connection) => {
     logins.open++;
+    if (++logins.total === logins.slow) await sleep(3_000);
     const sshd = spawn('/usr/sbin/sshd', ['-i', '-e', '-f', file('sshd_config')], {
       stdio: [connection, connection, 'ignore'],
     });
@@ -72,6 +73,20 @@ SetEnv PATH=${dirname(skeinBinary)}:/usr/bin:/bin SKEIN_HOST=unix://${socket} HO
       input,
     });
     assert.deepEqual([code, err, out.equals(input)], [7, 'end\n', true]);
+  });
+
+  await context.test('a slow login does not lose the exit code of a container that is removed at once', async () => {
+    const container = ['--rm', 'ubuntu', 'sh', '-c', 'exit 3'];
+    cluster.must('node1', ['docker', 'create', '--name', 'brief', ...container]);
+    for (const words of [
+      ['run', ...container],
+      ['start', '--attach', 'brief'],
+    ]) {
+      // The first login carries the output, and the second one waits for the exit.
+      logins.slow = logins.total + 2;
+      const { code, err } = await skein(words);
+      assert.deepEqual([code, err], [3, ''], words.join(' '));
+    }
   });
 
   await context.test('Ctrl-C reaches the container, and its answer comes back', async () => {

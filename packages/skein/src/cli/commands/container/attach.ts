@@ -1,5 +1,7 @@
+import { text } from 'node:stream/consumers';
 import { CommandError } from '../../../base/command-error.ts';
-import type { Container } from '../../../base/engine-api/index.ts';
+import { parseAnswer } from '../../../base/engine-api/common.ts';
+import type { Container, ContainerExit } from '../../../base/engine-api/index.ts';
 import { type Context, command } from '../../command/command.ts';
 import { SilentExit } from '../../command/errors.ts';
 import { signalOf } from '../../command/interruption.ts';
@@ -24,7 +26,6 @@ export const attach = command(
     const sigProxy = flags.on('sig-proxy');
     const end = await attachTo(context, name, container, { stdin, sigProxy, detachKeys: flags.text('detach-keys') });
     if (end === 'detached') throw new CommandError('read escape sequence');
-    await exitAs(context, name);
   },
 );
 
@@ -51,10 +52,9 @@ export const start = command(
       stdin,
       sigProxy: true,
       detachKeys: flags.text('detach-keys'),
-      attached: () => context.client.send(`${path(name)}/start`, { signal: null }),
+      start: () => context.client.send(`${path(name)}/start`, { signal: null }),
     });
     if (end === 'detached') throw new CommandError('read escape sequence');
-    await exitAs(context, name);
   },
 );
 
@@ -63,24 +63,29 @@ interface Attachment {
   readonly detachKeys: string;
   /** Whether SIGINT and SIGTERM go to the container's process. Otherwise, they only end the session. */
   readonly sigProxy: boolean;
-  /** Called once the streams are connected. */
-  attached?(): Promise<unknown>;
+  /** Starts the container, once the streams are connected. */
+  start?(): Promise<unknown>;
 }
 
-/** Connects the terminal to the container. */
+/** Connects the terminal to the container. @throws SilentExit with the container's exit code, unless that is 0. */
 export async function attachTo(
   context: Context,
   name: string,
   container: Container,
-  { stdin, detachKeys, sigProxy, attached }: Attachment,
+  { stdin, detachKeys, sigProxy, start }: Attachment,
 ): Promise<SessionEnd> {
   const tty = container.Config?.Tty === true;
   requireTerminal(context, tty, stdin);
+  // After a detach or an error, open requests would keep the program alive as long as the container.
+  using opened = new DisposableStack();
   const { socket } = await context.client.hijack(`${path(name)}/attach`, {
     query: { stream: true, stdin, stdout: true, stderr: true, detachKeys },
   });
-  await attached?.();
-  return await runSession(context, socket, {
+  opened.defer(() => void socket.destroy());
+  const afterStart = container.HostConfig?.AutoRemove ? 'removed' : 'next-exit';
+  const { exit } = await watchExit(context, name, start ? afterStart : 'not-running', opened);
+  await start?.();
+  const end = await runSession(context, socket, {
     tty,
     stdin,
     detachKeys,
@@ -90,11 +95,26 @@ export async function attachTo(
         context.client.send(`${path(name)}/kill`, { query: { signal: signalOf(context.signal) }, signal: null }),
     }),
   });
+  if (end === 'detached') return end;
+  const code = parseAnswer<ContainerExit>(await exit)?.StatusCode ?? 0;
+  if (code !== 0) throw new SilentExit(code);
+  return end;
 }
 
-/** Exits with the container's exit code. */
-async function exitAs(context: Context, name: string): Promise<void> {
-  const ended = await context.client.post(`${path(name)}/wait`, { signal: null });
-  const code = ended.StatusCode ?? 0;
-  if (code !== 0) throw new SilentExit(code);
+/**
+ * Resolves when the daemon has begun to wait, which it confirms with the header of its answer. A later request would
+ * miss a quick exit, or find the container removed.
+ */
+async function watchExit(
+  { client }: Context,
+  name: string,
+  condition: string,
+  owner: DisposableStack,
+): Promise<{ readonly exit: Promise<string> }> {
+  const { body } = await client.call('POST', `${path(name)}/wait`, { query: { condition }, signal: null });
+  owner.defer(() => void body.destroy());
+  const exit = text(body);
+  // The caller sees a failure when it needs the exit code.
+  exit.catch(() => undefined);
+  return { exit };
 }

@@ -1,8 +1,7 @@
 import { CommandError } from '../../../base/command-error.ts';
-import type { ContainerExit } from '../../../base/engine-api/index.ts';
 import { EngineError } from '../../../base/engine-client/errors.ts';
 import { type Context, command } from '../../command/command.ts';
-import { SilentExit, usageExitCode } from '../../command/errors.ts';
+import { usageExitCode } from '../../command/errors.ts';
 import type { Flags } from '../../command/flags.ts';
 import { pullImage } from '../image.ts';
 import { attachTo } from './attach.ts';
@@ -44,24 +43,12 @@ export const run = command(
       return;
     }
     const container = await context.client.get(`/containers/${id}/json`);
-    const query = { condition: flags.on('rm') ? 'removed' : 'next-exit' };
-    let ended: Promise<ContainerExit> | undefined;
-    // Without it, the program would not exit before the container.
-    using detached = new DisposableStack();
-    const waiting = detached.adopt(new AbortController(), (each) => each.abort());
-    const end = await attachTo(context, id, container, {
+    await attachTo(context, id, container, {
       stdin: flags.on('interactive'),
       sigProxy: flags.on('sig-proxy'),
       detachKeys: flags.text('detach-keys'),
-      attached: async () => {
-        ended = context.client.post(`/containers/${id}/wait`, { query, signal: waiting.signal });
-        ended.catch(() => undefined);
-        await start();
-      },
+      start,
     });
-    if (end === 'detached') return;
-    const code = (await ended)?.StatusCode ?? 0;
-    if (code !== 0) throw new SilentExit(code);
   },
   { interspersed: false },
 );
