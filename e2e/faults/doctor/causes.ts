@@ -199,11 +199,17 @@ export async function findCauses(t: TestContext, cluster: Cluster): Promise<void
 
   await t.test('a stopped daemon is a finding, and a restarted one is none', async () => {
     await cluster.lab.stopDaemon('node2', 'SIGTERM');
-    const { findings } = await examine(cluster, { Only: ['control'] });
-    assert.deepEqual(linesOf(findings.filter(({ severity }) => severity !== 'note')), [
-      'control: node2 does not answer node1',
-    ]);
-    await cluster.lab.startDaemon('node2');
+    try {
+      const look = () => examine(cluster, { Only: ['control'] });
+      const first = await look();
+      // A keeper that has opened the gossip's port, but has not joined yet, looks like a busy daemon.
+      const { findings } = first.verdict === 'unknown' ? await look() : first;
+      assert.deepEqual(linesOf(findings.filter(({ severity }) => severity !== 'note')), [
+        'control: node2 does not answer node1',
+      ]);
+    } finally {
+      await cluster.lab.startDaemon('node2');
+    }
     assert.deepEqual(await found(), [], 'the restart raises a false alarm');
   });
 

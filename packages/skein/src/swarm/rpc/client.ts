@@ -62,7 +62,7 @@ export async function askNode(node: Address, asker: Asker, question: Question, s
     line = await readLine(connection.socket, maximumBytes.answer);
   } catch (error) {
     const cause = signal.aborted ? new Error('timed out', { cause: error }) : error;
-    const isBusy = (signal.aborted && connection !== undefined) || isTimeout(error);
+    const isBusy = !node.isKept && ((signal.aborted && connection !== undefined) || isTimeout(error));
     throw new SkeinError(isBusy ? 'DeadlineExceeded' : 'Unavailable', silenceOf(node, asker, cause), { cause });
   } finally {
     signal.removeEventListener('abort', abort);

@@ -1,10 +1,11 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
-import { connect } from 'node:net';
+import { type AddressInfo, connect, createServer } from 'node:net';
 import { test } from 'node:test';
 import { connect as connectTls } from 'node:tls';
 import { newObjectId } from '../../base/index.ts';
 import { type Credentials, createRootCa, managerRole, workerRole } from '../../swarm/identity/index.ts';
+import { askNode } from './client.ts';
 import type { Queries } from './queries.ts';
 import { Nodes, network, testCredentials } from './testing.ts';
 import type { JsonValue } from './types.ts';
@@ -175,4 +176,18 @@ test('a node that does not read its answer is disconnected', async (t) => {
   });
   const [error] = await once(socket, 'error', { signal: soon() });
   assert.match(error.code, /^(EPIPE|ECONNRESET)$/);
+});
+
+test('a silent daemon is busy, but a silent keeper has no daemon', async () => {
+  await using server = createServer((socket) => socket.resume()).listen(0, '127.0.0.1');
+  await once(server, 'listening');
+  const { port } = server.address() as AddressInfo;
+  const credentials = await testCredentials(await createRootCa(Date.now()), managerRole, newObjectId());
+  const asker = { port, credentials, relays: [], dial: (address: string) => connect(port, address) };
+  const ask = (kept = {}) =>
+    askNode({ nodeId: 'a', address: '127.0.0.1', ...kept }, asker, { name: 'who', request: null }, soon());
+  await Promise.all([
+    assert.rejects(ask(), { code: 'DeadlineExceeded' }),
+    assert.rejects(ask({ isKept: true }), { code: 'Unavailable', message: /skeind has stopped/ }),
+  ]);
 });
