@@ -23,8 +23,20 @@ test('hosts and daemons come and go', async (t) => {
   const { lab } = cluster;
   const docker = (words: string): string => cluster.must('node1', `docker ${words}`).trim();
   const init = docker(`swarm init --advertise-addr 172.31.1.5 --dispatcher-heartbeat ${heartbeat}`);
+  const chains = ['input', 'output'].map(
+    (hook) => `chain ${hook} { type filter hook ${hook} priority 0; th dport 7946 drop; }`,
+  );
+  cluster.must('node2', ['nft', `table inet closed { ${chains.join('; ')}; }`]);
   for (const host of hosts.slice(1))
     cluster.must(host, `docker swarm join --token ${/SWMTKN\S+/.exec(init)?.[0]} 172.31.1.5:2377`);
+  await t.test('the doctor finds a node that has joined with port 7946 closed', async () => {
+    await until('the finding', () => {
+      const { exitCode, stdout } = cluster.run('node1', 'skein doctor --only members');
+      assert.match(stdout, /node1 does not see node2 in the gossip/);
+      return exitCode === 1;
+    });
+  });
+  cluster.must('node2', 'nft delete table inet closed');
   await startLockers(cluster);
   docker('network create -d overlay --attachable red');
   const create = 'service create --detach --no-resolve-image --stop-grace-period 1s';

@@ -73,16 +73,18 @@ function uncheckedHosts(view: View, selected: readonly CheckName[]): Finding[] {
   const unchecked = selected.filter((name) => name !== 'services');
   const check = unchecked.includes('control') ? 'control' : unchecked[0];
   if (check === undefined) return [];
-  return view.snapshot.silent
+  const note = (subject: string, cause: string): Finding => {
+    return { check, severity: 'note', unchecked, subject, cause, remedy: 'run skein doctor again when it answers' };
+  };
+  const notes = view.snapshot.silent
     .filter(({ answers }) => answers)
-    .map(({ address, busy, alive, reason }) => ({
-      check,
-      severity: 'note',
-      unchecked,
-      subject: `${view.host(address)} was not checked`,
-      cause: busy && alive ? 'it was too busy to answer' : reason,
-      remedy: 'run skein doctor again when it answers',
-    }));
+    .map(({ address, busy, alive, reason }) =>
+      note(`${view.host(address)} was not checked`, busy && alive ? 'it was too busy to answer' : reason),
+    );
+  const unseen = view.unseenNodes();
+  if (unseen === undefined) return notes;
+  const verb = unseen.addresses.length === 1 ? 'was' : 'were';
+  return [...notes, note(`${unseen.names} ${verb} not checked`, 'the doctor can only ask nodes that the gossip knows')];
 }
 
 /** @returns the findings of the last snapshot that an earlier one has, too. A single look may see a change in progress. */

@@ -381,6 +381,30 @@ test('a dockerd node is a note, and a worker only reports on its own host', () =
   assert.equal(reportOn([onWorker]).worker, true);
 });
 
+test('a ready node that the gossip does not know fails the doctor, and no selection of checks passes', () => {
+  const cluster = healthy.cluster ?? assert.fail();
+  const node = (n: number, ready = true) => {
+    return { id: `id${n}`, hostname: `node${n}`, address: `192.0.2.${n}`, manager: false, ready, drained: !ready };
+  };
+  const having = (nodes: ReturnType<typeof node>[], ...dockerds: string[]): Snapshot => ({
+    ...healthy,
+    cluster: { ...cluster, nodes: [...cluster.nodes, ...nodes] },
+    silent: dockerds.map((address) => ({ nodeId: '', hostname: '', address, alive: true, answers: false, reason: '' })),
+  });
+  const lines = (snapshot: Snapshot) =>
+    reportOn([snapshot], ['members']).findings.map(({ severity, subject }) => `${severity} ${subject}`);
+  const third = ['fail node1 does not see node3 in the gossip', 'note node3 was not checked'];
+  assert.deepEqual(lines(having([node(3)])), third);
+  assert.deepEqual(lines(having([node(3), node(4)], '192.0.2.4')), third);
+  assert.deepEqual(lines(having([node(5), node(3), node(4)])), [
+    'fail node1 does not see node3 and 2 other nodes in the gossip',
+    'note node3 and 2 other nodes were not checked',
+  ]);
+  assert.equal(reportOn([having([node(3)])], ['rows']).verdict, 'unknown');
+  assert.deepEqual(lines(having([node(3, false)])), []);
+  assert.deepEqual(lines(having([node(3)], '198.51.100.3')), [], 'a dockerd gossips from another address');
+});
+
 test('a dead dockerd is a failure, because its containers may be gone, too', () => {
   const dead = { nodeId: '', hostname: '', address: '172.31.1.9', alive: false, answers: false, reason: 'gone' };
   const [finding, ...others] = reportOn([{ ...healthy, silent: [dead] }]).findings;

@@ -172,7 +172,7 @@ test('the only manager is told to take its new address, and not to leave', () =>
     routes: [{ destination: '172.31.1.0/24', device: 'eth0' }],
   };
   assert.deepEqual(
-    reportOn([{ ...healthy, hosts: [moved] }], ['control']).findings.map(({ remedy }) => remedy),
+    reportOn([{ ...healthy, hosts: [moved, second] }], ['control']).findings.map(({ remedy }) => remedy),
     [
       'on node1: skein swarm readdress --advertise-addr 172.31.1.55; then on each worker: skein swarm readdress --manager-addr 172.31.1.55',
     ],

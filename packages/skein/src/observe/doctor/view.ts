@@ -101,6 +101,26 @@ export class View {
     return undefined;
   }
 
+  /** @returns the nodes that are ready, but were not asked, because the gossip does not know them. */
+  unseenNodes(): { readonly names: string; readonly addresses: readonly string[] } | undefined {
+    const { cluster, hosts, silent, noLeader } = this.snapshot;
+    // Only a leader records the states of nodes.
+    if (cluster === undefined || noLeader !== undefined) return undefined;
+    const asked = [...hosts.map(({ node }) => ({ nodeId: node.id, address: node.address })), ...silent];
+    const [ids, addresses] = [new Set(asked.map(({ nodeId }) => nodeId)), new Set(asked.map(({ address }) => address))];
+    const unseen = cluster.nodes.filter(
+      ({ id, address, ready, reachable }) => ready && reachable !== false && !ids.has(id) && !addresses.has(address),
+    );
+    // A dockerd does not tell its ID, and may gossip from another address than the one that the leader sees.
+    const strangers = silent.filter(
+      (each) => each.nodeId === '' && !cluster.nodes.some(({ address }) => address === each.address),
+    );
+    if (unseen.length <= strangers.length) return undefined;
+    const [first = '', ...others] = unseen.map(({ hostname, id }) => hostname || id).sort();
+    const names = others.length === 0 ? first : `${first} and ${plural(others.length, 'other node')}`;
+    return { names, addresses: unseen.map(({ address }) => address) };
+  }
+
   /** @returns the command that gives a container a new network. */
   renew(container: Pick<ContainerFacts, 'service' | 'name'>): string {
     return renewCommand(container);

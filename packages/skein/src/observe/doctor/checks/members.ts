@@ -11,7 +11,31 @@ const tolerableReturns = 10;
 const tolerableBlocks = 10;
 
 export function checkMembers(view: View): Finding[] {
-  return [...differentMembers(view), ...flappingMembers(view), ...view.hosts.flatMap(blockedDaemon)];
+  return [
+    ...unseenMembers(view),
+    ...differentMembers(view),
+    ...flappingMembers(view),
+    ...view.hosts.flatMap(blockedDaemon),
+  ];
+}
+
+/** A node joins the swarm through port 2377, even if port 7946 is closed. */
+function unseenMembers(view: View): Finding[] {
+  const unseen = view.unseenNodes();
+  if (unseen === undefined) return [];
+  const { hostname, address } = view.snapshot.node;
+  const drop = view.swarmDrop('TCP 7946', [address]) ?? view.swarmDrop('UDP 7946', [address]);
+  const others = unseen.addresses.length === 1 ? unseen.addresses.join() : 'these nodes';
+  return [
+    {
+      check: 'members',
+      severity: 'fail',
+      subject: `${hostname} does not see ${unseen.names} in the gossip`,
+      affects: `containers on ${hostname} do not find containers on ${unseen.names}`,
+      cause: drop ? `${drop.hostname} drops port 7946: ${drop.rule}` : 'the state is Ready, but no gossip has arrived',
+      remedy: `open TCP and UDP 7946 between ${address} and ${others}`,
+    },
+  ];
 }
 
 function differentMembers(view: View): Finding[] {
