@@ -78,13 +78,16 @@ SetEnv PATH=${dirname(skeinBinary)}:/usr/bin:/bin SKEIN_HOST=unix://${socket} HO
   await context.test('a slow login does not lose the exit code of a container that is removed at once', async () => {
     const container = ['--rm', 'ubuntu', 'sh', '-c', 'exit 3'];
     cluster.must('node1', ['docker', 'create', '--name', 'brief', ...container]);
+    const reader = ['--rm', 'ubuntu', 'sh', '-c', 'read line; exit 3'];
+    cluster.must('node1', ['docker', 'run', '--detach', '--interactive', '--name', 'reader', ...reader]);
     for (const words of [
+      ['attach', 'reader'],
       ['run', ...container],
       ['start', '--attach', 'brief'],
     ]) {
       // The first login carries the output, and the second one waits for the exit.
       logins.slow = logins.total + 2;
-      const { code, err } = await skein(words);
+      const { code, err } = await skein(words, { input: Buffer.from('\n') });
       assert.deepEqual([code, err], [3, ''], words.join(' '));
     }
   });

@@ -381,7 +381,7 @@ test('a dockerd node is a note, and a worker only reports on its own host', () =
   assert.equal(reportOn([onWorker]).worker, true);
 });
 
-test('a ready node that the gossip does not know fails the doctor, and no selection of checks passes', () => {
+test('a ready node that the gossip does not know fails the check members, and leaves other checks of hosts unknown', () => {
   const cluster = healthy.cluster ?? assert.fail();
   const node = (n: number, ready = true) => {
     return { id: `id${n}`, hostname: `node${n}`, address: `192.0.2.${n}`, manager: false, ready, drained: !ready };
