@@ -11,7 +11,13 @@ import { Interruption, run } from './index.ts';
 const running = { State: { Running: true }, Config: { OpenStdin: false, Tty: false } };
 
 /** Runs a command and presses Ctrl-C at the request or output `moment`. @returns its exit code and requests. */
-async function interrupt(context: TestContext, words: string, moment: string, signal: 'SIGINT' | 'SIGTERM' = 'SIGINT') {
+async function interrupt(
+  context: TestContext,
+  words: string,
+  moment: string,
+  signal: 'SIGINT' | 'SIGTERM' = 'SIGINT',
+  exit = '{"StatusCode":7}',
+) {
   const pressed = new AbortController();
   const requests: string[] = [];
   const happens = (event: string): void => {
@@ -32,7 +38,7 @@ async function interrupt(context: TestContext, words: string, moment: string, si
       void process.promise.then((socket) => socket.end());
     } else if (line.startsWith('POST /containers/c/wait')) {
       response.flushHeaders();
-      void killed.promise.then(() => response.end('{"StatusCode":7}'));
+      void killed.promise.then(() => response.end(exit));
     }
     happens(line);
   });
@@ -92,6 +98,11 @@ for (const command of ['attach c', 'start -a c', 'run ubuntu']) {
     });
   }
 }
+
+test('skein run fails if its wait ends without an exit code', async (t) => {
+  assert.equal((await interrupt(t, 'run ubuntu', 'hello', 'SIGINT', '')).code, 1);
+  assert.equal((await interrupt(t, 'run ubuntu', 'hello', 'SIGINT', '{"StatusCode":0}')).code, 0);
+});
 
 test('skein run stops the container after Ctrl-C during its start', async (t) => {
   const { code, requests } = await interrupt(t, 'run ubuntu', 'POST /containers/c/start');

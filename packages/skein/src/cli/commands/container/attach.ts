@@ -96,7 +96,8 @@ export async function attachTo(
     }),
   });
   if (end === 'detached') return end;
-  const code = parseAnswer<ContainerExit>(await exit)?.StatusCode ?? 0;
+  const code = parseAnswer<ContainerExit>(await exit)?.StatusCode;
+  if (typeof code !== 'number') throw new CommandError(`no exit code has arrived: see skein inspect ${name}`);
   if (code !== 0) throw new SilentExit(code);
   return end;
 }
