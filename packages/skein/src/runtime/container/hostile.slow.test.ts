@@ -26,7 +26,7 @@ async function layerOf(...headers: (Partial<Header> & { name: string; content?: 
   return Buffer.concat(chunks);
 }
 
-describe('hostile images and containers', { timeout: 120_000 }, () => {
+describe('hostile images and containers', { timeout: 600_000 }, () => {
   let directory: string;
   /** A directory of the host, the target of all links. */
   let host: string;

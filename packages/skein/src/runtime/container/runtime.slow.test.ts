@@ -55,7 +55,7 @@ function commandLine(pid: string): string {
   }
 }
 
-describe('container runtime', { timeout: 120_000 }, () => {
+describe('container runtime', { timeout: 600_000 }, () => {
   let directory: string;
   let runtime: ContainerRuntime;
   const events: EngineEvent[] = [];

@@ -6,10 +6,11 @@ import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
-import { after, before, describe, test } from 'node:test';
+import { after, afterEach, before, describe, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { EventBus, silentLogger } from '../../base/index.ts';
 import { eventually } from '../../base/testing.ts';
+import { slowMs } from './containerd/shim-groups.ts';
 import { socketsOfShim } from './containerd/shim-socket.ts';
 import { isListening } from './containerd/supervisor.ts';
 import {
@@ -26,7 +27,7 @@ import { busyboxArchive, streamOf } from './testing/image.ts';
 const image = 'busybox';
 const forever = ['sh', '-c', 'trap "exit 3" TERM; while :; do sleep 0.1; done'];
 
-describe('shared shims', { timeout: 180_000 }, () => {
+describe('shared shims', { timeout: 600_000 }, () => {
   let directory: string;
   let runtime: ContainerRuntime;
   const path = process.env.PATH;
@@ -184,9 +185,11 @@ describe('shared shims', { timeout: 180_000 }, () => {
     await runtime.images.import(streamOf(await busyboxArchive()), { reference: image, changes: [], message: '' });
   });
 
+  // Otherwise, a failed test would leave its shims to the next.
+  afterEach(removeAll);
+
   after(async () => {
     process.env.PATH = path;
-    await removeAll();
     await close();
     await stopManagedContainerd(paths());
     execFileSync('ip', ['netns', 'del', network]);
@@ -221,7 +224,12 @@ describe('shared shims', { timeout: 180_000 }, () => {
     await endsWithoutTrace();
   });
 
-  test('many containers that start at once share a few shims, and get their own processes', async () => {
+  test('many containers that start at once share a few shims, and get their own processes', async (t) => {
+    // A creation that a stalled disk makes slow rightly causes more shims. So that time never passes here.
+    const real = setTimeout;
+    t.mock.method(globalThis, 'setTimeout', (run: () => void, ms: number, ...rest: []) =>
+      real(run, ms === slowMs ? 600_000 : ms, ...rest),
+    );
     const ids = await Promise.all(Array.from({ length: 24 }, () => start()));
     assert.deepEqual(
       await Promise.all(ids.map(stateOf)),

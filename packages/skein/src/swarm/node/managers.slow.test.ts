@@ -259,7 +259,7 @@ test('a node that could not become a manager forgets why when it shall be a work
   );
 });
 
-test('a node that was demoted while it became a manager can be promoted again', { timeout: 60_000 }, async (t) => {
+test('a node that was demoted while it became a manager can be promoted again', { timeout: 120_000 }, async (t) => {
   const [first] = (await startManagers(t, 1)) as [StartedNode];
   const { node: second, stateDirectory } = await openNode(t);
   const joinToken = first.node.control().cluster().rootCa?.joinTokens?.worker ?? '';

@@ -18,7 +18,7 @@ const fillingGroups = 4;
 /**
  * After this time a creation may be hanging: starts no longer wait for it, and its group accepts nobody until it returns.
  */
-const slowMs = 5_000;
+export const slowMs = 5_000;
 
 /** The shim for a container. */
 export interface Shim {

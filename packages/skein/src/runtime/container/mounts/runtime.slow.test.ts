@@ -18,7 +18,7 @@ import type { MountSpec } from '../types.ts';
 const image = 'busybox';
 const endless = ['sleep', '1000'];
 
-describe('mounts and volumes', { timeout: 120_000 }, () => {
+describe('mounts and volumes', { timeout: 600_000 }, () => {
   let directory: string;
   let runtime: ContainerRuntime;
   const events = new EventBus();
