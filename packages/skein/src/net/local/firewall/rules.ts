@@ -3,10 +3,13 @@ import { GOSSIP_PORT } from '@skein/gossip';
 import type { NftObject, NftStatement } from '@skein/netlink';
 import { matchedLink } from '../../nftables/index.ts';
 import {
+  accept,
   drop,
   hasNoWayBack,
   header,
   link,
+  match,
+  payload,
   priority,
   refuse,
   type TableBuilder,
@@ -49,8 +52,10 @@ export function firewallObjects(
     ...(family === 'ip'
       ? [table.rule('early', 'to 127.0.0.1 of the host', within('ip', 'daddr', '127.0.0.0/8'), fromContainer, drop)]
       : []),
+    // Containers' packets leave the chain early, because each rule costs them time.
+    table.rule('forward', 'to a container', link('oifgroup', bridgeGroup), accept),
     ...(dataPathPort === undefined
-      ? []
+      ? [table.rule('forward', 'from a container', fromContainer, accept)]
       : swarmRules(table, family, new Set([dataPathPort, sparePort ?? dataPathPort]))),
     ...separated.flatMap((name) => [
       // With br_netfilter, packets between two ports of a bridge pass these rules, too.
@@ -77,14 +82,16 @@ function swarmRules(table: TableBuilder, family: TableFamily, dataPathPorts: Rea
     ['tcp', GOSSIP_PORT],
     ['tcp', managerPort],
   ] as const;
+  const highest = Math.max(...ports.map(([, port]) => port));
   const fromClientPort: NftStatement = { masquerade: { port: { range: clientPorts } } };
   return [
     // Answers would reach the host that has the address, at a port that the container chooses. With br_netfilter, packets from
     // container to container pass `forward`, too, and the host need not have an address on their bridge.
     table.rule('input', 'false source address', fromContainer, hasNoWayBack, drop),
     table.target('leaving'),
-    table.rule('forward', 'from a container to the outside', fromContainer, toOutside, { jump: { target: 'leaving' } }),
+    table.rule('forward', 'from a container to the outside', fromContainer, { goto: { target: 'leaving' } }),
     table.rule('leaving', 'false source address', hasNoWayBack, drop),
+    table.rule('leaving', 'above the ports of the swarm', match('>', payload('th', 'dport'), highest), accept),
     ...ports.flatMap(([protocol, port]) => {
       const to = header(protocol, 'dport', port);
       const from = header(protocol, 'sport', port);

@@ -294,6 +294,40 @@ test("turning on forwarding for containers does not connect the host's other net
   assert.deepEqual(await crossroads.passes(1, 2), none, 'also if Skein is removed and installed again');
 });
 
+test('containers have a way out over a bridge that took the name of a separated link', async (context) => {
+  const crossroads = new Crossroads(context, 'same-name');
+  crossroads.neighbour(1);
+  crossroads.neighbour(2, { deviceGroup: 0 });
+  using hostFirewall = crossroads.hostFirewall();
+  hostFirewall.forward('ipv4');
+  hostFirewall.forward('ipv6');
+  assert.deepEqual(await crossroads.passes(2, 1), none);
+  using route = RouteSocket.open(crossroads.host);
+  route.links.set(route.links.get('br2')?.index ?? 0, { deviceGroup: bridgeGroup });
+  assert.deepEqual(await crossroads.passes(2, 1), all);
+  hostFirewall.enterSwarm(vxlanPort);
+  assert.deepEqual(await crossroads.passes(2, 1), all, 'in a swarm');
+});
+
+test('containers reach the ports around a high port of VXLAN, but not that one', async (context) => {
+  const crossroads = new Crossroads(context, 'high-port');
+  const outside = crossroads.neighbour(1);
+  crossroads.neighbour(2, { deviceGroup: bridgeGroup });
+  using hostFirewall = crossroads.hostFirewall();
+  hostFirewall.forward('ipv4');
+  hostFirewall.enterSwarm(20_000, 30_000);
+  const reached: number[] = [];
+  for (const port of [20_000, 30_000, 29_999, 30_001]) {
+    const to = { address: '10.9.1.2', port };
+    const server = await udpSocketIn(outside, to);
+    context.after(() => server.close());
+    server.on('message', () => reached.push(port));
+    await send(crossroads.path(2), Buffer.from('hello'), to, { address: '0.0.0.0', port: 4000 });
+  }
+  await eventually('the last datagram has arrived', () => reached.includes(30_001));
+  assert.deepEqual(reached.sort(), [29_999, 30_001]);
+});
+
 test('if forwarding was on before, the host stays a router in that address family', async (context) => {
   const crossroads = new Crossroads(context, 'router');
   for (const number of [1, 2]) crossroads.neighbour(number);
