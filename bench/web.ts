@@ -1,7 +1,9 @@
 /** nginx and wrk, both on the CPU of the traffic measurements, in the network namespaces that are measured. */
-import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { once } from 'node:events';
+import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { NetworkNamespace, writeSysctl } from '@skein/netlink';
 import { eventually } from '../e2e/support/cluster.ts';
 import { end, finished, type Started, spawnOwned, trafficCpu } from './probe.ts';
@@ -22,15 +24,8 @@ http {
 }
 `;
 
-/** Prints wrk's result as JSON. Its hooks run before and after the load, and do not slow down the requests. */
-const script = `local before
-function setup() before = os.clock() end
-function done(summary)
-  local e = summary.errors
-  print(string.format('{"count":%d,"seconds":%f,"cpuSeconds":%f,"errors":%d}', summary.requests, summary.duration / 1e6,
-    os.clock() - before, e.connect + e.read + e.write + e.status + e.timeout))
-end
-`;
+/** Kept connections are measured once they are busy. The flow cache takes each only after its first requests. */
+const warmUpMs = 150;
 
 export interface Load {
   readonly count: number;
@@ -43,10 +38,6 @@ export class Web implements AsyncDisposable {
   readonly #directory = mkdtempSync(join(tmpdir(), 'skein-bench-web-'));
   readonly #servers: Started[] = [];
   readonly #softirq = softirqThread(trafficCpu);
-
-  constructor() {
-    writeFileSync(join(this.#directory, 'report.lua'), script);
-  }
 
   /** Starts nginx in a namespace and waits until it listens. */
   async serve(namespace: string): Promise<Started> {
@@ -63,23 +54,41 @@ export class Web implements AsyncDisposable {
 
   /** Sends requests for a while. @throws Error if one fails, or if none is answered. */
   async load(from: string, url: string, server: Started, seconds: number, keepAlive: boolean): Promise<Load> {
-    const others = (): number => cpuSeconds(server.pid) + this.#softirq.reduce((sum, pid) => sum + cpuSeconds(pid), 0);
-    const before = others();
-    const child = spawnIn(from, [
-      ...['stdbuf', '-oL', 'wrk', '-t1', `-c${connections}`, `-d${Math.ceil(seconds) + 1}`],
-      ...['-s', join(this.#directory, 'report.lua'), ...(keepAlive ? [] : ['-H', 'Connection: close']), url],
-    ]);
     // wrk only takes whole seconds. After its first line, SIGINT makes it stop and report.
-    child.stdout.once('data', () => setTimeout(() => child.kill('SIGINT'), seconds * 1000));
-    const output = await finished(child, `wrk ${url}`);
-    const report = JSON.parse(output.slice(output.lastIndexOf('{'))) as Load & { errors: number };
-    if (report.errors > 0 || report.count === 0) throw new Error(`requests to ${url} failed: ${output}`);
-    return { ...report, cpuSeconds: report.cpuSeconds + others() - before };
+    const child = spawnIn(from, [
+      ...['stdbuf', '-oL', 'wrk', '-t1', `-c${connections}`, `-d${Math.ceil(seconds) + 2}`],
+      ...(keepAlive ? [] : ['-H', 'Connection: close']),
+      url,
+    ]);
+    const measure = async (): Promise<Load> => {
+      await once(child.stdout, 'data');
+      if (keepAlive) await sleep(warmUpMs);
+      const before = this.#totals(child.pid ?? 0, server);
+      await sleep(seconds * 1000);
+      const after = this.#totals(child.pid ?? 0, server);
+      child.kill('SIGINT');
+      const change = (key: keyof Load): number => after[key] - before[key];
+      return { count: change('count'), seconds: change('seconds'), cpuSeconds: change('cpuSeconds') };
+    };
+    const [load, report] = await Promise.all([measure(), finished(child, `wrk ${url}`)]);
+    if (/Socket errors|Non-2xx| 0 requests in/.test(report) || load.count === 0)
+      throw new Error(`requests to ${url} failed: ${report}`);
+    return load;
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
     for (const server of this.#servers) await server.stop();
     rmSync(this.#directory, { recursive: true, force: true });
+  }
+
+  /** wrk reports only on its whole run. But it sends each request with one `write`, and the kernel counts those. */
+  #totals(wrk: number, server: Started): Load {
+    const writes = /^syscw: (\d+)$/m.exec(readFileSync(`/proc/${wrk}/io`, 'utf8'))?.[1];
+    return {
+      count: Number(writes),
+      seconds: performance.now() / 1000,
+      cpuSeconds: [wrk, server.pid, ...this.#softirq].reduce((sum, pid) => sum + cpuSeconds(pid), 0),
+    };
   }
 }
 

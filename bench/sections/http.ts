@@ -55,6 +55,9 @@ export const http: Section = {
         routes.push(...(await swarmRoutes(web, made, await bench.stage.swarm(engine))));
       });
     }
+    // The machine's speed changes within seconds, so the turns that are compared follow each other.
+    const place = ({ paths: [first = 'mesh'] }: Route): number => Object.keys(paths).indexOf(first);
+    routes.sort((a, b) => place(a) - place(b));
     for (const round of bench.rounds()) {
       bench.say(`round ${round}`);
       for (const mode of Object.keys(modes) as Mode[]) {
