@@ -10,8 +10,6 @@ import type { Bench, Measure, Section } from '../types.ts';
 
 /** Each service has an overlay network of its own. */
 const tasksPerService = 100;
-/** On a slow machine, 0.2.0 loses its workers if it gets all tasks at once. Then nothing else could be compared. */
-const tasksPerStep = 500;
 /** The work after the deployment ends within this time. */
 const settleMs = 5_000;
 /** One full collection of the leader's heap takes over a second, which would decide a shorter time. */
@@ -48,8 +46,7 @@ export const scale: Section = {
 
 async function measure(bench: Bench, contestant: EngineContestant): Promise<void> {
   const { workers, tasks } = bench.options;
-  const isRelease = contestant === 'skein-0.2.0';
-  const agents = isRelease ? releaseAgents() : undefined;
+  const agents = contestant === 'skein-0.2.0' ? releaseAgents() : undefined;
   await using swarm = bench.stage.keep(await LargeSwarm.start(bench.stage.program(contestant)));
   // The logs go with the hosts, and only they can explain an election or a lost worker.
   using report = new DisposableStack();
@@ -66,19 +63,14 @@ async function measure(bench: Bench, contestant: EngineContestant): Promise<void
     if ((await swarm.leader(follower)) !== leader) throw new Error(`${leader} has lost the lead without a fault`);
   };
 
-  if (isRelease) {
-    await deploy(swarm, leader, tasks, tasksPerStep);
-  } else {
-    const before = roles.map(([, host]) => swarm.cpuSeconds(host));
-    await timed(bench, contestant, 'scale.deploy', () => deploy(swarm, leader, tasks, tasks));
-    for (const [index, [role, host]] of roles.entries()) {
-      const used = swarm.cpuSeconds(host) - (before[index] ?? 0);
-      bench.record(`scale.deploy.${role}`, contestant, (used / tasks) * 1000);
-    }
-  }
+  const before = roles.map(([, host]) => swarm.cpuSeconds(host));
+  await timed(bench, contestant, 'scale.deploy', () => deploy(swarm, leader, tasks));
   bench.record('scale.tasks', contestant, tasks);
   await checkRoles();
-  for (const [role, host] of roles) bench.record(`scale.memory.${role}`, contestant, swarm.megabytes(host));
+  for (const [index, [role, host]] of roles.entries()) {
+    bench.record(`scale.deploy.${role}`, contestant, ((swarm.cpuSeconds(host) - (before[index] ?? 0)) / tasks) * 1000);
+    bench.record(`scale.memory.${role}`, contestant, swarm.megabytes(host));
+  }
 
   await sleep(settleMs);
   const deployed = swarm.cpuSeconds(leader);
@@ -109,23 +101,20 @@ async function timed(
   bench.say(`${contestant}: ${scale.measures[id]?.title}: ${seconds.toFixed(1)} s`);
 }
 
-/** Creates one service after the other, as `docker stack deploy` does. After each step, it waits until all tasks run. */
-async function deploy(swarm: LargeSwarm, host: string, tasks: number, step: number): Promise<void> {
-  for (let created = 0; created < tasks; ) {
+/** Creates one service after the other, as `docker stack deploy` does, and waits until the leader counts all tasks as running. */
+async function deploy(swarm: LargeSwarm, host: string, tasks: number): Promise<void> {
+  for (let created = 0; created < tasks; created += tasksPerService) {
     const name = `scale-${created / tasksPerService}`;
-    const replicas = Math.min(tasksPerService, tasks - created);
     await swarm.call(host, 'POST', '/networks/create', { Name: name, Driver: 'overlay' });
     await swarm.call(host, 'POST', '/services/create', {
       Name: name,
-      Mode: { Replicated: { Replicas: replicas } },
+      Mode: { Replicated: { Replicas: Math.min(tasksPerService, tasks - created) } },
       TaskTemplate: { ContainerSpec: { Image: 'ubuntu:latest' }, Networks: [{ Target: name }] },
     });
-    created += replicas;
-    if (created < tasks && created % step !== 0) continue;
-    // The workers are asked first, because each listing costs the leader CPU time.
-    await swarm.until(`the workers have ${created} tasks`, async () => (await swarm.agents()).tasks >= created);
-    await swarm.until(`${created} tasks run`, async () => (await runningTasks(swarm, host)) >= created);
   }
+  // The workers are asked first, because each listing costs the leader CPU time.
+  await swarm.until(`the workers have ${tasks} tasks`, async () => (await swarm.agents()).tasks >= tasks);
+  await swarm.until(`${tasks} tasks run`, async () => (await runningTasks(swarm, host)) >= tasks);
 }
 
 async function runningTasks(swarm: LargeSwarm, host: string): Promise<number> {
