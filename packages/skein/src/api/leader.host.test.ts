@@ -93,6 +93,28 @@ test("without a leader, requests about the cluster fail with Docker's message, a
   assert.deepEqual([info.Swarm.Error, info.Swarm.ControlAvailable], [message, true]);
 });
 
+test('a request waits for the next leader if the former one gives up early, as 0.1.0 does', async (t) => {
+  const { leader, follower } = await startManagers(t);
+  const refusals = [noLeader()];
+  leader.swarm.group = {
+    ...settled,
+    current: async () => {
+      if (refusals.length > 0) throw refusals.pop();
+    },
+  };
+  const created = await follower.request('POST', '/services/create', serviceSpec);
+  assert.deepEqual([created.status, refusals], [201, []], created.text);
+  assert.equal(((await leader.request('GET', '/services')).json as unknown[]).length, 1);
+});
+
+test('a request whose effect is unknown is not sent again', async (t) => {
+  const { leader, follower } = await startManagers(t);
+  leader.swarm.group = { ...settled, settled: () => Promise.reject(new Error('another manager leads')) };
+  const { status, json } = await follower.request('POST', '/services/create', serviceSpec);
+  const message = 'rpc error: code = Unknown desc = raft: failed to process the request: node lost leader status';
+  assert.deepEqual([status, json], [500, { message }]);
+});
+
 test('a request that waits while its manager stops is answered for the new role', async (t) => {
   const { leader, follower } = await startManagers(t);
   const stopping: ManagerGroup = {

@@ -3,14 +3,15 @@
  * another manager leads, the same request goes to the leader's engine, and its answer to the client.
  */
 import { type IncomingMessage, request as sendRequest } from 'node:http';
-import type { Duplex } from 'node:stream';
+import { type Duplex, Readable } from 'node:stream';
+import { buffer } from 'node:stream/consumers';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { RpcError, SkeinError, withTimeout } from '../base/index.ts';
 import { retryMs } from '../base/retry.ts';
 import { leaderTimeoutMs, NotLeader, noLeader } from '../swarm/manager/index.ts';
 import type { ManagerGroup, SwarmNode } from '../swarm/node/types.ts';
 import type { RequestBody } from './body.ts';
-import type { Call, Handler, Reply } from './types.ts';
+import type { Call, Handler, LeaderResponse, Reply } from './types.ts';
 
 /** Marks an answer of a manager that does not lead, and has changed nothing. */
 const notLeader = 'skein-not-leader';
@@ -106,7 +107,7 @@ export async function askLeader(
   call: Pick<Call, 'method' | 'headers' | 'signal'>,
   { url, body }: OriginalRequest,
   patience: AbortSignal,
-): Promise<IncomingMessage | undefined> {
+): Promise<LeaderResponse | undefined> {
   const bytes = await body.bytes();
   while (!patience.aborted) {
     let connection: Duplex | undefined;
@@ -120,9 +121,8 @@ export async function askLeader(
     }
     if (connection === undefined) return undefined;
     try {
-      const response = await send(connection, call, url, bytes);
-      if (response.headers[notLeader] === undefined) return response;
-      response.destroy();
+      const response = await unlessDeposed(await send(connection, call, url, bytes));
+      if (response !== undefined) return response;
     } catch (error) {
       call.signal.throwIfAborted();
       if (call.method !== 'GET') throw lostLeadership(error);
@@ -131,6 +131,16 @@ export async function askLeader(
   }
   call.signal.throwIfAborted();
   throw noLeader();
+}
+
+/** @returns undefined if the manager no longer leads, and so has changed nothing. */
+async function unlessDeposed(response: IncomingMessage): Promise<LeaderResponse | undefined> {
+  const { statusCode, headers } = response;
+  if (headers[notLeader] !== undefined) return void response.destroy();
+  if (statusCode !== 500) return response;
+  // 0.1.0 gives up after 3 s without a leader, and an election can take longer.
+  const body = await buffer(response);
+  return body.includes(noLeader().message) ? undefined : Object.assign(Readable.from(body), { statusCode, headers });
 }
 
 function send(

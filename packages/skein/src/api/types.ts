@@ -197,11 +197,13 @@ export type StreamWriter = (response: ServerResponse, signal: AbortSignal) => Pr
 /** Uses a connection that has left HTTP. */
 export type RawSession = (connection: Duplex, signal: AbortSignal) => Promise<void>;
 
+export type LeaderResponse = Readable & Pick<IncomingMessage, 'statusCode' | 'headers'>;
+
 /** `Answer` is the type of its JSON. */
 export type Reply<Answer = unknown> =
   | { readonly kind: 'json'; readonly status: number; readonly value: Answer }
   /** The leader's answer. */
-  | { readonly kind: 'forwarded'; readonly response: IncomingMessage }
+  | { readonly kind: 'forwarded'; readonly response: LeaderResponse }
   | { readonly kind: 'text'; readonly status: number; readonly text: string; readonly headers?: Record<string, string> }
   | { readonly kind: 'empty'; readonly status: number; readonly headers?: Record<string, string> }
   | {
