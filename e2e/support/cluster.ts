@@ -129,7 +129,8 @@ export class Cluster implements AsyncDisposable {
 
   /** Runs a command that has to succeed. @returns its standard output. @throws CommandError with all of its output. */
   must(host: string, command: string | readonly string[], options: RunOptions = {}): string {
-    const outcome = this.run(host, command, options);
+    let outcome = this.run(host, command, options);
+    if (isOvertaken(command, outcome)) outcome = this.run(host, command, options);
     if (outcome.exitCode !== 0) throw new CommandError(host, split(command), outcome);
     return outcome.stdout;
   }
@@ -156,7 +157,8 @@ export class Cluster implements AsyncDisposable {
 
   /** Like `must`, but the other subtests of this process go on meanwhile. */
   async mustAsync(host: string, command: string | readonly string[], options: RunOptions = {}): Promise<string> {
-    const outcome = await this.runAsync(host, command, options);
+    let outcome = await this.runAsync(host, command, options);
+    if (isOvertaken(command, outcome)) outcome = await this.runAsync(host, command, options);
     if (outcome.exitCode !== 0) throw new CommandError(host, split(command), outcome);
     return outcome.stdout;
   }
@@ -262,6 +264,14 @@ export function pingResult(output: string): { sent: number; lost: number } {
 
 function split(command: string | readonly string[]): readonly string[] {
   return typeof command === 'string' ? command.split(' ') : command;
+}
+
+/**
+ * Docker's command reads an object and writes it back. As with dockerd, the write is refused if a status or a node's description
+ * has changed in between, and the user types the command again. Skein's own command has to cope by itself.
+ */
+function isOvertaken(command: string | readonly string[], { exitCode, stderr }: Outcome): boolean {
+  return exitCode !== 0 && split(command)[0] === 'docker' && stderr.includes('update out of sequence');
 }
 
 function withBinary(words: readonly string[]): readonly string[] {
