@@ -97,10 +97,28 @@ export async function openConnections(cluster: Cluster): Promise<() => Promise<v
 }
 
 /**
+ * A leader of 0.1.0 steps down after 750 ms without a majority, and a starting manager on a busy host is silent for longer. So this
+ * repeats a script that fails for lack of a leader.
+ */
+function shellAcrossElections(cluster: Cluster, host: string, script: string): string {
+  for (const deadline = performance.now() + patienceMs; ; )
+    try {
+      return shell(cluster, host, script);
+    } catch (error) {
+      const isElection = /does not have a leader|lost leader status/.test(String(error));
+      if (!isElection || performance.now() > deadline) throw error;
+    }
+}
+
+/**
  * Opens connections in a swarm whose hosts are all managers.
  * @returns a function that changes a host's version, and asserts that the managers, the workload and the connections stay.
  */
-export async function watchManagers(cluster: Cluster): Promise<(host: string, version: Version) => Promise<void>> {
+export async function watchManagers(
+  cluster: Cluster,
+  earlier: Version,
+): Promise<(host: string, version: Version) => Promise<void>> {
+  const manage = earlier === '0.1.0' ? shellAcrossElections : shell;
   const hosts = cluster.lab.hosts().map(({ name }) => name);
   const whole = hosts.map((_, index) => (index === 0 ? 'Leader' : 'Reachable')).join(' ');
   const assertConnected = await openConnections(cluster);
@@ -110,8 +128,9 @@ export async function watchManagers(cluster: Cluster): Promise<(host: string, ve
     await changeVersion(cluster, host, version);
     const managers = "docker node ls --format '{{.ManagerStatus}}' | sort | xargs";
     await eventually('all managers are back', () => shell(cluster, host, managers) === whole, patienceMs);
-    shell(cluster, host, `echo text | docker config create write-${++writes} -`);
-    for (const reader of hosts) assert.equal(shell(cluster, reader, 'docker config ls | grep -c write-'), `${writes}`);
+    const name = `write-${++writes}`;
+    manage(cluster, host, `docker config inspect ${name} || echo text | docker config create ${name} -`);
+    for (const reader of hosts) assert.equal(manage(cluster, reader, 'docker config ls | grep -c write-'), `${writes}`);
     await assertServes(cluster, host);
     await assertConnected();
     assert.equal(runningState(cluster, host), before);

@@ -14,7 +14,7 @@ test('a swarm of 0.1.0 is upgraded', async (context) => {
   const options = { skein: commandOf('0.1.0'), managers: hosts.length };
   await using cluster = await Cluster.start('upgrade-second', hosts.length, options);
   await startWorkload(cluster);
-  const assertChanges = await watchManagers(cluster);
+  const assertChanges = await watchManagers(cluster, '0.1.0');
 
   for (const host of hosts) await context.test(`${host} is upgraded`, () => assertChanges(host, 'current'));
 

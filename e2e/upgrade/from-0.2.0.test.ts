@@ -31,7 +31,7 @@ test('a swarm of 0.2.0 is upgraded', async (context) => {
   shell(cluster, 'node1', 'docker service update -d --constraint-rm node.hostname==node2 running');
   shell(cluster, 'node1', 'docker service update -d --constraint-rm node.hostname==node2 --replicas 0 resting');
   await cluster.untilGone('resting');
-  const assertChanges = await watchManagers(cluster);
+  const assertChanges = await watchManagers(cluster, '0.2.0');
 
   /** The keeper of each version hands the socket to the daemon of the other. */
   async function assertKeepsSocket(host: string, version: Version): Promise<void> {
