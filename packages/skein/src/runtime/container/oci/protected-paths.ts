@@ -1,5 +1,5 @@
 /** Paths of /proc and /sys that a container cannot read, or cannot write (moby daemon/pkg/oci defaults.go). */
-import { globSync } from 'node:fs';
+import { existsSync, readdirSync } from 'node:fs';
 import type { HostConfig } from '../types.ts';
 
 export const maskedPaths: readonly string[] = [
@@ -28,7 +28,12 @@ export const readonlyPaths: readonly string[] = [
 
 /** @returns the directories that count how often each processor overheated. They reveal the work of other containers. */
 export function throttleCounters(processors = '/sys/devices/system/cpu'): string[] {
-  return globSync(`${processors}/cpu[0-9]*/thermal_throttle`).sort();
+  // globSync would load a library that stays in the daemon's memory.
+  const names = existsSync(processors) ? readdirSync(processors).filter((name) => /^cpu\d+$/.test(name)) : [];
+  return names
+    .map((name) => `${processors}/${name}/thermal_throttle`)
+    .filter(existsSync)
+    .sort();
 }
 
 /** @returns the paths that the container's next start protects. */
