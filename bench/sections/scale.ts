@@ -4,14 +4,13 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { releaseAgents } from '../../e2e/support/releases.ts';
-import type { EngineContestant } from '../stage/engines.ts';
+import type { Version } from '../../e2e/support/upgrade.ts';
+import type { Contestant } from '../contestants.ts';
 import { LargeSwarm, type ListedNode, managerHosts } from '../stage/large-swarm.ts';
 import type { Bench, Measure, Section } from '../types.ts';
 
 /** Each service has an overlay network of its own. */
 const tasksPerService = 100;
-/** The work after the deployment ends within this time. */
-const settleMs = 5_000;
 /** One full collection of the leader's heap takes over a second, which would decide a shorter time. */
 const restSeconds = 90;
 /** Longer than the three heartbeats that a node may miss. */
@@ -22,7 +21,7 @@ const lower = (title: string, unit: string): Measure => ({ title, unit, better: 
 export const scale: Section = {
   name: 'scale',
   title: 'three managers with hundreds of simulated workers',
-  budgetSeconds: 900,
+  budgetSeconds: 1500,
   measures: {
     'scale.workers': { title: 'simulated workers', unit: '', better: 'higher' },
     'scale.tasks': { title: 'their tasks, 100 on each overlay network', unit: '', better: 'higher' },
@@ -44,56 +43,72 @@ export const scale: Section = {
   },
 };
 
-async function measure(bench: Bench, contestant: EngineContestant): Promise<void> {
+async function measure(bench: Bench, contestant: Contestant): Promise<void> {
   const { workers, tasks } = bench.options;
-  const agents = contestant === 'skein-0.2.0' ? releaseAgents() : undefined;
-  await using swarm = bench.stage.keep(await LargeSwarm.start(bench.stage.program(contestant)));
+  await using swarm = bench.stage.keep(await LargeSwarm.start());
   // The logs go with the hosts, and only they can explain an election or a lost worker.
   using report = new DisposableStack();
   report.defer(() => {
     for (const warning of swarm.warnings()) bench.say(`${contestant}: ${warning}`);
   });
   await swarm.prepare();
-  await timed(bench, contestant, 'scale.join', () => swarm.join(workers, agents));
-  bench.record('scale.workers', contestant, workers);
-  const leader = await swarm.leader('node1');
-  const follower = managerHosts.find((host) => host !== leader) ?? '';
-  const roles = Object.entries({ leader, follower });
-  const checkRoles = async (): Promise<void> => {
-    if ((await swarm.leader(follower)) !== leader) throw new Error(`${leader} has lost the lead without a fault`);
-  };
-
-  const before = roles.map(([, host]) => swarm.cpuSeconds(host));
-  await timed(bench, contestant, 'scale.deploy', () => deploy(swarm, leader, tasks));
-  bench.record('scale.tasks', contestant, tasks);
-  await checkRoles();
-  for (const [index, [role, host]] of roles.entries()) {
-    bench.record(`scale.deploy.${role}`, contestant, ((swarm.cpuSeconds(host) - (before[index] ?? 0)) / tasks) * 1000);
-    bench.record(`scale.memory.${role}`, contestant, swarm.megabytes(host));
+  if (contestant === 'skein') await measureDeployment(bench, swarm);
+  else {
+    // On slow processors, managers of 0.2.0 never finish this deployment. So they take over after it.
+    await swarm.join(workers, releaseAgents());
+    await deploy(swarm, await swarm.leader('node1'), tasks);
   }
+  await restartManagers(swarm, contestant === 'skein' ? 'current' : '0.2.0');
+  bench.record('scale.workers', contestant, workers);
+  bench.record('scale.tasks', contestant, tasks);
 
-  await sleep(settleMs);
-  const deployed = swarm.cpuSeconds(leader);
+  const leader = await swarm.leader('node1');
+  const follower = followerOf(leader);
+  await sleep(aftermathMs);
+  const settled = swarm.cpuSeconds(leader);
   await sleep(restSeconds * 1000);
   const rested = swarm.cpuSeconds(leader);
-  await checkRoles();
-  bench.record('scale.rest.leader', contestant, ((rested - deployed) / restSeconds) * 100);
+  await checkLeads(swarm, leader);
+  bench.record('scale.rest.leader', contestant, ((rested - settled) / restSeconds) * 100);
 
   for (const _round of bench.rounds()) {
     const victim = await swarm.leader(follower);
-    await timed(bench, contestant, 'scale.reconnect', () => killLeader(swarm, victim));
+    await timed(bench, contestant, 'scale.reconnect', () => withNewSessions(swarm, () => swarm.kill(victim)));
     await sleep(aftermathMs);
     await swarm.restart(victim);
   }
-  await recordLosses(bench, contestant, swarm, follower);
+  if (contestant === 'skein') await recordLosses(bench, swarm, follower);
 }
 
-async function timed(
-  bench: Bench,
-  contestant: EngineContestant,
-  id: string,
-  action: () => Promise<void>,
-): Promise<void> {
+async function measureDeployment(bench: Bench, swarm: LargeSwarm): Promise<void> {
+  const { workers, tasks } = bench.options;
+  await timed(bench, 'skein', 'scale.join', () => swarm.join(workers));
+  const leader = await swarm.leader('node1');
+  const roles = Object.entries({ leader, follower: followerOf(leader) });
+  const before = roles.map(([, host]) => swarm.cpuSeconds(host));
+  await timed(bench, 'skein', 'scale.deploy', () => deploy(swarm, leader, tasks));
+  await checkLeads(swarm, leader);
+  for (const [index, [role, host]] of roles.entries()) {
+    bench.record(`scale.deploy.${role}`, 'skein', ((swarm.cpuSeconds(host) - (before[index] ?? 0)) / tasks) * 1000);
+    bench.record(`scale.memory.${role}`, 'skein', swarm.megabytes(host));
+  }
+}
+
+/** Restarts the leader last, as in an upgrade. Afterwards, some workers reach the leader through another manager. */
+async function restartManagers(swarm: LargeSwarm, version: Version): Promise<void> {
+  const leader = await swarm.leader('node1');
+  for (const host of managerHosts) if (host !== leader) await swarm.restart(host, version);
+  await withNewSessions(swarm, () => swarm.restart(leader, version));
+}
+
+const followerOf = (leader: string): string => managerHosts.find((host) => host !== leader) ?? '';
+
+async function checkLeads(swarm: LargeSwarm, leader: string): Promise<void> {
+  if ((await swarm.leader(followerOf(leader))) !== leader)
+    throw new Error(`${leader} has lost the lead without a fault`);
+}
+
+async function timed(bench: Bench, contestant: Contestant, id: string, action: () => Promise<void>): Promise<void> {
   const begin = performance.now();
   await action();
   const seconds = (performance.now() - begin) / 1000;
@@ -126,10 +141,10 @@ async function runningTasks(swarm: LargeSwarm, host: string): Promise<number> {
   return services.reduce((sum, { ServiceStatus }) => sum + ServiceStatus.RunningTasks, 0);
 }
 
-/** Kills the leader's daemon, and waits until each worker has a new session. */
-async function killLeader(swarm: LargeSwarm, leader: string): Promise<void> {
+/** Ends the leader, and waits until each worker has a new session. */
+async function withNewSessions(swarm: LargeSwarm, endLeader: () => Promise<void>): Promise<void> {
   const before = (await swarm.agents()).sessions;
-  await swarm.kill(leader);
+  await endLeader();
   await swarm.until('all workers have a new session', async () => {
     const { connected, sessions } = await swarm.agents();
     return connected === before.length && sessions.every((count, index) => count > (before[index] ?? 0));
@@ -137,18 +152,13 @@ async function killLeader(swarm: LargeSwarm, leader: string): Promise<void> {
 }
 
 /** Counts over the whole run, so a worker that the deployment has starved counts as well. */
-async function recordLosses(
-  bench: Bench,
-  contestant: EngineContestant,
-  swarm: LargeSwarm,
-  host: string,
-): Promise<void> {
+async function recordLosses(bench: Bench, swarm: LargeSwarm, host: string): Promise<void> {
   const { tasks } = bench.options;
   const workers = (await swarm.call<ListedNode[]>(host, 'GET', '/nodes')).filter(({ ManagerStatus }) => !ManagerStatus);
   const down = swarm.markedDown();
   const isLost = ({ ID, Status }: ListedNode): boolean => down.has(ID) || Status.State !== 'ready';
-  bench.record('scale.down', contestant, workers.filter(isLost).length);
-  bench.record('scale.replaced', contestant, (await swarm.agents()).tasks - tasks);
+  bench.record('scale.down', 'skein', workers.filter(isLost).length);
+  bench.record('scale.replaced', 'skein', (await swarm.agents()).tasks - tasks);
   const running = await runningTasks(swarm, host);
   if (running < tasks) throw new Error(`${running} of ${tasks} tasks run after the leader's death`);
 }

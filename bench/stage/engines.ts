@@ -2,10 +2,9 @@
 import { skeinBinary } from '../../e2e/support/cluster.ts';
 import type { DockerdVersion } from '../../e2e/support/dockerd.ts';
 import type { Engine } from '../../e2e/support/engines.ts';
-import { releaseBinary } from '../../e2e/support/releases.ts';
 import type { Contestant } from '../contestants.ts';
 
-export type EngineContestant = Exclude<Contestant, 'bare' | 'bare-stateful'>;
+export type EngineContestant = Exclude<Contestant, 'bare' | 'bare-stateful' | 'skein-0.2.0'>;
 
 /** How the contestant `skein-variant` differs from Skein. */
 export interface Variant {
@@ -32,8 +31,6 @@ export function programOf(contestant: EngineContestant, variant: Variant): Progr
       return skeind(skeinBinary);
     case 'skein-uncached':
       return skeind(skeinBinary, '--flow-cache=false');
-    case 'skein-0.2.0':
-      return skeind(releaseBinary('0.2.0'));
     case 'skein-variant':
       return skeind(variant.command ?? skeinBinary, variant.flags);
   }

@@ -5,7 +5,7 @@ import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { callApi } from '../../e2e/support/api.ts';
 import { Cluster, eventually } from '../../e2e/support/cluster.ts';
-import type { Program } from './engines.ts';
+import { changeVersion, type Version } from '../../e2e/support/upgrade.ts';
 import { labName } from './lab-name.ts';
 import { cpuSeconds } from './processes.ts';
 import type { AgentCounts } from './simulated-agents.ts';
@@ -13,7 +13,8 @@ import type { AgentCounts } from './simulated-agents.ts';
 export const managerHosts = ['node1', 'node2', 'node3'] as const;
 /** Each node has an address on the ingress network, and the default one has room for 253. */
 const ingressSubnet = '10.255.0.0/16';
-const timeoutMs = 180_000;
+/** Workers of 0.2.0 open session after session during a large deployment, which then takes minutes. */
+const timeoutMs = 420_000;
 const pollMs = 200;
 
 export interface ListedNode {
@@ -30,14 +31,15 @@ export class LargeSwarm implements AsyncDisposable {
   /** In memory, because the workers share one thread, which would wait for the disk in place of all of them. */
   readonly #directory = mkdtempSync('/dev/shm/skein-bench-');
   #agents: ChildProcess | undefined;
+  #version: Version = 'current';
 
   private constructor(cluster: Cluster) {
     this.#cluster = cluster;
   }
 
-  static async start({ skein }: Program): Promise<LargeSwarm> {
+  static async start(): Promise<LargeSwarm> {
     const { length } = managerHosts;
-    const cluster = await Cluster.start(labName('scale'), length, { managers: length, image: false, skein });
+    const cluster = await Cluster.start(labName('scale'), length, { managers: length, image: false });
     cluster.skipFinalChecks();
     return new LargeSwarm(cluster);
   }
@@ -112,9 +114,10 @@ export class LargeSwarm implements AsyncDisposable {
     return this.#cluster.lab.stopDaemon(host, 'SIGKILL');
   }
 
-  /** Starts a killed manager again, and waits until all managers are reachable. */
-  async restart(host: string): Promise<void> {
-    await this.#cluster.lab.startDaemon(host);
+  /** Starts a manager again, and waits until all managers are reachable. @param version also for later restarts. */
+  async restart(host: string, version = this.#version): Promise<void> {
+    this.#version = version;
+    await changeVersion(this.#cluster, host, version);
     await this.until(`${host} is reachable again`, async () => {
       const managers = await this.managers(host);
       return managers.every(({ ManagerStatus }) => ManagerStatus?.Reachability === 'reachable');
