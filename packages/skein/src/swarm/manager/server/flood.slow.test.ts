@@ -88,7 +88,7 @@ test('attacks by strangers use limited memory and descriptors, and nodes are ser
   const heartbeat = await openSession(t, cluster, first.credentials);
   for (const names of rounds) {
     let joinedInMs = 0;
-    const { memory, descriptors } = await peakUsage(async () => {
+    const round = peakUsage(async () => {
       const attackers = await Promise.all(names.map((name, at) => attack(t, cluster, name, strangers[at] ?? '')));
       const startedAt = Date.now();
       const joined = await joinTestCluster(t, cluster);
@@ -97,6 +97,9 @@ test('attacks by strangers use limited memory and descriptors, and nodes are ser
       joinedInMs = Date.now() - startedAt;
       for (const attacker of attackers) attacker.kill('SIGKILL');
     });
+    // On a busy machine, a round takes longer than a node may stay silent.
+    while (!(await Promise.race([round, sleep(1_000)]))) await heartbeat();
+    const { memory, descriptors } = await round;
     t.diagnostic(`${names}: ${memory} MB, ${descriptors} descriptors; a node joined in ${joinedInMs} ms`);
     const { handshakes, guests } = defaultLimits;
     assert.ok(descriptors < handshakes.total + guests.total + 100, `${descriptors} descriptors`);
