@@ -1,7 +1,7 @@
 /**
  * A test worker that joins a swarm and records the manager's messages byte for byte.
  * Runs inside a lab host's namespaces: `node --conditions=source probe.ts <manager> <token> <directory>
- * <active|drain> <ms>`.
+ * <active|drain> <ms>`. The time counts from the first Session message.
  * Prints one JSON object: `nodeId` and `messages`, each with its method and its bytes in base64.
  */
 import { create, fromBinary, toBinary } from '@bufbuild/protobuf';
@@ -50,6 +50,7 @@ function listen(method: string, request: Uint8Array, onMessage: (bytes: Buffer) 
 
 let ending = false;
 let registered = false;
+const noSession = setTimeout(end, 20_000);
 const description = {
   hostname: 'probe',
   platform: { architecture: 'x86_64', os: 'linux' },
@@ -59,13 +60,16 @@ const description = {
 listen('Session', toBinary(SessionRequestSchema, create(SessionRequestSchema, { description })), (bytes) => {
   if (registered) return;
   registered = true;
+  clearTimeout(noSession);
+  setTimeout(end, Number(duration));
   const { sessionId } = fromBinary(SessionMessageSchema, bytes);
   const heartbeat = toBinary(HeartbeatRequestSchema, create(HeartbeatRequestSchema, { sessionId }));
   client.makeUnaryRequest(`${dispatcher}Heartbeat`, raw, raw, Buffer.from(heartbeat), () => {});
   listen('Assignments', toBinary(AssignmentsRequestSchema, create(AssignmentsRequestSchema, { sessionId })));
 });
-setTimeout(() => {
+
+function end(): void {
   ending = true;
   client.close();
   process.stdout.write(JSON.stringify({ nodeId: identity.nodeId, messages }), () => process.exit(0));
-}, Number(duration));
+}
