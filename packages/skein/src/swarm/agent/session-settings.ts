@@ -1,7 +1,8 @@
+import { isDeepStrictEqual } from 'node:util';
 import { create, equals } from '@bufbuild/protobuf';
 import { type Logger, SerialQueue } from '../../base/index.ts';
 import { type SessionMessage, SessionMessageSchema } from '../../base/swarmkit/gen/dispatcher_pb.js';
-import { type Node, NodeSchema } from '../../base/swarmkit/gen/objects_pb.js';
+import type { Node } from '../../base/swarmkit/gen/objects_pb.js';
 import { type EncryptionKey, IssuanceStatus_State, NodeRole } from '../../base/swarmkit/gen/types_pb.js';
 import { type CertificateRole, managerRole, type NodeIdentity, workerRole } from '../identity/index.ts';
 import type { KnownManagers } from './managers.ts';
@@ -82,7 +83,7 @@ export class SessionSettings {
     this.#node = node;
     this.#renewIfAsked(node);
     const wanted = withoutStatus(node);
-    if (this.#appliedNode !== undefined && equals(NodeSchema, this.#appliedNode, wanted)) return true;
+    if (isDeepStrictEqual(this.#appliedNode, wanted)) return true;
     const isDone = await this.#attempt('node', () => this.#options.executor.configure(node));
     if (isDone) this.#appliedNode = wanted;
     return isDone;

@@ -1,7 +1,6 @@
-import { clone } from '@bufbuild/protobuf';
 import { withoutOutput } from '../../base/evidence.ts';
 import { type Clock, delay, errorText, type Logger, type RepeatedMessages } from '../../base/index.ts';
-import { type Task, TaskSchema } from '../../base/swarmkit/gen/objects_pb.js';
+import type { Task } from '../../base/swarmkit/gen/objects_pb.js';
 import { TaskState, type TaskStatus } from '../../base/swarmkit/gen/types_pb.js';
 import { Wakeup } from '../identity/index.ts';
 import { step } from './task-step.ts';
@@ -50,8 +49,7 @@ export class TaskManager {
    */
   update(task: Task): void {
     if (task.desiredState < this.#task.desiredState) return;
-    const next = clone(TaskSchema, task);
-    next.status = this.#task.status;
+    const next = { ...task, status: this.#task.status };
     const stops = next.desiredState >= TaskState.SHUTDOWN && this.#task.desiredState < TaskState.SHUTDOWN;
     this.#task = next;
     this.controller.update(next);

@@ -10,7 +10,7 @@ import {
   AssignmentChange_AssignmentAction,
   AssignmentChangeSchema,
 } from '../../base/swarmkit/gen/dispatcher_pb.js';
-import { ConfigSchema, type Task, TaskSchema } from '../../base/swarmkit/gen/objects_pb.js';
+import { ConfigSchema, MetaSchema, type Task, TaskSchema } from '../../base/swarmkit/gen/objects_pb.js';
 import { TaskSpecSchema } from '../../base/swarmkit/gen/specs_pb.js';
 import { TaskState, TaskStatusSchema } from '../../base/swarmkit/gen/types_pb.js';
 import { TestClock } from '../../base/testing-clock.ts';
@@ -95,18 +95,25 @@ test('a task is stored as stopping before its replacement is accepted, so a cras
   }
 });
 
-test('on a full disk, tasks can stop and be removed, and new ones are rejected', async (t) => {
-  const { worker, executor, database, reported, reports } = setUp(t);
-  worker.assign([change(assigned('stops')), change(assigned('goes'))]);
-  await settle();
-  for (const write of ['putTask', 'putStatus', 'unassign'] as const)
-    t.mock.method(database, write, () => assert.fail('no room'));
-  worker.assign([change(assigned('stops', TaskState.SHUTDOWN)), change(assigned('new'))]);
-  await settle();
-  assert.equal(reported.get('stops')?.at(-1), 'SHUTDOWN');
-  assert.deepEqual(executor.controllers.get('goes')?.calls.slice(-2), ['shutdown', 'remove']);
-  assert.ok(reports.includes('REJECTED this node cannot store the task: no room'), reports.join());
-  assert.equal(executor.controllers.has('new'), false);
+test('a new session writes only the tasks that have changed, or that could not be stored', async (t) => {
+  const { worker, executor, database } = setUp(t);
+  const putTask = t.mock.method(database, 'putTask');
+  /** Begins a session. @returns the tasks that were written. */
+  const session = async (desiredState: TaskState) => {
+    const before = putTask.mock.callCount();
+    const same = { ...assigned('same'), meta: create(MetaSchema, { version: { index: BigInt(before) } }) };
+    worker.assign([change(same), change(assigned('changed', desiredState))]);
+    await settle();
+    return putTask.mock.calls.slice(before).map(({ arguments: [{ id }] }) => id);
+  };
+  assert.deepEqual(await session(TaskState.RUNNING), ['same', 'changed']);
+  assert.deepEqual(await session(TaskState.RUNNING), []);
+  putTask.mock.mockImplementationOnce(() => assert.fail('no room'));
+  assert.deepEqual(await session(TaskState.SHUTDOWN), ['changed']);
+  assert.deepEqual(await session(TaskState.SHUTDOWN), ['changed']);
+  assert.deepEqual(await session(TaskState.SHUTDOWN), []);
+  assert.equal(database.tasks()[0]?.task.desiredState, TaskState.SHUTDOWN);
+  assert.equal(executor.controllers.get('same')?.calls.includes('update'), false);
 });
 
 test('a delayed step reports the reason once', async (t) => {
@@ -268,7 +275,7 @@ test('a running task of the former engine starts again once, and other running t
     await settle();
   }
   const calls = Object.keys(states).map((id) => executor.controllers.get(id)?.calls);
-  assert.deepEqual(calls, [['prepare', 'start', 'wait', 'update'], ['update'], ['wait', 'update']]);
+  assert.deepEqual(calls, [['prepare', 'start', 'wait'], [], ['wait']]);
 });
 
 test('with a full disk, new tasks are rejected, and running ones still stop and are removed', async (t) => {

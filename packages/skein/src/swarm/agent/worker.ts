@@ -1,6 +1,7 @@
 import { clone, create, equals } from '@bufbuild/protobuf';
 import { timestampFromMs } from '@bufbuild/protobuf/wkt';
 import { Backoff, type Clock, delay, errorText, type Logger, paces, RepeatedMessages } from '../../base/index.ts';
+import { equalButStatus } from '../../base/swarmkit/equality.ts';
 import {
   type AssignmentChange,
   AssignmentChange_AssignmentAction,
@@ -39,6 +40,8 @@ export class Worker implements Dependencies {
    * again.
    */
   readonly #waiting = new Map<string, Task>();
+  /** The last version of each assigned task that this process could store. */
+  readonly #stored = new Map<string, Task>();
   readonly #removals = new Map<string, Promise<void>>();
   readonly #secrets = new Map<string, Secret>();
   readonly #configs = new Map<string, Config>();
@@ -164,7 +167,14 @@ export class Worker implements Dependencies {
       return;
     }
     if (manager === undefined && this.#rejected.has(task.id)) return;
-    const failure = this.#store(task.id, (database) => database.putTask(task, task.status ?? create(TaskStatusSchema)));
+    // Each session repeats all tasks, and each write waits for the disk.
+    const stored = this.#stored.get(task.id);
+    if (stored !== undefined && equalButStatus(stored, task)) return;
+    this.#stored.delete(task.id);
+    const failure = this.#store(task.id, (database) => {
+      database.putTask(task, task.status ?? create(TaskStatusSchema));
+      this.#stored.set(task.id, task);
+    });
     const waiting = this.#waiting.get(task.id);
     // After a crash, nobody would know the container of a task that is not stored.
     if (failure && !manager && !waiting && (task.status?.state ?? TaskState.NEW) <= TaskState.ASSIGNED) {
@@ -255,6 +265,7 @@ export class Worker implements Dependencies {
     const rejected = this.#rejected.get(taskId);
     const waiting = this.#waiting.get(taskId);
     this.#managers.delete(taskId);
+    this.#stored.delete(taskId);
     this.#rejected.delete(taskId);
     this.#waiting.delete(taskId);
     this.#store(taskId, (database) => database.unassign(taskId));

@@ -1,4 +1,5 @@
-import { create, equals } from '@bufbuild/protobuf';
+import { create } from '@bufbuild/protobuf';
+import { equalButStatus } from '../../../base/swarmkit/equality.ts';
 import {
   type Assignment,
   type AssignmentChange,
@@ -121,12 +122,3 @@ function dependenciesOf(task: Task): Dependency[] {
   }
   return [...found.values()];
 }
-
-/** A new status usually comes with the very same other fields. */
-function equalButStatus(a: Task, b: Task): boolean {
-  const keys = Object.keys({ ...a, ...b }) as (keyof Task)[];
-  if (keys.every((key) => key === 'status' || key === 'meta' || a[key] === b[key])) return true;
-  return equals(TaskSchema, withoutStatus(a), withoutStatus(b));
-}
-
-const withoutStatus = (task: Task): Task => ({ ...task, status: undefined, meta: undefined });
