@@ -1,6 +1,6 @@
 import { type Duration, durationMs } from '@bufbuild/protobuf/wkt';
 import { type Client, Code, ConnectError, createClient } from '@connectrpc/connect';
-import { type Clock, delay, errorText, type Logger, SkeinError } from '../../base/index.ts';
+import { type Clock, delay, errorText, type Logger, SkeinError, type Timer } from '../../base/index.ts';
 import {
   AssignmentsMessage_Type,
   Dispatcher,
@@ -32,6 +32,8 @@ const callTimeoutMs = 5_000;
 const onlyManagerTimeoutMs = 15_000;
 /** Limit of the time for each step of opening a session, which doubles with each late attempt. */
 const longestOpeningMs = 40_000;
+/** That time counts in steps, so a pause of this process is not blamed on the manager. */
+const stepMs = 1_000;
 /** After this time without an answer on the session's own connection, the node opens another session. */
 const stuckMs = 30_000;
 /** Concurrent log subscriptions. Further ones are ignored. */
@@ -178,17 +180,21 @@ export class Session {
     const stream = this.#dispatcher.session({ description, sessionId }, { signal });
     const messages = stream[Symbol.asyncIterator]();
     let timedOut = false;
-    const giveUp = (hostAnswers: boolean): void => {
+    let timer: Timer | undefined;
+    const giveUpAfter = (leftMs: number, hostAnswers: boolean): void => {
+      clock.clearTimeout(timer);
+      if (leftMs > 0) {
+        timer = clock.setTimeout(() => giveUpAfter(leftMs - stepMs, hostAnswers), Math.min(leftMs, stepMs));
+        return;
+      }
       timedOut = true;
       this.#openedLate = hostAnswers;
       ending.abort();
     };
-    let timer = clock.setTimeout(() => giveUp(false), this.#timeoutMs);
+    giveUpAfter(this.#timeoutMs, false);
     // After a leader's death, all nodes connect at once. If they gave up after slow handshakes, they would repeat them.
-    this.#connection.onProgress(() => {
-      clock.clearTimeout(timer);
-      timer = clock.setTimeout(() => giveUp(true), Math.min(this.#timeoutMs * 2 ** lateAttempts, longestOpeningMs));
-    });
+    const progressMs = Math.min(this.#timeoutMs * 2 ** lateAttempts, longestOpeningMs);
+    this.#connection.onProgress(() => giveUpAfter(progressMs, true));
     try {
       const first = await messages.next();
       if (first.done === true) throw new SkeinError('Unavailable', 'session closed by the manager');

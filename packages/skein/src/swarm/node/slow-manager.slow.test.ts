@@ -6,6 +6,7 @@ import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
+import type { TlsOptions } from 'node:tls';
 import { create } from '@bufbuild/protobuf';
 import { type Clock, silentLogger, systemClock } from '../../base/index.ts';
 import { NodeSchema } from '../../base/swarmkit/gen/objects_pb.js';
@@ -65,19 +66,26 @@ test('a node whose connection is stuck sends its heartbeats to the only manager 
   assert.ok(agent.status().connected, 'the session goes on');
 });
 
-test('the time of a slow handshake does not count for the answer to a new session', { timeout: 60_000 }, async (t) => {
+/** @returns a server that answers no call, and a function that starts an agent with it as its only manager. */
+async function startSilentManager(t: TestContext, SNICallback?: TlsOptions['SNICallback']) {
   const cluster = await startTestCluster(t);
   const { identity, executor, directory, agent: first } = await joinHost(t, cluster);
   await first.close({ stopTasks: false });
   const { certificate: cert, key } = cluster.identity.credentials;
-  const greeted = Promise.withResolvers<() => void>();
-  const silent = createSecureServer({ cert, key, SNICallback: (_name, goOn) => greeted.resolve(() => goOn(null)) });
+  const silent = createSecureServer({ cert, key, SNICallback });
   silent.on('stream', (stream) => stream.on('error', () => undefined));
   await once(silent.listen(0, '127.0.0.1'), 'listening');
   t.after(() => void silent.close());
-  const clock = new TestClock(Date.now());
   const address = `127.0.0.1:${(silent.address() as AddressInfo).port}`;
-  const agent = await startAgent(t, identity, executor, join(directory, 'anew'), [address], clock);
+  const start = (clock: Clock) => startAgent(t, identity, executor, join(directory, 'anew'), [address], clock);
+  return { silent, start };
+}
+
+test('the time of a slow handshake does not count for the answer to a new session', { timeout: 60_000 }, async (t) => {
+  const greeted = Promise.withResolvers<() => void>();
+  const { silent, start } = await startSilentManager(t, (_name, goOn) => greeted.resolve(() => goOn(null)));
+  const clock = new TestClock(Date.now());
+  const agent = await start(clock);
   const finishHandshake = await greeted.promise;
   // The only manager has 15 s.
   await clock.advanceAsync(10_000);
@@ -91,18 +99,10 @@ test('the time of a slow handshake does not count for the answer to a new sessio
 });
 
 test('each attempt to open a session waits twice as long as one that timed out', { timeout: 60_000 }, async (t) => {
-  const cluster = await startTestCluster(t);
-  const { identity, executor, directory, agent: first } = await joinHost(t, cluster);
-  await first.close({ stopTasks: false });
-  const { certificate: cert, key } = cluster.identity.credentials;
-  const silent = createSecureServer({ cert, key });
-  silent.on('stream', (stream) => stream.on('error', () => undefined));
-  await once(silent.listen(0, '127.0.0.1'), 'listening');
-  t.after(() => void silent.close());
+  const { silent, start } = await startSilentManager(t);
   const clock = new TestClock(Date.now());
-  const address = `127.0.0.1:${(silent.address() as AddressInfo).port}`;
   let opened = once(silent, 'stream');
-  await startAgent(t, identity, executor, join(directory, 'anew'), [address], clock);
+  await start(clock);
   for (const timeoutMs of [15_000, 30_000, 40_000, 40_000]) {
     const [stream] = await opened;
     opened = once(silent, 'stream');
@@ -111,9 +111,31 @@ test('each attempt to open a session waits twice as long as one that timed out',
     assert.equal(stream.closed, false, `the node waits ${timeoutMs} ms`);
     await clock.advanceAsync(1);
     await eventually('the node gives up', () => stream.closed);
-    // The pause before the next attempt.
-    await clock.advanceAsync(8_000);
+    // The pause ends, and the next attempt begins only afterwards.
+    clock.advance(8_000);
   }
+});
+
+test('a pause of the node does not use up the time for a new session', { timeout: 60_000 }, async (t) => {
+  const { silent, start } = await startSilentManager(t);
+  const time = new TestClock(Date.now());
+  /** The timers that fall due during the pause. */
+  let late: (() => void)[] | undefined = [];
+  const clock: Clock = {
+    ...time,
+    setTimeout: (action, milliseconds) => time.setTimeout(() => (late ? late.push(action) : action()), milliseconds),
+  };
+  const opened = once(silent, 'stream');
+  await start(clock);
+  const [stream] = await opened;
+  time.advance(60_000);
+  for (const action of late) action();
+  late = undefined;
+  await time.advanceAsync(13_000);
+  await sleep(100);
+  assert.equal(stream.closed, false);
+  await time.advanceAsync(1_000);
+  await eventually('the node gives up', () => stream.closed);
 });
 
 /** Connects an agent to the new leader of a swarm with two managers, and stops the connection's traffic. */
