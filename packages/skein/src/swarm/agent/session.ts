@@ -16,6 +16,7 @@ import {
   connectManager,
   type ManagerConnection,
   managerRole,
+  Wakeup,
 } from '../identity/index.ts';
 import { LogPublisher } from './log-publisher.ts';
 import { watchSilence } from './silence.ts';
@@ -231,20 +232,18 @@ export class Session {
 
   /** A new report about the data path does not wait for the next period. */
   async #heartbeat(signal: AbortSignal): Promise<void> {
+    const { clock, dataPath } = this.#options;
+    const due = new Wakeup();
+    using listening = new DisposableStack();
+    if (dataPath) listening.defer(dataPath.onReport(() => due.notify()));
     while (!signal.aborted) {
-      const news = new AbortController();
-      using listening = new DisposableStack();
-      listening.adopt(
-        this.#options.dataPath?.onReport(() => news.abort()),
-        (stop) => stop?.(),
-      );
       const { period, patience } = await this.#beat(signal);
       this.#patienceMs = millisecondsOf(patience);
       const periodMs = millisecondsOf(period);
       if (periodMs <= 0) throw new SkeinError('Internal', 'the manager requested an invalid heartbeat period');
-      await delay(this.#options.clock, periodMs, AbortSignal.any([signal, news.signal])).catch(() =>
-        signal.throwIfAborted(),
-      );
+      const timer = clock.setTimeout(() => due.notify(), periodMs);
+      await due.next(signal);
+      clock.clearTimeout(timer);
     }
   }
 
@@ -253,23 +252,23 @@ export class Session {
    * TCP waits as long again before it repeats what was lost, and the manager would give this node up.
    */
   async #beat(signal: AbortSignal): Promise<HeartbeatResponse> {
-    const done = new AbortController();
-    const call = { signal: AbortSignal.any([signal, done.signal]), timeoutMs: this.#timeoutMs };
     const { unfit } = this.#options.worker;
     const request = {
       sessionId: this.#sessionId,
       dataPath: this.#options.dataPath?.report,
       ...(unfit && { unfit: { subject: unfit.subject, remedy: unfit.remedy } }),
     };
-    const answer = this.#dispatcher.heartbeat(request, call);
-    if (this.#options.hasAlternative || this.#patienceMs > 0) return await answer;
+    if (this.#options.hasAlternative || this.#patienceMs > 0)
+      return await this.#dispatcher.heartbeat(request, { signal, timeoutMs: this.#timeoutMs });
+    const done = new AbortController();
+    const call = { signal: AbortSignal.any([signal, done.signal]), timeoutMs: this.#timeoutMs };
     const { address, clock } = this.#options;
     const second = async (): Promise<HeartbeatResponse> => {
       await delay(clock, callTimeoutMs, call.signal);
       using connection = connectManager(address, this.#security);
       return await createClient(Dispatcher, connection.transport).heartbeat(request, call);
     };
-    const own = answer.then((response) => {
+    const own = this.#dispatcher.heartbeat(request, call).then((response) => {
       this.#stuckSince = undefined;
       return response;
     });
