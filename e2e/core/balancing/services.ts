@@ -366,8 +366,8 @@ export const services = part(
             throw new Error(await cluster.mustAsync(host, 'nft list ruleset'));
           return true;
         };
-        // A restarted daemon may keep a port for a minute that was removed just before.
-        await eventually(`no published port is left on ${host}`, hasNoPort, 120_000);
+        // The restarted daemon of node1 may keep a port for a minute that was removed just before.
+        await eventually(`no published port is left on ${host}`, hasNoPort, host === 'node1' ? 120_000 : undefined);
         const sockets = await cluster.mustAsync(host, 'busybox netstat -ltn');
         assert.ok(!/:(8080|9090|7070) /.test(sockets), sockets);
       }
