@@ -1,9 +1,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { create, type MessageInitShape } from '@bufbuild/protobuf';
+import { formatAddress, NetworkDB } from '@skein/gossip';
+import { eventually } from '../../base/testing.ts';
 import { type EndpointRecord, EndpointRecordSchema } from './gen/agent_pb.js';
-import { lastResort } from './kept-records.ts';
+import { lastResort, newKeeperName, publishKept } from './kept-records.ts';
 import { NameTable } from './names.ts';
+import { decodeRecord, encodeRecord, endpointTable } from './records.ts';
 
 type Fields = MessageInitShape<typeof EndpointRecordSchema> & { $typeName?: undefined };
 const record = (fields: Fields) => create(EndpointRecordSchema, fields);
@@ -57,4 +60,29 @@ test('a standalone container yields its name and its aliases', () => {
   assert.deepEqual(resolved(own, other({ name: 'box' }), 'box'), ['10.0.0.4']);
   assert.deepEqual(resolved(own, other({ taskAliases: ['cache'] }), 'cache'), ['10.0.0.4']);
   assert.deepEqual(resolved(own, other({ taskAliases: ['cache'] }), 'box'), ['10.0.0.3']);
+});
+
+test('the keeper yields to a replacement, but not to late news of its own dead daemon', async () => {
+  await using keeper = new NetworkDB({ nodeName: newKeeperName(), bindAddress: '127.0.0.1', port: 0 });
+  await using dead = new NetworkDB({ bindAddress: '127.0.0.1', port: 0 });
+  await using other = new NetworkDB({ bindAddress: '127.0.0.2', port: 0 });
+  const publish = () => {
+    publishKept(keeper, 'n', [{ endpointId: 'e', record: kept }], true);
+    const value = keeper.getEntry(endpointTable, 'n', 'e');
+    return value && decodeRecord(value);
+  };
+  const tell = async (sender: NetworkDB, news: EndpointRecord) => {
+    await sender.start();
+    await sender.bootstrap([formatAddress(keeper.address)]);
+    await sender.joinNetwork('n');
+    sender.createEntry(endpointTable, 'n', news.name, encodeRecord(news));
+    await eventually('the keeper has the record', () => keeper.getEntry(endpointTable, 'n', news.name) !== undefined);
+  };
+  await keeper.start();
+  await keeper.joinNetwork('n');
+  assert.deepEqual(publish(), kept);
+  await tell(dead, kept);
+  assert.deepEqual(publish(), kept);
+  await tell(other, record({ ...web, name: 'web.1.b', endpointIp: '10.0.0.4' }));
+  assert.equal(publish()?.serviceDisabled, true);
 });

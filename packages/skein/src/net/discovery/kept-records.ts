@@ -5,7 +5,7 @@
 import { createHash, randomBytes } from 'node:crypto';
 import { isIPv4 } from 'node:net';
 import { create } from '@bufbuild/protobuf';
-import type { NetworkDB } from '@skein/gossip';
+import { type NetworkDB, parseAddress } from '@skein/gossip';
 import { type EndpointRecord, EndpointRecordSchema } from './gen/agent_pb.js';
 import { decodeRecord, encodeRecord, endpointTable } from './records.ts';
 
@@ -58,14 +58,21 @@ export function lastResort(own: readonly KeptRecord[], others: readonly Endpoint
   return records;
 }
 
+/** The records of this host's dead daemon may arrive late, when other hosts have already dropped them for the keeper's. */
+function otherDaemons(gossip: NetworkDB): string[] {
+  const { host, port } = gossip.address;
+  const others = gossip.peers().filter(({ address }) => parseAddress(address, port).host !== host);
+  return others.map(({ name }) => name).filter((name) => !isKeeperName(name));
+}
+
 /**
  * Makes this node's records on a network match its containers.
  * @param yields false while the daemon only restarts. Its tasks then keep their share of the traffic.
  */
 export function publishKept(gossip: NetworkDB, networkId: string, own: readonly KeptRecord[], yields: boolean): void {
   const entries = [...gossip.entries(endpointTable, networkId)];
-  const ofDaemons = yields ? entries.filter(({ owner }) => !isKeeperName(owner)) : [];
-  const others = ofDaemons.flatMap(({ value }) => decodeRecord(value) ?? []);
+  const rivals = new Set(yields ? otherDaemons(gossip) : []);
+  const others = entries.filter(({ owner }) => rivals.has(owner)).flatMap(({ value }) => decodeRecord(value) ?? []);
   const wanted = lastResort(own, others);
   for (const [key, record] of wanted) {
     const value = encodeRecord(record);
