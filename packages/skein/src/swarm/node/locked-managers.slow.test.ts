@@ -1,11 +1,12 @@
 /** Several managers with autolock. Needs etcd. */
 import assert from 'node:assert/strict';
+import { existsSync } from 'node:fs';
 import { type TestContext, test } from 'node:test';
 import { clone, create } from '@bufbuild/protobuf';
 import { ClusterSpecSchema } from '../../base/swarmkit/gen/specs_pb.js';
 import { CAConfigSchema } from '../../base/swarmkit/gen/types_pb.js';
 import { eventually } from '../../base/testing.ts';
-import { isLocked, ManagerKeys, parseUnlockKey } from '../keys/index.ts';
+import { isLocked, keysPath, ManagerKeys, parseUnlockKey } from '../keys/index.ts';
 import { openNode, request, setAutolock } from './testing.ts';
 
 /** Starts three managers on loopback addresses. */
@@ -75,8 +76,11 @@ function watchOpenKeys(
   const { adopt } = ManagerKeys.prototype;
   t.mock.method(ManagerKeys.prototype, 'adopt', function (this: ManagerKeys, ...keys: Parameters<typeof adopt>) {
     adopt.apply(this, keys);
-    for (const { stateDirectory } of managers)
-      if (!isLocked(stateDirectory)) for (const id of ManagerKeys.open(stateDirectory).ids) seen.add(id);
+    for (const { stateDirectory } of managers) {
+      // Opening would create the directory of a manager that the test has already removed.
+      if (!existsSync(keysPath(stateDirectory)) || isLocked(stateDirectory)) continue;
+      for (const id of ManagerKeys.open(stateDirectory).ids) seen.add(id);
+    }
   });
   return seen;
 }
