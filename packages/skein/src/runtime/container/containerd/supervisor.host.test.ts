@@ -44,6 +44,25 @@ test('a containerd that dies after a quiet while is started again', async () => 
   }
 });
 
+test('a supervisor that ends while it prepares a restart starts no containerd', async () => {
+  const directory = await mkdtemp(join(tmpdir(), 'skein-supervisor-'));
+  const paths = { root: join(directory, 'root'), state: join(directory, 'state'), socket: join(directory, 'c.sock') };
+  let hasEnded = false;
+  try {
+    using supervisor = await ContainerdSupervisor.start(paths, silentLogger(), () => {
+      supervisor[Symbol.dispose]();
+      hasEnded = true;
+    });
+    await stopManagedContainerd(paths);
+    await eventually('the supervisor misses containerd', () => hasEnded);
+    await sleep(1_500);
+    await assert.rejects(readFile(join(paths.state, 'containerd.pid')), { code: 'ENOENT' });
+  } finally {
+    await stopManagedContainerd(paths);
+    await rm(directory, { recursive: true });
+  }
+});
+
 test('after an upgrade, the new containerd takes over, also while no daemon runs', async () => {
   const directory = await mkdtemp(join(tmpdir(), 'skein-supervisor-'));
   const paths = { root: join(directory, 'root'), state: join(directory, 'state'), socket: join(directory, 'c.sock') };

@@ -20,7 +20,7 @@ import {
   untilTick,
 } from '../../../base/index.ts';
 import { processFile, processLink, signalProcess } from '../../../base/processes.ts';
-import { writeDurably } from '../../../base/state/index.ts';
+import { writeDurably, writeDurablySync } from '../../../base/state/index.ts';
 
 /** Paths of a supervised containerd: its data on disk, its runtime state, its socket. */
 export interface ManagedContainerd {
@@ -99,6 +99,8 @@ async function start(paths: ManagedContainerd, signal: AbortSignal): Promise<voi
   const logFile = await openLog(log);
   try {
     const { size: begin } = await logFile.stat();
+    // Nothing waits from here until the process ID is stored, or `stopManagedContainerd` could miss this process.
+    signal.throwIfAborted();
     const child = spawn('containerd', ['--config', configPath], {
       detached: true,
       stdio: ['ignore', logFile.fd, logFile.fd],
@@ -119,7 +121,7 @@ async function start(paths: ManagedContainerd, signal: AbortSignal): Promise<voi
     });
     failed.catch(() => undefined);
     child.unref();
-    if (child.pid !== undefined) await writeDurably(pidPath(paths), `${child.pid}\n`, 0o644);
+    if (child.pid !== undefined) writeDurablySync(pidPath(paths), `${child.pid}\n`, 0o644);
     await Promise.race([failed, untilListening(paths.socket, signal)]);
   } finally {
     await logFile.close();
@@ -211,11 +213,13 @@ export class ContainerdSupervisor implements Disposable {
         isUnchanged = cheapCheck(this.#pid);
         continue;
       }
+      if (signal.aborted) return;
       this.#logger.warn('containerd has exited; restarting it');
       this.#restarting();
       try {
         await start(this.#paths, signal);
       } catch (error) {
+        if (signal.aborted) return;
         this.#failure = errorText(error);
         this.#logger.error(`could not restart containerd: ${this.#failure}`);
         await sleep(backoff.next(), undefined, { signal, ref: false });
