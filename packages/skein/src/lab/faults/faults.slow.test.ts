@@ -11,6 +11,7 @@ import { networkNamespaceName, vethName } from '../../net/links/index.ts';
 import { type TestHost, TestUnderlay, testContainer, testNetwork } from '../../net/overlay/testing.ts';
 import type { OverlayContainer, OverlayNetwork } from '../../net/overlay/types.ts';
 import { type TracedNode, type TraceReport, Tracer } from '../../observe/index.ts';
+import { Prober, type Question } from '../../observe/trace/prober.ts';
 import type { JsonValue, NodeQueries, QuestionHandler } from '../../swarm/rpc/index.ts';
 import type { Place, Way } from './places.ts';
 import { ruleFaults } from './rules.ts';
@@ -175,6 +176,7 @@ describe('a trace to several tasks', () => {
   const underlay = new TestUnderlay('faults-tasks');
   after(() => underlay[Symbol.asyncDispose]());
   let client: OverlayContainer;
+  const webs: OverlayContainer[] = [];
   /** nsfs file of the client's host. */
   let path: string;
   let trace: (signal?: AbortSignal, source?: string) => Promise<TraceReport>;
@@ -182,7 +184,7 @@ describe('a trace to several tasks', () => {
     const hosts = [await underlay.addHost(), await underlay.addHost()] as const;
     path = hosts[0].namespace.path;
     client = await addTask(hosts[0], 3, 'client', network);
-    for (const number of [4, 5]) await addTask(hosts[1], number, 'web', network);
+    for (const number of [4, 5]) webs.push(await addTask(hosts[1], number, 'web', network));
     const queries = new TestQueries();
     const [tracer = assert.fail()] = hosts.map((host) => tracerOf(host, underlay, queries));
     trace = (signal = AbortSignal.timeout(10_000), source = 'client.1') =>
@@ -233,6 +235,27 @@ describe('a trace to several tasks', () => {
     );
     const rule = 'table ip foreign, chain out, handle N: tcp dport 9 drop';
     assert.deepEqual(rules, [rule, rule], JSON.stringify(tasks, null, 1));
+  });
+
+  test('blames no firewall if the source pauses while the other host watches', async (t) => {
+    using opened = new DisposableStack();
+    for (const { networkNamespace } of webs) {
+      const nft = opened.use(Nftables.open(opened.use(NetworkNamespace.open(networkNamespace))));
+      nft.runText('table ip foreign {\n chain in {\n type filter hook input priority 0\n tcp dport 9 drop\n }\n}\n');
+      opened.defer(() => nft.deleteTable({ family: 'ip', name: 'foreign' }));
+    }
+    // No probe leaves until the first watches have ended.
+    const { ask } = Prober.prototype;
+    let pause: Promise<void> | undefined;
+    t.mock.method(Prober.prototype, 'ask', async function (this: Prober, questions: Question[], timeoutMs: number) {
+      const isRepetition = timeoutMs < 100;
+      if (isRepetition) pause ??= sleep(1_500);
+      await pause;
+      return ask.call(this, questions, timeoutMs);
+    });
+    const { tasks } = await trace();
+    const rules = tasks.map(({ cause }) => cause?.hops.at(-1)?.details?.at(-1));
+    assert.deepEqual(rules, ['tcp dport 9 drop', 'tcp dport 9 drop'], JSON.stringify(tasks, null, 1));
   });
 
   test('ends without an unhandled rejection, which would end the daemon, if the caller gives up', async () => {

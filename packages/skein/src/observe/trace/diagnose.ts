@@ -18,6 +18,9 @@ const lateRepeatMs = watchMs / 2;
 const repeatTimeoutMs = 20;
 /** Time for the last packets to arrive. */
 const settleMs = 100;
+/** After a longer pause between two probes, a whole watch may have passed without one. */
+const longestPauseMs = watchMs - settleMs;
+const maximumWatches = 3;
 const maximumNeighbours = 4;
 const neighbourTimeoutMs = 1_000;
 const questionTimeoutMs = 2_500;
@@ -36,12 +39,29 @@ export interface Failure {
   readonly watches: boolean;
 }
 
-export async function diagnose(
+export function diagnose(host: TracedHost, prober: Prober, failure: Failure, signal: AbortSignal): Promise<Cause> {
+  return untilConclusive(host.hostname, () => watchBothEnds(host, prober, failure, signal));
+}
+
+/** @param watch returns undefined if a host may have seen nothing only because this one sent nothing. */
+export async function untilConclusive(hostname: string, watch: () => Promise<Cause | undefined>): Promise<Cause> {
+  for (let watches = 0; watches < maximumWatches; watches++) {
+    const cause = await watch();
+    if (cause !== undefined) return cause;
+  }
+  return {
+    hops: [],
+    because: `${hostname} is too busy to send probes while the other hosts watch`,
+    fix: `run the trace again when ${hostname} has less load`,
+  };
+}
+
+async function watchBothEnds(
   host: TracedHost,
   prober: Prober,
   failure: Failure,
   signal: AbortSignal,
-): Promise<Cause> {
+): Promise<Cause | undefined> {
   const { source, task, family, port, protocol, problem, largest, question, watches } = failure;
   const node = host.nodeOf(task.owner);
   const target = { name: shortName(task.name), address: task.addresses[family], node: node.hostname };
@@ -53,11 +73,14 @@ export async function diagnose(
     marks: prober.marks.base,
     milliseconds: watches ? watchMs : 0,
   };
-  const asked = askOtherEnd(host, node.nodeId, { ...common, own: target.address, other: source.address }, signal);
-  const near = await observe(host, { ...common, own: source.address, other: target.address }, target.address, () =>
-    repeat(prober, [question], asked, signal),
-  );
-  const { far, farProblem } = await asked;
+  const ask = () => askOtherEnd(host, node.nodeId, { ...common, own: target.address, other: source.address }, signal);
+  const request = { ...common, own: source.address, other: target.address };
+  let watched: Watched<OtherEnd> | undefined;
+  const near = await observe(host, request, target.address, async () => {
+    watched = await repeat(prober, [question], ask, signal);
+  });
+  const { far, farProblem } = watched?.answer ?? (await ask());
+  if (watched?.hasPaused && far?.seen.length === 0) return undefined;
   const neighboursReply =
     far === null && problem !== 'no listener'
       ? await askNeighbours(host, prober, task.networkId, target.address)
@@ -82,23 +105,45 @@ async function askNeighbours(
   return (await prober.ask(questions, neighbourTimeoutMs)).some(({ kind }) => kind === 'reset');
 }
 
-/** Repeats the questions while both hosts watch. @param watched resolves when the others have ended. */
-export async function repeat(
+interface Watched<T> {
+  readonly answer: T;
+  /** The others may have watched while this host sent no probe. */
+  readonly hasPaused: boolean;
+}
+
+/** Repeats the questions while other hosts watch. @param watch asks them, and resolves when they have ended. */
+export async function repeat<T>(
   prober: Pick<Prober, 'ask'>,
   questions: readonly Question[],
-  watched: Promise<unknown>,
+  watch: () => Promise<T>,
   signal: AbortSignal,
-): Promise<void> {
+): Promise<Watched<T>> {
   const begin = performance.now();
+  const watched = watch();
+  let last = begin;
+  let hasPaused = false;
+  const isOverdue = (): boolean => hasPaused || performance.now() - last > longestPauseMs;
+  const probe = (): Promise<unknown> => {
+    const before = performance.now();
+    const replies = prober.ask(questions, repeatTimeoutMs);
+    hasPaused = isOverdue();
+    last = before;
+    return replies;
+  };
   for (const after of repeatAfterMs) {
     await sleep(Math.max(0, begin + after - performance.now()), undefined, { signal });
-    await prober.ask(questions, repeatTimeoutMs);
+    await probe();
   }
-  for (const late = Symbol(); ; ) {
+  for (const late = Symbol(); ; await probe()) {
     await sleep(settleMs, undefined, { signal });
-    if ((await Promise.race([watched, sleep(lateRepeatMs, late)])) !== late) return;
-    await prober.ask(questions, repeatTimeoutMs);
+    if ((await Promise.race([watched, sleep(lateRepeatMs, late)])) !== late) break;
   }
+  return { answer: await watched, hasPaused: isOverdue() };
+}
+
+interface OtherEnd {
+  readonly far: Side | null;
+  readonly farProblem: string;
 }
 
 /** Asks the host of the other end what it sees. Never rejects, so that the caller can wait for something else first. */
@@ -107,7 +152,7 @@ export async function askOtherEnd(
   nodeId: string | undefined,
   request: Record<string, string | number>,
   signal: AbortSignal,
-): Promise<{ far: Side | null; farProblem: string }> {
+): Promise<OtherEnd> {
   if (nodeId === undefined)
     return { far: null, farProblem: 'it runs dockerd or an older Skein, which cannot be asked' };
   try {

@@ -1,10 +1,10 @@
 /** Traces from clients outside of the cluster, through the routing mesh: another node plays the client of each node. */
 import { hasCode, Prefix, RouteSocket } from '@skein/netlink';
 import { SkeinError } from '../../base/index.ts';
-import { askOtherEnd, repeat, watchMs } from './diagnose.ts';
+import { askOtherEnd, repeat, untilConclusive, watchMs } from './diagnose.ts';
 import { type Destination, destinationsOn, peersOn, shortName } from './directory.ts';
 import type { TracedHost, TracedNode } from './host.ts';
-import { Prober, type Question } from './prober.ts';
+import { type ProbeOrigin, Prober, type Question } from './prober.ts';
 import type { Cause, Side, TracedTask } from './types.ts';
 import { explain } from './verdict.ts';
 import { here } from './wording.ts';
@@ -77,13 +77,13 @@ export async function traceEntrance(
       ? `${refused} of ${count} connections refused`
       : `${count - accepted.length} of ${count} connections get no reply`;
   if (!explains) return { ...traced, state: 'failed', problem };
-  const cause = await causeOf(host, node, publication, { prober, origin, questions, isRefused: refused > 0 }, signal);
+  const attempt = { origin, questions, isRefused: refused > 0 };
+  const cause = await untilConclusive(host.hostname, () => causeOf(host, node, publication, attempt, signal));
   return { ...traced, state: 'failed', problem, cause };
 }
 
 interface Attempt {
-  readonly prober: Prober;
-  readonly origin: { readonly address: string };
+  readonly origin: ProbeOrigin;
   readonly questions: readonly Question[];
   readonly isRefused: boolean;
 }
@@ -92,9 +92,9 @@ async function causeOf(
   host: TracedHost,
   node: TracedNode,
   { networkId, port, tasks }: Publication,
-  { prober, origin, questions, isRefused }: Attempt,
+  { origin, questions, isRefused }: Attempt,
   signal: AbortSignal,
-): Promise<Cause> {
+): Promise<Cause | undefined> {
   if (tasks.length === 0) {
     return {
       hops: [here(node.hostname, 'mesh', `no running task publishes port ${port}`)],
@@ -102,7 +102,9 @@ async function causeOf(
     };
   }
   const entrance = entranceOf(host, networkId, node);
-  const watched = tasks.slice(0, maximumDiagnoses).map(async (task) => {
+  // A prober has too few marks for more than one watch.
+  using prober = new Prober(origin);
+  const watch = async (task: Destination) => {
     const address = task.addresses.ipv4;
     const target = task.publishedPorts.find(({ published }) => published === port)?.target ?? port;
     const seesClient = task.masqueradedSubnets?.every((subnet) => !Prefix.parse(subnet).contains(origin.address));
@@ -122,10 +124,11 @@ async function causeOf(
       askOtherEnd(host, owner.nodeId, { ...common, own: address, other: entrance }, signal),
     ]);
     return { task, owner, client, port: target, near, far };
-  });
-  const asked = Promise.all(watched);
-  await repeat(prober, questions, asked, signal);
-  const sides = await asked;
+  };
+  const watchAll = () => Promise.all(tasks.slice(0, maximumDiagnoses).map(watch));
+  const { answer: sides, hasPaused } = await repeat(prober, questions, watchAll, signal);
+  if (hasPaused && sides.some(({ near, far }) => [near, far].some((end) => end.far?.seen.length === 0)))
+    return undefined;
   const causes = sides.flatMap(({ task, owner, client, port: target, near, far }): Cause[] => {
     if (near.far === null) return [{ hops: [], because: `${node.hostname} was not asked: ${near.farProblem}` }];
     const evidence = {

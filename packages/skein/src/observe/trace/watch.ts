@@ -1,5 +1,5 @@
 /**
- * Watches for marked packets on one host, for at most two seconds: at the container's interface, at the underlay's link,
+ * Watches for marked packets on one host, for a few seconds: at the container's interface, at the underlay's link,
  * in the firewalls of both namespaces, and where the kernel drops them. Everything belongs to descriptors of this process,
  * so the kernel removes it when the daemon is killed.
  */
