@@ -21,6 +21,14 @@ export function collectGarbage(type: 'last-resort' | 'major' | 'minor'): void {
 }
 
 /**
+ * Lets the heap grow by half between full collections. V8 would go by the recent past. After a quiet time it allows a tenth, so a
+ * burst of work runs into one collection after the other. After a busy time it allows four times the heap.
+ */
+export function collectAtSteadyGrowth(): void {
+  setFlagsFromString('--heap-growing-percent=50');
+}
+
+/**
  * Call it for each buffer of a long stream. Buffers take almost no room in the young generation, so V8 would free them only by
  * collecting the whole heap, which costs more than the stream itself.
  */

@@ -1,6 +1,7 @@
 /** Opens the swarm node with its executor, and the parts that talk to other nodes. */
 import { statSync } from 'node:fs';
 import { hostname } from 'node:os';
+import { collectAtSteadyGrowth } from '../base/garbage.ts';
 import { allowancePlugins } from '../base/index.ts';
 import { hostRoutes } from '../net/links/index.ts';
 import { ClusterNetwork, defaultDataPathPort } from '../net/sandbox/index.ts';
@@ -94,7 +95,9 @@ export async function openSwarm(
     const manages = (): boolean => identity.credentials.role === managerRole;
     // A manager hears from all nodes, and has to be quick from the moment at which it becomes the leader.
     const followRole = (): void => {
-      if (manages()) releaseCompilers();
+      if (!manages()) return;
+      releaseCompilers();
+      collectAtSteadyGrowth();
     };
     followRole();
     identity.onChange(followRole);
