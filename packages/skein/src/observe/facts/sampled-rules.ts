@@ -24,6 +24,8 @@ interface Rule {
 }
 
 const forwardingHooks = ['ingress', 'prerouting', 'forward', 'postrouting'];
+/** To a bridge, a routed packet is the host's own. */
+const bridgeHooks = ['prerouting', 'input', 'output', 'postrouting'];
 /** The last two are a named counter, and one for each element of a set. */
 const needyNft =
   /"(limit|quota|numgen|queue|dup|base)":|"(key|field)":"(length|random|bytes|packets|avgpkt)"|"counter":"|"stmt":\[\{"counter"/;
@@ -52,9 +54,12 @@ export function sampledRules(rules: readonly Rule[]): string[] {
     accepting.set(chain, accepts);
     return accepts;
   };
-  for (const { chain, hook = '' } of rules) if (forwardingHooks.includes(hook) && !/ nat /.test(chain)) visit(chain);
+  for (const { chain } of rules.filter(seesRoutedPackets)) visit(chain);
   return [...found];
 }
+
+const seesRoutedPackets = ({ chain, hook = '' }: Rule): boolean =>
+  chain.startsWith('bridge ') ? bridgeHooks.includes(hook) : forwardingHooks.includes(hook) && !/ nat /.test(chain);
 
 interface Match {
   readonly op: string;
@@ -88,6 +93,7 @@ function matchesOpen({ op, left, right }: Match): boolean | undefined {
   if (!['ether', 'ip', 'tcp', 'th'].includes(protocol)) return false;
   if (left.ct?.key === 'state') return matches('established');
   if (left.meta?.key === 'nfproto') return matches('ipv4');
+  if (left.meta?.key === 'protocol' || (protocol === 'ether' && field === 'type')) return matches('ip');
   if (left.meta?.key === 'l4proto' || field === 'protocol') return matches('tcp');
   const needsFlag = ['==', 'in'].includes(op) && /"(syn|fin|rst)"/.test(JSON.stringify(right));
   return needsFlag ? false : undefined;

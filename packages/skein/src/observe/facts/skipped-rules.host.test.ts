@@ -119,6 +119,19 @@ test('the flow cache affects quotas, limits and rules that only count', () =>
     ...iptables('-N DOCKER-USER', '-A FORWARD -j DOCKER-USER', `-A DOCKER-USER ${quota}`),
   ]));
 
+test('the flow cache affects the rules of bridges for routed packets', async () => {
+  const bridge = (rules: string, hook: string): string => nft(rules, hook).replace('inet', 'bridge');
+  await assertSampled(1, [
+    ...['prerouting', 'input', 'output', 'postrouting'].map((hook) => bridge(`ether type ip ${overLimit}`, hook)),
+    'ebtables-nft -A OUTPUT -p IPv4 -j CONTINUE',
+  ]);
+  await assertSampled(0, [
+    bridge(overLimit, 'forward'),
+    bridge(`ether type arp ${overLimit}; meta protocol ip6 counter`, 'input'),
+    'ebtables-nft -A OUTPUT -p IPv4 -j ACCEPT',
+  ]);
+});
+
 test('the flow cache affects rules that some open connections still reach', () =>
   assertSampled(1, [
     forward(`${overLimit}; ct state established accept`),

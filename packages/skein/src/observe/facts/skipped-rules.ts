@@ -43,6 +43,7 @@ export async function skippedRulesOf(
   const native = outlineNft(objects, port).filter(({ chain }) => !saved.has(chain));
   const ipv4 = [...native, ...current, ...legacy];
   const rules = fastPathHosts.length === 0 ? [] : rulesForPort(ipv4);
+  const bridges = cachesFlows ? outlineNft(foreignTables(host, ['bridge']), port) : [];
   return {
     fastPathHosts,
     tunnel: rules.slice(0, mostRules).map(({ place, isSelective }) => ({ rule: place, isSelective })),
@@ -50,7 +51,7 @@ export async function skippedRulesOf(
       isUncalled(all, `${command} -t filter DOCKER-USER`) ? command : [],
     ),
     unread,
-    ...(cachesFlows && { sampled: sampledRules(ipv4).slice(0, mostRules) }),
+    ...(cachesFlows && { sampled: sampledRules([...ipv4, ...bridges]).slice(0, mostRules) }),
   };
 }
 
