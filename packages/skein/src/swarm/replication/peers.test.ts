@@ -60,7 +60,7 @@ test('a connection to a slow manager is closed if etcd has given up meanwhile', 
 });
 
 test('the connections of a manager that is silent for four seconds are replaced', async (t) => {
-  t.mock.timers.enable({ apis: ['setInterval'] });
+  t.mock.timers.enable({ apis: ['setTimeout', 'Date'] });
   // A whole number, because sums of fractions are not exact.
   let now = Math.ceil(performance.now());
   t.mock.method(performance, 'now', () => now);
@@ -79,11 +79,17 @@ test('the connections of a manager that is silent for four seconds are replaced'
   remote.push('second');
   await once(etcd, 'data');
   pass(3_000);
+  // As etcd 3.4 sends them. They say nothing about whether it still hears anybody.
+  for (const routine of ['GET /raft/probing HTTP/1.1\r\n', '1\r\n\0\r\n']) {
+    remote.push(routine);
+    await once(etcd, 'data');
+  }
   await setImmediate();
   assert.equal(remote.destroyed, false);
   pass(1_000);
-  await once(etcd, 'close');
+  await setImmediate();
   assert.equal(remote.destroyed, true);
+  await once(etcd, 'close');
 });
 
 test("a stream of raft's messages is replaced if it falls behind after an outage, and other silent connections stay", async (t) => {

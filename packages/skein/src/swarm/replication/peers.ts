@@ -23,6 +23,12 @@ const behindMs = 2_500;
 const outageCodes = ['ETIMEDOUT', 'ECONNRESET'];
 /** How etcd asks for a stream of raft's messages. Its other connections may be silent, also while it sends a snapshot. */
 const streamRequest = 'GET /raft/stream/';
+/**
+ * What etcd sends on a timer over connections that are otherwise idle: its questions, and the keep-alive of its stream of entries.
+ * From a leader that hears nobody, they arrive for seconds after its heartbeats have stalled, and would delay the election.
+ */
+const routine = /^(GET |1\r\n\0\r\n$)/;
+const isRoutine = (data: Buffer): boolean => routine.test(data.toString('latin1', 0, 8));
 
 /** The questions of one manager to another, besides opening a connection to its etcd. */
 export type Question =
@@ -75,7 +81,7 @@ interface Peer {
   readonly server: Server;
   /** The connections between its etcd and this one. BOUNDED like all streams. */
   readonly streams: Map<Duplex, Activity>;
-  /** When something arrived from it. */
+  /** When something arrived from it that is not routine. */
   heard: number;
   /** When an outage last ended one of its connections. */
   broken: number;
@@ -227,13 +233,14 @@ export class Peers implements Disposable {
       streams?.delete(remote);
       if (streams?.size === 0) this.onDisconnected?.();
     });
-    remote.on('data', () => {
+    remote.on('data', (data: Buffer) => {
       const peer = this.#peers.get(nodeId);
       if (peer === undefined) return;
-      peer.heard = performance.now();
-      if (activity.delivered !== undefined) activity.delivered = peer.heard;
+      const now = performance.now();
+      if (!isRoutine(data)) peer.heard = now;
+      if (activity.delivered !== undefined) activity.delivered = now;
       for (const [stream, { delivered = Infinity }] of peer.streams)
-        if (delivered < peer.broken && peer.heard - delivered >= behindMs) stream.destroy();
+        if (delivered < peer.broken && now - delivered >= behindMs) stream.destroy();
     });
     remote.on('error', ({ code = '' }: NodeJS.ErrnoException) => {
       const peer = this.#peers.get(nodeId);
