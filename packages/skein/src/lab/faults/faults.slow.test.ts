@@ -258,6 +258,22 @@ describe('a trace to several tasks', () => {
     assert.deepEqual(rules, ['tcp dport 9 drop', 'tcp dport 9 drop'], JSON.stringify(tasks, null, 1));
   });
 
+  test('names a rule of the source although the source pauses in every watch', async (t) => {
+    using _rule = dropProbes();
+    const { ask } = Prober.prototype;
+    t.mock.method(Prober.prototype, 'ask', async function (this: Prober, questions: Question[], timeoutMs: number) {
+      await sleep(timeoutMs < 100 ? 900 : 0);
+      return ask.call(this, questions, timeoutMs);
+    });
+    const { tasks } = await trace(AbortSignal.timeout(30_000));
+    const fix = 'change this rule; Skein did not create it';
+    assert.deepEqual(
+      tasks.map(({ cause }) => cause?.fix),
+      [fix, fix],
+      JSON.stringify(tasks, null, 1),
+    );
+  });
+
   test('ends without an unhandled rejection, which would end the daemon, if the caller gives up', async () => {
     using _rule = dropProbes();
     await assert.rejects(trace(AbortSignal.timeout(500)), { name: 'AbortError' });

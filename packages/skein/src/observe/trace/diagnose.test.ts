@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { repeat, untilConclusive, watchMs } from './diagnose.ts';
+import { here } from './wording.ts';
 
 /** The other host answers after so many probes. With each of them, the clock advances by the next of `gapsMs`. */
 async function repeated(t: TestContext, answerAfter: number, gapsMs: readonly number[]) {
@@ -36,9 +37,13 @@ for (const [when, gapsMs] of [
 
 test('hosts watch again after a pause, and a trace blames nobody if every watch has one', async () => {
   const found = { hops: [], because: 'a row is missing' };
-  const results = [undefined, found];
-  assert.equal(await untilConclusive('node1', async () => results.shift()), found);
-  const cause = await untilConclusive('node1', async () => undefined);
-  assert.deepEqual(cause.hops, []);
-  assert.match(cause.because ?? '', /^node1 is too busy/);
+  const hops = [here('node2', 'underlay', 'the packet does not arrive')];
+  const doubt = { cause: { hops, because: 'a firewall', fix: 'open the port' }, isDoubtful: true };
+  const results = [doubt, doubt, { cause: found, isDoubtful: false }];
+  assert.equal(await untilConclusive('node1', async () => results.shift() ?? assert.fail()), found);
+  assert.deepEqual(await untilConclusive('node1', async () => doubt), {
+    hops,
+    because: 'node1 is too busy to send probes steadily, so the other hosts may only have missed them',
+    fix: 'run the trace again when node1 has less load',
+  });
 });

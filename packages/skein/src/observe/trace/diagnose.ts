@@ -21,6 +21,8 @@ const settleMs = 100;
 /** After a longer pause between two probes, a whole watch may have passed without one. */
 const longestPauseMs = watchMs - settleMs;
 const maximumWatches = 3;
+/** Where a packet counts as lost only because the other end has not seen it. */
+const betweenWatches = ['underlay', 'bridge'];
 const maximumNeighbours = 4;
 const neighbourTimeoutMs = 1_000;
 const questionTimeoutMs = 2_500;
@@ -43,15 +45,20 @@ export function diagnose(host: TracedHost, prober: Prober, failure: Failure, sig
   return untilConclusive(host.hostname, () => watchBothEnds(host, prober, failure, signal));
 }
 
-/** @param watch returns undefined if a host may have seen nothing only because this one sent nothing. */
-export async function untilConclusive(hostname: string, watch: () => Promise<Cause | undefined>): Promise<Cause> {
-  for (let watches = 0; watches < maximumWatches; watches++) {
-    const cause = await watch();
-    if (cause !== undefined) return cause;
-  }
+export interface Suspicion {
+  readonly cause: Cause;
+  /** A host may have seen nothing only because this one sent nothing. */
+  readonly isDoubtful: boolean;
+}
+
+/** If every watch leaves a doubt, the cause says how far the packets were seen, and blames nobody. */
+export async function untilConclusive(hostname: string, watch: () => Promise<Suspicion>): Promise<Cause> {
+  let last = await watch();
+  for (let watches = 1; last.isDoubtful && watches < maximumWatches; watches++) last = await watch();
+  if (!last.isDoubtful) return last.cause;
   return {
-    hops: [],
-    because: `${hostname} is too busy to send probes while the other hosts watch`,
+    hops: last.cause.hops,
+    because: `${hostname} is too busy to send probes steadily, so the other hosts may only have missed them`,
     fix: `run the trace again when ${hostname} has less load`,
   };
 }
@@ -61,7 +68,7 @@ async function watchBothEnds(
   prober: Prober,
   failure: Failure,
   signal: AbortSignal,
-): Promise<Cause | undefined> {
+): Promise<Suspicion> {
   const { source, task, family, port, protocol, problem, largest, question, watches } = failure;
   const node = host.nodeOf(task.owner);
   const target = { name: shortName(task.name), address: task.addresses[family], node: node.hostname };
@@ -80,12 +87,13 @@ async function watchBothEnds(
     watched = await repeat(prober, [question], ask, signal);
   });
   const { far, farProblem } = watched?.answer ?? (await ask());
-  if (watched?.hasPaused && far?.seen.length === 0) return undefined;
   const neighboursReply =
     far === null && problem !== 'no listener'
       ? await askNeighbours(host, prober, task.networkId, target.address)
       : undefined;
-  return explain({ protocol, port, source, target, problem, largest, near, far, farProblem, neighboursReply });
+  const cause = explain({ protocol, port, source, target, problem, largest, near, far, farProblem, neighboursReply });
+  const isUnseen = far?.seen.length === 0 && betweenWatches.includes(cause.hops.at(-1)?.place ?? '');
+  return { cause, isDoubtful: isUnseen && watched?.hasPaused === true };
 }
 
 /** Finds out whether other endpoints behind the same VTEP answer, such as the load balancer of a dockerd. */

@@ -1,7 +1,7 @@
 /** Traces from clients outside of the cluster, through the routing mesh: another node plays the client of each node. */
 import { hasCode, Prefix, RouteSocket } from '@skein/netlink';
 import { SkeinError } from '../../base/index.ts';
-import { askOtherEnd, repeat, untilConclusive, watchMs } from './diagnose.ts';
+import { askOtherEnd, repeat, type Suspicion, untilConclusive, watchMs } from './diagnose.ts';
 import { type Destination, destinationsOn, peersOn, shortName } from './directory.ts';
 import type { TracedHost, TracedNode } from './host.ts';
 import { type ProbeOrigin, Prober, type Question } from './prober.ts';
@@ -94,12 +94,10 @@ async function causeOf(
   { networkId, port, tasks }: Publication,
   { origin, questions, isRefused }: Attempt,
   signal: AbortSignal,
-): Promise<Cause | undefined> {
+): Promise<Suspicion> {
   if (tasks.length === 0) {
-    return {
-      hops: [here(node.hostname, 'mesh', `no running task publishes port ${port}`)],
-      fix: 'docker service ls shows the published ports',
-    };
+    const hops = [here(node.hostname, 'mesh', `no running task publishes port ${port}`)];
+    return { cause: { hops, fix: 'docker service ls shows the published ports' }, isDoubtful: false };
   }
   const entrance = entranceOf(host, networkId, node);
   // A prober has too few marks for more than one watch.
@@ -127,8 +125,6 @@ async function causeOf(
   };
   const watchAll = () => Promise.all(tasks.slice(0, maximumDiagnoses).map(watch));
   const { answer: sides, hasPaused } = await repeat(prober, questions, watchAll, signal);
-  if (hasPaused && sides.some(({ near, far }) => [near, far].some((end) => end.far?.seen.length === 0)))
-    return undefined;
   const causes = sides.flatMap(({ task, owner, client, port: target, near, far }): Cause[] => {
     if (near.far === null) return [{ hops: [], because: `${node.hostname} was not asked: ${near.farProblem}` }];
     const evidence = {
@@ -145,11 +141,12 @@ async function causeOf(
     return near.far.seen.length > 0 ? [explain(evidence)] : [];
   });
   const failing = causes.find(({ hops }) => hops.some(({ state }) => state === 'here'));
-  return (
+  const cause =
     failing ??
     causes.find(({ hops }) => hops.length === 0) ??
-    beforeEntrance(node, sides[0]?.near.far ?? null, origin.address)
-  );
+    beforeEntrance(node, sides[0]?.near.far ?? null, origin.address);
+  const isUnseen = sides.some(({ near, far }) => [near, far].some((end) => end.far?.seen.length === 0));
+  return { cause, isDoubtful: isUnseen && hasPaused };
 }
 
 /** The packets reached no task. */
