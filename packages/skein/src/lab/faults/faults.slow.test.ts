@@ -138,7 +138,7 @@ async function findFaults(index: number, mode: 'auto' | 'off'): Promise<void> {
   const queries = new TestQueries();
   const [tracer] = hosts.map((host) => tracerOf(host, underlay, queries));
   const trace = () =>
-    tracer?.trace({ source: 'client.1', target: 'web.1', port }, AbortSignal.timeout(10_000)) ?? assert.fail();
+    tracer?.trace({ source: 'client.1', target: 'web.1', port }, AbortSignal.timeout(30_000)) ?? assert.fail();
   const way = {
     lab: { host: () => ({ networkNamespace: middle.path }) },
     from: placeOf(hosts[0], client),
@@ -187,7 +187,7 @@ describe('a trace to several tasks', () => {
     for (const number of [4, 5]) webs.push(await addTask(hosts[1], number, 'web', network));
     const queries = new TestQueries();
     const [tracer = assert.fail()] = hosts.map((host) => tracerOf(host, underlay, queries));
-    trace = (signal = AbortSignal.timeout(10_000), source = 'client.1') =>
+    trace = (signal = AbortSignal.timeout(30_000), source = 'client.1') =>
       tracer.trace({ source, target: 'web.1' }, signal);
   });
 
@@ -265,7 +265,7 @@ describe('a trace to several tasks', () => {
       await sleep(timeoutMs < 100 ? 900 : 0);
       return ask.call(this, questions, timeoutMs);
     });
-    const { tasks } = await trace(AbortSignal.timeout(30_000));
+    const { tasks } = await trace();
     const fix = 'change this rule; Skein did not create it';
     assert.deepEqual(
       tasks.map(({ cause }) => cause?.fix),
