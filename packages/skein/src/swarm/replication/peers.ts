@@ -24,8 +24,8 @@ const outageCodes = ['ETIMEDOUT', 'ECONNRESET'];
 /** How etcd asks for a stream of raft's messages. Its other connections may be silent, also while it sends a snapshot. */
 const streamRequest = 'GET /raft/stream/';
 /**
- * What etcd sends on a timer over connections that are otherwise idle: its questions, and the keep-alive of its stream of entries.
- * From a leader that hears nobody, they arrive for seconds after its heartbeats have stalled, and would delay the election.
+ * etcd sends probes and keep-alives over idle connections. If a leader cannot receive, its heartbeats stall at once, but these
+ * still arrive for seconds. They must not delay the election.
  */
 const routine = /^(GET |1\r\n\0\r\n$)/;
 const isRoutine = (data: Buffer): boolean => routine.test(data.toString('latin1', 0, 8));
@@ -81,7 +81,7 @@ interface Peer {
   readonly server: Server;
   /** The connections between its etcd and this one. BOUNDED like all streams. */
   readonly streams: Map<Duplex, Activity>;
-  /** When something arrived from it that is not routine. */
+  /** When it last sent more than a probe or keep-alive. */
   heard: number;
   /** When an outage last ended one of its connections. */
   broken: number;
@@ -140,7 +140,7 @@ export class Peers implements Disposable {
     }
   }
 
-  /** @returns the milliseconds since something arrived from this manager's etcd. */
+  /** @returns the milliseconds since this manager's etcd last sent more than a probe or keep-alive. */
   silence(nodeId: string): number {
     return performance.now() - (this.#peers.get(nodeId)?.heard ?? -Infinity);
   }
