@@ -235,7 +235,11 @@ test('a swarm with several managers', async (context) => {
   });
 
   await context.test('managers leave, and the last one continues alone', async () => {
-    assert.match(refused('node2', 'swarm leave'), /participating as a manager\. The only way to restore/);
+    // Each manager has its own view. This one may still be dialing node4's former address, for up to 5 s.
+    await until('node2 reaches both others', () => {
+      assert.match(refused('node2', 'swarm leave'), /participating as a manager\. The only way to restore/);
+      return true;
+    });
     on('node2', 'swarm leave --force');
     await until('two managers are left', () => managers('node4').split(', ').length === 2);
     await until('node2 is down', () =>
