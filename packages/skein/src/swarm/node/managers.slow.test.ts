@@ -12,6 +12,7 @@ import { ManagerStatus_Reachability, NodeRole, NodeStatus_State } from '../../ba
 import { eventually } from '../../base/testing.ts';
 import { FileEncryption } from '../manager/file-encryption.ts';
 import { Members } from '../replication/members.ts';
+import { OwnMember } from '../replication/own-member.ts';
 import type { SwarmNode } from './index.ts';
 import { readMembership } from './state.ts';
 import { openNode, request, stopUntilExpired } from './testing.ts';
@@ -259,7 +260,8 @@ test('a node that could not become a manager forgets why when it shall be a work
   );
 });
 
-test('a node that was demoted while it became a manager can be promoted again', { timeout: 120_000 }, async (t) => {
+/** @param canAsk whether it can ask the others if it still belongs to them. They refuse that once it has a worker's certificate. */
+async function demoteWhileJoining(t: TestContext, canAsk: boolean): Promise<void> {
   const [first] = (await startManagers(t, 1)) as [StartedNode];
   const { node: second, stateDirectory } = await openNode(t);
   const joinToken = first.node.control().cluster().rootCa?.joinTokens?.worker ?? '';
@@ -267,7 +269,7 @@ test('a node that was demoted while it became a manager can be promoted again', 
   await second.join({ ...own, remoteAddresses: [address(1)], joinToken, availability: 'active' });
   const { nodeId } = second.status();
   const asked = Promise.withResolvers<void>();
-  const { mock } = t.mock.method(Members.prototype, 'welcome', async () => {
+  t.mock.method(Members.prototype, 'welcome', async () => {
     asked.resolve();
     throw new Error('not yet');
   });
@@ -275,13 +277,14 @@ test('a node that was demoted while it became a manager can be promoted again', 
   await asked.promise;
   const keys = join(stateDirectory, 'keys.json');
   assert.ok(existsSync(keys));
+  if (!canAsk) t.mock.method(OwnMember.prototype, 'noteLeader', () => {});
   setRole(first.node, nodeId, NodeRole.WORKER);
   // Its error lasts only until it has a worker's certificate.
   await eventually(
     () => `it gives up, and deletes the cluster's keys: ${second.status().error}`,
     () => !existsSync(keys) && second.status().error === '',
   );
-  mock.restore();
+  t.mock.restoreAll();
   assert.equal(readMembership(stateDirectory)?.role, 'worker');
   setRole(first.node, nodeId, NodeRole.MANAGER);
   const areManagers = () =>
@@ -292,7 +295,15 @@ test('a node that was demoted while it became a manager can be promoted again', 
   // If the second one removed itself now, the first one would have no majority.
   await sleep(1_000);
   assert.ok(areManagers());
-});
+}
+
+test('a node that was demoted while it became a manager can be promoted again', { timeout: 120_000 }, (t) =>
+  demoteWhileJoining(t, true),
+);
+
+test("a node that gets a worker's certificate while it becomes a manager gives up", { timeout: 120_000 }, (t) =>
+  demoteWhileJoining(t, false),
+);
 
 test('a manager that fails right after its vote does not cost the other one its majority', async (t) => {
   const [first] = (await startManagers(t, 1)) as [StartedNode];

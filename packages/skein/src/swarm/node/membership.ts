@@ -5,7 +5,7 @@ import { type Logger, SkeinError, systemClock } from '../../base/index.ts';
 import { makeDirectoryDurably } from '../../base/state/index.ts';
 import { Agent } from '../agent/index.ts';
 import { managerRole, type NodeIdentity } from '../identity/index.ts';
-import { type LocalRoute, Manager, type NewClusterOptions } from '../manager/index.ts';
+import { type LocalRoute, Manager, type NewClusterOptions, notPromoted } from '../manager/index.ts';
 import { hasVote, killStrayEtcd } from '../replication/index.ts';
 import type { NodeVolumes } from '../rpc/index.ts';
 import { formatHostPort, localAddress, tunnelAddress } from './addresses.ts';
@@ -200,6 +200,14 @@ export class Membership implements AsyncDisposable {
     const { keys, logger, localRoutes, stateDirectory, closing } = this.#context;
     const { addresses, managers } = this.#state;
     const known = this.#agent?.status().managers.map(({ address }) => address) ?? managers;
+    // With a worker's certificate, it can no longer ask the others whether they have removed it.
+    const demoted = new AbortController();
+    using watching = new DisposableStack();
+    watching.defer(
+      this.identity.onChange(({ nodeId }) => {
+        if (!this.#mayManage) demoted.abort(notPromoted(nodeId));
+      }),
+    );
     // Created before the keys and deleted after them: while it exists, a worker may have something to delete.
     makeDirectoryDurably(this.#managerDirectory);
     this.#manager = await Manager.start({
@@ -227,7 +235,7 @@ export class Membership implements AsyncDisposable {
         join: {
           addresses: known,
           isNewNode: this.#agent === undefined,
-          signal: AbortSignal.any([closing, this.#closing.signal]),
+          signal: AbortSignal.any([closing, this.#closing.signal, demoted.signal]),
           remember: () => writeMembership(stateDirectory, { ...this.#state, role: 'manager' }),
         },
       }),

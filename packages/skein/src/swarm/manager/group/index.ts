@@ -12,5 +12,6 @@ export {
   isNotPromoted,
   joinMetadata,
   managerPlugins,
+  notPromoted,
 } from './requirements.ts';
 export { RoleManager } from './role-manager.ts';
