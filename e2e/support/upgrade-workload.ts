@@ -110,6 +110,18 @@ function shellAcrossElections(cluster: Cluster, host: string, script: string): s
     }
 }
 
+/** Makes all hosts managers of a swarm of 0.1.0. */
+export async function promoteAll(cluster: Cluster): Promise<void> {
+  shellAcrossElections(cluster, 'node1', 'docker node promote $(docker node ls -q)');
+  for (const { name } of cluster.lab.hosts()) await allManage(cluster, name);
+}
+
+function allManage(cluster: Cluster, host: string): Promise<true> {
+  const whole = cluster.lab.hosts().map((_, index) => (index === 0 ? 'Leader' : 'Reachable'));
+  const managers = "docker node ls --format '{{.ManagerStatus}}' | sort | xargs";
+  return eventually(`${host} sees all managers`, () => shell(cluster, host, managers) === whole.join(' '), patienceMs);
+}
+
 /**
  * Opens connections in a swarm whose hosts are all managers.
  * @returns a function that changes a host's version, and asserts that the managers, the workload and the connections stay.
@@ -120,14 +132,12 @@ export async function watchManagers(
 ): Promise<(host: string, version: Version) => Promise<void>> {
   const manage = earlier === '0.1.0' ? shellAcrossElections : shell;
   const hosts = cluster.lab.hosts().map(({ name }) => name);
-  const whole = hosts.map((_, index) => (index === 0 ? 'Leader' : 'Reachable')).join(' ');
   const assertConnected = await openConnections(cluster);
   let writes = 0;
   return async (host, version) => {
     const before = runningState(cluster, host);
     await changeVersion(cluster, host, version);
-    const managers = "docker node ls --format '{{.ManagerStatus}}' | sort | xargs";
-    await eventually('all managers are back', () => shell(cluster, host, managers) === whole, patienceMs);
+    await allManage(cluster, host);
     const name = `write-${++writes}`;
     manage(cluster, host, `docker config inspect ${name} || echo text | docker config create ${name} -`);
     for (const reader of hosts) assert.equal(manage(cluster, reader, 'docker config ls | grep -c write-'), `${writes}`);

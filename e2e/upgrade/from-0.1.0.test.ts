@@ -6,14 +6,16 @@ import { isLong } from '../../packages/skein/src/base/testing.ts';
 import { Cluster } from '../support/cluster.ts';
 import { assertHealthy } from '../support/health.ts';
 import { assertStoryPlays, commandOf, shell } from '../support/upgrade.ts';
-import { assertServiceUpdates, startWorkload, watchManagers } from '../support/upgrade-workload.ts';
+import { assertServiceUpdates, promoteAll, startWorkload, watchManagers } from '../support/upgrade-workload.ts';
 
 const hosts = isLong ? ['node1', 'node2', 'node3'] : ['node1', 'node2'];
 
 test('a swarm of 0.1.0 is upgraded', async (context) => {
-  const options = { skein: commandOf('0.1.0'), managers: hosts.length };
+  // On a busy machine, several managers of 0.1.0 lose their leader while containers start.
+  const options = { skein: commandOf('0.1.0'), managers: 1 };
   await using cluster = await Cluster.start('upgrade-second', hosts.length, options);
   await startWorkload(cluster);
+  await promoteAll(cluster);
   const assertChanges = await watchManagers(cluster, '0.1.0');
 
   for (const host of hosts) await context.test(`${host} is upgraded`, () => assertChanges(host, 'current'));
