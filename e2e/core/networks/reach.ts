@@ -43,6 +43,9 @@ export const reach = part('forwards and captures', async ({ cluster, context }) 
     const input = randomBytes(3_000_000);
     await using throughSsh = await startForward(cluster, 'node2', words(plain, 3), sshd.variables);
     await using direct = await startForward(cluster, 'node1', words(slot, 3));
+    // Ctrl-C reaches the whole process group. An ssh that ended first would look like a lost connection.
+    const children = await cluster.mustAsync('node2', `ps -o pid= --ppid ${throughSsh.child.pid}`);
+    for (const pid of children.trim().split('\n')) process.kill(Number(pid), 'SIGINT');
     for (const forward of [throughSsh, direct]) {
       assert.ok((await buffer((await forward.connect()).end(input))).equals(input));
       await assert.rejects(forward.connect('127.0.0.2'), { code: 'ECONNREFUSED' });

@@ -23,11 +23,12 @@ export function sshLogin({ address, user, port }: SshHost): string[] {
   ];
 }
 
-function startSsh(host: SshHost, env: Environment): ChildProcessWithoutNullStreams {
-  const socket = host.socketPath ? ` --host ${quoted(`unix://${host.socketPath}`)}` : '';
-  const words = [...sshLogin(host), `skein${socket} system dial-stdio`];
+/**
+ * Starts an ssh that ignores Ctrl-C, which reaches the whole process group. The command may still need the connection, and
+ * would take its end for a failure.
+ */
+export function startSsh(words: readonly string[], env: Environment): ChildProcessWithoutNullStreams {
   if (process.platform === 'win32') return spawn('ssh', words, { env });
-  // Ctrl-C reaches the whole process group, but the command still needs the connection to pass it on to a container.
   return spawn('/bin/sh', ['-c', 'trap "" INT; exec ssh "$@"', 'ssh', ...words], { env });
 }
 
@@ -37,7 +38,8 @@ export class SshConnection extends Duplex {
 
   constructor(host: SshHost, environment: Environment) {
     super({ allowHalfOpen: false });
-    this.#ssh = startSsh(host, environment);
+    const socket = host.socketPath ? ` --host ${quoted(`unix://${host.socketPath}`)}` : '';
+    this.#ssh = startSsh([...sshLogin(host), `skein${socket} system dial-stdio`], environment);
     let said = '';
     this.#ssh.stderr.setEncoding('utf8').on('data', (text: string) => {
       said = (said + text).slice(-maxErrorCharacters);

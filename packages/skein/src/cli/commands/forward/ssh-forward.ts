@@ -1,5 +1,5 @@
 /** Lets ssh itself listen on the port, and forward it to a socket of the daemon. No byte then passes this process. */
-import { type ChildProcessWithoutNullStreams, execFile, spawn } from 'node:child_process';
+import { type ChildProcessWithoutNullStreams, execFile } from 'node:child_process';
 import { once } from 'node:events';
 import { connect } from 'node:net';
 import { promisify } from 'node:util';
@@ -7,7 +7,7 @@ import { unlessAborted, withTimeout } from '../../../base/clock.ts';
 import { tunnelPaths } from '../../../base/tunnel.ts';
 import type { SshHost } from '../../client/host.ts';
 import type { Environment } from '../../client/settings.ts';
-import { sshLogin } from '../../client/ssh.ts';
+import { sshLogin, startSsh } from '../../client/ssh.ts';
 import type { Tunnel } from './tunnel.ts';
 
 export const loopback = '127.0.0.1';
@@ -37,7 +37,7 @@ export class SshForward implements Disposable {
   readonly #ssh: ChildProcessWithoutNullStreams;
 
   private constructor(words: readonly string[], environment: Environment) {
-    this.#ssh = spawn('ssh', words, { env: environment });
+    this.#ssh = startSsh(words, environment);
     let said = '';
     this.#ssh.stderr.setEncoding('utf8').on('data', (text: string) => {
       said = (said + text).slice(-maxErrorCharacters);
