@@ -16,6 +16,8 @@ const server = 'mkdir /w; echo $NODE >/w/index.html; exec busybox httpd -f -p 80
 const client = `while sleep 0.2; do
   for to; do echo $to $(timeout 20 wget -qO- http://$to/ 2>&1 || echo failed); done
 done`;
+/** A lab's resolvers give up after a second, which a busy machine may take. A query that is lost still fails. */
+const patient = '--dns-option timeout:10 --dns-option attempts:1';
 
 test("a dead daemon's containers stay within reach", async (t) => {
   await using cluster = await Cluster.start('dead-daemon', 2, { managers: 1 });
@@ -51,7 +53,7 @@ test("a dead daemon's containers stay within reach", async (t) => {
   create('app', `--network shared --hostname member-{{.Node.Hostname}} ${health}`, server);
   await container('node2', 'app');
   docker('node update --availability active node1');
-  create('old', `--network shared ${on('node1')}`, client, 'db', 'app');
+  create('old', `--network shared ${patient} ${on('node1')}`, client, 'db', 'app');
   const address = (service: string, network: string) =>
     onNode2(service, `{{.NetworkSettings.Networks.${network}.IPAddress}}`);
   const [db, vault] = [await address('db', 'lonely'), await address('vault', 'guarded')];
@@ -91,7 +93,7 @@ test("a dead daemon's containers stay within reach", async (t) => {
   let firstAnswers = 0;
 
   await t.test('a new task reaches them by name, virtual IP and address, also on a guarded network', async () => {
-    create('new', `--network lonely --network guarded ${on('node1')}`, client, ...targets);
+    create('new', `--network lonely --network guarded ${patient} ${on('node1')}`, client, ...targets);
     fresh = await container('node1', 'new');
     // As with a living daemon, a host that is new on a network needs a moment to get its records.
     await until('each target answers', () => targets.every((name) => get(fresh, name) === 'node2'));
