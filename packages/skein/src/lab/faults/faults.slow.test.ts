@@ -237,13 +237,20 @@ describe('a trace to several tasks', () => {
     assert.deepEqual(rules, [rule, rule], JSON.stringify(tasks, null, 1));
   });
 
-  test('blames no firewall if the source pauses while the other host watches', async (t) => {
+  /** Traces while a rule in each target drops the probes, and expects these rules as the causes. */
+  async function assertBlamesTargets(): Promise<void> {
     using opened = new DisposableStack();
     for (const { networkNamespace } of webs) {
       const nft = opened.use(Nftables.open(opened.use(NetworkNamespace.open(networkNamespace))));
       nft.runText('table ip foreign {\n chain in {\n type filter hook input priority 0\n tcp dport 9 drop\n }\n}\n');
       opened.defer(() => nft.deleteTable({ family: 'ip', name: 'foreign' }));
     }
+    const { tasks } = await trace();
+    const rules = tasks.map(({ cause }) => cause?.hops.at(-1)?.details?.at(-1));
+    assert.deepEqual(rules, ['tcp dport 9 drop', 'tcp dport 9 drop'], JSON.stringify(tasks, null, 1));
+  }
+
+  test('blames no firewall if the source pauses while the other host watches', async (t) => {
     // No probe leaves until the first watches have ended.
     const { ask } = Prober.prototype;
     let pause: Promise<void> | undefined;
@@ -253,9 +260,20 @@ describe('a trace to several tasks', () => {
       await pause;
       return ask.call(this, questions, timeoutMs);
     });
-    const { tasks } = await trace();
-    const rules = tasks.map(({ cause }) => cause?.hops.at(-1)?.details?.at(-1));
-    assert.deepEqual(rules, ['tcp dport 9 drop', 'tcp dport 9 drop'], JSON.stringify(tasks, null, 1));
+    await assertBlamesTargets();
+  });
+
+  test('asks again if the source pauses until the answer is late', async (t) => {
+    const { ask } = Prober.prototype;
+    let hasPaused = false;
+    t.mock.method(Prober.prototype, 'ask', function (this: Prober, questions: Question[], timeoutMs: number) {
+      if (timeoutMs < 100 && !hasPaused) {
+        hasPaused = true;
+        Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 2_600);
+      }
+      return ask.call(this, questions, timeoutMs);
+    });
+    await assertBlamesTargets();
   });
 
   test('names a rule of the source although the source pauses in every watch', async (t) => {

@@ -86,13 +86,13 @@ async function watchBothEnds(
   const near = await observe(host, request, target.address, async () => {
     watched = await repeat(prober, [question], ask, signal);
   });
-  const { far, farProblem } = watched?.answer ?? (await ask());
+  const { far, farProblem, isSilent } = watched?.answer ?? (await ask());
   const neighboursReply =
     far === null && problem !== 'no listener'
       ? await askNeighbours(host, prober, task.networkId, target.address)
       : undefined;
   const cause = explain({ protocol, port, source, target, problem, largest, near, far, farProblem, neighboursReply });
-  const isUnseen = far?.seen.length === 0 && betweenWatches.includes(cause.hops.at(-1)?.place ?? '');
+  const isUnseen = isSilent && betweenWatches.includes(cause.hops.at(-1)?.place ?? '');
   return { cause, isDoubtful: isUnseen && watched?.hasPaused === true };
 }
 
@@ -152,6 +152,8 @@ export async function repeat<T>(
 interface OtherEnd {
   readonly far: Side | null;
   readonly farProblem: string;
+  /** It was asked, and reported no packet. A pause of this host may be the reason, also for a missing answer. */
+  readonly isSilent: boolean;
 }
 
 /** Asks the host of the other end what it sees. Never rejects, so that the caller can wait for something else first. */
@@ -162,11 +164,12 @@ export async function askOtherEnd(
   signal: AbortSignal,
 ): Promise<OtherEnd> {
   if (nodeId === undefined)
-    return { far: null, farProblem: 'it runs dockerd or an older Skein, which cannot be asked' };
+    return { far: null, farProblem: 'it runs dockerd or an older Skein, which cannot be asked', isSilent: false };
   try {
     const limit = AbortSignal.any([signal, AbortSignal.timeout(questionTimeoutMs)]);
-    return { far: (await host.queries.ask(nodeId, watchQuestion, request, limit)) as unknown as Side, farProblem: '' };
+    const far = (await host.queries.ask(nodeId, watchQuestion, request, limit)) as unknown as Side;
+    return { far, farProblem: '', isSilent: far.seen.length === 0 };
   } catch (error) {
-    return { far: null, farProblem: errorText(error) };
+    return { far: null, farProblem: errorText(error), isSilent: true };
   }
 }

@@ -145,7 +145,7 @@ async function causeOf(
     failing ??
     causes.find(({ hops }) => hops.length === 0) ??
     beforeEntrance(node, sides[0]?.near.far ?? null, origin.address);
-  const isUnseen = sides.some(({ near, far }) => [near, far].some((end) => end.far?.seen.length === 0));
+  const isUnseen = sides.some(({ near, far }) => near.isSilent || far.isSilent);
   return { cause, isDoubtful: isUnseen && hasPaused };
 }
 
