@@ -49,11 +49,11 @@ for (const version of isLong ? (['20.10', '26.1'] as const) : (['20.10'] as cons
       process.kill(pid, 'SIGTERM');
       await eventually('the end of dockerd', () => !existsSync(`/proc/${pid}/exe`), 60_000);
     };
-    const create = (name: string): void => {
+    const create = (name: string, network?: string): void => {
       docker(`secret create ${name} -`, password);
       docker(`config create ${name} -`, name);
-      docker(`network create -d overlay ${name}`);
-      const uses = `--secret ${name} --config ${name} --network ${name}`;
+      if (network === undefined) docker(`network create -d overlay ${name}`);
+      const uses = `--secret ${name} --config ${name} --network ${network ?? name}`;
       docker(`service create -d --no-resolve-image --name ${name} --replicas 0 ${uses} busybox`);
     };
     const view = async (): Promise<string[]> => {
@@ -108,7 +108,8 @@ for (const version of isLong ? (['20.10', '26.1'] as const) : (['20.10'] as cons
     engine = ['docker', '-H', dockerdSocket];
     await unlock();
     assert.deepEqual(await view(), underSkein);
-    create('four');
+    // After a race in its unlock, dockerd creates no overlay network (libnetwork agent.go: agentClose).
+    create('four', 'three');
     await stop(second);
     const { secrets = [] } = (await readDockerSwarm(dockerSwarm, { unlockKey })).objects ?? {};
     assert.deepEqual(

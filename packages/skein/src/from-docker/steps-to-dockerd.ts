@@ -178,8 +178,12 @@ const nodeShape = z.object({ Version: z.object({ Index: z.number() }), Spec: z.l
 /** Lets the tasks start that `withHeldTasks` has held back. */
 async function releaseNode(migration: Migration): Promise<void> {
   const engine = migration.engine('dockerd');
+  // A race in dockerd's unlock can leave it without overlay networks until it restarts (libnetwork agent.go: agentClose).
   if (!(await waitUntil(gossips, gossipTimeoutMs)))
-    throw new SkeinError('Unavailable', 'dockerd has not begun to gossip, so its node is still paused: see its log');
+    throw new SkeinError(
+      'Unavailable',
+      'dockerd has not begun to gossip, so its node is still paused: see its log, or restart dockerd',
+    );
   const { NodeID: id } = (await infoOf(engine)).Swarm;
   // The manager changes the node, too, while its agent registers.
   const activate = async (): Promise<boolean> => {
