@@ -257,7 +257,7 @@ export class Cluster implements AsyncDisposable {
 export function pingResult(output: string): { sent: number; lost: number } {
   const answers = new Set([...output.matchAll(/ seq=(\d+) /g)].map(([, number]) => Number(number)));
   const sent = Number(/(\d+) packets transmitted/.exec(output)?.[1]);
-  if (!(sent > 0)) throw new Error(`ping has sent nothing:\n${output}`);
+  if (!(sent > 0)) throw new Error(`ping has sent nothing, or has lost its interface:\n${output}`);
   const lost = Array.from({ length: sent - 1 }, (_, number) => number).filter((number) => !answers.has(number));
   return { sent, lost: lost.length };
 }

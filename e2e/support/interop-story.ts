@@ -48,6 +48,10 @@ export function testMixedSwarm(manager: Engine, dockerd: DockerdVersion): void {
     cluster.skipFinalChecks('names');
     const dockerds = hosts.filter((host) => swarm.engines.kind(host) === 'dockerd');
     const skeinds = hosts.filter((host) => swarm.engines.kind(host) === 'skeind');
+    // Skein's manager restarts in the rotation of keys.
+    const killsEngines = isLong || manager === 'dockerd';
+    // By default, a killed engine has ten seconds to return, and a busy machine needs longer. Nodes learn this with their next heartbeat.
+    if (killsEngines) swarm.must('node1', 'swarm update --dispatcher-heartbeat 30s');
 
     await context.test('each node is ready, with its engine version and plugins', () => {
       for (const host of hosts) {
@@ -162,8 +166,7 @@ export function testMixedSwarm(manager: Engine, dockerd: DockerdVersion): void {
       for (const host of dockerds) assert.deepEqual(swarm.gossipComplaints(host), [], host);
     });
 
-    // Skein's manager restarts in the rotation of keys.
-    if (isLong || manager === 'dockerd')
+    if (killsEngines)
       await context.test(
         'kill -9 of engines of both kinds, the manager too: the others go on talking, and all agree again',
         async () => {
@@ -181,6 +184,7 @@ export function testMixedSwarm(manager: Engine, dockerd: DockerdVersion): void {
             await Promise.all(victims.map((host) => swarm.engines.start(host)));
           }
           await swarm.allReady(nodes);
+          swarm.must('node1', 'swarm update --dispatcher-heartbeat 5s');
           await swarm.converged('red', nodes);
           await ping.losesAtMost(restartLoss);
           await swarm.rowsAreThere('red', restartMs);
