@@ -30,6 +30,20 @@ export class EntryWriter {
     return { owner: self, lTime: tableClock.increment(), value, deleted: true, reapAt };
   }
 
+  /**
+   * Runs `lose`, which hides or removes an owner's entries, and then writes again those of this node that it had overwritten.
+   * After a change of address, this node's former name may still count as alive, and its clock is ahead.
+   */
+  reclaimFrom(owner: string, lose: () => void): void {
+    const { store, attached } = this.#context;
+    const own: { network: OwnNetwork; table: string; key: string; value: Uint8Array }[] = [];
+    for (const network of attached())
+      for (const { owner: writer, table, key, displaced } of store.rows(network.id))
+        if (displaced && writer === owner) own.push({ network, table, key, value: displaced });
+    lose();
+    for (const { network, table, key, value } of own) this.write('create', network, table, key, this.live(value));
+  }
+
   write(
     type: TableEvent['type'],
     network: OwnNetwork,

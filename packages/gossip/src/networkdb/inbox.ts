@@ -174,7 +174,7 @@ export class Inbox {
    * Stores an event if it replaces the known entry; returns whether it did.
    */
   #apply({ type, networkId, tableName, key, lTime, nodeName, value, residualReapTime }: TableEvent): boolean {
-    const { store, drops, clock, config } = this.#context;
+    const { store, drops, clock, config, self } = this.#context;
     const known = store.get(networkId, tableName, key);
     if (known && !store.isReplacedBy(known, { owner: nodeName, lTime })) return false;
     if (!store.makeRoom(networkId, tableName, key, value)) {
@@ -185,7 +185,9 @@ export class Inbox {
     const residual = residualReapTime > 0 ? Math.min(residualReapTime * 1_000, config.reapEntry) : config.reapEntry;
     const reapAt = deleted ? clock.now() + residual : NEVER;
     // A copy: `value` refers to the whole message, of up to 40 MiB.
-    store.set(networkId, tableName, key, { owner: nodeName, lTime, value: new Uint8Array(value), deleted, reapAt });
+    const entry = { owner: nodeName, lTime, value: new Uint8Array(value), deleted, reapAt };
+    const displaced = known?.owner === self && !known.deleted ? known.value : known?.displaced;
+    store.set(networkId, tableName, key, displaced && !deleted ? { ...entry, displaced } : entry);
     return true;
   }
 

@@ -78,7 +78,7 @@ export class NetworkDB implements AsyncDisposable {
     const { peers, store } = this.#context;
     peers.subscribe({
       reachability: (peer) => this.#reachabilityChanged(peer),
-      gone: (peer) => store.removeOwner(peer.name, 'left'),
+      gone: ({ name }) => this.#writer.reclaimFrom(name, () => store.removeOwner(name, 'left')),
       attached: (peer, networkId) => {
         const hadEarlyEvents = this.#inbox.replayEarly(peer, networkId);
         this.#newcomers.attached(peer, networkId, hadEarlyEvents);
@@ -176,12 +176,14 @@ export class NetworkDB implements AsyncDisposable {
   }
 
   #reachabilityChanged(peer: Peer): void {
-    this.#context.store.ownerChanged(peer.name);
+    const tell = (): void => this.#context.store.ownerChanged(peer.name);
     if (peer.state === 'failed') {
+      this.#writer.reclaimFrom(peer.name, tell);
       this.#failures++;
       this.#rejoiner.peerFailed();
       return;
     }
+    tell();
     void this.#bulk.request(peer, this.#bulk.common(peer));
     this.#newcomers.returned(peer);
   }

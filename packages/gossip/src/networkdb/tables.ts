@@ -11,6 +11,8 @@ export interface Entry {
   readonly deleted: boolean;
   /** Clock time, in ms, at which a tombstone expires. */
   readonly reapAt: number;
+  /** This node's own value, which the owner has overwritten. */
+  readonly displaced?: Uint8Array;
 }
 
 export interface Row extends Entry {

@@ -178,6 +178,26 @@ test('a daemon that returns with another address replaces the entries of its old
   for (const db of [observer.db, moved]) assert.equal(contents(db, 'net'), `key19=new by ${moved.nodeName}`);
 });
 
+test('a daemon with another address gets its entries back if its old name was not yet considered dead', async () => {
+  await using cluster = await encryptedCluster(2, 3);
+  const [observer, victim] = cluster.nodes;
+  assert.ok(observer && victim);
+  for (const { db } of cluster.nodes) void db.joinNetwork('net');
+  for (let time = 0; time < 20; time++) victim.db.createEntry(TABLE, 'net', `key${time}`, Buffer.from('old'));
+  await cluster.clock.advance(5 * SECOND);
+  await cluster.crash(victim);
+  const { db: moved } = await cluster.add(7, KEYS);
+  void moved.bootstrap([cluster.addressOf(0).host]);
+  await cluster.clock.advance(SECOND / 10);
+  void moved.joinNetwork('net');
+  for (const key of ['key18', 'key19']) moved.createEntry(TABLE, 'net', key, Buffer.from('new'));
+  await cluster.clock.advance(SECOND / 10);
+  assert.match(contents(moved, 'net'), /key19=old/);
+  moved.deleteEntry(TABLE, 'net', 'key18');
+  await cluster.clock.advance(20 * SECOND);
+  for (const db of [observer.db, moved]) assert.equal(contents(db, 'net'), `key19=new by ${moved.nodeName}`);
+});
+
 test('a daemon that restarts without bootstrap addresses is found by the peers that ping its old name', async () => {
   await using cluster = await encryptedCluster(2, 5);
   const [observer, victim] = cluster.nodes;
