@@ -161,14 +161,20 @@ test('a restarted daemon replaces its old name although it misses the first ping
   assert.deepEqual([stateOf(victim.db), stateOf(restarted)], ['left', 'alive']);
 });
 
-test('a daemon that returns with another address replaces the entries of its old name', async () => {
-  await using cluster = await encryptedCluster(3, 3);
+/** The second node writes `key0` to `key19`, and crashes. @returns the first node. */
+async function crashWithOldEntries(cluster: SimulatedCluster) {
   const [observer, victim] = cluster.nodes;
   assert.ok(observer && victim);
   for (const { db } of cluster.nodes) void db.joinNetwork('net');
   for (let time = 0; time < 20; time++) victim.db.createEntry(TABLE, 'net', `key${time}`, Buffer.from('old'));
   await cluster.clock.advance(5 * SECOND);
   await cluster.crash(victim);
+  return observer;
+}
+
+test('a daemon that returns with another address replaces the entries of its old name', async () => {
+  await using cluster = await encryptedCluster(3, 3);
+  const observer = await crashWithOldEntries(cluster);
   await cluster.clock.advance(20 * SECOND);
   const { db: moved } = await cluster.add(7, KEYS);
   void moved.bootstrap([cluster.addressOf(0).host]);
@@ -180,12 +186,7 @@ test('a daemon that returns with another address replaces the entries of its old
 
 test('a daemon with another address gets its entries back if its old name was not yet considered dead', async () => {
   await using cluster = await encryptedCluster(2, 3);
-  const [observer, victim] = cluster.nodes;
-  assert.ok(observer && victim);
-  for (const { db } of cluster.nodes) void db.joinNetwork('net');
-  for (let time = 0; time < 20; time++) victim.db.createEntry(TABLE, 'net', `key${time}`, Buffer.from('old'));
-  await cluster.clock.advance(5 * SECOND);
-  await cluster.crash(victim);
+  const observer = await crashWithOldEntries(cluster);
   const { db: moved } = await cluster.add(7, KEYS);
   void moved.bootstrap([cluster.addressOf(0).host]);
   await cluster.clock.advance(SECOND / 10);
