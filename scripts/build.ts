@@ -57,18 +57,26 @@ async function bundleSkein(): Promise<string[]> {
       'process.env.SKEIN_BUILD_TIME': JSON.stringify(version.buildTime),
     },
   } satisfies BuildOptions;
-  const { metafile } = await build({
+  const modules = {
     ...common,
-    metafile: true,
-    outdir,
-    entryNames: '[name]-[hash]',
-    splitting: true,
     format: 'esm',
     external: ['koffi'],
     // Some dependencies are CommonJS and call require for Node's own modules.
     banner: {
       js: "import { createRequire as skeinRequire } from 'node:module'; const require = skeinRequire(import.meta.url);",
     },
+  } satisfies BuildOptions;
+  const { metafile } = await build({
+    ...modules,
+    metafile: true,
+    outdir,
+    entryNames: '[name]-[hash]',
+    splitting: true,
+  });
+  await build({
+    ...modules,
+    entryPoints: ['packages/skein/src/runtime/container/user-paths/helper.ts'],
+    outfile: join(outdir, 'path-helper.js'),
   });
   await build({
     ...common,

@@ -81,6 +81,7 @@ if [ "$purpose" = "--full" ]; then
   need_command depmod kmod
   need_file "/usr/lib/postgresql/*/bin/initdb" postgresql
   need_command restic restic
+  need_command bindfs bindfs
   need_command keepalived keepalived
   need_command ethtool ethtool
   need_command avahi-daemon avahi-daemon

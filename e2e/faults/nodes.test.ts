@@ -6,6 +6,7 @@ import { Cluster } from '../support/cluster.ts';
 import { until } from '../support/patience.ts';
 import { assertNoFailure, underLoad } from '../support/under-load.ts';
 import { changeAddresses } from './nodes/addresses.ts';
+import { deadMount } from './nodes/dead-mount.ts';
 import { flood } from './nodes/flood.ts';
 import { allRun, contested, lockers, requests, startLockers } from './nodes/lockers.ts';
 import { everyoneKnowsAll } from './nodes/reunion.ts';
@@ -134,6 +135,8 @@ test('hosts and daemons come and go', async (t) => {
   await t.test('while containers flood their logs, the API answers, names resolve, and no task moves', async () => {
     await flood(cluster, { cpus: 0.1, isOver: (rounds) => rounds === 3 });
   });
+
+  await t.test('while a mount hangs, its tasks say so, and the node starts others', () => deadMount(cluster));
 
   docker('service rm idle');
   await changeAddresses(t, cluster);

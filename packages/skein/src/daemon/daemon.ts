@@ -2,7 +2,7 @@
 
 import { createLogger } from '../base/index.ts';
 import { releasePrograms } from '../net/balancer/index.ts';
-import { stopManagedContainerd, unifiedCgroup } from '../runtime/container/index.ts';
+import { stopManagedContainerd, stopWaitingForMounts, unifiedCgroup } from '../runtime/container/index.ts';
 import { openApi } from './api.ts';
 import { type ConfigurationSource, readSettings } from './configuration/index.ts';
 import { drainWithHost, mayRestart } from './host-shutdown.ts';
@@ -35,6 +35,7 @@ export async function runDaemon(source: ConfigurationSource): Promise<void> {
   };
   const { network, keeper, stop, logger } = await start(source, parts, { isPurge: false, beforeApi });
   const signal = await stopping.promise;
+  stopWaitingForMounts();
   stop.isRestart = signal === 'SIGTERM' && (await mayRestart(logger));
   await Promise.all([keeper.wake(stop), drainWithHost(network, logger)]);
   logger.info({ signal, ...stop }, 'skeind is stopping; containers keep running');

@@ -82,7 +82,7 @@ export async function pruneVolumes(
     const failed = await pruneOne(logger, Name, async () => {
       const size = await volumes.size(Name);
       await volumes.remove(Name, { force: true });
-      space += size;
+      space += Math.max(size, 0);
       deleted.push(Name);
     });
     failures.push(...failed);

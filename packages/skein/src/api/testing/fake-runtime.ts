@@ -272,6 +272,8 @@ export class FakeRuntime implements ContainerRuntime {
 
   restartsOf = () => ({ policy: undefined, count: 0 });
   async startFailed(): Promise<void> {}
+  async reachMounts(): Promise<void> {}
+  async releaseMounts(): Promise<void> {}
   beforeExit(): void {}
   async setRestarting(): Promise<void> {}
   async update(): Promise<void> {}

@@ -79,7 +79,7 @@ function usages(found: DiskUsage): Usage[] {
     (image.SharedSize ?? 0) < 0 ? 0 : Number(image.Size ?? 0) - Number(image.SharedSize ?? 0);
   const isActive = ({ State }: ContainerSummary): boolean => ['running', 'paused', 'restarting'].includes(State ?? '');
   const written = ({ SizeRw }: ContainerSummary): number => Number(SizeRw ?? 0);
-  const held = ({ UsageData }: Volume): number => Number(UsageData?.Size ?? 0);
+  const held = ({ UsageData }: Volume): number => Math.max(Number(UsageData?.Size ?? 0), 0);
   const isUsed = ({ UsageData }: Volume): boolean => (UsageData?.RefCount ?? 0) > 0;
   return [
     {

@@ -33,7 +33,7 @@ export const volumeListing: Listing<Volume> = {
     Scope: { header: 'SCOPE', value: (volume) => volume.Scope ?? '' },
     Size: {
       header: 'SIZE',
-      value: ({ UsageData }) => (UsageData ? humanSize(Number(UsageData?.Size ?? 0)) : unknown),
+      value: ({ UsageData }) => (UsageData && UsageData.Size !== -1 ? humanSize(Number(UsageData.Size ?? 0)) : unknown),
     },
     Status: { header: 'STATUS', value: () => unknown },
   },

@@ -4,14 +4,16 @@
  */
 
 import { execFile } from 'node:child_process';
-import { existsSync, readFileSync, statSync } from 'node:fs';
 import { promisify } from 'node:util';
 import { errorText, type Logger } from '../../base/index.ts';
 import { ownCommand } from '../../base/own-processes.ts';
-import type { ContainerInspect } from '../../runtime/container/index.ts';
+import { processFile } from '../../base/processes.ts';
+import { type ContainerInspect, ifDeadMount, userFiles } from '../../runtime/container/index.ts';
 
 const run = promisify(execFile);
 const timeoutMs = 30_000;
+/** The API's socket is not on a mount that is silent for this long. */
+const patienceMs = 2_000;
 
 /** Logs what it cannot repair, and never rejects. */
 export async function renewSocketMounts(
@@ -22,7 +24,7 @@ export async function renewSocketMounts(
   for (const { Name: container, State, Mounts } of containers.filter(({ State }) => State.Running)) {
     try {
       for (const { Type, Source, Destination, RW } of Mounts) {
-        if (Type !== 'bind' || !hasRemovedSource(State.Pid) || !isSameFile(Source, socketPath)) continue;
+        if (Type !== 'bind' || !hasRemovedSource(State.Pid) || !(await isSameFile(Source, socketPath))) continue;
         const words = ['keeper-rebind', socketPath, String(State.Pid), Destination, RW ? 'rw' : 'ro'];
         await run(process.execPath, ownCommand(...words), { timeout: timeoutMs });
         logger.info({ container, path: Destination }, "a container has the API's socket again");
@@ -33,12 +35,11 @@ export async function renewSocketMounts(
   }
 }
 
-/** proc_pid_mountinfo(5). It is checked first, because the source of another mount may be on a server that hangs. */
-const hasRemovedSource = (pid: number): boolean =>
-  readFileSync(`/proc/${pid}/mountinfo`, 'utf8').includes('//deleted ');
+/** proc_pid_mountinfo(5). */
+const hasRemovedSource = (pid: number): boolean => processFile(pid, 'mountinfo').includes('//deleted ');
 
-function isSameFile(path: string, other: string): boolean {
-  if (!existsSync(path)) return false;
-  const [one, another] = [statSync(path), statSync(other)];
-  return one.ino === another.ino && one.dev === another.dev;
+async function isSameFile(source: string, socketPath: string): Promise<boolean> {
+  const found = await userFiles.find(source, patienceMs).catch(ifDeadMount);
+  const socket = await userFiles.find(socketPath);
+  return found !== undefined && found.ino === socket?.ino && found.dev === socket.dev;
 }

@@ -8,11 +8,10 @@ import { SkeinError } from '../../base/index.ts';
 import { withDefaults } from '../../runtime/container/defaults.ts';
 import { cgroupVersion } from '../../runtime/container/host.ts';
 import { type ContainerDefaults, cdiEditsOf, validateCreate } from '../../runtime/container/index.ts';
-import { checkBindSources } from '../../runtime/container/lifecycle/prepare.ts';
+import { checkBindSource } from '../../runtime/container/lifecycle/prepare.ts';
 import { type ContainerMount, givenMounts } from '../../runtime/container/mounts/requested.ts';
 import { givenDevices } from '../../runtime/container/oci/devices.ts';
 import { checkKernelLimits } from '../../runtime/container/oci/kernel-limits.ts';
-import type { ContainerRecord } from '../../runtime/container/state.ts';
 import { containerRequest } from './container-request.ts';
 import type { Container, Inventory, Volume } from './inventory.ts';
 
@@ -34,7 +33,7 @@ export async function requireAcceptable(
   const mounts = givenMounts(hostConfig).filter(
     ({ Source = '', BindOptions }) => !BindOptions?.CreateMountpoint || existsSync(Source),
   );
-  await checkBindSources({ mounts } as ContainerRecord);
+  for (const mount of mounts) if (mount.Type === 'bind') await checkBindSource(mount);
   for (const mount of mounts) requireBoundDirectory(mount, volumes);
   // dockerd also finds GPUs without a CDI file.
   await cdiEditsOf(hostConfig, defaults.cdiDirectories);

@@ -3,7 +3,7 @@ import { execFile } from 'node:child_process';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type DiskSpace, lackOf } from '../../base/disk-space.ts';
 import { processFile } from '../../base/processes.ts';
-import type { ContainerInspect } from '../../runtime/container/index.ts';
+import { brokenMount, type ContainerInspect, parseMountTable } from '../../runtime/container/index.ts';
 import type { MountFacts, MountFault } from '../doctor/task-facts.ts';
 
 /** These answer from the kernel's memory. Any other file system may have a server that hangs. */
@@ -12,7 +12,6 @@ const local = 'local';
 const mostPerContainer = 32;
 /** How long a look waits, when a server counts as hanging, and when the question is given up. */
 const waits = { lookMs: 2_000, hangsMs: 10_000, longestMs: 600_000 } as const;
-const brokenMount = /Stale file handle|Transport endpoint is not connected|Input\/output error|Host is down/;
 
 export interface Mount {
   readonly target: string;
@@ -26,13 +25,12 @@ export interface Mount {
 
 /** @returns the writable mounts that a user has asked for, and /dev/shm (proc_pid_mountinfo(5)). */
 export function writableMounts(mountinfo: string, targets: readonly string[]): Mount[] {
-  const all = mountinfo.split('\n').map((line) => {
-    const [own = '', shared = ''] = line.split(' - ');
-    const [id, parent, number = '', , point = '', options = ''] = own.split(' ');
-    const [type = '', device = '', state = ''] = shared.split(' ');
-    const target = point.replace(/\\([0-7]{3})/g, (_, code: string) => String.fromCharCode(Number.parseInt(code, 8)));
-    return { id, parent, number, target, options, type, device, isReadOnly: /(^|,)(emergency_)?ro(,|$)/.test(state) };
-  });
+  const all = parseMountTable(mountinfo).map(
+    ({ id, parentId, device, point, options, type, source, fileSystemOptions }) => {
+      const isReadOnly = /(^|,)(emergency_)?ro(,|$)/.test(fileSystemOptions);
+      return { id, parent: parentId, number: device, target: point, options, type, device: source, isReadOnly };
+    },
+  );
   const visible = new Map(all.map((mount) => [mount.target, mount]));
   // The host's own checks cover the disk of the data root, which has this file.
   const dataRoot = visible.get('/etc/hostname')?.number;

@@ -6,7 +6,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { lackOf } from '../../base/disk-space.ts';
 import { errorText, ifCode, loadExisting, unlessAborted, withTimeout } from '../../base/index.ts';
 import { isOwnName, layoutOf } from '../../base/state/index.ts';
-import type { ContainerRuntime } from '../../runtime/container/index.ts';
+import { type ContainerRuntime, storageOf } from '../../runtime/container/index.ts';
 import type { DiskConsumer, DiskContents } from './disk-contents.ts';
 import type { DiskUsage } from './types.ts';
 
@@ -129,7 +129,11 @@ async function unusedShare({ images }: DiskContentsSources['runtime'], used: Rea
 async function sizesOnDisk(root: string, paths: readonly string[], signal: AbortSignal): Promise<Map<string, number>> {
   const { dev } = await stat(root);
   const here: string[] = [];
-  for (const path of paths) if ((await stat(path).catch(ifCode('ENOENT')))?.dev === dev) here.push(path);
+  for (const path of paths) {
+    // Users mount or link other disks into the data root, and those may hang.
+    const isForeign = (await storageOf(path)).needed.length > 0;
+    if (!isForeign && (await stat(path).catch(ifCode('ENOENT')))?.dev === dev) here.push(path);
+  }
   const output = await new Promise<string>((resolve, reject) => {
     const flags = ['--summarize', '--one-file-system', '--block-size=1', '--null', '--files0-from=-'];
     // du ends with 1 if files vanish meanwhile.

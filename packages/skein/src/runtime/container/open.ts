@@ -28,6 +28,7 @@ import type { OpenDatagrams } from './remote-logs/index.ts';
 import { Runtime } from './runtime.ts';
 import { ContainerStore } from './state.ts';
 import type { ContainerRuntime } from './types.ts';
+import { trustFileSystemsOf } from './user-paths/index.ts';
 
 export interface ContainerRuntimeOptions {
   /** On disk: container records and logs, `<id>/config.json` and `<id>/<id>-json.log`. */
@@ -57,6 +58,7 @@ const noDatagrams: OpenDatagrams = (path) => {
 export async function openContainerRuntime(options: ContainerRuntimeOptions): Promise<ContainerRuntime> {
   const volumeDirectory = options.volumeDirectory ?? join(dirname(options.stateDirectory), 'volumes');
   for (const path of [options.runDirectory, volumeDirectory]) makePrivateDirectory(path);
+  await trustFileSystemsOf([dirname(volumeDirectory), volumeDirectory, options.runDirectory]);
   const managed = 'managed' in options.containerd ? options.containerd.managed : undefined;
   const address = 'address' in options.containerd ? options.containerd.address : options.containerd.managed.socket;
   const shims = new ShimGroups(({ group }) => removeDeadSocket(address, group));

@@ -29,6 +29,7 @@ import { joinPrefix } from './lifecycle/prepare.ts';
 import { withOwnPath } from './mounts/docker-paths.ts';
 import { type ContainerMount, requestedMounts } from './mounts/requested.ts';
 import type { VolumeStore } from './mounts/volume-store.ts';
+import { reachMounts } from './mounts/volumes.ts';
 import { checkKernelLimits } from './oci/kernel-limits.ts';
 import { commandOf, mergeConfig } from './oci/process.ts';
 import { limitWarnings } from './oci/supported-limits.ts';
@@ -50,6 +51,7 @@ import type {
   LogEntry,
   LogOptions,
   LogUsage,
+  MountSpec,
   ProcessStreams,
   RestartPolicy,
   RunningContainer,
@@ -200,7 +202,7 @@ export class Runtime implements ContainerRuntime {
         spec.nameVolume,
       );
       const mounts = await Promise.all(
-        requested.map((mount) => this.#withImage(withOwnPath(mount, this.#context.volumeDirectory))),
+        requested.map(async (mount) => this.#withImage(await withOwnPath(mount, this.#context.volumeDirectory))),
       );
       this.#creating.set(spec.id, mounts);
       const layers = { id: imageId, topLayer: image.topLayer };
@@ -226,6 +228,11 @@ export class Runtime implements ContainerRuntime {
     const id = await this.images.find(mount.Source ?? '');
     return { ...mount, image: { id, topLayer: (await this.images.get(id)).topLayer } };
   }
+
+  reachMounts = (id: string, mounts: readonly MountSpec[], patienceMs: number): Promise<void> =>
+    reachMounts(this.#context, id, this.#register.has(id) ? this.#register.get(id).record.mounts : mounts, patienceMs);
+
+  releaseMounts = (id: string): Promise<void> => this.volumes.release(id);
 
   async start(id: string): Promise<void> {
     const container = this.#register.get(id);

@@ -62,6 +62,7 @@ function scene(
     create: async (container) => void created.set(container.id, container),
     state: () => ({ Running: false, ExitCode: 0 }) as ContainerState,
     running: () => [],
+    releaseMounts: nothing,
     images,
     ...broken.runtime,
   });

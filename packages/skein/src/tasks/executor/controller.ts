@@ -18,6 +18,7 @@ import { type PortStatus, PortStatusSchema } from '../../base/swarmkit/gen/types
 import type { ContainerNetwork } from '../../net/sandbox/index.ts';
 import type { ContainerNetworkSpec, StartNetwork } from '../../net/sandbox/types.ts';
 import {
+  DeadMount,
   decodeRegistryAuth,
   familiarReference,
   parseReference,
@@ -51,12 +52,14 @@ import { containerIdOf } from './names.ts';
 import { usesDefaultBridge } from './node-network.ts';
 import { usesHostNetwork } from './overlay-network.ts';
 import type { PinnedImages } from './pinned-images.ts';
-import { checkBindSources } from './task-mounts.ts';
+import { checkBindSources, mountSpec } from './task-mounts.ts';
 import { openedPorts, taskNetworkSpec } from './task-network.ts';
 import type { TaskPulls } from './task-pulls.ts';
 
 /** How long a new task waits for the host to be in the gossip (moby executor/container/controller.go waits 30 s too). */
 const joinTimeoutMs = 30_000;
+/** A task says that it waits for a mount after this time. */
+const mountNoticeMs = 2_000;
 /** How often the result of the health check is read. */
 const healthPollMs = 500;
 
@@ -130,11 +133,12 @@ export class ContainerController implements TaskController {
   async prepare(signal: AbortSignal): Promise<void> {
     const spec = this.#spec();
     this.#context.admit?.();
-    checkBindSources(spec, this.#template());
     checkScopes(this.#task);
-    const imageId = this.#exists() ? undefined : await this.#provideImage(spec, signal);
-    signal.throwIfAborted();
     await this.#orShutdown(signal, async () => {
+      await this.#reachMounts();
+      await checkBindSources(spec, this.#template());
+      const imageId = this.#exists() ? undefined : await this.#provideImage(spec, signal);
+      signal.throwIfAborted();
       const network = await this.#networkUp(signal);
       if (!this.#exists()) await this.#create(spec, network, imageId);
     });
@@ -149,6 +153,7 @@ export class ContainerController implements TaskController {
         await this.#networkUp(signal);
         await this.#context.network.openPorts(this.containerId);
       } else {
+        await this.#reachMounts();
         await this.#context.slots.start(this.#task, signal, async () => {
           if (!this.#isConnected) await this.#networkUp(signal);
           await this.#context.network.openPorts(this.containerId);
@@ -195,12 +200,19 @@ export class ContainerController implements TaskController {
       }
     }
     await this.#networkDown();
+    await this.#context.runtime.releaseMounts(this.containerId);
   }
 
   async remove(_signal: AbortSignal): Promise<void> {
     if (this.#exists()) await this.#context.runtime.remove(this.containerId, { force: true });
     this.#context.slots.forget(this.#task);
     await this.#networkDown();
+  }
+
+  /** Gives up early, so that the task can say what it waits for. Its step is then repeated. */
+  async #reachMounts(): Promise<void> {
+    const mounts = this.#spec().mounts.map((mount) => mountSpec(mount, this.#template()));
+    if (mounts.length > 0) await this.#context.runtime.reachMounts(this.containerId, mounts, mountNoticeMs);
   }
 
   /** @throws TemporaryError: a task has not ended while its container runs, so the step is repeated. */
@@ -271,6 +283,7 @@ export class ContainerController implements TaskController {
     try {
       await action();
     } catch (error) {
+      if (error instanceof DeadMount) throw new TemporaryError(`waiting for ${error.subject}`, { cause: error });
       // An interrupted step is repeated, or followed by `shutdown`.
       if (!signal.aborted && !(error instanceof TemporaryError)) await this.#shutdownOfFailed(signal);
       throw error;
@@ -421,6 +434,7 @@ export class ContainerController implements TaskController {
 
 /** Uses dockerd's wording (moby executor/container/controller.go). */
 function throwStartFailure(error: unknown): never {
+  if (error instanceof DeadMount) throw error;
   const code = error instanceof SkeinError ? error.code : 'Internal';
   throw new SkeinError(code, `starting container failed: ${errorText(error)}`, { cause: error });
 }

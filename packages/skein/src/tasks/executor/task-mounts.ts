@@ -1,9 +1,8 @@
 /** Converts the mounts of a task to those of its container. */
-import { existsSync } from 'node:fs';
 import { invalid } from '../../base/index.ts';
 import type { ContainerSpec } from '../../base/swarmkit/gen/specs_pb.js';
 import { type Mount, Mount_BindOptions_Propagation, Mount_Type } from '../../base/swarmkit/gen/types_pb.js';
-import { isDockerPath } from '../../runtime/container/index.ts';
+import { isDockerPath, userFiles } from '../../runtime/container/index.ts';
 import type { BindOptions, MountSpec, TmpfsOptions, VolumeOptions } from '../../runtime/container/types.ts';
 import { expandTemplate, type TemplateContext } from '../../swarm/template/index.ts';
 
@@ -60,12 +59,12 @@ function volumeOptions({ volumeOptions: options }: Mount): VolumeOptions {
 }
 
 /** Checks that the sources of bind mounts exist. @throws SkeinError in swarmkit's words (executor/container: checkMounts). */
-export function checkBindSources(spec: ContainerSpec, context: TemplateContext): void {
+export async function checkBindSources(spec: ContainerSpec, context: TemplateContext): Promise<void> {
   for (const mount of spec.mounts) {
     if (mount.type !== Mount_Type.BIND || mount.bindOptions?.createMountpoint) continue;
     const source = expandTemplate('mounts', mount.source, context);
     // The runtime finds Skein's counterpart of such a path, or reports that it is missing.
-    if (!existsSync(source) && !isDockerPath(source))
+    if (!isDockerPath(source) && !(await userFiles.resolve(source)))
       throw invalid(`invalid bind mount source, source path not found: ${source}`);
   }
 }

@@ -119,11 +119,11 @@ test('only secrets and configs with template driver golang are expanded', () => 
   );
 });
 
-test('a bind mount without its source is rejected, and the options of a volume are kept', () => {
+test('a bind mount without its source is rejected, and the options of a volume are kept', async () => {
   const bind = create(ContainerSpecSchema, {
     mounts: [{ type: Mount_Type.BIND, source: '/no/{{.Task.Slot}}', target: '/x' }],
   });
-  assert.throws(() => checkBindSources(bind, context), {
+  await assert.rejects(checkBindSources(bind, context), {
     message: 'invalid bind mount source, source path not found: /no/3',
   });
   const volume = create(ContainerSpecSchema, {

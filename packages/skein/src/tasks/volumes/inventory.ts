@@ -1,13 +1,14 @@
 /** Lists a node's volumes for the managers. */
-import { opendir } from 'node:fs/promises';
 import { findProgram } from '../../base/find-program.ts';
-import { ifCode } from '../../base/index.ts';
-import { anonymousLabel } from '../../runtime/container/index.ts';
-import type { ContainerRuntime, Volume } from '../../runtime/container/types.ts';
+import { anonymousLabel, ifDeadMount, userFiles } from '../../runtime/container/index.ts';
+import type { ContainerRuntime } from '../../runtime/container/types.ts';
 import { type Channel, type NodeVolume, volumeFrames } from '../../swarm/rpc/index.ts';
 import { slotLabel, volumeKind } from '../../swarm/spec/index.ts';
 import { taskLabel } from '../executor/index.ts';
 import { run } from './programs.ts';
+
+/** A mount that is silent for longer must not hold up the list of the other volumes. In milliseconds. */
+const patienceMs = 2_000;
 
 export type VolumeRuntime = Pick<ContainerRuntime, 'volumes' | 'running' | 'inspect' | 'remove'>;
 
@@ -22,13 +23,14 @@ export async function sendInventory(
     const labels = volume.Labels ?? {};
     const isMeasured = measure === true || measure.includes(name);
     if (anonymousLabel in labels && !(slotLabel in labels) && !isMeasured && /^[0-9a-f]{64}$/.test(name)) continue;
-    // A volume with options may be on a server that does not answer.
-    const bytes = isMeasured && !options ? await sizeOnDisk(path, channel.closed) : undefined;
+    // A volume with options may be on a server that does not answer. So may one that a user has mounted or linked.
+    const isEmpty = options ? undefined : await userFiles.isEmpty(path, patienceMs).catch(ifDeadMount);
+    const bytes = isMeasured && isEmpty !== undefined ? await sizeOnDisk(path, channel.closed) : undefined;
     await channel.sendJson(volumeFrames.item, {
       name,
       kind: volumeKind(options ?? {}, labels),
       options: options ?? {},
-      isEmpty: !options && (await isEmpty(volume)),
+      isEmpty: isEmpty === true,
       slot: labels[slotLabel],
       users: await runningUsers(runtime, name),
       bytes,
@@ -52,12 +54,6 @@ export async function runningUsers(runtime: VolumeRuntime, volume: string): Prom
       task: labels[taskLabel.taskId] ?? '',
     })),
   );
-}
-
-/** A volume may be removed meanwhile. */
-export async function isEmpty({ Mountpoint: path }: Volume): Promise<boolean> {
-  await using directory = await opendir(path).catch(ifCode('ENOENT'));
-  return !(await directory?.read());
 }
 
 /** du ends with 1 if files vanish meanwhile. */

@@ -1,9 +1,9 @@
 /** Carries out the managers' orders about volumes, and lets the target of a move read its source. */
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { ifCode, KeyedQueue, type Logger, newHexId, SkeinError } from '../../base/index.ts';
+import { ifCode, KeyedQueue, type Logger, loadExisting, newHexId, SkeinError } from '../../base/index.ts';
 import { removeDurably, writeDurably } from '../../base/state/index.ts';
-import { transientArrival } from '../../runtime/container/index.ts';
+import { transientArrival, userFiles } from '../../runtime/container/index.ts';
 import {
   type Caller,
   type Channel,
@@ -19,7 +19,7 @@ import {
 } from '../../swarm/rpc/index.ts';
 import { taskLabel } from '../executor/index.ts';
 import { pack, unpack } from './archive.ts';
-import { isEmpty, runningUsers, sendInventory, type VolumeRuntime } from './inventory.ts';
+import { runningUsers, sendInventory, type VolumeRuntime } from './inventory.ts';
 import { type Offer, pull, sendChanges, serveRsync } from './rsync.ts';
 
 /** Orders at once, other than lists. */
@@ -190,7 +190,7 @@ class VolumeServer {
   async #remove(name: string): Promise<void> {
     const { runtime } = this.#options;
     await this.#requireIdle(name);
-    const users = await Promise.all(this.#volumes.users(name).map((id) => runtime.inspect(id)));
+    const users = await loadExisting(this.#volumes.users(name), (id) => runtime.inspect(id));
     const standalone = users.find(({ Config }) => !(taskLabel.taskId in Config.Labels));
     if (standalone)
       throw new SkeinError('Conflict', `container ${standalone.Name.slice(1)} mounts volume ${name}: remove it first`);
@@ -242,7 +242,7 @@ class VolumeServer {
     const existing = await this.#plainVolume(name).catch(ifCode('NotFound'));
     if (!existing) return;
     await this.#requireIdle(name);
-    if (!mayReplace && !(await isEmpty(existing)))
+    if (!mayReplace && !(await userFiles.isEmpty(existing.Mountpoint)))
       throw new SkeinError(
         'Conflict',
         `the node has a volume ${name} with files already: remove it, or choose another name`,

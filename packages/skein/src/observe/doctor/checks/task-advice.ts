@@ -40,6 +40,8 @@ export function memoryRemedy({ service, name, hostname }: Owner, limit: number):
 export function adviceFor(service: string, replicas: ReplicaFacts, hostname: string): Advice | undefined {
   const { error, placement, canRollBack } = replicas;
   if (placement) return placementAdvice(service, error, placement);
+  if (/^waiting for the (mount|path) /.test(error))
+    return { remedy: `on ${hostname}, check the server or the disk of that mount. The tasks start when it answers` };
   const evidence = evidenceIn(error);
   const limit = memoryLimitIn(evidence ?? '');
   if (limit !== undefined) return { remedy: memoryRemedy({ service, name: service, hostname }, limit) };

@@ -9,8 +9,7 @@ import { invalid, longestTimeoutMs, newHexId, SkeinError } from '../../../base/i
 import { hostAppArmor } from '../confinement/apparmor.ts';
 import { fromContainerd, isNotFound, unlessNotFound } from '../containerd/client.ts';
 import type { Context } from '../context.ts';
-import { readAccounts } from '../files/accounts.ts';
-import { openRunningRoot } from '../files/container-root.ts';
+import { readRunningAccounts } from '../files/accounts.ts';
 import { Status } from '../gen/task_types_pb.js';
 import type { Container } from '../lifecycle/container.ts';
 import { signalNumber } from '../lifecycle/signals.ts';
@@ -80,8 +79,8 @@ export class ContainerExecs implements Execs {
     }
     if (spec.Cmd.length === 0) throw invalid('No exec command specified');
     if (spec.User !== '') {
-      await using root = await container.whileRunning(() => openRunningRoot(containerId, container.state.Pid));
-      resolveUser(spec.User, await readAccounts(root), []);
+      const accounts = await container.whileRunning(() => readRunningAccounts(containerId, container.state.Pid));
+      resolveUser(spec.User, accounts, []);
     }
     this.#forgetOld();
     if (this.idsOf(containerId).length >= maximumExecs) {
@@ -273,8 +272,8 @@ export class ContainerExecs implements Execs {
   async #processOf(exec: Exec, size = exec.spec.size): Promise<OciProcess> {
     const { spec, container } = exec;
     const { config, hostConfig, appArmorProfile } = container.record;
-    await using root = await openRunningRoot(container.id, container.state.Pid);
-    const user = resolveUser(spec.User || config.User, await readAccounts(root), hostConfig.GroupAdd);
+    const accounts = await readRunningAccounts(container.id, container.state.Pid);
+    const user = resolveUser(spec.User || config.User, accounts, hostConfig.GroupAdd);
     const bounding = spec.Privileged ? availableCapabilities() : capabilitiesOf(hostConfig);
     const held = user.uid === 0 ? bounding : [];
     return {

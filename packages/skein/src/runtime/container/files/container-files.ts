@@ -6,14 +6,14 @@ import type { Readable } from 'node:stream';
 import { invalid, type SkeinError } from '../../../base/index.ts';
 import type { Context } from '../context.ts';
 import type { Container } from '../lifecycle/container.ts';
-import { resolveUser } from '../oci/user.ts';
 import type { ContainerRecord } from '../state.ts';
 import type { ContainerFiles, FileChange, PathStat, UnpackOptions } from '../types.ts';
-import { readAccounts } from './accounts.ts';
-import { notFound, readArchive, statPath, writeArchive } from './archive.ts';
+import { type Storage, storageInside } from '../user-paths/index.ts';
+import { notFound } from './archive.ts';
 import { layerChanges } from './changes.ts';
 import { inStoppedTree } from './container-files-tree.ts';
 import { layersOf, openLayers, openRunningRoot } from './container-root.ts';
+import { copyCalls } from './copy-calls.ts';
 import { exportContainer } from './export.ts';
 import { RootDirectory } from './root-directory.ts';
 
@@ -33,7 +33,8 @@ export class RootFiles implements ContainerFiles {
   }
 
   async stat(id: string, path: string): Promise<PathStat> {
-    return await this.#inRoot(id, (root) => statPath(root, this.#find(id).record.name, path));
+    const { name } = this.#find(id).record;
+    return await this.#inRoot(id, path, (root, storage) => copyCalls.stat.run(storage, [root.path, name, path]));
   }
 
   async read(
@@ -43,16 +44,17 @@ export class RootFiles implements ContainerFiles {
     signal: AbortSignal,
   ): Promise<void> {
     this.#find(id).publish('archive-path');
-    await this.#inRoot(id, (root) => readArchive(root, path, target, signal));
+    await this.#inRoot(id, path, (root, storage) =>
+      copyCalls.read.run(storage, [root.path, path], { output: target, signal }),
+    );
   }
 
   async write(id: string, path: string, archive: Readable, { keepKinds, forUser }: UnpackOptions): Promise<void> {
     const container = this.#find(id);
-    const { User } = container.record.config;
-    await this.#inRoot(id, async (root) => {
-      const owner = forUser && User !== '' ? resolveUser(User, await readAccounts(root), []) : undefined;
-      await writeArchive(root, path, archive, { keepKinds, owner });
-    }).catch((error: unknown) => {
+    const options = { keepKinds, user: forUser ? container.record.config.User : '' };
+    await this.#inRoot(id, path, (root, storage) =>
+      copyCalls.write.run(storage, [root.path, path, options], { input: archive }),
+    ).catch((error: unknown) => {
       if ((error as NodeJS.ErrnoException).code === 'EROFS') throw readOnly(container.record, path, error);
       throw notFound(container.record.name, path, error);
     });
@@ -79,14 +81,22 @@ export class RootFiles implements ContainerFiles {
   }
 
   /** A stopped container cannot start until `action` has finished. */
-  async #inRoot<T>(id: string, action: (root: RootDirectory) => Promise<T>): Promise<T> {
+  async #inRoot<T>(
+    id: string,
+    path: string,
+    action: (root: RootDirectory, storage: Storage) => Promise<T>,
+  ): Promise<T> {
     const container = this.#find(id);
     for (;;) {
-      await using root = await container.whileRunning<RootDirectory | undefined>(
-        () => openRunningRoot(id, container.state.Pid),
+      const running = await container.whileRunning<{ root: RootDirectory; storage: Storage } | undefined>(
+        async () => {
+          const { Pid } = container.state;
+          return { storage: await storageInside(Pid, [path], 'anywhere'), root: await openRunningRoot(id, Pid) };
+        },
         async () => undefined,
       );
-      if (root !== undefined) return await action(root);
+      await using root = running?.root;
+      if (running && root) return await action(root, running.storage);
       const done = await container.withState(
         async ({ Running }) => !Running && { result: await inStoppedTree(this.#context, container.record, action) },
       );

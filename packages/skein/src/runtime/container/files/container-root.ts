@@ -44,18 +44,19 @@ function layersIn(mounts: readonly Mount[]): Layers {
   };
 }
 
+export const notRunning = (id: string, cause?: unknown): SkeinError =>
+  new SkeinError('Conflict', `container ${id} is not running`, { cause });
+
 /** Opens the root of a running container as its processes see it. @throws SkeinError Conflict if it has just exited. */
 export async function openRunningRoot(id: string, pid: number): Promise<RootDirectory> {
-  const ended = (cause?: unknown): SkeinError =>
-    new SkeinError('Conflict', `container ${id} is not running`, { cause });
   const root = await RootDirectory.open(`/proc/${pid}/root`).catch((error: unknown) => {
-    throw ended(error);
+    throw notRunning(id, error);
   });
   // If the container has exited, its process ID may belong to a process of the host by now, whose root is the host's.
   const cgroups = await readFile(`/proc/${pid}/cgroup`, 'utf8').catch(() => '');
   if (cgroups.includes(id)) return root;
   await root[Symbol.asyncDispose]();
-  throw ended();
+  throw notRunning(id);
 }
 
 /**

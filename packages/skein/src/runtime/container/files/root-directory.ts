@@ -55,6 +55,11 @@ export class RootDirectory implements AsyncDisposable {
     return new RootDirectory(await open(path, constants.O_RDONLY | constants.O_DIRECTORY));
   }
 
+  /** Leads this process and others to the root, while it is open. */
+  get path(): string {
+    return `/proc/${process.pid}/fd/${this.#root.fd}`;
+  }
+
   /**
    * Opens a directory, which the caller closes. @param options.make creates missing directories.
    * @throws SkeinError NotFound, InvalidArgument when a part is not a directory.
@@ -185,7 +190,7 @@ function tooManyLinks(path: string): SkeinError {
   return invalid(`${path}: too many levels of symbolic links`);
 }
 
-function partsOf(path: string): string[] {
+export function partsOf(path: string): string[] {
   return path.split('/').filter((part) => part !== '' && part !== '.');
 }
 

@@ -19,7 +19,6 @@ import { nowText } from '../time.ts';
 import type { ContainerCreate } from '../types.ts';
 import { findInit } from './init.ts';
 import {
-  checkBindSources,
   discardContainer,
   effectiveMounts,
   prepareContainer,
@@ -63,7 +62,6 @@ export async function createContainer(
   const record = recordOf(context, spec, config, image.id, mounts);
   await context.store.save(record);
   try {
-    await checkBindSources(record);
     record.mountPoints = mountPointsOf(context, await effectiveMounts(context, record));
     await writeEtcFiles(context.store.directoryOf(spec.id), {
       hostname: config.Hostname,

@@ -1,7 +1,7 @@
 /** Prepares a container for its start: files in /etc, snapshot, containerd record and specification. */
-import { chmod, chown, mkdir, realpath, rm, stat, symlink, writeFile } from 'node:fs/promises';
+import { chmod, chown, mkdir, realpath, rm, symlink, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { ifCode, invalid } from '../../../base/index.ts';
+import { errorText, ifCode, invalid, SkeinError } from '../../../base/index.ts';
 import { isAlreadyExists, snapshotter, unlessNotFound } from '../containerd/client.ts';
 import type { Shim } from '../containerd/shim-groups.ts';
 import { type Context, cgroupOf } from '../context.ts';
@@ -28,7 +28,8 @@ import { containerSpec, type JoinedNamespaces } from '../oci/spec.ts';
 import type { OciSpec } from '../oci/types.ts';
 import { resolveUser } from '../oci/user.ts';
 import type { ContainerRecord } from '../state.ts';
-import type { ContainerFile } from '../types.ts';
+import type { ContainerFile, MountSpec } from '../types.ts';
+import { userFiles } from '../user-paths/index.ts';
 import { findInit, initPath } from './init.ts';
 
 const runtimeName = 'io.containerd.runc.v2';
@@ -127,24 +128,33 @@ export async function discardContainer(context: Context, id: string): Promise<vo
   await context.roots.remove(id);
 }
 
-/** Checks that all bind sources exist. @throws SkeinError InvalidArgument in Docker's words. */
-export async function checkBindSources(record: ContainerRecord): Promise<void> {
-  for (const mount of record.mounts) {
-    if (mount.Type !== 'bind' || !mount.Source) continue;
-    const isThere = await stat(mount.Source).catch(() => undefined);
-    if (!isThere && mount.BindOptions?.CreateMountpoint) {
-      await mkdir(mount.Source, { recursive: true });
-    } else if (!isThere) {
-      throw invalid(`invalid mount config for type "bind": bind source path does not exist: ${mount.Source}`);
-    }
-    await checkPropagation(mount);
+/** Checks or creates the source of a bind. @returns its path without links. @throws SkeinError InvalidArgument in Docker's words. */
+export async function checkBindSource(mount: MountSpec): Promise<string> {
+  const { Source = '', BindOptions } = mount;
+  const find = () =>
+    userFiles.resolve(Source).catch((error: unknown) => {
+      throw error instanceof SkeinError
+        ? error
+        : invalid(`invalid mount config for type "bind": ${errorText(error)}`, error);
+    });
+  let found = await find();
+  if (!found && BindOptions?.CreateMountpoint) {
+    await userFiles.makeDirectory(Source);
+    found = await find();
   }
+  if (!found) throw invalid(`invalid mount config for type "bind": bind source path does not exist: ${Source}`);
+  await checkPropagation(mount, found);
+  return found;
 }
 
-/** @returns the container's mounts with the propagation that they get on this host. Their sources must exist. */
+/** Checks the sources of the container's binds. @returns its mounts with the propagation that they get on this host. */
 export async function effectiveMounts(context: Context, record: ContainerRecord): Promise<ContainerRecord['mounts']> {
-  const own = [dirname(context.volumeDirectory), context.runDirectory];
-  return await followingDaemon(record.mounts, await Promise.all(own.map((path) => realpath(path))));
+  const directories = [dirname(context.volumeDirectory), context.runDirectory];
+  const own = await Promise.all(directories.map((path) => realpath(path)));
+  const mounts: ContainerRecord['mounts'] = [];
+  for (const mount of record.mounts)
+    mounts.push(mount.Type === 'bind' ? await followingDaemon(mount, await checkBindSource(mount), own) : mount);
+  return mounts;
 }
 
 /** Computes the OCI specification and stores it in containerd. */
@@ -154,7 +164,6 @@ export async function writeSpec(
   shim: Shim,
   sources: MountSources,
 ): Promise<void> {
-  await checkBindSources(record);
   const spec = await buildSpec(
     context,
     { ...record, mounts: await effectiveMounts(context, record) },

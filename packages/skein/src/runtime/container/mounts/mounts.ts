@@ -1,9 +1,11 @@
 /** Mounts that the daemon makes for itself. It also removes those of a killed daemon. */
 import { execFile } from 'node:child_process';
-import { mkdir, readFile, realpath, statfs } from 'node:fs/promises';
+import { mkdir, realpath, statfs } from 'node:fs/promises';
 import { basename, dirname, join, relative } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
-import { ifCode } from '../../../base/errors.ts';
+import { ifCode, SkeinError } from '../../../base/errors.ts';
+import { isWithin, readMountTable } from './table.ts';
 
 const run = promisify(execFile);
 /** Mount points in a container's run directory: for its secrets and configs, and for its root file system. */
@@ -35,35 +37,35 @@ export async function mountSharedMemory(path: string, size: number): Promise<voi
   await run('mount', ['-t', 'tmpfs', '-o', `mode=1777,size=${size},nosuid,nodev,noexec`, 'shm', path]);
 }
 
+/** After it has detached a mount, `umount` may wait for the mount's server. In milliseconds. */
+const unmountWaits = { lookMs: 1_000, longestMs: 60_000 } as const;
+
 /** Unmounts everything at a directory. Safe if nothing is mounted, or the directory does not exist. */
 export async function unmount(path: string): Promise<void> {
-  while (await isMountPoint(path)) await run('umount', ['--lazy', '--no-canonicalize', path]);
-}
-
-/**
- * Column of the mount point in /proc/self/mountinfo (proc(5)), where a space is written as a backslash and its octal code.
- */
-const mountPointColumn = 4;
-
-export async function isMountPoint(path: string): Promise<boolean> {
-  try {
-    // Not the path itself: a server that does not answer would block.
-    const place = octal(join(await realpath(dirname(path)), basename(path)));
-    const mounts = (await readFile('/proc/self/mountinfo', 'utf8')).split('\n');
-    return mounts.some((line) => line.split(' ')[mountPointColumn] === place);
-  } catch (error) {
-    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return false;
-    throw error;
+  for (let count = await mountsAt(path); count > 0; count = await mountsAt(path)) {
+    const ended = run('umount', ['--lazy', '--no-canonicalize', path]).then(() => true);
+    const deadline = performance.now() + unmountWaits.longestMs;
+    while (!(await Promise.race([ended, sleep(unmountWaits.lookMs, false, { ref: false })]))) {
+      if ((await mountsAt(path)) < count) break;
+      if (performance.now() > deadline)
+        throw new SkeinError('DeadlineExceeded', `cannot unmount ${path}: umount hangs. Check its server or disk`);
+    }
   }
 }
 
+async function mountsAt(path: string): Promise<number> {
+  // Not the path itself: a server that does not answer would block.
+  const parent = await realpath(dirname(path)).catch(ifCode('ENOENT'));
+  if (parent === undefined) return 0;
+  const place = join(parent, basename(path));
+  return (await readMountTable()).filter(({ point }) => point === place).length;
+}
+
+export const isMountPoint = async (path: string): Promise<boolean> => (await mountsAt(path)) > 0;
+
 /** @returns whether the mount at this directory shows the very directory that it covers, with the same options. */
 export async function isMountedOnItself(path: string): Promise<boolean> {
-  const place = octal(await realpath(path));
-  const mounts = (await readFile('/proc/self/mountinfo', 'utf8')).split('\n').map((line) => {
-    const [id, parentId, device, root = '', point = '', options] = line.split(' ');
-    return { id, parentId, device, root, point, options };
-  });
+  const [place, mounts] = [await realpath(path), await readMountTable()];
   const own = mounts.findLast(({ point }) => point === place);
   const parent = mounts.find(({ id }) => id === own?.parentId);
   if (!own || !parent || own.device !== parent.device || own.options !== parent.options) return false;
@@ -79,12 +81,6 @@ export function octal(path: string): string {
 export async function mountsBelow(path: string): Promise<string[]> {
   const found = await realpath(path).catch(ifCode('ENOENT'));
   if (found === undefined) return [];
-  const lines = (await readFile('/proc/self/mountinfo', 'utf8')).split('\n');
-  const places = lines.map((line) => line.split(' ')[mountPointColumn] ?? '');
-  return places
-    .filter((place) => place.startsWith(join(octal(found), '/')))
-    .map((place) =>
-      place.replaceAll(/\\([0-7]{3})/g, (_, code: string) => String.fromCharCode(Number.parseInt(code, 8))),
-    )
-    .reverse();
+  const places = (await readMountTable()).map(({ point }) => point);
+  return places.filter((place) => place !== found && isWithin(place, found)).reverse();
 }

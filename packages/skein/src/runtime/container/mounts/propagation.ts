@@ -1,15 +1,17 @@
 /** Mount propagation of bind mounts (mount_namespaces(7)). */
-import { readFile, realpath } from 'node:fs/promises';
 import { join } from 'node:path';
 import { invalid } from '../../../base/index.ts';
 import type { MountSpec } from '../types.ts';
-import { octal } from './mounts.ts';
+import { isWithin, mountContaining, readMountTable } from './table.ts';
 
-/** @throws SkeinError InvalidArgument in Docker's words if the source's mount cannot propagate as requested. */
-export async function checkPropagation({ Source = '', BindOptions }: MountSpec): Promise<void> {
+/**
+ * @param path of the source, without links.
+ * @throws SkeinError InvalidArgument in Docker's words if the source's mount cannot propagate as requested.
+ */
+export async function checkPropagation({ Source = '', BindOptions }: MountSpec, path: string): Promise<void> {
   const propagation = BindOptions?.Propagation ?? '';
   if (!/shared|slave/.test(propagation)) return;
-  const { place, tags } = await mountOf(Source);
+  const { place, tags } = await mountOf(path);
   if (allows(tags, propagation)) return;
   const wanted = propagation.endsWith('slave') ? 'shared or slave' : 'shared';
   throw invalid(
@@ -24,22 +26,18 @@ function allows(tags: readonly string[], propagation: string): boolean {
 /**
  * A private copy of one of the daemon's mounts would keep it busy after the daemon has unmounted it. So binds that overlap its
  * directories follow the host, unless they name a propagation (moby daemon/volumes_linux.go: validateBindDaemonRoot).
- * @returns the mounts with `rslave` for those, where the host's mount allows it.
+ * @param path of the source, without links.
+ * @returns the mount with `rslave` if it is one of those, and the host's mount allows it.
  */
 export async function followingDaemon<M extends MountSpec>(
-  mounts: readonly M[],
+  mount: M,
+  path: string,
   directories: readonly string[],
-): Promise<M[]> {
-  return await Promise.all(
-    mounts.map(async (mount) => {
-      const { Type, Source = '', BindOptions } = mount;
-      if (Type !== 'bind' || BindOptions?.Propagation) return mount;
-      const source = await realpath(Source);
-      if (!directories.some((own) => overlap(source, own)) || !allows((await mountOf(source)).tags, 'rslave'))
-        return mount;
-      return { ...mount, BindOptions: { ...BindOptions, Propagation: 'rslave' } };
-    }),
-  );
+): Promise<M> {
+  const { BindOptions } = mount;
+  if (BindOptions?.Propagation || !directories.some((own) => overlap(path, own))) return mount;
+  if (!allows((await mountOf(path)).tags, 'rslave')) return mount;
+  return { ...mount, BindOptions: { ...BindOptions, Propagation: 'rslave' } };
 }
 
 /** @throws SkeinError InvalidArgument in Docker's words for a bind of the data root that would keep its mounts busy. */
@@ -51,20 +49,11 @@ export function checkDataRootBind({ Type, Source = '', BindOptions }: MountSpec,
   );
 }
 
-const isWithin = (inner: string, outer: string): boolean => join(inner, '/').startsWith(join(outer, '/'));
-const overlap = (a: string, b: string): boolean => isWithin(a, b) || isWithin(b, a);
+const overlap = (a: string, b: string): boolean => isWithin(join(a), join(b)) || isWithin(join(b), join(a));
 
-/** Finds the mount that contains a path, with its optional fields (proc(5), mountinfo). */
-async function mountOf(path: string): Promise<{ place: string; tags: string[] }> {
-  const wanted = octal(await realpath(path));
-  let found = { place: '/', tags: [] as string[] };
-  for (const line of (await readFile('/proc/self/mountinfo', 'utf8')).split('\n')) {
-    const [, , , , place = '', , ...rest] = line.split(' ');
-    const contains = place === wanted || wanted.startsWith(place === '/' ? '/' : `${place}/`);
-    if (place !== '' && contains && place.length >= found.place.length)
-      found = { place, tags: rest.slice(0, rest.indexOf('-')) };
-  }
-  return found;
+async function mountOf(path: string): Promise<{ place: string; tags: readonly string[] }> {
+  const { point = '/', tags = [] } = mountContaining(await readMountTable(), path) ?? {};
+  return { place: point, tags };
 }
 
 /** @returns the propagation of the container's root that its mounts need (moby daemon: withMounts). */

@@ -1,16 +1,15 @@
 /** Finds what a container's mounts show: its volumes are mounted, and subpaths of volumes while runc creates the container. */
-import { closeSync } from 'node:fs';
-import { type FileHandle, mkdir, open, rm } from 'node:fs/promises';
-import { dirname, join } from 'node:path';
+import { mkdir } from 'node:fs/promises';
+import { join } from 'node:path';
 import type { Context } from '../context.ts';
 import { mountImage } from '../files/container-root.ts';
 import { RootDirectory } from '../files/root-directory.ts';
-import { attachTree, cloneTree } from '../libc.ts';
 import { volumePath } from '../oci/mounts.ts';
 import type { ContainerRecord } from '../state.ts';
+import { storageOf } from '../user-paths/index.ts';
 import { imagePlace, subpathPlace, unmount } from './mounts.ts';
 import type { ContainerMount } from './requested.ts';
-import { openSubpath } from './subpath.ts';
+import { mountSubpathCall } from './subpath.ts';
 
 export class MountSources implements AsyncDisposable {
   readonly #context: Context;
@@ -49,9 +48,11 @@ export class MountSources implements AsyncDisposable {
     }
     const path = VolumeOptions?.Subpath ?? ImageOptions?.Subpath;
     if (!path) return;
-    await using subpath = (await openSubpath(root, image ? await resolveInImage(root, path) : path)).file;
+    const subpath = image ? await resolveInImage(root, path) : path;
     const place = await this.#placeOf(subpathPlace, position);
-    await mountOpenFile(subpath, place);
+    // An image is on the data root, although it has a mount of its own.
+    const storage = image ? { needed: [], possible: [] } : await storageOf(root, 'below');
+    await mountSubpathCall.run(storage, [root, subpath, place]);
     this.#places.set(Target, place);
   }
 
@@ -71,23 +72,6 @@ export class MountSources implements AsyncDisposable {
 
   async [Symbol.asyncDispose](): Promise<void> {
     for (const place of this.#mounted.reverse()) await unmount(place);
-  }
-}
-
-/**
- * Mounts exactly the file or directory that was found. Another container with the volume could replace its path by a link
- * meanwhile.
- */
-async function mountOpenFile(file: FileHandle, place: string): Promise<void> {
-  await rm(place, { recursive: true, force: true });
-  const isDirectory = (await file.stat()).isDirectory();
-  await mkdir(isDirectory ? place : dirname(place), { recursive: true });
-  await using target = await open(place, isDirectory ? 'r' : 'w');
-  const tree = cloneTree(`/proc/self/fd/${file.fd}`, true);
-  try {
-    attachTree(tree, target.fd, 'none');
-  } finally {
-    closeSync(tree);
   }
 }
 

@@ -1,14 +1,33 @@
 /** Finds the subpath of a mount. Containers write the links on its way, so none may lead out of the volume. */
-import { constants, type FileHandle, open, readlink, realpath } from 'node:fs/promises';
-import { join, relative } from 'node:path';
-import { errorText, invalid, SkeinError } from '../../../base/index.ts';
+import { closeSync } from 'node:fs';
+import { constants, type FileHandle, mkdir, open, opendir, readlink, realpath, rm } from 'node:fs/promises';
+import { dirname, join, relative } from 'node:path';
+import { errorText, ifCode, invalid, SkeinError } from '../../../base/index.ts';
 import { openPath } from '../files/root-directory.ts';
+import { attachTree, cloneTree } from '../libc.ts';
+import { PathCall } from '../user-paths/index.ts';
+
+/** Mounts a subpath at a place of the daemon. Throws as `openSubpath` does. */
+export const mountSubpathCall = new PathCall('mountSubpath', async (root: string, subpath: string, place: string) => {
+  await using file = (await openSubpath(root, subpath)).file;
+  await mountOpenFile(file, place);
+});
+
+/** Returns the subpath without links if it is an empty directory. */
+export const emptySubpathCall = new PathCall('emptySubpath', async (root: string, subpath: string) => {
+  // The start reports a bad subpath. Until then, another container may create it.
+  const found = await openSubpath(root, subpath).catch(ifCode('NotFound', 'InvalidArgument'));
+  await using file = found?.file;
+  if (!file || !(await file.stat()).isDirectory()) return undefined;
+  await using directory = await opendir(`/proc/self/fd/${file.fd}`);
+  return (await directory.read()) === null ? found?.path : undefined;
+});
 
 /**
  * @returns the held file or directory, which the caller closes, and its path in `root` without links.
  * @throws SkeinError NotFound or InvalidArgument in Docker's words.
  */
-export async function openSubpath(root: string, subpath: string): Promise<{ file: FileHandle; path: string }> {
+async function openSubpath(root: string, subpath: string): Promise<{ file: FileHandle; path: string }> {
   const base = await realpath(root);
   const inaccessible = (cause: unknown): never => {
     throw new SkeinError('NotFound', `cannot access path ${join(base, subpath)}: ${errorText(cause)}`, { cause });
@@ -24,5 +43,22 @@ export async function openSubpath(root: string, subpath: string): Promise<{ file
   } catch (error) {
     await file.close();
     throw error;
+  }
+}
+
+/**
+ * Mounts exactly the file or directory that was found. Another container with the volume could replace its path by a link
+ * meanwhile.
+ */
+async function mountOpenFile(file: FileHandle, place: string): Promise<void> {
+  await rm(place, { recursive: true, force: true });
+  const isDirectory = (await file.stat()).isDirectory();
+  await mkdir(isDirectory ? place : dirname(place), { recursive: true });
+  await using target = await open(place, isDirectory ? 'r' : 'w');
+  const tree = cloneTree(`/proc/self/fd/${file.fd}`, true);
+  try {
+    attachTree(tree, target.fd, 'none');
+  } finally {
+    closeSync(tree);
   }
 }

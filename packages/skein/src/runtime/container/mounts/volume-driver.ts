@@ -2,21 +2,17 @@
  * The volume driver `local`. A volume is a directory; with options, the driver mounts a file system there, such as NFS, a
  * tmpfs or another directory.
  */
-import { execFile } from 'node:child_process';
 import { lookup } from 'node:dns/promises';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { isIP } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { promisify } from 'node:util';
-import { invalid, SkeinError } from '../../../base/index.ts';
+import { errorText, invalid, SkeinError } from '../../../base/index.ts';
+import { type Attempt, DeadMount, mountPatienceMs, runForMount } from '../user-paths/index.ts';
 import { octal } from './mounts.ts';
 
-const run = promisify(execFile);
 /** Valid volume names (moby volume/local: volumeNameRegex). */
 export const volumeNameForm = /^[a-zA-Z0-9][a-zA-Z0-9_.-]+$/;
-/** Time for a server to answer a mount, in milliseconds. */
-const mountTimeoutMs = 60_000;
 const knownOptions = ['type', 'device', 'o'];
 
 /** @throws SkeinError InvalidArgument in Docker's words. */
@@ -45,36 +41,43 @@ export function checkDriver(driver: string, options: Readonly<Record<string, str
 }
 
 /**
- * Mounts what a volume's options name. A separate process waits for the server, not the daemon. The options may contain
- * passwords, so they are passed in a file, not as arguments.
- * @throws SkeinError Unavailable with the kernel's reason.
+ * Begins to mount what a volume's options name. A separate process waits for the server, not the daemon.
+ * The attempt fails with DeadMount, or with SkeinError Unavailable and the kernel's reason.
  */
-export async function mountVolume(
-  name: string,
-  path: string,
-  options: Readonly<Record<string, string>>,
-): Promise<void> {
+export function mountVolume(volume: string, path: string, options: Readonly<Record<string, string>>): Attempt {
   const { type = '', device = '' } = options;
+  const what = `local volume ${volume} (type ${type}, device ${device})`;
+  const name = `the mount of ${what}`;
+  const ended = runMount(path, options).then(
+    (hasAnswered) => {
+      if (!hasAnswered) throw new DeadMount(name);
+    },
+    (cause: unknown) => {
+      throw new SkeinError('Unavailable', `failed to mount ${what} at ${path}: ${errorText(cause)}`, { cause });
+    },
+  );
+  return { name, since: performance.now(), ended };
+}
+
+/** The options may contain passwords, so they are passed in a file, not as arguments. @returns false without an answer. */
+async function runMount(path: string, { type = '', device = '', o = '' }: Record<string, string>): Promise<boolean> {
   const directory = await mkdtemp(join(tmpdir(), 'skein-volume-'));
   try {
     const table = join(directory, 'fstab');
-    const fields = [device, path, type, (await mountOptions(type, options.o ?? '')) || 'defaults'];
+    const fields = [device, path, type, (await mountOptions(type, o)) || 'defaults'];
     await writeFile(table, `${fields.map(octal).join(' ')} 0 0\n`, { mode: 0o600 });
     // Internal only: as in Docker, no helper such as mount.nfs has to be installed.
-    await run('mount', ['--internal-only', '--fstab', table, '--target', path], { timeout: mountTimeoutMs });
-  } catch (error) {
-    const reason = reasonOf(error as Error & { stderr?: string; killed?: boolean });
-    const what = `failed to mount local volume ${name} (type ${type}, device ${device}) at ${path}`;
-    throw new SkeinError('Unavailable', `${what}: ${reason}`, { cause: error });
+    const { code, errors } = await runForMount(
+      'mount',
+      ['--internal-only', '--fstab', table, '--target', path],
+      mountPatienceMs,
+    );
+    if (code === 0 || code === null) return code === 0;
+    const [line = ''] = errors.split('\n');
+    throw new Error(line.replace(/^mount: .*?: /, '').replace(/\.$/, '') || `mount has ended with exit code ${code}`);
   } finally {
     await rm(directory, { recursive: true, force: true });
   }
-}
-
-function reasonOf({ stderr, killed, message }: Error & { stderr?: string; killed?: boolean }): string {
-  if (killed) return `no answer within ${mountTimeoutMs / 1000} s`;
-  const [line = ''] = (stderr ?? '').split('\n');
-  return line.replace(/^mount: .*?: /, '').replace(/\.$/, '') || message;
 }
 
 /** @returns the volume's options with what the kernel needs. */

@@ -4,7 +4,7 @@
  */
 
 import { existsSync } from 'node:fs';
-import { type FileHandle, lstat, mkdir, open, readdir, rm, stat } from 'node:fs/promises';
+import { mkdir, readdir, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import * as z from 'zod';
 import { type EventBus, ifCode, KeyedQueue, newHexId, SkeinError } from '../../../base/index.ts';
@@ -18,16 +18,17 @@ import {
   renameDurably,
   writeDurably,
 } from '../../../base/state/index.ts';
-import { at, entriesOf, openDirectoryAt } from '../files/root-directory.ts';
 import { volumePath } from '../oci/mounts.ts';
 import type { Volume, Volumes } from '../types.ts';
+import { type Attempt, ifDeadMount, mountPatienceMs, reach, storageOf, within } from '../user-paths/index.ts';
 import { ArrivalStore, stagedName } from './arrivals.ts';
 import { isMountPoint, mountsBelow, unmount } from './mounts.ts';
 import { checkDriver, checkVolumeName, mountVolume, volumeNameForm } from './volume-driver.ts';
+import { sizeCall } from './volume-size.ts';
 
 const recordFile = 'volume.json';
-/** Directories below this depth do not count towards a volume's size, because each level costs an open file. */
-const maximumDepth = 500;
+/** How long a size waits for a silent mount, in milliseconds. */
+const sizePatienceMs = 10_000;
 /** Label of volumes without a given name (moby volume/service: AnonymousLabel). */
 export const anonymousLabel = 'com.docker.volume.anonymous';
 
@@ -54,6 +55,8 @@ export class VolumeStore implements Volumes {
   readonly #queue = new KeyedQueue();
   /** Mounted volumes with the containers that run with them. BOUNDED by the volumes. */
   readonly #holders = new Map<string, Set<string>>();
+  /** Mounts that wait for their servers, and failed ones that no holder has heard of yet. BOUNDED by the volumes. */
+  readonly #attempts = new Map<string, Attempt & { hasFailed?: true }>();
 
   constructor(directory: string, events: EventBus, usersOf: (name: string) => readonly string[]) {
     this.arrivals = new ArrivalStore(directory);
@@ -112,17 +115,48 @@ export class VolumeStore implements Volumes {
     });
   }
 
-  /** Mounts what the volume's options name, unless it is mounted. @param user a container, until `release`. */
-  async hold(name: string, user: string): Promise<void> {
-    await this.#queue.run(name, async () => {
+  /**
+   * Mounts what the volume's options name, unless it is mounted, and waits until the volume answers.
+   * @param user a container, until `release`. @throws DeadMount. The mount goes on, and a later call waits for it again.
+   */
+  async hold(name: string, user: string, patienceMs = mountPatienceMs): Promise<void> {
+    const attempt = await this.#queue.run(name, async () => {
       const { Options, Mountpoint, Status } = await this.inspect(name);
       // The lost options may name a server, and the container would write to this disk instead.
       // Volumes of earlier releases may have no record at all.
       if (Status && existsSync(this.#recordPath(name))) throw new SkeinError('FailedPrecondition', Status.Error);
-      if (Options === null) return;
-      if (!(await isMountPoint(Mountpoint))) await mountVolume(name, Mountpoint, Options);
+      if (Options === null) return undefined;
       this.#holders.set(name, new Set([...(this.#holders.get(name) ?? []), user]));
+      if (!this.#attempts.has(name) && !(await isMountPoint(Mountpoint))) this.#beginMount(name, Options);
+      return this.#attempts.get(name);
     });
+    // Outside of the queue: other calls for this volume must not wait for its server.
+    if (attempt)
+      await within(patienceMs, attempt).finally(() => {
+        if (attempt.hasFailed && this.#attempts.get(name) === attempt) this.#attempts.delete(name);
+      });
+    await reach((await storageOf(volumePath(this.#directory, name))).needed, patienceMs);
+  }
+
+  #beginMount(name: string, options: Record<string, string>): void {
+    const { ended, ...rest } = mountVolume(name, volumePath(this.#directory, name), options);
+    const settle = (change: () => void): Promise<void> =>
+      this.#queue.run(name, async () => {
+        change();
+        // Its holders may have given up.
+        await this.#unmountUnused(name);
+      });
+    const attempt: Attempt & { hasFailed?: true } = {
+      ...rest,
+      ended: ended.then(
+        () => settle(() => this.#attempts.delete(name)),
+        async (error: unknown) => {
+          await settle(() => Object.assign(attempt, { hasFailed: true }));
+          throw error;
+        },
+      ),
+    };
+    this.#attempts.set(name, attempt);
   }
 
   /** Unmounts the volumes that only this container held. Safe to repeat. */
@@ -155,6 +189,8 @@ export class VolumeStore implements Volumes {
   async #unmountUnused(name: string): Promise<void> {
     if ((this.#holders.get(name)?.size ?? 0) > 0) return;
     this.#holders.delete(name);
+    if (this.#attempts.get(name)?.hasFailed) this.#attempts.delete(name);
+    if (this.#attempts.has(name)) return;
     await unmount(volumePath(this.#directory, name));
   }
 
@@ -173,7 +209,8 @@ export class VolumeStore implements Volumes {
   }
 
   users(name: string): readonly string[] {
-    return this.#usersOf(name);
+    // A task holds its volumes while it waits for them, before it has a container.
+    return [...new Set([...this.#usersOf(name), ...(this.#holders.get(name) ?? [])])];
   }
 
   async remove(name: string, { force }: { force: boolean }): Promise<void> {
@@ -183,7 +220,7 @@ export class VolumeStore implements Volumes {
         if (force) return;
         throw new SkeinError('NotFound', `get ${name}: no such volume`);
       }
-      const users = this.#usersOf(name);
+      const users = this.users(name);
       if (users.length > 0) {
         throw new SkeinError('Conflict', `remove ${name}: volume is in use - [${users.join(', ')}]`);
       }
@@ -195,7 +232,7 @@ export class VolumeStore implements Volumes {
   /** Removes a volume, unless another container than this one uses it. Safe to repeat. */
   async discard(name: string, user: string): Promise<void> {
     await this.#queue.run(name, async () => {
-      if (!(await this.#read(name)) || this.#usersOf(name).some((id) => id !== user)) return;
+      if (!(await this.#read(name)) || this.users(name).some((id) => id !== user)) return;
       await this.#delete(name);
       this.#publish('destroy', name);
     });
@@ -209,16 +246,17 @@ export class VolumeStore implements Volumes {
 
   /** Deleting what is mounted would empty another directory or a server. */
   async #requireUnmounted(name: string): Promise<void> {
+    if (this.#attempts.has(name))
+      throw new SkeinError('Conflict', `remove ${name}: its mount still waits for the server: try again in a minute`);
     const [mounted] = await mountsBelow(join(this.#directory, name));
     if (mounted !== undefined)
       throw new SkeinError('Conflict', `remove ${name}: ${mounted} is a mount point: unmount it first`);
   }
 
   async size(name: string): Promise<number> {
-    const found = await open(volumePath(this.#directory, name)).catch(ifAbsent);
-    if (!found) throw new SkeinError('NotFound', `get ${name}: no such volume`);
-    await using directory = found;
-    return await sizeBelow(directory);
+    const path = volumePath(this.#directory, name);
+    const options = { patienceMs: sizePatienceMs };
+    return (await sizeCall.run(await storageOf(path, 'below'), [name, path], options).catch(ifDeadMount)) ?? -1;
   }
 
   async #read(name: string): Promise<Volume | undefined> {
@@ -266,16 +304,3 @@ export class VolumeStore implements Volumes {
 }
 
 const ifAbsent = ifCode('ENOENT', 'ENOTDIR');
-
-/** @returns the total size of all files below a directory in bytes. Containers may change it meanwhile. */
-async function sizeBelow(directory: FileHandle, depth = 0): Promise<number> {
-  let size = 0;
-  for await (const { name } of entriesOf(directory)) {
-    const stat = await lstat(at(directory, name)).catch(ifAbsent);
-    if (stat?.isFile()) size += stat.size;
-    if (!stat?.isDirectory() || depth >= maximumDepth) continue;
-    await using child = await openDirectoryAt(directory, name);
-    if (child) size += await sizeBelow(child, depth + 1);
-  }
-  return size;
-}

@@ -1,14 +1,15 @@
 /** The volumes of a container: created with it, filled from its image, and removed with it if they have no name. */
 import { execFile } from 'node:child_process';
-import { type FileHandle, opendir } from 'node:fs/promises';
 import { promisify } from 'node:util';
 import { ifCode } from '../../../base/index.ts';
 import type { Context } from '../context.ts';
 import { openStoppedRoot } from '../files/container-root.ts';
 import type { RootDirectory } from '../files/root-directory.ts';
 import type { ContainerRecord } from '../state.ts';
+import type { MountSpec, Volume } from '../types.ts';
+import { reach, storageOf } from '../user-paths/index.ts';
 import type { ContainerMount } from './requested.ts';
-import { openSubpath } from './subpath.ts';
+import { emptySubpathCall } from './subpath.ts';
 import { anonymousLabel } from './volume-store.ts';
 
 const run = promisify(execFile);
@@ -32,32 +33,52 @@ export async function prepareVolumes(context: Context, record: ContainerRecord):
   }
 }
 
-async function prepareVolume(
-  { volumes }: Context,
+/**
+ * Waits for the storage of a container's mounts, also before the container exists. Its volumes stay mounted until
+ * `VolumeStore.release`. @throws DeadMount.
+ */
+export async function reachMounts(
+  context: Context,
   containerId: string,
-  { Source: name = '', Target, VolumeOptions = {}, anonymous }: ContainerMount,
-  root: RootDirectory,
+  mounts: readonly MountSpec[],
+  patienceMs: number,
 ): Promise<void> {
-  const { Labels = {}, DriverConfig, NoCopy, Subpath = '' } = VolumeOptions;
-  const { Mountpoint } = await volumes.create({
-    name,
+  for (const mount of mounts) {
+    const { Type, Source, VolumeOptions } = mount;
+    if (!Source) continue;
+    if (Type === 'bind') await reach((await storageOf(Source)).needed, patienceMs);
+    if (Type !== 'volume') continue;
+    if (Object.keys(VolumeOptions?.DriverConfig?.Options ?? {}).length > 0) await createVolume(context, mount);
+    // A new volume without options is a directory in the data root.
+    await context.volumes.hold(Source, containerId, patienceMs).catch(ifCode('NotFound'));
+  }
+}
+
+function createVolume(
+  { volumes }: Context,
+  { Source = '', VolumeOptions, anonymous }: ContainerMount,
+): Promise<Volume> {
+  const { Labels = {}, DriverConfig } = VolumeOptions ?? {};
+  return volumes.create({
+    name: Source,
     driver: DriverConfig?.Name ?? '',
     labels: anonymous ? { ...Labels, [anonymousLabel]: '' } : Labels,
     options: DriverConfig?.Options ?? {},
   });
-  if (NoCopy) return;
-  await volumes.hold(name, containerId);
-  // The start reports a bad subpath. Until then, another container may create it.
-  const found = await openSubpath(Mountpoint, Subpath).catch(ifCode('NotFound', 'InvalidArgument'));
-  if (found === undefined) return;
-  await using place = found.file;
-  if (await isEmptyDirectory(place)) await copyFrom(root, Target, Mountpoint, found.path);
 }
 
-async function isEmptyDirectory(file: FileHandle): Promise<boolean> {
-  if (!(await file.stat()).isDirectory()) return false;
-  await using directory = await opendir(`/proc/self/fd/${file.fd}`);
-  return (await directory.read()) === null;
+async function prepareVolume(
+  context: Context,
+  containerId: string,
+  mount: ContainerMount,
+  root: RootDirectory,
+): Promise<void> {
+  const { NoCopy, Subpath = '' } = mount.VolumeOptions ?? {};
+  const { Name, Mountpoint } = await createVolume(context, mount);
+  if (NoCopy) return;
+  await context.volumes.hold(Name, containerId);
+  const empty = await emptySubpathCall.run(await storageOf(Mountpoint, 'below'), [Mountpoint, Subpath]);
+  if (empty !== undefined) await copyFrom(root, mount.Target, Mountpoint, empty);
 }
 
 async function copyFrom(root: RootDirectory, target: string, volume: string, subpath: string): Promise<void> {

@@ -1,10 +1,9 @@
 /** Finds devices in the files of the Container Device Interface, which vendors' tools write (CDI specification 1.0). */
-import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { parse } from 'yaml';
 import * as z from 'zod';
 import { errorText, invalid, type SkeinError } from '../../../base/index.ts';
-import { namesIn } from '../../../base/state/index.ts';
+import { userFiles } from '../user-paths/index.ts';
 
 const list = <T extends z.ZodType>(item: T) =>
   z
@@ -87,10 +86,10 @@ export async function cdiEdits(names: readonly string[], directories: readonly s
 /** @param problems gets a sentence for each file that cannot be read. One vendor's damaged file must not stop the others. */
 async function devicesIn(directory: string, problems: string[]): Promise<Map<string, Described>> {
   const found = new Map<string, Described>();
-  for (const file of namesIn(directory).filter((name) => /\.(?:json|yaml)$/.test(name))) {
+  for (const file of (await userFiles.list(directory)).filter((name) => /\.(?:json|yaml)$/.test(name)).sort()) {
     const path = join(directory, file);
     try {
-      const { kind, devices, containerEdits: shared } = fileShape.parse(parse(await readFile(path, 'utf8')));
+      const { kind, devices, containerEdits: shared } = fileShape.parse(parse(String(await userFiles.read(path))));
       for (const { name, containerEdits } of devices) {
         const rival = found.get(`${kind}=${name}`)?.path;
         found.set(`${kind}=${name}`, {

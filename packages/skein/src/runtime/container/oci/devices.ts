@@ -3,6 +3,7 @@ import { lstat, readdir, realpath } from 'node:fs/promises';
 import { join } from 'node:path';
 import { invalid, isCdiName } from '../../../base/index.ts';
 import type { DeviceMapping, HostConfig } from '../types.ts';
+import { PathCall, storageOf } from '../user-paths/index.ts';
 import type { DeviceRule, OciDevice } from './types.ts';
 
 /** The cgroup rules for devices, and the device nodes in addition to the standard ones. */
@@ -67,7 +68,12 @@ export async function mappedDevices({
   PathOnHost,
   PathInContainer,
 }: Omit<DeviceMapping, 'CgroupPermissions'>): Promise<OciDevice[]> {
-  const inside = PathInContainer || PathOnHost;
+  return await devicesCall.run(await storageOf(PathOnHost, 'below'), [PathOnHost, PathInContainer || PathOnHost]);
+}
+
+export const devicesCall = new PathCall('devices', devicesAt);
+
+async function devicesAt(PathOnHost: string, inside: string): Promise<OciDevice[]> {
   const failed = (why: string) =>
     invalid(`error gathering device information while adding custom device "${PathOnHost}": ${why}`);
   const path = await realpath(PathOnHost).catch(() => undefined);

@@ -1,7 +1,7 @@
 /** Limits of a container's cgroup. */
-import { stat } from 'node:fs/promises';
 import { invalid } from '../../../base/index.ts';
 import type { HostConfig } from '../types.ts';
+import { userFiles } from '../user-paths/index.ts';
 import { majorOf, minorOf } from './devices.ts';
 import type { KernelLimits } from './supported-limits.ts';
 import type { OciBlockIo, OciResources } from './types.ts';
@@ -79,9 +79,8 @@ export async function blockIoOf(host: HostConfig): Promise<OciBlockIo> {
 }
 
 async function numbersOf(path: string): Promise<{ major: number; minor: number }> {
-  const found = await stat(path, { bigint: true }).catch((cause: unknown) => {
-    throw invalid(`cannot limit block device "${path}": no such file or directory`, cause);
-  });
-  if (!found.isBlockDevice()) throw invalid(`cannot limit "${path}": not a block device`);
+  const found = await userFiles.find(path);
+  if (!found) throw invalid(`cannot limit block device "${path}": no such file or directory`);
+  if (!found.isBlockDevice) throw invalid(`cannot limit "${path}": not a block device`);
   return { major: majorOf(found.rdev), minor: minorOf(found.rdev) };
 }

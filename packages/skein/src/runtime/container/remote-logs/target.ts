@@ -1,11 +1,11 @@
 /** Connections to log servers. */
 import { createSocket } from 'node:dgram';
 import { once } from 'node:events';
-import { readFileSync } from 'node:fs';
 import { connect, isIP, type Socket } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { connect as connectTls, createSecureContext } from 'node:tls';
 import { dial } from '../dial.ts';
+import { reach, storageOf, userFiles } from '../user-paths/index.ts';
 import type { Delivery, LogAddress } from './types.ts';
 
 /** Time for connecting and for each write, in milliseconds. */
@@ -34,6 +34,8 @@ export async function openTarget(
   delivery: Delivery = {},
 ): Promise<LogTarget> {
   if (address.scheme === 'udp') return udpTarget(address);
+  // connect(2) looks the path up in the daemon's own thread.
+  if ('path' in address) await reach((await storageOf(address.path)).needed, timeoutMs);
   if (address.scheme !== 'unixgram') return streamTarget(await connected(address), delivery);
   try {
     return unixTarget(openDatagrams(address.path));
@@ -85,8 +87,10 @@ async function connected(address: Exclude<LogAddress, { scheme: 'udp' | 'unixgra
   const { host, port } = address;
   if (address.scheme === 'tcp') return await dial(host, port, timeoutMs);
   const { ca, cert, key, isInsecure } = address.tls;
-  const files = Object.entries({ ca, cert, key }).flatMap(([name, path]) => (path ? [[name, readFileSync(path)]] : []));
-  const secureContext = createSecureContext(Object.fromEntries(files));
+  const files: Record<string, Buffer> = {};
+  for (const [name, path] of Object.entries({ ca, cert, key }))
+    if (path) files[name] = await userFiles.read(path, timeoutMs);
+  const secureContext = createSecureContext(files);
   const socket = await dial(host, port, timeoutMs);
   const names = { host, ...(isIP(host) === 0 && { servername: host }) };
   return await established(

@@ -31,7 +31,7 @@ export interface Volumes {
   users(name: string): readonly string[];
   /** @throws SkeinError Conflict while containers mount it. */
   remove(name: string, options: { force: boolean }): Promise<void>;
-  /** In bytes. */
+  /** In bytes; -1 if a mount of the volume does not answer. */
   size(name: string): Promise<number>;
   readonly arrivals: Arrivals;
   /** @returns whether the volume is the one that this arrival has brought. */

@@ -4,6 +4,7 @@ import type { ContainerCreate, HostConfig, RestartPolicy } from './config.ts';
 import type { ContainerFiles, Volumes } from './files.ts';
 import type { CommitOptions, Images } from './images.ts';
 import type { CgroupCounters, ContainerInspect, ContainerState, ContainerStats } from './inspect.ts';
+import type { MountSpec } from './mounts.ts';
 import type { Execs, LogEntry, LogOptions, LogUsage, ProcessStreams, TerminalSize } from './process.ts';
 
 /** The containerd below the runtime. */
@@ -57,6 +58,13 @@ export interface ContainerRuntime extends AsyncDisposable {
   create(spec: ContainerCreate): Promise<void>;
   /** @returns Docker's warnings for limits that this host's kernel does not support, and that containers do not get. */
   limitWarnings(limits: Partial<HostConfig>): string[];
+  /**
+   * Waits for the storage of a container, which need not exist yet. Its volumes stay mounted until `releaseMounts`, or until
+   * the container has been created or has run. @throws DeadMount after `patienceMs`.
+   */
+  reachMounts(id: string, mounts: readonly MountSpec[], patienceMs: number): Promise<void>;
+  /** For a container that does not run. Safe to repeat. */
+  releaseMounts(id: string): Promise<void>;
   start(id: string): Promise<void>;
   /** Shows in the container's state why its network could not be prepared. */
   startFailed(id: string, message: string): Promise<void>;
