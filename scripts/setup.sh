@@ -83,6 +83,7 @@ if [ "$purpose" = "--full" ]; then
   need_command restic restic
   need_command bindfs bindfs
   need_command keepalived keepalived
+  need_command haproxy haproxy
   need_command ethtool ethtool
   need_command avahi-daemon avahi-daemon
   need_command redis-cli redis-tools
@@ -160,7 +161,7 @@ if [ -n "$missing" ]; then
   # shellcheck disable=SC2086 # a list of package names
   install_packages $missing
   # Skein and its tests start these programs themselves. Debian's services would start with the next boot.
-  for service in etcd prometheus postgresql keepalived avahi-daemon ssh; do
+  for service in etcd prometheus postgresql keepalived haproxy avahi-daemon ssh; do
     case "$missing" in
       *"$service"*) if command -v systemctl >/dev/null 2>&1; then systemctl disable --quiet "$service.service"; fi ;;
     esac

@@ -5,9 +5,10 @@
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { createRouter, parseTarget } from '../../packages/skein/src/api/router.ts';
+import { createRouter } from '../../packages/skein/src/api/router.ts';
 import { allRoutes } from '../../packages/skein/src/api/routes/index.ts';
 import type { Engine, Route } from '../../packages/skein/src/api/types.ts';
+import { readUrl } from '../../packages/skein/src/api/url.ts';
 import { asList, asObject, asText, type Json } from '../../packages/skein/src/base/json.ts';
 import { isLocked } from '../../packages/skein/src/swarm/keys/index.ts';
 import { type Answer, callApi } from '../support/api.ts';
@@ -30,7 +31,11 @@ test('every swarm route works on a follower', { timeout: 480_000 }, async (conte
   const hosts = cluster.lab.hosts().map(({ name }) => name);
   const tested = new Set<Route>();
   const pathsOf = (host: string) => cluster.lab.host(host).paths;
-  const routeOf = (method: string, path: string) => router.find(method, parseTarget(path).path).route;
+  const routeOf = (method: string, path: string): Route => {
+    const url = readUrl(path);
+    assert.ok(url.kind === 'clean', path);
+    return router.find(method, url).route;
+  };
   const send = async (host: string, method: string, path: string, body?: object): Promise<Answer> => {
     const answer = await callApi(pathsOf(host).socket, method, path, body);
     if (path.startsWith('/skein/')) assertDescribed(routeOf(method, path), path, body, answer);

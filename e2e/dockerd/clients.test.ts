@@ -18,6 +18,7 @@ import { checkPaths, networkOrder } from './clients/paths.ts';
 import { checkSlowReaders, prefixes, states, streams } from './clients/processes.ts';
 import { answersToRequests, dependsOnMachine, isSameOutcome } from './clients/requests.ts';
 import { answersInsideSwarm, answersOutsideSwarm, isSameSwarmOutcome } from './clients/swarm-requests.ts';
+import { answersToUrls, checkNamesInPaths, checkSocketProxy } from './clients/urls.ts';
 import { checkVersions } from './clients/versions.ts';
 import { views } from './clients/views.ts';
 import { comparePart } from './differential/part.ts';
@@ -71,6 +72,11 @@ test('clients get the same answers as from dockerd', async (context) => {
   await part('requests', (context) =>
     current.compare(context, 'invalid requests', answersToRequests, { isSame: isSameOutcome, dependsOnMachine }),
   );
+  await part('URLs', async (context) => {
+    await current.compare(context, 'URLs', answersToUrls);
+    await context.test("a socket proxy's rules hold", () => checkSocketProxy(skein));
+    await context.test('the command skein takes no redirect for success', () => checkNamesInPaths(skein));
+  });
   await part('networks', async (context) => {
     await current.compare(context, 'network requests', answersToNetworkRequests, { isSame: isSameOutcome });
     await current.compare(context, 'links', links);

@@ -2,7 +2,7 @@
 import type { Seen } from '../../support/recorded.ts';
 import { type Engine, withoutIds } from './engine.ts';
 
-const head = (line: string, ...headers: string[]): string =>
+export const head = (line: string, ...headers: string[]): string =>
   [`${line} HTTP/1.1`, 'Host: docker', ...headers, '', ''].join('\r\n');
 const close = 'Connection: close';
 const json = 'Content-Type: application/json';
@@ -13,7 +13,7 @@ const inChunks = (...parts: string[]): string =>
   [...parts, ''].map((part) => `${part.length.toString(16)}\r\n${part}\r\n`).join('');
 
 /** @returns the status codes of all answers. */
-const statuses = (answer: string): string =>
+export const statuses = (answer: string): string =>
   [...answer.matchAll(/^HTTP\/1\.[01] (\d+)/gm)].map(([, code]) => code).join(' ');
 const bodyOf = (answer: string): string => withoutIds(answer.slice(answer.indexOf('\r\n\r\n') + 4));
 

@@ -1,9 +1,9 @@
 /** Finds the route for a request's path and API version. */
-import { posix } from 'node:path';
 import findMyWay from 'find-my-way';
 import { SkeinError } from '../base/index.ts';
 import { invalid } from './errors.ts';
 import type { Route } from './types.ts';
+import type { RequestUrl } from './url.ts';
 
 /** The API versions that Skein speaks: 1.24 to 1.52. */
 const lowestVersion = 24;
@@ -13,26 +13,26 @@ const defaultVersion = 51;
 export const apiVersion = `1.${highestVersion}`;
 export const minApiVersion = `1.${lowestVersion}`;
 
-/** The parsed URL of a request. */
+/** What a request asks for. */
 export interface Target {
+  readonly route: Route;
+  /** Decoded, and without the version. */
   readonly path: string;
-  readonly query: URLSearchParams;
+  readonly parameters: Record<string, string>;
   /** Minor number of API 1.x. */
   readonly apiVersion: number;
 }
 
+const versionPrefix = /^\/v([\d.]+)(?=\/)/;
+
+export const withoutVersion = (path: string): string => path.replace(versionPrefix, '');
+
 /** @throws SkeinError InvalidArgument in Docker's words for unsupported versions. */
-export function parseTarget(url: string): Target {
-  const at = url.indexOf('?');
-  // A client that takes the engine for a proxy sends the whole URL.
-  const whole = (at < 0 ? url : url.slice(0, at)).replace(/^https?:\/\/[^/]*/, '');
-  const query = new URLSearchParams(at < 0 ? '' : url.slice(at + 1));
-  // dockerd redirects to the clean path.
-  const clean = posix.normalize(whole);
-  const match = /^\/v((\d+)(?:\.(\d+))?[\d.]*)(\/.*)$/.exec(clean);
-  if (match === null) return { path: clean, query, apiVersion: defaultVersion };
-  const [, version, major, minor = '0', path] = match;
-  const order = compareVersion(Number(major), Number(minor));
+function versionOf(path: string): number {
+  const version = versionPrefix.exec(path)?.[1];
+  if (version === undefined) return defaultVersion;
+  const [major = 0, minor = 0] = version.split('.').map(Number);
+  const order = compareVersion(major, minor);
   if (order < 0) {
     throw invalid(
       `client version ${version} is too old. Minimum supported API version is ${minApiVersion}, please upgrade your client to a newer version`,
@@ -41,7 +41,7 @@ export function parseTarget(url: string): Target {
   if (order > 0) {
     throw invalid(`client version ${version} is too new. Maximum supported API version is ${apiVersion}`);
   }
-  return { path: path ?? '/', query, apiVersion: Number(minor) };
+  return minor;
 }
 
 /** @returns -1 if the version is too old, 1 if it is too new, else 0. */
@@ -51,8 +51,8 @@ function compareVersion(major: number, minor: number): number {
 }
 
 export interface Router {
-  /** @throws SkeinError NotFound `page not found`. */
-  find(method: string, path: string): { route: Route; parameters: Record<string, string> };
+  /** @throws SkeinError NotFound `page not found`; InvalidArgument for an unsupported version. */
+  find(method: string, url: RequestUrl & { kind: 'clean' }): Target;
 }
 
 /** Image references in paths may be long. */
@@ -61,15 +61,24 @@ const maxParameterLength = 1024;
 export function createRouter(routes: readonly Route[]): Router {
   const tree = findMyWay({ maxParamLength: maxParameterLength });
   for (const route of routes) tree.on(route.method, route.path, () => {}, route);
+  // The tree decodes by itself, and would end a path at "#" or "?".
+  const lookUp = (method: string, segments: readonly string[]) =>
+    isMethod(method) ? tree.find(method, withoutVersion(segments.map(encodeURIComponent).join('/'))) : null;
   return {
-    find(method, path) {
-      const found = isMethod(method) ? tree.find(method, path) : null;
+    find(method, { path, segments }) {
+      // As in dockerd, "%2F" separates like a slash, but a name may contain one as well.
+      const found = lookUp(method, path.split('/')) ?? lookUp(method, segments);
       if (found === null) throw new SkeinError('NotFound', 'page not found');
       const route: Route = found.store;
       const parameters = Object.entries(found.params).flatMap(([name, value]) =>
         value === undefined ? [] : [[name, value] as const],
       );
-      return { route, parameters: Object.fromEntries(parameters) };
+      return {
+        route,
+        path: withoutVersion(path),
+        parameters: Object.fromEntries(parameters),
+        apiVersion: versionOf(path),
+      };
     },
   };
 }

@@ -14,15 +14,16 @@ import { pipeline } from 'node:stream/promises';
 import type { ErrorAnswer } from '../base/engine-api/index.ts';
 import { errorText, jsonText, SkeinError } from '../base/index.ts';
 import { RequestBody } from './body.ts';
-import { httpStatus } from './errors.ts';
+import { httpStatus, invalid } from './errors.ts';
 import { answerAsManager, checkForwarded, notLeaderHeader } from './leader.ts';
 import { serveDisk } from './node-disk.ts';
-import { apiVersion, createRouter, parseTarget, type Router } from './router.ts';
+import { apiVersion, createRouter, type Router } from './router.ts';
 import { allRoutes } from './routes/index.ts';
 import { ApiRequest, splitBody } from './sessions.ts';
 import { claimSocket, listen, shareSocket } from './socket.ts';
 import { rawStream, write } from './streams.ts';
 import type { Call, Engine, EngineOptions, EngineServer, Reply, StreamFailure, TcpListener } from './types.ts';
+import { readUrl } from './url.ts';
 import { publishClusterEvents } from './views/cluster-events.ts';
 import { refuseWebPages } from './web-pages.ts';
 
@@ -214,16 +215,20 @@ class Dispatcher {
     response.setHeader('Server', `Skein/${this.#engine.version.version} (linux)`);
     try {
       admit(request.headers);
-      if (request.method === 'OPTIONS') return void response.end();
-      const target = parseTarget(request.url ?? '/');
+      const url = readUrl(request.url ?? '/');
+      if (url.kind === 'invalid') throw invalid(url.reason);
+      if (request.method === 'OPTIONS' && (url.kind === 'clean' || request.url === '*')) return void response.end();
+      if (url.kind === 'unclean')
+        return void response.writeHead(301, { Location: url.location, 'Content-Length': 0 }).end();
+      const query = new URLSearchParams(url.query);
       const body = new RequestBody(request.headers, source);
-      const { route, parameters } = this.#router.find(request.method ?? 'GET', target.path);
+      const { route, ...target } = this.#router.find(request.method ?? 'GET', url);
       if (route.method === 'POST' && formPath.test(target.path))
-        for (const [name, value] of await body.form()) target.query.set(name, value);
+        for (const [name, value] of await body.form()) query.set(name, value);
       const call: Call = {
         ...target,
         method: route.method,
-        parameters,
+        query,
         headers: request.headers,
         signal,
         isForwarded,

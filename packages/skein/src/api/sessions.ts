@@ -3,11 +3,16 @@ import { IncomingMessage } from 'node:http';
 import type { Socket } from 'node:net';
 import { jsonTimeoutMs, maxJsonBytes } from './body.ts';
 import { invalid } from './errors.ts';
+import { withoutVersion } from './router.ts';
+import { readUrl } from './url.ts';
 
 const sessionPath =
-  /^(?:\/v[\d.]+)?\/(?:grpc|session)$|\/(?:exec\/[^/]+\/start|containers\/[^/]+\/(attach)|skein\/services\/[^/]+\/(?:forward|capture))$/;
-const sessionOf = ({ method, url = '' }: IncomingMessage) =>
-  method === 'POST' ? sessionPath.exec(url.split('?', 1)[0] ?? '') : null;
+  /^\/(?:grpc|session|exec\/.+\/start|containers\/.+\/(attach)|skein\/services\/.+\/(?:forward|capture))$/s;
+
+function sessionOf({ method, url = '' }: IncomingMessage): RegExpExecArray | null {
+  const target = method === 'POST' ? readUrl(url) : undefined;
+  return target?.kind === 'clean' ? sessionPath.exec(withoutVersion(target.path)) : null;
+}
 
 /**
  * Node hands over the connection of a request whose `upgrade` is true, and sets it from the headers. dockerd decides by the

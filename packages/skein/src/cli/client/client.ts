@@ -25,6 +25,18 @@ const connectTimeoutMs = 30_000;
 /** A daemon that closed the connection after refusing an upload would fail the next write, before its reason is read. */
 const uploadHeaders = { 'Content-Type': 'application/x-tar', Connection: 'keep-alive' } as const;
 
+const movedPermanently = 301;
+
+/** The engine redirects a path that is not in its clean form. The clean one would name another object. */
+function refusal(path: string, status: number, body: string): EngineError {
+  return status === movedPermanently
+    ? new EngineError(
+        404,
+        `no such object: ${path}: give a name or ID that is not empty, "." or "..", and has no slash`,
+      )
+    : new EngineError(status, errorReason(status, body));
+}
+
 /** A connection that has left HTTP and carries raw bytes in both directions (exec, attach). */
 export interface Hijacked {
   readonly socket: Duplex;
@@ -107,10 +119,11 @@ export class Client implements EngineClient, Disposable {
     return await readText(reply.body);
   }
 
-  /** Sends a request; the caller reads the body. @throws EngineError if the status is 400 or higher. */
+  /** Sends a request; the caller reads the body. @throws EngineError for an error or a redirect. */
   async call(method: string, path: string, options: CallOptions = {}): Promise<Reply> {
     const reply = await this.#send(method, `/v${await this.version()}${path}`, options);
-    if (reply.status >= 400) throw new EngineError(reply.status, errorReason(reply.status, await readText(reply.body)));
+    if (reply.status >= 400 || reply.status === movedPermanently)
+      throw refusal(path, reply.status, await readText(reply.body));
     return reply;
   }
 
@@ -128,7 +141,7 @@ export class Client implements EngineClient, Disposable {
       });
       outgoing.once('response', (incoming) => {
         const status = incoming.statusCode ?? 0;
-        readText(incoming).then((body) => reject(new EngineError(status, errorReason(status, body))), reject);
+        readText(incoming).then((body) => reject(refusal(path, status, body)), reject);
       });
       outgoing.end(options.body === undefined ? undefined : jsonText(options.body));
     });

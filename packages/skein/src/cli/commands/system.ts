@@ -2,6 +2,7 @@ import { createInterface } from 'node:readline';
 import { CommandError } from '../../base/command-error.ts';
 import { parseAnswer } from '../../base/engine-api/common.ts';
 import type { EngineEvent, Version, VersionDetails } from '../../base/engine-api/index.ts';
+import { containerPath } from '../../base/engine-client/containers.ts';
 import { EngineError } from '../../base/engine-client/errors.ts';
 import { filterQuery } from '../../base/engine-client/filters.ts';
 import { jsonText } from '../../base/json-text.ts';
@@ -179,7 +180,7 @@ function eventText(event: EngineEvent): string {
 
 /** Kinds of objects that `inspect` tries, in docker's order. */
 const kinds: readonly (readonly [string, (name: string) => string])[] = [
-  ['container', (name) => `/containers/${encodeURIComponent(name)}/json`],
+  ['container', (name) => `${containerPath(name)}/json`],
   ['image', (name) => `/images/${name.split('/').map(encodeURIComponent).join('/')}/json`],
   ['network', (name) => `/networks/${encodeURIComponent(name)}`],
   ['volume', (name) => `/volumes/${encodeURIComponent(name)}`],

@@ -2,13 +2,12 @@ import { text } from 'node:stream/consumers';
 import { CommandError } from '../../../base/command-error.ts';
 import { parseAnswer } from '../../../base/engine-api/common.ts';
 import type { Container, ContainerExit } from '../../../base/engine-api/index.ts';
+import { containerPath } from '../../../base/engine-client/containers.ts';
 import { type Context, command } from '../../command/command.ts';
 import { SilentExit } from '../../command/errors.ts';
 import { signalOf } from '../../command/interruption.ts';
 import { forEachName } from '../each.ts';
 import { requireTerminal, runSession, type SessionEnd } from './session.ts';
-
-const path = (name: string) => `/containers/${encodeURIComponent(name)}` as const;
 
 export const attach = command(
   'attach [OPTIONS] CONTAINER',
@@ -19,7 +18,7 @@ export const attach = command(
   --sig-proxy bool=true Proxy SIGINT and SIGTERM to the process
   `,
   async (context, flags, [name = '']) => {
-    const container = await context.client.get(`${path(name)}/json`);
+    const container = await context.client.get(`${containerPath(name)}/json`);
     if (!container.State?.Running) throw new CommandError('You cannot attach to a stopped container, start it first');
     if (container.State?.Paused) throw new CommandError('You cannot attach to a paused container, unpause it first');
     const stdin = !flags.on('no-stdin') && container.Config?.OpenStdin === true;
@@ -41,18 +40,18 @@ export const start = command(
     const [name = ''] = names;
     if (!flags.on('attach') && !flags.on('interactive')) {
       return await forEachName(context, names, async (container) => {
-        await context.client.send(`${path(container)}/start`);
+        await context.client.send(`${containerPath(container)}/start`);
         return container;
       });
     }
     if (names.length > 1) throw new CommandError('you cannot start and attach multiple containers at once');
-    const container = await context.client.get(`${path(name)}/json`);
+    const container = await context.client.get(`${containerPath(name)}/json`);
     const stdin = flags.on('interactive') && container.Config?.OpenStdin === true;
     const end = await attachTo(context, name, container, {
       stdin,
       sigProxy: true,
       detachKeys: flags.text('detach-keys'),
-      start: () => context.client.send(`${path(name)}/start`, { signal: null }),
+      start: () => context.client.send(`${containerPath(name)}/start`, { signal: null }),
     });
     if (end === 'detached') throw new CommandError('read escape sequence');
   },
@@ -78,7 +77,7 @@ export async function attachTo(
   requireTerminal(context, tty, stdin);
   // After a detach or an error, open requests would keep the program alive as long as the container.
   using opened = new DisposableStack();
-  const { socket } = await context.client.hijack(`${path(name)}/attach`, {
+  const { socket } = await context.client.hijack(`${containerPath(name)}/attach`, {
     query: { stream: true, stdin, stdout: true, stderr: true, detachKeys },
   });
   opened.defer(() => void socket.destroy());
@@ -89,10 +88,13 @@ export async function attachTo(
     tty,
     stdin,
     detachKeys,
-    resize: (h, w) => context.client.send(`${path(name)}/resize`, { query: { h, w } }),
+    resize: (h, w) => context.client.send(`${containerPath(name)}/resize`, { query: { h, w } }),
     ...(sigProxy && {
       interrupt: () =>
-        context.client.send(`${path(name)}/kill`, { query: { signal: signalOf(context.signal) }, signal: null }),
+        context.client.send(`${containerPath(name)}/kill`, {
+          query: { signal: signalOf(context.signal) },
+          signal: null,
+        }),
     }),
   });
   if (end === 'detached') return end;
@@ -112,7 +114,7 @@ async function watchExit(
   condition: string,
   owner: DisposableStack,
 ): Promise<{ readonly exit: Promise<string> }> {
-  const { body } = await client.call('POST', `${path(name)}/wait`, { query: { condition }, signal: null });
+  const { body } = await client.call('POST', `${containerPath(name)}/wait`, { query: { condition }, signal: null });
   owner.defer(() => void body.destroy());
   const exit = text(body);
   // The caller sees a failure when it needs the exit code.

@@ -1,4 +1,5 @@
 import { CommandError } from '../../../base/command-error.ts';
+import { containerPath } from '../../../base/engine-client/containers.ts';
 import { copy } from '../../../base/engine-client/demultiplex.ts';
 import { command } from '../../command/command.ts';
 import { saveDownload } from '../output-file.ts';
@@ -37,7 +38,7 @@ export const exportFiles = command(
     const output = flags.text('output');
     if (!output && (context.out as NodeJS.WriteStream).isTTY)
       throw new CommandError('cowardly refusing to save to a terminal. Use the -o flag or redirect');
-    const path = `/containers/${encodeURIComponent(container)}/export`;
+    const path = `${containerPath(container)}/export`;
     const download = async () => (await context.client.call('GET', path)).body;
     if (output) await saveDownload(output, download);
     else await copy(await download(), context.out);

@@ -5,6 +5,7 @@ import { pipeline as piped } from 'node:stream/promises';
 import { CommandError } from '../../../base/command-error.ts';
 import { parseAnswer } from '../../../base/engine-api/common.ts';
 import type { PathStat } from '../../../base/engine-api/index.ts';
+import { containerPath } from '../../../base/engine-client/containers.ts';
 import { EngineError } from '../../../base/engine-client/errors.ts';
 import { ifCode } from '../../../base/errors.ts';
 import { type Context, command } from '../../command/command.ts';
@@ -115,7 +116,7 @@ async function copyIn(
   if (!quiet) context.err.write(summary(counted.bytes, `${container}:${destination.path}`));
 }
 
-const archivePath = (container: string): string => `/containers/${encodeURIComponent(container)}/archive`;
+const archivePath = (container: string): string => `${containerPath(container)}/archive`;
 /** @returns the absolute path, keeping `/` or `/.` at the end. */
 const absolute = (path: string): string =>
   resolve(path) + (/(?:\/|^)\.$/.test(path) ? '/.' : path.endsWith('/') ? '/' : '');

@@ -1,3 +1,4 @@
+import { containerPath } from '../../../base/engine-client/containers.ts';
 import { command } from '../../command/command.ts';
 import { printableData } from '../../output/terminal.ts';
 
@@ -9,7 +10,7 @@ export const diff = command(
   "Inspect changes to files or directories on a container's filesystem",
   '',
   async (context, _flags, [name = '']) => {
-    const changes = await context.client.list(`/containers/${encodeURIComponent(name)}/changes`);
+    const changes = await context.client.list(`${containerPath(name)}/changes`);
     for (const change of printableData(changes)) {
       context.out.write(`${kinds[change.Kind ?? 0] ?? '?'} ${change.Path ?? ''}\n`);
     }

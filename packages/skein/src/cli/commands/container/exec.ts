@@ -1,5 +1,6 @@
 import { CommandError } from '../../../base/command-error.ts';
 import type { ExecCreate } from '../../../base/engine-api/index.ts';
+import { containerPath } from '../../../base/engine-client/containers.ts';
 import { type Context, command } from '../../command/command.ts';
 import { SilentExit } from '../../command/errors.ts';
 import type { Flags } from '../../command/flags.ts';
@@ -25,7 +26,7 @@ export const exec = command(
     const detach = flags.on('detach');
     const session = { tty: flags.on('tty'), stdin: flags.on('interactive') && !detach };
     // Checked first, so that an unknown container is reported before a missing terminal.
-    await context.client.text('GET', `/containers/${encodeURIComponent(container)}/json`);
+    await context.client.text('GET', `${containerPath(container)}/json`);
     if (!detach) requireTerminal(context, session.tty, session.stdin);
     const body: ExecCreate = {
       ...execBody(context, flags, words, session),
@@ -34,7 +35,7 @@ export const exec = command(
       AttachStderr: !detach,
       DetachKeys: flags.text('detach-keys'),
     };
-    const { Id: id } = await context.client.post(`/containers/${encodeURIComponent(container)}/exec`, { body });
+    const { Id: id } = await context.client.post(`${containerPath(container)}/exec`, { body });
     if (!id) throw new CommandError('exec ID empty');
     if (detach) {
       await context.client.send(`/exec/${id}/start`, { body: { Detach: true, Tty: session.tty } });

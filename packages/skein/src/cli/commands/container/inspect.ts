@@ -1,5 +1,6 @@
 import { CommandError } from '../../../base/command-error.ts';
 import type { PortBinding } from '../../../base/engine-api/index.ts';
+import { containerPath } from '../../../base/engine-client/containers.ts';
 import { command } from '../../command/command.ts';
 import { alignTabs, inspectAll } from '../../output/index.ts';
 import { printableData } from '../../output/terminal.ts';
@@ -14,7 +15,7 @@ export const inspect = command(
   `,
   (context, flags, names) =>
     inspectAll(context, names, flags.text('format'), (name) =>
-      context.client.text('GET', `/containers/${encodeURIComponent(name)}/json`, { query: { size: flags.on('size') } }),
+      context.client.text('GET', `${containerPath(name)}/json`, { query: { size: flags.on('size') } }),
     ),
 );
 
@@ -27,7 +28,7 @@ export const top = command(
   '',
   async (context, _flags, [name, ...options]) => {
     if (name === undefined) return await (await import('../top/index.ts')).showTraffic(context);
-    const list = await context.client.get(`/containers/${encodeURIComponent(name)}/top`, {
+    const list = await context.client.get(`${containerPath(name)}/top`, {
       query: { ps_args: options.join(' ') },
     });
     const rows = [list.Titles ?? [], ...(list.Processes ?? [])];
@@ -44,7 +45,7 @@ export const port = command(
   'List port mappings or a specific mapping for the container',
   '',
   async (context, _flags, [name = '', wanted]) => {
-    const container = await context.client.get(`/containers/${encodeURIComponent(name)}/json`);
+    const container = await context.client.get(`${containerPath(name)}/json`);
     const ports = container.NetworkSettings?.Ports ?? {};
     const hosts = (bindings?: PortBinding[] | null) =>
       (bindings ?? []).map((binding) => {

@@ -1,4 +1,5 @@
 import type { ContainerAction, Pruned, Query } from '../../../base/engine-api/index.ts';
+import { containerPath } from '../../../base/engine-client/containers.ts';
 import { filterQuery } from '../../../base/engine-client/filters.ts';
 import { type Command, type Context, command } from '../../command/command.ts';
 import type { Flags } from '../../command/flags.ts';
@@ -23,7 +24,7 @@ function verb(
 ): Command {
   return command(`${name} ${flags && '[OPTIONS] '}CONTAINER [CONTAINER...]`, summary, flags, (context, line, names) =>
     forEachName(context, names, async (container) => {
-      await context.client.send(`/containers/${encodeURIComponent(container)}/${name}`, { query: query(line) });
+      await context.client.send(`${containerPath(container)}/${name}`, { query: query(line) });
       return container;
     }),
   );
@@ -50,7 +51,7 @@ export const remove = command(
   `,
   (context, flags, names) =>
     forEachName(context, names, async (name) => {
-      await context.client.text('DELETE', `/containers/${encodeURIComponent(name.replace(/^\/+/, ''))}`, {
+      await context.client.text('DELETE', containerPath(name), {
         query: { v: flags.on('volumes'), link: flags.on('link'), force: flags.on('force') },
       });
       return name;
@@ -63,7 +64,7 @@ export const rename = command(
   'Rename a container',
   '',
   async (context, _flags, [name = '', next = '']) => {
-    await context.client.send(`/containers/${encodeURIComponent(name)}/rename`, { query: { name: next } });
+    await context.client.send(`${containerPath(name)}/rename`, { query: { name: next } });
   },
 );
 
@@ -73,7 +74,7 @@ export const wait = command(
   '',
   (context, _flags, names) =>
     forEachName(context, names, async (name) => {
-      const ended = await context.client.post(`/containers/${encodeURIComponent(name)}/wait`);
+      const ended = await context.client.post(`${containerPath(name)}/wait`);
       return String(ended.StatusCode ?? 0);
     }),
 );

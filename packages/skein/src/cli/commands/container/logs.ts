@@ -1,3 +1,4 @@
+import { containerPath } from '../../../base/engine-client/containers.ts';
 import { copy, demultiplex, writeTo } from '../../../base/engine-client/demultiplex.ts';
 import { command } from '../../command/command.ts';
 import { timestampOf } from '../../output/index.ts';
@@ -15,7 +16,7 @@ export const logs = command(
   --until string          Show logs before a timestamp (e.g. "2013-01-02T13:23:37Z") or relative (e.g. "42m" for 42 minutes)
   `,
   async (context, flags, [name = '']) => {
-    const path = `/containers/${encodeURIComponent(name)}` as const;
+    const path = containerPath(name);
     const container = await context.client.get(`${path}/json`);
     const time = (flag: string) => (flags.text(flag) ? timestampOf(flags.text(flag)) : undefined);
     const { body } = await context.client.call('GET', `${path}/logs`, {

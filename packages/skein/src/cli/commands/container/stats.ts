@@ -3,6 +3,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { CommandError } from '../../../base/command-error.ts';
 import { parseAnswer } from '../../../base/engine-api/common.ts';
 import type { ContainerStats } from '../../../base/engine-api/index.ts';
+import { containerPath } from '../../../base/engine-client/containers.ts';
 import { EngineError } from '../../../base/engine-client/errors.ts';
 import { ifCode } from '../../../base/errors.ts';
 import { type Context, command } from '../../command/command.ts';
@@ -91,7 +92,7 @@ export const stats = command(
 /** @returns undefined for a container that was removed after it was listed. If the user named it, that is an error. */
 async function sampleOnce(context: Context, row: Row, isNamed: boolean): Promise<Row | undefined> {
   try {
-    const sample = await context.client.get(`/containers/${encodeURIComponent(row.container)}/stats`, {
+    const sample = await context.client.get(`${containerPath(row.container)}/stats`, {
       query: { stream: 'false' },
     });
     return { ...row, usage: usageOf(sample) };
@@ -147,7 +148,7 @@ class Board implements AsyncDisposable {
   }
 
   async #read(row: Row): Promise<void> {
-    const { body } = await this.#context.client.call('GET', `/containers/${encodeURIComponent(row.container)}/stats`, {
+    const { body } = await this.#context.client.call('GET', `${containerPath(row.container)}/stats`, {
       query: { stream: true },
       signal: AbortSignal.any([this.#context.signal, this.#closed.signal]),
     });

@@ -1,5 +1,6 @@
 import { CommandError } from '../../../base/command-error.ts';
 import type { ContainerUpdate } from '../../../base/engine-api/index.ts';
+import { containerPath } from '../../../base/engine-client/containers.ts';
 import { parseBytes } from '../../../base/input/units.ts';
 import { command } from '../../command/command.ts';
 import type { Flags } from '../../command/flags.ts';
@@ -21,7 +22,7 @@ export const update = command(
       throw new CommandError('you must provide one or more flags when using this command');
     }
     await forEachName(context, names, async (name) => {
-      const answer = await context.client.post(`/containers/${encodeURIComponent(name)}/update`, { body });
+      const answer = await context.client.post(`${containerPath(name)}/update`, { body });
       for (const warning of answer.Warnings ?? []) context.err.write(`${warning}\n`);
       return name;
     });

@@ -35,7 +35,12 @@ async function start() {
 
 async function ask(url: string, options: { method?: string; host?: string; body?: string } = {}) {
   const headers = options.host === undefined ? {} : { Host: options.host };
-  const sent = request(url, { method: options.method ?? 'GET', headers, agent: false }).end(options.body);
+  const sent = request(url, {
+    method: options.method ?? 'GET',
+    path: url.replace(/^http:..[^/]*/, ''),
+    headers,
+    agent: false,
+  }).end(options.body);
   const [response] = (await once(sent, 'response')) as [import('node:http').IncomingMessage];
   let text = '';
   for await (const chunk of response.setEncoding('utf8')) text += chunk;
@@ -65,6 +70,9 @@ test('only questions reach the daemon', async () => {
     ['POST', 'containers/x/stop'],
     ['DELETE', 'skein/live'],
     ['GET', 'info'],
+    ['GET', 'skein/live/../../swarm'],
+    ['GET', 'skein/live/%2e%2e/swarm/backup'],
+    ['GET', 'skein/live#/../swarm/backup'],
   ])
     assert.equal((await ask(`${url}${path}`, { method: method ?? '' })).status, 404, `${method} ${path}`);
 });
