@@ -16,6 +16,7 @@ import { answersToNetworkRequests, links } from './clients/network-requests.ts';
 import { Pair } from './clients/pair.ts';
 import { checkPaths, networkOrder } from './clients/paths.ts';
 import { checkSlowReaders, prefixes, states, streams } from './clients/processes.ts';
+import { namedAddresses } from './clients/published-addresses.ts';
 import { answersToRequests, dependsOnMachine, isSameOutcome } from './clients/requests.ts';
 import { answersInsideSwarm, answersOutsideSwarm, isSameSwarmOutcome } from './clients/swarm-requests.ts';
 import { answersToUrls, checkNamesInPaths, checkSocketProxy } from './clients/urls.ts';
@@ -77,6 +78,7 @@ test('clients get the same answers as from dockerd', async (context) => {
     await context.test("a socket proxy's rules hold", () => checkSocketProxy(skein));
     await context.test('the command skein takes no redirect for success', () => checkNamesInPaths(skein));
   });
+  await part('addresses of ports', (context) => current.compare(context, 'addresses of ports', namedAddresses));
   await part('networks', async (context) => {
     await current.compare(context, 'network requests', answersToNetworkRequests, { isSame: isSameOutcome });
     await current.compare(context, 'links', links);

@@ -12,7 +12,7 @@
 export { createLoadBalancer } from './balancer.ts';
 export { ipv6Listeners } from './clients/listeners.ts';
 export { releasePrograms } from './connect-time/index.ts';
-export { anyAddress, anyIpv6Address, ipv6Loopback, type PortPlace } from './ports/port-place.ts';
+export { anyAddress, anyIpv6Address, hasFamily, ipv6Loopback, type PortPlace } from './ports/port-place.ts';
 export { PortTable } from './ports/port-table.ts';
 export { PortHeldError, Reservations } from './ports/reservations.ts';
 export { coveringSubnets, readSubnets } from './services/masqueraded-subnets.ts';

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { TestNamespaces } from '../../../../netlink/src/testing.ts';
 import { SkeinError, silentLogger } from '../../base/index.ts';
 import { Reservations } from '../balancer/index.ts';
-import { HostPorts, type PortRequest, type PortUser, requestedPorts } from './host-ports.ts';
+import { HostPorts, ipv4OnlyPorts, type PortRequest, type PortUser, requestedPorts } from './host-ports.ts';
 
 test('port bindings may have addresses and ranges; publish-all adds the exposed ports', () => {
   const bindings = {
@@ -34,6 +34,21 @@ test('port bindings may have addresses and ranges; publish-all adds the exposed 
     request('tcp', 81, 'fd00::1', 8082),
     request('tcp', 443, '0.0.0.0', 0),
   ]);
+});
+
+test('of the stored ports at 0.0.0.0, only those whose binding names it are limited to IPv4', () => {
+  const bindings = [
+    ['', ''],
+    ['0.0.0.0', ''],
+    ['0.0.0.0', '8080-8090'],
+    ['0.0.0.0', '81'],
+    ['::', '81'],
+  ].map(([HostIp = '', HostPort = '']) => ({ HostIp, HostPort }));
+  const stored = [40000, 40001, 8081, 81].map(
+    (hostPort) => ({ protocol: 'tcp', containerPort: 80, hostAddress: '0.0.0.0', hostPort }) as const,
+  );
+  const limited = ipv4OnlyPorts(stored, requestedPorts({ '80/tcp': bindings }, [], false));
+  assert.deepEqual([...limited], stored.slice(1, 3));
 });
 
 test('invalid ports are rejected with a clear message', () => {

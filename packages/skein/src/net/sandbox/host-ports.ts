@@ -10,6 +10,8 @@ export interface PortRequest {
   readonly protocol: PublishedPort['protocol'];
   readonly containerPort: number;
   readonly hostAddress: string;
+  /** The user has named `0.0.0.0`. As the default, that address includes IPv6. */
+  readonly isIpv4Only?: boolean;
   readonly firstHostPort: number;
   readonly lastHostPort: number;
 }
@@ -34,12 +36,13 @@ export class HostPorts {
    * @throws SkeinError Unknown in Docker's words if all requested ports are taken. It names the holder.
    */
   async hold(request: PortRequest, user: PortUser, relayTo?: string): Promise<PublishedPort> {
-    const { protocol, containerPort, hostAddress } = request;
+    const { protocol, containerPort, hostAddress, isIpv4Only } = request;
     // The owner includes the container's port: two of them cannot share a port of the host.
     const owner = `${user.containerId} ${containerPort}/${protocol}`;
     const asking = {
       protocol,
       address: hostAddress,
+      isIpv4Only,
       owner,
       holder: `${user.kind} ${user.name}`,
       ...(relayTo !== undefined && { relayTo: { address: relayTo, port: containerPort } }),
@@ -75,8 +78,8 @@ const protocols: readonly string[] = ['tcp', 'udp', 'sctp'] satisfies PublishedP
 const highestPort = 65535;
 
 /**
- * Parses HostConfig.PortBindings, and the exposed ports for `--publish-all`. `0.0.0.0` includes IPv6, so an equal binding
- * for `::` is redundant. @param defaultAddress for bindings without an address. @throws SkeinError InvalidArgument in Docker's words.
+ * Parses HostConfig.PortBindings, and the exposed ports for `--publish-all`. Equal bindings for `0.0.0.0` and `::` become
+ * one request for both families. @param defaultAddress for bindings without an address. @throws SkeinError InvalidArgument in Docker's words.
  */
 export function requestedPorts(
   bindings: Readonly<Record<string, readonly { HostIp: string; HostPort: string }[] | null>>,
@@ -97,7 +100,15 @@ export function requestedPorts(
       const [first = '', last = first] = HostPort.split('-');
       const range = [first, last].map((text) => (text === '' ? 0 : numberOf(text, HostPort)));
       const [firstHostPort = 0, lastHostPort = 0] = range;
-      requests.push({ protocol, containerPort, hostAddress, firstHostPort, lastHostPort });
+      const isIpv4Only = HostIp === anyAddress && !isAlsoAt(anyIpv6Address);
+      requests.push({
+        protocol,
+        containerPort,
+        hostAddress,
+        ...(isIpv4Only && { isIpv4Only }),
+        firstHostPort,
+        lastHostPort,
+      });
     }
   }
   if (!publishAll) return requests;
@@ -107,6 +118,26 @@ export function requestedPorts(
     requests.push({ protocol, containerPort, hostAddress: defaultAddress, firstHostPort: 0, lastHostPort: 0 });
   }
   return requests;
+}
+
+/**
+ * A stored port has `0.0.0.0` whether or not the user named it, so only its request tells.
+ * @param ports in the order of their requests. @returns those that are limited to IPv4.
+ */
+export function ipv4OnlyPorts(ports: readonly PublishedPort[], requests: readonly PortRequest[]): Set<PublishedPort> {
+  const keyOf = ({ protocol, containerPort, hostAddress }: PortRequest | PublishedPort): string =>
+    `${hostAddress} ${containerPort}/${protocol}`;
+  const waiting = Map.groupBy(requests, keyOf);
+  const limited = new Set<PublishedPort>();
+  for (const port of ports) {
+    const candidates = waiting.get(keyOf(port)) ?? [];
+    const index = candidates.findIndex(
+      ({ firstHostPort: first, lastHostPort: last }) =>
+        first === 0 || (first <= port.hostPort && port.hostPort <= last),
+    );
+    if (index >= 0 && candidates.splice(index, 1)[0]?.isIpv4Only) limited.add(port);
+  }
+  return limited;
 }
 
 function hostAddressOf(text: string, defaultAddress: string): string {

@@ -3,11 +3,13 @@ import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type NetworkNamespace, Nftables, RouteSocket, udpSocketIn, writeSysctl } from '@skein/netlink';
 import { silentLogger } from '../../base/index.ts';
+import { eventually } from '../../base/testing.ts';
 import { Reservations } from '../balancer/index.ts';
 import { PortScopes } from '../balancer/mesh/port-scopes.ts';
 import { greeting, TestSegment } from '../balancer/testing.ts';
 import { PublishedPorts } from './published-ports.ts';
 import type { SandboxRecord } from './records.ts';
+import type { OpenPort } from './types.ts';
 
 const [targetPort, publishedPort] = [8000, 8888];
 const addresses = {
@@ -28,7 +30,7 @@ const addresses = {
 } as const;
 
 /** A client outside, a host, and a container on its docker_gwbridge. */
-function scene(name: string, protocol: 'tcp' | 'udp') {
+function scene(name: string, protocol: 'tcp' | 'udp', HostIp = '') {
   const { ipv4, ipv6 } = addresses;
   const segment = new TestSegment(name);
   const host = segment.alone('host');
@@ -55,25 +57,47 @@ function scene(name: string, protocol: 'tcp' | 'udp') {
     route.routes.add({ destination: '::/0', gateway: ipv6[gateway] });
   }
   const settings = {
-    PortBindings: { [`${targetPort}/${protocol}`]: [{ HostIp: '', HostPort: String(publishedPort) }] },
+    PortBindings: { [`${targetPort}/${protocol}`]: [{ HostIp, HostPort: String(publishedPort) }] },
   };
   const names = { containerId: 'c', containerName: 'c', hostname: 'c' };
   const spec = { ...names, networks: [], settings, exposedPorts: [], filtersPackets: false };
   let record: SandboxRecord = { spec, positions: {}, bridgeEndpoints: {}, ports: [] };
-  const reservations = new Reservations(host, { logger: silentLogger() });
-  const published = new PublishedPorts({
-    host,
-    reservations,
-    scopes: new PortScopes(host),
-    logger: silentLogger(),
-    records: () => [record],
-    openPorts: () => undefined,
-    portTarget: (_record, family) => ({
-      address: addresses[family].container,
-      bridge: 'docker_gwbridge',
-      checkListenersIn: family === 'ipv6' ? segment.path('container') : undefined,
-    }),
-  });
+  let direct: readonly OpenPort[] = [];
+  const startDaemon = () => {
+    const parts = new DisposableStack();
+    const reservations = parts.use(new Reservations(host, { logger: silentLogger() }));
+    const published = new PublishedPorts({
+      host,
+      reservations,
+      scopes: new PortScopes(host),
+      logger: silentLogger(),
+      records: () => [record],
+      openPorts: (ports) => {
+        direct = ports;
+      },
+      portTarget: (_record, family) => ({
+        address: addresses[family].container,
+        bridge: 'docker_gwbridge',
+        checkListenersIn: family === 'ipv6' ? segment.path('container') : undefined,
+      }),
+    });
+    return { parts, published: parts.use(published) };
+  };
+  let { parts, published } = startDaemon();
+  /** The next daemon finds the same ports and rules, with this address in the binding. */
+  const restart = async (HostIp: string): Promise<void> => {
+    parts.dispose();
+    const PortBindings = { [`${targetPort}/${protocol}`]: [{ HostIp, HostPort: String(publishedPort) }] };
+    record = { ...record, spec: { ...spec, settings: { PortBindings } } };
+    ({ parts, published } = startDaemon());
+    await published.resume(record);
+    published.apply();
+  };
+  /** @returns the addresses of the host, and those of the container, at which the port is open. */
+  const openAt = (): string[] => [
+    ...record.ports.flatMap((port) => published.bindings(port)).map(({ hostAddress }) => hostAddress),
+    ...direct.map(({ address }) => address),
+  ];
   const open = async (): Promise<void> => {
     record = { ...record, ports: await published.open(record) };
     published.apply();
@@ -84,11 +108,10 @@ function scene(name: string, protocol: 'tcp' | 'udp') {
     published.apply();
   };
   const dispose = async (): Promise<void> => {
-    published[Symbol.dispose]();
-    reservations[Symbol.dispose]();
+    parts.dispose();
     await segment[Symbol.asyncDispose]();
   };
-  return { segment, host, open, close, [Symbol.asyncDispose]: dispose };
+  return { segment, host, open, close, restart, openAt, [Symbol.asyncDispose]: dispose };
 }
 
 function addIpv6(namespace: NetworkNamespace, link: string, address: string): void {
@@ -122,6 +145,38 @@ test('IPv6 clients reach a container on docker_gwbridge, with their own address 
   await hears('ECONNREFUSED');
   using nft = Nftables.open(host);
   assert.deepEqual(nft.tables(), [], 'no table remains');
+});
+
+test('an address opens the port in its own family only, on the host and at the container', async () => {
+  const { ipv4, ipv6 } = addresses;
+  for (const [address, family, other] of [
+    ['0.0.0.0', ipv4, ipv6],
+    ['::', ipv6, ipv4],
+  ] as const) {
+    await using all = scene('published-family', 'tcp', address);
+    await using _server = await all.segment.serveAt('container', '0.0.0.0', targetPort);
+    await all.open();
+    assert.match(await greeting(all.segment.get('outside'), family.host, publishedPort), /^container /);
+    assert.equal(await greeting(all.segment.get('outside'), other.host, publishedPort), 'ECONNREFUSED');
+    assert.deepEqual(all.openAt(), [address, family.container]);
+  }
+});
+
+test('a daemon that starts closes IPv6 for a binding of 0.0.0.0, and keeps it for one without an address', async () => {
+  // Up to 0.3.0, both left the same stored port and the same rules.
+  await using all = scene('published-former', 'tcp');
+  const { ipv4, ipv6 } = addresses;
+  const ask = (address: string) => greeting(all.segment.get('outside'), address, publishedPort);
+  await using _ipv4 = await all.segment.serveAt('container', '0.0.0.0', targetPort);
+  await using _ipv6 = await all.segment.serveAt('container', '::', targetPort);
+  await all.open();
+  await all.restart('');
+  assert.deepEqual(all.openAt(), ['0.0.0.0', '::', ipv4.container, ipv6.container]);
+  await eventually('a rule forwards IPv6', async () => (await ask(ipv6.host)) === `container ${ipv6.client}`);
+  await all.restart('0.0.0.0');
+  assert.equal(await ask(ipv6.host), 'ECONNREFUSED');
+  assert.equal(await ask(ipv4.host), `container ${ipv4.client}`);
+  assert.deepEqual(all.openAt(), ['0.0.0.0', ipv4.container]);
 });
 
 test('a UDP client that never pauses reaches the container as soon as the port is published', async () => {

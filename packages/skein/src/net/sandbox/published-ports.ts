@@ -8,6 +8,7 @@ import {
   anyAddress,
   anyIpv6Address,
   type HostScopes,
+  hasFamily,
   ipv6Listeners,
   ipv6Loopback,
   type PortPlace,
@@ -18,7 +19,7 @@ import {
 } from '../balancer/index.ts';
 import type { FlowCache } from '../flow-cache/index.ts';
 import { type TableRepair, TableWatch } from '../nftables/index.ts';
-import { HostPorts, requestedPorts } from './host-ports.ts';
+import { HostPorts, ipv4OnlyPorts, type PortRequest, requestedPorts } from './host-ports.ts';
 import { isScoped, type SandboxRecord } from './records.ts';
 import { ScopedHostPorts } from './scoped-host-ports.ts';
 import type { OpenPort, PublishedPort } from './types.ts';
@@ -87,10 +88,9 @@ export class PublishedPorts implements Disposable {
    * @throws SkeinError that names the holder of a taken port. Then none is reserved.
    */
   async open(record: SandboxRecord): Promise<readonly PublishedPort[]> {
-    const { settings, exposedPorts, containerName } = record.spec;
+    const { containerName } = record.spec;
     const target = this.#parts.portTarget(record, 'ipv4');
-    const { PortBindings = {}, PublishAllPorts = false } = settings;
-    const requests = requestedPorts(PortBindings, exposedPorts, PublishAllPorts, target?.defaultHostAddress);
+    const requests = this.#requests(record);
     if (requests.length === 0) return [];
     if (target === undefined) {
       const why = 'ports are not published: the container is only on internal, macvlan or ipvlan networks';
@@ -98,9 +98,9 @@ export class PublishedPorts implements Disposable {
       return [];
     }
     if (target.isRouted) {
-      return requests.map(({ protocol, containerPort }) => ({
+      return requests.map(({ protocol, containerPort, hostAddress }) => ({
         ...{ protocol, containerPort },
-        hostAddress: anyAddress,
+        hostAddress: isIPv6(hostAddress) ? anyIpv6Address : anyAddress,
         hostPort: 0,
       }));
     }
@@ -134,8 +134,17 @@ export class PublishedPorts implements Disposable {
   async resume(record: SandboxRecord): Promise<void> {
     const relayTo = this.#parts.portTarget(record, 'ipv4')?.address;
     this.#bindToLinks(record.ports.filter(isScoped).map(placeOf));
+    const ipv4Only = ipv4OnlyPorts(
+      record.ports.filter((port) => !isScoped(port)),
+      this.#requests(record),
+    );
     for (const port of record.ports.filter(isHeld)) {
-      const request = { ...port, firstHostPort: port.hostPort, lastHostPort: port.hostPort };
+      const request = {
+        ...port,
+        isIpv4Only: ipv4Only.has(port),
+        firstHostPort: port.hostPort,
+        lastHostPort: port.hostPort,
+      };
       await this.#ports.hold(request, userOf(record), relayTo).catch((error: unknown) => {
         const { containerName: container } = record.spec;
         this.#parts.logger.error({ container, error: errorText(error) }, 'cannot reserve a published port again');
@@ -165,7 +174,7 @@ export class PublishedPorts implements Disposable {
   /** Updates the rules. */
   apply(): void {
     const all = this.#parts.records().flatMap((record) => record.ports.map((port) => ({ record, port })));
-    this.#parts.openPorts(all.flatMap(({ record, port }) => (isScoped(port) ? [] : this.#openPorts(record, port))));
+    this.#parts.openPorts(this.#parts.records().flatMap((record) => this.#openPorts(record)));
     const ports = all.filter(({ port }) => isHeld(port));
     const linkBound = ports.flatMap(({ port }) => (isScoped(port) ? placeOf(port) : []));
     this.#rules.ipv4.apply(
@@ -204,10 +213,22 @@ export class PublishedPorts implements Disposable {
     return [{ ...publication, ...(!isAny && { hostAddress }) }];
   }
 
-  #openPorts(record: SandboxRecord, { protocol, containerPort: port }: PublishedPort): OpenPort[] {
+  #requests(record: SandboxRecord): PortRequest[] {
+    const { settings, exposedPorts } = record.spec;
+    const defaultAddress = this.#parts.portTarget(record, 'ipv4')?.defaultHostAddress;
+    return requestedPorts(settings.PortBindings ?? {}, exposedPorts, settings.PublishAllPorts ?? false, defaultAddress);
+  }
+
+  /** @returns the ports at the container's own addresses, in the families that their bindings include. */
+  #openPorts(record: SandboxRecord): OpenPort[] {
+    if (record.ports.every(isScoped)) return [];
+    const requests = this.#requests(record);
     return (['ipv4', 'ipv6'] as const).flatMap((family) => {
       const target = this.#parts.portTarget(record, family);
-      return target ? [{ link: target.bridge, protocol, address: target.address, port }] : [];
+      if (target === undefined) return [];
+      return requests
+        .filter(({ hostAddress: address, isIpv4Only }) => hasFamily({ address, isIpv4Only }, family))
+        .map(({ protocol, containerPort: port }) => ({ link: target.bridge, protocol, address: target.address, port }));
     });
   }
 

@@ -184,7 +184,7 @@ export type PortProtocol = 'tcp' | 'udp' | 'sctp';
 export interface PublishedPort {
   readonly protocol: PortProtocol;
   readonly containerPort: number;
-  /** `0.0.0.0`: all addresses of the host; `::`: all its IPv6 addresses. */
+  /** `0.0.0.0`: all addresses of the host, or only those of IPv4 if the binding names it; `::`: all its IPv6 addresses. */
   readonly hostAddress: string;
   /** 0 = none: the port is only open at the container's own address (gateway mode `routed`). */
   readonly hostPort: number;

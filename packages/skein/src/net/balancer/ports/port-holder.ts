@@ -15,7 +15,7 @@ const holding: readonly string[] = ['0A', '07'];
 
 /** @returns `nginx (process 123)`, or undefined if no socket is found. SCTP is not supported. */
 export function holderOf(host: NetworkNamespace, { protocol, address, port }: PortPlace): string | undefined {
-  const isTaken = (local: string): boolean => overlap(local, address);
+  const isTaken = (local: string): boolean => overlap({ address: local }, { address });
   const inodes = host.run(() =>
     isIPv6(address)
       ? socketsAt(`${protocol}6`, port, isTaken)

@@ -14,10 +14,10 @@ import { hasCode, type NetworkNamespace, tcpServerIn, udpSocketIn } from '@skein
 import { descriptorLimit, errorText, everyTick, type Logger, SkeinError } from '../../../base/index.ts';
 import { type Ipv6Relay, Ipv6Relays, type RelayEnd } from './ipv6-relay.ts';
 import { holderOf } from './port-holder.ts';
-import { anyAddress, anyIpv6Address, overlap, type PortPlace, placeKey } from './port-place.ts';
+import { anyAddress, anyIpv6Address, overlap, type PortAddress, type PortPlace, placeKey } from './port-place.ts';
 
 /** A request for a port. */
-export interface PortClaim extends PortPlace {
+export interface PortClaim extends PortPlace, PortAddress {
   /** Reservations of the same owner do not conflict. */
   readonly owner: string;
   /** Describes the owner in error messages. */
@@ -178,10 +178,11 @@ export class Reservations implements Disposable {
   }
 
   /** @returns a conflicting claim of another owner. */
-  #clash({ protocol, address, port, owner }: PortClaim): PortClaim | undefined {
+  #clash(wanted: PortClaim): PortClaim | undefined {
+    const { protocol, port, owner } = wanted;
     for (const other of this.#addresses) {
       const claim = this.#held.get(placeKey({ protocol, address: other, port }))?.claim;
-      if (claim !== undefined && claim.owner !== owner && overlap(other, address)) return claim;
+      if (claim !== undefined && claim.owner !== owner && overlap(claim, wanted)) return claim;
     }
     return undefined;
   }
@@ -205,8 +206,8 @@ export class Reservations implements Disposable {
 
   /** Reserves the port on IPv6, if the claim is for all addresses. An error is logged, and the relay retried later. */
   async #openRelay(reservation: Reservation): Promise<void> {
-    const { protocol, address, port } = reservation.claim;
-    if (protocol === 'sctp' || address !== anyAddress) return;
+    const { protocol, address, port, isIpv4Only } = reservation.claim;
+    if (protocol === 'sctp' || address !== anyAddress || isIpv4Only) return;
     try {
       const from = { address: anyIpv6Address, port };
       const relay = await this.#relays.open(protocol, from, { address: loopback, port });
