@@ -21,7 +21,7 @@ x-server: &server
 services:
   mesh:
     <<: *server
-    ports: ["127.0.0.1:8080:80", "[::1]:8080:80", "${inner.ipv4}:8081:80", "[${inner.ipv6}]:8081:80", "8082:80", "8083:80", "8084:80"]
+    ports: ["127.0.0.1:8080:80", "[::1]:8080:80", "${inner.ipv4}:8081:80", "[${inner.ipv6}]:8081:80", "8082:80", "8083:80", "8084:80", "0.0.0.0:8085:80"]
     deploy:
       placement: {constraints: [node.hostname == node2]}
       labels:
@@ -34,6 +34,7 @@ services:
       - {host_ip: ${inner.ipv4}, published: 9081, target: 80, mode: host}
       - {host_ip: "${inner.ipv6}", published: 9081, target: 80, mode: host}
       - {published: 9082, target: 80, mode: host}
+      - {host_ip: 0.0.0.0, published: 9085, target: 80, mode: host}
     deploy:
       mode: global
       labels: {skein.publish.9082.nodes: node.labels.edge==true}
@@ -101,6 +102,7 @@ test('published ports and balancing follow the labels of their services', async 
     ),
     ...[nodes.node1, nodes.node3].flatMap((address) => [8082, 9082].map((port) => `${address} ${port}`)),
     `${nodes.node3} 8084`,
+    ...[ipv6.node1, ipv6.node2].flatMap((address) => [8085, 9085].map((port) => `${address} ${port}`)),
   ];
   const allowed = `${nodes.node3} 8083`;
   const scan = cluster.start('outside', [process.execPath, '-e', scanner, allowed, ...forbidden]);
@@ -112,6 +114,7 @@ test('published ports and balancing follow the labels of their services', async 
     shell(cluster, 'node1', `ip address add ${inner.ipv4}/24 dev inner`);
     await assertOpenInside();
     for (const address of [nodes.node1, ipv6.node1]) await answers('outside', address, 8084);
+    for (const port of [8085, 9085]) await answers('outside', nodes.node1, port);
     await answers('outside', nodes.node3, 8083);
     assert.match(
       cluster.must('node1', 'docker service ps --no-trunc app_direct'),

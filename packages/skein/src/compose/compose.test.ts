@@ -202,6 +202,15 @@ test('an override may be empty, and its variable without a value replaces the ea
   await assert.rejects(folder.load(['empty.yml'], compose), /empty compose file/);
 });
 
+test("an override's 0.0.0.0 replaces a port without an address", async () => {
+  using folder = new ProjectFolder({ 'a.yml': web('ports: ["80:80"]'), 'b.yml': web('ports: ["0.0.0.0:80:80"]') });
+  const { stack } = await folder.load(['a.yml', 'b.yml'], compose);
+  assert.deepEqual(
+    stack.services.web?.ports?.map(({ address }) => address),
+    ['0.0.0.0'],
+  );
+});
+
 const seed = Number(process.env.SKEIN_SEED ?? 1);
 const awkward = fc.string({ unit: fc.constantFrom(...'$${}:-+?"\'\\# =\nAa') });
 

@@ -16,6 +16,9 @@ test("ports' addresses become labels", () => {
     [['127.0.0.1::80'], 1, { 'auto-80': '127.0.0.1' }],
     [['127.0.0.1:81-82:81-82'], 2, { '81': '127.0.0.1', '82': '127.0.0.1' }],
     [['[::]:80:80'], 1, { '80': '::' }],
+    [['0.0.0.0:80:80'], 1, { '80': '0.0.0.0' }],
+    [['0.0.0.0:80:80', '[::1]:80:80'], 1, { '80': '0.0.0.0,::1' }],
+    [['0.0.0.0:80:80', '80:80'], 1, {}],
     [['0.0.0.0:80:80', '[::]:80:80'], 1, {}],
   ];
   for (const [ports, count, addresses] of cases) {
@@ -23,6 +26,10 @@ test("ports' addresses become labels", () => {
     assert.deepEqual(addressLabels(serviceOf(ports)), Object.fromEntries(labels));
     assert.equal(portsOf(serviceOf(ports)).length, count, ports.join());
   }
+});
+
+test('a label chooses the addresses of a port for 0.0.0.0', () => {
+  assert.deepEqual(addressLabels(serviceOf(['0.0.0.0:80:80'], { 'skein.publish.80.address': '10.0.0.0/8' })), {});
 });
 
 test('an address that a label or another port contradicts is an error', () => {

@@ -6,6 +6,8 @@ import type { ComposeService } from '../read/schema.ts';
 import type { Port } from '../read/short-syntax.ts';
 import { present } from './scope.ts';
 
+const anyIpv4 = '0.0.0.0';
+
 /** A port with all addresses at which the file lists it. None means everywhere. */
 interface MergedPort extends Port {
   readonly addresses: readonly string[];
@@ -19,7 +21,8 @@ function merged({ ports = [] }: ComposeService): MergedPort[] {
     const addresses = [...new Set(same.flatMap(({ address }) => address ?? []))];
     const [first] = same;
     if (first === undefined) return [];
-    const isEverywhere = same.some(({ address }) => address === undefined);
+    const isEverywhere =
+      same.some(({ address }) => address === undefined) || [anyIpv4, '::'].every((any) => addresses.includes(any));
     return { ...first, addresses: isEverywhere ? [] : addresses };
   });
 }
@@ -44,6 +47,8 @@ export function addressLabels(service: ComposeService): Record<string, string> {
     for (const { protocol = 'tcp', addresses } of ports.filter(({ addresses }) => addresses.length > 0)) {
       const [general, specific] = [`skein.publish.${number}.address`, `skein.publish.${number}/${protocol}.address`];
       const [key, value] = [isAlike ? general : specific, addresses.join(',')];
+      // A label chooses among all addresses, so it does not contradict them.
+      if (value === anyIpv4 && (own[specific] ?? own[general]) !== undefined) continue;
       const other = [specific, general].find((each) => (own[each] ?? value) !== value);
       if (other !== undefined)
         throw new CommandError(

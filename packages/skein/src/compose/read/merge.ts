@@ -58,7 +58,10 @@ const lists = 'cap_add cap_drop dns dns_opt dns_search extra_hosts group_add lin
 const composeRules: Readonly<Record<string, Merge>> = {
   ...serviceRules,
   ...Object.fromEntries(lists.map((key) => [key, byText])),
-  ports: unique(({ address, published, target, protocol = 'tcp' }) => [address, published, target, protocol].join()),
+  // As in Compose, a port for `0.0.0.0` and one without an address replace each other.
+  ports: unique(({ address = '0.0.0.0', published, target, protocol = 'tcp' }) =>
+    [address, published, target, protocol].join(),
+  ),
   volumes: byTarget,
   secrets: unique(({ target, source }) => String(target ?? source).replace(/^\/run\/secrets\//, '')),
   configs: unique(({ target, source }) => target ?? `/${source}`),

@@ -50,7 +50,7 @@ export function parsePort(text: string): Port[] | undefined {
 
 export function listenAddress(ip: string): Pick<Port, 'address'> {
   const address = ip.replace(/^\[|\]$/g, '');
-  return ['', '0.0.0.0'].includes(address) ? {} : { address };
+  return address === '' ? {} : { address };
 }
 
 /** Parses `published` of the long syntax: a range, or nothing for any port. */
