@@ -21,7 +21,7 @@ address=2: eth0    inet6 2001:db8::9/64 scope global temporary dynamic \\       
 address=3: enp7s0    inet 10.0.0.2 peer 10.0.0.1/32 scope global enp7s0\\       valid_lft forever preferred_lft forever
 address=4: docker0    inet 172.17.0.1/16 brd 172.17.255.255 scope global docker0\\       valid_lft forever
 etcd=3.4.30-1ubuntu0.24.04.2
-time=1000250
+time=1000
 `;
 const host = (name: string, facts: Partial<Facts> = {}) => ({
   server: { name },
@@ -33,7 +33,7 @@ describe('hosts', () => {
     const { system, glibc, addresses, clockMs, etcd, swarm, docker } = parseFacts(output, 1_000_000);
     assert.deepEqual(
       [system, glibc, addresses, clockMs, etcd, swarm, docker],
-      ['Ubuntu 24.04.1 LTS', '2.39', ['203.0.113.1', '10.0.0.2'], 250, '3.4', undefined, 'none'],
+      ['Ubuntu 24.04.1 LTS', '2.39', ['203.0.113.1', '10.0.0.2'], 500, '3.4', undefined, 'none'],
     );
     assert.equal(parseFacts(`${output}etcd=(none)\n`, 0).etcd, '');
     assert.throws(() => parseFacts(output.replace(/^time.*/m, ''), 0), /incomplete/);

@@ -17,7 +17,7 @@ export interface Facts {
   /** Programs, and features of the kernel. */
   readonly lacks: readonly string[];
   readonly freeBytes: number;
-  /** By how much its clock is ahead of this machine's. */
+  /** By how much its clock is ahead of this machine's, to half a second. */
   readonly clockMs: number;
   readonly addresses: readonly string[];
   readonly docker: 'none' | 'installed' | 'swarm';
@@ -74,7 +74,8 @@ if systemctl is-active --quiet skein; then
   echo "program=$(skein --version)"
   printf 'info=%s\\n' "$(timeout 60 skein --host unix://${socketPath} info --format '{{json .}}')"
 fi
-echo "time=$(date +%s%3N)"`;
+# Whole seconds, because uutils' date ignores the width of %3N.
+echo "time=$(date +%s)"`;
 
 /** Links of containers and virtual machines, and Skein's tunnel. */
 const ownLinks = /^(docker|skein|br-|veth|virbr|lxcbr|lxdbr|cni|podman|flannel)/;
@@ -94,7 +95,7 @@ export function parseFacts(output: string, now: number): Facts {
     kernel: one('kernel'),
     lacks: all('lacks'),
     freeBytes: Number(one('free')) * 1024,
-    clockMs: Number(one('time')) - now,
+    clockMs: (Number(one('time')) + 0.5) * 1000 - now,
     addresses: all('address').flatMap((line) => {
       const [, link = '', , address = ''] = line.split(/[\s/]+/);
       return ownLinks.test(link) || / (temporary|deprecated|tentative) /.test(line) ? [] : [address];
