@@ -7,6 +7,6 @@ import { ssh } from './host/ssh.ts';
 import { runParts, startLab } from './parts.ts';
 
 test('one host', { concurrency: true }, async (context) => {
-  await using cluster = await startLab('host', 1);
+  await using cluster = await startLab('host', 1, { daemonFlags: { node1: ['--dns-search', 'builds.test'] } });
   await runParts(context, cluster, [images, builds, ssh, localUsers]);
 });

@@ -94,16 +94,24 @@ export const builds = part('docker build makes images of this host', async ({ cl
     assert.doesNotMatch(build('--no-cache', '--target', 'tools').stdout, /Using cache|HEALTHCHECK/);
   });
 
-  await context.test('steps run on the default bridge, another bridge, the host or no network', () => {
-    docker('network', 'create', '--subnet', '172.29.5.0/24', 'builds');
-    const seen = (...options: string[]) =>
-      build('--no-cache', '-f', join(directory, 'Dockerfile.network'), ...options).stdout;
-    assert.match(seen(), /inet 172\.17\.0\.\d+\/16/);
-    assert.match(seen('--network', 'builds'), /inet 172\.29\.5\.\d+\/24[\s\S]*127\.0\.0\.11/);
-    assert.match(seen('--network', 'host'), /inet 172\.29\.5\.1\/24/);
-    assert.doesNotMatch(seen('--network', 'none'), /inet 172/);
-    docker('network', 'rm', 'builds');
-  });
+  await context.test(
+    'steps run on the default bridge, another bridge, the host or no network, with its DNS settings',
+    () => {
+      docker('network', 'create', '--subnet', '172.29.5.0/24', 'builds');
+      const seen = (...options: string[]) =>
+        build('--no-cache', '-f', join(directory, 'Dockerfile.network'), ...options).stdout;
+      assert.match(seen(), /inet 172\.17\.0\.\d+\/16/);
+      assert.match(seen('--network', 'builds'), /inet 172\.29\.5\.\d+\/24[\s\S]*127\.0\.0\.11/);
+      assert.match(seen('--network', 'host'), /inet 172\.29\.5\.1\/24/);
+      assert.match(seen('--network', 'host'), /^search builds\.test$/m, "the daemon's setting");
+      assert.match(seen(), /^search builds\.test$/m);
+      const joined = docker('run', '-d', '--network', 'builds', 'ubuntu', 'sleep', '1000');
+      assert.match(seen('--network', `container:${joined}`), /^nameserver 127\.0\.0\.11$/m);
+      docker('rm', '-f', joined);
+      assert.doesNotMatch(seen('--network', 'none'), /inet 172/);
+      docker('network', 'rm', 'builds');
+    },
+  );
 
   await context.test('what dockerd builds: an image without layers, ping, and exceptions in .dockerignore', () => {
     const built = (files: Record<string, string>, tag: string): string => {

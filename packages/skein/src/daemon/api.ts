@@ -14,6 +14,7 @@ import { removeForwardSockets, TaskReach } from '../tasks/reach/index.ts';
 import { dockerSocketPath, linkDockerSocket } from './docker-socket.ts';
 import { renewSocketMounts } from './keeper/index.ts';
 import { defaultSocketPath, listenAddresses, metricsAddress } from './listen.ts';
+import { stepResolverOf } from './nameservers.ts';
 import type { Networking } from './networking.ts';
 import type { DaemonProcess } from './process.ts';
 import type { SwarmParts } from './swarm.ts';
@@ -46,6 +47,7 @@ export async function openApi(
       address: settings['buildkit-address'],
       image: settings['buildkit-image'] ?? defaultBuildKitImage,
       registries: () => registrySettings(live.current),
+      resolver: () => stepResolverOf(settings),
       hostGateway: () => network.findNodeNetwork('bridge')?.gateway,
       runtime,
       standalone: others.standalone,

@@ -1,22 +1,46 @@
 /** The host's DNS settings. */
 import { existsSync, readFileSync } from 'node:fs';
+import { readFile } from 'node:fs/promises';
+import { hasCode } from '@skein/netlink';
 import { parseResolvConf, type ResolvConf } from '../net/discovery/index.ts';
 import type { Settings } from './configuration/index.ts';
 
-/** With systemd-resolved, the first file only names a stub on loopback. */
-const resolverFiles = ['/etc/resolv.conf', '/run/systemd/resolve/resolv.conf'];
+const hostFile = '/etc/resolv.conf';
+/** With systemd-resolved, the host's file only names the stub, and this one has the servers. */
+const resolvedFile = '/run/systemd/resolve/resolv.conf';
+const resolvedStub = '127.0.0.53';
 
 /** @returns the plain addresses of the host's DNS servers, except link-local ones. */
 export function hostNameservers(): string[] {
-  return resolverFiles
+  return [hostFile, resolvedFile]
     .filter((file) => existsSync(file))
     .flatMap((file) => parseResolvConf(readFileSync(file, 'utf8')).nameservers)
     .filter((address) => !address.includes('%'));
 }
 
 /** @returns the resolver of containers without one of their own: the host's, with the parts that the settings replace. */
-export function resolverOf({ dns, 'dns-search': search, 'dns-opts': options }: Settings): ResolvConf {
-  const host = parseResolvConf(readFileSync('/etc/resolv.conf', 'utf8'));
+export function resolverOf(settings: Settings): ResolvConf {
+  return withSettings(parseResolvConf(readFileSync(hostFile, 'utf8')), settings);
+}
+
+/**
+ * @returns the resolver of BuildKit's steps. As with dockerd, the servers of systemd-resolved replace its stub, because
+ * older versions of BuildKit put Google's servers in the place of one on loopback.
+ */
+export async function stepResolverOf(settings: Settings, read = readIfPresent): Promise<ResolvConf> {
+  const host = parseResolvConf(await read(hostFile));
+  const upstream =
+    host.nameservers.join() === resolvedStub ? parseResolvConf(await read(resolvedFile)).nameservers : [];
+  return withSettings(upstream.length > 0 ? { ...host, nameservers: upstream } : host, settings);
+}
+
+const readIfPresent = (path: string): Promise<string> =>
+  readFile(path, 'utf8').catch((error: unknown) => {
+    if (!hasCode(error, 'ENOENT')) throw error;
+    return '';
+  });
+
+function withSettings(host: ResolvConf, { dns, 'dns-search': search, 'dns-opts': options }: Settings): ResolvConf {
   return {
     nameservers: dns.length > 0 ? dns : host.nameservers,
     search: search.length > 0 ? search : host.search,

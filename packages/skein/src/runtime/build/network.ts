@@ -1,4 +1,5 @@
 /** The network of a build's steps: as that of a container of `docker run`. */
+import { readFile } from 'node:fs/promises';
 import { newHexId, SkeinError } from '../../base/index.ts';
 import type { ContainerNetwork } from '../../net/sandbox/index.ts';
 import type { ContainerRuntime } from '../container/types.ts';
@@ -16,11 +17,13 @@ export async function openStepNetwork(
   mode: string,
   { network, runtime }: { readonly network: ContainerNetwork; readonly runtime: ContainerRuntime },
 ): Promise<StepNetwork> {
-  if (mode === 'host' || mode === 'none') return shared('--network', mode);
+  if (mode === 'none') return shared('--network', mode);
+  if (mode === 'host') return shared('--network', mode, ...dnsFlags(network.hostNetwork({}).resolvConf));
   if (mode.startsWith('container:')) {
-    const { given, State } = await runtime.inspect(runtime.find(mode.slice('container:'.length)));
+    const { given, State, ResolvConfPath } = await runtime.inspect(runtime.find(mode.slice('container:'.length)));
     if (!State.Running) throw new SkeinError('Conflict', `cannot join network of a non running container: ${mode}`);
-    return shared('--network', given.networkNamespace === '' ? 'host' : `ns:${given.networkNamespace}`);
+    const namespace = given.networkNamespace === '' ? 'host' : `ns:${given.networkNamespace}`;
+    return shared('--network', namespace, ...dnsFlags(await readFile(ResolvConfPath, 'utf8')));
   }
   const bridge = network.findNodeNetwork(['', 'default'].includes(mode) ? 'bridge' : mode);
   if (!bridge)

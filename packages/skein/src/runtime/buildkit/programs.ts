@@ -5,6 +5,7 @@ import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { evidenceText } from '../../base/evidence.ts';
 import { errorText, SkeinError } from '../../base/index.ts';
+import type { ResolvConf } from '../../net/discovery/index.ts';
 import { defaultHostConfig, type RegistrySettings } from '../container/index.ts';
 import type { ContainerRuntime, PullProgress } from '../container/types.ts';
 import type { StandaloneContainers } from '../standalone/types.ts';
@@ -46,8 +47,11 @@ const proxies = ({ httpProxy, httpsProxy, noProxy }: RegistrySettings): Record<s
   ...(noProxy && { NO_PROXY: noProxy }),
 });
 
-/** @returns a buildkitd.toml with the daemon's mirrors, insecure registries and certificates. */
-export function configurationOf({ mirrors, insecure, certificateDirectories }: RegistrySettings): string {
+/** @returns a buildkitd.toml with the daemon's mirrors, insecure registries and certificates, and the resolver of steps. */
+export function configurationOf(
+  { mirrors, insecure, certificateDirectories }: RegistrySettings,
+  { nameservers, search, options }: ResolvConf,
+): string {
   const tables = new Map<string, Map<string, unknown>>();
   const set = (host: string, key: string, value: unknown): void =>
     void tables.set(host, (tables.get(host) ?? new Map()).set(key, value));
@@ -68,7 +72,10 @@ export function configurationOf({ mirrors, insecure, certificateDirectories }: R
     `[registry.${JSON.stringify(host)}]`,
     ...[...keys].map(([key, value]) => `${key} = ${JSON.stringify(value)}`),
   ]);
-  return [...lines, ''].join('\n');
+  const dns = Object.entries({ nameservers, searchDomains: search, options }).map(
+    ([key, values]) => `${key} = ${JSON.stringify(values)}`,
+  );
+  return [...lines, '[dns]', ...dns, ''].join('\n');
 }
 
 export function runProgram(path: string, { state, run, registries }: Launch): Program {

@@ -24,10 +24,12 @@ test('buildkitd starts with a build, again after its death, and stops when it is
   context.after(() => Object.assign(process.env, { PATH: path }));
   const [clock, logger] = [new TestClock(), silentLogger()];
   const warnings = context.mock.method(logger, 'warn');
+  let nameservers = ['192.0.2.53'];
   await using supervisor = new Supervisor({
     directory: join(directory.path, 'state'),
     runDirectory: join(directory.path, 'run'),
     registries: () => ({ mirrors: [], insecure: [], certificateDirectories: [] }),
+    resolver: async () => ({ nameservers, search: ['lan'], options: [] }),
     runtime: { list: async () => [] },
     logger,
     clock,
@@ -46,9 +48,20 @@ test('buildkitd starts with a build, again after its death, and stops when it is
 
   const build = await supervisor.connect();
   assert.notEqual(pid(), first);
+  const configuration = (): string => readFileSync(join(directory.path, 'run/buildkitd.toml'), 'utf8');
+  assert.equal(configuration(), '[dns]\nnameservers = ["192.0.2.53"]\nsearchDomains = ["lan"]\noptions = []\n');
+  const second = pid();
+  nameservers = ['192.0.2.54'];
+  (await supervisor.connect())[Symbol.dispose]();
+  assert.equal(pid(), second, 'new DNS servers do not end a build');
   await clock.advanceAsync(2 * idleMs);
   assert.equal(await supervisor.removeCache(), false, 'it runs as long as a build does');
   build[Symbol.dispose]();
+  await eventually('a later build gets the new DNS servers', async () => {
+    (await supervisor.connect())[Symbol.dispose]();
+    return configuration().includes('192.0.2.54');
+  });
+  assert.notEqual(pid(), second);
   await eventually('it has stopped', async () => {
     await clock.advanceAsync(idleMs);
     return !existsSync(`/proc/${pid()}`);

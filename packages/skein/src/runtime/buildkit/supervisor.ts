@@ -6,7 +6,7 @@ import { mkdir, readdir, rm, writeFile } from 'node:fs/promises';
 import type { ClientHttp2Session } from 'node:http2';
 import { connect, type Socket } from 'node:net';
 import { join } from 'node:path';
-import { promisify } from 'node:util';
+import { isDeepStrictEqual, promisify } from 'node:util';
 import { findProgram } from '../../base/find-program.ts';
 import {
   type Clock,
@@ -18,6 +18,7 @@ import {
   systemClock,
   type Timer,
 } from '../../base/index.ts';
+import type { ResolvConf } from '../../net/discovery/index.ts';
 import { diskUsage } from '../build/index.ts';
 import type { RegistrySettings } from '../container/index.ts';
 import type { PullProgress } from '../container/types.ts';
@@ -40,6 +41,8 @@ export interface SupervisorOptions extends Containers {
   readonly address: string | undefined;
   readonly image: string;
   readonly registries: () => RegistrySettings;
+  /** For the steps of Skein's own BuildKit. */
+  readonly resolver: () => Promise<ResolvConf>;
   readonly logger: Logger;
   readonly clock?: Clock;
 }
@@ -90,6 +93,8 @@ export class Supervisor implements AsyncDisposable {
   readonly #watchers = new Set<(line: PullProgress) => void>();
   #starting: Promise<void> | undefined;
   #program: Program | undefined;
+  /** The one that `#program` started with. */
+  #resolver: ResolvConf | undefined;
   #users = 0;
   #idle: Timer | undefined;
 
@@ -151,14 +156,18 @@ export class Supervisor implements AsyncDisposable {
   }
 
   async #start(): Promise<void> {
+    const resolver = await this.#options.resolver();
+    // BuildKit reads its configuration once, and other builds must not lose it.
+    if (this.#users === 1 && !isDeepStrictEqual(resolver, this.#resolver)) await this.#stop();
     if (this.#program) return;
+    this.#resolver = resolver;
     const { directory: state, runDirectory: run, image, logger } = this.#options;
     const { signal } = this.#closing;
     signal.throwIfAborted();
     const launch = { state, run, registries: this.#options.registries() };
     for (const path of [state, run]) await mkdir(path, { recursive: true, mode: 0o700 });
     await rm(join(run, 'buildkitd.sock'), { force: true });
-    await writeFile(join(run, 'buildkitd.toml'), configurationOf(launch.registries));
+    await writeFile(join(run, 'buildkitd.toml'), configurationOf(launch.registries, resolver));
     const path = findProgram('buildkitd');
     logger.info(path ? { path } : { image }, 'starting BuildKit');
     const report = (line: PullProgress): void => {
