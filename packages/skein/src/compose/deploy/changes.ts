@@ -63,7 +63,8 @@ export function changesOf(before: Spec, after: Spec, networkNames: ReadonlyMap<s
 }
 
 /** @returns whether a change replaces all tasks. One of the placement only replaces tasks on nodes that no longer fit. */
-export const restartsTasks = ({ path }: Change): boolean => /^(?:TaskTemplate\.(?!Placement)|EndpointSpec)/.test(path);
+export const restartsTasks = ({ path }: Change): boolean =>
+  /^(?:TaskTemplate\.(?!Placement)|EndpointSpec|Labels\[skein\.publish\.)/.test(path);
 
 /** @returns a line for a change. It leaves out the values that often hold passwords. */
 export function describe({ path, before, after }: Change): string {

@@ -11,7 +11,7 @@ import { Failures, longPatienceMs, type Waiting } from './failures.ts';
 import { keepUnchanged } from './needed.ts';
 import { deployNetworks } from './networks.ts';
 import { OrderedDeployment } from './order.ts';
-import { requirePortScopes } from './port-scopes.ts';
+import { certainLabels, requirePortScopes } from './port-scopes.ts';
 import { describePlanned, type ImageOptions, type PlannedService, planServices, writePlanned } from './services.ts';
 import { remove, type Target } from './target.ts';
 import { Versions } from './versions.ts';
@@ -29,7 +29,7 @@ export async function deployStack(target: Target, written: Stack, options: Deplo
     throw new CommandError(
       'this node is not a swarm manager. Use "docker swarm init" or "docker swarm join" to connect this node to swarm and try again',
     );
-  await requirePortScopes(target.client, written);
+  await requirePortScopes(target.client, certainLabels(written));
   // An invalid service or a failed build leaves the stack as it is.
   checkServices(written);
   if (options.compose || target.isDryRun)
@@ -44,6 +44,7 @@ export async function deployStack(target: Target, written: Stack, options: Deplo
   await secrets.deploy();
   await configs.deploy();
   const plan = await planServices(target, stack, { ...options, secrets, configs, built });
+  await requirePortScopes(target.client, new Map(plan.map(({ key, spec }) => [key, Object.keys(spec.Labels ?? {})])));
   if (options.compose) await keepUnchanged(target, stack, plan);
   // Only now, so that a missing network or secret removes nothing. New services may need the ports of the old ones.
   if (options.prune) await prune(target, stack);

@@ -9,6 +9,7 @@ import type { Stack } from '../read/load.ts';
 import { labelled, nameOf, networkNames } from '../stack-objects.ts';
 import type { BuiltImages, Credentials } from './build.ts';
 import { type Change, changesOf, describe, isJob, isPaused, modeOf, ranAgain, restartsTasks } from './changes.ts';
+import { postponeIpv4Labels } from './port-scopes.ts';
 import { create, failing, remove, type Target, updateService } from './target.ts';
 import type { Versions } from './versions.ts';
 
@@ -70,8 +71,10 @@ export async function planServices(target: Target, stack: Stack, options: PlanOp
     const { stored, ...image } = await prepareImage(target, key, spec, existing, options);
     const compared = structuredClone(spec);
     setImage(compared, stored);
-    const changes = existing ? changesOf(existing.Spec, compared, networks) : [];
-    plan.push({ key, name, spec, existing, changes, ...image, action: existing ? 'update' : 'create' });
+    const found = existing ? changesOf(existing.Spec, compared, networks) : [];
+    const { changes, warnings } = postponeIpv4Labels(stack.services[key] ?? {}, spec, found);
+    const action = existing ? 'update' : 'create';
+    plan.push({ key, name, spec, existing, changes, ...image, warnings: [...image.warnings, ...warnings], action });
   }
   return plan;
 }

@@ -321,6 +321,26 @@ WARNING: use --compose to apply these as well: "restart: no", build, container_n
     assert.ok(engine.requests.some(({ line }) => line === 'DELETE /services/services-app_one'));
   });
 
+  it('limits a port of 0.3.0 for 0.0.0.0 to IPv4 only when its service restarts anyway', async () => {
+    const directory = mkdtempSync(join(tmpdir(), 'skein-stack-'));
+    directories.push(directory);
+    await using engine = await RecordingEngine.start(directory);
+    const deployed = (port: string, image = 'web') =>
+      engine.skein(
+        ['deploy', '--detach=true', '--resolve-image=never', '-c-', 'app'],
+        environment,
+        `services: { web: { image: ${image}, ports: ["${port}"] } }`,
+      );
+    // What 0.3.0 has sent for the next file.
+    await deployed('80:80');
+    const before = engine.requests.at(-1)?.body;
+    const { exitCode, stderr } = await deployed('0.0.0.0:80:80');
+    assert.deepEqual([exitCode, engine.requests.at(-1)?.body], [0, before]);
+    assert.match(stderr, /open on IPv6.*skein service update --label-add skein.publish.80.address=0.0.0.0 app_web$/m);
+    // This engine would ignore the label, as dockerd does.
+    assert.match((await deployed('0.0.0.0:80:80', 'other')).stderr, /would open it everywhere/);
+  });
+
   it('keeps the digest of an earlier deployment unless the file names another image', async () => {
     const directory = mkdtempSync(join(tmpdir(), 'skein-stack-'));
     directories.push(directory);

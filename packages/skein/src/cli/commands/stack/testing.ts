@@ -55,6 +55,7 @@ export class RecordingEngine implements AsyncDisposable {
     const path = new URL(request.url ?? '/', 'http://engine').pathname.replace(/^\/v[\d.]+/, '');
     const body = parseAnswer<ServiceSpec>(await readText(request)) ?? {};
     if (path === '/_ping') return [200, 'OK'];
+    if (path === '/nodes') return [200, []];
     if (path === '/info') return [200, { Swarm: { ControlAvailable: true } }];
     const [, kind = '', name, verb] = path.split('/');
     const objects = this.#objects.get(kind);
