@@ -5,6 +5,8 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { test } from 'node:test';
+import { readReleases } from '../../scripts/surface/releases.ts';
+import { commits } from '../support/releases.ts';
 
 const scripts = resolve(import.meta.dirname, '../../scripts');
 const names = [
@@ -47,4 +49,12 @@ test('the check fails, and names each export, member, signature, flag, key and r
   ];
   assert.deepEqual(stderr.match(/(?<=^6ed207d: ).*/gm)?.sort(), expected.sort(), stderr);
   assert.equal(status, 1);
+});
+
+test('each release has a record of its surface, and a row in the table of releases', () => {
+  const released = Object.values(commits).sort();
+  const recorded = readReleases(join(scripts, 'surface/releases')).map(({ commit }) => commit);
+  const table = readFileSync(join(scripts, '../docs/reference/releases.md'), 'utf8');
+  assert.deepEqual(recorded, released);
+  assert.deepEqual(table.match(/(?<=\| `)[0-9a-f]{7}(?=` \|)/g)?.sort(), released);
 });
