@@ -1,6 +1,7 @@
 /** Facts about the host itself: limited tables of the kernel, addresses and routes. */
 import { readFileSync } from 'node:fs';
 import { type NetworkNamespace, probeArp, RouteSocket } from '@skein/netlink';
+import { descriptorLimit, openDescriptors } from '../../base/descriptor-limit.ts';
 import { ignoring } from '../../base/errors.ts';
 import { defaultBridgeName, gatewayBridgeName, hostRoutes, isOurAlias } from '../../net/links/index.ts';
 import type { HostFacts } from '../doctor/facts.ts';
@@ -19,7 +20,7 @@ export function limitsOf(host: NetworkNamespace): HostFacts['limits'] {
   const sysctl = (name: string): number | undefined =>
     host.run(() => numberIn(`/proc/sys/${name.replaceAll('.', '/')}`));
   const entry = (name: string, used: number | undefined, limit: number | undefined, setting: string) =>
-    used === undefined || !limit ? [] : [{ name, used, limit, setting }];
+    used === undefined || !limit || limit === Number.POSITIVE_INFINITY ? [] : [{ name, used, limit, setting }];
   return [
     ...entry(
       'connection tracking table',
@@ -33,6 +34,7 @@ export function limitsOf(host: NetworkNamespace): HostFacts['limits'] {
       sysctl('net.ipv4.neigh.default.gc_thresh3'),
       'net.ipv4.neigh.default.gc_thresh3',
     ),
+    ...entry('open files of skeind', openDescriptors(), descriptorLimit(), 'LimitNOFILE'),
   ];
 }
 

@@ -12,19 +12,23 @@ export function checkHost({ hosts }: View): Finding[] {
   return hosts.flatMap((host) => [...fullTables(host), ...wrongClock(host), ...oldCertificate(host)]);
 }
 
-function fullTables({ node: { hostname }, limits }: HostFacts): Finding[] {
-  return limits
-    .filter(({ used, limit }) => used > fullShare * limit)
-    .map(({ name, used, limit, setting }) => ({
-      check: 'host',
-      severity: used >= limit ? 'fail' : 'warn',
-      subject: `${hostname}: ${name} is almost full`,
-      affects: 'new connections of this host fail when it is full',
-      cause: `${used} of ${limit} entries are in use`,
-      remedy: setting.includes('.')
-        ? `on ${hostname}: sysctl -w ${setting}=${2 * limit}`
-        : `raise ${setting} in the unit skein.service on ${hostname}`,
-    }));
+function fullTables({ node: { hostname }, limits, condition }: HostFacts): Finding[] {
+  return (
+    limits
+      // A node's condition already covers the daemon's open files.
+      .filter(({ setting }) => !condition || setting !== 'LimitNOFILE')
+      .filter(({ used, limit }) => used > fullShare * limit)
+      .map(({ name, used, limit, setting }) => ({
+        check: 'host',
+        severity: used >= limit ? 'fail' : 'warn',
+        subject: `${hostname}: ${name} is almost full`,
+        affects: 'new connections of this host fail when it is full',
+        cause: `${used} of ${limit} entries are in use`,
+        remedy: setting.includes('.')
+          ? `on ${hostname}: sysctl -w ${setting}=${2 * limit}`
+          : `raise ${setting} in the unit skein.service on ${hostname}`,
+      }))
+  );
 }
 
 function wrongClock({ node: { hostname }, clockOffsetMs = 0 }: HostFacts): Finding[] {
