@@ -46,6 +46,8 @@ export interface HostFacts {
   readonly settings: EngineSettings;
   /** About the settings. */
   readonly warnings?: readonly string[];
+  /** 0.2.0, an earlier release or dockerd has run on this host before. */
+  readonly isUpgraded?: boolean;
   /** When the daemon started. */
   readonly started: Date;
 }

@@ -105,6 +105,7 @@ export async function openApi(
       get warnings() {
         return disk.warnings();
       },
+      isUpgraded: !disk.isNewInstallation,
       started: new Date(),
     },
     diagnosis,

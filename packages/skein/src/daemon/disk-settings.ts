@@ -24,13 +24,17 @@ export class DiskSettings {
     this.#live = live;
   }
 
+  get isNewInstallation(): boolean {
+    return existsSync(this.#layout.newInstallation);
+  }
+
   isOn(key: 'disk-cleanup' | 'log-rotation'): boolean {
-    return this.#live.current[key] ?? existsSync(this.#layout.newInstallation);
+    return this.#live.current[key] ?? this.isNewInstallation;
   }
 
   /** @returns advice for an installation that has not chosen yet. */
   warnings(): string[] {
-    if (existsSync(this.#layout.newInstallation)) return [];
+    if (this.isNewInstallation) return [];
     const settings = this.#live.current;
     const limitsLogs = settings['log-driver'] !== 'json-file' || 'max-size' in settings['log-opts'];
     const advice = (risk: string, key: string): string =>

@@ -4,7 +4,7 @@ import type { Writable } from 'node:stream';
 import type * as api from '../../base/engine-api/index.ts';
 import { jsonText, loadExisting, SkeinError } from '../../base/index.ts';
 import { checkDataRootBind, givenMounts, signalNumber } from '../../runtime/container/index.ts';
-import type { Filters, LogEntry, WaitCondition } from '../../runtime/container/types.ts';
+import type { Filters, LogEntry, MountSpec, WaitCondition } from '../../runtime/container/types.ts';
 import { rejectUnsupportedFields } from '../compatibility/reject.ts';
 import { containerCreateBody } from '../convert/container-body.ts';
 import { checkRestartPolicy } from '../convert/container-checks.ts';
@@ -140,7 +140,7 @@ async function createContainer(engine: Engine, call: Call): Promise<Reply<api.Po
     call.apiVersion,
   );
   // Tasks and existing containers are not checked: earlier releases have accepted them.
-  for (const mount of givenMounts(request.hostConfig)) checkDataRootBind(mount, engine.host.dataRoot);
+  const bindWarnings = givenMounts(request.hostConfig).flatMap((mount) => checkBind(mount, engine.host));
   const platform = call.query.get('platform') ?? '';
   if (platform !== '') await runtime.images.requirePlatform(request.config.Image, platform);
   const NetworkMode = completeNetworkId(engine, request.hostConfig.NetworkMode ?? 'default');
@@ -154,7 +154,20 @@ async function createContainer(engine: Engine, call: Call): Promise<Reply<api.Po
       const isReference = error instanceof SkeinError && error.message.startsWith('No such container');
       throw isReference ? invalid(error.message, error) : error;
     });
-  return json({ Id, Warnings: runtime.limitWarnings(request.hostConfig) }, 201);
+  return json({ Id, Warnings: [...runtime.limitWarnings(request.hostConfig), ...bindWarnings] }, 201);
+}
+
+/** Scripts for 0.2.0 may have a bind that dockerd refuses, so upgraded hosts accept it. @returns a warning then. */
+function checkBind(mount: MountSpec, { dataRoot, isUpgraded }: Engine['host']): string[] {
+  try {
+    checkDataRootBind(mount, dataRoot);
+    return [];
+  } catch (error) {
+    if (!isUpgraded || !(error instanceof SkeinError)) throw error;
+    return [
+      `the bind of ${mount.Source} with the propagation ${mount.BindOptions?.Propagation} can keep mounts in ${dataRoot} busy, and new installations refuse it: leave the propagation out, or use rslave`,
+    ];
+  }
 }
 
 /** Removes stopped containers, also those of tasks that have ended. */
