@@ -243,6 +243,9 @@ export class FakeRuntime implements ContainerRuntime {
       throw new SkeinError('NotFound', `get ${name}: no such volume`);
     },
     list: async () => [],
+    keep: async (name) => {
+      throw new SkeinError('NotFound', `get ${name}: no such volume`);
+    },
     users: () => [],
     remove: async (name) => {
       throw new SkeinError('NotFound', `get ${name}: no such volume`);

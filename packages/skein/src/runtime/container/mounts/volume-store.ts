@@ -40,6 +40,8 @@ const strings = z.record(z.string(), z.string()).nullish();
 const recordShape = z.looseObject({
   CreatedAt: z.string().optional(),
   Arrival: z.string().optional(),
+  /** It stays when the container that created it is removed. */
+  IsKept: z.boolean().optional(),
   Labels: strings,
   Options: strings,
 });
@@ -94,6 +96,16 @@ export class VolumeStore implements Volumes {
       }
       this.#publish('create', name);
       return await this.inspect(name);
+    });
+  }
+
+  async keep(name: string, labels: Record<string, string>): Promise<void> {
+    await this.#queue.run(name, async () => {
+      await this.inspect(name);
+      const { record, error } = this.#readRecord(name);
+      if (error) throw error;
+      const kept: VolumeRecord = { ...record, Labels: { ...record.Labels, ...labels }, IsKept: true };
+      await writeDurably(this.#recordPath(name), JSON.stringify(kept));
     });
   }
 
@@ -229,10 +241,11 @@ export class VolumeStore implements Volumes {
     });
   }
 
-  /** Removes a volume, unless another container than this one uses it. Safe to repeat. */
+  /** Removes a volume, unless it is kept, or another container than this one uses it. Safe to repeat. */
   async discard(name: string, user: string): Promise<void> {
     await this.#queue.run(name, async () => {
       if (!(await this.#read(name)) || this.users(name).some((id) => id !== user)) return;
+      if (this.#readRecord(name).record.IsKept) return;
       await this.#delete(name);
       this.#publish('destroy', name);
     });

@@ -27,6 +27,8 @@ export interface Volumes {
   /** @throws SkeinError NotFound `get X: no such volume`. */
   inspect(name: string): Promise<Volume>;
   list(): Promise<Volume[]>;
+  /** Adds labels to an anonymous volume, and lets it outlive its container. @throws SkeinError NotFound, DamagedState. */
+  keep(name: string, labels: Record<string, string>): Promise<void>;
   /** @returns the IDs of the containers that mount it, running or not. */
   users(name: string): readonly string[];
   /** @throws SkeinError Conflict while containers mount it. */
