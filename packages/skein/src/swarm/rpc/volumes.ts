@@ -23,9 +23,18 @@ const name = z.string().regex(/^[a-zA-Z0-9][a-zA-Z0-9_.-]{0,254}$/);
 const move = z.string().regex(/^[0-9a-z]{1,64}$/);
 const strings = z.record(z.string(), z.string());
 
+/** A task whose anonymous volumes become those of its slot. */
+const donor = z.object({ task: z.string(), serviceId: z.string(), serviceName: z.string(), slot: z.string() });
+export type Donor = z.infer<typeof donor>;
+
 export const volumeOrder = z.discriminatedUnion('op', [
-  /** `measure`: the volumes whose size is wanted, or true for all. Then the list also has the anonymous ones. */
-  z.object({ op: z.literal('list'), measure: z.union([z.array(name), z.literal(true)]) }),
+  z.object({
+    op: z.literal('list'),
+    /** The volumes whose size is wanted, or true for all. Then the list also has the anonymous ones. */
+    measure: z.union([z.array(name), z.literal(true)]),
+    /** Their volumes are adopted first. 0.3.0 ignores them. */
+    donors: z.array(donor).optional(),
+  }),
   /** Lets the node `to` read the volumes until the manager sends `done`. */
   z.object({ op: z.literal('grant'), move, volumes: z.array(name), to: z.string(), isLast: z.boolean() }),
   /** `replace`: the volumes whose stale copy may be lost. */
@@ -83,8 +92,13 @@ export class NodeVolumes {
     this.#channels = channels;
   }
 
-  async list(nodeId: string, signal: AbortSignal, measure: Fields<'list'>['measure'] = []): Promise<Inventory> {
-    using channel = await this.#open(nodeId, { op: 'list', measure }, signal);
+  async list(
+    nodeId: string,
+    signal: AbortSignal,
+    measure: Fields<'list'>['measure'] = [],
+    donors: Donor[] = [],
+  ): Promise<Inventory> {
+    using channel = await this.#open(nodeId, { op: 'list', measure, donors }, signal);
     const volumes: NodeVolume[] = [];
     const host = await readItems(channel, (item) => {
       if (volumes.push(volumeShape.parse(item)) > maximumVolumes)

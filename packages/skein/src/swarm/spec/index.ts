@@ -17,6 +17,7 @@ export { dueAfter, type Schedule, scheduleOf, scheduleProblems, scheduleToleranc
 export {
   cacheLabel,
   slotLabel,
+  slotTargetLabel,
   type VolumeKind,
   volumeKind,
   volumePolicyOf,

@@ -11,6 +11,8 @@ export const withLabel = 'skein.volumes.with';
 export const cacheLabel = 'skein.cache';
 /** Of a volume that stands for an anonymous one: `SERVICE_ID.SLOT`. */
 export const slotLabel = 'skein.slot';
+/** Of an anonymous volume that a slot has adopted: the path at which its tasks mount it. */
+export const slotTargetLabel = 'skein.slot.target';
 
 /**
  * - `follow`: a task goes to the node of its volumes, and fails over if that node cannot run it

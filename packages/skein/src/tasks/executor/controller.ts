@@ -368,7 +368,7 @@ export class ContainerController implements TaskController {
       hostConfig: hostConfig(spec, template),
       ...network,
       files: taskFiles(spec, this.#dependencies, template),
-      nameVolume: lastingVolumes(this.#task),
+      nameVolume: await lastingVolumes(this.#task, this.#context.runtime),
     });
   }
 

@@ -8,5 +8,6 @@
 export { Attachments } from './attachments.ts';
 export { ContainerExecutor } from './executor.ts';
 export { parseGenericResource } from './generic-resources.ts';
+export { adoptVolumes } from './lasting-volumes.ts';
 export { containerIdOf, taskLabel } from './names.ts';
 export { NodePolicy } from './policy.ts';

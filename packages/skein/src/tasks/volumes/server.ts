@@ -18,6 +18,7 @@ import {
   volumesChannel,
 } from '../../swarm/rpc/index.ts';
 import { taskLabel } from '../executor/index.ts';
+import { adoptAll } from './adoption.ts';
 import { pack, unpack } from './archive.ts';
 import { runningUsers, sendInventory, type VolumeRuntime } from './inventory.ts';
 import { type Offer, pull, sendChanges, serveRsync } from './rsync.ts';
@@ -64,7 +65,10 @@ class VolumeServer {
     if (!mayOrder(caller))
       throw new SkeinError('PermissionDenied', `only managers may ask about volumes, and ${caller.nodeId} is not one`);
     const order = volumeOrder.parse(request);
-    if (order.op === 'list') return await sendInventory(runtime, order.measure, channel);
+    if (order.op === 'list') {
+      await adoptAll(runtime, order.donors ?? [], logger);
+      return await sendInventory(runtime, order.measure, channel);
+    }
     if (this.#orders >= maximumOrders)
       throw new SkeinError('ResourceExhausted', `the node works on ${maximumOrders} volumes already`);
     logger.info({ manager: caller.nodeId, ...order }, 'an order about volumes');

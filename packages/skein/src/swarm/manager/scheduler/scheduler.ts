@@ -102,6 +102,8 @@ export class Scheduler implements LoopTask {
         explainWait(tx, task, now, choice.reason);
         continue;
       }
+      if (withData && 'predecessor' in withData && withData.predecessor)
+        setDesiredState(tx, withData.predecessor.id, TaskState.SHUTDOWN);
       const changed = { ...task, nodeId: choice.load.node.id };
       changed.assignedGenericResources = claimResources(tx, changed, choice.load.node);
       setStatus(changed, now, TaskState.ASSIGNED, preassigned ? confirmedMessage : assignedMessage, choice.remark);

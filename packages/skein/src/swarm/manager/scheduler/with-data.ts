@@ -6,6 +6,7 @@ import type { Inventory } from '../../rpc/index.ts';
 import type { ReadTransaction } from '../../store/index.ts';
 import { mayLeaveDownNode } from '../failover.ts';
 import { isOnNode, isOutdated, isWanted, newVolume, satisfiesPlacement } from '../tasks.ts';
+import { donorOf } from '../volumes/adoption.ts';
 import { claimsIn, isPath, moveOf, nodeName, Phase, State } from '../volumes/claims.ts';
 import { dataOf, mountedBy, policyOf, type SlotSpec, serviceName, slotSpecOf } from '../volumes/data.ts';
 import {
@@ -23,7 +24,7 @@ import { type Choice, chooseNode } from './choose.ts';
 import { availableFilter, type FilterContext, filters, fitFilter } from './filters.ts';
 import type { NodeLoad } from './node-load.ts';
 
-/** `predecessor` has to stop to make room. `isAsking`: nodes have not answered yet. */
+/** `predecessor` has to stop first. `isAsking`: nodes have not answered yet. */
 export type DataChoice = (Choice & { readonly predecessor?: Task }) | { readonly isAsking: true };
 
 /** For one run of the scheduler. */
@@ -42,6 +43,14 @@ export class DataPlacement {
   choose(task: Task, ask: ((nodeId: string) => Answer | undefined) | undefined): DataChoice | undefined {
     const { tx } = this.#context;
     const slot = slotSpecOf(tx, task);
+    // The answer turns the donor's anonymous volumes into claims.
+    const donor = donorOf(tx, task);
+    const node = donor && tx.get('node', donor.nodeId);
+    if (ask && node && canBeAsked(node)) {
+      const answer = ask(node.id);
+      if (!answer) return { isAsking: true };
+      if ('error' in answer) return silent(tx, node.id, answer.error);
+    }
     const volumes = slot ? volumesOf(tx, slot) : [];
     if (!slot || volumes.length === 0) return undefined;
     const waits = policyOf(slot.service) !== 'follow';
@@ -53,14 +62,22 @@ export class DataPlacement {
       for (const [{ id }, answer] of nodes.map((node) => [node, ask(node.id)] as const)) {
         if (!answer) return { isAsking: true };
         if ('inventory' in answer) inventories.set(id, answer.inventory);
-        else if (waits)
-          return { reason: `${nodeName(tx, id)} may have the task's volumes, but does not tell: ${answer.error}` };
+        else if (waits) return silent(tx, id, answer.error);
       }
     }
     const choice = this.#choose(task, slot, inventories, ask);
     if (!('load' in choice)) return choice;
+    // The donor never had to share its anonymous volumes, so it stops first, also with `start-first`.
+    const adopts = claimsIn(tx)
+      .ofSlot(serviceName(slot.service), slot.slot)
+      .some((claim) => claim.serviceId === task.serviceId);
+    const predecessor = donor && adopts && isWanted(donor) ? donor : undefined;
     if (this.#placed) this.#note(this.#placed, { ...task, nodeId: choice.load.node.id });
-    return { ...choice, remark: remarkOf(tx, slot, choice.load.node.id) || choice.remark };
+    return {
+      ...choice,
+      remark: remarkOf(tx, slot, choice.load.node.id) || choice.remark,
+      ...(predecessor && { predecessor }),
+    };
   }
 
   #choose(
@@ -158,6 +175,10 @@ export class DataPlacement {
       placed.set(volume, [...(placed.get(volume) ?? []), entry]);
   }
 }
+
+const silent = (tx: ReadTransaction, nodeId: string, error: string): Choice => ({
+  reason: `${nodeName(tx, nodeId)} may have the task's volumes, but does not tell: ${error}`,
+});
 
 /** A task must not write to a copy that is being read for the last time, or replaced. */
 function blockingMove(tx: ReadTransaction, slot: SlotSpec, nodeId: string): string | undefined {

@@ -1,8 +1,8 @@
-import type { Task, VolumeClaim } from '../../../base/swarmkit/gen/objects_pb.js';
-import { TaskState } from '../../../base/swarmkit/gen/types_pb.js';
+import type { Node, Service, Task, VolumeClaim } from '../../../base/swarmkit/gen/objects_pb.js';
 import type { StoreEvent, WriteTransaction } from '../../store/index.ts';
 import type { LoopContext, LoopTask } from '../loop.ts';
-import { createdMs, isAlive, isWanted, stateOf } from '../tasks.ts';
+import { isWanted } from '../tasks.ts';
+import { byRecency, donorsOn, hasRun, runs } from './adoption.ts';
 import { claimsIn, isCurrent, isPath, maximumClaims, newClaim, State, writeClaims } from './claims.ts';
 import { mountedBy, policyOf, type SlotSpec, serviceName, slotSpecOf, ties } from './data.ts';
 import { canBeAsked, type Survey } from './survey.ts';
@@ -21,15 +21,13 @@ export class ClaimRecorder implements LoopTask {
   readonly #unconfirmed = new Map<string, number>();
   /** A leader of an earlier release, or dockerd, has noted nothing. */
   #isCatchingUp = true;
+  #seeksDonors = false;
 
   constructor(context: LoopContext, survey: Survey | undefined) {
     this.#context = context;
     this.#survey = survey;
     const tasks = context.store.view((tx) => tx.list('task').filter(hasRun));
-    const slots = Map.groupBy(
-      tasks.sort((a, b) => Number(runs(a)) - Number(runs(b)) || createdMs(a) - createdMs(b)),
-      ({ serviceId, slot }) => `${serviceId}.${slot}`,
-    );
+    const slots = Map.groupBy(tasks.sort(byRecency), ({ serviceId, slot }) => `${serviceId}.${slot}`);
     this.#begun = [...slots.values()].flatMap((history) => history.slice(-1));
   }
 
@@ -37,7 +35,8 @@ export class ClaimRecorder implements LoopTask {
     for (const { table, action, object, previous } of events)
       if (table === 'task' && action === 'update' && hasRun(object as Task) && !hasRun(previous as Task))
         this.#begun.push(object as Task);
-    return this.#begun.length > 0;
+    this.#seeksDonors ||= events.some(mayReveal);
+    return this.#begun.length > 0 || this.#seeksDonors;
   }
 
   run(): number | undefined {
@@ -51,12 +50,14 @@ export class ClaimRecorder implements LoopTask {
         claims = withClaims(tx, claims, slot, task.nodeId, this.#isCatchingUp ? runs(task) : isWanted(task));
         this.#unconfirmed.set(task.nodeId, now);
       }
+      for (const { id } of this.#seeksDonors ? tx.list('node') : [])
+        if (donorsOn(tx, id).length > 0) this.#unconfirmed.set(id, now);
       if (claims.length > maximumClaims)
         logger.warn({ limit: maximumClaims }, 'too many volumes: some are not tracked');
       writeClaims(tx, claims);
     });
-    const hasNews = this.#begun.length > 0;
-    [this.#begun, this.#isCatchingUp] = [[], false];
+    const hasNews = this.#begun.length > 0 || this.#seeksDonors;
+    [this.#begun, this.#isCatchingUp, this.#seeksDonors] = [[], false, false];
     return this.#confirm(hasNews ? now : undefined) ? clock.date() + confirmMs : undefined;
   }
 
@@ -81,15 +82,12 @@ export class ClaimRecorder implements LoopTask {
   }
 }
 
-const runs = (task: Task): boolean => isWanted(task) && isAlive(task);
-
-/** @returns whether the task's program may have written something. */
-function hasRun(task: Task): boolean {
-  const state = stateOf(task);
-  if (state === TaskState.REJECTED || state < TaskState.STARTING) return false;
-  if (state <= TaskState.COMPLETE || state === TaskState.FAILED) return true;
-  // A task that was shut down while it was held back has a container, too. It only fills gaps.
-  return Boolean(task.status?.container?.containerId);
+/** @returns whether there may be donors that their nodes have not heard of: a service begins to share, or a node is upgraded. */
+function mayReveal({ table, action, object, previous }: StoreEvent): boolean {
+  if (action !== 'update') return false;
+  if (table === 'service') return policyOf(object as Service) !== policyOf(previous as Service);
+  const versionOf = (node: Node) => node.description?.engine?.engineVersion;
+  return table === 'node' && versionOf(object as Node) !== versionOf(previous as Node);
 }
 
 /** @param isLatest false for a task that the slot may have given up since. It only fills gaps. */

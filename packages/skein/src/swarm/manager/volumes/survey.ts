@@ -6,6 +6,7 @@ import type { Inventory, NodeVolumes } from '../../rpc/index.ts';
 import type { WriteTransaction } from '../../store/index.ts';
 import type { LoopContext } from '../loop.ts';
 import { isOnNode, isWanted } from '../tasks.ts';
+import { donorsOn } from './adoption.ts';
 import { claimsIn, isCurrent, isPath, isUnderWay, kinds, moveOf, movesIn, newClaim, writeClaims } from './claims.ts';
 import { policyOf, serviceName } from './data.ts';
 
@@ -74,7 +75,15 @@ export class Survey implements Disposable {
     try {
       // A volume that appears meanwhile is not in the answer.
       const before = store.view((tx) => new Set(claimsIn(tx).all.filter((claim) => !moveOf(tx, claim.volume, nodeId))));
-      const inventory = await this.#nodes.list(nodeId, withTimeout(this.#stop.signal, listTimeoutMs));
+      const donors = store
+        .view((tx) => donorsOn(tx, nodeId))
+        .map(({ id, serviceId, serviceAnnotations, slot }) => ({
+          task: id,
+          serviceId,
+          serviceName: serviceAnnotations?.name ?? '',
+          slot: String(slot),
+        }));
+      const inventory = await this.#nodes.list(nodeId, withTimeout(this.#stop.signal, listTimeoutMs), [], donors);
       this.#stop.signal.throwIfAborted();
       store.update((tx) => correctClaims(tx, nodeId, inventory, before));
       void this.#discard(nodeId, inventory.arrivals);
@@ -122,8 +131,9 @@ function correctClaims(
     return isGone ? [] : claim;
   });
   // Only the node knows the volumes of an image.
+  const owners = [...tasks.filter(isWanted), ...donorsOn(tx, nodeId)];
   const anonymous = volumes.flatMap(({ name: volume, slot: label }) => {
-    const task = label && tasks.find((each) => `${each.serviceId}.${each.slot}` === label && isWanted(each));
+    const task = label && owners.find((each) => `${each.serviceId}.${each.slot}` === label);
     const service = task && tx.get('service', task.serviceId);
     if (!task || !service || policyOf(service) !== 'share' || claims.ofVolume(volume).some(isCurrent)) return [];
     return newClaim(tx, { volume, nodeId, service: serviceName(service), slot: task.slot, serviceId: service.id });
