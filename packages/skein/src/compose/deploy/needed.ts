@@ -16,6 +16,7 @@ import { deploymentOf, isJob, isPaused, latestDeployment, modeOf, restartsTasks 
 import { hasFailed, isFinal, presentTasks, runsForever } from './failures.ts';
 import { forceUpdate, type PlannedService } from './services.ts';
 import type { Target } from './target.ts';
+import { onlyTiesToData } from './volumes.ts';
 
 /** Sets the action of each planned service. */
 export async function keepUnchanged({ client }: Target, stack: Stack, plan: readonly PlannedService[]): Promise<void> {
@@ -29,12 +30,18 @@ export async function keepUnchanged({ client }: Target, stack: Stack, plan: read
     const { key, spec, existing, changes } = service;
     spec.Labels = { ...spec.Labels, [deploymentLabel]: String(latestDeployment(services) + 1) };
     spec.Labels[containerNamesLabel] = `${stack.name}-${key}`;
-    if (mayRunOnce(service)) spec.Labels[mayFinishLabel] = 'true';
+    const isUpgrade = existing !== undefined && onlyTiesToData(service);
+    if (mayRunOnce(service) && (!isUpgrade || mayFinish(existing?.Spec?.Labels))) spec.Labels[mayFinishLabel] = 'true';
     if (existing === undefined) continue;
     const own = tasks.filter(({ ServiceID }) => ServiceID === existing.ID);
     if (isJob(spec) && !isJob(existing.Spec)) service.action = 'replace';
     else if (hasFinished(existing, own) && !restarting.has(key)) runAgain(service);
-    else if (changes.length > 0 || deploymentOf(existing.Spec) === 0) continue;
+    // Each update of a job runs it. It gets the labels with its next run.
+    else if (
+      (changes.length > 0 && !(isUpgrade && isJob(spec) && !hasSchedule(spec))) ||
+      deploymentOf(existing.Spec) === 0
+    )
+      continue;
     else if (hasSchedule(spec)) service.action = Object.keys(service.headers).length === 0 ? 'keep' : 'update';
     else if (isJob(spec)) {
       const hasNews = [...restarting].some((other) => needs(key, other) || needs(other, key));

@@ -6,6 +6,8 @@ import { serviceSpec } from '../convert/service.ts';
 import type { Stack } from '../read/load.ts';
 import type { ComposeService } from '../read/schema.ts';
 import { mapValues } from '../read/values.ts';
+import type { Change } from './changes.ts';
+import type { PlannedService } from './services.ts';
 import { ifFound, type Target } from './target.ts';
 
 const volumesLabel = 'skein.volumes';
@@ -49,4 +51,19 @@ function together(service: ComposeService, { Volumes, Constraints }: VolumeCheck
     ...(Constraints.length > 0 && { placement: { ...placement, constraints: Constraints } }),
   };
   return { ...service, deploy };
+}
+
+/** @returns whether a service of an earlier release differs from its file only by what `withLastingData` adds. */
+export function onlyTiesToData({ existing, spec, changes }: PlannedService): boolean {
+  const [before = [], after = []] = [existing?.Spec, spec].map(
+    (each) => each?.TaskTemplate?.Placement?.Constraints ?? [],
+  );
+  const isAdded = ({ path }: Change): boolean =>
+    path.startsWith(`Labels[${volumesLabel}`) || path.startsWith('TaskTemplate.Placement.Constraints[');
+  return (
+    existing?.Spec?.Labels?.[volumesLabel] === undefined &&
+    spec.Labels?.[volumesLabel] === 'share' &&
+    changes.every(isAdded) &&
+    before.every((constraint) => after.includes(constraint))
+  );
 }
