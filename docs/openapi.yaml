@@ -746,6 +746,53 @@ paths:
                 $ref: "#/components/schemas/VolumeCheck"
         default:
           $ref: "#/components/responses/Failure"
+  /skein/builds:
+    post:
+      operationId: noteBuild
+      summary: Notes the image that was built from some sources
+      description: The fingerprint is a SHA-256 hash of the sources, which the client computes.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              properties:
+                Fingerprint:
+                  type: string
+                  pattern: ^[0-9a-f]{64}$
+                Image:
+                  type: string
+                  pattern: ^sha256:[0-9a-f]{64}$
+              required:
+                - Fingerprint
+                - Image
+              additionalProperties: false
+      responses:
+        "204":
+          description: Success.
+        default:
+          $ref: "#/components/responses/Failure"
+  /skein/builds/{id}:
+    get:
+      operationId: findBuild
+      summary: Returns the image that was noted for some sources, if this host still has it
+      parameters:
+        - name: id
+          in: path
+          required: true
+          description: The fingerprint of the sources.
+          schema:
+            type: string
+      responses:
+        "200":
+          description: Success.
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/BuildResult"
+        default:
+          $ref: "#/components/responses/Failure"
   /skein/archives/{id}:
     get:
       operationId: exportVolume
@@ -968,6 +1015,15 @@ components:
           type: string
         reason:
           description: One line.
+          type: string
+    BuildResult:
+      description: What a deployment has built from some sources.
+      type: object
+      required:
+        - Image
+      properties:
+        Image:
+          description: The image's ID.
           type: string
     Cause:
       description: Why something does not arrive, and what to do about it.

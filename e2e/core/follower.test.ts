@@ -232,6 +232,10 @@ test('every swarm route works on a follower', { timeout: 480_000 }, async (conte
     const pinned = `ubuntu@sha256:${'0'.repeat(64)}`;
     await call('POST', '/skein/images/ubuntu/digests', { Digests: [pinned] });
     assert.ok(asList(at(await call('GET', '/images/ubuntu/json'), 'RepoDigests')).includes(pinned));
+    const [Image, Fingerprint] = [at(await call('GET', '/images/ubuntu/json'), 'Id'), '1'.repeat(64)];
+    assert.equal((await send(follower, 'GET', `/skein/builds/${Fingerprint}`)).status, 404);
+    await call('POST', '/skein/builds', { Fingerprint, Image });
+    assert.deepEqual(await call('GET', `/skein/builds/${Fingerprint}`), { Image });
     await call('POST', '/networks/net/disconnect', { Container: 'client' });
     assert.doesNotMatch(await text(call('GET', '/networks/net')), /"Name":"client"/);
     await call('DELETE', '/containers/client?force=1');

@@ -3,6 +3,7 @@ import type { DoctorReport } from '../../packages/skein/src/observe/doctor/types
 import type { Doctor } from '../../packages/skein/src/observe/index.ts';
 
 export type {
+  BuildResult,
   ClusterDisks,
   ClusterPrune,
   ClusterVolumes,

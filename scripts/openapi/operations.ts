@@ -1,5 +1,6 @@
 /** The public `/skein` routes. Requests are the handlers' own schemas, and answers name the types of answers.ts. */
 import type * as z from 'zod';
+import { resultBody } from '../../packages/skein/src/api/routes/build.ts';
 import {
   assignBody,
   checkBody,
@@ -290,6 +291,23 @@ export const operations: readonly Operation[] = [
     commands: ['stack deploy'],
     request: checkBody,
     content: json('VolumeCheck'),
+  },
+  {
+    id: 'noteBuild',
+    route: 'POST /skein/builds',
+    summary: 'Notes the image that was built from some sources',
+    description: 'The fingerprint is a SHA-256 hash of the sources, which the client computes.',
+    commands: ['stack deploy'],
+    request: resultBody,
+    status: 204,
+  },
+  {
+    id: 'findBuild',
+    route: 'GET /skein/builds/{id}',
+    summary: 'Returns the image that was noted for some sources, if this host still has it',
+    commands: ['stack deploy'],
+    parameters: [id('The fingerprint of the sources.')],
+    content: json('BuildResult'),
   },
   {
     id: 'exportVolume',

@@ -55,6 +55,7 @@ export async function openApi(
     }),
   );
   const builder: Builder = {
+    results: classic.results,
     build: (...words) => classic.build(...words),
     size: async () => (await classic.size()) + (await buildKit.size()),
     prune: async (keep = {}) => {

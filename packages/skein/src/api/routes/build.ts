@@ -6,10 +6,10 @@ import { decodeRegistryConfig, parseReference } from '../../runtime/container/in
 import { checkExtraHosts } from '../convert/container-checks.ts';
 import { invalid, unsupportedError } from '../errors.ts';
 import { parseFilters } from '../filters.ts';
-import { flagParameter, numberParameter } from '../parameters.ts';
+import { flagParameter, numberParameter, pathParameter } from '../parameters.ts';
 import { pruneFilters, untilOf } from '../prune.ts';
-import { json, post } from '../reply.ts';
-import { decodeBody, goInt, goString, goStruct } from '../schema.ts';
+import { empty, get, json, post } from '../reply.ts';
+import { decodeBody, decodeOwnBody, goInt, goString, goStruct } from '../schema.ts';
 import type { Call, Engine, Reply, Route } from '../types.ts';
 import { readSecrets } from './build-secrets.ts';
 import { platformParameter, progress } from './images.ts';
@@ -22,12 +22,29 @@ const unsupported: Readonly<Record<string, string>> = {
   securityopt: 'Skein does not support --security-opt for builds.',
 };
 
-export function buildRoutes({ builder, buildKit }: Engine): Route[] {
+const hash = '[0-9a-f]{64}';
+export const resultBody = z.strictObject({
+  Fingerprint: z.string().regex(new RegExp(`^${hash}$`)),
+  Image: z.string().regex(new RegExp(`^sha256:${hash}$`)),
+});
+
+export function buildRoutes({ builder, buildKit, runtime }: Engine): Route[] {
   return [
     post('/build', (call) =>
       call.query.get('version') === '2' ? buildWithBuildKit(buildKit, call) : build(builder, call),
     ),
     post('/build/prune', async (call) => json({ CachesDeleted: null, SpaceReclaimed: await prune(builder, call) })),
+    get('/skein/builds/:id', async (call) => {
+      const fingerprint = pathParameter(call, 'id');
+      const image = builder.results.find(fingerprint);
+      if (image === undefined) throw new SkeinError('NotFound', `no build has the fingerprint ${fingerprint}`);
+      return json({ Image: await runtime.images.find(image) });
+    }),
+    post('/skein/builds', async (call) => {
+      const { Fingerprint, Image } = decodeOwnBody(resultBody, await call.json());
+      await builder.results.note(Fingerprint, await runtime.images.find(Image));
+      return empty();
+    }),
   ];
 }
 
@@ -41,7 +58,10 @@ async function prune(builder: Engine['builder'], call: Call): Promise<number> {
   const since = untilOf({ until: filters.until ?? filters['unused-for'] ?? [] });
   const sizes = ['keep-storage', 'reserved-space', 'max-used-space'].map((name) => numberParameter(call, name) ?? 0);
   if (recordFilters.some((name) => filters[name]?.length)) return 0;
-  return await builder.prune({ since, bytes: Math.max(...sizes) });
+  const bytes = Math.max(...sizes);
+  // Users empty the cache to have everything built again.
+  if (since === undefined && bytes === 0) await builder.results.forget();
+  return await builder.prune({ since, bytes });
 }
 
 function build(builder: Engine['builder'], call: Call): Promise<Reply> {
@@ -114,6 +134,7 @@ function buildRequest(call: Call, handled: readonly string[] = []): BuildRequest
     buildArguments: parameter(call, 'buildargs', optionalStrings) ?? {},
     labels: parameter(call, 'labels', strings) ?? {},
     useCache: !flagParameter(call, 'nocache'),
+    keepsImage: flagParameter(call, 'keepimage'),
     pull: flagParameter(call, 'pull'),
     squash: flagParameter(call, 'squash'),
     network: text('networkmode'),

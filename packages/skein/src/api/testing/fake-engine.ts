@@ -111,6 +111,7 @@ export const fakeVerdicts: EngineOptions['verdicts'] = {
 };
 
 export const fakeBuilder: Builder = {
+  results: { find: () => undefined, note: async () => {}, forget: async () => {} },
   build: () => {
     throw new SkeinError('Unimplemented', 'the fake builds no images');
   },

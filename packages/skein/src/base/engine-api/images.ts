@@ -42,3 +42,9 @@ export type StreamMessage = Sparse<{
   errorDetail: { code: number; message: string };
   aux: { ID: string };
 }>;
+
+/** What a deployment has built from some sources. */
+export interface BuildResult {
+  /** The image's ID. */
+  Image: string;
+}

@@ -1,6 +1,6 @@
 import type { Labels, Sparse } from './common.ts';
 import type * as containers from './containers.ts';
-import type { Distribution, Image, ImageLayer, ImageSummary, RegistryAuth } from './images.ts';
+import type { BuildResult, Distribution, Image, ImageLayer, ImageSummary, RegistryAuth } from './images.ts';
 import type { EndpointSettings, IpamConfig, Network, NetworkCreate } from './networks.ts';
 import type { Service, ServiceSpec, Task } from './services.ts';
 import type {
@@ -37,6 +37,7 @@ export interface ObjectRoutes {
   '/skein/swarm/network': Sparse<DataPathChange>;
   '/skein/disks': Sparse<ClusterDisks>;
   '/skein/volumes': Sparse<ClusterVolumes>;
+  [path: `/skein/builds/${string}`]: Sparse<BuildResult>;
   [path: `/skein/volumes/moves/${string}`]: Sparse<VolumeMove>;
   [path: `/skein/nodes/${string}/drain`]: Sparse<DrainPlan>;
   [path: `/containers/${string}/json`]: containers.Container;
@@ -101,6 +102,7 @@ export interface PostRoutes {
   '/swarm/leave': Post<never>;
   '/swarm/update': Post<SwarmSpec>;
   '/swarm/unlock': Post<{ UnlockKey: string }>;
+  '/skein/builds': Post<BuildResult & { Fingerprint: string }>;
   '/skein/volumes/moves': Post<{ Volume: string; Node: string; From: string }, { ID: string }>;
   '/skein/volumes/assign': Post<{ Volume: string; Node: string; From: string; Empty: boolean }, VolumeAssignment>;
   '/skein/volumes/remove': Post<{ Volume: string; Node: string }>;

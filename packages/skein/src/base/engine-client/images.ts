@@ -13,6 +13,9 @@ export function familiarImage(text: string): string {
   return last.includes(':') || name.includes('@') ? name : `${name}:latest`;
 }
 
+/** @returns an image's name as a part of a route. */
+export const imagePath = (name: string): string => name.split('/').map(encodeURIComponent).join('/');
+
 /** The warning if the registry cannot be reached (Docker's client: digestWarning). */
 function digestWarning(image: string): string {
   return [
@@ -41,10 +44,10 @@ export async function resolveDigest(
   const container = task.ContainerSpec;
   const image = container.Image ?? '';
   try {
-    const { Descriptor, Platforms } = await client.get(
-      `/distribution/${image.split('/').map(encodeURIComponent).join('/')}/json`,
-      { headers, query: { local: 'true' } },
-    );
+    const { Descriptor, Platforms } = await client.get(`/distribution/${imagePath(image)}/json`, {
+      headers,
+      query: { local: 'true' },
+    });
     if (Descriptor?.digest && !image.includes('@')) container.Image = `${image}@${Descriptor.digest}`;
     const id = Descriptor?.annotations?.['skein.image-id'];
     if (id) onLocal?.(id);

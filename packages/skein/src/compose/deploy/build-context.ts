@@ -1,6 +1,7 @@
 /** Packs the directory of a service's `build` for the daemon. */
-import type { Stats } from 'node:fs';
-import { lstat, readdir, readFile } from 'node:fs/promises';
+import { createHash } from 'node:crypto';
+import { createReadStream, type Stats } from 'node:fs';
+import { lstat, readdir, readFile, readlink } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import type { Readable } from 'node:stream';
 import { ifCode } from '../../base/errors.ts';
@@ -29,6 +30,8 @@ export interface PackedContext {
   open(): Readable;
   /** The same for BuildKit, which removes nothing from an archive: the files are in `subdirectory`, beside the Dockerfile. */
   openNested(): Readable;
+  /** @returns a hash of the files' names, modes and contents. Their times do not count. */
+  digest(): Promise<string>;
 }
 
 export const subdirectory = 'context';
@@ -60,7 +63,16 @@ export async function packContext(source: Source): Promise<PackedContext> {
       for (const { name, stat } of entries)
         await addFile(tar, join(context, name), stat, { ...headerOf(stat, `${subdirectory}/${name}`), uid: 0, gid: 0 });
     });
-  return { open, openNested, dockerfile };
+  const digest = async (): Promise<string> => {
+    const hash = createHash('sha256').update(JSON.stringify(ignored));
+    for (const { name, stat } of entries) {
+      const link = stat.isSymbolicLink() ? await readlink(join(context, name)) : '';
+      hash.update(JSON.stringify([name, stat.mode, link, stat.isFile() ? stat.size : 0]));
+      if (stat.isFile()) for await (const chunk of createReadStream(join(context, name))) hash.update(chunk);
+    }
+    return hash.digest('hex');
+  };
+  return { open, openNested, digest, dockerfile };
 }
 
 /** Ignored directories are not opened without need: they are often large, or belong to a database's user. */

@@ -7,19 +7,17 @@ import { familiarImage } from '../../base/engine-client/images.ts';
 import { errorText } from '../../base/index.ts';
 import { dataOf } from '../convert/objects.ts';
 import type { ComposeBuild, ComposeFile } from '../read/schema.ts';
-import { dockerfileName, packContext, subdirectory } from './build-context.ts';
+import { dockerfileName, type PackedContext, packContext, subdirectory } from './build-context.ts';
+import { type Credentials, fingerprintOf } from './build-sources.ts';
 import { needsBuildKit } from './build-syntax.ts';
-import type { Target } from './target.ts';
-
-/** @returns the header `X-Registry-Auth` for an image's registry, if the user has credentials for it. */
-export type Credentials = (image: string) => Readonly<Record<string, string>>;
+import { ifFound, type Target } from './target.ts';
 
 /** The results of the builds, as `NAME:TAG@ID`. Nodes get such an image from the managers. */
 export class BuiltImages {
   readonly #byService = new Map<string, string>();
   readonly #byName = new Map<string, string>();
 
-  /** Services with the same `build` share one. The builder's cache gives unchanged sources the same ID again. */
+  /** Services with the same `build` share one. Unchanged sources give the same ID again. */
   static async build(
     target: Target,
     { services, secrets }: ComposeFile,
@@ -33,8 +31,7 @@ export class BuiltImages {
       const name = familiarImage(image.split('@', 1)[0] ?? '');
       const { tags = [], ...recipe } = build;
       const key = JSON.stringify(recipe);
-      if (!ids.has(key)) target.reporter.say(`Building image ${name}`);
-      const id = ids.get(key) ?? (await buildImage(target, service, build, { credentials, secrets }));
+      const id = ids.get(key) ?? (await provideImage(target, build, { service, name, credentials, secrets }));
       ids.set(key, id);
       for (const tag of [name, ...tags]) names.push([familiarImage(tag), id]);
       built.#byService.set(service, `${name}@${id}`);
@@ -54,24 +51,54 @@ export class BuiltImages {
   }
 }
 
-/** @returns the image's ID. */
-async function buildImage(
-  { client, reporter, signal }: Target,
-  service: string,
-  build: ComposeBuild,
-  { credentials, secrets }: { readonly credentials: Credentials; readonly secrets: ComposeFile['secrets'] },
-): Promise<string> {
+interface Building {
+  readonly service: string;
+  /** Of the image. */
+  readonly name: string;
+  readonly credentials: Credentials;
+  readonly secrets: ComposeFile['secrets'];
+}
+
+/** Builds an image, unless the daemon has the one of these sources. Its cache may be gone. @returns the image's ID. */
+async function provideImage(target: Target, build: ComposeBuild, building: Building): Promise<string> {
+  const { client, reporter, signal } = target;
   const { context: directory = '.' } = build;
-  let archive: Readable | undefined;
+  const read = async () => {
+    const packed = await packContext({ ...build, context: directory });
+    return { packed, fingerprint: await fingerprintOf(client, build, packed, building.credentials) };
+  };
   try {
     if (/^(?:[a-z][a-z0-9+.-]*:\/\/|git@)/i.test(directory))
       throw new CommandError(`Skein does not fetch ${directory}: clone it, and name its directory as the context`);
-    const packed = await packContext({ ...build, context: directory });
+    const { packed, fingerprint } = await read();
+    const known = fingerprint && !build.no_cache && (await ifFound(client.get(`/skein/builds/${fingerprint}`)))?.Image;
+    reporter.say(known ? `Image ${building.name} is up to date` : `Building image ${building.name}`);
+    if (known) return known;
+    const id = await buildImage(target, build, packed, building);
+    // The sources may have changed during the build. dockerd and earlier releases lack the route.
+    if (fingerprint && fingerprint === (await read()).fingerprint)
+      await ifFound(client.post('/skein/builds', { body: { Fingerprint: fingerprint, Image: id } }));
+    return id;
+  } catch (cause) {
+    if (signal.aborted) throw cause;
+    throw new CommandError(`failed to build service ${building.service}: ${errorText(cause)}`, 1, { cause });
+  }
+}
+
+/** @returns the image's ID. */
+async function buildImage(
+  { client, reporter, signal }: Target,
+  build: ComposeBuild,
+  packed: PackedContext,
+  { service, credentials, secrets }: Building,
+): Promise<string> {
+  let archive: Readable | undefined;
+  try {
     const headers = registryHeaders(credentials, packed.dockerfile);
     const values = secretsOf(build, secrets);
     const classic = () => {
       archive = packed.open();
-      return { query: queryOf(build), stream: archive };
+      return { query: { ...queryOf(build), keepimage: true }, stream: archive };
     };
     const buildKit = () => {
       const context = packed.openNested();
@@ -98,10 +125,8 @@ async function buildImage(
     }
     throw new CommandError(missing.join('\n'));
   } catch (error) {
-    if (signal.aborted) throw error;
     // An unreadable file ends the request, whose error would blame the connection.
-    const cause = archive?.errored ?? error;
-    throw new CommandError(`failed to build service ${service}: ${errorText(cause)}`, 1, { cause });
+    throw signal.aborted ? error : (archive?.errored ?? error);
   } finally {
     archive?.destroy();
   }

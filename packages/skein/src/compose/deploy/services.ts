@@ -7,7 +7,8 @@ import { inService } from '../convert/check.ts';
 import { imageLabel, serviceSpec } from '../convert/service.ts';
 import type { Stack } from '../read/load.ts';
 import { labelled, nameOf, networkNames } from '../stack-objects.ts';
-import type { BuiltImages, Credentials } from './build.ts';
+import type { BuiltImages } from './build.ts';
+import type { Credentials } from './build-sources.ts';
 import { type Change, changesOf, describe, isJob, isPaused, modeOf, ranAgain, restartsTasks } from './changes.ts';
 import { postponeIpv4Labels } from './port-scopes.ts';
 import { create, failing, remove, type Target, updateService } from './target.ts';
@@ -157,6 +158,7 @@ export function describePlanned(service: PlannedService): string[] {
   const { name, spec, existing, changes, action } = service;
   const noun = `${isJob(spec) ? 'job' : 'service'} ${name}`;
   if (action === 'create') return [`Would create ${noun}`];
+  if (action === 'keep') return [`Would not change ${noun}`];
   if (action === 'replace') return [`Would remove service ${name}, and create it as a job`];
   const details = changes.map((change) => `  ${describe(change)}`);
   if (modeOf(existing?.Spec) !== modeOf(spec))

@@ -1,5 +1,17 @@
 import { createReadStream } from 'node:fs';
-import { access, mkdir, mkdtemp, readdir, readFile, realpath, rm, stat, symlink, writeFile } from 'node:fs/promises';
+import {
+  access,
+  mkdir,
+  mkdtemp,
+  readdir,
+  readFile,
+  realpath,
+  rename,
+  rm,
+  stat,
+  symlink,
+  writeFile,
+} from 'node:fs/promises';
 import { basename, join, normalize } from 'node:path';
 import { Readable } from 'node:stream';
 import { errorText, ifCode, invalid, type Logger, SerialQueue, shortId } from '../../base/index.ts';
@@ -8,12 +20,14 @@ import { decompressed, hostAppArmor, type RegistrySettings } from '../container/
 import type { ContainerRuntime } from '../container/types.ts';
 import { buildFlags } from './arguments.ts';
 import { adaptDockerfile } from './dockerfile.ts';
+import { type EarlierBuild, EarlierCache, type Replay } from './earlier-cache.ts';
 import { removeIgnored } from './ignore.ts';
 import { openStepNetwork } from './network.ts';
 import { BindMounts, keepingVolumes } from './old-buildah.ts';
 import { dockerLine, useBuildKit } from './output.ts';
 import { buildah, diskUsage, unpack } from './process.ts';
 import { writeRegistries } from './registries.ts';
+import { BuildResults } from './results.ts';
 import type { Builder, BuildOutput, BuildRequest, KeptCache } from './types.ts';
 
 export interface BuilderOptions {
@@ -31,12 +45,18 @@ const never = new AbortController().signal;
 const workPrefix = 'build-';
 /** Marks a cache without the wrong layers that earlier releases could build. */
 const cacheMark = 'cache-2';
+const doubtfulImage =
+  '[Warning] The sources are unchanged, so the image of an earlier release is kept. That release lost what RUN wrote in a VOLUME. To build the image again, deploy once with no_cache: true\n';
 const ignoreName = '.dockerignore';
 /** Of a Dockerfile, and of a list of ignored files. */
 const maximumFileBytes = 1024 ** 2;
 
 export class ImageBuilder implements Builder {
+  readonly results: BuildResults;
   readonly #options: BuilderOptions;
+  /** Like the builder's directory, it has a storage of buildah. */
+  readonly #earlierDirectory: string;
+  readonly #earlier: EarlierCache;
   /** Settles when the remains of an earlier daemon's builds are gone. */
   #cleaned: Promise<void> | undefined;
   /** Number of running builds. */
@@ -45,11 +65,23 @@ export class ImageBuilder implements Builder {
   readonly #prunes = new SerialQueue('the build cache');
 
   constructor(options: BuilderOptions) {
+    const { directory, logger } = options;
     this.#options = options;
+    this.results = new BuildResults(join(directory, 'results.json'), logger);
+    this.#earlierDirectory = join(directory, 'earlier');
+    this.#earlier = new EarlierCache((...call) => this.#buildahIn(this.#earlierDirectory, ...call), logger);
   }
 
-  async *#buildah(words: readonly string[], signal: AbortSignal, environment = {}): AsyncGenerator<string> {
-    const { directory } = this.#options;
+  #buildah(words: readonly string[], signal: AbortSignal, environment = {}): AsyncGenerator<string> {
+    return this.#buildahIn(this.#options.directory, words, signal, environment);
+  }
+
+  async *#buildahIn(
+    directory: string,
+    words: readonly string[],
+    signal: AbortSignal,
+    environment = {},
+  ): AsyncGenerator<string> {
     const storage = [
       '--storage-driver',
       'overlay',
@@ -85,16 +117,18 @@ export class ImageBuilder implements Builder {
     await mkdir(directory, { recursive: true, mode: 0o700 });
     this.#cleaned ??= this.#removeRemains();
     await this.#cleaned;
-    await this.#prunes.run(() => this.#dropEarlierCache());
+    await this.#prunes.run(() => this.#setEarlierCacheAside());
     const work = await mkdtemp(join(directory, workPrefix));
     try {
       const source = join(work, 'context');
       await mkdir(source);
       await unpack(Readable.from(decompressed(context)), source, signal);
-      const id = yield* this.#run(work, source, request, signal);
-      const archive = join(work, 'image.tar');
-      for await (const _ of this.#buildah(['push', '--quiet', id, `docker-archive:${archive}`], signal));
-      for await (const _ of runtime.images.load(createReadStream(archive), { signal }));
+      const { id, isOnHost } = yield* this.#run(work, source, request, signal);
+      if (!isOnHost) {
+        const archive = join(work, 'image.tar');
+        for await (const _ of this.#buildah(['push', '--quiet', id, `docker-archive:${archive}`], signal));
+        for await (const _ of runtime.images.load(createReadStream(archive), { signal }));
+      }
       // Before the ID, at which a client may leave.
       for (const tag of request.tags) await runtime.images.tag(id, tag);
       yield { aux: { ID: id } };
@@ -107,13 +141,13 @@ export class ImageBuilder implements Builder {
     }
   }
 
-  /** Runs the Dockerfile. @returns the ID of the image in buildah's storage. */
+  /** Runs the Dockerfile. @returns the ID of the image: in buildah's storage, or among this host's images. */
   async *#run(
     work: string,
     source: string,
     request: BuildRequest,
     signal: AbortSignal,
-  ): AsyncGenerator<BuildOutput, string> {
+  ): AsyncGenerator<BuildOutput, { id: string; isOnHost: boolean }> {
     const { runtime, network, cgroupParent } = this.#options;
     const text = await readDockerfile(source, request.dockerfile);
     const ownList = `${request.dockerfile || 'Dockerfile'}${ignoreName}`;
@@ -148,23 +182,38 @@ export class ImageBuilder implements Builder {
     });
     const idFile = join(work, 'id');
     const profile = await hostAppArmor.profileFor();
-    const flags = [
-      ...[...registries.global, 'build', ...registries.build, ...stepRuntime.flags, ...(binds?.flags ?? [])],
+    const words = (own: readonly string[]): string[] => [
+      ...[...registries.global, 'build', ...registries.build, ...(binds?.flags ?? [])],
       // buildah runs the steps in this very cgroup. The parent has others, so that runc could not configure it.
       ...buildFlags({ ...request, cgroupParent: join(request.cgroupParent || cgroupParent, basename(work)) }),
       ...(profile ? ['--security-opt', `apparmor=${profile}`] : []),
-      ...[...steps.flags, '--iidfile', idFile, '--ignorefile', noIgnored, '--file', dockerfile, source],
+      ...[...own, '--iidfile', idFile, '--ignorefile', noIgnored, '--file', dockerfile, source],
     ];
+    const earlier = await this.#unchanged({ words, environment: registries.environment, idFile }, request, signal);
+    if (earlier) {
+      for (const line of earlier.lines) yield { stream: `${dockerLine(line)}\n` };
+      if (earlier.isDoubtful) yield { stream: doubtfulImage };
+      return { id: earlier.id, isOnHost: true };
+    }
     const environment = { ...registries.environment, ...stepRuntime.environment };
-    for await (const line of this.#buildah(flags, signal, environment)) yield { stream: `${dockerLine(line)}\n` };
-    return (await readFile(idFile, 'utf8')).trim();
+    for await (const line of this.#buildah(words([...stepRuntime.flags, ...steps.flags]), signal, environment))
+      yield { stream: `${dockerLine(line)}\n` };
+    return { id: (await readFile(idFile, 'utf8')).trim(), isOnHost: false };
   }
 
-  #hasStorage(): Promise<boolean> {
-    return access(join(this.#options.directory, 'storage')).then(
-      () => true,
-      () => false,
-    );
+  /** @returns the same build of an earlier release, if this host still has its image. */
+  async #unchanged(replay: Replay, request: BuildRequest, signal: AbortSignal): Promise<EarlierBuild | undefined> {
+    if (!request.useCache || !(await hasStorage(this.#earlierDirectory))) return undefined;
+    const found = await this.#earlier.find(replay, signal);
+    if (!found || (found.isDoubtful && !request.keepsImage)) return undefined;
+    return (await this.#options.runtime.images.find(found.id).catch(ifCode('NotFound'))) ? found : undefined;
+  }
+
+  /** @returns the directories that have a storage, the older one first. */
+  async #caches(): Promise<string[]> {
+    const directories = [this.#earlierDirectory, this.#options.directory];
+    const present = await Promise.all(directories.map(hasStorage));
+    return directories.filter((_, index) => present[index]);
   }
 
   async #removeRemains(): Promise<void> {
@@ -172,23 +221,28 @@ export class ImageBuilder implements Builder {
     try {
       for (const name of await readdir(directory))
         if (name.startsWith(workPrefix)) await rm(join(directory, name), { recursive: true, force: true });
-      if (!(await this.#hasStorage())) return;
-      for await (const line of this.#buildah(['rm', '--all'], never))
-        logger.debug({ line }, 'removed the container of an unfinished build');
+      for (const cache of await this.#caches())
+        for await (const line of this.#buildahIn(cache, ['rm', '--all'], never))
+          logger.debug({ line }, 'removed the container of an unfinished build');
     } catch (error) {
       logger.warn({ error: errorText(error) }, 'could not remove the remains of unfinished builds');
     }
   }
 
-  async #dropEarlierCache(): Promise<void> {
+  async #setEarlierCacheAside(): Promise<void> {
     const { directory } = this.#options;
     if ((await readdir(directory)).includes(cacheMark)) return;
-    await this.#prune({});
+    if (await hasStorage(directory)) {
+      // It exists if a downgrade followed a crash at this point.
+      await rm(this.#earlierDirectory, { recursive: true, force: true });
+      await mkdir(this.#earlierDirectory);
+      await rename(join(directory, 'storage'), join(this.#earlierDirectory, 'storage'));
+    }
     await writeFile(join(directory, cacheMark), '');
   }
 
   async size(): Promise<number> {
-    return (await this.#hasStorage()) ? await diskUsage(this.#options.directory) : 0;
+    return (await this.#caches()).length > 0 ? await diskUsage(this.#options.directory) : 0;
   }
 
   /** A running build may need any cached image, also between its steps, when no container uses the image. */
@@ -202,31 +256,42 @@ export class ImageBuilder implements Builder {
 
   async #prune({ since, bytes = 0 }: KeptCache): Promise<number> {
     const { directory, logger } = this.#options;
-    if (!(await this.#hasStorage())) return 0;
+    const caches = await this.#caches();
+    if (caches.length === 0) return 0;
     const before = await diskUsage(directory);
     const fits = async (): Promise<boolean> => bytes > 0 && (await diskUsage(directory)) <= bytes;
-    const remove = async (...what: string[]): Promise<void> => {
-      for await (const line of this.#buildah(['rmi', ...what], never)) logger.debug({ line }, 'removed a cached image');
-    };
-    for (const { id, createdMs } of since !== undefined || bytes > 0 ? await this.#results() : []) {
-      if ((since !== undefined && createdMs >= since) || (await fits())) break;
-      await remove('--force', id);
+    for (const cache of caches) {
+      const remove = async (...what: string[]): Promise<void> => {
+        for await (const line of this.#buildahIn(cache, ['rmi', ...what], never))
+          logger.debug({ line }, 'removed a cached image');
+      };
+      for (const { id, createdMs } of since !== undefined || bytes > 0 ? await this.#lastImages(cache) : []) {
+        if ((since !== undefined && createdMs >= since) || (await fits())) break;
+        await remove('--force', id);
+      }
+      if (since === undefined && !(await fits())) await remove('--all', '--force');
     }
-    if (since === undefined && !(await fits())) await remove('--all', '--force');
     return Math.max(0, before - (await diskUsage(directory)));
   }
 
   /** @returns the last image of each build, the oldest first. Its removal takes the steps along that no other build shares. */
-  async #results(): Promise<{ id: string; createdMs: number }[]> {
+  async #lastImages(cache: string): Promise<{ id: string; createdMs: number }[]> {
     const format = ['--no-trunc', '--format', 'result {{.ID}} {{.Name}} {{.CreatedAtRaw.UnixMilli}}'];
     const results: { id: string; createdMs: number }[] = [];
-    for await (const line of this.#buildah(['images', ...format], never)) {
+    for await (const line of this.#buildahIn(cache, ['images', ...format], never)) {
       // Images with a name are the bases of builds.
       const [, id, created] = /^result +sha256:(\w+) +<none> +(\d+) *$/.exec(line) ?? [];
       if (id !== undefined) results.push({ id, createdMs: Number(created) });
     }
     return results.sort((left, right) => left.createdMs - right.createdMs);
   }
+}
+
+function hasStorage(directory: string): Promise<boolean> {
+  return access(join(directory, 'storage')).then(
+    () => true,
+    () => false,
+  );
 }
 
 /** Asks each time, because the package may be upgraded while the daemon runs. @returns whether buildah is older than 1.39. */

@@ -1,5 +1,6 @@
 import type { Readable } from 'node:stream';
 import type { RegistryAuth } from '../container/types.ts';
+import type { BuildResults } from './results.ts';
 
 /** What `POST /build` asks for (API: ImageBuild). Zero and '' mean the default. */
 export interface BuildRequest {
@@ -13,6 +14,8 @@ export interface BuildRequest {
   readonly buildArguments: Readonly<Record<string, string | null>>;
   readonly labels: Readonly<Record<string, string>>;
   readonly useCache: boolean;
+  /** Unchanged sources keep the image of an earlier release, even if this one might build it differently. */
+  readonly keepsImage?: boolean;
   /** Looks for newer images in the registries, although this host has some with these names. */
   readonly pull: boolean;
   readonly squash: boolean;
@@ -39,6 +42,8 @@ export interface BuildRequest {
 export type BuildOutput = { readonly stream: string } | { readonly aux: { readonly ID: string } };
 
 export interface Builder {
+  /** Of both builders. */
+  readonly results: Pick<BuildResults, 'find' | 'note' | 'forget'>;
   /**
    * @param context tar archive, compressed or not. @yields Docker's lines.
    * @throws SkeinError Unimplemented if buildah is missing, and the failure of a step in Docker's words.
