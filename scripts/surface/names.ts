@@ -10,6 +10,12 @@ export async function namesOf(root: string): Promise<string[]> {
   return [...new Set(lists.flat())].sort();
 }
 
+/** @returns the names of the keys of daemon.json and of the daemon's flags. */
+export async function settingsOf(root: string): Promise<string[]> {
+  const source = join(root, 'packages/skein/src');
+  return [...new Set([...(await keys(source)), ...printedNames(source, ['daemon'])])].sort();
+}
+
 /** A flag that starts or stops taking a value gets another name. */
 function flagNames(command: string, { name, short, kind }: Pick<FlagSpec, 'name' | 'short' | 'kind'>): string[] {
   const long = `${command} --${name}${kind === 'bool' ? '' : ' VALUE'}`;
@@ -30,18 +36,20 @@ async function commands(source: string): Promise<string[]> {
   return names;
 }
 
-/** The program and the daemon do not export their flag tables, but print them. */
 async function globalFlags(source: string): Promise<string[]> {
-  return [[], ['daemon']].flatMap((words) => {
-    const command = ['skein', ...words].join(' ');
-    const args = ['--conditions=source', join(source, 'main.ts'), ...words, '--help'];
-    const help = execFileSync(process.execPath, args, { encoding: 'utf8', timeout: 120_000 });
-    const flags = [...help.matchAll(/^ {2}(?:-(\w), | {4})--([\w-]+)(?: (\S+))?/gm)];
-    return [
-      ...[...help.matchAll(/^ {2}([a-z-]+) {2}/gm)].map(([, name]) => `${command} ${name}`),
-      ...flags.flatMap(([, short, name = '', kind = 'bool']) => flagNames(command, { name, short, kind })),
-    ];
-  });
+  return [[], ['daemon']].flatMap((words) => printedNames(source, words));
+}
+
+/** The program and the daemon do not export their flag tables, but print them. */
+function printedNames(source: string, words: readonly string[]): string[] {
+  const command = ['skein', ...words].join(' ');
+  const args = ['--conditions=source', join(source, 'main.ts'), ...words, '--help'];
+  const help = execFileSync(process.execPath, args, { encoding: 'utf8', timeout: 120_000 });
+  const flags = [...help.matchAll(/^ {2}(?:-(\w), | {4})--([\w-]+)(?: (\S+))?/gm)];
+  return [
+    ...[...help.matchAll(/^ {2}([a-z-]+) {2}/gm)].map(([, name]) => `${command} ${name}`),
+    ...flags.flatMap(([, short, name = '', kind = 'bool']) => flagNames(command, { name, short, kind })),
+  ];
 }
 
 async function labCommands(source: string): Promise<string[]> {
