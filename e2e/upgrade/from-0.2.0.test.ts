@@ -1,4 +1,4 @@
-/** Two managers of 0.2.0 are upgraded. Connections stay open, and so does the API's socket. In the long form, one goes back. */
+/** Two managers of 0.2.0 are upgraded, and one goes back. Connections stay open, and so does the API's socket. */
 
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
@@ -7,6 +7,7 @@ import { test } from 'node:test';
 import { isLong } from '../../packages/skein/src/base/testing.ts';
 import { Cluster, eventually } from '../support/cluster.ts';
 import { commandOf, shell, type Version } from '../support/upgrade.ts';
+import { bindDataRoot, Project, prepareDowngrade, watchFacts } from '../support/upgrade-next.ts';
 import { assertServiceUpdates, startWorkload, watchManagers } from '../support/upgrade-workload.ts';
 
 test('a swarm of 0.2.0 is upgraded', async (context) => {
@@ -31,6 +32,9 @@ test('a swarm of 0.2.0 is upgraded', async (context) => {
   shell(cluster, 'node1', 'docker service update -d --constraint-rm node.hostname==node2 running');
   shell(cluster, 'node1', 'docker service update -d --constraint-rm node.hostname==node2 --replicas 0 resting');
   await cluster.untilGone('resting');
+  const project = new Project(cluster, '0.2.0');
+  const base = isLong && project.build('--target base');
+  const assertKeepsFacts = await watchFacts(cluster);
   const assertChanges = await watchManagers(cluster, '0.2.0');
 
   /** The keeper of each version hands the socket to the daemon of the other. */
@@ -43,6 +47,22 @@ test('a swarm of 0.2.0 is upgraded', async (context) => {
 
   for (const host of ['node1', 'node2'])
     await context.test(`${host} is upgraded`, () => assertKeepsSocket(host, 'current'));
+
+  await context.test('the facts keep their entries', assertKeepsFacts);
+
+  await context.test('a private bind of the data root still works, with a warning', () => {
+    const { exitCode, stderr } = bindDataRoot(cluster);
+    assert.match(stderr, /^WARNING: the bind of \S+ with the propagation rprivate /);
+    assert.equal(exitCode, 0);
+  });
+
+  if (isLong)
+    await context.test('docker build keeps a sound image, and corrects one that lost a file', () => {
+      assert.equal(project.build('--target base'), base);
+      assert.equal(shell(cluster, 'node1', `docker run --rm ${project.build()} cat /data/seed`), 'seed');
+    });
+
+  await project.deployAgain(context);
 
   await context.test('the flow cache stays off', () =>
     assert.match(cluster.must('node1', 'skein info'), /Flow Cache: off$/m),
@@ -69,6 +89,12 @@ test('a swarm of 0.2.0 is upgraded', async (context) => {
     await untilStarts(2);
     shell(cluster, 'node1', 'docker service rm crowd running resting');
     await Promise.all(['crowd', ...withData].map((name) => cluster.untilGone(name)));
+  });
+
+  await context.test('node1 goes back as the manual says', async () => {
+    prepareDowngrade(cluster, '0.2.0');
+    await assertKeepsSocket('node1', '0.2.0');
+    project.assertHasData();
   });
 
   if (isLong)
