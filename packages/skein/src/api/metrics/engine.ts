@@ -1,5 +1,5 @@
 /** Metrics of the engine, under the names that dockerd gives them, and of the process. */
-import { readdirSync } from 'node:fs';
+import { openDescriptors } from '../../base/descriptor-limit.ts';
 import type { Engine } from '../types.ts';
 import { readMachine } from '../views/host.ts';
 import { gauge, gaugeBy, type Metric } from './exposition.ts';
@@ -52,7 +52,7 @@ export function processMetrics({ host: { started } }: Engine): Metric[] {
       samples: [[{}, cpu]],
     },
     gauge('process_resident_memory_bytes', 'Resident memory size in bytes.', process.memoryUsage.rss()),
-    gauge('process_open_fds', 'Number of open file descriptors.', readdirSync('/proc/self/fd').length),
+    gauge('process_open_fds', 'Number of open file descriptors.', openDescriptors()),
     gauge(
       'process_start_time_seconds',
       'Start time of the process since unix epoch in seconds.',

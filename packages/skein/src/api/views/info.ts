@@ -1,6 +1,6 @@
 /** GET /info and GET /version. */
 
-import { readdirSync } from 'node:fs';
+import { openDescriptors } from '../../base/descriptor-limit.ts';
 import type * as api from '../../base/engine-api/index.ts';
 import { bpfRefusals, errorText } from '../../base/index.ts';
 import { NodeRole } from '../../base/swarmkit/gen/types_pb.js';
@@ -43,7 +43,7 @@ export async function systemInfo(engine: Engine, eventListeners: number): Promis
     },
     ...readLimits(facts.cgroupVersion),
     Debug: host.debug,
-    NFd: readdirSync('/proc/self/fd').length,
+    NFd: openDescriptors(),
     NGoroutines: 0,
     SystemTime: new Date().toISOString(),
     LoggingDriver: settings.logDriver,

@@ -1,7 +1,8 @@
 /** What the kernel has only so much of. The tables of the network are in `facts/host.ts`. */
-import { closeSync, readdirSync, readFileSync } from 'node:fs';
+import { closeSync, readFileSync } from 'node:fs';
 import { loadavg } from 'node:os';
-import { descriptorLimit, ignoring } from '../../base/index.ts';
+import { descriptorLimit, openDescriptors } from '../../base/descriptor-limit.ts';
+import { ignoring } from '../../base/index.ts';
 import { bytesSize } from '../../base/size.ts';
 import { watchDirectory } from '../../runtime/container/index.ts';
 import type { HostProblem, HostUsage } from './types.ts';
@@ -57,7 +58,7 @@ function limits(): Limit[] {
     { ...limited('slots for asynchronous I/O', sysctl('fs.aio-nr'), 'fs.aio-max-nr'), affects: 'databases that start' },
     {
       name: 'file descriptors for skeind',
-      used: readdirSync('/proc/self/fd').length,
+      used: openDescriptors(),
       limit: descriptorLimit(),
       remedy: restart,
     },
