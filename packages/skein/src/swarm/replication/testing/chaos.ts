@@ -1,10 +1,12 @@
 /** For tests: managers as processes, clients that write and read at all of them, and faults at random moments. */
-import { type ChildProcess, spawn } from 'node:child_process';
+import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { connect } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { ignoring } from '../../../base/errors.ts';
+import { commandLineOf, signalProcess } from '../../../base/processes.ts';
 import { eventually } from '../../../base/testing.ts';
 import { readLine } from '../read-line.ts';
 import { defaultElectionMs } from '../timing.ts';
@@ -14,6 +16,11 @@ import type { MemberRequest, MemberState } from './member.ts';
 /** A client gives up on a silent manager after this time, in milliseconds. */
 const patienceMs = 700;
 const lists = ['a', 'b', 'c', 'd', 'e'];
+
+/** Sets a process's policy (chrt(1)). Some containers allow no real-time policy, and chrt then says so. */
+function schedule(pid: number, flags: readonly string[], priority: number): void {
+  spawnSync('chrt', [...flags, '--pid', String(priority), String(pid)], { stdio: 'inherit' });
+}
 
 /** An operation as its client saw it. Times are in milliseconds. */
 export interface Operation {
@@ -120,6 +127,10 @@ export class ChaosGroup implements AsyncDisposable {
 
   /** Until the signal aborts, all managers get their processors only for `runMs`, and then none for `waitMs`. */
   async overload({ runMs, waitMs }: { runMs: number; waitMs: number }, stop: AbortSignal): Promise<void> {
+    // Otherwise other programs on a busy machine take most of `runMs`. This process comes first, to stop them on time.
+    schedule(process.pid, ['--fifo', '--reset-on-fork'], 2);
+    for (const [nodeId, child] of this.#processes)
+      for (const pid of [child.pid, this.#etcdOf(nodeId)]) if (pid) schedule(pid, ['--rr', '--all-tasks'], 1);
     const signal = (name: NodeJS.Signals) => {
       for (const [nodeId, child] of this.#processes) {
         child.kill(name);
@@ -132,6 +143,7 @@ export class ChaosGroup implements AsyncDisposable {
       signal('SIGCONT');
       await sleep(runMs);
     }
+    schedule(process.pid, ['--other'], 0);
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
@@ -163,13 +175,15 @@ export class ChaosGroup implements AsyncDisposable {
     this.#processes.set(nodeId, child);
   }
 
+  /** @returns undefined if it does not run at the moment. */
+  #etcdOf(nodeId: string): number | undefined {
+    const pid = Number(ignoring(['ENOENT'], () => readFileSync(join(this.directory, nodeId, 'etcd', 'pid'), 'utf8')));
+    return pid > 0 && commandLineOf(pid).join(' ').includes(this.directory) ? pid : undefined;
+  }
+
   #signalEtcd(nodeId: string, signal: NodeJS.Signals): void {
-    try {
-      const pid = Number(readFileSync(join(this.directory, nodeId, 'etcd', 'pid'), 'utf8'));
-      if (readFileSync(`/proc/${pid}/cmdline`, 'utf8').includes(this.directory)) process.kill(pid, signal);
-    } catch {
-      // It does not run at the moment.
-    }
+    const pid = this.#etcdOf(nodeId);
+    if (pid !== undefined) signalProcess(pid, signal);
   }
 }
 
