@@ -1017,7 +1017,7 @@ components:
           description: One line.
           type: string
     BuildResult:
-      description: What a deployment has built from some sources.
+      description: The image that a deployment has built from some sources.
       type: object
       required:
         - Image

@@ -1,4 +1,4 @@
-/** What users do after an upgrade: they deploy their project again, read the facts, and perhaps go back. All on node1. */
+/** After an upgrade, users deploy their project again, read the facts, and perhaps go back. These steps run on node1. */
 import assert from 'node:assert/strict';
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';

@@ -13,7 +13,7 @@ const defaultVersion = 51;
 export const apiVersion = `1.${highestVersion}`;
 export const minApiVersion = `1.${lowestVersion}`;
 
-/** What a request asks for. */
+/** The route and the API version of a request. */
 export interface Target {
   readonly route: Route;
   /** Decoded, and without the version. */

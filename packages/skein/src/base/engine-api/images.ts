@@ -43,7 +43,7 @@ export type StreamMessage = Sparse<{
   aux: { ID: string };
 }>;
 
-/** What a deployment has built from some sources. */
+/** The image that a deployment has built from some sources. */
 export interface BuildResult {
   /** The image's ID. */
   Image: string;
