@@ -63,6 +63,5 @@ configs: {c: {file: a.env}, d: {file: b.env}}`,
     const ours = await folder.load(['compose.yaml', 'override.yaml'], { compose: true, profiles: [profile] });
     assert.deepEqual(ours.effect, (await folder.load(['theirs.yaml'], { compose: true, profiles: ['*'] })).effect);
   });
-  const seed = isLong ? Number(process.env.SKEIN_SEED ?? 1) : 1;
-  await fc.assert(property, { seed, numRuns: isLong ? 100 : 4, endOnFailure: true });
+  await fc.assert(property, { numRuns: isLong ? 100 : 4, endOnFailure: true });
 });

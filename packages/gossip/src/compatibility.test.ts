@@ -11,6 +11,7 @@ import {
   seededRandom,
   VirtualClock,
 } from './simulation/index.ts';
+import { seedOf } from './simulation/testing.ts';
 
 const value = Uint8Array.of(1);
 
@@ -29,7 +30,7 @@ async function pair(cluster: SimulatedCluster, options: NetworkDBOptions) {
 }
 
 test('join() counts the addresses that answer, and does not wait for the timeout of a dead one', async () => {
-  const [clock, random] = [new VirtualClock(), seededRandom(1)];
+  const [clock, random] = [new VirtualClock(), seededRandom(seedOf(1))];
   const network = new SimulatedNetwork<BytePort>(clock, random);
   const start = (host: string): Memberlist => {
     const transport = new ByteTransport(network, { host, port: 7946 });
@@ -44,13 +45,13 @@ test('join() counts the addresses that answer, and does not wait for the timeout
 });
 
 test('bootstrap() does not wait for a dead address at all', async () => {
-  await using cluster = new SimulatedCluster(1, 'bytes');
+  await using cluster = new SimulatedCluster(seedOf(1), 'bytes');
   const [first, second] = [await cluster.add(1), await cluster.add(2)];
   assert.equal(await within(cluster.clock, 200, second.db.bootstrap(['10.0.0.9', first.address.host])), true);
 });
 
 test('a node whose clock has no date() learns of members and entries', async () => {
-  await using cluster = new SimulatedCluster(1, 'bytes');
+  await using cluster = new SimulatedCluster(seedOf(1), 'bytes');
   const virtual: Clock = cluster.clock;
   const clock: Clock = {
     now: () => virtual.now(),
@@ -64,7 +65,7 @@ test('a node whose clock has no date() learns of members and entries', async () 
 });
 
 test('maxEntriesPerNetwork refuses new keys of this node and of others, but no updates', async () => {
-  await using cluster = new SimulatedCluster(1, 'bytes');
+  await using cluster = new SimulatedCluster(seedOf(1), 'bytes');
   const [first, second] = await pair(cluster, { config: { maxEntriesPerNetwork: 2 } });
   first.createEntry('table', 'net', 'own', value);
   second.createEntry('table', 'net', 'remote', value);

@@ -13,8 +13,6 @@ import {
   parseAddress,
 } from './ip.ts';
 
-fc.configureGlobal({ seed: Number(process.env.NETLINK_SEED ?? 2026) });
-
 const ipv4Bytes = fc.uint8Array({ minLength: 4, maxLength: 4 });
 // Many zero bytes, so that the short form of IPv6 is tested.
 const ipv6Bytes = fc

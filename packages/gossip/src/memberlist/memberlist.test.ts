@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { createSocket } from 'node:dgram';
 import { test } from 'node:test';
 import { type BytePort, ByteTransport, SimulatedNetwork, seededRandom, VirtualClock } from '../simulation/index.ts';
+import { seedOf } from '../simulation/testing.ts';
 import { NetTransport } from '../transport/index.ts';
 import { type Address, decodePacket, encodePacket, Keyring, type Message, toPart } from '../wire/index.ts';
 import { BroadcastQueue } from './broadcast-queue.ts';
@@ -17,7 +18,7 @@ const addressOf = (last: number): Address => ({ host: `10.0.0.${last}`, port: 79
 
 function world() {
   const clock = new VirtualClock();
-  const random = seededRandom(1);
+  const random = seededRandom(seedOf(1));
   const network = new SimulatedNetwork<BytePort>(clock, random);
   const node = (last: number, options: Partial<MemberlistOptions> = {}): Memberlist => {
     const transport = new ByteTransport(network, addressOf(last));
@@ -271,7 +272,7 @@ test('members with unusable addresses or overlong names do not stop the gossip',
     const bytes = encodePacket(
       [toPart({ type: 'alive', body: { ...message.body, ...body } })],
       keyring,
-      seededRandom(1),
+      seededRandom(seedOf(1)),
     );
     return new Promise((resolve, reject) => {
       socket.send(bytes, observer.self.address.port, '127.0.0.1', (error) => (error ? reject(error) : resolve()));

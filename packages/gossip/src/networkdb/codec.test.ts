@@ -4,8 +4,6 @@ import fc from 'fast-check';
 import { WireError } from '../wire/index.ts';
 import { type GossipMessage, protobufCodec } from './codec.ts';
 
-fc.configureGlobal({ seed: Number(process.env.GOSSIP_SEED ?? 2026) });
-
 const lTime = fc.maxSafeNat();
 const name = fc.string();
 const bytes = fc.uint8Array({ maxLength: 300 });

@@ -7,8 +7,7 @@ import type { NetworkDB, NetworkDBOptions, TableChange } from '../networkdb/inde
 import { encodePacket, formatAddress, Keyring, toPart } from '../wire/index.ts';
 import { type BytePort, ByteTransport } from './byte-transport.ts';
 import { SimulatedCluster, type SimulatedNetwork } from './index.ts';
-
-fc.configureGlobal({ seed: Number(process.env.GOSSIP_SEED ?? 2026) });
+import { seedOf } from './testing.ts';
 
 const key = (byte: number): Uint8Array => new Uint8Array(16).fill(byte);
 const KEYS = { keys: [key(1), key(2), key(3)], primary: key(2) };
@@ -24,7 +23,7 @@ function contents(db: NetworkDB, networkId: string): string {
 }
 
 async function encryptedCluster(seed: number, size: number, options: NetworkDBOptions = {}): Promise<SimulatedCluster> {
-  const cluster = new SimulatedCluster(seed, 'bytes');
+  const cluster = new SimulatedCluster(seedOf(seed), 'bytes');
   for (let index = 0; index < size; index++) await cluster.add(index, { ...KEYS, ...options });
   for (const { db } of cluster.nodes) void db.bootstrap([cluster.addressOf(0).host]);
   const formed = await cluster.clock.until(
@@ -36,7 +35,7 @@ async function encryptedCluster(seed: number, size: number, options: NetworkDBOp
 }
 
 test('150 nodes find each other from one bootstrap address at 1 % loss, with encryption', async (t) => {
-  await using cluster = new SimulatedCluster(5, 'bytes');
+  await using cluster = new SimulatedCluster(seedOf(5), 'bytes');
   Object.assign(cluster.network.conditions, { loss: 0.01, duplication: 0.01, maxDelay: 50 });
   for (let index = 0; index < 150; index++) await cluster.add(index, KEYS);
   for (const { db } of cluster.nodes) {
@@ -278,7 +277,7 @@ test('two groups of nodes learn everything about each other as soon as two of th
   // Periodic exchanges are disabled: they would hide what is missing.
   const config = { bulkSyncInterval: 3_600 * SECOND };
   for (let seed = 1; seed <= 8; seed++) {
-    await using cluster = new SimulatedCluster(seed, 'bytes');
+    await using cluster = new SimulatedCluster(seedOf(seed), 'bytes');
     for (let index = 0; index < 6; index++) {
       const { db } = await cluster.add(index, { ...KEYS, config, memberlist: { pushPullInterval: 3_600 * SECOND } });
       void db.bootstrap([cluster.addressOf(index < 3 ? 0 : 3).host]);

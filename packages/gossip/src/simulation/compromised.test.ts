@@ -6,6 +6,7 @@ import { VSN } from '../memberlist/member.ts';
 import { type GossipMessage, protobufCodec } from '../networkdb/codec.ts';
 import { encodePacket, ipToBytes, Keyring, type Message, toPart } from '../wire/index.ts';
 import { type BytePort, ByteTransport, SimulatedCluster, type SimulatedNetwork } from './index.ts';
+import { seedOf } from './testing.ts';
 
 const KEYS = [1, 2, 3].map((byte) => new Uint8Array(16).fill(byte));
 const keyring = new Keyring(KEYS);
@@ -82,7 +83,7 @@ const attacks: Readonly<Record<string, (scene: Scene) => Message[]>> = {
 };
 
 async function clusterOfFour(seed: number): Promise<SimulatedCluster> {
-  const cluster = new SimulatedCluster(seed, 'bytes');
+  const cluster = new SimulatedCluster(seedOf(seed), 'bytes');
   for (let index = 0; index < 4; index++) await cluster.add(index, { keys: KEYS });
   for (const { db } of cluster.nodes) {
     void db.bootstrap([cluster.addressOf(0).host]);

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SimulatedCluster, type SimulatedNode } from './index.ts';
+import { seedOf } from './testing.ts';
 
 const NODES = 20;
 const SECOND = 1_000;
@@ -9,7 +10,7 @@ const STEP = 20;
 
 /** A stable cluster at 1 % loss, at a random point of its probe interval. */
 async function stableCluster(seed: number, size = NODES): Promise<SimulatedCluster> {
-  const formed = new SimulatedCluster(seed, 'objects');
+  const formed = new SimulatedCluster(seedOf(seed), 'objects');
   Object.assign(formed.network.conditions, { loss: 0.01, minDelay: 1, maxDelay: 20 });
   for (let index = 0; index < size; index++) await formed.add(index);
   for (const { db } of formed.nodes) void db.bootstrap([formed.addressOf(0).host]);
@@ -147,7 +148,7 @@ test('a node that was cut off for three seconds and declared dead is back within
 });
 
 test('each of 20 idle nodes sends less than 550 bytes of gossip per second', async (t) => {
-  await using cluster = new SimulatedCluster(1, 'bytes');
+  await using cluster = new SimulatedCluster(seedOf(1), 'bytes');
   const keys = [1, 2, 3].map((byte) => new Uint8Array(16).fill(byte));
   for (let index = 0; index < NODES; index++) await cluster.add(index, { keys });
   for (const { db } of cluster.nodes) void db.bootstrap([cluster.addressOf(0).host]);

@@ -53,5 +53,5 @@ test('after several quick restarts, only the last name lives at the address', as
       );
     },
   );
-  await fc.assert(property, { seed: Number(process.env.GOSSIP_SEED ?? 2026), numRuns: 100 });
+  await fc.assert(property, { numRuns: 100 });
 });

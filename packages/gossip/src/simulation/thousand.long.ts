@@ -5,6 +5,7 @@ import type { ChannelHandler } from '../memberlist/index.ts';
 import { VSN } from '../memberlist/member.ts';
 import { ipToBytes, NodeState } from '../wire/index.ts';
 import { SimulatedCluster, type SimulatedNetwork, type SimulatedNode } from './index.ts';
+import { seedOf } from './testing.ts';
 
 // The test keeps a million member records. With a larger young generation, the garbage collector copies them less
 // often.
@@ -18,7 +19,7 @@ const CUT_OFF = 6;
 const TABLE = 'overlay_peer_table';
 const SECOND = 1_000;
 
-const seed = Number(process.env.GOSSIP_SEED ?? 20_26);
+const seed = seedOf(2026);
 
 /** The first NODES_PER_NETWORK × NETWORKS nodes are each on one network, the others on none. */
 function networkOf(index: number): string | undefined {
@@ -81,7 +82,7 @@ function listAll({ network, nodes, addressOf }: SimulatedCluster): string {
   return address.host;
 }
 
-test(`1,000 nodes at 1 % loss, with delay, reordering, duplicates and a temporary partition (GOSSIP_SEED=${seed})`, async (t) => {
+test('1,000 nodes at 1 % loss, with delay, reordering, duplicates and a temporary partition', async (t) => {
   await using cluster = new SimulatedCluster(seed, 'objects');
   const { clock, network, nodes } = cluster;
   Object.assign(network.conditions, { loss: 0.01, duplication: 0.01, minDelay: 1, maxDelay: 80 });

@@ -5,6 +5,7 @@ import { connect, type Server, type Socket } from 'node:net';
 import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type BytePort, ByteTransport, SimulatedNetwork, seededRandom, VirtualClock } from '../simulation/index.ts';
+import { seedOf } from '../simulation/testing.ts';
 import type { Address } from '../wire/index.ts';
 import { NetTransport, type Stream, systemSockets, type Transport } from './index.ts';
 
@@ -20,7 +21,7 @@ function real(host: string): Setup {
 
 function simulated(): Setup {
   const clock = new VirtualClock();
-  const network = new SimulatedNetwork<BytePort>(clock, seededRandom(1));
+  const network = new SimulatedNetwork<BytePort>(clock, seededRandom(seedOf(1)));
   let last = 0;
   return {
     open: async () => new ByteTransport(network, { host: `10.0.0.${++last}`, port: 7946 }),

@@ -15,8 +15,6 @@ import { compressed, MessageType, pushPullHeader } from './messages.ts';
 import { Reader, Writer } from './msgpack.ts';
 import { decodeStreamMessage } from './stream.ts';
 
-fc.configureGlobal({ seed: Number(process.env.GOSSIP_SEED ?? 2026) });
-
 const plainRing = new Keyring();
 /** Generous, because the slowest decoder decompresses 40 MiB. */
 const slowestMs = 5_000;

@@ -4,8 +4,6 @@ import fc from 'fast-check';
 import { WireError } from './errors.ts';
 import { compress, decompress } from './lzw.ts';
 
-fc.configureGlobal({ seed: Number(process.env.GOSSIP_SEED ?? 2026) });
-
 const LIMIT = 1 << 20;
 
 /** Packs codes with the least significant bit first. */

@@ -5,8 +5,6 @@ import fc from 'fast-check';
 import { WireError } from './errors.ts';
 import { field, Reader, struct, Writer } from './msgpack.ts';
 
-fc.configureGlobal({ seed: Number(process.env.GOSSIP_SEED ?? 2026) });
-
 const sample = struct({
   seqNo: field('SeqNo', 'uint32'),
   port: field('Port', 'uint16'),

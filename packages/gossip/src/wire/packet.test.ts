@@ -22,8 +22,6 @@ import {
   type StreamMessage,
 } from './stream.ts';
 
-fc.configureGlobal({ seed: Number(process.env.GOSSIP_SEED ?? 2026) });
-
 const key = (byte: number): Uint8Array => new Uint8Array(16).fill(byte);
 const plainRing = new Keyring();
 const ring = new Keyring([key(1), key(2), key(3)], key(2));

@@ -15,8 +15,6 @@ import { BPF_F_NO_PREALLOC, BpfMap } from './map.ts';
 import { BpfObject, BpfObjectError } from './object.ts';
 import { BpfProgram, BpfVerifierError } from './program.ts';
 
-fc.configureGlobal({ seed: Number(process.env.NETLINK_SEED ?? 2026) });
-
 const folder = mkdtempSync(join(tmpdir(), 'skein-bpf-'));
 after(() => rmSync(folder, { recursive: true, force: true }));
 

@@ -3,8 +3,6 @@ import { test } from 'node:test';
 import fc from 'fast-check';
 import { decodeFrame } from './decode.ts';
 
-fc.configureGlobal({ seed: Number(process.env.NETLINK_SEED ?? 2026) });
-
 const hex = (text: string): Uint8Array => Buffer.from(text.replaceAll(/\s/g, ''), 'hex');
 /** An ICMP echo request from 10.0.1.3 to 10.0.1.4 with four bytes of data. */
 const inner = hex(`

@@ -25,8 +25,6 @@ import {
 import { decodeDone, decodeError, decodeMessages, encodeMessage, NLMSG_DONE, NLMSG_ERROR } from './message.ts';
 import { littleEndian, struct } from './struct.ts';
 
-fc.configureGlobal({ seed: Number(process.env.NETLINK_SEED ?? 2026) });
-
 const everyField = struct({ a: 'u8', b: 's16', c: 'u16', d: 'be16', e: 'u32', f: 's32', g: 'u64', h: 'u8' });
 const everyFieldValue = fc.record({
   a: fc.integer({ min: 0, max: 0xff }),

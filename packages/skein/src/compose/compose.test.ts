@@ -211,7 +211,6 @@ test("an override's 0.0.0.0 replaces a port without an address", async () => {
   );
 });
 
-const seed = Number(process.env.SKEIN_SEED ?? 1);
 const awkward = fc.string({ unit: fc.constantFrom(...'$${}:-+?"\'\\# =\nAa') });
 
 test('any text survives quoting, and no text crashes the parsers', () => {
@@ -226,6 +225,6 @@ test('any text survives quoting, and no text crashes the parsers', () => {
         assert.ok(error instanceof CommandError, String(error));
       }
     }),
-    { seed, numRuns: 500 },
+    { numRuns: 500 },
   );
 });

@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { testSeed } from '../testing.ts';
 import {
   accessOf,
   commandFor,
@@ -20,7 +19,7 @@ import {
   stackLabel,
 } from './index.ts';
 
-const options = { seed: testSeed(), numRuns: 500 };
+const options = { numRuns: 500 };
 const member = (name: string): Member => ({ name, stack: /^(.*)_/.exec(name)?.[1] ?? '', standalone: false });
 const audit = { [modeLabel]: 'audit' };
 

@@ -1,11 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { testSeed } from '../testing.ts';
 import { formatFromEntry, maxEntries, maxValueLength, parseEgress, parseFrom } from './entries.ts';
 import { egressLabel, fromLabel, modeLabel, portProtocols, readLabels, stackLabel } from './index.ts';
 
-const options = { seed: testSeed(), numRuns: 300 };
+const options = { numRuns: 300 };
 const problemOf = (key: string, value: string, kind: 'service' | 'network' = 'service') =>
   readLabels(kind, 'db', { [key]: value }).problems[0]?.message ?? 'accepted';
 

@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { testSeed } from '../testing.ts';
 import {
   type Attempt,
   auditedIn,
@@ -114,6 +113,6 @@ test('the suggested labels allow every audited attempt', () => {
       assert.equal(decideAttempt(enforced, toDb('stranger', 80)).verdict, 'deny');
       for (const each of attempts) assert.equal(decideAttempt(enforced, each).verdict, 'allow', JSON.stringify(each));
     }),
-    { seed: testSeed(), numRuns: 100 },
+    { numRuns: 100 },
   );
 });

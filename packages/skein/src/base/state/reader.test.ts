@@ -23,5 +23,5 @@ test('a record keeps unknown members, and is damaged wherever it is cut off', (t
       /record\.json is damaged: .* it is (empty|not valid JSON)\.$/,
     );
   });
-  fc.assert(property, { seed: 19 });
+  fc.assert(property);
 });

@@ -108,8 +108,5 @@ test("a container's output and the screen's own codes stay as they are", async (
 
 test('escaped JSON has the same meaning', () => {
   const text = fc.string({ unit: fc.constantFrom(...'a\\"\n\u001b\u007f\u009b\u202e😀') });
-  fc.assert(
-    fc.property(text, (each) => JSON.parse(printable(JSON.stringify(each))) === each),
-    { seed: 1 },
-  );
+  fc.assert(fc.property(text, (each) => JSON.parse(printable(JSON.stringify(each))) === each));
 });

@@ -57,8 +57,5 @@ test('no name, address or option adds a line to /etc/hosts or resolv.conf', () =
       formatResolvConf({ nameservers: [text], search: [text], options: [text] }),
     ].map((file) => file.split(/[\n\r\v\f\0\u0085\u2028]/).length);
   const text = fc.string({ unit: fc.constantFrom(...'a. \n\r\v\f\0\u0085\u2028') });
-  fc.assert(
-    fc.property(text, (each) => assert.deepEqual(lineCounts(each), lineCounts('plain'))),
-    { seed: 1 },
-  );
+  fc.assert(fc.property(text, (each) => assert.deepEqual(lineCounts(each), lineCounts('plain'))));
 });

@@ -17,7 +17,7 @@ import {
 } from '@skein/netlink';
 import { silentLogger } from '../../base/index.ts';
 import { compileRules, decideEgress, egressLabel, type Labels, modeLabel, noRules } from '../../base/policy/index.ts';
-import { eventually } from '../../base/testing.ts';
+import { eventually, testSeed } from '../../base/testing.ts';
 import { linkAlias, networkNamespaceName, plainAddresses } from '../links/index.ts';
 import { reaches } from '../links/testing.ts';
 import { fingerprint } from '../nftables/index.ts';
@@ -124,7 +124,7 @@ test('the kernel agrees with decideEgress on random rules, and counts what it do
   await using here = await stage('egress-random');
   const { egress, web, host } = here;
   assert.equal(egressObstacle(host.namespace), undefined);
-  let seed = 30;
+  let seed = testSeed() || 1;
   const pick = <Item>(items: readonly Item[]): Item => {
     seed = (seed * 48_271) % 2_147_483_647;
     return items[seed % items.length] as Item;
@@ -133,7 +133,8 @@ test('the kernel agrees with decideEgress on random rules, and counts what it do
   targets.push('fd20::/16', '[2001:db8:1::9]', '::/0');
   const entry = () => pick(targets) + pick(['', ':80', ':80-443', ':443/udp', ':443-9000/udp', ':80/sctp']);
   const seen = new Set<string>();
-  for (let round = 0; round < 30; round++) {
+  // Until each verdict was seen with each protocol and family.
+  for (let round = 0; round < 30 || (seen.size < 12 && round < 200); round++) {
     const value = Array.from({ length: pick([0, 1, 2, 3, 5]) }, entry).join(', ') || 'none';
     const rules = rulesOf({ [egressLabel]: value, [modeLabel]: pick(['enforce', 'enforce', 'enforce', 'audit']) });
     assert.ok(rules.services.get('web')?.egress, value);

@@ -10,7 +10,7 @@ test('the kernel lists every matchable name as it was written, and never as a wi
   const table = { family: 'ip', name: 'names' } as const;
   const inTable = { family: 'ip', table: table.name } as const;
   const text = fc.string({ unit: fc.constantFrom(...'e1**\\@$"{;#é'), minLength: 1, maxLength: 16, size: 'max' });
-  const names = [...fc.sample(text, { seed: 1, numRuns: 500 }).filter(isMatchableLink), '*', 'e*'];
+  const names = [...fc.sample(text, { numRuns: 500 }).filter(isMatchableLink), '*', 'e*'];
   const rules = names.map((name) => [
     { match: { op: '==', left: { meta: { key: 'iifname' } }, right: exactLink(name) } },
   ]);

@@ -199,5 +199,5 @@ test('no comment changes the meaning of a rule', () => {
     const [rule] = outlineIptables(`-A INPUT -m comment --comment "${comment}" ${tunnel} -j DROP`, 'iptables', 4789);
     assert.deepEqual([rule?.port, rule?.verdict, rule?.isSelective], ['named', 'drop', false]);
   });
-  fc.assert(property, { seed: 1 });
+  fc.assert(property);
 });

@@ -3,7 +3,6 @@ import fc from 'fast-check';
 import { History, step } from './testing/history.ts';
 import { checkAtRest, checkNothingLeft, watchSafety } from './testing/invariants.ts';
 
-/** A failure prints the history and its seed: `fc.assert(…, { seed, path })` replays it. */
 const runs = 60;
 
 test('a cluster that settles matches its specs, allocates nothing twice, and leaves nothing behind (random histories)', async () => {

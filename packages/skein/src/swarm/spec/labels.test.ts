@@ -118,7 +118,7 @@ test('any value of a publish label is either reported, or limits its port', () =
       const labels = { [`skein.publish.8080.${kind}`]: text };
       assert.ok(problemsOf(labels).length > 0 || !['public', ''].includes(scopesOf(labels)[0] ?? ''));
     }),
-    { seed: 30, numRuns: 2000 },
+    { numRuns: 2000 },
   );
 });
 

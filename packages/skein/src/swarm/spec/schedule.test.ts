@@ -3,7 +3,6 @@ import { test } from 'node:test';
 import { create } from '@bufbuild/protobuf';
 import fc from 'fast-check';
 import { ServiceSpecSchema } from '../../base/swarmkit/gen/specs_pb.js';
-import { testSeed } from '../../base/testing.ts';
 import { serviceLabelProblems } from './labels.ts';
 import type { Labels } from './problems.ts';
 import { dueAfter } from './schedule.ts';
@@ -67,5 +66,5 @@ test('an accepted schedule is always due again, at a later time', () => {
     if (problems({ 'skein.schedule': expression, 'skein.schedule.timezone': timeZone }) !== '') return;
     assert.ok(dueAfter({ expression, timeZone }, change + offset) > change + offset);
   });
-  fc.assert(property, { seed: testSeed(), numRuns: 500 });
+  fc.assert(property, { numRuns: 500 });
 });

@@ -42,7 +42,6 @@ test('only a manager may connect to a task, or capture its packets', async (cont
   }
 });
 
-const seed = Number(process.env.SKEIN_SEED ?? 1);
 const blockOf = (data: Uint8Array): Buffer => packetBlock({ timestamp: 1n << 60n, direction: 'in', data, length: 99 });
 const blocks = fc.array(fc.uint8Array({ maxLength: 40 }).map(blockOf), { minLength: 1, maxLength: 5 });
 
@@ -53,7 +52,7 @@ test("a node's packets get their interface, up to the count", () => {
     for (const block of kept) block.writeUInt32LE(7, 8);
     assert.deepEqual(assigned, { blocks: Buffer.concat(kept), count: kept.length });
   };
-  fc.assert(fc.property(blocks, fc.nat(6), holds), { seed });
+  fc.assert(fc.property(blocks, fc.nat(6), holds));
 });
 
 test('a block that is cut, or has another type or length, is refused', () => {
@@ -63,7 +62,7 @@ test('a block that is cut, or has another type or length, is refused', () => {
     for (const bytes of [whole.subarray(0, 1 + (place % (whole.length - 1))), ...changed])
       assert.throws(() => assignPackets(bytes, 0, 9), { message: 'the node sent a malformed packet' });
   };
-  fc.assert(fc.property(fc.uint8Array({ maxLength: 40 }), fc.nat(), holds), { seed });
+  fc.assert(fc.property(fc.uint8Array({ maxLength: 40 }), fc.nat(), holds));
 });
 
 test("a connection's frames are read wherever they are cut", () => {
@@ -78,7 +77,7 @@ test("a connection's frames are read wherever they are cut", () => {
     assert.equal(read, payloads.map(shown).join(''));
   };
   const payload = fc.oneof(fc.uint8Array({ maxLength: 3 }), fc.uint8Array({ minLength: 250, maxLength: 300 }));
-  fc.assert(fc.property(fc.array(payload), fc.integer({ min: 1, max: 20 }), holds), { seed });
+  fc.assert(fc.property(fc.array(payload), fc.integer({ min: 1, max: 20 }), holds));
 });
 
 test('this version of Node lets a socket read into a reused buffer, also after bytes have arrived', async () => {

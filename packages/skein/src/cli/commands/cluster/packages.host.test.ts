@@ -10,7 +10,6 @@ import { join } from 'node:path';
 import { after, test } from 'node:test';
 import fc from 'fast-check';
 import { CommandError } from '../../../base/command-error.ts';
-import { testSeed } from '../../../base/testing.ts';
 import { compareVersions, readPackage } from './deb.ts';
 import { defaultSource, loadPackages } from './packages.ts';
 
@@ -41,7 +40,7 @@ test('versions compare as in dpkg', () => {
     const relation = ['lt', 'eq', 'gt'][Math.sign(compareVersions(a, b)) + 1] ?? '';
     return spawnSync('dpkg', ['--compare-versions', a, relation, b]).status === 0;
   };
-  fc.assert(fc.property(version, version, agrees), { seed: testSeed(), numRuns: 100 });
+  fc.assert(fc.property(version, version, agrees), { numRuns: 100 });
 });
 
 test('each architecture gets the newest package, and all get the same version', async () => {
@@ -65,7 +64,7 @@ test('another package, or a damaged one, is refused', async () => {
     const changed = Buffer.from(bytes).fill(value, at, at + 1);
     await readPackage('changed', changed).catch((error: unknown) => assert.ok(error instanceof CommandError));
   };
-  await fc.assert(fc.asyncProperty(fc.nat(bytes.length - 1), fc.nat(255), survives), { seed: testSeed() });
+  await fc.assert(fc.asyncProperty(fc.nat(bytes.length - 1), fc.nat(255), survives));
 });
 
 test("a URL names a package, or a release's directory with its checksums", async () => {

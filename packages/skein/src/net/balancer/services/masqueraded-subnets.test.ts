@@ -22,7 +22,7 @@ test('any number of subnets is covered by at most eight', () => {
       );
     assert.deepEqual(readSubnets(wider, 'ipv4'), wider);
   });
-  fc.assert(property, { seed: 1, numRuns: 50 });
+  fc.assert(property, { numRuns: 50 });
 });
 
 test('invalid subnets of other nodes never become rules', () => {

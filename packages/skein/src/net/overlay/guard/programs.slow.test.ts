@@ -22,7 +22,6 @@ import {
   type RuleSet,
   stackLabel,
 } from '../../../base/policy/index.ts';
-import { testSeed } from '../../../base/testing.ts';
 import { macOfAddress } from '../../links/index.ts';
 import { nameless } from './entries.ts';
 import { Planner } from './plan.ts';
@@ -208,7 +207,7 @@ test("the kernel's verdicts on random rules are those of `skein policy check`", 
       }
     },
   );
-  fc.assert(property, { seed: testSeed(), numRuns: 100 });
+  fc.assert(property, { numRuns: 100 });
   assert.ok(Math.min(...Object.values(seen)) > 200, `too few cases of one verdict: ${JSON.stringify(seen)}`);
 });
 
