@@ -8,6 +8,7 @@ import type { ProfileName, UnderlayKind } from '../../packages/skein/src/lab/ind
 import { Lab } from '../../packages/skein/src/lab/lab.ts';
 import { type CheckName, symptomChecks } from '../../packages/skein/src/observe/doctor/types.ts';
 import { assertHealthy } from './health.ts';
+import { removeOnStop } from './stop.ts';
 import { importArguments, writeUbuntuRootfs } from './ubuntu.ts';
 
 export { eventually };
@@ -54,10 +55,12 @@ function withDefaults(nodes: number, flags: Readonly<Record<string, readonly str
 export class Cluster implements AsyncDisposable {
   readonly lab: Lab;
   readonly #temporary: string;
+  readonly #forget: () => void;
   /** Undefined: all checks. */
   #skippedChecks: readonly CheckName[] | undefined;
 
-  private constructor(lab: Lab, skippedChecks: readonly CheckName[]) {
+  private constructor(lab: Lab, skippedChecks: readonly CheckName[], forget: () => void) {
+    this.#forget = forget;
     this.#skippedChecks = skippedChecks;
     this.lab = lab;
     this.#temporary = mkdtempSync(join(tmpdir(), 'skein-e2e-'));
@@ -89,8 +92,9 @@ export class Cluster implements AsyncDisposable {
     const logLevel = process.env.SKEIN_LOG_LEVEL ?? 'info';
     const lab = new Lab({ name, skein, logLevel, daemonFlags: withDefaults(nodes, daemonFlags) });
     await lab.down();
+    const forget = removeOnStop(() => lab.down());
     await lab.up({ nodes, daemons, underlay, profile, managers });
-    const cluster = new Cluster(lab, options.symptoms ? [] : symptomChecks);
+    const cluster = new Cluster(lab, options.symptoms ? [] : symptomChecks, forget);
     if (options.image !== false && daemons) await cluster.importUbuntu(lab.hosts().map((host) => host.name));
     return cluster;
   }
@@ -246,6 +250,7 @@ export class Cluster implements AsyncDisposable {
     } finally {
       rmSync(this.#temporary, { recursive: true, force: true });
       await this.lab.down();
+      this.#forget();
     }
   }
 }

@@ -4,6 +4,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { NetworkNamespace, RouteSocket } from '@skein/netlink';
+import { removeOnStop } from '../support/stop.ts';
 import { Container } from './container.ts';
 import { type DebianRelease, DebianServer } from './debian.ts';
 import type { Machine } from './machine.ts';
@@ -17,6 +18,7 @@ export class Ethernet implements AsyncDisposable {
   readonly folder = mkdtempSync(join(tmpdir(), 'skein-vm-'));
   readonly #namespace = join(this.folder, 'ethernet');
   readonly #machines: Member[] = [];
+  readonly #forget = removeOnStop(() => this[Symbol.asyncDispose]());
 
   constructor() {
     using namespace = NetworkNamespace.create(this.#namespace, { loopback: true });
@@ -92,6 +94,7 @@ export class Ethernet implements AsyncDisposable {
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
+    this.#forget();
     await Promise.all(this.#machines.map((machine) => machine[Symbol.asyncDispose]()));
     for (const { name } of this.#machines) NetworkNamespace.delete(join(this.folder, name));
     NetworkNamespace.delete(this.#namespace);

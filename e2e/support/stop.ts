@@ -1,0 +1,23 @@
+/** Labs and machines outlive a test that is stopped, and would load the machine for ever. So the test removes them first. */
+const removals = new Set<() => Promise<void>>();
+let isStopping = false;
+
+async function stop(): Promise<void> {
+  // The terminal's signal is followed by the runner's.
+  if (isStopping) return;
+  isStopping = true;
+  // The test goes on meanwhile, and fails. Its runner may have gone already.
+  for (const stream of [process.stdout, process.stderr]) stream.on('error', () => undefined);
+  for (const outcome of await Promise.allSettled([...removals].map((remove) => remove())))
+    if (outcome.status === 'rejected') console.error(outcome.reason);
+  process.exit(1);
+}
+
+// Benchmarks use labs too, and handle their signals themselves.
+if (process.env.NODE_TEST_CONTEXT !== undefined) process.on('SIGINT', stop).on('SIGTERM', stop);
+
+/** @returns a function to call when the removal is no longer needed. */
+export function removeOnStop(remove: () => Promise<void>): () => void {
+  removals.add(remove);
+  return () => void removals.delete(remove);
+}
