@@ -1,59 +1,91 @@
-/** Decides which test files a command runs, in which order, and how many at a time. Folders and names alone say so. */
+/** Decides which test files a command runs, in which order, and how many at a time. */
 import { globSync, readFileSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
 import { join } from 'node:path';
 import { readDurations } from './durations.ts';
+import { readFixedSeeds } from './fixed-seeds.ts';
 
-export const tiers = ['unit', 'quick', 'full', 'long'] as const;
+export const tiers = ['unit', 'quick', 'full'] as const;
 export type Tier = (typeof tiers)[number];
 export const isTier = (text: string): text is Tier => tiers.some((tier) => tier === text);
 
-const allFiles = '{packages/*/src,scripts,e2e}/**/*.{test,long}.ts';
 /** More than three labs overload two processors. */
 const labsAtOnce = 3;
+const timeoutMs = 20 * 60_000;
+
+/** Their daemons have to keep real deadlines, such as the default heartbeat. Busy neighbours would starve them. */
+const runsAlone = (file: string): boolean => /\.alone\.test\.ts$/.test(file);
 
 /** @returns the first tier that has the file. The quick tier includes the unit tier. */
-function tierOf(file: string): Tier {
+function tierOf(file: string): Tier | 'long' {
   if (file.endsWith('.long.ts')) return 'long';
   if (file.startsWith('e2e/')) return file.startsWith('e2e/quick/') ? 'quick' : 'full';
-  if (file.endsWith('.slow.test.ts')) return 'full';
+  if (file.endsWith('.slow.test.ts') || runsAlone(file)) return 'full';
   return file.endsWith('.host.test.ts') ? 'quick' : 'unit';
 }
 
-function belongsTo(tier: Tier | undefined, root: string, file: string): boolean {
+function belongsTo(tier: Tier | undefined, file: string): boolean {
   const own = tierOf(file);
   if (tier === undefined) return own !== 'long';
-  if (tier === 'quick' && own === 'unit') return true;
-  return own === tier || (tier === 'long' && /\bisLong\b/.test(readFileSync(join(root, file), 'utf8')));
+  return own === tier || (tier === 'quick' && own === 'unit');
 }
 
-export interface Plan {
+/** @param parts selects the files whose path contains one of these. Empty selects all. */
+const testFiles = (root: string, parts: readonly string[]): string[] =>
+  globSync('{packages/*/src,scripts,e2e}/**/*.{test,long}.ts', { cwd: root })
+    .filter((file) => parts.length === 0 || parts.some((part) => file.includes(part)))
+    .sort();
+
+export interface Batch {
   /** The longest come first, so that none runs alone at the end. */
   readonly files: readonly string[];
   readonly atOnce: number;
   /** Those of the files that run one at a time beside the others. */
   readonly beside?: readonly string[];
-  /** For each file. */
+  /** For each test. */
   readonly timeoutMs: number;
+  /** Instead of the usual one. */
+  readonly seed?: number;
 }
 
 /**
- * @param tier undefined selects all but the long tier.
- * @param parts selects the files whose path contains one of these. Empty selects all.
+ * @param tier undefined selects all tiers.
+ * @returns batches that run one after the other.
  */
-export function planTests(root: string, tier: Tier | undefined, parts: readonly string[]): Plan {
+export function planTests(root: string, tier: Tier | undefined, parts: readonly string[]): Batch[] {
   const durations = readDurations();
   const seconds = (file: string): number => durations[file] ?? 0;
-  const files = globSync(allFiles, { cwd: root })
-    .filter((file) => parts.length === 0 || parts.some((part) => file.includes(part)))
-    .filter((file) => belongsTo(tier, root, file))
-    .sort()
+  const all = testFiles(root, parts)
+    .filter((file) => belongsTo(tier, file))
     .sort((a, b) => seconds(b) - seconds(a));
-  // Long tests may load the machine, and measure time.
-  if (tier === 'long') return { files, atOnce: 1, timeoutMs: 2 * 60 * 60_000 };
-  // Most tests of packages wait for a part of their time.
-  const timeoutMs = 20 * 60_000;
-  if (tier === 'unit' || tier === 'quick') return { files, atOnce: 2 * availableParallelism(), timeoutMs };
+  const files = all.filter((file) => !runsAlone(file));
   const beside = tier === 'full' ? files.filter((file) => !file.startsWith('e2e/')) : [];
-  return { files, atOnce: labsAtOnce, beside: beside.length < files.length ? beside : [], timeoutMs };
+  // Most tests of packages wait for a part of their time.
+  const atOnce = tier === 'unit' || tier === 'quick' ? 2 * availableParallelism() : labsAtOnce;
+  const fixedSeeds = readFixedSeeds(root);
+  return [
+    { files, atOnce, beside: beside.length < files.length ? beside : [], timeoutMs },
+    { files: all.filter(runsAlone), atOnce: 1, timeoutMs },
+    ...all.flatMap((file) => (fixedSeeds[file] ?? []).map((seed) => ({ files: [file], atOnce: 1, timeoutMs, seed }))),
+  ].filter((batch) => batch.files.length > 0);
+}
+
+export interface LongTest {
+  readonly file: string;
+  /** A seeded test of the gate that needs no lab. It plays one seed after the other. */
+  readonly isRepeated: boolean;
+}
+
+/** `testStore` brings the properties that every store has. */
+const seeded = /'fast-check'|\b(testSeed|seedOf|testStore)\b/;
+
+/** @returns the `*.long.ts` files, and the files of the gate that have a long form or a seed. */
+export function longTests(root: string, parts: readonly string[]): LongTest[] {
+  return testFiles(root, parts).flatMap((file): LongTest[] => {
+    if (tierOf(file) === 'long') return [{ file, isRepeated: false }];
+    // The tests of the runner only quote these words.
+    const text = file.startsWith('scripts/test/') ? '' : readFileSync(join(root, file), 'utf8');
+    if (seeded.test(text)) return [{ file, isRepeated: !file.startsWith('e2e/') }];
+    return /\bisLong\b/.test(text) ? [{ file, isRepeated: false }] : [];
+  });
 }

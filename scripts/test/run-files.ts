@@ -4,7 +4,7 @@ import { resolve } from 'node:path';
 import type { Writable } from 'node:stream';
 import { run } from 'node:test';
 import { spec } from 'node:test/reporters';
-import type { Plan } from './plan.ts';
+import type { Batch } from './plan.ts';
 import type { FileResult } from './results.ts';
 import { isListedSkip } from './skips.ts';
 
@@ -25,17 +25,23 @@ function reasonOf(error: unknown): string {
   return text && `\n  ${text.slice(0, longestReason)}`;
 }
 
-/** @param root the files are relative to it. @param report receives each test's outcome. */
-export async function runFiles(root: string, plan: Plan, report: Writable): Promise<FileResult[]> {
-  const { files, beside = [] } = plan;
+/** @param root the files are relative to it. @param report receives each test's outcome. @param stop ends the tests. */
+export async function runFiles(
+  root: string,
+  batch: Batch,
+  report: Writable,
+  stop?: AbortSignal,
+): Promise<FileResult[]> {
+  const { files, beside = [] } = batch;
   const lanes = [
-    { ...plan, files: files.filter((file) => !beside.includes(file)) },
-    { ...plan, files: beside, atOnce: 1 },
+    { ...batch, files: files.filter((file) => !beside.includes(file)) },
+    { ...batch, files: beside, atOnce: 1 },
   ].filter((lane) => lane.files.length > 0);
-  return (await Promise.all(lanes.map((lane) => runLane(root, lane, report)))).flat();
+  return (await Promise.all(lanes.map((lane) => runLane(root, lane, report, stop)))).flat();
 }
 
-async function runLane(root: string, { files, atOnce, timeoutMs }: Plan, report: Writable): Promise<FileResult[]> {
+async function runLane(root: string, batch: Batch, report: Writable, stop?: AbortSignal): Promise<FileResult[]> {
+  const { files, atOnce, timeoutMs, seed } = batch;
   const results = new Map<string, FileResult>(
     files.map((file) => [resolve(root, file), { file, passed: 0, failures: [], skipped: 0, milliseconds: 0 }]),
   );
@@ -44,10 +50,13 @@ async function runLane(root: string, { files, atOnce, timeoutMs }: Plan, report:
     if (result === undefined) throw new Error(`a result of an unknown file: ${entryFile}`);
     return result;
   };
+  const seedNote = seed === undefined ? '' : ` (SKEIN_SEED=${seed})`;
   const stream = run({
     files: [...results.keys()],
     concurrency: atOnce,
     timeout: timeoutMs,
+    signal: stop,
+    env: seed === undefined ? undefined : { ...process.env, SKEIN_SEED: String(seed) },
     execArgv: ['--conditions=source', `--import=${import.meta.resolve('./seed-properties.ts')}`],
   });
   stream.on('test:pass', (event) => {
@@ -60,7 +69,7 @@ async function runLane(root: string, { files, atOnce, timeoutMs }: Plan, report:
   });
   stream.on('test:fail', (event) => {
     if (event.details.type !== 'suite' || event.nesting === 0)
-      resultOf(event).failures.push(event.name + reasonOf(event.details.error));
+      resultOf(event).failures.push(event.name + seedNote + reasonOf(event.details.error));
   });
   stream.on('test:summary', (event) => {
     if (event.file !== undefined) resultOf(event).milliseconds = event.duration_ms;

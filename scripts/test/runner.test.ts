@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { test } from 'node:test';
 import { readDurations } from './durations.ts';
-import { planTests, type Tier } from './plan.ts';
+import { longTests, planTests, type Tier } from './plan.ts';
 
 const root = resolve(import.meta.dirname, '../..');
 
@@ -71,7 +71,8 @@ test('property tests have a fixed seed', () => {
   assert.deepEqual({ lines, status }, { lines: ['1 passed, 0 failed, 0 skipped'], status: 0 });
 });
 
-const filesOf = (tier: Tier, ...parts: string[]) => planTests(root, tier, parts).files;
+const filesOf = (tier: Tier, ...parts: string[]) =>
+  planTests(root, tier, parts).flatMap(({ files, seed }) => (seed === undefined ? files : []));
 
 test('the gate runs each test file of the repository once', () => {
   const listing = ['ls-files', '--cached', '--others', '--exclude-standard', '*.test.ts', '*.test.tsx'];
@@ -82,16 +83,30 @@ test('the gate runs each test file of the repository once', () => {
   assert.deepEqual(filesOf('unit', 'e2e/', '.host.', '.slow.'), []);
 });
 
-test('the long run has the long files, and the files of the gate that have a long form', () => {
-  assert.deepEqual(filesOf('long', 'vm/debian', 'vm/kernel', 'walkthrough').toSorted(), [
-    'e2e/vm/debian.long.ts',
-    'e2e/vm/kernel.test.ts',
+test('the long run has the long files, and the files of the gate that have a long form or a seed', () => {
+  assert.deepEqual(longTests(root, ['vm/debian', 'core/hosts', 'walkthrough', 'faults/managers.test', 'histories']), [
+    { file: 'e2e/core/hosts.test.ts', isRepeated: false },
+    { file: 'e2e/faults/managers.test.ts', isRepeated: false },
+    { file: 'e2e/vm/debian.long.ts', isRepeated: false },
+    { file: 'packages/skein/src/swarm/manager/histories.slow.test.ts', isRepeated: true },
   ]);
+});
+
+test('no property test has a seed of its own, which a long run could not change', () => {
+  const search = ['grep', '--untracked', '-nE', '[{,] seed: [0-9]', '--', '*.test.ts', '*.long.ts', '*testing*'];
+  const { stdout, status } = spawnSync('git', search, { cwd: root, encoding: 'utf8' });
+  assert.deepEqual({ stdout, status }, { stdout: '', status: 1 });
+});
+
+test('files with real deadlines have no neighbours', () => {
+  const batches = planTests(root, 'full', []).filter(({ files }) => files.some((file) => file.includes('.alone.')));
+  assert.ok(batches.length > 0);
+  for (const { atOnce, beside } of batches) assert.deepEqual({ atOnce, beside }, { atOnce: 1, beside: undefined });
 });
 
 test('the longest files start first', () => {
   const durations = readDurations();
-  const seconds = filesOf('full').map((file) => durations[file] ?? 0);
+  const seconds = planTests(root, 'full', [])[0]?.files.map((file) => durations[file] ?? 0) ?? [];
   assert.ok(Number(seconds[0]) > Number(seconds.at(-1)));
   assert.deepEqual(
     seconds,
