@@ -10,6 +10,7 @@ import {
 } from '../../../base/swarmkit/gen/specs_pb.js';
 import { NodeStatus_State, RootCASchema, TaskState } from '../../../base/swarmkit/gen/types_pb.js';
 import { TestClock } from '../../../base/testing-clock.ts';
+import type { NodeVolumes } from '../../rpc/index.ts';
 import { openStore, type Store } from '../../store/index.ts';
 import { type LocalRoute, Quarantine } from '../allocator/index.ts';
 import { createControl } from '../control/index.ts';
@@ -17,6 +18,8 @@ import { startManagerLoops } from '../loops.ts';
 import { createClusterObjects } from '../predefined.ts';
 import { isAlive, isWanted, setStatus, stateOf } from '../tasks.ts';
 import type { Control } from '../types.ts';
+import { Mover } from '../volumes/mover.ts';
+import { Survey } from '../volumes/survey.ts';
 
 /** The state that a fake agent reports for a task that should run. undefined: no change. */
 export type Behaviour = (task: Task) => TaskState | undefined;
@@ -33,6 +36,9 @@ export class TestCluster implements AsyncDisposable {
   stops: (task: Task) => boolean = () => true;
   /** Errors of store listeners, which the store does not propagate. */
   readonly failures: unknown[] = [];
+  /** If set, the loops that `restartLoops` starts ask the nodes about volumes, and carry out moves. */
+  nodeVolumes: NodeVolumes | undefined;
+  mover: Mover | undefined;
   #loops: AsyncDisposable;
   readonly #routes: readonly LocalRoute[];
 
@@ -56,11 +62,14 @@ export class TestCluster implements AsyncDisposable {
   }
 
   #start(): { control: Control; loops: AsyncDisposableStack } {
-    const { store, clock } = this;
+    const { store, clock, nodeVolumes } = this;
+    const context = { store, clock, logger };
     const localRoutes = () => this.#routes;
     const loops = new AsyncDisposableStack();
     const quarantine = loops.use(new Quarantine(store, clock));
-    loops.use(startManagerLoops({ store, clock, logger, localRoutes, quarantine }));
+    const survey = nodeVolumes && loops.use(new Survey(context, nodeVolumes));
+    loops.use(startManagerLoops({ ...context, localRoutes, quarantine, survey }));
+    this.mover = survey && loops.use(new Mover(context, nodeVolumes, survey));
     return { control: createControl({ store, logger, localRoutes, quarantine, now: () => clock.date() }), loops };
   }
 

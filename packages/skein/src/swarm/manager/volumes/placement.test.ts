@@ -1,11 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { create, type MessageInitShape } from '@bufbuild/protobuf';
+import { create } from '@bufbuild/protobuf';
 import { silentLogger } from '../../../base/index.ts';
-import { NodeSpec_Availability, type ServiceSpec, type TaskSpec } from '../../../base/swarmkit/gen/specs_pb.js';
+import { NodeSpec_Availability, type ServiceSpec } from '../../../base/swarmkit/gen/specs_pb.js';
 import {
-  Mount_Type,
-  MountSchema,
   NodeStatus_State,
   PlacementSchema,
   ResourceRequirementsSchema,
@@ -20,42 +18,19 @@ import type { Inventory, NodeVolumes } from '../../rpc/index.ts';
 import { VolumeControl } from '../control/volumes.ts';
 import { isAlive, isWanted } from '../tasks.ts';
 import { serviceSpec, setImage, TestCluster } from '../testing/cluster.ts';
+import {
+  type Change,
+  constrain,
+  containerOf,
+  label,
+  type Options,
+  taskOf,
+  withVolumes,
+} from '../testing/volume-specs.ts';
 import { checkVolumes } from './check.ts';
 import { claimsIn, State, writeClaims } from './claims.ts';
 
 const settleMs = 8_000;
-
-type Change = (spec: ServiceSpec) => void;
-interface Options {
-  policy?: string;
-  replicas?: number;
-  mount?: Omit<MessageInitShape<typeof MountSchema>, '$typeName'>;
-  change?: Change | undefined;
-}
-
-const taskOf = (spec: ServiceSpec | undefined) => spec?.task ?? assert.fail();
-const containerOf = (spec: TaskSpec | undefined) =>
-  spec?.runtime.case === 'container' ? spec.runtime.value : assert.fail();
-const label =
-  (key: string, value: string): Change =>
-  (spec) =>
-    Object.assign(spec.annotations?.labels ?? {}, { [key]: value });
-const constrain =
-  (...constraints: string[]): Change =>
-  (spec) => {
-    taskOf(spec).placement = create(PlacementSchema, { constraints });
-  };
-
-function withVolumes(name: string, sources: string[], { policy, replicas = 1, mount, change }: Options = {}) {
-  const spec = serviceSpec(name, { replicas });
-  if (policy) label('skein.volumes', policy)(spec);
-  containerOf(spec.task).mounts = sources.map((source, index) => {
-    const type = source.startsWith('/') ? Mount_Type.BIND : Mount_Type.VOLUME;
-    return create(MountSchema, { type, source, target: `/${index}`, ...mount });
-  });
-  change?.(spec);
-  return spec;
-}
 
 function threeNodes() {
   const cluster = new TestCluster();

@@ -1,0 +1,181 @@
+/** For tests: nodes that obey orders about volumes as tasks/volumes/server.ts does. A volume is a list of writes. */
+import assert from 'node:assert/strict';
+import { type Clock, delay, SkeinError, unlessAborted } from '../../../base/index.ts';
+import { partOf } from '../../../base/testing.ts';
+import type { Inventory, NodeVolumes } from '../../rpc/index.ts';
+
+type CopyOrder = Parameters<NodeVolumes['copy']>[0];
+type Order = Parameters<NodeVolumes['order']>[1];
+/** Lets time pass between two effects of an order. @throws if the order has ended meanwhile. */
+type Pause = (point: string) => Promise<void>;
+
+const pauseMs = 100;
+
+class FakeNode {
+  /** `arrival`: the move that has installed the volume. */
+  readonly volumes = new Map<string, { writes: number[]; arrival?: string }>();
+  /** By move and volume. */
+  readonly arrivals = new Map<string, Map<string, { writes: number[]; isComplete: boolean }>>();
+  /** By task: the volumes of its running container. */
+  readonly containers = new Map<string, readonly string[]>();
+  /** Orders fail while this is above 0. Outages may overlap. */
+  outages = 0;
+
+  users(volume: string): string[] {
+    return [...this.containers].flatMap(([task, volumes]) => (volumes.includes(volume) ? task : []));
+  }
+
+  requireIdle(volume: string): void {
+    const [user] = this.users(volume);
+    if (user) throw new SkeinError('Conflict', `container ${user} uses volume ${volume}: stop it first`);
+  }
+
+  requireRoom(volume: string, mayReplace: boolean): void {
+    this.requireIdle(volume);
+    if (!mayReplace && this.volumes.get(volume)?.writes.length)
+      throw new SkeinError('Conflict', `the node has a volume ${volume} with files already`);
+  }
+
+  read(volume: string): number[] {
+    const found = this.volumes.get(volume);
+    if (!found) throw new SkeinError('NotFound', `no such volume: ${volume}`);
+    return [...found.writes];
+  }
+}
+
+export class FakeNodes {
+  /** Hears of each point between two effects of a copy or an installation. */
+  onPoint: (point: string) => void = () => {};
+  /** How long a list takes, and the transfer of one volume. */
+  listMs = 10;
+  transferMs = 0;
+  /** The rounds that managers have ordered. */
+  readonly rounds: CopyOrder[] = [];
+  readonly api = partOf<NodeVolumes>({
+    list: (nodeId, signal) => this.#list(nodeId, signal),
+    copy: (order, signal, progress) => this.#copy(order, signal, progress),
+    order: (nodeId, order, signal) => this.#order(nodeId, order, signal),
+  });
+  readonly #clock: Clock;
+  readonly #nodes: ReadonlyMap<string, FakeNode>;
+  /** The orders that run. Each has two ends, which can fail separately. */
+  readonly #calls = new Set<{ key: string; manager: AbortController; node: AbortController }>();
+
+  constructor(clock: Clock, nodeIds: readonly string[]) {
+    this.#clock = clock;
+    this.#nodes = new Map(nodeIds.map((id) => [id, new FakeNode()]));
+  }
+
+  get all(): [string, FakeNode][] {
+    return [...this.#nodes];
+  }
+
+  get(nodeId: string): FakeNode {
+    return this.#nodes.get(nodeId) ?? assert.fail(`no node ${nodeId}`);
+  }
+
+  /** The manager gets an error for the running orders, but the nodes finish them. */
+  loseAnswers(): void {
+    for (const { manager } of this.#calls) manager.abort(new SkeinError('Unavailable', 'the answer was lost'));
+  }
+
+  breakOrders(): void {
+    for (const { node } of this.#calls) node.abort(new SkeinError('Unavailable', 'the connection broke'));
+  }
+
+  async #list(nodeId: string, signal: AbortSignal): Promise<Inventory> {
+    const node = this.#reach(nodeId);
+    const volumes = [...node.volumes].map(([name, { writes }]) => ({
+      name,
+      kind: 'local' as const,
+      options: {},
+      isEmpty: writes.length === 0,
+      users: node.users(name).map((task) => ({ name: task, task })),
+      bytes: writes.length,
+    }));
+    const arrivals = [...node.arrivals.keys()];
+    await delay(this.#clock, this.listMs, signal);
+    return { volumes, arrivals, freeBytes: 1e12, hasRsync: true };
+  }
+
+  #copy(order: CopyOrder, signal: AbortSignal, progress: (bytes: number) => void): Promise<void> {
+    const { move, volumes, from, to, isLast, replace } = order;
+    const [source, target] = [this.get(from), this.get(to)];
+    const round = isLast ? 'last round' : 'round';
+    const checkSource = (): void => {
+      for (const volume of volumes) {
+        source.read(volume);
+        if (isLast) source.requireIdle(volume);
+      }
+    };
+    this.rounds.push(order);
+    return this.#call(move, [to, from], signal, async (pause) => {
+      await pause(`${round} is ordered`);
+      checkSource();
+      let bytes = 0;
+      for (const volume of volumes.filter((each) => target.volumes.get(each)?.arrival !== move)) {
+        target.requireRoom(volume, replace.includes(volume));
+        // A transfer that breaks off leaves files that nobody can use.
+        const arrival = { writes: [] as number[], isComplete: false };
+        target.arrivals.set(move, (target.arrivals.get(move) ?? new Map()).set(volume, arrival));
+        const writes = source.read(volume);
+        await pause(`${round} transfers ${volume}`);
+        Object.assign(arrival, { writes, isComplete: isLast });
+        bytes += writes.length;
+        progress(bytes);
+      }
+      await pause(`${round} is on the disk`);
+      checkSource();
+      await pause(`${round} is confirmed`);
+    });
+  }
+
+  async #order(nodeId: string, order: Order, signal: AbortSignal): Promise<void> {
+    const node = this.#reach(nodeId);
+    if (order.op === 'remove') {
+      node.requireIdle(order.volume);
+      node.volumes.delete(order.volume);
+      return;
+    }
+    await this.#call(order.move, [nodeId], signal, async (pause) => {
+      if (order.op === 'discard') return void node.arrivals.delete(order.move);
+      await pause('installation is ordered');
+      for (const volume of order.volumes.filter((each) => node.volumes.get(each)?.arrival !== order.move)) {
+        const arrival = node.arrivals.get(order.move)?.get(volume);
+        if (!arrival?.isComplete)
+          throw new SkeinError('FailedPrecondition', `the copy of volume ${volume} is incomplete`);
+        node.requireRoom(volume, order.replace.includes(volume));
+        node.volumes.set(volume, { writes: arrival.writes.splice(0), arrival: order.move });
+        await pause(`${volume} is installed`);
+      }
+    });
+  }
+
+  /** A later order for the same move ends the one that runs on the first of the nodes. */
+  #call(move: string, nodeIds: string[], signal: AbortSignal, work: (pause: Pause) => Promise<void>): Promise<void> {
+    const call = { key: `${nodeIds[0]} ${move}`, manager: new AbortController(), node: new AbortController() };
+    const ended = AbortSignal.any([signal, call.node.signal]);
+    const run = async (): Promise<void> => {
+      signal.throwIfAborted();
+      for (const id of nodeIds) this.#reach(id);
+      for (const { key, node } of this.#calls)
+        if (key === call.key) node.abort(new SkeinError('Aborted', 'a later order has taken over'));
+      this.#calls.add(call);
+      await work(async (point) => {
+        this.onPoint(point);
+        await delay(this.#clock, pauseMs + (point.includes('transfers') ? this.transferMs : 0), ended);
+        for (const id of nodeIds) this.#reach(id);
+      });
+    };
+    return unlessAborted(
+      run().finally(() => this.#calls.delete(call)),
+      call.manager.signal,
+    );
+  }
+
+  #reach(nodeId: string): FakeNode {
+    const node = this.get(nodeId);
+    if (node.outages > 0) throw new SkeinError('Unavailable', `${nodeId} does not answer`);
+    return node;
+  }
+}
