@@ -4,7 +4,7 @@ import { errorText, hasFeature, invalid, newObjectId, SkeinError, withTimeout } 
 import { type Node, type VolumeMove, VolumeMoveSchema } from '../../../base/swarmkit/gen/objects_pb.js';
 import type { ServiceSpec } from '../../../base/swarmkit/gen/specs_pb.js';
 import type { Inventory, NodeVolumes } from '../../rpc/index.ts';
-import { NotLeader, type ReadTransaction } from '../../store/index.ts';
+import { NotLeader, type ReadTransaction, type WriteTransaction } from '../../store/index.ts';
 import { isAlive, isWanted } from '../tasks.ts';
 import type { Relocation, VolumeRequests } from '../types.ts';
 import { checkVolumes, optionWarnings } from '../volumes/check.ts';
@@ -23,7 +23,7 @@ import {
   writeClaims,
 } from '../volumes/claims.ts';
 import { mountsOf } from '../volumes/data.ts';
-import { type Group, groupOf, rehome, replaceTasks, tasksUsing, userOf } from '../volumes/groups.ts';
+import { type Group, groupOf, rehome, rehomeAll, replaceTasks, tasksUsing, userOf } from '../volumes/groups.ts';
 import { describeVolume, type Inventories } from '../volumes/homes.ts';
 import { MovePlanner, nameOfSlot } from '../volumes/move-plan.ts';
 import { writeMove } from '../volumes/mover.ts';
@@ -160,12 +160,22 @@ export class VolumeControl implements VolumeRequests {
     const to = this.#nodeId(request.Node);
     const isClaimed = this.#store.view((tx) => claimsIn(tx).ofVolume(volume).some(isCurrent));
     if (!isClaimed && isPath(volume)) throw new SkeinError('NotFound', `no task has used the path ${volume}`);
+    const doneBefore = new Set(this.#store.view((tx) => doneMoves(tx, volume)).map(({ id }) => id));
     let from = to;
     if (request.From) from = this.#nodeId(request.From);
     else if (isClaimed) from = await this.locate(volume, '--from', signal);
     const { inventories, silent } = await this.#ask(signal, undefined, ({ id }) => id === to);
     return this.#store.update((tx) => {
-      const group = groupOf(tx, volume, from);
+      // The user meant to cancel this move, and does not know that its target may have new writes.
+      const done = doneMoves(tx, volume).find(
+        (move) => !doneBefore.has(move.id) && [move.from, move.to].includes(from),
+      );
+      if (done)
+        throw new SkeinError(
+          'Conflict',
+          `volume ${volume} has moved to ${nodeName(tx, done.to)} meanwhile: use "skein volume move" to keep what was written there`,
+        );
+      const group = groupOf(tx, volume, cancelMoves(tx, volume, from, to));
       const name = nodeName(tx, to);
       const missing = group.volumes.find((each) => !isPath(each) && !copyOn(inventories, to, each));
       if (missing && !mayBeEmpty) {
@@ -176,17 +186,7 @@ export class VolumeControl implements VolumeRequests {
           `${finding}: use "skein volume move" or "skein volume import", or start without data with --empty`,
         );
       }
-      for (const move of new Set(
-        group.volumes.flatMap((each) => moveOf(tx, each, from) ?? moveOf(tx, each, to) ?? []),
-      )) {
-        if (move.phase === Phase.INSTALL && move.to === to)
-          throw new SkeinError(
-            'Conflict',
-            `${name} has not put volume ${volume} in place yet: wait, or assign it to ${nodeName(tx, move.from)}`,
-          );
-        writeMove(tx, { ...move, phase: Phase.FAILED, error: `volume ${volume} was assigned to ${name}` });
-      }
-      if (from !== to) replaceTasks(tx, tasksUsing(tx, from, group.volumes), this.#now());
+      if (group.nodeId !== to) replaceTasks(tx, tasksUsing(tx, group.nodeId, group.volumes), this.#now());
       rehome(tx, group, to, State.GIVEN_UP);
       return { Volumes: [...group.volumes], NodeID: to, Node: name, Slots: slotsWaitingFor(tx, group.volumes, to) };
     });
@@ -301,6 +301,30 @@ const phaseNames: Readonly<Record<VolumeMove['phase'], api.VolumeMove['Phase']>>
   [Phase.DONE]: 'done',
   [Phase.FAILED]: 'failed',
 };
+
+const doneMoves = (tx: ReadTransaction, volume: string): VolumeMove[] =>
+  movesIn(tx).filter(({ phase, volumes }) => phase === Phase.DONE && volumes.includes(volume));
+
+/** Ends the moves that an assignment overrules. @returns the node that has the valid copy in place of `from` then. */
+function cancelMoves(tx: WriteTransaction, volume: string, from: string, to: string): string {
+  const name = nodeName(tx, to);
+  const { volumes } = groupOf(tx, volume, from);
+  let holder = from;
+  for (const move of new Set(volumes.flatMap((each) => moveOf(tx, each, from) ?? moveOf(tx, each, to) ?? []))) {
+    if (move.phase === Phase.INSTALL) {
+      if (move.to === to)
+        throw new SkeinError(
+          'Conflict',
+          `${name} has not put volume ${volume} in place yet: wait, or assign it to ${nodeName(tx, move.from)}`,
+        );
+      // The claims name the target already, but only the source is sure to have the data.
+      rehomeAll(tx, move.volumes, move.to, move.from, State.GIVEN_UP);
+      if (move.to === from && move.volumes.includes(volume)) holder = move.from;
+    }
+    writeMove(tx, { ...move, phase: Phase.FAILED, error: `volume ${volume} was assigned to ${name}` });
+  }
+  return holder;
+}
 
 const copyOn = (inventories: Inventories, nodeId: string, volume: string) =>
   inventories.get(nodeId)?.volumes.find(({ name }) => name === volume);

@@ -81,3 +81,17 @@ export function rehome(
     ...unused.map((volume) => newClaim(tx, { volume, nodeId: to })),
   ]);
 }
+
+/** Like `rehome`, for the volumes of a move. They may have become several groups since it began. */
+export function rehomeAll(
+  tx: WriteTransaction,
+  volumes: readonly string[],
+  from: string,
+  to: string,
+  state: State.MOVED | State.GIVEN_UP,
+): void {
+  const claims = volumes
+    .flatMap((volume) => claimsIn(tx).ofVolume(volume))
+    .filter((claim) => claim.nodeId === from && isCurrent(claim));
+  rehome(tx, { nodeId: from, volumes, claims }, to, state);
+}

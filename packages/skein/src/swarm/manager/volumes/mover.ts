@@ -6,7 +6,7 @@ import { NotLeader, type ReadTransaction, type WriteTransaction } from '../../st
 import type { LoopContext } from '../loop.ts';
 import { stopTimeoutMs } from '../orchestrator/index.ts';
 import { claimsIn, isStale, isUnderWay, movesIn, nodeName, Phase, State } from './claims.ts';
-import { groupOf, rehome, replaceTasks, tasksUsing } from './groups.ts';
+import { groupOf, rehomeAll, replaceTasks, tasksUsing } from './groups.ts';
 import { canBeAsked, type Survey } from './survey.ts';
 
 /** While the service runs, the copy is repeated until a round is this short, so that little is left for the last one. */
@@ -146,8 +146,7 @@ export class Mover implements Disposable {
       this.#change(move.id, (stored, tx) => {
         requireValidSource(tx, stored);
         const replaced = this.#replaced(tx, stored);
-        const own = [...new Set(move.volumes.flatMap((volume) => groupOf(tx, volume, move.from).claims))];
-        rehome(tx, { nodeId: move.from, volumes: move.volumes, claims: own }, move.to, State.MOVED);
+        rehomeAll(tx, move.volumes, move.from, move.to, State.MOVED);
         return { phase: Phase.INSTALL, replaced };
       });
     } else {
