@@ -7,7 +7,7 @@ import type { ReadTransaction } from '../../store/index.ts';
 import type { NodeLoad } from '../scheduler/node-load.ts';
 import { Simulation } from '../scheduler/simulation.ts';
 import { isOnNode, isWanted } from '../tasks.ts';
-import { claimsIn, isCurrent, Kind, moveOf, nodeName, State, slotName } from './claims.ts';
+import { claimsIn, isCurrent, isUnderWay, Kind, moveOf, movesIn, nodeName, State, slotName } from './claims.ts';
 import { dataOf, isMovable, slotSpecOf } from './data.ts';
 import { type Group, groupOf, userOf } from './groups.ts';
 import { describeVolume, type Inventories } from './homes.ts';
@@ -46,7 +46,7 @@ export class MovePlanner {
     if (lacking) return lacking;
     for (const volume of volumes) {
       const copy = this.#copy(volume, nodeId);
-      if (!copy) return `${name} has no volume ${volume}`;
+      if (!copy) return `${name} has no volume ${volume}: see "skein volume ls --cluster"`;
       if (moveOf(tx, volume, nodeId)) return `volume ${volume} is being moved already: wait for that`;
       const stranger = copy.users.find(({ task }) => {
         const service = tx.get('service', tx.get('task', task)?.serviceId ?? '');
@@ -93,7 +93,11 @@ export class MovePlanner {
     const others = this.#simulation.loads.filter(({ node }) => node.id !== nodeId);
     const claims = claimsIn(tx).all.filter((claim) => claim.nodeId === nodeId && isCurrent(claim));
     const plan: DrainPlan = { Moves: [], Tasks: [], Unused: [], Obstacles: [] };
-    const planned = new Set<string>();
+    // Their tasks could not start on a drained node, and those that follow would leave the data behind.
+    const arriving = movesIn(tx).flatMap((move) => (isUnderWay(move) && move.to === nodeId ? move.volumes : []));
+    for (const volume of arriving)
+      plan.Obstacles.push(`volume ${volume} is moving to ${nodeName(tx, nodeId)}: wait for that`);
+    const planned = new Set(arriving);
     for (const { volume } of claims.filter((claim) => userOf(tx, claim))) {
       if (planned.has(volume)) continue;
       const group = groupOf(tx, volume, nodeId);
