@@ -167,6 +167,22 @@ test('only managers may ask, and a node reads only what it was assigned', async 
   await assert.rejects(pull('b', 'data'), /no manager has assigned/);
 });
 
+test('the last round fails if a container has come and gone meanwhile', async () => {
+  using nodes = await twoNodes();
+  const roundWith = async (used: string, isLast: boolean) => {
+    const order = { op: 'grant', move: 'm1', volumes: ['data'], to: 'b', isLast };
+    using grant = await nodes.as('manager').open('a', volumesChannel, order, signal);
+    await grant.expect(volumeFrames.done);
+    await nodes.a.hold(used, 'backup');
+    await nodes.a.release('backup');
+    await grant.send(volumeFrames.done);
+    await grant.expect(volumeFrames.done);
+  };
+  await assert.rejects(roundWith('data', true), /a container has used volume data during the last copy/);
+  await roundWith('data', false);
+  await roundWith('other', true);
+});
+
 test('an archive keeps the same, and a bad one leaves no volume', async () => {
   using nodes = await twoNodes();
   nodes.sh('a', fill);

@@ -125,10 +125,18 @@ class VolumeServer {
   }
 
   async #grant(order: Order<'grant'>, channel: Channel): Promise<void> {
+    // A short container may write and be gone between the two checks.
+    const used = new Set<string>();
+    using _watch = this.#volumes.onUse((name) => order.isLast && order.volumes.includes(name) && used.add(name));
     const check = async (): Promise<void> => {
       for (const name of order.volumes) {
         await this.#plainVolume(name);
         if (order.isLast) await this.#requireIdle(name);
+        if (used.has(name))
+          throw new SkeinError(
+            'Conflict',
+            `a container has used volume ${name} during the last copy: stop what starts it, and move the volume again`,
+          );
       }
     };
     await check();

@@ -59,6 +59,7 @@ export class VolumeStore implements Volumes {
   readonly #holders = new Map<string, Set<string>>();
   /** Mounts that wait for their servers, and failed ones that no holder has heard of yet. BOUNDED by the volumes. */
   readonly #attempts = new Map<string, Attempt & { hasFailed?: true }>();
+  readonly #listeners = new Set<(name: string) => void>();
 
   constructor(directory: string, events: EventBus, usersOf: (name: string) => readonly string[]) {
     this.arrivals = new ArrivalStore(directory);
@@ -132,6 +133,7 @@ export class VolumeStore implements Volumes {
    * @param user a container, until `release`. @throws DeadMount. The mount goes on, and a later call waits for it again.
    */
   async hold(name: string, user: string, patienceMs = mountPatienceMs): Promise<void> {
+    for (const listener of this.#listeners) listener(name);
     const attempt = await this.#queue.run(name, async () => {
       const { Options, Mountpoint, Status } = await this.inspect(name);
       // The lost options may name a server, and the container would write to this disk instead.
@@ -223,6 +225,11 @@ export class VolumeStore implements Volumes {
   users(name: string): readonly string[] {
     // A task holds its volumes while it waits for them, before it has a container.
     return [...new Set([...this.#usersOf(name), ...(this.#holders.get(name) ?? [])])];
+  }
+
+  onUse(listener: (name: string) => void): Disposable {
+    this.#listeners.add(listener);
+    return { [Symbol.dispose]: () => void this.#listeners.delete(listener) };
   }
 
   async remove(name: string, { force }: { force: boolean }): Promise<void> {

@@ -31,6 +31,8 @@ export interface Volumes {
   keep(name: string, labels: Record<string, string>): Promise<void>;
   /** @returns the IDs of the containers that mount it, running or not. */
   users(name: string): readonly string[];
+  /** Calls `listener` whenever a container is about to mount a volume. */
+  onUse(listener: (name: string) => void): Disposable;
   /** @throws SkeinError Conflict while containers mount it. */
   remove(name: string, options: { force: boolean }): Promise<void>;
   /** In bytes; -1 if a mount of the volume does not answer. */
