@@ -44,6 +44,11 @@ test('two nodes with real sockets share a network, and stay connected during a k
   );
   first.deleteEntry('endpoint_table', 'net', 'early');
   await until('delete at second', () => second.getEntry('endpoint_table', 'net', 'early') === undefined);
+  const tombstones = [...second.deletedEntries('endpoint_table')];
+  assert.deepEqual(
+    tombstones.map(({ key: name, value }) => `${name} ${Buffer.from(value)}`),
+    ['early three'],
+  );
   // Later, news that another node passes on may repeat the deletion.
   assert.deepEqual(seen, ['create early', 'create late', 'update early', 'delete early deleted']);
   const connections = (): string[] => process.getActiveResourcesInfo().filter((name) => name === 'TCPSocketWrap');

@@ -302,6 +302,16 @@ export class NetworkDB implements AsyncDisposable {
     for (const { key, value, owner } of this.#context.store.visible(networkId, table)) yield { key, value, owner };
   }
 
+  /** The tombstones of a table on all networks, with their last values. Like `entries`, it skips unreachable owners. */
+  *deletedEntries(table: string): Generator<Pick<Row, 'key' | 'value'>> {
+    const { store, peers } = this.#context;
+    for (const networkId of store.networks()) {
+      for (const row of store.rows(networkId)) {
+        if (row.table === table && row.deleted && peers.isReachable(row.owner)) yield row;
+      }
+    }
+  }
+
   /**
    * Calls `handler` for each existing entry, as `create`, and then for every change. Undefined stands for any table or
    * any network. Returns a function that ends the watch.
