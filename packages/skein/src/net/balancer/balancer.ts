@@ -21,7 +21,7 @@ import { createReport, type Report } from './problems.ts';
 import type { ProgramOptions } from './programs/loaded-programs.ts';
 import { TaskPrograms } from './programs/task-programs.ts';
 import { ClusterServices } from './services/cluster-services.ts';
-import type { BalancedClient, BalancerReport, IngressEntrance, LoadBalancer, ThisNode } from './types.ts';
+import type { BalancedClient, BalancerReport, EndedTask, IngressEntrance, LoadBalancer, ThisNode } from './types.ts';
 
 export interface LoadBalancerOptions {
   readonly logger: Logger;
@@ -143,6 +143,12 @@ class Balancer implements LoadBalancer {
     this.#clients.detach(containerId);
   }
 
+  forgetTask(task: EndedTask): void {
+    if (!this.#services.isAdopting) return;
+    this.#services.forgetTask(task);
+    this.#passes.schedule(task.networkId);
+  }
+
   returnsToEntrance(containerId: string): boolean {
     return this.#clients.returnsToEntrance(containerId);
   }
@@ -198,6 +204,7 @@ class Balancer implements LoadBalancer {
   #forgetOld(): void {
     for (const networkId of this.#services.table.expire(performance.now())) this.#passes.schedule(networkId);
     if (this.#services.isAdopting) return;
+    this.#services.ended.clear();
     this.#connectTime.forgetInherited();
     this.#meshPorts.forgetAdopted().catch((error) => this.#report('cannot close ports of an earlier daemon', error));
   }

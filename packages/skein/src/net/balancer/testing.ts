@@ -15,9 +15,31 @@ export const networkId = 'network00000000000000000n';
 export const virtualIp = '10.88.0.2';
 const prefixLength = 24;
 
+function recordAt(address: string, endpoint: Partial<PublishedEndpoint>, isDisabled: boolean): Uint8Array {
+  return encodeRecord(
+    recordOf(
+      {
+        id: address,
+        networkId,
+        name: `web.1.${address}`,
+        serviceName: 'web',
+        serviceId: 'service',
+        virtualIp,
+        endpointIp: address,
+        ingressPorts: [],
+        aliases: [],
+        taskAliases: [],
+        ...endpoint,
+      },
+      isDisabled,
+    ),
+  );
+}
+
 /** The part of a NetworkDB that the balancer uses. */
 export class ToldGossip {
   readonly #handlers = new Map<(change: TableChange) => void, string>();
+  readonly #tombstones: TableChange[] = [];
 
   asNetworkDB(): NetworkDB {
     return this as unknown as NetworkDB;
@@ -26,6 +48,10 @@ export class ToldGossip {
   watch(table: string, _networkId: undefined, handler: (change: TableChange) => void): () => void {
     this.#handlers.set(handler, table);
     return () => this.#handlers.delete(handler);
+  }
+
+  deletedEntries(): TableChange[] {
+    return this.#tombstones;
   }
 
   /** Publishes the peer record of a task. */
@@ -38,24 +64,7 @@ export class ToldGossip {
   /** Publishes the endpoint record of a task, and its peer record. */
   tell(address: string, endpoint: Partial<PublishedEndpoint> = {}, isDisabled = false): void {
     if (endpoint.id === undefined) this.tellPeer(address, endpoint.endpointIpv6);
-    const value = encodeRecord(
-      recordOf(
-        {
-          id: address,
-          networkId,
-          name: `web.1.${address}`,
-          serviceName: 'web',
-          serviceId: 'service',
-          virtualIp,
-          endpointIp: address,
-          ingressPorts: [],
-          aliases: [],
-          taskAliases: [],
-          ...endpoint,
-        },
-        isDisabled,
-      ),
-    );
+    const value = recordAt(address, endpoint, isDisabled);
     this.#emit({ type: 'update', table: endpointTable, networkId, key: address, value, owner: 'other' });
   }
 
@@ -63,6 +72,14 @@ export class ToldGossip {
   forget(address: string, reason: TableChange['reason'] = 'deleted'): void {
     const value = new Uint8Array();
     this.#emit({ type: 'delete', table: endpointTable, networkId, key: address, value, owner: 'other', reason });
+  }
+
+  /** Reports the deletion of a record that this host has never seen. */
+  tellDeleted(address: string, endpoint: Partial<PublishedEndpoint>): void {
+    const entry = { table: endpointTable, networkId, key: address, value: recordAt(address, endpoint, true) };
+    const change = { ...entry, type: 'delete', owner: 'other', reason: 'deleted' } as const;
+    this.#tombstones.push(change);
+    this.#emit(change);
   }
 
   #emit(change: TableChange): void {

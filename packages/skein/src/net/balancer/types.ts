@@ -12,6 +12,14 @@ import type { Reservations } from './ports/reservations.ts';
 export type { PortProtocol } from './ports/port-place.ts';
 export type { PortScope };
 
+/** A task on the ingress network that has ended. */
+export interface EndedTask {
+  readonly networkId: string;
+  /** Plain address. */
+  readonly address: string;
+  readonly ports: readonly { readonly protocol: PortProtocol; readonly publishedPort: number }[];
+}
+
 /** This node as the manager describes it. */
 export interface ThisNode {
   /** @returns false if a constraint is malformed. */
@@ -147,6 +155,8 @@ export interface LoadBalancer extends AsyncDisposable {
   attach(client: BalancedClient): void;
   /** Stops balancing. Call it before the namespace is deleted, because the balancer keeps the namespace alive. */
   detach(containerId: string): void;
+  /** Removes a task of this host from the mesh's rules of an earlier daemon. Call it after its peer record is withdrawn. */
+  forgetTask(task: EndedTask): void;
   /**
    * Whether the container answers through the entrance that forwarded the request. Only then can it see clients'
    * addresses.

@@ -284,6 +284,7 @@ export class ContainerNetwork implements Disposable {
     for (const { id } of record ? this.#topology.endpoints(record) : []) discovery.withdraw(id);
     await this.#stopServing(containerId);
     await overlay.detach(containerId);
+    if (record !== undefined) this.#leaveMesh(record.spec);
     this.#options.egress?.update();
     if (record !== undefined) this.#interfaces.remove(record, Object.keys(record.bridgeEndpoints));
     namespaces.delete(containerId);
@@ -433,6 +434,15 @@ export class ContainerNetwork implements Disposable {
       const onlyAnswers = container.gateway !== undefined && this.#topology.onlyAnswers(spec);
       return { service: service.name, container, meshPorts: service.ingressPorts, onlyAnswers };
     });
+  }
+
+  /** Reads the spec, because the overlay driver does not know a container that ended while no daemon ran. */
+  #leaveMesh({ networks, service }: ContainerNetworkSpec): void {
+    for (const place of networks) {
+      if (place.kind !== 'overlay' || !place.network.ingress) continue;
+      const task = { networkId: place.network.id, address: plainAddress(place.address) };
+      this.#options.balancer.forgetTask({ ...task, ports: service?.ingressPorts ?? [] });
+    }
   }
 
   async #stopServing(containerId: string): Promise<void> {

@@ -101,6 +101,7 @@ export class MeshEntrance implements Disposable {
       ingressSubnet: spec.ingressSubnet,
       ports: services.table.publishers(spec.networkId),
       scopes,
+      ended: services.ended.ports,
       ipv6,
     };
     meshPorts.set(mesh).catch((error) => report('cannot publish the ports of the routing mesh', error));

@@ -30,6 +30,8 @@ interface Mesh {
   readonly ports: ReadonlyMap<ServiceKey, string>;
   /** Of the ports that are not open everywhere. Empty until their records arrive after a restart. */
   readonly scopes: ReadonlyMap<ServiceKey, readonly PortScope[]>;
+  /** Ports of tasks that have ended. */
+  readonly ended: ReadonlySet<ServiceKey>;
   readonly ipv6: Ipv6Mesh | undefined;
 }
 
@@ -150,8 +152,10 @@ export class MeshPorts implements Disposable {
   }
 
   #wanted(): Publication[] {
-    const { address = '', ingressSubnet: masqueradedSubnet, ports = new Map(), scopes } = this.#mesh ?? {};
-    const isKnown = (key: ServiceKey): boolean => ports.has(key) && scopes?.get(key)?.length !== 0;
+    const { address = '', ingressSubnet: masqueradedSubnet, ports = new Map(), scopes, ended } = this.#mesh ?? {};
+    // `ports` includes those that have a task in the earlier daemon's rules, so they stay.
+    const isKnown = (key: ServiceKey): boolean =>
+      ports.has(key) ? scopes?.get(key)?.length !== 0 : ended?.has(key) === true;
     this.#adopted = this.#adopted.filter((port) => !isKnown(keyOf(port)));
     const known = [...ports.keys()].flatMap((key) => {
       const port = { ...toEntrance(key, address), masqueradedSubnet };

@@ -4,11 +4,14 @@
 import type { NetworkDB } from '@skein/gossip';
 import type { ConnectTime } from '../connect-time/index.ts';
 import type { BalancedNamespace } from '../tables/balanced-namespace.ts';
+import type { EndedTask } from '../types.ts';
+import { EndedTasks } from './ended-tasks.ts';
 import { ServiceFeed } from './service-feed.ts';
 import { type Backends, ServiceTable } from './service-table.ts';
 
 export class ClusterServices implements Disposable {
   readonly table = new ServiceTable();
+  readonly ended = new EndedTasks();
   readonly #feed: ServiceFeed;
   readonly #graceMs: number;
   /** When rules of an earlier daemon expire. Records can confirm them only once the host is in the gossip. */
@@ -30,6 +33,7 @@ export class ClusterServices implements Disposable {
       services: this.table,
       lostGraceMs: graceMs,
       noteTask: (networkId, address) => this.#noteTask(networkId, address),
+      noteEnd: (task) => this.#noteEnd(task),
       changed,
     });
   }
@@ -47,6 +51,12 @@ export class ClusterServices implements Disposable {
   leaveCluster(): void {
     this.#limitAdoption();
     this.#feed.lose();
+  }
+
+  /** Gossip does not report the end of a task that only an earlier daemon of this host has published. */
+  forgetTask(task: EndedTask): void {
+    this.#noteEnd(task);
+    this.table.delete(task.networkId, '', task.address, performance.now());
   }
 
   /**
@@ -67,7 +77,10 @@ export class ClusterServices implements Disposable {
       if (networkId === undefined) continue;
       for (const address of addresses) this.#noteTask(networkId, address);
       const adoption = { until: this.#adoptedUntil, now: performance.now(), returning, isScoped: scoped.has(service) };
-      this.table.adopt(networkId, service, addresses, adoption);
+      // A peer record shows that another task has the address now.
+      const hasEnded = (address: string) => this.ended.has(service, address) && !this.table.hasPeer(networkId, address);
+      const running = addresses.filter((address) => !hasEnded(address));
+      this.table.adopt(networkId, service, running, adoption);
     }
     return new Map([...services, ...inMaps]);
   }
@@ -88,6 +101,10 @@ export class ClusterServices implements Disposable {
 
   #limitAdoption(): void {
     this.#adoptedUntil = Math.min(this.#adoptedUntil, performance.now() + this.#graceMs);
+  }
+
+  #noteEnd(task: Pick<EndedTask, 'address' | 'ports'>): void {
+    if (this.isAdopting) this.ended.add(task);
   }
 
   /** Called for each record at once: rules written before the next `takeGone` may already lead to the task. */

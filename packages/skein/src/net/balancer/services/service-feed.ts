@@ -10,6 +10,8 @@ export interface ServiceFeedOptions {
   readonly lostGraceMs: number;
   /** Called for each record, with the address of the task. */
   noteTask(networkId: string, address: string): void;
+  /** Called for each record that its owner has deleted, also before `follow`. */
+  noteEnd(task: BackendRecord): void;
   /** Called when the table has changed for a network. */
   changed(networkId: string): void;
 }
@@ -30,6 +32,9 @@ export class ServiceFeed implements Disposable {
     this.#gossip = { db, watches };
     watches.defer(db.watch(peerTable, undefined, (change) => this.#takePeer(change)));
     watches.defer(db.watch(endpointTable, undefined, (change) => this.#takeEndpoint(change)));
+    for (const { key, value } of db.deletedEntries(endpointTable)) {
+      for (const [, backend] of backendsOf(key, value)) if (backend) this.#options.noteEnd(backend);
+    }
   }
 
   /**
@@ -49,12 +54,7 @@ export class ServiceFeed implements Disposable {
   }
 
   #takeEndpoint({ type, networkId, key, value, reason }: TableChange): void {
-    const record = decodeRecord(value);
-    const backends = [
-      [key, record && backendOf(record)],
-      [ipv6Key(key), record && ipv6BackendOf(record)],
-    ] as const;
-    for (const [id, backend] of backends) {
+    for (const [id, backend] of backendsOf(key, value)) {
       if (type === 'delete') this.#remove(networkId, id, backend, reason);
       else this.#put(networkId, id, backend);
     }
@@ -73,7 +73,8 @@ export class ServiceFeed implements Disposable {
 
   /** @param last the record before its deletion. */
   #remove(networkId: string, key: string, last: BackendRecord | undefined, reason: TableChange['reason']): void {
-    const { services } = this.#options;
+    const { services, noteEnd } = this.#options;
+    if (reason === 'deleted' && last !== undefined) noteEnd(last);
     const now = performance.now();
     const until = this.#keptUntil(reason, now);
     if (until === undefined) services.delete(networkId, key, last?.address, now);
@@ -103,6 +104,14 @@ export class ServiceFeed implements Disposable {
     if (reason === 'unreachable') return Number.POSITIVE_INFINITY;
     return reason === 'left' ? now + this.#options.lostGraceMs : undefined;
   }
+}
+
+function backendsOf(key: string, value: Uint8Array): [key: string, backend: BackendRecord | undefined][] {
+  const record = decodeRecord(value);
+  return [
+    [key, record && backendOf(record)],
+    [ipv6Key(key), record && ipv6BackendOf(record)],
+  ];
 }
 
 /** A dual-stack task has one backend for each family, with different keys. */

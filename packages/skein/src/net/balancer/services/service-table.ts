@@ -146,6 +146,11 @@ export class ServiceTable {
     if (peer !== undefined) this.#network(networkId).peers.set(endpointId, { ...peer, lostUntil: until });
   }
 
+  hasPeer(networkId: string, address: string): boolean {
+    const peers = this.#networks.get(networkId)?.peers.values();
+    return peers?.some((peer) => peer.address === address) ?? false;
+  }
+
   deletePeer(networkId: string, endpointId: string): void {
     if (this.#networks.get(networkId)?.peers.has(endpointId)) this.#network(networkId).peers.delete(endpointId);
   }
