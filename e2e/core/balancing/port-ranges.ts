@@ -9,7 +9,7 @@ const who = [process.execPath, join(import.meta.dirname, '../../support/who.ts')
 const count = isLong ? 10_000 : 200;
 /** The last ports of the ranges from 10000 and from 20000. */
 const [last, lastAlone] = [9_999 + count, 19_999 + count];
-/** A restarted daemon may keep a port for a minute that another part has just removed. */
+/** Other parts publish UDP ports, too. */
 const ownChains = /(?<=chain )port-udp-(?:91\d\d|1\d{4})\S*/g;
 const [node1, node2] = ['172.31.1.5', '172.31.1.6'];
 
@@ -65,7 +65,6 @@ export const portRanges = part('ranges of published UDP ports', async ({ cluster
     await eventually(
       'the ports are closed',
       async () => (await on('node1', 'nft list ruleset')).match(ownChains) === null,
-      120_000,
     );
   });
 });

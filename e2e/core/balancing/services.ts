@@ -355,7 +355,7 @@ export const services = part(
         return true;
       });
       for (const host of ['node1', 'node2']) {
-        const hasNoPort = async (): Promise<true> => {
+        await eventually(`no published port is left on ${host}`, async () => {
           // The default bridge stays once it exists.
           const tables = cluster
             .must(host, 'nft list tables')
@@ -365,9 +365,7 @@ export const services = part(
           if (tables.sort().join() !== 'table ip skein,table ip skein-guard,table ip6 skein,table ip6 skein-guard')
             throw new Error(await cluster.mustAsync(host, 'nft list ruleset'));
           return true;
-        };
-        // The restarted daemon of node1 may keep a port for a minute that was removed just before.
-        await eventually(`no published port is left on ${host}`, hasNoPort, host === 'node1' ? 120_000 : undefined);
+        });
         const sockets = await cluster.mustAsync(host, 'busybox netstat -ltn');
         assert.ok(!/:(8080|9090|7070) /.test(sockets), sockets);
       }
