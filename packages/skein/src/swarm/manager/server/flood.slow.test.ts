@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { type ChildProcess, fork, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { connect, type Socket } from 'node:net';
 import { setPriority, tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -9,8 +9,9 @@ import { type TestContext, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { connect as connectTls } from 'node:tls';
 import { createClient } from '@connectrpc/connect';
-import { newObjectId } from '../../../base/index.ts';
+import { newObjectId, systemClock } from '../../../base/index.ts';
 import { Dispatcher } from '../../../base/swarmkit/gen/dispatcher_pb.js';
+import { isLong } from '../../../base/testing.ts';
 import {
   connectManager,
   createCertificateRequest,
@@ -19,24 +20,42 @@ import {
   workerRole,
 } from '../../identity/index.ts';
 import { defaultLimits, fitToDescriptors } from './limits.ts';
-import { connectNode, joinTestCluster, startTestCluster, type TestCluster } from './testing/port.ts';
+import type { ManagerProcessReady } from './testing/manager-process.ts';
+import { joinTestCluster, startTestCluster } from './testing/port.ts';
 
-// This process is the manager. Without a daemon's priority, the daemons of other tests starve it.
+// The manager is this process or its child. Without a daemon's priority, the daemons of other tests starve it.
 setPriority(-10);
 
 /** Source addresses of the attackers. Nodes come from 127.0.0.1. */
 const strangers = ['127.0.0.2', '127.0.0.3'];
 const megabyte = 1_000_000;
 
+/** Starts a manager in its own process, with the daemon's options. Node's default young generation alone takes over 100 MB. */
+async function startManager(t: TestContext) {
+  const launcher = readFileSync(join(import.meta.dirname, '../../../../bin/skein'), 'utf8');
+  const options = /^options="(.+)"$/m.exec(launcher)?.[1] ?? assert.fail('bin/skein has no options');
+  const child = fork(join(import.meta.dirname, 'testing/manager-process.ts'), {
+    execArgv: ['--conditions=source', ...options.split(' ')],
+  });
+  t.after(async () => {
+    if (!child.connected) return;
+    child.disconnect();
+    await once(child, 'exit');
+  });
+  const [ready] = (await once(child, 'message', { signal: AbortSignal.timeout(60_000) })) as [ManagerProcessReady];
+  return { ...ready, clock: systemClock, pid: child.pid ?? assert.fail('no process') };
+}
+type Manager = Awaited<ReturnType<typeof startManager>>;
+
 /** Starts an attack in another process. @returns once it is running. */
 async function attack(
   t: TestContext,
-  cluster: TestCluster,
+  port: number,
   name: string,
   from: string,
   ...pemFile: string[]
 ): Promise<ChildProcess> {
-  const parameters = [name, String(cluster.server.port), from, ...pemFile];
+  const parameters = [name, String(port), from, ...pemFile];
   const child = fork(join(import.meta.dirname, 'testing/hostile-client.ts'), parameters, {
     stdio: ['ignore', 'pipe', 'inherit', 'ipc'],
   });
@@ -47,25 +66,27 @@ async function attack(
 }
 
 /** Opens a session as a node. @returns a function that sends a heartbeat. */
-async function openSession(t: TestContext, cluster: TestCluster, client: { certificate: string; key: string }) {
-  const dispatcher = createClient(Dispatcher, connectNode(t, cluster, client).transport);
+async function openSession(t: TestContext, { address, rootCa }: Manager, client: { certificate: string; key: string }) {
+  const connection = connectManager(address, { rootCa, serverName: managerRole, client });
+  t.after(() => connection[Symbol.dispose]());
+  const dispatcher = createClient(Dispatcher, connection.transport);
   const session = dispatcher.session({})[Symbol.asyncIterator]();
   const { value } = await session.next();
   // A manager gives a node up after three missed heartbeats.
   return () => dispatcher.heartbeat({ sessionId: value?.sessionId ?? '' }, { timeoutMs: 15_000 });
 }
 
-const usage = () => ({
-  memory: Math.round(process.memoryUsage().rss / megabyte),
-  descriptors: readdirSync('/proc/self/fd').length,
-});
+function usage({ pid }: Manager) {
+  const kibibytes = Number(/^VmRSS:\s+(\d+)/m.exec(readFileSync(`/proc/${pid}/status`, 'utf8'))?.[1]);
+  return { memory: Math.round((kibibytes * 1024) / megabyte), descriptors: readdirSync(`/proc/${pid}/fd`).length };
+}
 
 /** @returns the peak increase of memory and descriptors while `action` runs. */
-async function peakUsage(action: () => Promise<unknown>): Promise<ReturnType<typeof usage>> {
-  const before = usage();
+async function peakUsage(manager: Manager, action: () => Promise<unknown>): Promise<ReturnType<typeof usage>> {
+  const before = usage(manager);
   const peak = { ...before };
   const watching = setInterval(() => {
-    const now = usage();
+    const now = usage(manager);
     peak.memory = Math.max(peak.memory, now.memory);
     peak.descriptors = Math.max(peak.descriptors, now.descriptors);
   }, 50);
@@ -83,16 +104,18 @@ const rounds = [
 ];
 
 test('attacks by strangers use limited memory and descriptors, and nodes are served meanwhile', async (t) => {
-  const cluster = await startTestCluster(t);
-  const first = await joinTestCluster(t, cluster);
-  const heartbeat = await openSession(t, cluster, first.credentials);
+  const manager = await startManager(t);
+  const first = await joinTestCluster(t, manager);
+  const heartbeat = await openSession(t, manager, first.credentials);
   for (const names of rounds) {
     let joinedInMs = 0;
-    const round = peakUsage(async () => {
-      const attackers = await Promise.all(names.map((name, at) => attack(t, cluster, name, strangers[at] ?? '')));
+    const round = peakUsage(manager, async () => {
+      const attackers = await Promise.all(names.map((name, at) => attack(t, manager.port, name, strangers[at] ?? '')));
+      // Closed connections wait for the collector, and that has to level off.
+      if (isLong && names.includes('idle')) await sleep(60_000);
       const startedAt = Date.now();
-      const joined = await joinTestCluster(t, cluster);
-      await openSession(t, cluster, joined.credentials);
+      const joined = await joinTestCluster(t, manager);
+      await openSession(t, manager, joined.credentials);
       await heartbeat();
       joinedInMs = Date.now() - startedAt;
       for (const attacker of attackers) attacker.kill('SIGKILL');
@@ -103,23 +126,22 @@ test('attacks by strangers use limited memory and descriptors, and nodes are ser
     t.diagnostic(`${names}: ${memory} MB, ${descriptors} descriptors; a node joined in ${joinedInMs} ms`);
     const { handshakes, guests } = defaultLimits;
     assert.ok(descriptors < handshakes.total + guests.total + 100, `${descriptors} descriptors`);
-    // Idle attackers reconnect, and their closed connections wait for the collector. That levels off at about 250 MB.
-    assert.ok(memory < (names.includes('idle') ? 300 : 150), `${memory} MB`);
+    assert.ok(memory < 150, `${memory} MB`);
   }
 });
 
 test('attacks by a worker use limited memory and descriptors, and other nodes are served meanwhile', async (t) => {
-  const cluster = await startTestCluster(t);
-  const [hostile, honest] = [await joinTestCluster(t, cluster), await joinTestCluster(t, cluster)];
-  const heartbeat = await openSession(t, cluster, honest.credentials);
+  const manager = await startManager(t);
+  const [hostile, honest] = [await joinTestCluster(t, manager), await joinTestCluster(t, manager)];
+  const heartbeat = await openSession(t, manager, honest.credentials);
   const directory = mkdtempSync(join(tmpdir(), 'skein-hostile-'));
   t.after(() => rmSync(directory, { recursive: true, force: true }));
   const pemFile = join(directory, 'node.pem');
   writeFileSync(pemFile, hostile.credentials.certificate + hostile.credentials.key);
   for (const name of ['uploads', 'calls', 'resets']) {
     let slowestMs = 0;
-    const { memory, descriptors } = await peakUsage(async () => {
-      const attacker = await attack(t, cluster, name, '127.0.0.1', pemFile);
+    const { memory, descriptors } = await peakUsage(manager, async () => {
+      const attacker = await attack(t, manager.port, name, '127.0.0.1', pemFile);
       for (let beat = 0; beat < 5; beat++) {
         const sentAt = Date.now();
         await heartbeat();
@@ -147,7 +169,7 @@ test('hundreds of nodes behind one address can connect during an attack from the
     const subject = { organization: cluster.clusterId, role: workerRole, nodeId: newObjectId() } as const;
     return signNodeCertificate(authority, csr, subject, 3600, Date.now());
   });
-  await attack(t, cluster, 'silence', '127.0.0.1');
+  await attack(t, cluster.server.port, 'silence', '127.0.0.1');
   const startedAt = Date.now();
   let attempts = 0;
   const connectNode = async (certificate: string): Promise<void> => {

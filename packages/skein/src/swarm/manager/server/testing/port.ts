@@ -103,7 +103,7 @@ export async function startTestCluster(
 /** Joins a new worker. */
 export async function joinTestCluster(
   t: { after(action: () => unknown): void },
-  { clock, address, workerToken }: TestCluster,
+  { clock, address, workerToken }: Pick<TestCluster, 'clock' | 'address' | 'workerToken'>,
   { token = workerToken, availability = NodeSpec_Availability.ACTIVE } = {},
 ): Promise<NodeIdentity> {
   const directory = mkdtempSync(join(tmpdir(), 'skein-worker-'));
