@@ -252,6 +252,7 @@ export class FakeRuntime implements ContainerRuntime {
     },
     size: async () => 0,
     arrivals: new ArrivalStore('/nonexistent'),
+    onUse: () => new DisposableStack(),
     hasArrived: async () => false,
     install: async (_id, name) => {
       throw new SkeinError('Unimplemented', `the fake installs no volume ${name}`);
