@@ -52,12 +52,23 @@ describe('skein lab', { timeout: 300_000 }, () => {
   after(() => mustLab('down'));
 
   test('up, ls, exec, kill, start and down work', () => {
-    const up = mustLab('up', '--nodes', '2');
+    const up = mustLab('up', '--nodes', '2', '--managers', '1');
     assert.match(up, /node1 +172\.31\.1\.5 +pid \d+ +unix:\/\/\S+/);
     assert.match(up, /node2 +172\.31\.1\.6 +pid \d+ +unix:\/\/\S+/);
     const dockerHost = /unix:\/\/\S+node1\S+/.exec(up)?.[0] ?? '';
     const info = spawnSync('docker', ['-H', dockerHost, 'info', '--format', '{{.Name}}'], { encoding: 'utf8' });
     assert.equal(info.stdout, 'node1\n', info.stderr);
+    const roles = mustLab(
+      'exec',
+      'node1',
+      '--',
+      'docker',
+      'node',
+      'ls',
+      '--format',
+      '{{.Hostname}}:{{.ManagerStatus}}',
+    );
+    assert.equal(roles, 'node1:Leader\nnode2:\n');
 
     assert.match(mustLab('exec', 'node2', '--', 'ip', '-4', '-o', 'addr', 'show', 'eth0'), /172\.31\.1\.6\/24/);
     assert.match(mustLab('exec', 'node1', '--', 'busybox', 'ping', '-c', '1', '-W', '2', 'node2'), / 0% packet loss/);

@@ -9,6 +9,7 @@ import { Lab } from '../../packages/skein/src/lab/lab.ts';
 import { type CheckName, symptomChecks } from '../../packages/skein/src/observe/doctor/types.ts';
 import { assertHealthy } from './health.ts';
 import { removeOnStop } from './stop.ts';
+import { createSwarm } from './swarm.ts';
 import { importArguments, writeUbuntuRootfs } from './ubuntu.ts';
 
 export { eventually };
@@ -93,9 +94,16 @@ export class Cluster implements AsyncDisposable {
     const lab = new Lab({ name, skein, logLevel, daemonFlags: withDefaults(nodes, daemonFlags) });
     await lab.down();
     const forget = removeOnStop(() => lab.down());
-    await lab.up({ nodes, daemons, underlay, profile, managers });
+    await lab.up({ nodes, daemons, underlay, profile });
     const cluster = new Cluster(lab, options.symptoms ? [] : symptomChecks, forget);
-    if (options.image !== false && daemons) await cluster.importUbuntu(lab.hosts().map((host) => host.name));
+    try {
+      if (managers > 0) await createSwarm(lab, managers);
+      if (options.image !== false && daemons) await cluster.importUbuntu(lab.hosts().map((host) => host.name));
+    } catch (error) {
+      cluster.skipFinalChecks();
+      await cluster[Symbol.asyncDispose]();
+      throw error;
+    }
     return cluster;
   }
 

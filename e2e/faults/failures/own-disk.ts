@@ -1,5 +1,6 @@
 /** A lab whose hosts have their data root on a file system of their own, which a test may fill or break. */
 import { Cluster } from '../../support/cluster.ts';
+import { createSwarm } from '../../support/swarm.ts';
 
 /** Only the host sees it, and it ends with the host. `mount -o remount,size=…` changes its size. */
 const tmpfs = (cluster: Cluster, host: string, directory: string): void =>
@@ -23,7 +24,7 @@ export async function startWithOwnDisks(
       mount(cluster, host, dataRoot(cluster, host));
     }
     await Promise.all(hosts.map((host) => cluster.lab.startDaemon(host)));
-    cluster.lab.createSwarm(managers);
+    await createSwarm(cluster.lab, managers);
     await cluster.importUbuntu(hosts);
     return cluster;
   } catch (error) {

@@ -4,12 +4,13 @@ import { setTimeout as sleep } from 'node:timers/promises';
 /** Pauses between probes grow: most states are reached at once, and probes may be whole commands. */
 const firstPauseMs = 20;
 const usualPauseMs = 200;
+const longestRestMs = 1_000;
 
 /**
  * Repeats `probe` until it returns something other than `undefined` or `false`.
  *
  * @param what describes the expected state; a function describes the state that was found instead.
- * @param longestPauseMs the accuracy of measured times.
+ * @param longestPauseMs the accuracy of measured times. Without it, a slow probe gets longer pauses.
  * @returns what `probe` returned.
  * @throws Error with `what` and the last error of `probe`, after `timeoutMs`.
  */
@@ -17,10 +18,11 @@ export async function eventually<T>(
   what: string | (() => string),
   probe: () => T | Promise<T>,
   timeoutMs = 30_000,
-  longestPauseMs = usualPauseMs,
+  longestPauseMs?: number,
 ): Promise<Exclude<T, undefined | false>> {
   const deadline = performance.now() + timeoutMs;
-  for (let pauseMs = firstPauseMs; ; pauseMs = Math.min(pauseMs * 1.5, longestPauseMs)) {
+  for (let pauseMs = firstPauseMs; ; pauseMs = Math.min(pauseMs * 1.5, longestPauseMs ?? usualPauseMs)) {
+    const start = performance.now();
     let cause: unknown;
     try {
       const value = await probe();
@@ -32,7 +34,9 @@ export async function eventually<T>(
       const text = typeof what === 'string' ? what : what();
       throw new Error(`${text}: not within ${timeoutMs} ms${cause ? `; last: ${String(cause)}` : ''}`, { cause });
     }
-    await sleep(pauseMs);
+    // Probes take the processors from the daemons that they wait for.
+    const restMs = longestPauseMs === undefined ? Math.min(2 * (performance.now() - start), longestRestMs) : 0;
+    await sleep(Math.max(pauseMs, restMs));
   }
 }
 

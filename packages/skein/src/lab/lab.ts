@@ -98,7 +98,7 @@ export class Lab {
     try {
       await this.#createHosts(nodes, underlay, profile);
       if (options.daemons !== false) await Promise.all(this.hosts().map((host) => this.startDaemon(host.name)));
-      if (managers > 0) this.createSwarm(managers);
+      if (managers > 0) this.#createSwarm(managers);
     } catch (error) {
       await this.down();
       throw error;
@@ -180,7 +180,7 @@ export class Lab {
   }
 
   /** Makes the first hosts managers of a new swarm, and the others its workers. */
-  createSwarm(managers: number): void {
+  #createSwarm(managers: number): void {
     const [first, ...others] = this.hosts();
     if (first === undefined) return;
     const run = (host: string, ...words: string[]) =>
