@@ -11,7 +11,6 @@ esac
 
 # Debian lacks these programs, and micromamba, which installs them. Without it, e2e/support/conda.ts skips their tests.
 case "$purpose" in
-  --full) conda_packages=traefik=3 ;;
   --long) conda_packages="traefik=3 actionlint=1" ;;
   *) conda_packages="" ;;
 esac
@@ -22,7 +21,7 @@ for package in $conda_packages; do
   if command -v micromamba >/dev/null 2>&1; then
     from_conda="$from_conda $package"
   elif [ ! -x "$path" ]; then
-    echo "skein setup: micromamba is missing, so the one test that needs $program will be skipped." >&2
+    echo "skein setup: micromamba is missing, so the tests that need $program will be skipped." >&2
     echo "skein setup: to run it, put micromamba on the PATH, or $program ${package#*=} at $path." >&2
   fi
 done
@@ -69,16 +68,15 @@ if [ "$purpose" = "--long" ]; then
   need_command tshark tshark
   need_command iperf3 iperf3
   need_command sudo sudo
-  # They make the disks of test machines.
+  # They make and run test machines.
+  need_command qemu-system-x86_64 qemu-system-x86
+  need_command depmod kmod
   need_command debootstrap debootstrap
   need_command mkfs.ext4 e2fsprogs
   need_command qemu-system-aarch64 qemu-system-arm
   purpose=--full is_long=yes
 fi
 if [ "$purpose" = "--full" ]; then
-  # For the test machine with Debian's kernel.
-  need_command qemu-system-x86_64 qemu-system-x86
-  need_command depmod kmod
   need_file "/usr/lib/postgresql/*/bin/initdb" postgresql
   need_command restic restic
   need_command bindfs bindfs
@@ -204,8 +202,6 @@ if [ "$purpose" = "--full" ] || [ "$purpose" = "--bench" ]; then
   unpack unstable dockerd-unstable docker.io containerd
 fi
 if [ "$purpose" = "--full" ]; then
-  sh e2e/vm/stock-kernel.sh
-  sh e2e/vm/rented.sh
   # Only test servers install these: on this machine, they would restart services and filter packets.
   downloads="$PWD/node_modules/.cache/neighbours"
   if [ ! -e "$downloads" ]; then
@@ -217,8 +213,12 @@ if [ "$purpose" = "--full" ]; then
     mv "$downloads.new" "$downloads"
   fi
 fi
-# The tutorial's application.
-[ -z "${is_long:-}" ] || unpack trixie miniflux miniflux
+if [ -n "${is_long:-}" ]; then
+  sh e2e/vm/stock-kernel.sh
+  sh e2e/vm/rented.sh
+  # The tutorial's application.
+  unpack trixie miniflux miniflux
+fi
 for package in $from_conda; do
   program="${package%=*}"
   prefix="node_modules/.cache/$program"

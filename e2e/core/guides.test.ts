@@ -66,8 +66,6 @@ test('the README and the short guides', { timeout: 540_000 }, async (context) =>
     const [gateway = ''] = commandsOf('docs/guides/networks.md#the-way-to-the-outside-docker_gwbridge', 1);
     await type('node3', gateway);
     const [token = ''] = /SWMTKN\S+/.exec(await type('node1', init)) ?? [];
-    // A busy test machine must not cost a node its tasks.
-    await type('node1', 'docker swarm update --dispatcher-heartbeat 30s');
     for (const host of ['node2', 'node3']) await type(host, joinSwarm.replace('SWMTKN-1-…', token));
     await until('node1', 'docker node ls --format {{.Status}}', /^Ready\nReady\nReady$/);
     write('shop.yml', shop);

@@ -2,8 +2,8 @@
 import { labDefaults } from '../support/cluster.ts';
 
 labDefaults.cachesFlows = false;
-await import('./publishing.test.ts');
+await import('./publishing.alone.test.ts');
 await import('./balancing.test.ts');
-await import('./networks.test.ts');
+await import('./networks.alone.test.ts');
 await import('./underlay6.test.ts');
 await import('../faults/dead-daemon.test.ts');

@@ -24,8 +24,6 @@ test('a change of the data path does no harm', async (context) => {
       timeoutMs,
       500,
     );
-  // The tasks of a dead daemon keep their place.
-  await run('node1', 'docker swarm update --dispatcher-heartbeat 30s');
   await run('node1', 'docker network create -d overlay --label skein.broadcast=true --subnet 10.9.0.0/24 wide');
   await run('node1', 'docker network create -d overlay --label skein.policy.from=* guarded');
   const workload = {

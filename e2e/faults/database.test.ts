@@ -18,7 +18,7 @@ import { writeStackImages } from './real-stack/images.ts';
 const hosts = ['node1', 'node2', 'node3'];
 const patienceMs = 180_000;
 const emptyCode = 42;
-const inGate = /update|scaling|node drain|dead daemon|reboot|leader is killed while stopping/;
+const inGate = /an update|dead daemon|reboot|leader is killed while stopping/;
 
 const server = `chown nobody /data
 if [ ! -e /data/PG_VERSION ]; then

@@ -50,8 +50,6 @@ export function testMixedSwarm(manager: Engine, dockerd: DockerdVersion): void {
     const skeinds = hosts.filter((host) => swarm.engines.kind(host) === 'skeind');
     // Skein's manager restarts in the rotation of keys.
     const killsEngines = isLong || manager === 'dockerd';
-    // By default, a killed engine has ten seconds to return, and a busy machine needs longer. Nodes learn this with their next heartbeat.
-    if (killsEngines) swarm.must('node1', 'swarm update --dispatcher-heartbeat 30s');
 
     await context.test('each node is ready, with its engine version and plugins', () => {
       for (const host of hosts) {
@@ -184,7 +182,6 @@ export function testMixedSwarm(manager: Engine, dockerd: DockerdVersion): void {
             await Promise.all(victims.map((host) => swarm.engines.start(host)));
           }
           await swarm.allReady(nodes);
-          swarm.must('node1', 'swarm update --dispatcher-heartbeat 5s');
           await swarm.converged('red', nodes);
           await ping.losesAtMost(restartLoss);
           await swarm.rowsAreThere('red', restartMs);

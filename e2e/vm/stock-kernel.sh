@@ -1,6 +1,6 @@
 #!/bin/sh
 # Unpacks Debian 13's kernel for stock-kernel.ts, and makes a RAM disk that mounts this machine's files. Does so once, and
-# again after changes of this script. `scripts/setup.sh --full` installs the tools.
+# again after changes of this script. `scripts/setup.sh --long` installs the tools.
 set -eu
 here=$(dirname "$(readlink -f "$0")")
 root=$here/../..

@@ -9,12 +9,12 @@ export const tiers = ['unit', 'quick', 'full'] as const;
 export type Tier = (typeof tiers)[number];
 export const isTier = (text: string): text is Tier => tiers.some((tier) => tier === text);
 
-/** More than three labs overload two processors. */
-const labsAtOnce = 3;
+/** Two labs keep two processors busy. With more, each lasts longer, and its daemons and probes use more time. */
+const labsAtOnce = 2;
 const timeoutMs = 20 * 60_000;
 
 /** Their daemons have to keep real deadlines, such as the default heartbeat. Busy neighbours would starve them. */
-const runsAlone = (file: string): boolean => /\.alone\.test\.ts$/.test(file);
+const runsAlone = (file: string): boolean => file.endsWith('.alone.test.ts');
 
 /** @returns the first tier that has the file. The quick tier includes the unit tier. */
 function tierOf(file: string): Tier | 'long' {

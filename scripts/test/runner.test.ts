@@ -84,9 +84,9 @@ test('the gate runs each test file of the repository once', () => {
 });
 
 test('the long run has the long files, and the files of the gate that have a long form or a seed', () => {
-  assert.deepEqual(longTests(root, ['vm/debian', 'core/hosts', 'walkthrough', 'faults/managers.test', 'histories']), [
+  assert.deepEqual(longTests(root, ['vm/debian', 'core/hosts', 'walkthrough', 'faults/managers.alone', 'histories']), [
     { file: 'e2e/core/hosts.test.ts', isRepeated: false },
-    { file: 'e2e/faults/managers.test.ts', isRepeated: false },
+    { file: 'e2e/faults/managers.alone.test.ts', isRepeated: false },
     { file: 'e2e/vm/debian.long.ts', isRepeated: false },
     { file: 'packages/skein/src/swarm/manager/histories.slow.test.ts', isRepeated: true },
   ]);

@@ -5,12 +5,10 @@ import { kernelFeatureTests } from '../../e2e/vm/kernel-features.ts';
 const otherSkips: Readonly<Record<string, RegExp>> = {
   // Weights need a disk with the I/O scheduler BFQ, and real-time budgets need cgroups of version 1.
   'e2e/core/options.test.ts': /: (block weight|block device weight|real time)$/,
-  // Debian has no Traefik. The test skips only on a machine that has neither it nor micromamba.
-  'e2e/faults/real-stack.test.ts': /^a real stack loses no request/,
   // This test needs a kernel without WireGuard.
   'packages/skein/src/net/overlay/wireguard/underlay.host.test.ts': /^a kernel without WireGuard is refused/,
 };
 
 export function isListedSkip(file: string, name: string): boolean {
-  return [kernelFeatureTests[file]?.all, otherSkips[file]].some((names) => names?.test(name));
+  return [kernelFeatureTests[file], otherSkips[file]].some((names) => names?.test(name));
 }

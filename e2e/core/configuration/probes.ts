@@ -29,7 +29,7 @@ export function probesFor(address: string, dir: string): Readonly<Record<keyof S
     'disk-cleanup': 'e2e/faults/failures/disk.long.ts',
     'log-rotation': 'e2e/faults/failures/disk.long.ts',
     'connect-time': 'e2e/core/balancing/connect-time.ts',
-    'swarm-raft-election-tick': 'e2e/faults/managers.test.ts',
+    'swarm-raft-election-tick': 'e2e/faults/managers.alone.test.ts',
     'swarm-etcd-quota': 'e2e/faults/failures/managers.ts',
     'host-cgroup': {
       value: '/skein-lab/configuration/host',

@@ -34,9 +34,7 @@ export async function createSwarm(context: TestContext, cluster: Cluster): Promi
   await context.test('the swarm uses the requested pool, mask length, data path address and port', async () => {
     const pool = '--default-addr-pool 10.77.0.0/16 --default-addr-pool-mask-length 26';
     const path = `--data-path-addr ${dataPath.node1} --data-path-port 4999`;
-    // Later parts kill a daemon, whose tasks have to stay also on a busy machine.
-    const heartbeat = '--dispatcher-heartbeat 30s';
-    const init = await docker('node1', `swarm init --advertise-addr 172.31.1.5 ${pool} ${path} ${heartbeat}`);
+    const init = await docker('node1', `swarm init --advertise-addr 172.31.1.5 ${pool} ${path}`);
     const token = /SWMTKN\S+/.exec(init)?.[0] ?? '';
     await docker(
       'node2',

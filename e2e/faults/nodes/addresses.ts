@@ -36,7 +36,6 @@ export async function changeAddresses(context: TestContext, cluster: Cluster): P
     }
   };
 
-  on('node1', 'docker swarm update --dispatcher-heartbeat 30s');
   const before = ['node1', 'node2'].map((host) => container(host, 'red'));
 
   await context.test('a node that chose its address follows the change', async () => {

@@ -1,4 +1,4 @@
-/** Encrypted networks between hosts in namespaces. They need a kernel with ESP, so `e2e/vm/kernel.test.ts` runs them, too. */
+/** Encrypted networks between hosts in namespaces. They need a kernel with ESP, so `e2e/vm/kernel.long.ts` runs them, too. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';

@@ -12,8 +12,6 @@ import { allRun, contested, lockers, requests, startLockers } from './nodes/lock
 import { everyoneKnowsAll } from './nodes/reunion.ts';
 
 const hosts = ['node1', 'node2', 'node3'];
-/** Twice the default, so that a busy machine does not blur the limits: a host is gone after 4.4 s, a daemon after 30 s. */
-const heartbeat = '10s';
 /** Long enough for gossip to consider the host dead, but not for the manager. */
 const blinkSeconds = 2;
 /** A host that is silent for so long is gone. */
@@ -23,7 +21,7 @@ test('hosts and daemons come and go', async (t) => {
   await using cluster = await Cluster.start('lost-nodes', hosts.length, { image: false });
   const { lab } = cluster;
   const docker = (words: string): string => cluster.must('node1', `docker ${words}`).trim();
-  const init = docker(`swarm init --advertise-addr 172.31.1.5 --dispatcher-heartbeat ${heartbeat}`);
+  const init = docker('swarm init --advertise-addr 172.31.1.5');
   const chains = ['input', 'output'].map(
     (hook) => `chain ${hook} { type filter hook ${hook} priority 0; th dport 7946 drop; }`,
   );

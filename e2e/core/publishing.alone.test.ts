@@ -63,8 +63,6 @@ socket.on('data', () => (left-- > 0 ? socket.write('x') : socket.destroy()));
 
 test('published ports and balancing follow the labels of their services', async (context) => {
   await using cluster = await startLab('publishing', 3, { managers: 1 });
-  // The tasks of a killed daemon have to stay also on a busy machine.
-  cluster.must('node1', 'docker swarm update --dispatcher-heartbeat 30s');
   await changeVersion(cluster, 'node3', '0.1.0');
   for (const [host, address] of Object.entries(ipv6))
     shell(cluster, host, `ip address add ${address}/64 dev eth0 nodad`);

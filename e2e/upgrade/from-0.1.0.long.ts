@@ -1,14 +1,13 @@
-/** Managers of 0.1.0 are upgraded one after the other. Connections stay open. In the long form, one goes back. */
+/** Managers of 0.1.0 are upgraded one after the other. Connections stay open, and one goes back. */
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { isLong } from '../../packages/skein/src/base/testing.ts';
 import { Cluster } from '../support/cluster.ts';
 import { assertHealthy } from '../support/health.ts';
 import { assertStoryPlays, commandOf, shell } from '../support/upgrade.ts';
 import { assertServiceUpdates, promoteAll, startWorkload, watchManagers } from '../support/upgrade-workload.ts';
 
-const hosts = isLong ? ['node1', 'node2', 'node3'] : ['node1', 'node2'];
+const hosts = ['node1', 'node2', 'node3'];
 
 test('a swarm of 0.1.0 is upgraded', async (context) => {
   // On a busy machine, several managers of 0.1.0 lose their leader while containers start.
@@ -20,13 +19,12 @@ test('a swarm of 0.1.0 is upgraded', async (context) => {
 
   for (const host of hosts) await context.test(`${host} is upgraded`, () => assertChanges(host, 'current'));
 
-  if (isLong)
-    await context.test('node2 goes back with a container of the new version, and is upgraded again', async () => {
-      shell(cluster, 'node2', 'docker run -d --name new --network net -v new:/data ubuntu sleep infinity');
-      await assertChanges('node2', '0.1.0');
-      assert.equal(shell(cluster, 'node2', "docker exec new sh -c 'echo hello | nc echo 7'"), 'hello');
-      await assertChanges('node2', 'current');
-    });
+  await context.test('node2 goes back with a container of the new version, and is upgraded again', async () => {
+    shell(cluster, 'node2', 'docker run -d --name new --network net -v new:/data ubuntu sleep infinity');
+    await assertChanges('node2', '0.1.0');
+    assert.equal(shell(cluster, 'node2', "docker exec new sh -c 'echo hello | nc echo 7'"), 'hello');
+    await assertChanges('node2', 'current');
+  });
 
   await context.test('the doctor names the unconfined containers, and a restart confines them', async () => {
     const masks = (): string => shell(cluster, 'node1', 'docker exec bridged cat /proc/mounts');
@@ -37,6 +35,6 @@ test('a swarm of 0.1.0 is upgraded', async (context) => {
     await assertHealthy(cluster.lab, []);
   });
 
-  if (isLong) await context.test('the old service can be updated', () => assertServiceUpdates(cluster));
-  if (isLong) await context.test('the story plays', () => assertStoryPlays(cluster));
+  await context.test('the old service can be updated', () => assertServiceUpdates(cluster));
+  await context.test('the story plays', () => assertStoryPlays(cluster));
 });

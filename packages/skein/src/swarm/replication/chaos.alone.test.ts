@@ -95,8 +95,7 @@ test('overloaded managers, which run for only 20 ms of every 520, still find a n
     await eventually(
       'another manager leads',
       async () => (await Promise.all(others.map((nodeId) => leads(nodeId).catch(() => false)))).includes(true),
-      // Without a real-time policy, other tests take most of the 20 ms.
-      180_000,
+      60_000,
     );
   } finally {
     relief.abort();

@@ -4,7 +4,6 @@ import assert from 'node:assert/strict';
 import { existsSync, mkdirSync, readFileSync, renameSync, rmdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { isLong } from '../../packages/skein/src/base/testing.ts';
 import { digestOf } from '../../packages/skein/src/runtime/container/images/manifest.ts';
 import { busyboxArchive, tarOf } from '../../packages/skein/src/runtime/container/testing/image.ts';
 import { Cluster, eventually } from '../support/cluster.ts';
@@ -50,7 +49,7 @@ async function layeredImage(): Promise<Buffer> {
 }
 
 test('a swarm of the preview is upgraded', async (context) => {
-  await using cluster = await Cluster.start('upgrade-first', isLong ? 4 : 2, {
+  await using cluster = await Cluster.start('upgrade-first', 4, {
     skein: commandOf('preview'),
     managers: 1,
   });
@@ -108,35 +107,32 @@ test('a swarm of the preview is upgraded', async (context) => {
     });
   });
 
-  if (isLong)
-    await context.test('the preview refuses the data of the upgraded manager before it changes anything', async () => {
-      await assertRefusesDowngrade('node1');
-      await changeVersion(cluster, 'node1', 'current');
-      await assertConnected();
-    });
+  await context.test('the preview refuses the data of the upgraded manager before it changes anything', async () => {
+    await assertRefusesDowngrade('node1');
+    await changeVersion(cluster, 'node1', 'current');
+    await assertConnected();
+  });
 
-  if (isLong)
-    await context.test('a host is upgraded after a power loss', async () => {
-      killHost(cluster, 'node3');
-      shell(cluster, 'node3', loseKernelState);
-      await changeVersion(cluster, 'node3', 'current');
-      await assertServes(cluster, 'node3');
-      assertKeepsData(cluster, 'node3');
-    });
+  await context.test('a host is upgraded after a power loss', async () => {
+    killHost(cluster, 'node3');
+    shell(cluster, 'node3', loseKernelState);
+    await changeVersion(cluster, 'node3', 'current');
+    await assertServes(cluster, 'node3');
+    assertKeepsData(cluster, 'node3');
+  });
 
-  if (isLong)
-    await context.test('containers that 0.1.0 has cut off are connected again', async () => {
-      await changeVersion(cluster, 'node4', '0.1.0');
-      assert.doesNotMatch(shell(cluster, 'node4', 'docker network ls'), /user/);
-      const record = join(
-        dataOf('node4'),
-        `sandbox/${shell(cluster, 'node4', 'docker ps -q --no-trunc -f name=^echo')}.json`,
-      );
-      await eventually('0.1.0 connects an empty namespace for the task', () => existsSync(record), patienceMs);
-      await changeVersion(cluster, 'node4', 'current');
-      await assertServes(cluster, 'node4');
-      assertKeepsData(cluster, 'node4');
-    });
+  await context.test('containers that 0.1.0 has cut off are connected again', async () => {
+    await changeVersion(cluster, 'node4', '0.1.0');
+    assert.doesNotMatch(shell(cluster, 'node4', 'docker network ls'), /user/);
+    const record = join(
+      dataOf('node4'),
+      `sandbox/${shell(cluster, 'node4', 'docker ps -q --no-trunc -f name=^echo')}.json`,
+    );
+    await eventually('0.1.0 connects an empty namespace for the task', () => existsSync(record), patienceMs);
+    await changeVersion(cluster, 'node4', 'current');
+    await assertServes(cluster, 'node4');
+    assertKeepsData(cluster, 'node4');
+  });
 
   await context.test('the doctor finds nothing, and the old service can be updated', async () => {
     await assertHealthy(cluster.lab, []);
@@ -155,5 +151,5 @@ test('a swarm of the preview is upgraded', async (context) => {
     assert.equal(shell(cluster, 'node1', "docker run --rm built sh -c 'echo $BUILT $(cat /tmp/*)'"), 'yes new');
   });
 
-  if (isLong) await context.test('the story plays', () => assertStoryPlays(cluster));
+  await context.test('the story plays', () => assertStoryPlays(cluster));
 });

@@ -3,7 +3,6 @@ import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { join, resolve } from 'node:path';
 import { test } from 'node:test';
-import { isLong } from '../../packages/skein/src/base/testing.ts';
 import { checkAppArmor } from './apparmor.ts';
 import { Ethernet } from './ethernet.ts';
 import { kernelFeatureTests } from './kernel-features.ts';
@@ -16,9 +15,7 @@ test("the kernel's features work on Debian's", async (context) => {
   await using ethernet = new Ethernet();
   const machine = await ethernet.bootStockKernel();
 
-  for (const [file, { all, inGate = all }] of Object.entries(kernelFeatureTests)) {
-    const names = isLong ? all : inGate;
-    if (names === false) continue;
+  for (const [file, names] of Object.entries(kernelFeatureTests)) {
     await context.test(file, async () => {
       // Stripping types and compiling would take an emulated processor longer than most of the tests.
       const env = { ...process.env, NODE_COMPILE_CACHE: join(machine.share, 'compiled'), NODE_TEST_CONTEXT: undefined };

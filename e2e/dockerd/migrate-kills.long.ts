@@ -1,6 +1,6 @@
 /**
  * Kills `skein migrate` in each of its steps, on a worker and on a locked manager with a random workload. The next run continues
- * or undoes. The long form has further dockerds, and undoes after each step.
+ * or undoes.
  */
 
 import assert from 'node:assert/strict';
@@ -8,14 +8,14 @@ import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { isLong, testSeed } from '../../packages/skein/src/base/testing.ts';
+import { testSeed } from '../../packages/skein/src/base/testing.ts';
 import { eventually } from '../support/cluster.ts';
 import { type DockerdVersion, dockerdSocket, type ImageStore } from '../support/dockerd.ts';
 import { MigratingSwarm } from '../support/migration.ts';
 import { deployRandomWorkload } from './migrate/random-workload.ts';
 
 const stepsThere = 8;
-const undoneSteps = isLong ? [1, 2, 3, 4, 5, 6, 7, 8] : [4];
+const allSteps = [1, 2, 3, 4, 5, 6, 7, 8];
 /** A manager gives a node up after three heartbeats of at most 5.5 s. */
 const silenceMs = 18_000;
 const secret = 'correct horse battery staple';
@@ -65,7 +65,12 @@ const filesBelow = (directory: string): string[] =>
     .map(({ parentPath, name }) => join(parentPath, name));
 
 /** @param store of the manager. The worker has the classic one. */
-async function migrateWithKills(context: TestContext, version: DockerdVersion, store: ImageStore): Promise<void> {
+async function migrateWithKills(
+  context: TestContext,
+  version: DockerdVersion,
+  store: ImageStore,
+  undoneSteps: readonly number[],
+): Promise<void> {
   await using swarm = await MigratingSwarm.start('migrate-kills', 2, 1, version, [store, 'classic']);
   const { cluster } = swarm;
   await deploy(swarm);
@@ -179,11 +184,15 @@ async function migrateWithKills(context: TestContext, version: DockerdVersion, s
   });
 }
 
-const further = [
+const engines = [
+  ['28', 'containerd'],
   ['28', 'classic'],
   ['26.1', 'classic'],
   ['20.10', 'classic'],
 ] as const;
-for (const [version, store] of [['28', 'containerd'] as const, ...(isLong ? further : [])])
-  test(`skein migrate continues or undoes after kill -9 in any step: dockerd ${version}, ${store} store, SKEIN_SEED=${testSeed()}`, (context) =>
-    migrateWithKills(context, version, store));
+for (const [index, [version, store]] of engines.entries()) {
+  // The seed shares the steps among the dockerds. Step 4 also tries the stand-in's heartbeats, so each gets it.
+  const undoneSteps = allSteps.filter((step) => step === 4 || (step + testSeed()) % engines.length === index);
+  test(`skein migrate continues or undoes after kill -9 in any step: dockerd ${version}, ${store} store`, (context) =>
+    migrateWithKills(context, version, store, undoneSteps));
+}

@@ -4,7 +4,6 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { isLong } from '../../packages/skein/src/base/testing.ts';
 import { Cluster, eventually } from '../support/cluster.ts';
 import { commandOf, shell, type Version } from '../support/upgrade.ts';
 import { bindDataRoot, Project, prepareDowngrade, watchFacts } from '../support/upgrade-next.ts';
@@ -33,7 +32,7 @@ test('a swarm of 0.2.0 is upgraded', async (context) => {
   shell(cluster, 'node1', 'docker service update -d --constraint-rm node.hostname==node2 --replicas 0 resting');
   await cluster.untilGone('resting');
   const project = new Project(cluster, '0.2.0');
-  const base = isLong && project.build('--target base');
+  const base = project.build('--target base');
   const assertKeepsFacts = await watchFacts(cluster);
   const assertChanges = await watchManagers(cluster, '0.2.0');
 
@@ -56,11 +55,10 @@ test('a swarm of 0.2.0 is upgraded', async (context) => {
     assert.equal(exitCode, 0);
   });
 
-  if (isLong)
-    await context.test('docker build keeps a sound image, and corrects one that lost a file', () => {
-      assert.equal(project.build('--target base'), base);
-      assert.equal(shell(cluster, 'node1', `docker run --rm ${project.build()} cat /data/seed`), 'seed');
-    });
+  await context.test('docker build keeps a sound image, and corrects one that lost a file', () => {
+    assert.equal(project.build('--target base'), base);
+    assert.equal(shell(cluster, 'node1', `docker run --rm ${project.build()} cat /data/seed`), 'seed');
+  });
 
   await project.deployAgain(context);
 
@@ -97,7 +95,6 @@ test('a swarm of 0.2.0 is upgraded', async (context) => {
     project.assertHasData();
   });
 
-  if (isLong)
-    await context.test('node2 goes back with containers of the new version', () => assertKeepsSocket('node2', '0.2.0'));
+  await context.test('node2 goes back with containers of the new version', () => assertKeepsSocket('node2', '0.2.0'));
   await context.test('the old service can be updated', () => assertServiceUpdates(cluster));
 });

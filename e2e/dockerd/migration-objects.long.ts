@@ -4,7 +4,6 @@ import assert from 'node:assert/strict';
 import { existsSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
-import { isLong } from '../../packages/skein/src/base/testing.ts';
 import { Cluster, eventually } from '../support/cluster.ts';
 import { type DockerdVersion, dockerdSocket, startDockerd } from '../support/dockerd.ts';
 import { writeUbuntuRootfs } from '../support/ubuntu.ts';
@@ -240,7 +239,7 @@ function describeObjects(version: DockerdVersion): void {
   });
 }
 
-for (const version of isLong ? (['26.1', '20.10'] as const) : (['26.1'] as const))
+for (const version of ['26.1', '20.10'] as const)
   describe(`the objects of dockerd ${version}`, () => describeObjects(version));
 
 describe("the images of dockerd 28 with containerd's image store", () => {

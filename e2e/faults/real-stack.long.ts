@@ -4,7 +4,6 @@ import { existsSync, mkdtempDisposableSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { isLong } from '../../packages/skein/src/base/testing.ts';
 import { Cluster } from '../support/cluster.ts';
 import { condaProgram } from '../support/conda.ts';
 import { until } from '../support/patience.ts';
@@ -38,7 +37,7 @@ const sources = entrances.map((name) => ({
   timeoutSeconds,
 }));
 /** Each request starts three programs. */
-const requestsPerSecond = isLong ? 1 : 0.5;
+const requestsPerSecond = 1;
 
 const get = (cluster: Cluster, url: string): string => cluster.must('outside', `curl -fsS --max-time 10 ${url}`);
 
@@ -127,8 +126,8 @@ test('a real stack loses no request while policy begins, daemons restart and the
     await assertDenialExplained(cluster);
   });
 
-  await withoutLoss(isLong ? 'each daemon restarts' : "the database's daemon restarts", async () => {
-    for (const name of isLong ? names : ['node1']) {
+  await withoutLoss('each daemon restarts', async () => {
+    for (const name of names) {
       await lab.stopDaemon(name, 'SIGTERM');
       await lab.startDaemon(name);
       await untilLed(cluster, name, names);
