@@ -1,6 +1,6 @@
 /** A worker's daemon is killed, and tasks that start elsewhere still reach its containers. */
 import assert from 'node:assert/strict';
-import { readFileSync } from 'node:fs';
+import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -111,8 +111,11 @@ test("a dead daemon's containers stay within reach", async (t) => {
   });
 
   await t.test('no request or packet is lost, also while the next daemon adopts the containers', async () => {
+    const keepersCopy = join(lab.host('node2').paths.run, 'skein/keeper/overlay');
+    assert.ok(existsSync(keepersCopy));
     await lab.startDaemon('node2');
     await until('node2 is back', () => docker('node inspect -f {{.Status.State}} node2') === 'ready');
+    await until("the keeper's copy of the networks is gone", () => !existsSync(keepersCopy));
     await container('node2', 'brief');
     await until('the replaced task has stopped', () => get(old, 'member-node2') === '');
     assert.equal(await container('node2', 'db'), database);

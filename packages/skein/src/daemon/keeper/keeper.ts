@@ -104,6 +104,8 @@ export class Keeper implements Disposable {
     this.#keepRunning();
     await this.#former?.end();
     this.#former?.[Symbol.dispose]();
+    // A keeper that has followed the gossip leaves its copy of the networks' state.
+    rmSync(keeperFiles(this.#options.execRoot).overlayState, { recursive: true, force: true });
   }
 
   /**
