@@ -201,7 +201,7 @@ if [ "$purpose" = "--full" ] || [ "$purpose" = "--bench" ]; then
   # The newest dockerd that Debian has, for the benchmark and the tests of "skein migrate".
   unpack unstable dockerd-unstable docker.io containerd
 fi
-if [ "$purpose" = "--full" ]; then
+if [ -n "${is_long:-}" ]; then
   # Only test servers install these: on this machine, they would restart services and filter packets.
   downloads="$PWD/node_modules/.cache/neighbours"
   if [ ! -e "$downloads" ]; then
@@ -212,8 +212,6 @@ if [ "$purpose" = "--full" ]; then
       -o APT::Sandbox::User=root firewalld needrestart >/dev/null
     mv "$downloads.new" "$downloads"
   fi
-fi
-if [ -n "${is_long:-}" ]; then
   sh e2e/vm/stock-kernel.sh
   sh e2e/vm/rented.sh
   # The tutorial's application.
