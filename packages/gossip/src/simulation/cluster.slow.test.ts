@@ -184,18 +184,23 @@ test('a daemon that returns with another address replaces the entries of its old
 });
 
 test('a daemon with another address gets its entries back if its old name was not yet considered dead', async () => {
-  await using cluster = await encryptedCluster(2, 3);
-  const observer = await crashWithOldEntries(cluster);
-  const { db: moved } = await cluster.add(7, KEYS);
-  void moved.bootstrap([cluster.addressOf(0).host]);
-  await cluster.clock.advance(SECOND / 10);
-  void moved.joinNetwork('net');
-  for (const key of ['key18', 'key19']) moved.createEntry(TABLE, 'net', key, Buffer.from('new'));
-  await cluster.clock.advance(SECOND / 10);
-  assert.match(contents(moved, 'net'), /key19=old/);
-  moved.deleteEntry(TABLE, 'net', 'key18');
-  await cluster.clock.advance(20 * SECOND);
-  for (const db of [observer.db, moved]) assert.equal(contents(db, 'net'), `key19=new by ${moved.nodeName}`);
+  // Whether the old entries arrive first depends on the peer that it asks.
+  let overwritten = 0;
+  for (let seed = 1; seed <= 16; seed++) {
+    await using cluster = await encryptedCluster(seed, 3);
+    const observer = await crashWithOldEntries(cluster);
+    const { db: moved } = await cluster.add(7, KEYS);
+    void moved.bootstrap([cluster.addressOf(0).host]);
+    await cluster.clock.advance(SECOND / 10);
+    void moved.joinNetwork('net');
+    for (const key of ['key18', 'key19']) moved.createEntry(TABLE, 'net', key, Buffer.from('new'));
+    await cluster.clock.advance(SECOND / 10);
+    if (/key19=old/.test(contents(moved, 'net'))) overwritten++;
+    moved.deleteEntry(TABLE, 'net', 'key18');
+    await cluster.clock.advance(20 * SECOND);
+    for (const db of [observer.db, moved]) assert.equal(contents(db, 'net'), `key19=new by ${moved.nodeName}`);
+  }
+  assert.ok(overwritten > 0);
 });
 
 test('a daemon that restarts without bootstrap addresses is found by the peers that ping its old name', async () => {

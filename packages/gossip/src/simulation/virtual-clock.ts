@@ -41,15 +41,14 @@ export class VirtualClock implements Clock {
   /** Runs all timers that expire within `duration` ms, and the promises that they settle. */
   async advance(duration: number): Promise<void> {
     const end = this.#now + duration;
-    for (let next = this.#heap[0]; next && next.at <= end; next = this.#heap[0]) {
-      if (next.at >= this.#settled + SETTLE_INTERVAL) {
+    do {
+      const nextAt = this.#heap[0]?.at ?? Number.POSITIVE_INFINITY;
+      // A pending promise may still set a timer that expires before the end.
+      if (nextAt > end || nextAt >= this.#settled + SETTLE_INTERVAL) {
         await settlePromises();
-        this.#settled = next.at;
+        this.#settled = Math.min(this.#heap[0]?.at ?? end, end);
       }
-      if (!this.runNext(end)) break;
-    }
-    this.#now = end;
-    await settlePromises();
+    } while (this.runNext(end));
   }
 
   /** Runs the earliest timer. If none expires by `end`, advances to `end` and returns false. */
