@@ -213,8 +213,10 @@ for (const cachesFlows of [true, false])
       'task eth0',
       't12 eth0',
     ];
+    // TSO stays off while checksums are, and ethtool then fails.
+    const orStaysOff = `|| echo "$said" | grep 'segmentation: off .requested on'`;
     const offload = ([name = '', link]: string[], feature: string) =>
-      run(segment.get(name), `ethtool -K ${link} ${feature} ${pick(['on', 'off'])} 2>&1`);
+      run(segment.get(name), `said=$(ethtool -K ${link} ${feature} ${pick(['on', 'off'])} 2>&1) ${orStaysOff}`);
     const actions = [
       () => offload(pick(links).split(' '), pick(['tx', 'tso', 'gso', 'gro'])),
       () => offload(pick(['outside eth0', 'task eth0']).split(' '), 'rx'),
