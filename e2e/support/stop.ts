@@ -16,8 +16,12 @@ async function stop(): Promise<void> {
 // Benchmarks use labs too, and handle their signals themselves.
 if (process.env.NODE_TEST_CONTEXT !== undefined) process.on('SIGINT', stop).on('SIGTERM', stop);
 
-/** @returns a function to call when the removal is no longer needed. */
+/**
+ * @returns a function to call when the removal is no longer needed.
+ * @throws Error during a stop, because the next test of the file must start nothing.
+ */
 export function removeOnStop(remove: () => Promise<void>): () => void {
+  if (isStopping) throw new Error('the tests are being stopped');
   removals.add(remove);
   return () => void removals.delete(remove);
 }

@@ -14,11 +14,11 @@ import { Arm64Machine } from './system.ts';
 type Member = AsyncDisposable & { readonly name: string };
 
 export class Ethernet implements AsyncDisposable {
+  readonly #forget = removeOnStop(() => this[Symbol.asyncDispose]());
   /** For files of the test. Deleted with the machines. */
   readonly folder = mkdtempSync(join(tmpdir(), 'skein-vm-'));
   readonly #namespace = join(this.folder, 'ethernet');
   readonly #machines: Member[] = [];
-  readonly #forget = removeOnStop(() => this[Symbol.asyncDispose]());
 
   constructor() {
     using namespace = NetworkNamespace.create(this.#namespace, { loopback: true });
