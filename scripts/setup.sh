@@ -224,4 +224,5 @@ for package in $from_conda; do
   echo "skein setup: installing conda-forge's $program in $prefix"
   micromamba create --quiet --yes --prefix "$PWD/$prefix" --override-channels --channel conda-forge "$package" >/dev/null
 done
-echo "skein setup: ready (node $(node_modules/.bin/node --version))"
+version="$(node_modules/.bin/node --version)"
+echo "skein setup: ready (node $version)"
