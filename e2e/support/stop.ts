@@ -1,4 +1,4 @@
-/** Labs and machines outlive a test that is stopped, and would load the machine for ever. So the test removes them first. */
+/** A stopped test removes its labs and machines before it exits. Otherwise their processes would keep running. */
 const removals = new Set<() => Promise<void>>();
 let isStopping = false;
 
@@ -17,7 +17,7 @@ async function stop(): Promise<void> {
 if (process.env.NODE_TEST_CONTEXT !== undefined) process.on('SIGINT', stop).on('SIGTERM', stop);
 
 /**
- * @returns a function to call when the removal is no longer needed.
+ * @returns a function that cancels the removal.
  * @throws Error during a stop, because the next test of the file must start nothing.
  */
 export function removeOnStop(remove: () => Promise<void>): () => void {

@@ -1,4 +1,4 @@
-/** What the commands that run tests have in common. */
+/** `test.ts` and `test-long.ts` share these helpers. */
 import { mkdtempDisposableSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

@@ -21,7 +21,7 @@ export class MovingCluster extends TestCluster {
   readonly nodes = new FakeNodes(this.clock, ['n1', 'n2', 'n3']);
   /** By volume. */
   readonly acknowledged = new Map<string, number[]>();
-  /** What has happened, for the message of a failure. */
+  /** A failed test prints these events. */
   readonly history: string[] = [];
   readonly volumes = new VolumeControl({
     store: this.store,
