@@ -2,8 +2,11 @@ import { type Clock, sleep } from '../runtime/index.ts';
 import type { Address } from '../wire/index.ts';
 import type { Channel } from './channel.ts';
 
-/** Connection attempts, one after the other, so that a single lost packet does not make a host look silent. */
-const TRIES = 3;
+/**
+ * Connection attempts, one after the other, so that lost packets do not make a host look silent. Every node checks a suspect, and
+ * one wrong verdict spreads to all.
+ */
+const TRIES = 6;
 
 /**
  * Whether the host at an address answers within `timeout` ms. Its kernel accepts or refuses connections even while the

@@ -220,6 +220,9 @@ export class Memberlist {
         this.#logger.debug('message dropped', { type: part.message.type, error });
       }
     }
+    // The sender may miss every copy of a broadcast, and would then declare this node dead on its own.
+    const isAccused = parts.some(({ message }) => message.type === 'suspect' && message.body.node === this.name);
+    if (isAccused && !this.#membership.leaving) this.#channel.send(from, [this.#membership.alivePart()]);
   }
 
   #apply(from: Address, part: Part): void {

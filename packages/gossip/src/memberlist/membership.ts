@@ -106,7 +106,7 @@ export class Membership {
 
   /** Broadcasts that this node is alive. */
   announce(): void {
-    this.#options.broadcast(this.self.name, this.#alivePart());
+    this.#options.broadcast(this.self.name, this.alivePart());
   }
 
   /** Marks this node as one that restarts. @returns the message to broadcast; undefined if there is nothing to say. */
@@ -115,10 +115,11 @@ export class Membership {
     if (hasRestartMark(this.self.meta) || meta.length > MAX_META) return undefined;
     this.self.meta = meta;
     this.self.incarnation++;
-    return this.#alivePart();
+    return this.alivePart();
   }
 
-  #alivePart(): Part {
+  /** The message that this node is alive. */
+  alivePart(): Part {
     const { name, incarnation, addr, address, meta, vsn } = this.self;
     return toPart({ type: 'alive', body: { incarnation, node: name, addr, port: address.port, meta, vsn } });
   }
