@@ -597,7 +597,7 @@ paths:
     post:
       operationId: startMove
       summary: Begins to move a volume and its tasks to a node, or finds that move under way
-      description: "`From` chooses among several valid copies."
+      description: "`From` chooses among several valid copies. `LeaveBehind` accepts that paths and volumes with driver options are not copied."
       requestBody:
         required: true
         content:
@@ -616,6 +616,9 @@ paths:
                 From:
                   default: ""
                   type: string
+                LeaveBehind:
+                  default: false
+                  type: boolean
               required:
                 - Volume
                 - Node
@@ -691,6 +694,7 @@ paths:
     post:
       operationId: removeCopy
       summary: Removes a node's copy of a volume
+      description: "`Force` also removes one that a service needs."
       requestBody:
         required: true
         content:
@@ -706,9 +710,36 @@ paths:
                   type: string
                   minLength: 1
                   maxLength: 4096
+                Force:
+                  default: false
+                  type: boolean
               required:
                 - Volume
                 - Node
+              additionalProperties: false
+      responses:
+        "204":
+          description: Success.
+        default:
+          $ref: "#/components/responses/Failure"
+  /skein/volumes/default:
+    post:
+      operationId: setVolumeDefault
+      summary: Sets the policy of services without the label `skein.volumes`
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              properties:
+                Default:
+                  type: string
+                  enum:
+                    - wait
+                    - follow
+              required:
+                - Default
               additionalProperties: false
       responses:
         "204":
@@ -848,6 +879,12 @@ paths:
           description: The node's name or ID.
           schema:
             type: string
+        - name: leaveBehind
+          in: query
+          description: Accepts that paths and volumes with driver options are not copied.
+          schema:
+            type: boolean
+            default: false
       responses:
         "200":
           description: Success.
@@ -1127,6 +1164,34 @@ components:
                 type: string
               now:
                 type: string
+        doubtfulVolumes:
+          description: "Slots whose copy on `node` is in doubt: `other` has a newer one, or had one when the slot got a new one."
+          type: array
+          items:
+            type: object
+            required:
+              - service
+              - slot
+              - volume
+              - node
+              - other
+              - why
+            properties:
+              service:
+                type: string
+              slot:
+                type: string
+              volume:
+                type: string
+              node:
+                type: string
+              other:
+                type: string
+              why:
+                type: string
+                enum:
+                  - beside
+                  - newer
         autolock:
           description: Managers are locked after a restart.
           type: boolean
@@ -1566,10 +1631,12 @@ components:
           items:
             type: string
         State:
-          description: "`stale`: its slots use another copy now. `untracked`: no slot has used it."
+          description: "`stale`: a move or a user has replaced it. `left`: its slots do not use it, but it may have their only data. `missing`: the node should have it. `untracked`: no slot has used it."
           type: string
           enum:
             - current
+            - left
+            - missing
             - moving
             - stale
             - untracked
@@ -1581,6 +1648,7 @@ components:
       required:
         - Volumes
         - Warnings
+        - Default
       properties:
         Volumes:
           type: array
@@ -1591,6 +1659,12 @@ components:
           type: array
           items:
             type: string
+        Default:
+          description: The policy of services without the label `skein.volumes`.
+          type: string
+          enum:
+            - follow
+            - wait
     ConnectionFacts:
       description: TCP connections over IPv4, as the sockets of a host's containers see them.
       type: object
@@ -2477,16 +2551,13 @@ components:
       description: "Event `flows` of `GET /skein/live`: all flows of the last minute at first, then those that have changed."
       type: object
       required:
-        - other
         - missing
+        - other
         - seconds
         - complete
         - flows
         - gone
       properties:
-        other:
-          description: Traffic of pairs beyond the limits. It has no row of its own.
-          $ref: "#/components/schemas/Volume"
         missing:
           description: Nodes whose counters are missing, and why.
           type: array
@@ -2500,6 +2571,9 @@ components:
                 type: string
               reason:
                 type: string
+        other:
+          description: Traffic of pairs beyond the limits. It has no row of its own.
+          $ref: "#/components/schemas/Volume"
         seconds:
           description: Length of the window. It is shorter than requested if the daemon has started since.
           type: number
@@ -4448,6 +4522,7 @@ components:
         - NodeID
         - Node
         - Slots
+        - Warnings
       properties:
         Volumes:
           type: array
@@ -4461,6 +4536,10 @@ components:
           type: array
           items:
             $ref: "#/components/schemas/SlotName"
+        Warnings:
+          type: array
+          items:
+            type: string
     VolumeCheck:
       type: object
       required:
@@ -4503,6 +4582,7 @@ components:
       required:
         - ID
         - Volumes
+        - LeftBehind
         - From
         - To
         - ToID
@@ -4515,6 +4595,11 @@ components:
         ID:
           type: string
         Volumes:
+          type: array
+          items:
+            type: string
+        LeftBehind:
+          description: Paths and volumes of its slots that the move does not copy.
           type: array
           items:
             type: string

@@ -86,6 +86,44 @@ test('volumes across the cluster', { timeout: 540_000 }, async (context) => {
     await sh('docker service rm db');
   });
 
+  await context.test('prunes, a missing disk, a stale copy and a bind mount cost a database no data', async () => {
+    const volumes = join(cluster.lab.host('node2').paths.data, 'volumes');
+    const scale = (count: number) => sh(`docker service scale -d safe=${count}`);
+    await only('node2');
+    await create('safe', `--mount src=safe,dst=/data --mount type=bind,src=${directory.path},dst=/host`);
+    await nodeOf('safe');
+    await only(...hosts);
+    await sh("skein service exec safe sh -c 'echo rows >/data/f'");
+    assert.match(
+      await create('other', '--mount src=safe,dst=/data'),
+      /other.1 runs on a new volume: node2 has another volume safe/,
+    );
+    const otherNode = await nodeOf('other');
+    assert.match(
+      (await cluster.runAsync('node1', 'skein doctor --only services')).stdout,
+      /other.1 has got a new volume safe/,
+    );
+    await sh('docker service rm other');
+    await scale(0);
+    await eventually('the container is gone', async () => (await sh('docker ps -aq -f name=safe', 'node2')) === '');
+    assert.doesNotMatch(await sh('docker volume prune -af', 'node2'), /safe/);
+    await fails('skein volume rm --node node2 safe', /service safe may need its data.*--force/);
+    await sh(`mount -t tmpfs tmpfs ${volumes}`, 'node2');
+    await scale(1);
+    await eventually('the task waits', async () =>
+      (await sh('docker service ps --no-trunc safe')).includes('volume safe on node2 is missing'),
+    );
+    await sh(`umount ${volumes}`, 'node2');
+    await nodeOf('safe');
+    await sh(`skein volume rm --force --node ${otherNode} safe`);
+    await fails('skein volume move safe node3', /would stay behind on node2.*--leave-behind/);
+    assert.match(await sh('skein volume move --leave-behind safe node3'), /Left \/\S+ on node2\nMoved safe to node3/);
+    assert.equal(await sh('skein service exec safe cat /data/f'), 'rows');
+    const stale = await cluster.runAsync('node2', 'docker run --rm -v safe:/data ubuntu true');
+    assert.match(stale.stderr, /volume safe on this host is stale, because a copy on node3 has replaced it/);
+    await sh('docker service rm safe');
+  });
+
   await context.test('Compose: services share a node, and named and anonymous volumes last', async () => {
     await sh(
       "docker create --name plain ubuntu true; docker commit -c 'VOLUME /image' plain anonymous; docker rm plain",
@@ -175,6 +213,7 @@ volumes: {data: {}, memory: {driver_opts: {type: tmpfs, device: tmpfs, o: size=$
     'a failover is reported until the user chooses a copy, and tasks without data spread again',
     async () => {
       await only('node2');
+      await sh('skein swarm update --volumes follow');
       await create('log', '--mount src=log,dst=/data');
       await create('web', '--replicas 2 --update-monitor 1ms');
       await nodeOf('log');

@@ -4,6 +4,7 @@ import { resultBody } from '../../packages/skein/src/api/routes/build.ts';
 import {
   assignBody,
   checkBody,
+  defaultBody,
   moveBody,
   rebalanceBody,
   removeBody,
@@ -255,7 +256,8 @@ export const operations: readonly Operation[] = [
     id: 'startMove',
     route: 'POST /skein/volumes/moves',
     summary: 'Begins to move a volume and its tasks to a node, or finds that move under way',
-    description: '`From` chooses among several valid copies.',
+    description:
+      '`From` chooses among several valid copies. `LeaveBehind` accepts that paths and volumes with driver options are not copied.',
     commands: ['volume move', 'node drain'],
     request: moveBody,
     content: json('StartedMove'),
@@ -280,8 +282,17 @@ export const operations: readonly Operation[] = [
     id: 'removeCopy',
     route: 'POST /skein/volumes/remove',
     summary: "Removes a node's copy of a volume",
+    description: '`Force` also removes one that a service needs.',
     commands: ['volume rm'],
     request: removeBody,
+    status: 204,
+  },
+  {
+    id: 'setVolumeDefault',
+    route: 'POST /skein/volumes/default',
+    summary: 'Sets the policy of services without the label `skein.volumes`',
+    commands: ['swarm update'],
+    request: defaultBody,
     status: 204,
   },
   {
@@ -331,7 +342,10 @@ export const operations: readonly Operation[] = [
     route: 'GET /skein/nodes/{id}/drain',
     summary: "Plans where a node's volumes can go",
     commands: ['node drain'],
-    parameters: [id("The node's name or ID.")],
+    parameters: [
+      id("The node's name or ID."),
+      query('leaveBehind', 'Accepts that paths and volumes with driver options are not copied.', flag),
+    ],
     content: json('DrainPlan'),
   },
   {

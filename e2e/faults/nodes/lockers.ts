@@ -46,6 +46,8 @@ function createService(cluster: Cluster, name: Locker): void {
       `--mount=type=volume,source=${name}-{{.Task.Slot}},target=/data`,
       '--stop-grace-period=20s',
       '--container-label=locker',
+      // Failovers are the subject.
+      ...(name === 'roaming' ? ['--label=skein.volumes=follow'] : []),
     ],
     ...['ubuntu', 'sh', '-c', database],
   ]);

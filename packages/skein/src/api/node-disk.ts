@@ -64,7 +64,12 @@ async function prune(engine: Engine, manager: string, channel: Channel): Promise
   const names = new Set(kept);
   engine.logger.info({ manager, all, volumes, filters }, 'an order to prune');
   const pruneAnonymous = () =>
-    pruneVolumes(engine, filters, ({ Name, Labels }) => names.has(Name) || names.has(serviceOf(Labels?.[slotLabel])));
+    pruneVolumes(
+      engine,
+      filters,
+      signal,
+      ({ Name, Labels }) => names.has(Name) || names.has(serviceOf(Labels?.[slotLabel])),
+    );
   // The cache has no labels.
   const pruneCache = async () => ({ SpaceReclaimed: await engine.builder.prune({ since: untilOf(filters) }) });
   const steps: (() => Promise<Pruned>)[] = [

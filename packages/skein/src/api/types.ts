@@ -24,6 +24,7 @@ import type { Caller, NodeChannels, NodeVolumes } from '../swarm/rpc/index.ts';
 import type { TaskExecs } from '../tasks/exec/index.ts';
 import type { ImageNeeds, ImagePins } from '../tasks/image-sharing/index.ts';
 import type { TaskReach } from '../tasks/reach/index.ts';
+import type { VolumeNeeds } from '../tasks/volumes/index.ts';
 
 /** Skein's version, for /version and the Server header. */
 export interface ProductVersion {
@@ -130,6 +131,7 @@ export interface EngineOptions {
   readonly nodes: {
     readonly channels: NodeChannels;
     readonly needs: Pick<ImageNeeds, 'isNeeded'>;
+    readonly volumeNeeds: Pick<VolumeNeeds, 'isNeeded'>;
     /** @returns whether the caller is a manager now. */
     readonly mayOrder: (caller: Caller) => boolean;
   };

@@ -21,6 +21,8 @@ const builtIn = [
   'task-exec',
   // Managers can list, move, export and import the node's volumes.
   'volumes',
+  // The node's volumes carry their identity, which it checks before each start.
+  'volume-identity',
   // Managers can measure and prune the node's disk.
   'disks',
   // Managers can connect to the node's tasks, and capture their packets.

@@ -11,6 +11,7 @@ import { defaultCgroupParent } from '../runtime/container/index.ts';
 import { DiskCleaner } from '../tasks/disk-cleaner.ts';
 import { ImageNeeds, ImagePins } from '../tasks/image-sharing/index.ts';
 import { removeForwardSockets, TaskReach } from '../tasks/reach/index.ts';
+import { VolumeNeeds } from '../tasks/volumes/index.ts';
 import { dockerSocketPath, linkDockerSocket } from './docker-socket.ts';
 import { renewSocketMounts } from './keeper/index.ts';
 import { defaultSocketPath, listenAddresses, metricsAddress } from './listen.ts';
@@ -66,6 +67,7 @@ export async function openApi(
     },
   };
   const needs = new ImageNeeds({ queries: diagnosis.queries, swarm });
+  const volumeNeeds = new VolumeNeeds({ queries: diagnosis.queries, swarm }, runtime.volumes);
   const taskReach = new TaskReach({ queries: diagnosis.queries, swarm, runtime, network, events, socketPath });
   const engine = await startEngine({
     ...others,
@@ -86,7 +88,7 @@ export async function openApi(
     taskReach,
     nodeVolumes,
     imagePins: new ImagePins({ queries: diagnosis.queries, swarm }),
-    nodes: { channels: diagnosis.queries, needs, mayOrder: (caller) => diagnosis.mayOrder(caller) },
+    nodes: { channels: diagnosis.queries, needs, volumeNeeds, mayOrder: (caller) => diagnosis.mayOrder(caller) },
     events,
     logger: log('engine'),
     version: productVersion,

@@ -33,7 +33,7 @@ export async function openProcess(source: ConfigurationSource, parts: AsyncDispo
   const reportReady = systemdNotifier(logger);
   const { socketPath } = listenAddresses(settings);
   protectDirectories(paths, socketPath);
-  explainFullDisks([paths.dataRoot, paths.execRoot]);
+  explainFullDisks([paths.dataRoot, paths.execRoot, layoutOf(paths.dataRoot).volumes]);
   const links = [dockerSocketPath];
   const keeper = parts.use(await Keeper.contact({ ...paths, socketPath, links, logger: log('keeper') }));
   parts.use(lockDataRoot(paths.dataRoot, paths.execRoot));

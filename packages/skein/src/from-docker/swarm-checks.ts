@@ -78,8 +78,12 @@ export function checkUpdates({ clusters, services }: SwarmObjects): Finding[] {
 }
 
 /** For the way back. */
-export function checkWaiting({ services }: SwarmObjects): Finding[] {
-  const waiting = services.filter(({ spec }) => volumePolicyOf(spec?.annotations?.labels) !== 'follow');
+export function checkWaiting({ services, clusters }: SwarmObjects): Finding[] {
+  const waiting = services.filter(({ spec }) => {
+    const hasMounts = spec?.task?.runtime.case === 'container' && spec.task.runtime.value.mounts.length > 0;
+    const byDefault = clusters[0]?.waitsForVolumes && hasMounts && spec.mode.case === 'replicated';
+    return volumePolicyOf(spec?.annotations?.labels, byDefault) !== 'follow';
+  });
   const names = waiting.map(({ spec }) => spec?.annotations?.name).join(', ');
   return names ? [difference(`dockerd may start ${names} on a node without their volumes: add constraints`)] : [];
 }

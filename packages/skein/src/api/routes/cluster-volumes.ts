@@ -1,17 +1,20 @@
 /** /skein/volumes: the volumes of all nodes. Also the plans that depend on them. */
 import * as z from 'zod';
 import { serviceSpec } from '../convert/service.ts';
-import { pathParameter } from '../parameters.ts';
+import { flagParameter, pathParameter } from '../parameters.ts';
 import { empty, get, json, post, stream } from '../reply.ts';
 import { decodeOwnBody } from '../schema.ts';
 import { write } from '../streams.ts';
 import type { Call, Engine, Route } from '../types.ts';
 
 const name = z.string().min(1).max(4096);
-export const removeBody = z.strictObject({ Volume: name, Node: name });
+const copy = z.strictObject({ Volume: name, Node: name });
+export const removeBody = copy.extend({ Force: z.boolean().default(false) });
 /** `From` chooses among several valid copies. */
-export const moveBody = removeBody.extend({ From: z.string().default('') });
-export const assignBody = moveBody.extend({ Empty: z.boolean().default(false) });
+const relocation = copy.extend({ From: z.string().default('') });
+export const moveBody = relocation.extend({ LeaveBehind: z.boolean().default(false) });
+export const assignBody = relocation.extend({ Empty: z.boolean().default(false) });
+export const defaultBody = z.strictObject({ Default: z.enum(['wait', 'follow']) });
 export const checkBody = z.strictObject({ Services: z.array(z.record(z.string(), z.unknown())).max(10_000) });
 export const rebalanceBody = z.strictObject({
   Services: z.array(name).default([]),
@@ -30,8 +33,12 @@ export function clusterVolumeRoutes(engine: Engine): Route[] {
       json(await volumes().assign(decodeOwnBody(assignBody, await call.json()), call.signal)),
     ),
     post('/skein/volumes/remove', async (call) => {
-      const { Volume, Node } = decodeOwnBody(removeBody, await call.json());
-      await volumes().remove(Volume, Node, call.signal);
+      const { Volume, Node, Force } = decodeOwnBody(removeBody, await call.json());
+      await volumes().remove(Volume, Node, call.signal, Force);
+      return empty();
+    }),
+    post('/skein/volumes/default', async (call) => {
+      volumes().setDefault(decodeOwnBody(defaultBody, await call.json()).Default);
       return empty();
     }),
     post('/skein/volumes/check', async (call) => {
@@ -43,7 +50,7 @@ export function clusterVolumeRoutes(engine: Engine): Route[] {
       const volume = pathParameter(call, 'id');
       const isSearched = !call.query.get('node') && engine.swarm.status().controlAvailable;
       const nodeId = isSearched ? await volumes().locate(volume, '--node', call.signal) : nodeOf(engine, call);
-      const archive = await engine.nodeVolumes.export(nodeId, volume, call.signal);
+      const archive = await engine.nodeVolumes.export(nodeId, volume, call.signal, !call.query.get('node'));
       return stream('application/x-tar', async (response, signal) => {
         for await (const chunk of archive) if (!(await write(response, chunk, signal))) break;
       });
@@ -53,7 +60,7 @@ export function clusterVolumeRoutes(engine: Engine): Route[] {
       return empty();
     }),
     get('/skein/nodes/:id/drain', async (call) =>
-      json(await volumes().planDrain(pathParameter(call, 'id'), call.signal)),
+      json(await volumes().planDrain(pathParameter(call, 'id'), call.signal, flagParameter(call, 'leaveBehind'))),
     ),
     post('/skein/rebalance', async (call) => {
       const { Services, DryRun } = decodeOwnBody(rebalanceBody, (await call.json()) ?? {});

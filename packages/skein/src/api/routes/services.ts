@@ -38,7 +38,7 @@ export function serviceRoutes(engine: Engine): Route[] {
       rejectUnsupportedFields('service create', body);
       const spec = serviceSpec.decode(body, 'ServiceSpec');
       prepare(engine, control, spec, call, registryAuth(call));
-      const ofVolumes = await control.volumes.checkOptions(spec, undefined, call.signal);
+      const ofVolumes = await control.volumes.warnings(spec, undefined, call.signal);
       const warnings = [...ofVolumes, ...(await engine.imagePins.pin(spec))];
       ensureName(control, spec);
       return json({ ID: control.createService(spec).id, Warnings: warnings.length > 0 ? warnings : null }, 201);
@@ -102,7 +102,7 @@ async function updateService(engine: Engine, call: Call): Promise<Reply<api.Post
     rollback === 'previous'
       ? []
       : [
-          ...(await control.volumes.checkOptions(spec, current.spec, call.signal)),
+          ...(await control.volumes.warnings(spec, current.spec, call.signal)),
           ...(await engine.imagePins.pin(spec, current)),
         ];
   control.updateService(current.id, version, spec, { rollback: rollback === 'previous' ? 'previous' : 'none' });

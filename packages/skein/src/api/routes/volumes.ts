@@ -41,10 +41,10 @@ export function volumeRoutes(engine: Engine): Route[] {
       if (ClusterVolumeSpec) throw unsupportedError('Skein does not support cluster volumes: use the driver "local".');
       return json(await volumes.create({ name: Name, driver: Driver, options: DriverOpts, labels: Labels }), 201);
     }),
-    post('/volumes/prune', async ({ query, apiVersion }) => {
+    post('/volumes/prune', async ({ query, apiVersion, signal }) => {
       const filters = parseFilters(query.get('filters'), pruneFilters);
       // Since API 1.42 only anonymous volumes are pruned, unless `all` is set.
-      return json(await pruneVolumes(engine, apiVersion < 42 ? { ...filters, all: ['true'] } : filters));
+      return json(await pruneVolumes(engine, apiVersion < 42 ? { ...filters, all: ['true'] } : filters, signal));
     }),
     get('/volumes/:name', async (call) => json(await volumes.inspect(pathParameter(call, 'name')))),
     remove('/volumes/:name', async (call) => {
@@ -64,8 +64,9 @@ function volumeMatches({ runtime }: Engine, volume: Volume, filters: Filters): b
 }
 
 export async function pruneVolumes(
-  { runtime, logger, events }: Engine,
+  { runtime, logger, events, nodes }: Engine,
   filters: Filters,
+  signal: AbortSignal,
   isKept?: (volume: Volume) => boolean,
 ): Promise<api.Pruned> {
   const { volumes } = runtime;
@@ -73,6 +74,8 @@ export async function pruneVolumes(
   const deleted: string[] = [];
   const failures: string[] = [];
   let space = 0;
+  // After one failure, each further question would wait in vain.
+  const asking = new AbortController();
   for (const volume of await volumes.list()) {
     const { Name, Labels, Status } = volume;
     if (Status?.Error || isKept?.(volume)) continue;
@@ -80,6 +83,13 @@ export async function pruneVolumes(
     if (volumes.users(Name).length > 0 || !(all || anonymousLabel in labels)) continue;
     if (!isPrunable(filters, labels, 0, undefined)) continue;
     const failed = await pruneOne(logger, Name, async () => {
+      const isNeeded = await nodes.volumeNeeds
+        .isNeeded(volume, AbortSignal.any([signal, asking.signal]))
+        .catch((error: unknown) => {
+          asking.abort(error);
+          throw error;
+        });
+      if (isNeeded) return;
       const size = await volumes.size(Name);
       await volumes.remove(Name, { force: true });
       space += Math.max(size, 0);

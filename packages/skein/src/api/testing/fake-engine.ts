@@ -92,6 +92,7 @@ export const fakeTraffic: EngineOptions['traffic'] = {
 export const noNodes: EngineOptions['nodes'] = {
   channels: { open: () => Promise.reject(new Error('the fake has no nodes')), serve: () => undefined },
   needs: { isNeeded: async () => false },
+  volumeNeeds: { isNeeded: async () => false },
   mayOrder: () => false,
 };
 export const noNodeVolumes = new NodeVolumes(noNodes.channels);

@@ -253,6 +253,9 @@ export class FakeRuntime implements ContainerRuntime {
     size: async () => 0,
     arrivals: new ArrivalStore('/nonexistent'),
     onUse: () => new DisposableStack(),
+    identityOf: () => undefined,
+    identify: async () => undefined,
+    removals: () => [],
     hasArrived: async () => false,
     install: async (_id, name) => {
       throw new SkeinError('Unimplemented', `the fake installs no volume ${name}`);

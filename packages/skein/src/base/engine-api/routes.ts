@@ -103,9 +103,10 @@ export interface PostRoutes {
   '/swarm/update': Post<SwarmSpec>;
   '/swarm/unlock': Post<{ UnlockKey: string }>;
   '/skein/builds': Post<BuildResult & { Fingerprint: string }>;
-  '/skein/volumes/moves': Post<{ Volume: string; Node: string; From: string }, { ID: string }>;
+  '/skein/volumes/moves': Post<{ Volume: string; Node: string; From: string; LeaveBehind?: boolean }, { ID: string }>;
   '/skein/volumes/assign': Post<{ Volume: string; Node: string; From: string; Empty: boolean }, VolumeAssignment>;
-  '/skein/volumes/remove': Post<{ Volume: string; Node: string }>;
+  '/skein/volumes/remove': Post<{ Volume: string; Node: string; Force?: boolean }>;
+  '/skein/volumes/default': Post<{ Default: string }>;
   '/skein/volumes/check': { body: { Services: ServiceSpec[] }; answer: Sparse<VolumeCheck> };
   '/skein/swarm/network': Post<{ DataPath: string; DataPathPort: number; AddAddrPools: string[] }, { ID: string }>;
   '/skein/disks/prune': Post<never, ClusterPrune>;

@@ -23,8 +23,11 @@ export interface ClusterVolume {
   Size: number;
   /** The slots whose data it is, and other running containers. */
   Users: string[];
-  /** `stale`: its slots use another copy now. `untracked`: no slot has used it. */
-  State: 'current' | 'moving' | 'stale' | 'untracked';
+  /**
+   * `stale`: a move or a user has replaced it. `left`: its slots do not use it, but it may have their only data. `missing`: the node
+   * should have it. `untracked`: no slot has used it.
+   */
+  State: 'current' | 'moving' | 'stale' | 'left' | 'missing' | 'untracked';
   /** Set if it is stale because it was moved. Other stale copies may have data that the current one lacks. */
   Moved?: boolean;
 }
@@ -33,6 +36,8 @@ export interface ClusterVolumes {
   Volumes: ClusterVolume[];
   /** About nodes that did not answer. */
   Warnings: string[];
+  /** The policy of services without the label `skein.volumes`. */
+  Default: 'wait' | 'follow';
 }
 
 export interface SlotName {
@@ -45,6 +50,8 @@ export interface SlotName {
 export interface VolumeMove {
   ID: string;
   Volumes: string[];
+  /** Paths and volumes of its slots that the move does not copy. */
+  LeftBehind: string[];
   From: string;
   To: string;
   ToID: string;
@@ -63,6 +70,7 @@ export interface VolumeAssignment {
   NodeID: string;
   Node: string;
   Slots: SlotName[];
+  Warnings: string[];
 }
 
 export interface DrainPlan {

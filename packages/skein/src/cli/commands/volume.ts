@@ -100,14 +100,16 @@ const remove = command(
   'rm [OPTIONS] VOLUME [VOLUME...]',
   'Remove one or more volumes',
   `
-  -f, --force    Force the removal of one or more volumes
+  -f, --force    Force the removal of one or more volumes. With --node, also of data that a service needs
   --node string  Remove a node's copy, and the containers of ended tasks that mount it
   `,
   (context, flags, names) =>
     forEachName(context, names, async (name) => {
       const [Node, query] = [flags.text('node'), { force: flags.on('force') }];
-      if (Node && query.force) throw new CommandError('--force has no effect with --node: leave it out');
-      if (Node) await context.client.send('/skein/volumes/remove', { body: { Volume: name, Node } });
+      if (Node)
+        await context.client.send('/skein/volumes/remove', {
+          body: { Volume: name, Node, ...(query.force && { Force: true }) },
+        });
       else await context.client.text('DELETE', path(name), { query });
       return name;
     }),

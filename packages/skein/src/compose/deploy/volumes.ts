@@ -47,7 +47,10 @@ function together(service: ComposeService, { Volumes, Constraints }: VolumeCheck
   const { labels, placement } = service.deploy ?? {};
   const deploy = {
     ...service.deploy,
-    labels: { ...labels, ...(Volumes.length > 1 && { [`${volumesLabel}.with`]: Volumes.join(',') }) },
+    labels: {
+      ...labels,
+      ...((Volumes.length > 1 || Volumes[0]?.startsWith('/')) && { [`${volumesLabel}.with`]: Volumes.join(',') }),
+    },
     ...(Constraints.length > 0 && { placement: { ...placement, constraints: Constraints } }),
   };
   return { ...service, deploy };
@@ -60,8 +63,13 @@ export function onlyTiesToData({ existing, spec, changes }: PlannedService): boo
   );
   const isAdded = ({ path }: Change): boolean =>
     path.startsWith(`Labels[${volumesLabel}`) || path.startsWith('TaskTemplate.Placement.Constraints[');
+  // 0.3.0 did not bring together the services that share a directory of the host.
+  const [hadPaths, hasPaths] = [existing?.Spec, spec].map((each) =>
+    /(^|,)\//.test(each?.Labels?.[`${volumesLabel}.with`] ?? ''),
+  );
+  const label = existing?.Spec?.Labels?.[volumesLabel];
   return (
-    existing?.Spec?.Labels?.[volumesLabel] === undefined &&
+    (label === undefined || (label === 'share' && !hadPaths && hasPaths === true)) &&
     spec.Labels?.[volumesLabel] === 'share' &&
     changes.every(isAdded) &&
     before.every((constraint) => after.includes(constraint))

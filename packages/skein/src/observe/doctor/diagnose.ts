@@ -25,7 +25,7 @@ import { checkStrain } from './checks/strain.ts';
 import { checkTraffic } from './checks/traffic.ts';
 import { checkMtu, checkTunnel } from './checks/tunnel.ts';
 import { checkVersions } from './checks/versions.ts';
-import { checkLeftVolumes } from './checks/volumes.ts';
+import { checkVolumes } from './checks/volumes.ts';
 import { checkWireguard } from './checks/wireguard.ts';
 import type { Snapshot } from './facts.ts';
 import { allChecks, type CheckName, type DoctorReport, type Finding, symptomChecks } from './types.ts';
@@ -48,7 +48,7 @@ const checks: Readonly<Partial<Record<CheckName, (view: View) => Finding[]>>> = 
   leftovers: checkLeftovers,
   versions: checkVersions,
   nodes: checkNodes,
-  services: (view) => [...checkServices(view), ...checkLeftVolumes(view)],
+  services: (view) => [...checkServices(view), ...checkVolumes(view)],
   programs: (view) => [...checkPrograms(view), ...checkStandalone(view), ...checkStrain(view)],
   traffic: (view) => [
     ...checkLoss(view),

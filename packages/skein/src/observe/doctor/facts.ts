@@ -322,6 +322,15 @@ export type ClusterFacts = {
     readonly old: string;
     readonly now: string;
   }[];
+  /** Slots whose copy on `node` is in doubt: `other` has a newer one, or had one when the slot got a new one. */
+  readonly doubtfulVolumes?: readonly {
+    readonly service: string;
+    readonly slot: string;
+    readonly volume: string;
+    readonly node: string;
+    readonly other: string;
+    readonly why: 'newer' | 'beside';
+  }[];
   /** Managers are locked after a restart. */
   readonly autolock?: boolean;
   readonly nodes: readonly {

@@ -15,7 +15,7 @@ import { plainAddress } from '../../net/links/index.ts';
 import type { Control } from '../../swarm/manager/types.ts';
 import { parseConstraints, satisfiesConstraints, skippedChecks } from '../../swarm/spec/index.ts';
 import type { ClusterFacts, ScopedPortFacts } from '../doctor/facts.ts';
-import { leftVolumes } from './left-volumes.ts';
+import { doubtfulVolumes, leftVolumes } from './left-volumes.ts';
 import { placementOf } from './placement.ts';
 import { replicasOf } from './replicas.ts';
 import { scheduleFacts } from './schedules.ts';
@@ -59,6 +59,7 @@ export function clusterFacts(control: Pick<Control, 'store'>): ClusterFacts {
     return {
       autolock: tx.list('cluster').some(({ spec }) => spec?.encryptionConfig?.autoLockManagers),
       leftVolumes: leftVolumes(tx),
+      doubtfulVolumes: doubtfulVolumes(tx),
       nodes: nodes.map(nodeFacts),
       services: services.map(({ id, spec, endpoint }) => ({
         id,

@@ -48,4 +48,12 @@ export { checkLogConfig, logDrivers } from './process/log-config.ts';
 export { decodeRegistryAuth, decodeRegistryConfig } from './registry/credentials.ts';
 export type { RegistrySettings } from './registry/settings.ts';
 export type * from './types.ts';
-export { brokenMount, DeadMount, ifDeadMount, stopWaitingForMounts, storageOf, userFiles } from './user-paths/index.ts';
+export {
+  brokenMount,
+  DeadMount,
+  fileSystemOf,
+  ifDeadMount,
+  stopWaitingForMounts,
+  storageOf,
+  userFiles,
+} from './user-paths/index.ts';

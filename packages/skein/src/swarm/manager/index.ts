@@ -17,4 +17,5 @@ export { hasFinished, imagePinOf, isAlive, isOnNode, isSameTemplate, isWanted } 
 export { type TunnelOffer, tunnelMetadata } from './tunnel.ts';
 export type { Control } from './types.ts';
 export { unlockKeyOf, withKnownKey } from './unlock-key.ts';
-export { claimsIn, isCurrent, nodeName, State as VolumeState, slotName } from './volumes/claims.ts';
+export { claimsIn, isCurrent, newerThan, nodeName, State as VolumeState, slotName } from './volumes/claims.ts';
+export { isPrunable } from './volumes/needs.ts';

@@ -343,6 +343,7 @@ function createCluster(store: Store, { identity, localRoutes }: ManagerOptions, 
   createClusterObjects(store, {
     ...cluster,
     rootCa: clusterRootCa(cluster.authority),
+    waitsForVolumes: true,
     node: {
       id: identity.nodeId,
       availability: cluster.availability,

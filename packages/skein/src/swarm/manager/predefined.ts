@@ -69,6 +69,8 @@ export interface NewCluster {
     /** Its certificate in PEM, with the intermediates. */
     readonly certificate: Uint8Array;
   };
+  /** The default of the label skein.volumes is `wait`. */
+  readonly waitsForVolumes?: boolean;
   readonly allocation?: NetworkAllocationOptions;
 }
 
@@ -89,6 +91,7 @@ export function createClusterObjects(store: Store, options: NewCluster): Cluster
       subnetSize: options.subnetSize,
       vxlanUdpPort: options.dataPathPort,
       wireguard: options.tunnel !== undefined,
+      waitsForVolumes: options.waitsForVolumes ?? false,
     });
     // The root is new, so there is nothing to rotate.
     if (cluster.rootCa) cluster.rootCa.lastForcedRotation = cluster.spec?.caConfig?.forceRotate ?? 0n;

@@ -114,19 +114,21 @@ export interface Relocation {
 /** Users' requests about the volumes of all nodes. */
 export interface VolumeRequests {
   list(signal: AbortSignal): Promise<ClusterVolumes>;
+  /** Sets the policy of services without the label skein.volumes. */
+  setDefault(policy: ClusterVolumes['Default']): void;
   /** @returns the ID of the node that has the valid copy. @throws SkeinError if there is none, or several: then it names `flag`. */
   locate(volume: string, flag: string, signal: AbortSignal): Promise<string>;
   /** Begins a move, or finds the same one under way. @returns its ID, or '' if the volume is there already. */
-  startMove(request: Relocation, signal: AbortSignal): Promise<string>;
+  startMove(request: Relocation & { readonly LeaveBehind?: boolean }, signal: AbortSignal): Promise<string>;
   move(id: string): VolumeMove;
   /** Makes a node's copy the valid one, and copies nothing. It ends a move of the volume. */
   assign(request: Relocation & { readonly Empty: boolean }, signal: AbortSignal): Promise<VolumeAssignment>;
-  /** Removes a node's copy with the containers of ended tasks that mount it, unless a task uses it. */
-  remove(volume: string, node: string, signal: AbortSignal): Promise<void>;
-  planDrain(node: string, signal: AbortSignal): Promise<DrainPlan>;
+  /** Removes a node's copy with the containers of ended tasks that mount it, unless a task uses it. @param force also if a service needs it. */
+  remove(volume: string, node: string, signal: AbortSignal, force?: boolean): Promise<void>;
+  planDrain(node: string, signal: AbortSignal, leaveBehind?: boolean): Promise<DrainPlan>;
   check(specs: readonly ServiceSpec[], signal: AbortSignal): Promise<VolumeCheck>;
-  /** @returns warnings about volumes that exist with other driver options. */
-  checkOptions(spec: ServiceSpec, before: ServiceSpec | undefined, signal: AbortSignal): Promise<string[]>;
+  /** @returns warnings about volumes that the tasks will not get as the user may expect. */
+  warnings(spec: ServiceSpec, before: ServiceSpec | undefined, signal: AbortSignal): Promise<string[]>;
 }
 
 /** A line of `service logs`, as a worker published it. */

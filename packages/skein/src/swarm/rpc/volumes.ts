@@ -1,6 +1,8 @@
 /** The messages about volumes between nodes, and a manager's side of them. docs/internals/protocols.md has their order. */
 import * as z from 'zod';
 import { invalid, SkeinError } from '../../base/index.ts';
+import { VolumeClaim_Need } from '../../base/swarmkit/gen/objects_pb.js';
+import { identityShape, removalShape, successorShape } from '../../base/volume-identity.ts';
 import type { Channel } from './channel.ts';
 import type { NodeChannels } from './types.ts';
 
@@ -19,6 +21,8 @@ export const volumeFrames = {
 } as const;
 
 const maximumVolumes = 20_000;
+/** In one question. */
+const maximumPaths = 100;
 const name = z.string().regex(/^[a-zA-Z0-9][a-zA-Z0-9_.-]{0,254}$/);
 const move = z.string().regex(/^[0-9a-z]{1,64}$/);
 const strings = z.record(z.string(), z.string());
@@ -27,16 +31,30 @@ const strings = z.record(z.string(), z.string());
 const donor = z.object({ task: z.string(), serviceId: z.string(), serviceName: z.string(), slot: z.string() });
 export type Donor = z.infer<typeof donor>;
 
+const expected = z.object({ volume: name, data: z.string(), generation: z.number(), need: z.enum(VolumeClaim_Need) });
+
+/** Earlier releases ignore the optional members, and do not send them. */
 export const volumeOrder = z.discriminatedUnion('op', [
   z.object({
     op: z.literal('list'),
     /** The volumes whose size is wanted, or true for all. Then the list also has the anonymous ones. */
     measure: z.union([z.array(name), z.literal(true)]),
-    /** Their volumes are adopted first. 0.3.0 ignores them. */
+    /** Their volumes are adopted first. */
     donors: z.array(donor).optional(),
+    /** Paths of the host whose state is wanted. */
+    paths: z.array(z.string()).max(maximumPaths).optional(),
   }),
   /** Lets the node `to` read the volumes until the manager sends `done`. */
-  z.object({ op: z.literal('grant'), move, volumes: z.array(name), to: z.string(), isLast: z.boolean() }),
+  z.object({
+    op: z.literal('grant'),
+    move,
+    volumes: z.array(name),
+    to: z.string(),
+    isLast: z.boolean(),
+    expected: z.array(expected).optional(),
+    /** The last round writes it to the volumes' identities. */
+    successor: successorShape.optional(),
+  }),
   /** `replace`: the volumes whose stale copy may be lost. */
   z.object({
     op: z.literal('fetch'),
@@ -46,20 +64,28 @@ export const volumeOrder = z.discriminatedUnion('op', [
     isLast: z.boolean(),
     replace: z.array(name),
   }),
-  z.object({ op: z.literal('install'), move, volumes: z.array(name), replace: z.array(name) }),
+  z.object({
+    op: z.literal('install'),
+    move,
+    volumes: z.array(name),
+    replace: z.array(name),
+    generation: z.number().optional(),
+  }),
+  /** Changes a copy's identity, if it is still `before`. */
+  z.object({ op: z.literal('mark'), volume: name, before: identityShape.optional(), after: identityShape }),
   z.object({ op: z.literal('discard'), move }),
   z.object({ op: z.literal('remove'), volume: name }),
-  z.object({ op: z.literal('export'), volume: name }),
+  z.object({ op: z.literal('export'), volume: name, onlyValid: z.boolean().optional() }),
   z.object({ op: z.literal('import'), volume: name }),
 ]);
 export type VolumeOrder = z.infer<typeof volumeOrder>;
 type Fields<Op> = Omit<Extract<VolumeOrder, { op: Op }>, 'op'>;
 
-/** `changes` lists the files that changed since a time of the source's clock. `rsync` runs rsync's daemon. */
+/** `changes` lists the files that changed since a time of the source's clock, and `directories` all directories. `rsync` runs rsync's daemon. */
 export const pullRequest = z.object({
   move,
   volume: name,
-  part: z.enum(['changes', 'rsync']),
+  part: z.enum(['changes', 'directories', 'rsync']),
   since: z.number().optional(),
 });
 
@@ -74,12 +100,16 @@ const volumeShape = z.object({
   users: z.array(z.object({ name: z.string(), task: z.string() })),
   /** On disk, if it was measured. */
   bytes: z.number().optional(),
+  identity: identityShape.optional(),
 });
 const hostShape = z.object({
   freeBytes: z.number(),
   hasRsync: z.boolean(),
   /** The moves that have left files here. */
   arrivals: z.array(move),
+  removals: z.array(removalShape).optional(),
+  /** `shared`: on a network's file system. A path that does not answer is left out. */
+  paths: z.record(z.string(), z.enum(['missing', 'empty', 'filled', 'shared'])).optional(),
 });
 export type NodeVolume = z.infer<typeof volumeShape>;
 export type Inventory = z.infer<typeof hostShape> & { readonly volumes: readonly NodeVolume[] };
@@ -96,9 +126,10 @@ export class NodeVolumes {
     nodeId: string,
     signal: AbortSignal,
     measure: Fields<'list'>['measure'] = [],
-    donors: Donor[] = [],
+    { donors = [], paths = [] }: { donors?: Donor[]; paths?: readonly string[] } = {},
   ): Promise<Inventory> {
-    using channel = await this.#open(nodeId, { op: 'list', measure, donors }, signal);
+    const order = { op: 'list', measure, donors, paths: [...new Set(paths)].slice(0, maximumPaths) } as const;
+    using channel = await this.#open(nodeId, order, signal);
     const volumes: NodeVolume[] = [];
     const host = await readItems(channel, (item) => {
       if (volumes.push(volumeShape.parse(item)) > maximumVolumes)
@@ -109,11 +140,11 @@ export class NodeVolumes {
 
   /** Brings the target's copy up to date once. @param progress gets the bytes that were copied so far. */
   async copy(
-    { from, replace, to, ...common }: Fields<'grant'> & Fields<'fetch'>,
+    { from, replace, to, expected, successor, ...common }: Fields<'grant'> & Fields<'fetch'>,
     signal: AbortSignal,
     progress: (bytes: number) => void,
   ): Promise<void> {
-    using source = await this.#open(from, { op: 'grant', ...common, to }, signal);
+    using source = await this.#open(from, { op: 'grant', ...common, to, expected, successor }, signal);
     await source.expect(volumeFrames.done);
     using target = await this.#open(to, { op: 'fetch', ...common, from, replace }, signal);
     const fetched = readItems(target, (bytes) => progress(z.number().parse(bytes)));
@@ -123,16 +154,16 @@ export class NodeVolumes {
   /** Carries out an order that has no result. */
   async order(
     nodeId: string,
-    order: Extract<VolumeOrder, { op: 'install' | 'discard' | 'remove' }>,
+    order: Extract<VolumeOrder, { op: 'install' | 'mark' | 'discard' | 'remove' }>,
     signal: AbortSignal,
   ): Promise<void> {
     using channel = await this.#open(nodeId, order, signal);
     await channel.expect(volumeFrames.done);
   }
 
-  /** @returns a tar archive. It throws in place of its end if it is incomplete. */
-  async export(nodeId: string, volume: string, signal: AbortSignal): Promise<AsyncIterable<Buffer>> {
-    const channel = await this.#open(nodeId, { op: 'export', volume }, signal);
+  /** @param onlyValid refuses a copy that was replaced. @returns a tar archive. It throws in place of its end if it is incomplete. */
+  async export(nodeId: string, volume: string, signal: AbortSignal, onlyValid = false): Promise<AsyncIterable<Buffer>> {
+    const channel = await this.#open(nodeId, { op: 'export', volume, onlyValid }, signal);
     const read = async function* (): AsyncIterable<Buffer> {
       using open = channel;
       yield* readStream(open);

@@ -16,22 +16,30 @@ export const slotTargetLabel = 'skein.slot.target';
 
 /**
  * - `follow`: a task goes to the node of its volumes, and fails over if that node cannot run it
- * - `wait`: it waits for that node
+ * - `wait`: it waits for that node, and is the only writer of its copy
  * - `share`: it also runs beside the other users of its volumes, and keeps its anonymous volumes
  */
 const policies = ['follow', 'wait', 'share'] as const;
 export type VolumePolicy = (typeof policies)[number];
 
-export const volumePolicyOf = (labels: Labels | undefined): VolumePolicy =>
-  policies.find((policy) => policy === labels?.[volumesLabel]) ?? 'follow';
+/** @param waitsByDefault the swarm's setting. It does not apply to a service that asks for failover. */
+export function volumePolicyOf(labels: Labels | undefined, waitsByDefault = false): VolumePolicy {
+  const waits = waitsByDefault && !['fast', 'patient'].includes(labels?.['skein.failover'] ?? '');
+  return policies.find((policy) => policy === labels?.[volumesLabel]) ?? (waits ? 'wait' : 'follow');
+}
 
 /** As `VolumeClaim.Kind`. */
 export type VolumeKind = 'local' | 'mounted' | 'free';
 
-const withoutHome = /^(nfs|cifs|smb|ceph|glusterfs|lustre|9p|virtiofs|ocfs2|gfs2|fuse|tmpfs|ramfs)/;
+/** @param type of a file system. */
+export const isSharedStorage = (type: string): boolean =>
+  /^(nfs|cifs|smb|ceph|glusterfs|lustre|9p|virtiofs|ocfs2|gfs2|fuse\.(glusterfs|ceph|juicefs|sshfs|s3fs|rclone))/.test(
+    type,
+  );
+const hasNoHome = (type: string): boolean => isSharedStorage(type) || /^(fuse|tmpfs|ramfs)/.test(type);
 
 export function volumeKind(options: Labels, labels: Labels): VolumeKind {
-  if (labels[cacheLabel] === 'true' || withoutHome.test(options.type ?? '')) return 'free';
+  if (labels[cacheLabel] === 'true' || hasNoHome(options.type ?? '')) return 'free';
   if (Object.keys(options).length === 0) return 'local';
   return isSystemPath(options.device ?? '') && /(^|,)r?bind(,|$)/.test(options.o ?? '') ? 'free' : 'mounted';
 }

@@ -4,6 +4,8 @@ import { create } from '@bufbuild/protobuf';
 import { SkeinError, silentLogger } from '../../base/index.ts';
 import { type Task, TaskSchema } from '../../base/swarmkit/gen/objects_pb.js';
 import { TaskState } from '../../base/swarmkit/gen/types_pb.js';
+import { partOf } from '../../base/testing.ts';
+import type { Volumes } from '../../runtime/container/types.ts';
 import { TemporaryError } from '../../swarm/agent/types.ts';
 import { ExclusiveSlots } from './exclusive-slots.ts';
 import { containerIdOf, swarmLabels } from './names.ts';
@@ -17,6 +19,7 @@ interface Place {
   readonly version?: bigint;
   readonly image?: string;
   readonly desired?: TaskState;
+  readonly isExclusive?: boolean;
 }
 
 function task(id: string, place: Place = {}): Task {
@@ -24,10 +27,12 @@ function task(id: string, place: Place = {}): Task {
     id,
     slot: place.slot ?? 1n,
     nodeId: place.nodeId ?? 'node',
+    serviceId: place.service ?? 'db',
     serviceAnnotations: { name: place.service ?? 'db' },
     specVersion: { index: place.version ?? 1n },
     spec: { runtime: { case: 'container', value: { image: place.image ?? 'db:1' } } },
     desiredState: place.desired ?? TaskState.RUNNING,
+    expectedVolumes: place.isExclusive ? [{ volume: 'data', isExclusive: true }] : [],
   });
 }
 
@@ -37,6 +42,7 @@ function host(...tasks: Task[]) {
   const stopped: string[] = [];
   let stopping = async (): Promise<void> => {};
   const runtime = {
+    volumes: partOf<Volumes>({ users: () => [...running.keys()] }),
     running: () => [...running].map(([id, each]) => ({ id, labels: swarmLabels(each) })),
     stop: async (id: string) => {
       await stopping();
@@ -127,4 +133,28 @@ test('if two tasks of a slot start at the same time, only one runs', async () =>
     ['fulfilled', 'rejected'],
   );
   assert.equal(running.size, 1);
+});
+
+test('the only writer of a volume waits for its predecessor, and for a stopping task of another service', async () => {
+  const running = new Map<string, Task>();
+  const slots = new ExclusiveSlots(
+    {
+      volumes: partOf<Volumes>({ users: () => [...running.keys()] }),
+      running: () => [...running].map(([id, each]) => ({ id, labels: swarmLabels(each) })),
+      stop: async () => assert.fail('it stops a task that a manager knows'),
+    },
+    silentLogger(),
+  );
+  const startBeside = (other: Task) => {
+    running.clear();
+    running.set(containerIdOf(other.id), other);
+    slots.manage(other);
+    return slots.start(task('new', { image: 'db:2', isExclusive: true }), never, async () => {});
+  };
+  await assert.rejects(startBeside(task('old')), /waiting for task old of the same slot/);
+  await assert.rejects(
+    startBeside(task('gone', { service: 'other', desired: TaskState.REMOVE })),
+    /task gone to stop: it writes to volume data/,
+  );
+  await startBeside(task('sharer', { service: 'other' }));
 });

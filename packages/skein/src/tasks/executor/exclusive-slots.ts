@@ -5,16 +5,18 @@ import { EndpointSpecSchema, type TaskSpec, TaskSpecSchema } from '../../base/sw
 import { TaskState } from '../../base/swarmkit/gen/types_pb.js';
 import type { ContainerRuntime, RunningContainer } from '../../runtime/container/types.ts';
 import { TemporaryError } from '../../swarm/agent/types.ts';
+import { mustWaitFor } from '../../swarm/spec/index.ts';
 import { containerIdOf, slotOf, swarmLabels, taskLabel } from './names.ts';
 
 /**
  * Prevents two tasks of the same slot from running at once on this host: both would write to the same volumes. It checks
  * the containers themselves, and so includes those of an earlier daemon and of tasks that no manager knows.
  *
- * The only exception is an update with `start-first`, which starts the new version before the old one stops.
+ * The only exception is an update with `start-first`, unless the task has to be the only writer of a volume. Such a task also
+ * waits for the stopping writers of other slots.
  */
 export class ExclusiveSlots {
-  readonly #runtime: Pick<ContainerRuntime, 'running' | 'stop'>;
+  readonly #runtime: Pick<ContainerRuntime, 'running' | 'stop' | 'volumes'>;
   readonly #logger: Logger;
   /** The tasks that this host manages, by container ID. BOUNDED by the assignments and unfinished removals. */
   readonly #tasks = new Map<string, Task>();
@@ -22,7 +24,7 @@ export class ExclusiveSlots {
   readonly #leftovers = new Map<string, { isStopping: boolean; failure: string }>();
   readonly #starts = new KeyedQueue();
 
-  constructor(runtime: Pick<ContainerRuntime, 'running' | 'stop'>, logger: Logger) {
+  constructor(runtime: Pick<ContainerRuntime, 'running' | 'stop' | 'volumes'>, logger: Logger) {
     this.#runtime = runtime;
     this.#logger = logger;
   }
@@ -48,6 +50,7 @@ export class ExclusiveSlots {
       for (const other of this.#runtime.running()) {
         if (other.id === containerIdOf(task.id) || other.labels[taskLabel.taskId] === undefined) continue;
         if (slotOf(other.labels) === slot) this.#mustNotPrecede(other, task);
+        this.#mustNotWrite(other, task);
       }
       await start();
     });
@@ -66,12 +69,25 @@ export class ExclusiveSlots {
   /** @throws TemporaryError while `other` has to stop first. */
   #mustNotPrecede(other: RunningContainer, task: Task): void {
     const known = this.#tasks.get(other.id);
-    if (known && isWanted(known) && isUpdateOf(task, known)) return;
+    const mayOverlap = !task.expectedVolumes.some(({ isExclusive }) => isExclusive);
+    if (known && mayOverlap && isWanted(known) && isUpdateOf(task, known)) return;
     const failure = known ? '' : this.#stopLeftover(other.id);
     const id = other.labels[taskLabel.taskId] ?? '';
     throw new TemporaryError(
       `waiting for task ${id} of the same slot to stop on this node${failure && `: ${failure}`}`,
     );
+  }
+
+  /** @throws TemporaryError while `other` has to release a volume first. */
+  #mustNotWrite(other: RunningContainer, task: Task): void {
+    const busy = task.expectedVolumes.find(
+      (own) =>
+        this.#runtime.volumes.users(own.volume).includes(other.id) && mustWaitFor(task, own, this.#tasks.get(other.id)),
+    );
+    if (busy)
+      throw new TemporaryError(
+        `waiting for task ${other.labels[taskLabel.taskId]} to stop: it writes to volume ${busy.volume}`,
+      );
   }
 
   /** Begins to stop a container that no assigned task owns. @returns why the last attempt failed, '' if none did. */

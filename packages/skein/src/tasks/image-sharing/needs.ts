@@ -1,24 +1,15 @@
 /** Tells whether a service runs an image, or would run it after a rollback. Workers ask a manager. */
-import * as z from 'zod';
-import { errorText, ignoring, SkeinError, unlessAborted, withTimeout } from '../../base/index.ts';
+import { ignoring } from '../../base/index.ts';
 import type { ContainerSpec } from '../../base/swarmkit/gen/specs_pb.js';
 import { familiarReference, type NamedImage, parseReference } from '../../runtime/container/index.ts';
-import type { SwarmNode } from '../../swarm/node/index.ts';
-import type { NodeQueries } from '../../swarm/rpc/index.ts';
+import { askManagers, type NeedsOptions } from '../ask-managers.ts';
 import { serviceContainers } from './pins.ts';
 import { neededQuestion, neededShape } from './protocol.ts';
 
-const answerTimeoutMs = 10_000;
-
-export interface ImageNeedsOptions {
-  readonly queries: Pick<NodeQueries, 'ask' | 'answer'>;
-  readonly swarm: Pick<SwarmNode, 'control' | 'status' | 'managerGroup'>;
-}
-
 export class ImageNeeds {
-  readonly #options: ImageNeedsOptions;
+  readonly #options: NeedsOptions;
 
-  constructor(options: ImageNeedsOptions) {
+  constructor(options: NeedsOptions) {
     this.#options = options;
     // The answer names no service and no image, so any node may ask.
     options.queries.answer(neededQuestion, async (request, _caller, signal) => {
@@ -34,22 +25,7 @@ export class ImageNeeds {
 
   /** @throws SkeinError Unavailable if no manager knows. */
   async isNeeded({ id, names }: NamedImage, signal: AbortSignal): Promise<boolean> {
-    const { swarm, queries } = this.#options;
-    const { localNodeState, mayBeManager, controlAvailable, nodeId, remoteManagers, error } = swarm.status();
-    if (localNodeState === 'inactive' && !mayBeManager) return false;
-    const managers = controlAvailable ? [nodeId] : remoteManagers.map((manager) => manager.nodeId).filter(Boolean);
-    let reason = error || 'this node knows no manager';
-    for (const manager of managers) {
-      const limit = withTimeout(signal, answerTimeoutMs);
-      try {
-        const answer = queries.ask(manager, neededQuestion, { id, names: [...names] }, limit);
-        return z.boolean().parse(await unlessAborted(answer, limit));
-      } catch (failure) {
-        signal.throwIfAborted();
-        reason = errorText(failure);
-      }
-    }
-    throw new SkeinError('Unavailable', `no manager has said which images the services need: ${reason}`);
+    return await askManagers(this.#options, neededQuestion, { id, names: [...names] }, 'images', signal);
   }
 }
 

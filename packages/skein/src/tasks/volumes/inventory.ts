@@ -1,9 +1,15 @@
 /** Lists a node's volumes for the managers. */
 import { findProgram } from '../../base/find-program.ts';
-import { anonymousLabel, ifDeadMount, userFiles } from '../../runtime/container/index.ts';
+import { anonymousLabel, fileSystemOf, ifDeadMount, userFiles } from '../../runtime/container/index.ts';
 import type { ContainerRuntime } from '../../runtime/container/types.ts';
-import { type Channel, type NodeVolume, volumeFrames } from '../../swarm/rpc/index.ts';
-import { slotLabel, volumeKind } from '../../swarm/spec/index.ts';
+import {
+  type Channel,
+  type Inventory,
+  type NodeVolume,
+  type VolumeOrder,
+  volumeFrames,
+} from '../../swarm/rpc/index.ts';
+import { isSharedStorage, slotLabel, volumeKind } from '../../swarm/spec/index.ts';
 import { taskLabel } from '../executor/index.ts';
 import { run } from './programs.ts';
 
@@ -14,7 +20,7 @@ export type VolumeRuntime = Pick<ContainerRuntime, 'volumes' | 'running' | 'insp
 
 export async function sendInventory(
   runtime: VolumeRuntime,
-  measure: readonly string[] | true,
+  { measure, paths = [] }: Extract<VolumeOrder, { op: 'list' }>,
   channel: Channel,
 ): Promise<void> {
   const { volumes } = runtime;
@@ -22,7 +28,9 @@ export async function sendInventory(
     const { Name: name, Mountpoint: path, Options: options } = volume;
     const labels = volume.Labels ?? {};
     const isMeasured = measure === true || measure.includes(name);
-    if (anonymousLabel in labels && !(slotLabel in labels) && !isMeasured && /^[0-9a-f]{64}$/.test(name)) continue;
+    const identity = volumes.identityOf(name);
+    const isAnonymous = anonymousLabel in labels && !(slotLabel in labels) && /^[0-9a-f]{64}$/.test(name);
+    if (isAnonymous && !isMeasured && !identity) continue;
     // A volume with options may be on a server that does not answer. So may one that a user has mounted or linked.
     const isEmpty = options ? undefined : await userFiles.isEmpty(path, patienceMs).catch(ifDeadMount);
     const bytes = isMeasured && isEmpty !== undefined ? await sizeOnDisk(path, channel.closed) : undefined;
@@ -34,6 +42,7 @@ export async function sendInventory(
       slot: labels[slotLabel],
       users: await runningUsers(runtime, name),
       bytes,
+      identity,
     } satisfies NodeVolume);
   }
   const hasRsync = findProgram('rsync') !== undefined;
@@ -42,7 +51,18 @@ export async function sendInventory(
     freeBytes: await arrivals.freeBytes(),
     hasRsync,
     arrivals: arrivals.list(),
+    removals: volumes.removals(),
+    paths: Object.fromEntries(
+      await Promise.all(paths.map(async (path) => [path, await stateOf(path).catch(ifDeadMount)])),
+    ),
   });
+}
+
+async function stateOf(path: string): Promise<NonNullable<Inventory['paths']>[string]> {
+  if (isSharedStorage(await fileSystemOf(path))) return 'shared';
+  const found = await userFiles.find(path, patienceMs);
+  if (!found) return 'missing';
+  return found.isDirectory && (await userFiles.isEmpty(path, patienceMs)) ? 'empty' : 'filled';
 }
 
 export async function runningUsers(runtime: VolumeRuntime, volume: string): Promise<NodeVolume['users']> {

@@ -6,22 +6,24 @@ import { join } from 'node:path';
 import type { Duplex } from 'node:stream';
 import { finished, pipeline } from 'node:stream/promises';
 import { setTimeout as sleep } from 'node:timers/promises';
-import * as z from 'zod';
-import { removeDurably, writeDurably } from '../../base/state/index.ts';
+import { removeDurably, renameDurably, writeDurably } from '../../base/state/index.ts';
 import type { Volume } from '../../runtime/container/types.ts';
-import { type Channel, readStream, sendStream, volumeFrames } from '../../swarm/rpc/index.ts';
-import { flush, relay, start, untilEnded } from './programs.ts';
+import { type Channel, readStream, volumeFrames } from '../../swarm/rpc/index.ts';
+import { addReplacedDirectories, type Offer, offerShape } from './changes.ts';
+import { flush, relay, run, start } from './programs.ts';
 
-/** File systems round their times down, and the kernel's clock for them lags. */
-const timeMarginMs = 1_000;
 /** rsync's exit codes for files that changed or vanished while it read them. */
 const liveChanges = [23, 24];
 /** Data is written out meanwhile, so that the flush at the end is short. */
 const flushPauseMs = 500;
+/** A volume is compressed on the way if less of its large files is data. Otherwise, that would only cost time. */
+const sparseShare = 0.75;
 const bootIdPath = '/proc/sys/kernel/random/boot_id';
 
 const options = [
-  ...['--archive', '--hard-links', '--acls', '--xattrs', '--sparse', '--numeric-ids', '--force'],
+  ...['--archive', '--hard-links', '--acls', '--sparse', '--numeric-ids', '--force'],
+  // The second one includes the attributes that rsync takes for its own.
+  ...['--xattrs', '--xattrs'],
   // Compares nanoseconds.
   '--modify-window=-1',
   ...['--info=progress2', '--outbuf=N', '--no-human-readable', '--no-motd', '--blocking-io'],
@@ -30,41 +32,6 @@ const options = [
   // In place of ssh: passes the bytes to descriptor 3 and back.
   "--rsh=sh -c 'exec 4<&0; cat <&4 >&3 & exec cat <&3' --",
 ];
-
-const offerShape = z.object({ now: z.number(), labels: z.record(z.string(), z.string()), createdAt: z.string() });
-export type Offer = z.infer<typeof offerShape>;
-
-/**
- * Lists the files that have changed. rsync goes by size and modification time, and so misses some changes: those right after it
- * has read a file, and those of programs that restore the time. The time of the inode's change has them all.
- */
-export async function sendChanges(
-  channel: Channel,
-  volume: Volume,
-  since: number | undefined,
-  isLast: boolean,
-): Promise<void> {
-  const { Mountpoint: path, Labels: labels, CreatedAt: createdAt } = volume;
-  const now = Date.now();
-  // A write to a mapped file only changes the inode if the page was clean.
-  if (!isLast) await flush(path, channel.closed);
-  await channel.sendJson(volumeFrames.item, { now, labels: labels ?? {}, createdAt } satisfies Offer);
-  if (since === undefined) return await channel.send(volumeFrames.data);
-  const words = [
-    'find',
-    path,
-    '-ignore_readdir_race',
-    '-type',
-    'f',
-    '-newerct',
-    `@${(since - timeMarginMs) / 1000}`,
-    '-printf',
-    './%P\\0',
-  ];
-  const find = start(words, channel.closed);
-  find.stdin.end();
-  await sendStream(channel, untilEnded(find.stdout, find.ended));
-}
 
 /** The daemon only reads, and its root is the volume: no link that a container makes meanwhile leads out of it. */
 export async function serveRsync(channel: Channel, { Mountpoint: path }: Volume): Promise<void> {
@@ -96,7 +63,7 @@ export interface Pull {
   readonly directory: string;
   /** The copy. */
   readonly data: string;
-  readonly open: (part: 'changes' | 'rsync', since?: number) => Promise<Channel>;
+  readonly open: (part: 'changes' | 'directories' | 'rsync', since?: number) => Promise<Channel>;
   /** Nothing writes to the source any more. */
   readonly isLast: boolean;
   readonly progress: (bytes: number) => void;
@@ -111,18 +78,38 @@ export async function pull(order: Pull): Promise<Offer> {
   using channel = await open('changes', since);
   const offer = await channel.expectJson(volumeFrames.item, offerShape);
   await pipeline(readStream(channel), createWriteStream(changesPath));
+  const [knownPath, listedPath] = [join(directory, 'directories'), join(directory, 'directories.new')];
+  if (offer.listsDirectories) {
+    using listing = await open('directories', since);
+    await pipeline(readStream(listing), createWriteStream(listedPath, { flush: true }));
+    if (since === undefined) renameDurably(listedPath, knownPath);
+    else await addReplacedDirectories(knownPath, listedPath, changesPath, signal);
+  }
   if (since === undefined) await writeDurably(sincePath, String(offer.now));
   // After a power cut in an earlier round, a file may have its size and time, but not its content.
   const [unflushedPath, boot] = [join(directory, 'unflushed'), readFileSync(bootIdPath, 'utf8')];
   if (!existsSync(unflushedPath)) await writeDurably(unflushedPath, boot);
   const doubts = readFileSync(unflushedPath, 'utf8') === boot ? [] : ['--checksum'];
-  const changed = ['--ignore-times', '--ignore-missing-args', '--from0', `--files-from=${changesPath}`];
-  const first = statSync(changesPath).size > 0 ? await runClient(order, changed, order.progress) : 0;
-  await runClient(order, ['--delete', ...doubts], (bytes) => order.progress(first + bytes));
+  // rsync sends a hole as zeros, and counts them.
+  const { filledShare = 1 } = offer;
+  const holes = filledShare < sparseShare ? ['--compress', '--compress-level=1'] : [];
+  const progress = (bytes: number): void => order.progress(Math.round(bytes * filledShare));
+  const changed = ['--recursive', '--ignore-times', '--ignore-missing-args', '--from0', `--files-from=${changesPath}`];
+  const hasChanges = statSync(changesPath).size > 0;
+  const first = hasChanges
+    ? await runClient(order, [...changed, ...holes, ...(await literalNames(signal))], progress)
+    : 0;
+  await runClient(order, ['--delete', ...doubts, ...holes], (bytes) => progress(first + bytes));
   await flush(directory, signal);
   removeDurably(unflushedPath);
+  if (existsSync(listedPath)) renameDurably(listedPath, knownPath);
   await writeDurably(sincePath, String(offer.now));
   return offer;
+}
+
+/** Since 3.2.5, rsync reads the names of `--files-from` as patterns, and refuses files that do not match them. */
+async function literalNames(signal: AbortSignal): Promise<string[]> {
+  return (await run(['rsync', '--help'], signal)).includes('--trust-sender') ? ['--trust-sender'] : [];
 }
 
 /** @returns the bytes of the files that it has copied. */

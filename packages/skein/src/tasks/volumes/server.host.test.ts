@@ -66,6 +66,15 @@ async function twoNodes() {
     as,
     manager,
     copy: (isLast: boolean) => manager.copy({ ...move, from: 'a', to: 'b', isLast }, signal, () => {}),
+    /** A whole move, as a manager of this release orders it. */
+    async move(from: string, to: string, generation: number, replace: string[] = []) {
+      const common = { move: `m${generation}`, volumes: ['data'], replace };
+      const expected = [{ volume: 'data', data: '', generation: 0, need: 0 }];
+      const successor = { how: 'moved', nodeId: to, node: to, generation } as const;
+      for (const isLast of [false, true])
+        await manager.copy({ ...common, from, to, isLast, expected, successor }, signal, () => {});
+      await manager.order(to, { op: 'install', ...common, generation }, signal);
+    },
     install: () => manager.order('b', { op: 'install', ...move }, signal),
     sh: (node: string, script: string, name = 'data') =>
       execFileSync('sh', ['-ec', script], { cwd: join(directory.path, node, name, '_data'), encoding: 'utf8' }),
@@ -79,6 +88,7 @@ echo odd >"$(printf '#new\\nline \\377*')"; echo dash >./-rf; truncate -s 64M ho
 chown -h 70:71 . file link; chmod 0700 .; chmod 4750 program; chmod 1777 dir
 python3 -c "import os
 os.setxattr('file', 'user.note', b'kept')
+os.setxattr('file', 'user.rsync.%stat', b'100644 0,0 1:1')
 os.setxattr('program', 'security.capability', bytes.fromhex('0100000200200000000000000000000000000000'))
 os.setxattr('holes', 'system.posix_acl_access', bytes.fromhex('0200000001000600ffffffff02000400e803000004000400ffffffff10000400ffffffff20000400ffffffff'))"`;
 
@@ -103,6 +113,70 @@ test('a move keeps owners, modes, attributes, links and holes, and misses no lat
   assert.equal(nodes.sh('b', describe), nodes.sh('a', describe));
   assert.match(nodes.sh('b', describe), /posix_acl_access.*\nsparse/);
   assert.deepEqual((await nodes.b.inspect('data')).Labels, { team: 'shop' });
+});
+
+test('a move sees directories that change places, also if they change back, and names that look like patterns', async () => {
+  using nodes = await twoNodes();
+  const tree = 'find . -type f -exec cksum {} + | sort -k3';
+  nodes.sh(
+    'a',
+    'for d in one two three four; do mkdir -p $d/in; echo $d | cut -c1-3 >$d/in/f; done; touch -d 1985-10-26 */in/f',
+  );
+  const swap = (a: string, b: string) => nodes.sh('a', `mv ${a} swap; mv ${b} ${a}; mv swap ${b}`);
+  await sleep(1_100);
+  await nodes.copy(false);
+  swap('one', 'two');
+  // rsync has met these two while they were swapped.
+  swap('three', 'four');
+  nodes.sh('b', 'mv three swap; mv four three; mv swap four', '.arriving-m1/data/volume');
+  swap('three', 'four');
+  nodes.sh('a', String.raw`date >'log\[1\]'`);
+  await nodes.copy(true);
+  await nodes.install();
+  assert.equal(nodes.sh('b', tree), nodes.sh('a', tree));
+});
+
+test('a move seals its source, and a move back replaces that only while it is unchanged', async () => {
+  using nodes = await twoNodes();
+  nodes.sh('a', 'echo old >file');
+  await nodes.move('a', 'b', 2);
+  assert.deepEqual(nodes.b.identityOf('data'), { data: nodes.a.identityOf('data')?.data, generation: 2 });
+  await assert.rejects(
+    nodes.a.hold('data', 'backup'),
+    /volume data on this host is stale, because a copy on b has replaced it/,
+  );
+  await assert.rejects(nodes.manager.export('a', 'data', signal, true), /was replaced by one on b/);
+  await assert.rejects(nodes.move('a', 'b', 3, ['data']), /the source's volume data was replaced by a copy on b/);
+  nodes.sh('b', 'echo new >file');
+  await nodes.move('b', 'a', 4, ['data']);
+  assert.equal(nodes.sh('a', 'cat file; ls ../..'), 'new\ndata\nother\n');
+  // Beyond the lag of the kernel's clock for files.
+  await sleep(20);
+  nodes.sh('b', 'echo mine >note');
+  await assert.rejects(nodes.move('a', 'b', 5, ['data']), /stale copy of data on the target has changed/);
+  await nodes.a.remove('data', { force: false });
+  assert.deepEqual(
+    nodes.a.removals().map(({ name, generation }) => [name, generation]),
+    [['data', 4]],
+  );
+});
+
+test('a move sets a stale copy of an earlier release aside, because nobody knows what was written to it', async () => {
+  using nodes = await twoNodes();
+  await nodes.b.create({ name: 'data', driver: '', labels: {}, options: {} });
+  nodes.sh('b', 'echo mine >file');
+  await nodes.move('a', 'b', 2, ['data']);
+  assert.equal(nodes.sh('b', 'ls; cat ../../data.replaced-*/_data/file'), 'mine\n');
+});
+
+test("a volume is not removed from below a user's mount", async () => {
+  using nodes = await twoNodes();
+  nodes.sh('a', 'mount -t tmpfs tmpfs .');
+  try {
+    await assert.rejects(nodes.a.remove('data', { force: true }), /is a mount point/);
+  } finally {
+    nodes.sh('a', 'umount ../../data/_data', 'other');
+  }
 });
 
 test('a move sees what a program writes to a mapped file', async () => {

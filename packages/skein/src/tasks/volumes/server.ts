@@ -3,6 +3,7 @@ import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { ifCode, KeyedQueue, type Logger, loadExisting, newHexId, SkeinError } from '../../base/index.ts';
 import { removeDurably, writeDurably } from '../../base/state/index.ts';
+import { isSameIdentity } from '../../base/volume-identity.ts';
 import { transientArrival, userFiles } from '../../runtime/container/index.ts';
 import {
   type Caller,
@@ -17,11 +18,13 @@ import {
   volumeOrder,
   volumesChannel,
 } from '../../swarm/rpc/index.ts';
+import { arrivedAs, checkSource, wasMovedAway } from '../../swarm/spec/index.ts';
 import { taskLabel } from '../executor/index.ts';
 import { adoptAll } from './adoption.ts';
 import { pack, unpack } from './archive.ts';
+import { hasChangedSince, type Offer, sendChanges, sendDirectories } from './changes.ts';
 import { runningUsers, sendInventory, type VolumeRuntime } from './inventory.ts';
-import { type Offer, pull, sendChanges, serveRsync } from './rsync.ts';
+import { pull, serveRsync } from './rsync.ts';
 
 /** Orders at once, other than lists. */
 const maximumOrders = 32;
@@ -67,7 +70,7 @@ class VolumeServer {
     const order = volumeOrder.parse(request);
     if (order.op === 'list') {
       await adoptAll(runtime, order.donors ?? [], logger);
-      return await sendInventory(runtime, order.measure, channel);
+      return await sendInventory(runtime, order, channel);
     }
     if (this.#orders >= maximumOrders)
       throw new SkeinError('ResourceExhausted', `the node works on ${maximumOrders} volumes already`);
@@ -90,7 +93,8 @@ class VolumeServer {
       throw new SkeinError('PermissionDenied', `no manager has assigned volume ${name} to node ${nodeId}`);
     channel.closeOn(granting.closed);
     const volume = await this.#plainVolume(name);
-    if (part === 'changes') await sendChanges(channel, volume, since, grant.isLast);
+    if (part === 'changes') await sendChanges(channel, volume, this.#volumes.identityOf(name), since, grant.isLast);
+    else if (part === 'directories') await sendDirectories(channel, volume, since);
     else await serveRsync(channel, volume);
   }
 
@@ -101,13 +105,15 @@ class VolumeServer {
       case 'fetch':
         return this.#alone(order.move, channel, () => this.#fetch(order, channel));
       case 'install':
-        return this.#alone(order.move, channel, () => this.#install(order));
+        return this.#alone(order.move, channel, () => this.#install(order, channel.closed));
       case 'discard':
         return this.#alone(order.move, channel, () => this.#volumes.arrivals.discard(order.move));
+      case 'mark':
+        return this.#mark(order);
       case 'remove':
         return this.#remove(order.volume);
       case 'export':
-        return this.#export(order.volume, channel);
+        return this.#export(order, channel);
       case 'import':
         return this.#import(order.volume, channel);
     }
@@ -128,18 +134,31 @@ class VolumeServer {
     // A short container may write and be gone between the two checks.
     const used = new Set<string>();
     using _watch = this.#volumes.onUse((name) => order.isLast && order.volumes.includes(name) && used.add(name));
-    const check = async (): Promise<void> => {
-      for (const name of order.volumes) {
-        await this.#plainVolume(name);
-        if (order.isLast) await this.#requireIdle(name);
-        if (used.has(name))
-          throw new SkeinError(
-            'Conflict',
-            `a container has used volume ${name} during the last copy: stop what starts it, and move the volume again`,
-          );
-      }
+    const check = async (isOver: boolean): Promise<void> => {
+      for (const name of order.volumes)
+        await this.#volumes.identify(name, async (_, identity) => {
+          await this.#plainVolume(name);
+          if (order.isLast) await this.#requireIdle(name);
+          if (used.has(name))
+            throw new SkeinError(
+              'Conflict',
+              `a container has used volume ${name} during the last copy: stop what starts it, and move the volume again`,
+            );
+          channel.closed.throwIfAborted();
+          const { successor, isLast, move } = order;
+          const expected = order.expected?.find(({ volume }) => volume === name);
+          if (!expected || !successor) return undefined;
+          const facts = { exists: true, identity, removals: this.#volumes.removals() };
+          const verdict = checkSource(expected, facts, {
+            move,
+            successor,
+            sealedAt: isLast && isOver ? Date.now() : undefined,
+          });
+          if ('fault' in verdict) throw new SkeinError('Conflict', `the source's volume ${name} ${verdict.text}`);
+          return verdict.identity;
+        });
     };
-    await check();
+    await check(false);
     this.#grants.set(channel, order);
     try {
       await channel.send(volumeFrames.done);
@@ -147,7 +166,11 @@ class VolumeServer {
     } finally {
       this.#grants.delete(channel);
     }
-    await check();
+    await check(true);
+  }
+
+  async #mark({ volume, before, after }: Order<'mark'>): Promise<void> {
+    await this.#volumes.identify(volume, (_, identity) => (isSameIdentity(identity, before) ? after : undefined));
   }
 
   async #fetch({ move, volumes, from, isLast, replace }: Order<'fetch'>, channel: Channel): Promise<void> {
@@ -161,7 +184,16 @@ class VolumeServer {
     channel.receive().catch((error: unknown) => channel.close(error));
     for (const volume of volumes) {
       if (await this.#volumes.hasArrived(move, volume)) continue;
-      await this.#requireRoom(volume, replace.includes(volume));
+      // The search for changes takes long, and the tasks wait for the last round.
+      if (
+        (await this.#requireRoom(volume, replace.includes(volume))) &&
+        !isLast &&
+        (await this.#wasWritten(volume, signal))
+      )
+        throw new SkeinError(
+          'Conflict',
+          `the stale copy of ${volume} on the target has changed since it was moved away: save what you need, and remove it`,
+        );
       const directory = this.#volumes.arrivals.path(move, volume);
       removeDurably(join(directory, completeFile));
       const offer = await pull({
@@ -187,15 +219,17 @@ class VolumeServer {
   }
 
   /** A later order removes the arrival's other files, so the tasks need not wait. */
-  async #install({ move, volumes, replace }: Order<'install'>): Promise<void> {
+  async #install({ move, volumes, replace, generation }: Order<'install'>, signal: AbortSignal): Promise<void> {
     for (const name of volumes) {
       if (await this.#volumes.hasArrived(move, name)) continue;
       const complete = join(this.#volumes.arrivals.path(move, name), completeFile);
       if (!existsSync(complete)) throw new SkeinError('FailedPrecondition', `the copy of volume ${name} is incomplete`);
-      const { labels, createdAt } = JSON.parse(readFileSync(complete, 'utf8')) as Offer;
-      await this.#volumes.install(move, name, { labels, createdAt }, () =>
-        this.#requireRoom(name, replace.includes(name)),
-      );
+      const { labels, createdAt, identity: source } = JSON.parse(readFileSync(complete, 'utf8')) as Offer;
+      const identity = arrivedAs(source, generation);
+      await this.#volumes.install(move, name, { labels, createdAt, identity }, async () => {
+        const replaces = await this.#requireRoom(name, replace.includes(name));
+        return replaces && (await this.#wasWritten(name, signal)) !== false ? 'set aside' : undefined;
+      });
     }
   }
 
@@ -210,8 +244,14 @@ class VolumeServer {
     await this.#volumes.remove(name, { force: false });
   }
 
-  async #export(name: string, channel: Channel): Promise<void> {
+  async #export({ volume: name, onlyValid }: Order<'export'>, channel: Channel): Promise<void> {
     const { Mountpoint } = await this.#plainVolume(name);
+    const successor = this.#volumes.identityOf(name)?.successor;
+    if (onlyValid && successor)
+      throw new SkeinError(
+        'Conflict',
+        `this copy of volume ${name} was replaced by one on ${successor.node}: choose a copy with --node on a manager`,
+      );
     await channel.send(volumeFrames.done);
     await sendStream(channel, pack(Mountpoint, channel.closed));
   }
@@ -225,9 +265,14 @@ class VolumeServer {
       await channel.send(volumeFrames.done);
       await unpack(readStream(channel), data, channel.closed);
       const labels = (await this.#volumes.inspect(name).catch(ifCode('NotFound')))?.Labels ?? {};
-      await this.#volumes.install(id, name, { labels, createdAt: new Date().toISOString() }, () =>
-        this.#requireRoom(name, false),
-      );
+      // The files fill an empty volume, which stays its slot's.
+      const earlier = this.#volumes.identityOf(name);
+      const origin = {
+        labels,
+        createdAt: new Date().toISOString(),
+        identity: earlier?.successor ? undefined : earlier,
+      };
+      await this.#volumes.install(id, name, origin, async () => void (await this.#requireRoom(name, false)));
     } finally {
       await arrivals.discard(id);
     }
@@ -249,15 +294,25 @@ class VolumeServer {
     if (user) throw new SkeinError('Conflict', `container ${user.name} uses volume ${name}: stop it first`);
   }
 
-  /** @throws SkeinError Conflict if a new volume of this name would destroy data. */
-  async #requireRoom(name: string, mayReplace: boolean): Promise<void> {
+  /**
+   * @param isStale what the managers say. The copy's identity has to agree.
+   * @returns whether a new volume of this name replaces files. @throws SkeinError Conflict if those are valid data.
+   */
+  async #requireRoom(name: string, isStale: boolean): Promise<boolean> {
     const existing = await this.#plainVolume(name).catch(ifCode('NotFound'));
-    if (!existing) return;
+    if (!existing) return false;
     await this.#requireIdle(name);
-    if (!mayReplace && !(await userFiles.isEmpty(existing.Mountpoint)))
-      throw new SkeinError(
-        'Conflict',
-        `the node has a volume ${name} with files already: remove it, or choose another name`,
-      );
+    if (await userFiles.isEmpty(existing.Mountpoint)) return false;
+    if (isStale && wasMovedAway(this.#volumes.identityOf(name))) return true;
+    throw new SkeinError(
+      'Conflict',
+      `the node has a volume ${name} with files already: remove it, or choose another name`,
+    );
+  }
+
+  /** @returns whether a stale copy has changed since its move. Undefined if an earlier release has moved it. */
+  async #wasWritten(name: string, signal: AbortSignal): Promise<boolean | undefined> {
+    const since = this.#volumes.identityOf(name)?.successor?.since;
+    return since === undefined ? undefined : await hasChangedSince(await this.#plainVolume(name), since, signal);
   }
 }

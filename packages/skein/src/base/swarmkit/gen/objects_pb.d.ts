@@ -441,6 +441,13 @@ export declare type Task = Message<"docker.swarmkit.v1.Task"> & {
    * @generated from field: docker.swarmkit.v1.DeletedAttempts deleted_attempts = 1000;
    */
   deletedAttempts?: DeletedAttempts | undefined;
+
+  /**
+   * Skein's own: the node starts the task only on these copies.
+   *
+   * @generated from field: repeated docker.swarmkit.v1.ExpectedVolume expected_volumes = 1001;
+   */
+  expectedVolumes: ExpectedVolume[];
 };
 
 /**
@@ -448,6 +455,56 @@ export declare type Task = Message<"docker.swarmkit.v1.Task"> & {
  * Use `create(TaskSchema)` to create a new message.
  */
 export declare const TaskSchema: GenMessage<Task>;
+
+/**
+ * Skein's own. The fields are those of VolumeClaim.
+ *
+ * @generated from message docker.swarmkit.v1.ExpectedVolume
+ */
+export declare type ExpectedVolume = Message<"docker.swarmkit.v1.ExpectedVolume"> & {
+  /**
+   * @generated from field: string volume = 1;
+   */
+  volume: string;
+
+  /**
+   * @generated from field: string data = 2;
+   */
+  data: string;
+
+  /**
+   * @generated from field: double generation = 3;
+   */
+  generation: number;
+
+  /**
+   * @generated from field: docker.swarmkit.v1.VolumeClaim.Need need = 4;
+   */
+  need: VolumeClaim_Need;
+
+  /**
+   * @generated from field: docker.swarmkit.v1.VolumeClaim.Role role = 5;
+   */
+  role: VolumeClaim_Role;
+
+  /**
+   * @generated from field: repeated string beside = 6;
+   */
+  beside: string[];
+
+  /**
+   * The task starts only when the copy's last writer has stopped.
+   *
+   * @generated from field: bool is_exclusive = 7;
+   */
+  isExclusive: boolean;
+};
+
+/**
+ * Describes the message docker.swarmkit.v1.ExpectedVolume.
+ * Use `create(ExpectedVolumeSchema)` to create a new message.
+ */
+export declare const ExpectedVolumeSchema: GenMessage<ExpectedVolume>;
 
 /**
  * @generated from message docker.swarmkit.v1.DeletedAttempts
@@ -648,6 +705,13 @@ export declare type Cluster = Message<"docker.swarmkit.v1.Cluster"> & {
    * @generated from field: repeated docker.swarmkit.v1.VolumeMove volume_moves = 1003;
    */
   volumeMoves: VolumeMove[];
+
+  /**
+   * Skein's own: the default of the label skein.volumes is `wait`, and not `follow`.
+   *
+   * @generated from field: bool waits_for_volumes = 1004;
+   */
+  waitsForVolumes: boolean;
 
   /**
    * Skein's own: as DataPath.mtu.
@@ -920,6 +984,42 @@ export declare type VolumeClaim = Message<"docker.swarmkit.v1.VolumeClaim"> & {
    * @generated from field: string service_id = 8;
    */
   serviceId: string;
+
+  /**
+   * The copy's identity. `data` is empty until the node has told it.
+   *
+   * @generated from field: string data = 9;
+   */
+  data: string;
+
+  /**
+   * @generated from field: double generation = 10;
+   */
+  generation: number;
+
+  /**
+   * @generated from field: docker.swarmkit.v1.VolumeClaim.Need need = 11;
+   */
+  need: VolumeClaim_Need;
+
+  /**
+   * @generated from field: docker.swarmkit.v1.VolumeClaim.Role role = 12;
+   */
+  role: VolumeClaim_Role;
+
+  /**
+   * The ID of the service that has used it last.
+   *
+   * @generated from field: string user_id = 13;
+   */
+  userId: string;
+
+  /**
+   * Nodes that had, or may have had, a volume of this name when the slot got a new one.
+   *
+   * @generated from field: repeated string beside = 14;
+   */
+  beside: string[];
 };
 
 /**
@@ -988,12 +1088,84 @@ export enum VolumeClaim_State {
    * @generated from enum value: GIVEN_UP = 3;
    */
   GIVEN_UP = 3,
+
+  /**
+   * Its node shows that it is newer than the current one. The store has missed a change, for example after a restore.
+   *
+   * @generated from enum value: NEWER = 4;
+   */
+  NEWER = 4,
 }
 
 /**
  * Describes the enum docker.swarmkit.v1.VolumeClaim.State.
  */
 export declare const VolumeClaim_StateSchema: GenEnum<VolumeClaim_State>;
+
+/**
+ * @generated from enum docker.swarmkit.v1.VolumeClaim.Need
+ */
+export enum VolumeClaim_Need {
+  /**
+   * The copy has this identity on its disk.
+   *
+   * @generated from enum value: EXISTING = 0;
+   */
+  EXISTING = 0,
+
+  /**
+   * The copy exists, and is yet to get this identity.
+   *
+   * @generated from enum value: CHOSEN = 1;
+   */
+  CHOSEN = 1,
+
+  /**
+   * The node's valid copy will do, or a new one.
+   *
+   * @generated from enum value: ANY = 2;
+   */
+  ANY = 2,
+
+  /**
+   * A new copy gets this identity. An earlier one is set aside.
+   *
+   * @generated from enum value: EMPTY = 3;
+   */
+  EMPTY = 3,
+}
+
+/**
+ * Describes the enum docker.swarmkit.v1.VolumeClaim.Need.
+ */
+export declare const VolumeClaim_NeedSchema: GenEnum<VolumeClaim_Need>;
+
+/**
+ * @generated from enum docker.swarmkit.v1.VolumeClaim.Role
+ */
+export enum VolumeClaim_Role {
+  /**
+   * @generated from enum value: WRITER = 0;
+   */
+  WRITER = 0,
+
+  /**
+   * A job that can write.
+   *
+   * @generated from enum value: JOB = 1;
+   */
+  JOB = 1,
+
+  /**
+   * @generated from enum value: READER = 2;
+   */
+  READER = 2,
+}
+
+/**
+ * Describes the enum docker.swarmkit.v1.VolumeClaim.Role.
+ */
+export declare const VolumeClaim_RoleSchema: GenEnum<VolumeClaim_Role>;
 
 /**
  * Skein's own.
@@ -1053,6 +1225,20 @@ export declare type VolumeMove = Message<"docker.swarmkit.v1.VolumeMove"> & {
    * @generated from field: repeated string replaced = 9;
    */
   replaced: string[];
+
+  /**
+   * Of the copies on the target. 0 for a move that an earlier release has begun.
+   *
+   * @generated from field: double generation = 10;
+   */
+  generation: number;
+
+  /**
+   * Those of `volumes` that are not copied, such as directories of the host.
+   *
+   * @generated from field: repeated string left_behind = 11;
+   */
+  leftBehind: string[];
 };
 
 /**

@@ -88,7 +88,7 @@ export async function removeHost(
   const [id, name, label] = [node.ID ?? '', nameOf(node), sshOf(node)];
   const server = given ?? (label ? open(label) : undefined);
   out.write(`${name}: checking\n`);
-  const removal = { node, nodes, isForced, ...(await inspect(current, node, server)) };
+  const removal = { node, nodes, isForced, ...(await inspect(current, node, server, isForced)) };
   const successor = successorOf(node, nodes);
   // The last steps need a manager that stays.
   const isOwn = (await current.ask((client) => client.get('/info'))).Swarm?.NodeID === id;
@@ -106,7 +106,7 @@ export async function removeHost(
       out.write(`${nameOf(successor)}: becoming a manager\n`);
       await setRole(current, successor.ID ?? '', 'manager');
     };
-    if (isMember) await current.ask((client) => carryOutDrain({ ...context, client }, id, name), drainMs);
+    if (isMember) await current.ask((client) => carryOutDrain({ ...context, client }, id, name, isForced), drainMs);
     // A manager that is down goes first, because it would count against the larger quorum.
     if (isReady(node)) await promoteSuccessor();
     await untilManaging(manager);
@@ -147,6 +147,7 @@ async function inspect(
   manager: Daemon,
   node: SwarmNode,
   server: Server | undefined,
+  isForced: boolean,
 ): Promise<Pick<Removal, 'state' | 'drain' | 'volumes' | 'containers'>> {
   const state = await stateOf(node, server);
   const { Volumes: volumes, Warnings } = (await manager
@@ -156,12 +157,23 @@ async function inspect(
       throw new CommandError(`the managers' release cannot move volumes: run "${program} cluster upgrade" first`);
     })) as ClusterVolumes;
   if (state !== 'member' || !server) return { state, drain: undefined, volumes, containers: [] };
-  const plan = (await manager.ask((client) => client.get(`/skein/nodes/${node.ID}/drain`), measureMs)) as DrainPlan;
+  const plan = (await manager.ask(
+    (client) => client.get(`/skein/nodes/${node.ID}/drain`, { query: { leaveBehind: isForced } }),
+    measureMs,
+  )) as DrainPlan;
   const unknown = Warnings.filter((warning) => warning.includes(` of ${nameOf(node)}: `));
   const containers = (await server.daemon.ask((client) => client.list('/containers/json')))
     .filter(({ Labels }) => !Labels?.['com.docker.swarm.task.id'])
     .map(({ Names }) => Names?.[0]?.slice(1) ?? '');
-  return { state, drain: { ...plan, Obstacles: [...plan.Obstacles, ...unknown] }, volumes, containers };
+  return {
+    state,
+    drain: {
+      ...plan,
+      Obstacles: [...plan.Obstacles.map((each) => each.replace('--leave-behind', '--force')), ...unknown],
+    },
+    volumes,
+    containers,
+  };
 }
 
 /** @throws CommandError for a node that runs but cannot be asked: even --force must not skip the move of its volumes. */

@@ -6,7 +6,7 @@ import { stateNumber, stateOf } from '../../../base/engine-client/progress.ts';
 import { type Context, command } from '../../command/command.ts';
 import { humanSize } from '../../output/index.ts';
 import { program } from '../../program.ts';
-import { moveVolume, patiently, untilRunning } from './follow.ts';
+import { leaveFlag, moveVolume, patiently, untilRunning } from './follow.ts';
 
 const pollMs = 200;
 const stopMs = 15 * 60_000;
@@ -14,11 +14,15 @@ const stopMs = 15 * 60_000;
 export const drain = command(
   'drain [OPTIONS] NODE',
   "Move a node's volumes, drain it, and wait until its tasks run elsewhere",
-  '--dry-run  Only show the plan',
+  `
+  --dry-run       Only show the plan
+  ${leaveFlag}
+  `,
   async (context, flags, [name = '']) => {
     const { client, out } = context;
     const id = (await client.get(`/nodes/${encodeURIComponent(name)}`)).ID ?? '';
-    const first = await readPlan(context, id);
+    const leaveBehind = flags.on('leave-behind');
+    const first = await readPlan(context, id, leaveBehind);
     out.write(
       describeDrain(first)
         .map((line) => `${line}\n`)
@@ -26,22 +30,24 @@ export const drain = command(
     );
     refuseObstacles(first, name);
     if (flags.on('dry-run')) return;
-    await carryOutDrain(context, id, name);
+    await carryOutDrain(context, id, name, leaveBehind);
     out.write(`${name} is drained. To use it again: ${program} node update --availability active ${name}\n`);
   },
 );
 
-const readPlan = async (context: Context, id: string): Promise<DrainPlan> =>
-  (await patiently(context, () => context.client.get(`/skein/nodes/${id}/drain`))) as DrainPlan;
+const readPlan = async (context: Context, id: string, leaveBehind: boolean): Promise<DrainPlan> =>
+  (await patiently(context, () =>
+    context.client.get(`/skein/nodes/${id}/drain`, { query: { leaveBehind } }),
+  )) as DrainPlan;
 
-export async function carryOutDrain(context: Context, id: string, name: string): Promise<void> {
+export async function carryOutDrain(context: Context, id: string, name: string, leaveBehind: boolean): Promise<void> {
   const { client } = context;
   // Volumes go first: a drained node's tasks would start elsewhere without them. More may have come meanwhile.
-  let plan = await readPlan(context, id);
-  for (; plan.Moves.length > 0; plan = await readPlan(context, id)) {
+  let plan = await readPlan(context, id, leaveBehind);
+  for (; plan.Moves.length > 0; plan = await readPlan(context, id, leaveBehind)) {
     refuseObstacles(plan, name);
     for (const { Volumes, NodeID } of plan.Moves)
-      await moveVolume(context, { Volume: Volumes[0] ?? '', Node: NodeID, From: id });
+      await moveVolume(context, { Volume: Volumes[0] ?? '', Node: NodeID, From: id }, leaveBehind);
   }
   refuseObstacles(plan, name);
   await patiently(context, async () => {

@@ -19,6 +19,9 @@ const startMs = 15 * 60_000;
 const pendingMs = 60_000;
 const maximumFailures = 3;
 
+export const leaveFlag =
+  '--leave-behind  Go on although directories of the host or volumes with driver options are not copied';
+
 /** Repeats a request that is safe to repeat while the manager is away. */
 export async function patiently<Result>({ signal, err }: Context, request: () => Promise<Result>): Promise<Result> {
   for (let deadline: number | undefined; ; ) {
@@ -35,8 +38,14 @@ export async function patiently<Result>({ signal, err }: Context, request: () =>
 }
 
 /** Begins or continues a move, and waits until its tasks run on the target. */
-export async function moveVolume(context: Context, body: PostRoutes['/skein/volumes/moves']['body']): Promise<void> {
+export async function moveVolume(
+  context: Context,
+  relocation: PostRoutes['/skein/volumes/moves']['body'],
+  leavesBehind: boolean,
+): Promise<void> {
   const { client, out, err, signal } = context;
+  // Earlier releases refuse the member.
+  const body = { ...relocation, ...(leavesBehind && { LeaveBehind: true }) };
   const { ID: id } = await patiently(context, () => client.post('/skein/volumes/moves', { body }));
   if (!id) {
     out.write(`Volume ${body.Volume} is on ${body.Node} already\n`);
@@ -46,9 +55,11 @@ export async function moveVolume(context: Context, body: PostRoutes['/skein/volu
     const move = await untilMoved(context, id);
     const volumes = move.Volumes.join(' ');
     await untilRunning(context, move.Slots, (nodeId) => nodeId === move.ToID, `The data is on ${move.To} now, but `);
-    out.write(
-      `Moved ${volumes} to ${move.To}. To remove the stale copy: ${program} volume rm --node ${move.From} ${volumes}\n`,
-    );
+    if (move.LeftBehind?.length) out.write(`Left ${move.LeftBehind.join(' ')} on ${move.From}\n`);
+    if (volumes !== '')
+      out.write(
+        `Moved ${volumes} to ${move.To}. To remove the stale copy: ${program} volume rm --node ${move.From} ${volumes}\n`,
+      );
   } catch (error) {
     if (signal.aborted) err.write('The move continues in the background. Run the same command to follow it.\n');
     throw error;

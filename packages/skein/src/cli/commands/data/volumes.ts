@@ -7,7 +7,7 @@ import { type Context, command } from '../../command/command.ts';
 import { humanSize, type Listing, type ListOptions, printList } from '../../output/index.ts';
 import { openInput } from '../input-file.ts';
 import { saveDownload } from '../output-file.ts';
-import { moveVolume, untilRunning } from './follow.ts';
+import { leaveFlag, moveVolume, untilRunning } from './follow.ts';
 
 const listing: Listing<ClusterVolume> = {
   goType: 'ClusterVolume',
@@ -35,11 +35,14 @@ const fromFlag = '--from string  The node that has the volume now, if several ha
 export const move = command(
   'move [OPTIONS] VOLUME NODE',
   'Move a volume and the tasks that use it to another node',
-  fromFlag,
+  `
+  ${fromFlag}
+  ${leaveFlag}
+  `,
   async (context, flags, [Volume = '', Node = '']) => {
     // The move waits for a manager that is away. Without any, the command has to fail at once.
     await context.client.get('/swarm');
-    await moveVolume(context, { Volume, Node, From: flags.text('from') });
+    await moveVolume(context, { Volume, Node, From: flags.text('from') }, flags.on('leave-behind'));
   },
 );
 
@@ -47,12 +50,13 @@ export const assign = command(
   'assign [OPTIONS] VOLUME NODE',
   "Let a volume's tasks use the copy on another node, without copying anything",
   `
-  --empty        Start with an empty volume if the node has no copy
+  --empty        Start with an empty volume if the node has no valid copy
   ${fromFlag}
   `,
   async (context, flags, [Volume = '', Node = '']) => {
     const body = { Volume, Node, From: flags.text('from'), Empty: flags.on('empty') };
     const done = (await context.client.post('/skein/volumes/assign', { body })) as VolumeAssignment;
+    for (const warning of done.Warnings ?? []) context.err.write(`WARNING: ${warning}\n`);
     context.out.write(`Assigned ${done.Volumes.join(' ')} to ${done.Node}\n`);
     await untilRunning(context, done.Slots, (nodeId) => nodeId === done.NodeID);
   },

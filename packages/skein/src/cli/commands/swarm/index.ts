@@ -136,12 +136,25 @@ const leave = command(
   },
 );
 
-const update = command('update [OPTIONS]', 'Update the swarm', networkFlags + settingFlags, async (context, flags) => {
-  await updateNetwork(context, flags);
-  await updateSwarm(context, (spec) => applySettings(spec, flags, false));
-  context.out.write('Swarm updated.\n');
-  if (flags.on('autolock')) await printUnlockKey(context);
-});
+const volumesFlag = `
+  --volumes string  What a task does if the node of its volumes cannot run it, unless its service has the label skein.volumes (wait, follow)
+`;
+
+const update = command(
+  'update [OPTIONS]',
+  'Update the swarm',
+  networkFlags + settingFlags + volumesFlag,
+  async (context, flags) => {
+    const Default = flags.text('volumes');
+    if (flags.changed('volumes') && !['wait', 'follow'].includes(Default))
+      throw new CommandError(`invalid --volumes ${JSON.stringify(Default)}: use wait or follow`);
+    await updateNetwork(context, flags);
+    if (Default) await context.client.send('/skein/volumes/default', { body: { Default } });
+    await updateSwarm(context, (spec) => applySettings(spec, flags, false));
+    context.out.write('Swarm updated.\n');
+    if (flags.on('autolock')) await printUnlockKey(context);
+  },
+);
 
 /** `skein swarm …`. */
 export const swarmCommands = [

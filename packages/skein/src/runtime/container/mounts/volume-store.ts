@@ -6,6 +6,7 @@
 import { existsSync } from 'node:fs';
 import { mkdir, readdir, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
+import { isDeepStrictEqual } from 'node:util';
 import * as z from 'zod';
 import { type EventBus, ifCode, KeyedQueue, newHexId, SkeinError } from '../../../base/index.ts';
 import {
@@ -18,11 +19,13 @@ import {
   renameDurably,
   writeDurably,
 } from '../../../base/state/index.ts';
+import { identityShape, isRetired, type VolumeIdentity, type VolumeRemoval } from '../../../base/volume-identity.ts';
 import { volumePath } from '../oci/mounts.ts';
 import type { Volume, Volumes } from '../types.ts';
 import { type Attempt, ifDeadMount, mountPatienceMs, reach, storageOf, within } from '../user-paths/index.ts';
 import { ArrivalStore, stagedName } from './arrivals.ts';
 import { isMountPoint, mountsBelow, unmount } from './mounts.ts';
+import { noteRemoval, readRemovals } from './removals.ts';
 import { checkDriver, checkVolumeName, mountVolume, volumeNameForm } from './volume-driver.ts';
 import { sizeCall } from './volume-size.ts';
 
@@ -42,6 +45,7 @@ const recordShape = z.looseObject({
   Arrival: z.string().optional(),
   /** It stays when the container that created it is removed. */
   IsKept: z.boolean().optional(),
+  Identity: identityShape.optional(),
   Labels: strings,
   Options: strings,
 });
@@ -110,17 +114,56 @@ export class VolumeStore implements Volumes {
     });
   }
 
+  identityOf(name: string): VolumeIdentity | undefined {
+    return volumeNameForm.test(name) ? this.#readRecord(name).record.Identity : undefined;
+  }
+
+  async identify(...[name, decide]: Parameters<Volumes['identify']>): Promise<void> {
+    await this.#queue.run(name, async () => {
+      const volume = await this.#read(name);
+      const { record, error } = volume ? this.#readRecord(name) : {};
+      // Volumes of earlier releases may have no record at all.
+      if (error && existsSync(this.#recordPath(name))) throw error;
+      const change = await decide(volume, record?.Identity);
+      if (!volume || change === undefined || isDeepStrictEqual(change, record?.Identity)) return;
+      if (change === 'set aside') return await this.#setAside(name);
+      const changed: VolumeRecord = { CreatedAt: volume.CreatedAt, ...record, Identity: change };
+      await writeDurably(this.#recordPath(name), JSON.stringify(changed));
+    });
+  }
+
+  /** Under its new name, it is an ordinary volume. */
+  async #setAside(name: string): Promise<void> {
+    await this.#requireUnmounted(name);
+    const { Identity: _, Arrival: __, ...record } = this.#readRecord(name).record;
+    const aside = `${name.slice(0, 200)}.replaced-${newHexId().slice(0, 8)}`;
+    renameDurably(join(this.#directory, name), join(this.#directory, aside));
+    this.#publish('create', aside);
+    await writeDurably(this.#recordPath(aside), JSON.stringify(record));
+  }
+
+  removals(): VolumeRemoval[] {
+    return readRemovals(this.#directory);
+  }
+
   async hasArrived(id: string, name: string): Promise<boolean> {
     return (await this.#read(name)) !== undefined && this.#readRecord(name).record.Arrival === id;
   }
 
-  async install(...[id, name, { labels, createdAt }, check]: Parameters<Volumes['install']>): Promise<void> {
+  async install(...[id, name, { labels, createdAt, identity }, check]: Parameters<Volumes['install']>): Promise<void> {
     checkVolumeName(name);
     const [path, arrival] = [join(this.#directory, name), this.arrivals.path(id, name)];
     await this.#queue.run(name, async () => {
-      await check();
-      const record: VolumeRecord = { CreatedAt: createdAt, Labels: labels, Options: null, Arrival: id };
+      const keepsEarlier = (await check()) === 'set aside';
+      const record: VolumeRecord = {
+        CreatedAt: createdAt,
+        Labels: labels,
+        Options: null,
+        Arrival: id,
+        Identity: identity,
+      };
       await writeDurably(join(arrival, stagedName, recordFile), JSON.stringify(record));
+      if (keepsEarlier) await this.#setAside(name);
       await this.#requireUnmounted(name);
       if (existsSync(path)) renameDurably(path, join(arrival, `replaced-${newHexId()}`));
       renameDurably(join(arrival, stagedName), path);
@@ -139,6 +182,12 @@ export class VolumeStore implements Volumes {
       // The lost options may name a server, and the container would write to this disk instead.
       // Volumes of earlier releases may have no record at all.
       if (Status && existsSync(this.#recordPath(name))) throw new SkeinError('FailedPrecondition', Status.Error);
+      const identity = this.identityOf(name);
+      if (isRetired(identity))
+        throw new SkeinError(
+          'FailedPrecondition',
+          `volume ${name} on this host is stale, because a copy on ${identity?.successor?.node} has replaced it: use that one. To look at the stale files, read ${Mountpoint}`,
+        );
       if (Options === null) return undefined;
       this.#holders.set(name, new Set([...(this.#holders.get(name) ?? []), user]));
       if (!this.#attempts.has(name) && !(await isMountPoint(Mountpoint))) this.#beginMount(name, Options);
@@ -243,8 +292,11 @@ export class VolumeStore implements Volumes {
       if (users.length > 0) {
         throw new SkeinError('Conflict', `remove ${name}: volume is in use - [${users.join(', ')}]`);
       }
+      const identity = this.identityOf(name);
       await this.#delete(name);
       this.#publish('destroy', name);
+      // Afterwards, because the disk may have been full. No volume has the empty name.
+      if (identity) await this.#queue.run('', () => noteRemoval(this.#directory, { ...identity, name }));
     });
   }
 
@@ -259,7 +311,8 @@ export class VolumeStore implements Volumes {
   }
 
   async #delete(name: string): Promise<void> {
-    await this.#unmountUnused(name);
+    // Without options, a mount is the user's.
+    if (this.#readRecord(name).record.Options) await this.#unmountUnused(name);
     await this.#requireUnmounted(name);
     await removeDirectory(join(this.#directory, name), [recordFile]);
   }

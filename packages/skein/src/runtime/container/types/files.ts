@@ -1,6 +1,7 @@
 /** Volumes, and the files of containers. */
 
 import type { Readable } from 'node:stream';
+import type { VolumeIdentity, VolumeRemoval } from '../../../base/volume-identity.ts';
 
 /** Docker's Volume. */
 export interface Volume {
@@ -16,6 +17,8 @@ export interface Volume {
 }
 
 /** Volumes of this host: directories that outlive containers. */
+export type IdentityChange = VolumeIdentity | 'set aside' | undefined;
+
 export interface Volumes {
   /** @param request.name '' generates one. @returns the volume, which may have existed before. */
   create(request: {
@@ -29,6 +32,21 @@ export interface Volumes {
   list(): Promise<Volume[]>;
   /** Adds labels to an anonymous volume, and lets it outlive its container. @throws SkeinError NotFound, DamagedState. */
   keep(name: string, labels: Record<string, string>): Promise<void>;
+  /** @returns undefined for a volume that no task has used, or whose record is damaged. */
+  identityOf(name: string): VolumeIdentity | undefined;
+  /**
+   * Stores the identity that `decide` returns, if any. `set aside` renames the volume, which frees its name.
+   * @param decide may throw. No container gets the volume between it and the change. @throws DamagedState.
+   */
+  identify(
+    name: string,
+    decide: (
+      volume: Volume | undefined,
+      identity: VolumeIdentity | undefined,
+    ) => IdentityChange | Promise<IdentityChange>,
+  ): Promise<void>;
+  /** @returns the last volumes with an identity that users have removed. */
+  removals(): VolumeRemoval[];
   /** @returns the IDs of the containers that mount it, running or not. */
   users(name: string): readonly string[];
   /** Calls `listener` whenever a container is about to mount a volume. */
@@ -42,13 +60,13 @@ export interface Volumes {
   hasArrived(id: string, name: string): Promise<boolean>;
   /**
    * Makes an arrival's directory the volume. An earlier volume of this name goes to the arrival.
-   * @param check may throw. No container gets the volume between it and the change.
+   * @param check may throw, or have the earlier volume set aside. No container gets the volume between it and the change.
    */
   install(
     id: string,
     name: string,
-    origin: { labels: Record<string, string>; createdAt: string },
-    check: () => Promise<void>,
+    origin: { labels: Record<string, string>; createdAt: string; identity?: VolumeIdentity | undefined },
+    check: () => Promise<'set aside' | undefined>,
   ): Promise<void>;
 }
 

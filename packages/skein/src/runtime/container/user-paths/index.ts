@@ -12,4 +12,4 @@ export {
   stopWaitingForMounts,
   within,
 } from './probe.ts';
-export { type Storage, storageInside, storageOf, trustFileSystemsOf } from './storage.ts';
+export { fileSystemOf, type Storage, storageInside, storageOf, trustFileSystemsOf } from './storage.ts';

@@ -95,6 +95,12 @@ export async function storageOf(path: string, reach: 'path' | 'below' = 'path'):
   return { needed, possible: reach === 'below' ? placesWhere(tree, (point) => isWithin(point, resolved)) : [] };
 }
 
+/** @returns the type of the file system that has a path, or would have it. */
+export async function fileSystemOf(path: string): Promise<string> {
+  const table = await readMountTable();
+  return mountContaining(table, await resolvedIn(treeOf(table, ''), path))?.type ?? '';
+}
+
 /** @param paths in the container of a process. @param reach `anywhere` for a call that may follow further links. */
 export async function storageInside(
   pid: number,

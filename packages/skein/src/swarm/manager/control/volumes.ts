@@ -1,32 +1,43 @@
 import { create } from '@bufbuild/protobuf';
 import type * as api from '../../../base/engine-api/index.ts';
-import { errorText, hasFeature, invalid, newObjectId, SkeinError, withTimeout } from '../../../base/index.ts';
-import { type Node, type VolumeMove, VolumeMoveSchema } from '../../../base/swarmkit/gen/objects_pb.js';
+import { errorText, hasFeature, ignoring, invalid, newObjectId, SkeinError, withTimeout } from '../../../base/index.ts';
+import {
+  type Node,
+  type VolumeClaim,
+  type VolumeMove,
+  VolumeMoveSchema,
+} from '../../../base/swarmkit/gen/objects_pb.js';
 import type { ServiceSpec } from '../../../base/swarmkit/gen/specs_pb.js';
 import type { Inventory, NodeVolumes } from '../../rpc/index.ts';
-import { NotLeader, type ReadTransaction, type WriteTransaction } from '../../store/index.ts';
+import { NotLeader, type ReadTransaction } from '../../store/index.ts';
 import { isAlive, isWanted } from '../tasks.ts';
 import type { Relocation, VolumeRequests } from '../types.ts';
+import { assignCopy } from '../volumes/assignment.ts';
 import { checkVolumes, optionWarnings } from '../volumes/check.ts';
 import {
+  changeClaims,
   claimsIn,
+  copiedBy,
   isCurrent,
   isPath,
   isStale,
-  Kind,
   moveOf,
   movesIn,
+  newerThan,
+  nextGeneration,
   nodeName,
   Phase,
-  State,
-  slotName,
-  writeClaims,
+  Role,
 } from '../volumes/claims.ts';
-import { mountsOf } from '../volumes/data.ts';
-import { type Group, groupOf, rehome, rehomeAll, replaceTasks, tasksUsing, userOf } from '../volumes/groups.ts';
-import { describeVolume, type Inventories } from '../volumes/homes.ts';
+import { copiesOf, copyIn, generationsOf, type Inventories } from '../volumes/copies.ts';
+import { mountsOf, userOf } from '../volumes/data.ts';
+import { openSlots, orderWarning, placementWarnings } from '../volumes/forecast.ts';
+import { type Group, groupOf, tasksUsing } from '../volumes/groups.ts';
+import { describeVolume } from '../volumes/homes.ts';
+import { listCopies } from '../volumes/listing.ts';
 import { MovePlanner, nameOfSlot } from '../volumes/move-plan.ts';
 import { writeMove } from '../volumes/mover.ts';
+import { serviceNeeding } from '../volumes/needs.ts';
 import { canBeAsked, listTimeoutMs, questionsAtOnce } from '../volumes/survey.ts';
 import { find } from './lookup.ts';
 import type { ControlOptions } from './options.ts';
@@ -40,6 +51,13 @@ interface Answers {
   readonly silent: ReadonlyMap<string, string>;
 }
 
+interface Question {
+  /** @returns the volumes whose size is wanted, or true for all. */
+  readonly measure?: (nodeId: string) => string[] | true;
+  readonly on?: (node: Node) => boolean;
+  readonly paths?: readonly string[];
+}
+
 export class VolumeControl implements VolumeRequests {
   readonly #options: ControlOptions;
   readonly #store: ControlOptions['store'];
@@ -50,46 +68,34 @@ export class VolumeControl implements VolumeRequests {
   }
 
   async list(signal: AbortSignal): Promise<api.ClusterVolumes> {
-    const { inventories, silent } = await this.#ask(signal, () => true);
-    return this.#store.view((tx) => {
-      const claims = claimsIn(tx);
-      const row = (nodeId: string, name: string, found?: Inventory['volumes'][number]): api.ClusterVolume => {
-        const ofCopy = claims.ofVolume(name).filter((claim) => claim.nodeId === nodeId);
-        const own = ofCopy.filter(isCurrent);
-        const slots = own.filter((claim) => tx.findByName('service', claim.service)).map(slotName);
-        const running = (found?.users ?? []).map(({ name: container, task }) =>
-          container.replace(task && `.${task}`, ''),
-        );
-        const move = moveOf(tx, name, nodeId);
-        const state = own.length > 0 ? 'current' : 'untracked';
-        return {
-          Name: name,
-          NodeID: nodeId,
-          Node: nodeName(tx, nodeId),
-          Size: found?.bytes ?? -1,
-          Users: [...new Set([...slots, ...running])].sort(),
-          State: isStale(claims, name, nodeId) ? 'stale' : move ? 'moving' : state,
-          ...(ofCopy.length > 0 && ofCopy.every((claim) => claim.state === State.MOVED) && { Moved: true }),
-        };
-      };
-      const unseen = claims.all.filter(({ nodeId, kind }) => !inventories.has(nodeId) && kind === Kind.LOCAL);
-      return {
-        Volumes: [
-          ...[...inventories].flatMap(([nodeId, { volumes }]) => volumes.map((each) => row(nodeId, each.name, each))),
-          ...new Map(unseen.map(({ nodeId, volume }) => [`${nodeId} ${volume}`, row(nodeId, volume)])).values(),
-        ],
-        Warnings: [...silent].map(([nodeId, why]) => `cannot list the volumes of ${nodeName(tx, nodeId)}: ${why}`),
-      };
+    const { inventories, silent } = await this.#ask(signal, { measure: () => true });
+    return this.#store.view((tx) => ({
+      Volumes: listCopies(tx, inventories),
+      Warnings: [...silent].map(([nodeId, why]) => `cannot list the volumes of ${nodeName(tx, nodeId)}: ${why}`),
+      Default: tx.list('cluster')[0]?.waitsForVolumes ? 'wait' : 'follow',
+    }));
+  }
+
+  setDefault(policy: api.ClusterVolumes['Default']): void {
+    this.#store.update((tx) => {
+      const [cluster] = tx.list('cluster');
+      const waitsForVolumes = policy === 'wait';
+      if (cluster && cluster.waitsForVolumes !== waitsForVolumes) tx.update('cluster', { ...cluster, waitsForVolumes });
     });
   }
 
   async locate(volume: string, flag: string, signal: AbortSignal): Promise<string> {
     const current = this.#store.view((tx) => claimsIn(tx).ofVolume(volume).filter(isCurrent));
-    let nodeIds = [...new Set(current.map(({ nodeId }) => nodeId))];
+    const written = current.filter(({ role }) => role === Role.WRITER);
+    let nodeIds = [...new Set((written.length > 0 ? written : current).map(({ nodeId }) => nodeId))];
+    const [newer] = this.#store.view((tx) => current.flatMap((claim) => newerThan(claimsIn(tx), claim) ?? []));
+    if (newer && flag === '--node') nodeIds.push(newer.nodeId);
     if (nodeIds.length === 0) {
       const { inventories } = await this.#ask(signal);
       const claims = this.#store.view(claimsIn);
-      nodeIds = [...inventories.keys()].filter((id) => copyOn(inventories, id, volume) && !isStale(claims, volume, id));
+      nodeIds = copiesOf(inventories, volume).flatMap(({ nodeId, identity }) =>
+        identity?.successor || isStale(claims, volume, nodeId) ? [] : nodeId,
+      );
     }
     const [only] = nodeIds;
     if (only === undefined)
@@ -102,7 +108,8 @@ export class VolumeControl implements VolumeRequests {
     throw invalid(`${describeVolume(volume)} has separate copies on ${names.join(', ')}: choose one with ${flag}`);
   }
 
-  async startMove({ Volume: volume, Node: target, From: source }: Relocation, signal: AbortSignal): Promise<string> {
+  async startMove(request: Relocation & { readonly LeaveBehind?: boolean }, signal: AbortSignal): Promise<string> {
+    const { Volume: volume, Node: target, From: source, LeaveBehind: mayLeave } = request;
     this.#requireLeader();
     const to = this.#nodeId(target);
     const begun = this.#store.view((tx) => moveOf(tx, volume, to));
@@ -112,23 +119,33 @@ export class VolumeControl implements VolumeRequests {
       throw invalid(`the copy of ${volume} on ${source} is stale: see "skein volume ls --cluster" for the valid one`);
     const moving = this.#store.view((tx) => moveOf(tx, volume, from));
     if (from === to && !moving) return '';
-    const { volumes } = this.#store.view((tx) => groupOf(tx, volume, from));
+    const { volumes, claims } = this.#store.view((tx) => groupOf(tx, volume, from));
     const measure = (id: string) => (id === from ? volumes.filter((each) => !isPath(each)) : []);
-    const { inventories } = await this.#ask(signal, measure, ({ id }) => id === from || id === to);
+    const on = ({ id }: Node): boolean => id === from || id === to;
+    const { inventories } = await this.#ask(signal, { measure, on, paths: this.#pathsOf(claims) });
     return this.#store.update((tx) => {
       const group = groupOf(tx, volume, from);
-      const planner = new MovePlanner(tx, inventories, this.#now());
+      const planner = new MovePlanner(tx, inventories, this.#now(), mayLeave);
       const obstacle = planner.sourceObstacle(group) ?? planner.reserve(group, to);
       if (obstacle) throw new SkeinError('Conflict', `cannot move volume ${volume}: ${obstacle}`);
       // Claims of removed services on a copy that is gone would look like users.
-      const isVoid = ({ nodeId, volume: name }: { nodeId: string; volume: string }) =>
-        nodeId === to && group.volumes.includes(name) && !copyOn(inventories, to, name);
-      writeClaims(
-        tx,
-        claimsIn(tx).all.filter((claim) => !isVoid(claim)),
+      const isVoid = ({ nodeId, volume: name }: VolumeClaim): boolean =>
+        nodeId === to && group.volumes.includes(name) && !copyIn(inventories.get(to), name);
+      const generation = nextGeneration(
+        this.#now(),
+        group.volumes.flatMap((each) => generationsOf(claimsIn(tx), inventories, each)),
       );
-      const bytes = BigInt(planner.bytesOf(group));
-      const move = create(VolumeMoveSchema, { id: newObjectId(), volumes: [...group.volumes], from, to, bytes });
+      changeClaims(tx, (claim) => (isVoid(claim) ? [] : claim));
+      const [bytes, leftBehind] = [BigInt(planner.bytesOf(group)), planner.uncopied(group)];
+      const move = create(VolumeMoveSchema, {
+        id: newObjectId(),
+        volumes: [...group.volumes],
+        from,
+        to,
+        bytes,
+        generation,
+        leftBehind,
+      });
       writeMove(tx, move);
       return move.id;
     });
@@ -141,7 +158,8 @@ export class VolumeControl implements VolumeRequests {
       if (!move) throw new SkeinError('NotFound', `move ${id} not found`);
       return {
         ID: id,
-        Volumes: move.volumes,
+        Volumes: copiedBy(move),
+        LeftBehind: move.leftBehind,
         From: nodeName(tx, move.from),
         To: nodeName(tx, move.to),
         ToID: move.to,
@@ -164,7 +182,7 @@ export class VolumeControl implements VolumeRequests {
     let from = to;
     if (request.From) from = this.#nodeId(request.From);
     else if (isClaimed) from = await this.locate(volume, '--from', signal);
-    const { inventories, silent } = await this.#ask(signal, undefined, ({ id }) => id === to);
+    const { inventories, silent } = await this.#ask(signal, { on: ({ id }) => id === to });
     return this.#store.update((tx) => {
       // The user meant to cancel this move, and does not know that its target may have new writes.
       const done = doneMoves(tx, volume).find(
@@ -175,78 +193,111 @@ export class VolumeControl implements VolumeRequests {
           'Conflict',
           `volume ${volume} has moved to ${nodeName(tx, done.to)} meanwhile: use "skein volume move" to keep what was written there`,
         );
-      const group = groupOf(tx, volume, cancelMoves(tx, volume, from, to));
-      const name = nodeName(tx, to);
-      const missing = group.volumes.find((each) => !isPath(each) && !copyOn(inventories, to, each));
-      if (missing && !mayBeEmpty) {
-        const finding = silent.has(to)
-          ? `cannot tell whether ${name} has volume ${missing} (${silent.get(to)})`
-          : `${name} has no volume ${missing}`;
-        throw invalid(
-          `${finding}: use "skein volume move" or "skein volume import", or start without data with --empty`,
+      const writers = claimsIn(tx)
+        .ofVolume(volume)
+        .filter((claim) => isCurrent(claim) && claim.role === Role.WRITER);
+      const isMoving = moveOf(tx, volume, from) !== undefined;
+      if (
+        !isMoving &&
+        writers.length > 0 &&
+        !claimsIn(tx)
+          .ofVolume(volume)
+          .some((claim) => claim.nodeId === from && isCurrent(claim) && (request.From || writers.includes(claim)))
+      )
+        throw new SkeinError(
+          'Conflict',
+          `no task uses volume ${volume} on ${nodeName(tx, from)} now: see "skein volume ls --cluster"`,
         );
-      }
-      if (group.nodeId !== to) replaceTasks(tx, tasksUsing(tx, group.nodeId, group.volumes), this.#now());
-      rehome(tx, group, to, State.GIVEN_UP);
-      return { Volumes: [...group.volumes], NodeID: to, Node: name, Slots: slotsWaitingFor(tx, group.volumes, to) };
+      const answer = inventories.get(to) ?? silent.get(to) ?? 'it was removed from the swarm';
+      const { group, warnings } = assignCopy(tx, { volume, from, to, mayBeEmpty, answer, now: this.#now() });
+      const Slots = slotsWaitingFor(tx, group.volumes, to);
+      return { Volumes: [...group.volumes], NodeID: to, Node: nodeName(tx, to), Slots, Warnings: warnings };
     });
   }
 
-  async remove(volume: string, node: string, signal: AbortSignal): Promise<void> {
+  async remove(volume: string, node: string, signal: AbortSignal, force = false): Promise<void> {
     this.#requireLeader();
     const nodeId = this.#nodeId(node);
-    const isMember = this.#store.view((tx) => {
+    const { inventories, silent } = await this.#ask(signal, { on: ({ id }) => id === nodeId });
+    const copy = copyIn(inventories.get(nodeId), volume);
+    const isOnDisk = this.#store.view((tx) => {
       if (moveOf(tx, volume, nodeId))
         throw new SkeinError('Conflict', `volume ${volume} is being moved: wait for that`);
       const [task] = tasksUsing(tx, nodeId, [volume]);
       if (task)
         throw new SkeinError('Conflict', `${nameOfSlot(task).Name} uses volume ${volume} on ${node}: stop it first`);
-      return tx.get('node', nodeId) !== undefined;
+      const row = listCopies(tx, inventories).find(({ Name, NodeID }) => Name === volume && NodeID === nodeId);
+      const isPlain = (copy?.kind ?? 'local') === 'local';
+      const isValid = row?.State === 'untracked' ? copy?.identity && !copy.isEmpty : row && row.State !== 'stale';
+      const service = isValid && isPlain && !force ? serviceNeeding(tx, volume, copy?.slot) : undefined;
+      if (service !== undefined)
+        throw new SkeinError(
+          'Conflict',
+          `volume ${volume} on ${node} is not stale, and service ${service} may need its data: see "skein volume ls --cluster". To give the data up, add --force`,
+        );
+      // Only its claims are left of a copy that is missing.
+      return silent.has(nodeId) || copy !== undefined || (inventories.has(nodeId) && row === undefined);
     });
-    if (isMember) await this.#nodes().order(nodeId, { op: 'remove', volume }, withTimeout(signal, measureTimeoutMs));
+    if (isOnDisk) await this.#nodes().order(nodeId, { op: 'remove', volume }, withTimeout(signal, measureTimeoutMs));
     this.#store.update((tx) =>
-      writeClaims(
-        tx,
-        claimsIn(tx).all.filter((claim) => claim.nodeId !== nodeId || claim.volume !== volume),
-      ),
+      changeClaims(tx, (claim) => (claim.nodeId === nodeId && claim.volume === volume ? [] : claim)),
     );
   }
 
-  async planDrain(node: string, signal: AbortSignal): Promise<api.DrainPlan> {
+  async planDrain(node: string, signal: AbortSignal, mayLeave = false): Promise<api.DrainPlan> {
     const nodeId = this.#nodeId(node);
     const claims = this.#store.view((tx) =>
       claimsIn(tx).all.filter((claim) => claim.nodeId === nodeId && isCurrent(claim)),
     );
     const volumes = claims.map(({ volume }) => volume).filter((volume) => !isPath(volume));
-    const { inventories } = await this.#ask(
-      signal,
-      (id) => (id === nodeId ? volumes : []),
-      () => volumes.length > 0,
-    );
-    return this.#store.view((tx) => new MovePlanner(tx, inventories, this.#now()).drain(nodeId));
+    const { inventories } = await this.#ask(signal, {
+      measure: (id) => (id === nodeId ? volumes : []),
+      on: () => claims.length > 0,
+      paths: this.#pathsOf(claims),
+    });
+    return this.#store.view((tx) => new MovePlanner(tx, inventories, this.#now(), mayLeave).drain(nodeId));
   }
 
   async check(specs: readonly ServiceSpec[], signal: AbortSignal): Promise<api.VolumeCheck> {
-    const hasVolumes = specs.some(({ task }) => mountsOf(task).length > 0);
-    const { inventories } = await this.#ask(signal, undefined, () => hasVolumes);
+    const mounts = specs.flatMap(({ task }) => mountsOf(task));
+    const paths = mounts.map(({ source }) => source).filter(isPath);
+    const { inventories } = await this.#ask(signal, { on: () => mounts.length > 0, paths });
     return this.#store.view((tx) => checkVolumes(tx, specs, inventories));
   }
 
-  async checkOptions(spec: ServiceSpec, before: ServiceSpec | undefined, signal: AbortSignal): Promise<string[]> {
+  async warnings(spec: ServiceSpec, before: ServiceSpec | undefined, signal: AbortSignal): Promise<string[]> {
     const mounts = [spec, before].flatMap((each) => mountsOf(each?.task));
-    if (!mounts.some(({ volumeOptions }) => Object.keys(volumeOptions?.driverConfig?.options ?? {}).length > 0))
-      return [];
-    const { inventories } = await this.#ask(signal);
-    return this.#store.view((tx) => optionWarnings(tx, spec, inventories));
+    if (mounts.length === 0) return [];
+    const hasOptions = mounts.some(
+      ({ volumeOptions }) => Object.keys(volumeOptions?.driverConfig?.options ?? {}).length > 0,
+    );
+    // The request itself reports what is wrong with the spec.
+    const isOpen = ignoring(['InvalidArgument'], () => this.#store.view((tx) => openSlots(tx, spec).length > 0));
+    const { inventories } = await this.#ask(signal, { on: () => hasOptions || isOpen === true });
+    return this.#store.view((tx) => {
+      const order = orderWarning(tx, spec);
+      return [
+        ...(hasOptions ? optionWarnings(tx, spec, inventories) : []),
+        ...(ignoring(['InvalidArgument'], () =>
+          isOpen ? placementWarnings(tx, spec, inventories, this.#now()) : [],
+        ) ?? []),
+        ...(order && order !== orderWarning(tx, before) ? [order] : []),
+      ];
+    });
+  }
+
+  /** @returns the paths that the claims' slots mount. */
+  #pathsOf(claims: readonly VolumeClaim[]): string[] {
+    const services = this.#store.view((tx) => claims.flatMap(({ service }) => tx.findByName('service', service) ?? []));
+    return services.flatMap(({ spec }) => mountsOf(spec?.task).map(({ source }) => source)).filter(isPath);
   }
 
   async #ask(
     signal: AbortSignal,
-    measure: (nodeId: string) => string[] | true = () => [],
-    isWanted: (node: Node) => boolean = () => true,
+    { measure = () => [], on = () => true, paths = [] }: Question = {},
   ): Promise<Answers> {
     const [inventories, silent] = [new Map<string, Inventory>(), new Map<string, string>()];
-    const nodes = this.#store.view((tx) => tx.list('node').filter(isWanted)).values();
+    const nodes = this.#store.view((tx) => tx.list('node').filter(on)).values();
     const askNext = async (): Promise<void> => {
       for (const node of nodes) {
         const sizes = measure(node.id);
@@ -255,7 +306,7 @@ export class VolumeControl implements VolumeRequests {
           silent.set(node.id, hasFeature(node, 'volumes') ? 'it is down' : 'it runs dockerd or an earlier Skein');
         else
           await this.#nodes()
-            .list(node.id, limit, sizes)
+            .list(node.id, limit, sizes, { paths })
             .then(
               (inventory) => inventories.set(node.id, inventory),
               (error: unknown) => silent.set(node.id, errorText(error)),
@@ -304,30 +355,6 @@ const phaseNames: Readonly<Record<VolumeMove['phase'], api.VolumeMove['Phase']>>
 
 const doneMoves = (tx: ReadTransaction, volume: string): VolumeMove[] =>
   movesIn(tx).filter(({ phase, volumes }) => phase === Phase.DONE && volumes.includes(volume));
-
-/** Ends the moves that an assignment overrules. @returns the node that has the valid copy in place of `from` then. */
-function cancelMoves(tx: WriteTransaction, volume: string, from: string, to: string): string {
-  const name = nodeName(tx, to);
-  const { volumes } = groupOf(tx, volume, from);
-  let holder = from;
-  for (const move of new Set(volumes.flatMap((each) => moveOf(tx, each, from) ?? moveOf(tx, each, to) ?? []))) {
-    if (move.phase === Phase.INSTALL) {
-      if (move.to === to)
-        throw new SkeinError(
-          'Conflict',
-          `${name} has not put volume ${volume} in place yet: wait, or assign it to ${nodeName(tx, move.from)}`,
-        );
-      // The claims name the target already, but only the source is sure to have the data.
-      rehomeAll(tx, move.volumes, move.to, move.from, State.GIVEN_UP);
-      if (move.to === from && move.volumes.includes(volume)) holder = move.from;
-    }
-    writeMove(tx, { ...move, phase: Phase.FAILED, error: `volume ${volume} was assigned to ${name}` });
-  }
-  return holder;
-}
-
-const copyOn = (inventories: Inventories, nodeId: string, volume: string) =>
-  inventories.get(nodeId)?.volumes.find(({ name }) => name === volume);
 
 /** @returns the slots that use the volumes on a node, and should have a task now. */
 function slotsWaitingFor(tx: ReadTransaction, volumes: Group['volumes'], nodeId: string): api.SlotName[] {

@@ -4,13 +4,15 @@ import type { StoreEvent, WriteTransaction } from '../../store/index.ts';
 import { AddressBook, allocateNodeFor, type Quarantine } from '../allocator/index.ts';
 import { Earliest, type LoopContext, type LoopTask } from '../loop.ts';
 import { explainWait, isAlive, isWanted, setDesiredState, setStatus, stateOf } from '../tasks.ts';
-import { claimsIn } from '../volumes/claims.ts';
-import type { Answer, Survey } from '../volumes/survey.ts';
+import { claimsIn, Role } from '../volumes/claims.ts';
+import { mountedBy, slotSpecOf } from '../volumes/data.ts';
+import { expectedOfGlobal } from '../volumes/expected.ts';
+import type { Survey } from '../volumes/survey.ts';
 import { chooseNode } from './choose.ts';
 import { claimResources } from './generic-resources.ts';
 import { NodeLoad } from './node-load.ts';
 import { blockingPredecessor, displacedNode } from './predecessor.ts';
-import { DataPlacement } from './with-data.ts';
+import { DataPlacement, type Questions } from './with-data.ts';
 
 /** Messages of an assigned task (swarmkit manager/scheduler). */
 const assignedMessage = 'scheduler assigned task to node';
@@ -71,13 +73,10 @@ export class Scheduler implements LoopTask {
     const loads = tx.list('node').map((node) => this.#loadOf(tx, node));
     const book = new AddressBook(tx, this.#quarantine);
     const context = { tx, book: () => book };
-    const placement = new DataPlacement(context, loads);
+    const placement = new DataPlacement(context, loads, now);
     const next = new Earliest();
-    // A task with data has only one good node, so it chooses first.
-    const claims = claimsIn(tx);
-    const rank = ({ serviceAnnotations, slot }: Task): number =>
-      Number(claims.ofSlot(serviceAnnotations?.name ?? '', slot).length === 0);
-    for (const task of waiting.toSorted((a, b) => rank(a) - rank(b))) {
+    const ranks = new Map(waiting.map((task) => [task, rankOf(tx, task)]));
+    for (const task of waiting.toSorted((a, b) => (ranks.get(a) ?? 0) - (ranks.get(b) ?? 0))) {
       if (tx.isFull) break;
       const preassigned = this.#loads.get(task.nodeId);
       if (task.nodeId !== '' && !preassigned) continue;
@@ -87,7 +86,7 @@ export class Scheduler implements LoopTask {
         : avoided
           ? loads.filter(({ node }) => node.id !== avoided)
           : loads;
-      const withData = placement.choose(task, this.#asker(task));
+      const withData = placement.choose(task, this.#questions(tx, task));
       const choice = withData ?? chooseNode(task, candidates, context);
       if ('isAsking' in choice) {
         next.add(now + answerPollMs);
@@ -104,7 +103,8 @@ export class Scheduler implements LoopTask {
       }
       if (withData && 'predecessor' in withData && withData.predecessor)
         setDesiredState(tx, withData.predecessor.id, TaskState.SHUTDOWN);
-      const changed = { ...task, nodeId: choice.load.node.id };
+      const expectedVolumes = withData && 'expected' in withData ? withData.expected : expectedOfGlobal(tx, task, now);
+      const changed = { ...task, nodeId: choice.load.node.id, expectedVolumes: expectedVolumes ?? [] };
       changed.assignedGenericResources = claimResources(tx, changed, choice.load.node);
       setStatus(changed, now, TaskState.ASSIGNED, preassigned ? confirmedMessage : assignedMessage, choice.remark);
       tx.update('task', changed);
@@ -117,13 +117,16 @@ export class Scheduler implements LoopTask {
     return next.time;
   }
 
-  #asker({ id }: Task): ((nodeId: string) => Answer | undefined) | undefined {
+  #questions(tx: WriteTransaction, { id }: Task): Questions | undefined {
     const survey = this.#survey;
     if (!survey) return undefined;
-    return (nodeId) => {
-      const since = this.#askedSince.get(id) ?? this.#context.clock.elapsed();
-      this.#askedSince.set(id, since);
-      return survey.read(nodeId, since);
+    return {
+      ask: (nodeId) => {
+        const since = this.#askedSince.get(id) ?? this.#context.clock.elapsed();
+        this.#askedSince.set(id, since);
+        return survey.read(nodeId, since);
+      },
+      hasHeardAll: () => survey.hasHeardAll(tx.list('node')),
     };
   }
 
@@ -140,6 +143,13 @@ export class Scheduler implements LoopTask {
     this.#loads.set(node.id, load);
     return load;
   }
+}
+
+/** A task with data has only one good node, so it chooses first. Jobs and readers follow the writers. */
+function rankOf(tx: WriteTransaction, task: Task): number {
+  if (claimsIn(tx).ofSlot(task.serviceAnnotations?.name ?? '', task.slot).length > 0) return 0;
+  const slot = slotSpecOf(tx, task);
+  return slot && mountedBy(tx, slot).some(({ role }) => role !== Role.WRITER) ? 2 : 1;
 }
 
 function waitsForNode(task: Task): boolean {

@@ -6,12 +6,14 @@ import type { SlotSpec } from '../volumes/data.ts';
 import { type Choice, chooseNode } from './choose.ts';
 import type { FilterContext } from './filters.ts';
 import { NodeLoad } from './node-load.ts';
+import { type DataChoice, DataPlacement, type Questions } from './with-data.ts';
 
 /** Tells where the scheduler would put tasks, and changes nothing. */
 export class Simulation {
   readonly loads: readonly NodeLoad[];
   readonly #context: FilterContext;
   readonly #now: number;
+  readonly #placement: DataPlacement;
 
   constructor(tx: ReadTransaction, now: number) {
     this.loads = tx.list('node').map((node) => new NodeLoad(tx, node, () => now));
@@ -20,6 +22,7 @@ export class Simulation {
     };
     this.#context = { tx, book };
     this.#now = now;
+    this.#placement = new DataPlacement(this.#context, this.loads, now);
   }
 
   /** @returns the next task of a slot. */
@@ -31,6 +34,14 @@ export class Simulation {
 
   choose(task: Task, candidates: readonly NodeLoad[]): Choice {
     return chooseNode(task, candidates, this.#context);
+  }
+
+  /** Places the next task of a slot with its data. The service need not be in the store. */
+  place(slot: SlotSpec, questions: Questions): DataChoice | undefined {
+    const task = this.taskOf(slot);
+    const choice = this.#placement.choose(task, questions, slot);
+    if (choice && 'load' in choice) choice.load.put(task);
+    return choice;
   }
 
   /** Adds all tasks to a node, or none. @returns why they do not fit, if they do not. */

@@ -1,109 +1,182 @@
 /** Chooses the node for a task that may have data somewhere. */
-import type { Task } from '../../../base/swarmkit/gen/objects_pb.js';
-import { NodeSpec_Availability } from '../../../base/swarmkit/gen/specs_pb.js';
+import type { ExpectedVolume, Task } from '../../../base/swarmkit/gen/objects_pb.js';
 import { NodeStatus_State } from '../../../base/swarmkit/gen/types_pb.js';
+import { isRetired } from '../../../base/volume-identity.ts';
 import type { Inventory } from '../../rpc/index.ts';
 import type { ReadTransaction } from '../../store/index.ts';
-import { mayLeaveDownNode } from '../failover.ts';
-import { isOnNode, isOutdated, isWanted, newVolume, satisfiesPlacement } from '../tasks.ts';
+import { isOnNode, isOutdated, isWanted, satisfiesPlacement } from '../tasks.ts';
 import { donorOf } from '../volumes/adoption.ts';
-import { claimsIn, isPath, moveOf, nodeName, Phase, State } from '../volumes/claims.ts';
+import { claimsIn, isCurrent, isPath, Kind, moveOf, nodeName, Phase, Role, State } from '../volumes/claims.ts';
 import { dataOf, mountedBy, policyOf, type SlotSpec, serviceName, slotSpecOf } from '../volumes/data.ts';
+import { disagreementOf, expectedOn, remarkOf, type Situation } from '../volumes/expected.ts';
 import {
+  breaksConstraints,
   commonNodes,
   conflictOf,
   explainHome,
+  type Home,
   homesOf,
+  hostsOf,
   ownHome,
-  type Placed,
   sharedWith,
   volumesOf,
 } from '../volumes/homes.ts';
 import { type Answer, canBeAsked } from '../volumes/survey.ts';
+import { otherWriters, type User } from '../volumes/users.ts';
 import { type Choice, chooseNode } from './choose.ts';
-import { availableFilter, type FilterContext, filters, fitFilter } from './filters.ts';
+import type { FilterContext } from './filters.ts';
+import { obstacleOn } from './home-obstacle.ts';
 import type { NodeLoad } from './node-load.ts';
 
-/** `predecessor` has to stop first. `isAsking`: nodes have not answered yet. */
-export type DataChoice = (Choice & { readonly predecessor?: Task }) | { readonly isAsking: true };
+/** `predecessor` has to stop first. `isDisagreement`: a disk contradicts the store. */
+type Placement = Choice & {
+  readonly predecessor?: Task;
+  readonly expected?: ExpectedVolume[];
+  readonly isDisagreement?: true;
+};
+/** `isAsking`: nodes have not answered yet. */
+export type DataChoice = Placement | { readonly isAsking: true };
+
+/** What the nodes say about their volumes. */
+export interface Questions {
+  /** @returns a node's recent answer, or asks it. */
+  ask(nodeId: string): Answer | undefined;
+  hasHeardAll(): boolean;
+}
+
+const asking = { isAsking: true } as const;
 
 /** For one run of the scheduler. */
 export class DataPlacement {
   readonly #context: FilterContext;
   readonly #loads: readonly NodeLoad[];
+  readonly #now: number;
   /** By volume. */
-  #placed: Map<string, Placed[]> | undefined;
+  #placed: Map<string, User[]> | undefined;
 
-  constructor(context: FilterContext, loads: readonly NodeLoad[]) {
+  constructor(context: FilterContext, loads: readonly NodeLoad[], now: number) {
     this.#context = context;
     this.#loads = loads;
+    this.#now = now;
   }
 
-  /** @param ask returns a node's recent answer, or asks it. @returns undefined for a task without data. */
-  choose(task: Task, ask: ((nodeId: string) => Answer | undefined) | undefined): DataChoice | undefined {
+  /** @returns undefined for a task without data. */
+  choose(
+    task: Task,
+    questions: Questions | undefined,
+    slot = slotSpecOf(this.#context.tx, task),
+  ): DataChoice | undefined {
     const { tx } = this.#context;
-    const slot = slotSpecOf(tx, task);
     // The answer turns the donor's anonymous volumes into claims.
     const donor = donorOf(tx, task);
     const node = donor && tx.get('node', donor.nodeId);
-    if (ask && node && canBeAsked(node)) {
-      const answer = ask(node.id);
-      if (!answer) return { isAsking: true };
+    if (questions && node && canBeAsked(node)) {
+      const answer = questions.ask(node.id);
+      if (!answer) return asking;
       if ('error' in answer) return silent(tx, node.id, answer.error);
     }
-    const volumes = slot ? volumesOf(tx, slot) : [];
-    if (!slot || volumes.length === 0) return undefined;
-    const waits = policyOf(slot.service) !== 'follow';
-    const inventories = new Map<string, Inventory>();
-    if (ask && volumes.some((volume) => !isPath(volume) && !ownHome(tx, slot, volume))) {
-      const nodes = this.#loads
-        .map(({ node }) => node)
-        .filter((node) => canBeAsked(node) && satisfiesPlacement(node, task.spec));
-      for (const [{ id }, answer] of nodes.map((node) => [node, ask(node.id)] as const)) {
-        if (!answer) return { isAsking: true };
-        if ('inventory' in answer) inventories.set(id, answer.inventory);
-        else if (waits) return silent(tx, id, answer.error);
-      }
-    }
-    const choice = this.#choose(task, slot, inventories, ask);
+    if (!slot || volumesOf(tx, slot).length === 0) return undefined;
+    const choice = this.#afterAnswers(task, slot, questions);
     if (!('load' in choice)) return choice;
-    // The donor never had to share its anonymous volumes, so it stops first, also with `start-first`.
-    const adopts = claimsIn(tx)
-      .ofSlot(serviceName(slot.service), slot.slot)
-      .some((claim) => claim.serviceId === task.serviceId);
-    const predecessor = donor && adopts && isWanted(donor) ? donor : undefined;
-    if (this.#placed) this.#note(this.#placed, { ...task, nodeId: choice.load.node.id });
-    return {
-      ...choice,
-      remark: remarkOf(tx, slot, choice.load.node.id) || choice.remark,
-      ...(predecessor && { predecessor }),
-    };
+    const nodeId = choice.load.node.id;
+    const { expected = [] } = choice;
+    if (this.#placed) this.#note(this.#placed, slot, nodeId);
+    // The only writer of a copy stops first, also with `start-first`.
+    const isReplaced = (other: Task): boolean =>
+      other.serviceId === task.serviceId &&
+      other.slot === task.slot &&
+      isOnNode(other) &&
+      isWanted(other) &&
+      isOutdated(tx, slot.service, other);
+    const predecessor = expected.some(({ isExclusive }) => isExclusive)
+      ? tx.tasksByNode(nodeId).find(isReplaced)
+      : undefined;
+    return { ...choice, ...(predecessor && { predecessor }) };
   }
 
-  #choose(
-    task: Task,
-    slot: SlotSpec,
-    inventories: ReadonlyMap<string, Inventory>,
-    ask: ((nodeId: string) => Answer | undefined) | undefined,
-  ): DataChoice {
+  /** A task that can return to its data needs only the answer of that node. */
+  #afterAnswers(task: Task, slot: SlotSpec, questions: Questions | undefined): DataChoice {
     const { tx } = this.#context;
-    const waits = policyOf(slot.service) !== 'follow';
-    const all = homesOf(tx, slot, inventories, (volume) => this.#placedWith(volume));
-    const own = all.filter(({ origin }) => origin === 'own');
-    const firm = waits ? all.filter(({ origin }) => origin !== 'empty') : own;
-    const open = this.#loads.filter(({ node }) => !blockingMove(tx, slot, node.id));
-    const among = (nodeIds: readonly string[]): Choice =>
-      chooseNode(
+    if (!questions) return this.#checked(task, slot, new Map());
+    const nodes = this.#loads.map(({ node }) => node).filter(canBeAsked);
+    const volumes = volumesOf(tx, slot);
+    const own = volumes.flatMap((volume) => ownHome(tx, slot, volume) ?? []);
+    const isSettled = own.length === volumes.length;
+    const hasLocal = dataOf(tx, slot).some(({ kind }) => kind === Kind.LOCAL);
+    if (hasLocal && own.length > 0 && !questions.hasHeardAll()) return asking;
+    const homes = new Set([...hostsOf(tx, slot, this.#placedWith), ...own].flatMap(({ nodeIds }) => nodeIds));
+    for (const asked of isSettled ? [nodes.filter(({ id }) => hasLocal && homes.has(id)), nodes] : [nodes]) {
+      const inventories = new Map<string, Inventory>();
+      for (const [node, answer] of asked.map((each) => [each, questions.ask(each.id)] as const)) {
+        if (!answer) return asking;
+        if ('inventory' in answer) inventories.set(node.id, answer.inventory);
+        else if (
+          policyOf(tx, slot.service) !== 'follow' &&
+          satisfiesPlacement(node, task.spec) &&
+          volumes.some((volume) => !isPath(volume) && !ownHome(tx, slot, volume))
+        )
+          return silent(tx, node.id, answer.error);
+      }
+      const choice = this.#checked(task, slot, inventories);
+      const isAtHome = 'load' in choice ? homes.has(choice.load.node.id) : !choice.isDisagreement;
+      if (isAtHome || asked === nodes) return choice;
+    }
+    return asking;
+  }
+
+  /** A node whose disk disagrees is no choice. Only a task that may fail over goes on, and only if no newer copy exists. */
+  #checked(task: Task, slot: SlotSpec, inventories: Situation['inventories']): Placement {
+    const { tx } = this.#context;
+    const situation = { tx, inventories, now: this.#now };
+    const closed = otherWriters(tx, slot, inventories, this.#placedWith);
+    const hosts = hostsOf(tx, slot, this.#placedWith);
+    for (const { volume } of dataOf(tx, slot)) {
+      const [nodeId = ''] = (hosts.find((host) => host.volume === volume) ?? ownHome(tx, slot, volume))?.nodeIds ?? [];
+      const claims = claimsIn(tx)
+        .ofVolume(volume)
+        .filter((claim) => claim.nodeId === nodeId && isCurrent(claim));
+      // Also if its node is down: a failover would bury the newer copy.
+      const doubt = disagreementOf(situation, claims, nodeId);
+      if (doubt?.fault === 'replaced') return { reason: doubt.text, isDisagreement: true };
+    }
+    let lost: Placement | undefined;
+    for (;;) {
+      const choice = this.#choose(task, slot, situation, closed);
+      if (!('load' in choice)) return lost ?? choice;
+      const nodeId = choice.load.node.id;
+      const expected = expectedOn(situation, slot, nodeId);
+      const doubt = disagreementOf(situation, expected, nodeId);
+      if (!doubt) return { ...choice, expected, remark: remarkOf(situation, slot, nodeId, expected) || choice.remark };
+      lost ??= { reason: doubt.text, isDisagreement: true };
+      if (doubt.fault === 'replaced' || policyOf(tx, slot.service) !== 'follow') return lost;
+      closed.set(nodeId, doubt.text);
+    }
+  }
+
+  /** @param closed why the task cannot go to a node, by node. */
+  #choose(task: Task, slot: SlotSpec, situation: Situation, closed: ReadonlyMap<string, string>): Placement {
+    const { tx, inventories } = situation;
+    const follows = policyOf(tx, slot.service) === 'follow';
+    // With `follow`, constraints count more than another service's data.
+    const hosts = hostsOf(tx, slot, this.#placedWith).filter(
+      ({ nodeIds: [nodeId = ''] }) => !follows || !breaksConstraints(tx.get('node', nodeId), slot),
+    );
+    const all = homesOf(tx, slot, inventories, this.#placedWith, hosts);
+    const firm = all.filter(({ origin }) => (follows ? origin === 'own' || origin === 'host' : origin !== 'preferred'));
+    const open = this.#loads.filter(({ node }) => !blockingMove(tx, slot, node.id) && !closed.has(node.id));
+    const among = (homes: readonly Home[]): Choice => {
+      const nodeIds = commonNodes(homes);
+      return chooseNode(
         task,
         open.filter(({ node }) => nodeIds.includes(node.id)),
         this.#context,
       );
-    const conflict = waits ? conflictOf(tx, slot, firm) : undefined;
+    };
+    const conflict = follows ? undefined : conflictOf(tx, slot, firm);
     if (conflict) return { reason: conflict };
-    for (const homes of [all, firm, firm.slice(0, 1)]) {
-      const choice = among(commonNodes(homes));
+    for (const homes of follows ? [all, firm, firm.slice(0, 1)] : [all, firm]) {
+      const choice = among(homes);
       if ('load' in choice) return choice;
-      if (waits && homes === firm) break;
     }
     const [home] = firm;
     if (home) {
@@ -111,68 +184,76 @@ export class DataPlacement {
       const moving = blockingMove(tx, slot, nodeId);
       if (moving) return { reason: moving };
       const load = this.#loads.find(({ node }) => node.id === nodeId);
-      // The user may have removed the volume. The answer would end the claim.
-      if (load && ask && canBeAsked(load.node)) ask(nodeId);
-      const { why, isBrief, predecessor } = this.#obstacle(task, slot, load);
-      const reason = explainHome(tx, home.volume, nodeId, why, load?.node.status?.state === NodeStatus_State.READY);
-      if (waits || isBrief) return { reason, ...(predecessor && { predecessor }) };
+      const { why, isBrief, predecessor } = obstacleOn(this.#context, task, slot.service, load);
+      const reason =
+        closed.get(nodeId) ??
+        explainHome(tx, home.volume, nodeId, why, load?.node.status?.state === NodeStatus_State.READY);
+      // A job that saves or changes an empty volume would succeed.
+      const isJobOfHost = home.origin === 'host' && task.jobIteration !== undefined;
+      if (!follows || isJobOfHost || (isBrief && !closed.has(nodeId)))
+        return { reason, ...(predecessor && { predecessor }) };
     }
-    return chooseNode(task, open, this.#context);
+    return this.#elsewhere(task, slot, situation, open, closed);
   }
 
-  /** @returns why the node of a task's data does not take it, and whether that ends by itself. */
-  #obstacle(
+  /** Spares the stale copies on a node as long as it can: they would have to be set aside. */
+  #elsewhere(
     task: Task,
-    { service }: SlotSpec,
-    load: NodeLoad | undefined,
-  ): { why: string; isBrief: boolean; predecessor?: Task } {
-    const { tx } = this.#context;
-    if (!load) return { why: 'was removed from the swarm', isBrief: false };
-    const { node } = load;
-    const availability = node.spec?.availability ?? NodeSpec_Availability.ACTIVE;
-    const isDown = node.status?.state === NodeStatus_State.DOWN;
-    if (availability !== NodeSpec_Availability.ACTIVE)
-      return { why: availability === NodeSpec_Availability.DRAIN ? 'is drained' : 'is paused', isBrief: false };
-    const leaving = tx
-      .tasksByNode(node.id)
-      .filter(
-        (other) =>
-          isOnNode(other) && (!isWanted(other) || (other.serviceId === task.serviceId && other.slot === task.slot)),
-      );
-    for (const { id } of leaving) load.remove(id);
-    const refusal = filters.find(
-      (filter) => filter !== availableFilter && filter !== fitFilter && !filter.passes(task, load, this.#context),
+    slot: SlotSpec,
+    situation: Situation,
+    open: readonly NodeLoad[],
+    closed: ReadonlyMap<string, string>,
+  ): Choice {
+    const { tx, inventories } = situation;
+    const volumes = dataOf(tx, slot).map(({ volume }) => volume);
+    const hasStale = new Set([
+      ...volumes
+        .flatMap((volume) => claimsIn(tx).ofVolume(volume))
+        .flatMap(({ state, nodeId }) => (state === State.CURRENT || state === State.LEFT ? [] : nodeId)),
+      ...[...inventories].flatMap(([nodeId, { volumes: copies }]) =>
+        copies.some(({ name, identity }) => volumes.includes(name) && isRetired(identity)) ? nodeId : [],
+      ),
+    ]);
+    const clean = chooseNode(
+      task,
+      open.filter(({ node }) => !hasStale.has(node.id)),
+      this.#context,
     );
-    for (const other of leaving) load.put(other);
-    if (refusal) return { why: `cannot run the task (${refusal.explain(1, node)})`, isBrief: false };
-    if (isDown)
-      return {
-        why: node.status?.hostAnswers ? 'answers, but its daemon does not' : 'is down',
-        isBrief: !mayLeaveDownNode(tx, service, task, node),
-      };
-    if (!availableFilter.passes(task, load, this.#context)) return { why: 'is not ready yet', isBrief: true };
-    // The node may recover within seconds, so that is no reason to leave the data.
-    if (node.status?.unfit) return { why: `cannot start tasks: ${node.status.unfit.subject}`, isBrief: true };
-    const predecessor = leaving.find((other) => isWanted(other) && isOutdated(tx, service, other));
-    return { why: 'has room when another task has stopped', isBrief: true, ...(predecessor && { predecessor }) };
+    const choice = 'load' in clean ? clean : chooseNode(task, open, this.#context);
+    if ('load' in choice) return choice;
+    const refused = chooseNode(
+      task,
+      this.#loads.filter(({ node }) => !open.some((each) => each.node === node)),
+      this.#context,
+    );
+    const nodeId = 'load' in refused ? refused.load.node.id : '';
+    return { reason: closed.get(nodeId) ?? blockingMove(tx, slot, nodeId) ?? choice.reason };
   }
 
-  #placedWith(volume: string): readonly Placed[] {
+  readonly #placedWith = (volume: string): readonly User[] => {
     if (!this.#placed) {
+      const { tx } = this.#context;
       this.#placed = new Map();
-      for (const task of this.#context.tx.list('task'))
-        if (isOnNode(task) && isWanted(task)) this.#note(this.#placed, task);
+      for (const task of tx.list('task')) {
+        const slot = isOnNode(task) && isWanted(task) ? slotSpecOf(tx, task) : undefined;
+        if (slot) this.#note(this.#placed, slot, task.nodeId);
+      }
     }
     return this.#placed.get(volume) ?? [];
-  }
+  };
 
-  #note(placed: Map<string, Placed[]>, task: Task): void {
-    const { tx } = this.#context;
-    const slot = slotSpecOf(tx, task);
-    if (!slot) return;
-    const entry = { service: serviceName(slot.service), nodeId: task.nodeId };
-    for (const volume of [...dataOf(tx, slot).map((datum) => datum.volume), ...sharedWith(slot)])
-      placed.set(volume, [...(placed.get(volume) ?? []), entry]);
+  #note(placed: Map<string, User[]>, slot: SlotSpec, nodeId: string): void {
+    const data = dataOf(this.#context.tx, slot);
+    // The first task of a group chooses the node for all its volumes.
+    const others = sharedWith(slot).filter((volume) => !data.some((datum) => datum.volume === volume));
+    for (const { volume, kind, role } of [
+      ...data,
+      ...others.map((name) => ({ volume: name, kind: Kind.LOCAL, role: Role.WRITER })),
+    ])
+      placed.set(volume, [
+        ...(placed.get(volume) ?? []),
+        { service: serviceName(slot.service), slot: slot.slot, nodeId, kind, role },
+      ]);
   }
 }
 
@@ -188,14 +269,4 @@ function blockingMove(tx: ReadTransaction, slot: SlotSpec, nodeId: string): stri
       return `volume ${volume} is moving to ${nodeName(tx, move.to)}${move.error && `: ${move.error}`}`;
   }
   return undefined;
-}
-
-/** @returns '' unless the slot has left data on another node, or does so now. */
-function remarkOf(tx: ReadTransaction, slot: SlotSpec, nodeId: string): string {
-  const volumes = dataOf(tx, slot).map(({ volume }) => volume);
-  const left = claimsIn(tx)
-    .ofSlot(serviceName(slot.service), slot.slot)
-    .filter((claim) => claim.state !== State.GIVEN_UP && claim.nodeId !== nodeId && volumes.includes(claim.volume));
-  if (left.length === 0) return '';
-  return newVolume + left.map((claim) => `the old ${claim.volume} is on ${nodeName(tx, claim.nodeId)}`).join(', ');
 }

@@ -16,7 +16,7 @@ import { type LocalRoute, Quarantine } from '../allocator/index.ts';
 import { createControl } from '../control/index.ts';
 import { startManagerLoops } from '../loops.ts';
 import { createClusterObjects } from '../predefined.ts';
-import { isAlive, isWanted, setStatus, stateOf } from '../tasks.ts';
+import { createdMs, isAlive, isWanted, setStatus, stateOf } from '../tasks.ts';
 import type { Control } from '../types.ts';
 import { Mover } from '../volumes/mover.ts';
 import { Survey } from '../volumes/survey.ts';
@@ -40,11 +40,13 @@ export class TestCluster implements AsyncDisposable {
   nodeVolumes: NodeVolumes | undefined;
   mover: Mover | undefined;
   #loops: AsyncDisposable;
+  /** While a backup is restored: when the next object was created. */
+  #createdMs: number | undefined;
   readonly #routes: readonly LocalRoute[];
 
   constructor(options: { pools?: string[]; subnetSize?: number; routes?: readonly LocalRoute[] } = {}) {
     this.#routes = options.routes ?? [];
-    const now = () => this.clock.date();
+    const now = () => this.#createdMs ?? this.clock.date();
     const localRoutes = () => this.#routes;
     this.store = openStore({ path: ':memory:', logger, now });
     createClusterObjects(this.store, {
@@ -83,6 +85,26 @@ export class TestCluster implements AsyncDisposable {
   async restartLoops(): Promise<void> {
     await this.#loops[Symbol.asyncDispose]();
     ({ control: this.control, loops: this.#loops } = this.#start());
+  }
+
+  /** @returns a function that puts the store back to this moment, and starts a new leader. */
+  backUp(): () => Promise<void> {
+    const tables = ['cluster', 'node', 'service', 'task'] as const;
+    const saved = this.store.view((tx) =>
+      tables.flatMap((table) => tx.list(table).map((object) => ({ table, object }))),
+    );
+    return async () => {
+      await this.#loops[Symbol.asyncDispose]();
+      this.store.update((tx) => {
+        for (const table of tables) for (const { id } of [...tx.list(table)]) tx.delete(table, id);
+      });
+      for (const { table, object } of saved) {
+        this.#createdMs = createdMs(object);
+        this.store.update((tx) => tx.create(table, { ...object, meta: undefined }));
+      }
+      this.#createdMs = undefined;
+      ({ control: this.control, loops: this.#loops } = this.#start());
+    };
   }
 
   addNode(id: string, change: (node: Node) => void = () => {}): void {

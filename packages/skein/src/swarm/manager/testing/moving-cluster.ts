@@ -169,15 +169,14 @@ export class MovingCluster extends TestCluster {
     this.checkFailures();
   }
 
-  #startContainer({ id, nodeId, spec }: Task): TaskState {
+  #startContainer(task: Task): TaskState | undefined {
+    const { id, nodeId, spec } = task;
     const node = this.nodes.get(nodeId);
+    if (node.admit(task, 'prepare') ?? node.admit(task, 'start')) return undefined;
     const volumes = containerOf(spec).mounts.map(({ source }) => source);
     this.note(`a container starts on ${nodeId} with ${volumes}`);
     node.containers.set(id, volumes);
-    for (const volume of volumes) {
-      if (!node.volumes.has(volume)) node.volumes.set(volume, { writes: [] });
-      this.#write(nodeId, volume);
-    }
+    for (const volume of volumes) this.#write(nodeId, volume);
     return TaskState.RUNNING;
   }
 

@@ -1,8 +1,11 @@
 /** For tests: nodes that obey orders about volumes as tasks/volumes/server.ts does. A volume is a list of writes. */
 import assert from 'node:assert/strict';
-import { type Clock, delay, SkeinError, unlessAborted } from '../../../base/index.ts';
+import { type Clock, delay, newObjectId, SkeinError, unlessAborted } from '../../../base/index.ts';
+import type { Task } from '../../../base/swarmkit/gen/objects_pb.js';
 import { partOf } from '../../../base/testing.ts';
+import { isSameIdentity, type VolumeIdentity, type VolumeRemoval } from '../../../base/volume-identity.ts';
 import type { Inventory, NodeVolumes } from '../../rpc/index.ts';
+import { admit, arrivedAs, checkSource, type Step, wasMovedAway } from '../../spec/index.ts';
 
 type CopyOrder = Parameters<NodeVolumes['copy']>[0];
 type Order = Parameters<NodeVolumes['order']>[1];
@@ -11,15 +14,70 @@ type Pause = (point: string) => Promise<void>;
 
 const pauseMs = 100;
 
-class FakeNode {
-  /** `arrival`: the move that has installed the volume. */
-  readonly volumes = new Map<string, { writes: number[]; arrival?: string }>();
+export interface FakeVolume {
+  writes: number[];
+  /** The move that has installed it. */
+  arrival?: string;
+  identity?: VolumeIdentity | undefined;
+  /** Somebody has written to it from the host since its seal. */
+  isTouched?: boolean;
+}
+
+export interface FakeDisk {
+  readonly volumes: Map<string, FakeVolume>;
   /** By move and volume. */
-  readonly arrivals = new Map<string, Map<string, { writes: number[]; isComplete: boolean }>>();
+  readonly arrivals: Map<string, Map<string, FakeVolume & { isComplete: boolean }>>;
+  readonly removals: VolumeRemoval[];
+}
+
+export const emptyDisk = (): FakeDisk => ({ volumes: new Map(), arrivals: new Map(), removals: [] });
+
+export class FakeNode {
+  disk = emptyDisk();
   /** By task: the volumes of its running container. */
   readonly containers = new Map<string, readonly string[]>();
   /** Orders fail while this is above 0. Outages may overlap. */
   outages = 0;
+
+  get volumes(): FakeDisk['volumes'] {
+    return this.disk.volumes;
+  }
+
+  get arrivals(): FakeDisk['arrivals'] {
+    return this.disk.arrivals;
+  }
+
+  /** Does to the volumes what a step of the task does. @returns why the task has to wait. */
+  admit(task: Task, step: Step): string | undefined {
+    for (const expected of task.expectedVolumes) {
+      const copy = this.volumes.get(expected.volume);
+      const admission = admit(task, expected, this.factsOf(expected.volume), step, newObjectId());
+      if ('refusal' in admission) return admission.refusal;
+      if (admission.change === 'set aside') this.setAside(expected.volume);
+      else if (copy && admission.change) copy.identity = admission.change;
+    }
+    for (const { volume } of task.expectedVolumes)
+      if (!this.volumes.has(volume)) this.volumes.set(volume, { writes: [] });
+    return undefined;
+  }
+
+  factsOf(volume: string): Parameters<typeof admit>[2] {
+    const copy = this.volumes.get(volume);
+    return { exists: copy !== undefined, identity: copy?.identity, removals: this.disk.removals };
+  }
+
+  setAside(volume: string): void {
+    this.volumes.set(`${volume}.replaced-${newObjectId()}`, { writes: this.read(volume) });
+    this.volumes.delete(volume);
+  }
+
+  remove(name: string): void {
+    this.requireIdle(name);
+    this.read(name);
+    const identity = this.volumes.get(name)?.identity;
+    this.volumes.delete(name);
+    if (identity) this.disk.removals.push({ ...identity, name });
+  }
 
   users(volume: string): string[] {
     return [...this.containers].flatMap(([task, volumes]) => (volumes.includes(volume) ? task : []));
@@ -30,9 +88,10 @@ class FakeNode {
     if (user) throw new SkeinError('Conflict', `container ${user} uses volume ${volume}: stop it first`);
   }
 
-  requireRoom(volume: string, mayReplace: boolean): void {
+  requireRoom(volume: string, isStale: boolean): void {
     this.requireIdle(volume);
-    if (!mayReplace && this.volumes.get(volume)?.writes.length)
+    const copy = this.volumes.get(volume);
+    if (copy?.writes.length && !(isStale && wasMovedAway(copy.identity)))
       throw new SkeinError('Conflict', `the node has a volume ${volume} with files already`);
   }
 
@@ -85,56 +144,67 @@ export class FakeNodes {
 
   async #list(nodeId: string, signal: AbortSignal): Promise<Inventory> {
     const node = this.#reach(nodeId);
-    const volumes = [...node.volumes].map(([name, { writes }]) => ({
+    const volumes = [...node.volumes].map(([name, { writes, identity }]) => ({
       name,
       kind: 'local' as const,
       options: {},
       isEmpty: writes.length === 0,
       users: node.users(name).map((task) => ({ name: task, task })),
       bytes: writes.length,
+      identity,
     }));
-    const arrivals = [...node.arrivals.keys()];
+    const [arrivals, removals] = [[...node.arrivals.keys()], [...node.disk.removals]];
     await delay(this.#clock, this.listMs, signal);
-    return { volumes, arrivals, freeBytes: 1e12, hasRsync: true };
+    return { volumes, arrivals, removals, freeBytes: 1e12, hasRsync: true };
   }
 
   #copy(order: CopyOrder, signal: AbortSignal, progress: (bytes: number) => void): Promise<void> {
-    const { move, volumes, from, to, isLast, replace } = order;
+    const { move, volumes, from, to, isLast, replace, successor } = order;
     const [source, target] = [this.get(from), this.get(to)];
     const round = isLast ? 'last round' : 'round';
-    const checkSource = (): void => {
+    const check = (isOver: boolean): void => {
       for (const volume of volumes) {
         source.read(volume);
         if (isLast) source.requireIdle(volume);
+        const expected = order.expected?.find((each) => each.volume === volume);
+        if (!expected || !successor) continue;
+        const sealedAt = isLast && isOver ? this.#clock.date() : undefined;
+        const verdict = checkSource(expected, source.factsOf(volume), { move, successor, sealedAt });
+        if ('fault' in verdict) throw new SkeinError('Conflict', `the source's volume ${volume} ${verdict.text}`);
+        Object.assign(source.volumes.get(volume) ?? {}, verdict);
       }
     };
     this.rounds.push(order);
     return this.#call(move, [to, from], signal, async (pause) => {
       await pause(`${round} is ordered`);
-      checkSource();
+      check(false);
       let bytes = 0;
       for (const volume of volumes.filter((each) => target.volumes.get(each)?.arrival !== move)) {
         target.requireRoom(volume, replace.includes(volume));
+        if (!isLast && target.volumes.get(volume)?.isTouched)
+          throw new SkeinError('Conflict', `the stale copy of ${volume} has changed`);
         // A transfer that breaks off leaves files that nobody can use.
         const arrival = { writes: [] as number[], isComplete: false };
         target.arrivals.set(move, (target.arrivals.get(move) ?? new Map()).set(volume, arrival));
         const writes = source.read(volume);
         await pause(`${round} transfers ${volume}`);
-        Object.assign(arrival, { writes, isComplete: isLast });
+        Object.assign(arrival, { writes, identity: source.volumes.get(volume)?.identity, isComplete: isLast });
         bytes += writes.length;
         progress(bytes);
       }
       await pause(`${round} is on the disk`);
-      checkSource();
+      check(true);
       await pause(`${round} is confirmed`);
     });
   }
 
   async #order(nodeId: string, order: Order, signal: AbortSignal): Promise<void> {
     const node = this.#reach(nodeId);
-    if (order.op === 'remove') {
-      node.requireIdle(order.volume);
-      node.volumes.delete(order.volume);
+    if (order.op === 'remove') return node.remove(order.volume);
+    if (order.op === 'mark') {
+      await delay(this.#clock, this.listMs, signal);
+      const copy = this.#reach(nodeId).volumes.get(order.volume);
+      if (copy && isSameIdentity(copy.identity, order.before)) copy.identity = order.after;
       return;
     }
     await this.#call(order.move, [nodeId], signal, async (pause) => {
@@ -145,7 +215,9 @@ export class FakeNodes {
         if (!arrival?.isComplete)
           throw new SkeinError('FailedPrecondition', `the copy of volume ${volume} is incomplete`);
         node.requireRoom(volume, order.replace.includes(volume));
-        node.volumes.set(volume, { writes: arrival.writes.splice(0), arrival: order.move });
+        if (node.volumes.get(volume)?.isTouched) node.setAside(volume);
+        const identity = arrivedAs(arrival.identity, order.generation);
+        node.volumes.set(volume, { writes: arrival.writes.splice(0), arrival: order.move, identity });
         await pause(`${volume} is installed`);
       }
     });

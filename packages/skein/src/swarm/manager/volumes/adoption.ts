@@ -4,7 +4,7 @@ import { TaskState } from '../../../base/swarmkit/gen/types_pb.js';
 import { volumePolicyOf } from '../../spec/index.ts';
 import type { ReadTransaction } from '../../store/index.ts';
 import { createdMs, isAlive, isWanted, stateOf } from '../tasks.ts';
-import { policyOf } from './data.ts';
+import { shares } from './data.ts';
 
 export const runs = (task: Task): boolean => isWanted(task) && isAlive(task);
 
@@ -21,7 +21,7 @@ export function hasRun(task: Task): boolean {
 export const byRecency = (a: Task, b: Task): number => Number(runs(a)) - Number(runs(b)) || createdMs(a) - createdMs(b);
 
 const keepsVolumes = (service: Service | undefined): boolean =>
-  service?.spec?.mode.case === 'replicated' && policyOf(service) === 'share';
+  service?.spec?.mode.case === 'replicated' && shares(service);
 const isEarlier = ({ serviceAnnotations }: Task): boolean => volumePolicyOf(serviceAnnotations?.labels) !== 'share';
 
 /** @returns the last task that has run in a slot, if the slot has to adopt its anonymous volumes. */

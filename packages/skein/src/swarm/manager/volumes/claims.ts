@@ -2,7 +2,9 @@
 import { create, type MessageInitShape } from '@bufbuild/protobuf';
 import {
   VolumeClaim_Kind as Kind,
+  VolumeClaim_Need as Need,
   VolumeMove_Phase as Phase,
+  VolumeClaim_Role as Role,
   VolumeClaim_State as State,
   type VolumeClaim,
   VolumeClaimSchema,
@@ -11,9 +13,9 @@ import {
 import type { VolumeKind } from '../../spec/index.ts';
 import type { ReadTransaction, WriteTransaction } from '../../store/index.ts';
 
-export { Kind, Phase, State };
+export { Kind, Need, Phase, Role, State };
 
-/** About 1 MB, which is what several managers can store at once. */
+/** About 1.3 MB, which is what several managers can store at once. */
 export const maximumClaims = 6_000;
 
 export const kinds: Readonly<Record<VolumeKind, Kind>> = { local: Kind.LOCAL, mounted: Kind.MOUNTED, free: Kind.FREE };
@@ -22,6 +24,7 @@ export interface Claims {
   readonly all: readonly VolumeClaim[];
   ofSlot(service: string, slot: bigint): readonly VolumeClaim[];
   ofVolume(volume: string): readonly VolumeClaim[];
+  ofNode(nodeId: string): readonly VolumeClaim[];
 }
 
 /** Stored lists never change. */
@@ -32,10 +35,12 @@ export function claimsIn(tx: ReadTransaction): Claims {
   const known = indexes.get(all);
   if (known) return known;
   const [bySlot, byVolume] = [Map.groupBy(all, slotName), Map.groupBy(all, ({ volume }) => volume)];
+  const byNode = Map.groupBy(all, ({ nodeId }) => nodeId);
   const claims: Claims = {
     all,
     ofSlot: (service, slot) => bySlot.get(slotName({ service, slot })) ?? [],
     ofVolume: (volume) => byVolume.get(volume) ?? [],
+    ofNode: (nodeId) => byNode.get(nodeId) ?? [],
   };
   indexes.set(all, claims);
   return claims;
@@ -45,10 +50,43 @@ export const slotName = ({ service, slot }: Pick<VolumeClaim, 'service' | 'slot'
 export const isCurrent = ({ state }: VolumeClaim): boolean => state === State.CURRENT;
 export const isPath = (volume: string): boolean => volume.startsWith('/');
 
-/** @returns whether the copy on a node was superseded, and no slot has used it since. */
+/** @returns whether the node has shown that its disk agrees with the claim. */
+export const isSettled = ({ data, need }: VolumeClaim): boolean => data !== '' && need === Need.EXISTING;
+
+/** Generations follow the clock, so that a decision also outranks those that a restored store has forgotten. */
+export const nextGeneration = (now: number, known: readonly number[]): number =>
+  known.reduce((next, generation) => Math.max(next, generation + 1), Math.floor(now));
+
+/** @returns the claim for a copy that its slots give up. The node has yet to mark it. */
+export const asStale = (claim: VolumeClaim, state: State): VolumeClaim => ({
+  ...claim,
+  state,
+  data: isSettled(claim) ? claim.data : '',
+  need: Need.CHOSEN,
+  beside: [],
+});
+
+/** @returns the newest copy that the store had not known of, if that outranks this one. */
+export function newerThan(
+  claims: Claims,
+  { volume, data, generation }: Pick<VolumeClaim, 'volume' | 'data' | 'generation'>,
+): VolumeClaim | undefined {
+  const all = claims.ofVolume(volume);
+  const slots = all.filter((claim) => isCurrent(claim) && claim.data === data && data !== '').map(slotName);
+  return all
+    .filter((claim) => claim.state === State.NEWER && claim.generation > generation)
+    .filter((claim) => claim.data === data || slots.includes(slotName(claim)))
+    .sort((a, b) => b.generation - a.generation)[0];
+}
+
+/** A move that a restored store has forgotten leaves a sealed source without one. @returns whether that generation is in use. */
+export const hasSuccessor = (claims: Claims, volume: string, generation: number): boolean =>
+  claims.ofVolume(volume).some((claim) => isCurrent(claim) && claim.generation >= generation);
+
+/** @returns whether the copy on a node was superseded, and no slot has written to it since. */
 export function isStale(claims: Claims, volume: string, nodeId: string): boolean {
   const ofCopy = claims.ofVolume(volume).filter((claim) => claim.nodeId === nodeId);
-  return ofCopy.length > 0 && !ofCopy.some(isCurrent);
+  return !ofCopy.every(isCurrent) && !ofCopy.some((claim) => isCurrent(claim) && claim.role === Role.WRITER);
 }
 
 /** @returns the host name, also of a removed node that has data. */
@@ -77,7 +115,14 @@ export function writeClaims(tx: WriteTransaction, claims: readonly VolumeClaim[]
   tx.update('cluster', { ...cluster, volumeClaims });
 }
 
+export const changeClaims = (
+  tx: WriteTransaction,
+  change: (claim: VolumeClaim) => VolumeClaim | readonly VolumeClaim[],
+): void => writeClaims(tx, claimsIn(tx).all.flatMap(change));
+
 export const movesIn = (tx: ReadTransaction): readonly VolumeMove[] => tx.list('cluster')[0]?.volumeMoves ?? [];
+export const copiedBy = ({ volumes, leftBehind }: VolumeMove): string[] =>
+  volumes.filter((each) => !leftBehind.includes(each));
 export const isUnderWay = ({ phase }: VolumeMove): boolean => phase < Phase.DONE;
 
 /** @returns the move that is under way to or from a copy. */

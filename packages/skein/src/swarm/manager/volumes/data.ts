@@ -1,14 +1,14 @@
 /** The data that ties a slot to a node. */
 import { create } from '@bufbuild/protobuf';
 import { ignoring } from '../../../base/index.ts';
-import { type Service, type Task, TaskSchema } from '../../../base/swarmkit/gen/objects_pb.js';
+import { type Service, type Task, TaskSchema, type VolumeClaim } from '../../../base/swarmkit/gen/objects_pb.js';
 import type { TaskSpec } from '../../../base/swarmkit/gen/specs_pb.js';
 import { type Mount, Mount_Type } from '../../../base/swarmkit/gen/types_pb.js';
 import { isSystemPath } from '../../../base/system-path.ts';
-import { volumeKind, volumePolicyOf } from '../../spec/index.ts';
+import { type VolumePolicy, volumeKind, volumePolicyOf } from '../../spec/index.ts';
 import type { ReadTransaction } from '../../store/index.ts';
 import { expandTemplate } from '../../template/index.ts';
-import { claimsIn, isCurrent, Kind, kinds } from './claims.ts';
+import { claimsIn, isCurrent, Kind, kinds, Role } from './claims.ts';
 
 /** A slot of a service, with the spec that counts: a task's may be older than the service's. */
 export interface SlotSpec {
@@ -21,10 +21,13 @@ export interface Datum {
   /** The volume's name, or the source of a bind mount. */
   readonly volume: string;
   readonly kind: Kind;
+  readonly role: Role;
 }
 
 export const serviceName = ({ spec }: Service): string => spec?.annotations?.name ?? '';
-export const policyOf = ({ spec }: Service) => volumePolicyOf(spec?.annotations?.labels);
+export const shares = ({ spec }: Service): boolean => volumePolicyOf(spec?.annotations?.labels) === 'share';
+export const policyOf = (tx: ReadTransaction, { spec }: Service): VolumePolicy =>
+  volumePolicyOf(spec?.annotations?.labels, tx.list('cluster')[0]?.waitsForVolumes);
 
 /** Tasks of other modes stay on their node anyway. */
 export const isMovable = ({ spec }: Service): boolean =>
@@ -50,7 +53,7 @@ export function sourceOf({ source }: Mount, { service, slot }: SlotSpec): string
   return name?.includes('\0') ? undefined : name;
 }
 
-function kindOf({ type, readOnly, source, volumeOptions }: Mount): Kind {
+export function kindOf({ type, readOnly, source, volumeOptions }: Mount): Kind {
   if (type === Mount_Type.BIND) return readOnly || isSystemPath(source) ? Kind.FREE : Kind.MOUNTED;
   const { name = '', options = {} } = volumeOptions?.driverConfig ?? {};
   if (type !== Mount_Type.VOLUME || !['', 'local'].includes(name)) return Kind.FREE;
@@ -60,21 +63,42 @@ function kindOf({ type, readOnly, source, volumeOptions }: Mount): Kind {
 /** @returns what the spec mounts and could be data, and the slot's anonymous volumes. A node knows better what it has. */
 export function mountedBy(tx: ReadTransaction, slot: SlotSpec): Datum[] {
   const own = claimsIn(tx).ofSlot(serviceName(slot.service), slot.slot).filter(isCurrent);
-  const named = mountsOf(slot.spec).flatMap((mount) => {
+  const mounts = mountsOf(slot.spec);
+  const writer = slot.service.spec?.mode.case === 'replicatedJob' ? Role.JOB : Role.WRITER;
+  const named = mounts.flatMap((mount) => {
     const kind = kindOf(mount);
     const volume = kind === Kind.FREE ? undefined : sourceOf(mount, slot);
-    return volume ? { volume, kind: own.find((claim) => claim.volume === volume)?.kind ?? kind } : [];
+    const role = mounts.some(({ source, readOnly }) => source === mount.source && !readOnly) ? writer : Role.READER;
+    return volume ? { volume, kind: own.find((claim) => claim.volume === volume)?.kind ?? kind, role } : [];
   });
-  const anonymous = own.filter(({ serviceId }) => serviceId === slot.service.id && policyOf(slot.service) === 'share');
-  return [...new Map([...named, ...anonymous].map(({ volume, kind }) => [volume, { volume, kind }])).values()];
+  const anonymous = own.filter(({ serviceId }) => serviceId === slot.service.id && shares(slot.service));
+  return [
+    ...new Map([...named, ...anonymous].map(({ volume, kind, role }) => [volume, { volume, kind, role }])).values(),
+  ];
 }
 
-/** Many swarms mount shared storage at the same path of each host, so paths only tie the services that ask for it. */
-export const ties = (kind: Kind, service: Service): boolean =>
-  kind === Kind.LOCAL || (kind === Kind.MOUNTED && policyOf(service) !== 'follow');
+/** Many swarms mount shared storage at the same path of each host, so paths only tie the services that wait. */
+export const ties = (tx: ReadTransaction, kind: Kind, service: Service): boolean =>
+  kind === Kind.LOCAL || (kind === Kind.MOUNTED && policyOf(tx, service) !== 'follow');
 
 export const dataOf = (tx: ReadTransaction, slot: SlotSpec): Datum[] =>
-  mountedBy(tx, slot).filter(({ kind }) => ties(kind, slot.service));
+  mountedBy(tx, slot).filter(({ kind }) => ties(tx, kind, slot.service));
+
+/** @returns the slot with the current spec, if that still mounts the volume. */
+export function userOf(
+  tx: ReadTransaction,
+  claim: Pick<VolumeClaim, 'service' | 'slot' | 'volume'>,
+): SlotSpec | undefined {
+  const service = tx.findByName('service', claim.service);
+  const slot = service && { service, slot: claim.slot, spec: service.spec?.task };
+  return slot && dataOf(tx, slot).some(({ volume }) => volume === claim.volume) ? slot : undefined;
+}
+
+/** @returns the directories of the host that a node would create for a sharing slot, if it lacked them. */
+export const createdPaths = (slot: SlotSpec): string[] =>
+  mountsOf(slot.spec)
+    .filter(({ bindOptions, source }) => shares(slot.service) && bindOptions?.createMountpoint && !isSystemPath(source))
+    .flatMap((mount) => sourceOf(mount, slot) ?? []);
 
 /** @returns whether the task may have data on its host that a replacement elsewhere would lack. */
 export function hasData(tx: ReadTransaction, task: Task): boolean {

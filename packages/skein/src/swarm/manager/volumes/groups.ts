@@ -1,23 +1,16 @@
 /** Volumes of one node that can only change their node together, because slots use several of them. */
-import type { Task, VolumeClaim } from '../../../base/swarmkit/gen/objects_pb.js';
+import type { Task, VolumeClaim, VolumeMove } from '../../../base/swarmkit/gen/objects_pb.js';
 import { TaskState } from '../../../base/swarmkit/gen/types_pb.js';
 import type { ReadTransaction, WriteTransaction } from '../../store/index.ts';
 import { isPresent } from '../orchestrator/index.ts';
 import { isOnNode, isWanted, newTask, setDesiredState } from '../tasks.ts';
-import { claimsIn, isCurrent, isPath, Kind, newClaim, State, slotName, writeClaims } from './claims.ts';
-import { dataOf, mountedBy, type SlotSpec, slotSpecOf } from './data.ts';
+import { asStale, claimsIn, isCurrent, isPath, Kind, Need, newClaim, State, slotName, writeClaims } from './claims.ts';
+import { mountedBy, slotSpecOf, userOf } from './data.ts';
 
 export interface Group {
   readonly nodeId: string;
   readonly volumes: readonly string[];
   readonly claims: readonly VolumeClaim[];
-}
-
-/** @returns the claim's slot with the current spec, if that still mounts the volume. */
-export function userOf(tx: ReadTransaction, claim: VolumeClaim): SlotSpec | undefined {
-  const service = tx.findByName('service', claim.service);
-  const slot = service && { service, slot: claim.slot, spec: service.spec?.task };
-  return slot && dataOf(tx, slot).some(({ volume }) => volume === claim.volume) ? slot : undefined;
 }
 
 export function groupOf(tx: ReadTransaction, volume: string, nodeId: string): Group {
@@ -57,41 +50,65 @@ export function replaceTasks(tx: WriteTransaction, tasks: readonly Task[], now: 
   }
 }
 
+/** What a claim says about the copy that becomes the valid one. */
+export type NextCopy = (volume: string, former: VolumeClaim | undefined) => Partial<VolumeClaim>;
+
+/** The copy has the same data, in a later generation. */
+export const ofGeneration =
+  (generation: number): NextCopy =>
+  (_, former) => ({
+    generation: Math.max(generation, former?.generation ?? 0),
+    need: former?.data ? Need.CHOSEN : Need.EXISTING,
+  });
+
 /** Makes the copies on `to` the valid ones. Those on the group's node become stale. */
 export function rehome(
   tx: WriteTransaction,
   { nodeId, volumes, claims: moved }: Group,
   to: string,
   state: State.MOVED | State.GIVEN_UP,
+  next: NextCopy,
 ): void {
   const slots = new Set(moved.map(slotName));
+  const formerOf = (volume: string) => moved.find((claim) => claim.volume === volume);
   const others = claimsIn(tx).all.flatMap((claim) => {
     if (moved.includes(claim)) return [];
     if (!volumes.includes(claim.volume) || isCurrent(claim)) return claim;
     if (claim.nodeId === to || claim.nodeId === nodeId) return [];
-    // That is also a decision about the copies that these slots have left.
-    return state === State.GIVEN_UP && slots.has(slotName(claim)) ? { ...claim, state } : claim;
+    // That is also a decision about the copies that these slots have left or missed.
+    return state === State.GIVEN_UP && slots.has(slotName(claim)) ? { ...claim, state, need: Need.CHOSEN } : claim;
   });
-  const unused = volumes.filter((volume) => !moved.some((claim) => claim.volume === volume));
-  const stale = volumes.filter((volume) => nodeId !== to && !isPath(volume) && tx.get('node', nodeId));
+  const stale = volumes
+    .filter((volume) => nodeId !== to && !isPath(volume) && tx.get('node', nodeId))
+    .map((volume) => {
+      const { data = '', generation = 0, need = Need.EXISTING, kind = Kind.LOCAL } = formerOf(volume) ?? {};
+      return asStale(newClaim(tx, { volume, nodeId, kind, data, generation, need }), state);
+    });
   writeClaims(tx, [
     ...others,
-    ...stale.map((volume) => newClaim(tx, { volume, nodeId, state })),
-    ...moved.map((claim) => newClaim(tx, { ...claim, nodeId: to })),
-    ...unused.map((volume) => newClaim(tx, { volume, nodeId: to })),
+    ...stale,
+    ...moved.map((claim) =>
+      newClaim(tx, {
+        ...claim,
+        beside: state === State.MOVED ? claim.beside : [],
+        ...(isPath(claim.volume) ? { need: Need.CHOSEN } : next(claim.volume, claim)),
+        nodeId: to,
+      }),
+    ),
+    ...volumes
+      .filter((volume) => !formerOf(volume))
+      .map((volume) => newClaim(tx, { volume, ...next(volume, undefined), nodeId: to })),
   ]);
 }
 
 /** Like `rehome`, for the volumes of a move. They may have become several groups since it began. */
 export function rehomeAll(
   tx: WriteTransaction,
-  volumes: readonly string[],
-  from: string,
-  to: string,
+  { volumes, from, to, generation }: Pick<VolumeMove, 'volumes' | 'from' | 'to' | 'generation'>,
   state: State.MOVED | State.GIVEN_UP,
 ): void {
   const claims = volumes
     .flatMap((volume) => claimsIn(tx).ofVolume(volume))
     .filter((claim) => claim.nodeId === from && isCurrent(claim));
-  rehome(tx, { nodeId: from, volumes, claims }, to, state);
+  rehome(tx, { nodeId: from, volumes, claims }, to, state, ofGeneration(generation));
 }

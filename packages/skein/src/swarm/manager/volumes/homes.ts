@@ -1,35 +1,33 @@
 /** Finds the nodes that have a slot's data. */
 import type { Node } from '../../../base/swarmkit/gen/objects_pb.js';
-import type { Inventory } from '../../rpc/index.ts';
 import { withLabel } from '../../spec/index.ts';
 import type { ReadTransaction } from '../../store/index.ts';
 import { satisfiesPlacement } from '../tasks.ts';
-import { claimsIn, isCurrent, isPath, isStale, kinds, nodeName } from './claims.ts';
-import { dataOf, policyOf, type SlotSpec, serviceName, ties } from './data.ts';
-
-/** By node ID. */
-export type Inventories = ReadonlyMap<string, Inventory>;
+import { claimsIn, isCurrent, isPath, isStale, kinds, nodeName, Role } from './claims.ts';
+import { copiesOf, type Inventories, unseenSuccessor } from './copies.ts';
+import { createdPaths, dataOf, type SlotSpec, serviceName, shares, ties, userOf } from './data.ts';
+import { isSlot, type PlacedWith, type User, usersOf } from './users.ts';
 
 /** A volume, and the nodes whose copy a slot may use. */
 export interface Home {
   readonly volume: string;
   readonly nodeIds: readonly string[];
-  /** `own`: the slot has used it. `known`: other slots have. `found`: only the nodes know of it. `empty`: so, and it has no files. */
-  readonly origin: 'own' | 'known' | 'found' | 'empty';
-}
-
-/** A slot whose task has a node, but may not have run there yet. */
-export interface Placed {
-  readonly service: string;
-  readonly nodeId: string;
+  /**
+   * - `host`: another service writes it, and the slot is a job or only reads
+   * - `own`: the slot has used it
+   * - `known`: other slots have
+   * - `found`: only the nodes know of it
+   * - `preferred`: the slot loses nothing elsewhere, for example because the copy is empty
+   */
+  readonly origin: 'host' | 'own' | 'known' | 'found' | 'preferred';
 }
 
 /** @returns the volumes and paths that decide about a slot's node. */
 export function volumesOf(tx: ReadTransaction, slot: SlotSpec): string[] {
   const own = dataOf(tx, slot).map(({ volume }) => volume);
   const claims = claimsIn(tx).ofSlot(serviceName(slot.service), slot.slot);
-  const isSettled = claims.some((claim) => isCurrent(claim) && own.includes(claim.volume));
-  return isSettled ? own : [...new Set([...own, ...sharedWith(slot)])];
+  const hasNode = claims.some((claim) => isCurrent(claim) && own.includes(claim.volume));
+  return hasNode ? own : [...new Set([...own, ...sharedWith(slot), ...createdPaths(slot)])];
 }
 
 export const sharedWith = ({ service }: SlotSpec): string[] =>
@@ -41,53 +39,114 @@ export function ownHome(tx: ReadTransaction, { service, slot }: SlotSpec, volume
   return claim && { volume, nodeIds: [claim.nodeId], origin: 'own' };
 }
 
-/** @returns no home for a volume that is new. */
+/** @returns the volumes for which a job or a reader goes to another service, because that writes their only valid copy. */
+export function hostsOf(tx: ReadTransaction, slot: SlotSpec, placed: PlacedWith = () => []): Home[] {
+  return dataOf(tx, slot).flatMap(({ volume, role }) => {
+    if (role === Role.WRITER || isPath(volume)) return [];
+    const isOther = (user: User): boolean =>
+      user.service !== serviceName(slot.service) && userOf(tx, { ...user, volume }) !== undefined;
+    const claims = claimsIn(tx).ofVolume(volume).filter(isCurrent);
+    const writers = [Role.WRITER, ...(role === Role.READER ? [Role.JOB] : [])]
+      .flatMap((wanted) =>
+        [claims, placed(volume)].map((users) => users.filter((user) => user.role === wanted && isOther(user))),
+      )
+      .find((users) => users.length > 0);
+    const nodeIds = [...new Set(writers?.map(idOf))];
+    return nodeIds.length === 1 ? { volume, nodeIds, origin: 'host' } : [];
+  });
+}
+
+/** @param hosts of `hostsOf`, which come first. @returns no home for a volume that is new. */
 export function homesOf(
   tx: ReadTransaction,
   slot: SlotSpec,
   inventories: Inventories,
-  placed: (volume: string) => readonly Placed[] = () => [],
+  placed: PlacedWith = () => [],
+  hosts = hostsOf(tx, slot, placed),
 ): Home[] {
-  return volumesOf(tx, slot).flatMap(
-    (volume) =>
-      ownHome(tx, slot, volume) ??
-      (isPath(volume) ? [] : (inherited(tx, slot, volume, inventories, placed(volume)) ?? [])),
-  );
+  const others = volumesOf(tx, slot).filter((volume) => !hosts.some((host) => host.volume === volume));
+  return [
+    ...hosts,
+    ...others.flatMap((volume) => {
+      const users = (): User[] => usersOf(tx, volume, inventories, placed);
+      return ownHome(tx, slot, volume) ?? (isPath(volume) ? ofPath : inherited)(tx, slot, volume, inventories, users());
+    }),
+  ];
 }
 
 function inherited(
   tx: ReadTransaction,
-  { service, spec }: SlotSpec,
+  slot: SlotSpec,
   volume: string,
   inventories: Inventories,
-  placed: readonly Placed[],
-): Home | undefined {
+  users: readonly User[],
+): Home[] {
+  const { service } = slot;
   const claims = claimsIn(tx);
-  const users = [
-    ...claims.ofVolume(volume).filter((claim) => isCurrent(claim) && ties(claim.kind, service)),
-    ...placed,
-  ];
-  const shares = policyOf(service) === 'share';
-  const copies = [...inventories].flatMap(([nodeId, { volumes }]) =>
-    volumes.flatMap((copy) => (copy.name === volume ? { ...copy, nodeId } : [])),
-  );
+  const copies = copiesOf(inventories, volume);
+  const valid = copies.filter(({ identity, nodeId }) => !identity?.successor && !isStale(claims, volume, nodeId));
+  const writers = users.filter((user) => user.role === Role.WRITER && ties(tx, user.kind, service));
   // Two databases on one directory destroy it. Only services that ask for it go to a copy that others use.
-  const taken = new Set(shares ? [] : users.filter((user) => tx.findByName('service', user.service)).map(idOf));
+  const others = writers.filter((user) => !isSlot(user, slot) && tx.findByName('service', user.service));
+  const taken = new Set(shares(service) ? [] : others.map(idOf));
   const fits = (nodeId: string): boolean => {
-    const node = tx.get('node', nodeId);
-    const isFree = copies.some((copy) => copy.nodeId === nodeId && !ties(kinds[copy.kind], service));
-    return !taken.has(nodeId) && !isFree && (!node || satisfiesPlacement(node, spec));
+    const isFree = copies.some((copy) => copy.nodeId === nodeId && !ties(tx, kinds[copy.kind], service));
+    return !taken.has(nodeId) && !isFree && !breaksConstraints(tx.get('node', nodeId), slot);
   };
-  const known = [...new Set(users.map(idOf))];
-  const found = copies.filter(({ nodeId }) => fits(nodeId) && !isStale(claims, volume, nodeId));
+  const filled = valid
+    .filter(({ isEmpty, kind }) => !isEmpty && kind === 'local')
+    .filter(
+      ({ identity: own }) =>
+        !valid.some(({ identity }) => own && identity?.data === own.data && identity.generation > own.generation),
+    )
+    .map(idOf);
+  const known = [...new Set(writers.map(idOf))];
+  const isEmpty = (nodeId: string): boolean => copies.some((copy) => copy.nodeId === nodeId && copy.isEmpty);
   const isShared = copies.some(({ kind }) => kind === 'free');
-  const choices: Home[] = [
-    { volume, origin: 'known', nodeIds: known.filter(fits) },
-    { volume, origin: 'found', nodeIds: found.filter(({ isEmpty, kind }) => !isEmpty && kind === 'local').map(idOf) },
-    { volume, origin: 'empty', nodeIds: found.map(idOf) },
-    { volume, origin: 'known', nodeIds: shares && !isShared ? known : [] },
+  const unseen = unseenSuccessor(claims, inventories, volume);
+  const choices: Omit<Home, 'volume'>[] = [
+    {
+      origin: 'own',
+      nodeIds: writers
+        .filter((user) => user.isOwner && isSlot(user, slot) && filled.includes(user.nodeId))
+        .map(idOf)
+        .slice(0, 1),
+    },
+    { origin: 'known', nodeIds: unseen ? [unseen.nodeId] : [] },
+    { origin: 'known', nodeIds: known.filter((nodeId) => fits(nodeId) && !isEmpty(nodeId)) },
+    { origin: 'found', nodeIds: filled.filter(fits) },
+    { origin: 'known', nodeIds: known.filter(fits) },
+    { origin: 'known', nodeIds: shares(service) && !isShared && filled.some((id) => known.includes(id)) ? known : [] },
+    { origin: 'preferred', nodeIds: [...new Set([...users, ...valid].map(idOf))].filter(fits) },
+    { origin: 'known', nodeIds: shares(service) && !isShared ? known : [] },
   ];
-  return choices.find(({ nodeIds }) => nodeIds.length > 0);
+  return choices
+    .filter(({ nodeIds }) => nodeIds.length > 0)
+    .map((home) => ({ volume, ...home }))
+    .slice(0, 1);
+}
+
+/** A sharing slot goes to a directory that has files, and never to a node that would create it in its place. */
+function ofPath(
+  tx: ReadTransaction,
+  slot: SlotSpec,
+  volume: string,
+  inventories: Inventories,
+  users: readonly User[],
+): Home[] {
+  const nodesWhere = (state: string): string[] =>
+    [...inventories].flatMap(([nodeId, { paths }]) => (paths?.[volume] === state ? nodeId : []));
+  if (!shares(slot.service) || nodesWhere('shared').length > 0) return [];
+  const fellows = users.filter((user) => sharedWith(slot).includes(volume) && ties(tx, user.kind, slot.service));
+  const known = [...new Set(fellows.map(idOf))].filter((id) => !breaksConstraints(tx.get('node', id), slot));
+  if (known.length > 0) return [{ volume, nodeIds: known, origin: 'known' }];
+  const [filled, missing] = [nodesWhere('filled'), nodesWhere('missing')];
+  if (filled.length === 0) return [];
+  const present = tx.list('node').flatMap(({ id }) => (missing.includes(id) || filled.includes(id) ? [] : id));
+  return [
+    { volume, nodeIds: [...filled, ...present], origin: 'found' },
+    { volume, nodeIds: filled, origin: 'preferred' },
+  ];
 }
 
 const idOf = ({ nodeId }: { nodeId: string }): string => nodeId;
@@ -98,7 +157,7 @@ export const commonNodes = ([first, ...rest]: readonly Home[]): string[] =>
 
 export const describeVolume = (volume: string): string => `${isPath(volume) ? 'path' : 'volume'} ${volume}`;
 
-const nodeList = (tx: ReadTransaction, nodeIds: readonly string[]): string =>
+export const nodeList = (tx: ReadTransaction, nodeIds: readonly string[]): string =>
   nodeIds
     .map((nodeId) => nodeName(tx, nodeId))
     .sort()
@@ -111,9 +170,11 @@ export function conflictOf(tx: ReadTransaction, { service }: SlotSpec, homes: re
     const places = homes.map(({ volume, nodeIds }) => `${describeVolume(volume)} is on ${nodeList(tx, nodeIds)}`);
     return `${places.join(' and ')}: bring them together with "skein volume move VOLUME NODE"`;
   }
-  const doubtful = homes.find(({ origin }) => origin === 'found');
+  const doubtful = homes.find(
+    ({ origin, volume }) => !isPath(volume) && (origin === 'found' || (origin === 'known' && !shares(service))),
+  );
   const { mode } = service.spec ?? {};
-  const copies = mode?.case === 'replicated' && policyOf(service) !== 'share' ? Number(mode.value.replicas) : 1;
+  const copies = mode?.case === 'replicated' && !shares(service) ? Number(mode.value.replicas) : 1;
   if (!doubtful || common.length <= copies) return undefined;
   return `volume ${doubtful.volume} has different copies on ${nodeList(tx, common)}: choose one with "skein volume assign ${doubtful.volume} NODE"`;
 }
@@ -130,7 +191,8 @@ export function explainHome(
   const repair = tx.get('node', nodeId) ? `let ${name} run the task, or ` : '';
   const assign = `"skein volume assign ${volume} NODE"`;
   let other = `use a copy on another node with ${assign}, or an empty volume with its flag --empty`;
-  if (isPath(volume)) other = `copy the files yourself and run ${assign}`;
+  if (isPath(volume))
+    other = `copy the files yourself${claimsIn(tx).ofVolume(volume).length > 0 ? ` and run ${assign}` : ' to another node'}`;
   else if (isReachable) other = `move the data with "skein volume move ${volume} NODE"`;
   return `${describeVolume(volume)} is on ${name}, which ${why}: ${repair}${other}`;
 }

@@ -10,7 +10,7 @@ import type { ReadTransaction } from '../../store/index.ts';
 import { serviceSpec, TestCluster, withoutFeatures } from '../testing/cluster.ts';
 import { type Change, constrain, taskOf, withVolumes } from '../testing/volume-specs.ts';
 import { claimsIn, newClaim, Phase, State, writeClaims } from './claims.ts';
-import { groupOf, rehome } from './groups.ts';
+import { groupOf, ofGeneration, rehome } from './groups.ts';
 import { MovePlanner } from './move-plan.ts';
 import { writeMove } from './mover.ts';
 
@@ -61,7 +61,7 @@ class Swarm extends TestCluster {
 
   moving(from: string, to: string, phase = Phase.COPY): void {
     this.store.update((tx) => {
-      if (phase === Phase.INSTALL) rehome(tx, groupOf(tx, 'data', from), to, State.MOVED);
+      if (phase === Phase.INSTALL) rehome(tx, groupOf(tx, 'data', from), to, State.MOVED, ofGeneration(1));
       writeMove(tx, create(VolumeMoveSchema, { id: 'm', volumes: ['data'], from, to, phase }));
     });
   }
@@ -111,7 +111,7 @@ const refusals: [string, Setup, RegExp][] = [
   ...(['mounted', 'free'] as const).map((kind): (typeof refusals)[number] => [
     `the source calls the volume ${kind}`,
     (swarm) => swarm.copy('n1', 'data', { kind }),
-    /volume data .* host-n1.*: copy it yourself, and run "skein volume assign data NODE"/,
+    /volume data would stay behind on host-n1.* --leave-behind/,
   ]),
   ['the volume is moving', (swarm) => swarm.moving('n1', 'n3'), /volume data is being moved already: wait/],
   [
@@ -226,16 +226,17 @@ test('the other volumes of the tasks are checked, too', async () => {
   assert.match(swarm.obstacle() ?? 'accepted', /container backup uses volume log/);
 });
 
-test('a writable bind mount keeps the volumes of a task that waits, but not of one that follows', async () => {
+test('a writable bind mount stops a move and a drain, unless it is on shared storage', async () => {
   await using swarm = new Swarm(
     withVolumes('db', ['data', '/srv/db'], { policy: 'wait' }),
     withVolumes('web', ['pages', '/srv/web']),
   );
-  assert.match(
-    swarm.obstacle() ?? 'accepted',
-    /path \/srv\/db .*: copy it yourself, and run "skein volume assign \/srv\/db NODE"/,
-  );
-  assert.equal(swarm.obstacle('pages'), undefined);
+  swarm.start(withVolumes('logger', ['/srv/log'], { change: constrain('node.id!=n2', 'node.id!=n3') }));
+  assert.match(swarm.obstacle() ?? 'accepted', /path \/srv\/db would stay behind on host-n1.* --leave-behind/);
+  assert.match(swarm.obstacle('pages') ?? 'accepted', /path \/srv\/web would stay behind/);
+  assert.match(swarm.drain().Obstacles.join(), /path \/srv\/log would stay behind/);
+  swarm.host('n1', { paths: { '/srv/db': 'shared', '/srv/web': 'shared' } });
+  assert.deepEqual([swarm.obstacle(), swarm.obstacle('pages')], [undefined, undefined]);
 });
 
 test('the target has to meet the constraints, also of a service that is scaled to zero', async () => {

@@ -7,10 +7,26 @@ import type { ReadTransaction } from '../../store/index.ts';
 import type { NodeLoad } from '../scheduler/node-load.ts';
 import { Simulation } from '../scheduler/simulation.ts';
 import { isOnNode, isWanted } from '../tasks.ts';
-import { claimsIn, isCurrent, isUnderWay, Kind, moveOf, movesIn, nodeName, State, slotName } from './claims.ts';
-import { dataOf, isMovable, slotSpecOf } from './data.ts';
-import { type Group, groupOf, userOf } from './groups.ts';
-import { describeVolume, type Inventories } from './homes.ts';
+import {
+  claimsIn,
+  isCurrent,
+  isPath,
+  isUnderWay,
+  Kind,
+  moveOf,
+  movesIn,
+  nodeName,
+  Phase,
+  Role,
+  State,
+  slotName,
+} from './claims.ts';
+import { copyIn, type Inventories } from './copies.ts';
+import { createdPaths, dataOf, isMovable, mountedBy, type SlotSpec, slotSpecOf, userOf } from './data.ts';
+import { disagreementOf } from './expected.ts';
+import { type Group, groupOf } from './groups.ts';
+import { describeVolume } from './homes.ts';
+import { placedOn } from './users.ts';
 
 /** A move must not fill the target's disk. It needs a tenth more than it copies, within these bounds. */
 const spare = { least: 16e6, most: 1e9 } as const;
@@ -22,8 +38,11 @@ export class MovePlanner {
   /** By node: the bytes of the moves planned so far. */
   readonly #planned = new Map<string, number>();
 
-  /** @param inventories with sizes for the source. */
-  constructor(tx: ReadTransaction, inventories: Inventories, now: number) {
+  readonly #mayLeave: boolean;
+
+  /** @param inventories with sizes for the source. @param mayLeave the user accepts that what Skein cannot copy stays behind. */
+  constructor(tx: ReadTransaction, inventories: Inventories, now: number, mayLeave = false) {
+    this.#mayLeave = mayLeave;
     this.#tx = tx;
     this.#inventories = inventories;
     this.#simulation = new Simulation(tx, now);
@@ -33,21 +52,31 @@ export class MovePlanner {
     return volumes.reduce((sum, volume) => sum + (this.#copy(volume, nodeId)?.bytes ?? 0), 0);
   }
 
+  /** @returns the group's volumes and paths that are not in the data root. */
+  uncopied({ nodeId, volumes, claims }: Group): string[] {
+    const isFixed = (volume: string): boolean =>
+      claims.some((claim) => claim.volume === volume && claim.kind !== Kind.LOCAL) ||
+      (this.#copy(volume, nodeId)?.kind ?? 'local') !== 'local';
+    return volumes.filter(isFixed);
+  }
+
   /** @returns why the group cannot leave its node. */
-  sourceObstacle({ nodeId, volumes, claims }: Group): string | undefined {
+  sourceObstacle(group: Group): string | undefined {
+    const { nodeId, volumes, claims } = group;
     const tx = this.#tx;
     const name = nodeName(tx, nodeId);
-    const fixed =
-      claims.find(({ kind }) => kind !== Kind.LOCAL)?.volume ??
-      volumes.find((volume) => (this.#copy(volume, nodeId)?.kind ?? 'local') !== 'local');
-    if (fixed)
-      return `${describeVolume(fixed)} is a cache or lies outside of the data root of ${name}, so Skein does not move it: copy it yourself, and run "skein volume assign ${fixed} NODE"`;
-    const lacking = this.#hostObstacle(nodeId);
+    const uncopied = this.uncopied(group);
+    const lacking = this.#leaving(nodeId, this.#slotsOf(group), uncopied) ?? this.#hostObstacle(nodeId);
     if (lacking) return lacking;
-    for (const volume of volumes) {
+    for (const volume of volumes.filter((each) => !uncopied.includes(each))) {
       const copy = this.#copy(volume, nodeId);
       if (!copy) return `${name} has no volume ${volume}: see "skein volume ls --cluster"`;
       if (moveOf(tx, volume, nodeId)) return `volume ${volume} is being moved already: wait for that`;
+      const own = claims.filter((claim) => claim.volume === volume);
+      const doubt = disagreementOf({ tx, inventories: this.#inventories }, own, nodeId);
+      if (doubt) return doubt.text;
+      if (copy.identity?.successor && own.length === 0)
+        return `the copy of ${volume} on ${name} is stale: see "skein volume ls --cluster" for the valid one`;
       const stranger = copy.users.find(({ task }) => {
         const service = tx.get('service', tx.get('task', task)?.serviceId ?? '');
         return task === '' || (service !== undefined && !isMovable(service));
@@ -63,26 +92,43 @@ export class MovePlanner {
     const name = nodeName(tx, to);
     const lacking = this.#hostObstacle(to);
     if (lacking) return lacking;
-    for (const volume of group.volumes) {
+    const stateOf = (path: string, nodeId: string) => this.#inventories.get(nodeId)?.paths?.[path];
+    const lost = this.#slotsOf(group)
+      .flatMap(createdPaths)
+      .find((path) => stateOf(path, group.nodeId) === 'filled' && stateOf(path, to) === 'missing');
+    if (lost) return `${name} lacks the path ${lost}, and would get an empty one: copy it there, or create it`;
+    const uncopied = this.uncopied(group);
+    for (const volume of group.volumes.filter((each) => !uncopied.includes(each))) {
       const claims = claimsIn(tx)
         .ofVolume(volume)
         .filter(({ nodeId }) => nodeId === to);
       const copy = this.#copy(volume, to);
-      const user = claims.find((claim) => isCurrent(claim) && userOf(tx, claim));
+      const user = claims.find((claim) => isCurrent(claim) && userOf(tx, claim)) ?? placedOn(tx, to, volume)[0];
       const inUse = user ? slotName(user) : copy?.users[0]?.name;
       if (inUse || moveOf(tx, volume, to))
         return `${name} has a volume ${volume} of its own, for ${inUse ?? 'another move'}: choose another node`;
       const isStale = claims.length > 0 && claims.every(({ state }) => state === State.MOVED);
+      if (claims.some(({ state }) => state === State.NEWER || (state === State.LEFT && !copy)))
+        return `${name} has another volume ${volume} that nobody has decided about: see "skein volume ls --cluster"`;
       if (copy && !isStale && !(copy.isEmpty && copy.kind === 'local' && claims.length === 0))
         return `${name} has another volume ${volume}, which the move would replace: remove it with "skein volume rm --node ${name} ${volume}"`;
     }
     const bytes = this.bytesOf(group);
     const needed = bytes + Math.min(Math.max(bytes / 10, spare.least), spare.most);
-    const free = (this.#inventories.get(to)?.freeBytes ?? 0) - (this.#planned.get(to) ?? 0);
+    const arriving = movesIn(tx).reduce(
+      (sum, move) => sum + (move.to === to && move.phase < Phase.INSTALL ? Number(move.bytes) : 0),
+      0,
+    );
+    const free = Math.max(0, (this.#inventories.get(to)?.freeBytes ?? 0) - (this.#planned.get(to) ?? 0) - arriving);
     if (needed > free)
       return `${name} has ${humanSize(free)} free, and the move needs ${humanSize(needed)}: make room, or choose another node`;
     const load = this.#simulation.loads.find(({ node }) => node.id === to);
-    const refusal = load && this.#simulation.put(this.#tasksOf(group), load);
+    const refusal =
+      load &&
+      this.#simulation.put(
+        this.#slotsOf(group).map((slot) => this.#simulation.taskOf(slot)),
+        load,
+      );
     if (refusal) return `${name} does not fit: ${refusal}`;
     this.#planned.set(to, (this.#planned.get(to) ?? 0) + bytes);
     return undefined;
@@ -119,6 +165,8 @@ export class MovePlanner {
       if (!slot) continue;
       plan.Tasks.push(nameOfSlot(task));
       if (dataOf(tx, slot).length > 0) continue;
+      const left = this.#leaving(nodeId, [slot]);
+      if (left) plan.Obstacles.push(left);
       const next = this.#simulation.taskOf(slot);
       const choice = this.#simulation.choose(next, others);
       if ('load' in choice) choice.load.put(next);
@@ -142,9 +190,21 @@ export class MovePlanner {
   }
 
   /** Also for slots that are scaled away, so that they can return. */
-  #tasksOf({ claims }: Group): Task[] {
+  #slotsOf({ claims }: Group): SlotSpec[] {
     const slots = new Map(claims.map((claim) => [slotName(claim), userOf(this.#tx, claim)]));
-    return [...slots.values()].flatMap((slot) => (slot ? this.#simulation.taskOf(slot) : []));
+    return [...slots.values()].filter((slot) => slot !== undefined);
+  }
+
+  /** @returns what slots write on the node's own disks and no move copies, unless the user accepts that. */
+  #leaving(nodeId: string, slots: readonly SlotSpec[], uncopied: readonly string[] = []): string | undefined {
+    const written = slots
+      .flatMap((slot) => mountedBy(this.#tx, slot))
+      .filter(({ kind, role }) => kind === Kind.MOUNTED && role !== Role.READER);
+    const isShared = (volume: string): boolean =>
+      isPath(volume) && this.#inventories.get(nodeId)?.paths?.[volume] === 'shared';
+    const left = [...new Set([...uncopied, ...written.map(({ volume }) => volume)])].filter((each) => !isShared(each));
+    if (left.length === 0 || this.#mayLeave) return undefined;
+    return `${left.map(describeVolume).join(' and ')} would stay behind on ${nodeName(this.#tx, nodeId)}, because Skein moves only plain volumes: copy the files while no task writes to them, and add --leave-behind`;
   }
 
   #hostObstacle(nodeId: string): string | undefined {
@@ -156,7 +216,7 @@ export class MovePlanner {
   }
 
   #copy(volume: string, nodeId: string) {
-    return this.#inventories.get(nodeId)?.volumes.find(({ name }) => name === volume);
+    return copyIn(this.#inventories.get(nodeId), volume);
   }
 }
 

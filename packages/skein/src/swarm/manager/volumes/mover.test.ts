@@ -186,6 +186,7 @@ for (const name of Object.keys(faults) as FaultName[])
 
 /** A cancelled installation leaves a copy that no move replaces. */
 async function removeGivenUp(cluster: MovingCluster, nodeId: string): Promise<void> {
+  await cluster.pass(500);
   const claims = cluster.store.view(claimsIn).all;
   for (const { volume } of claims.filter((claim) => claim.nodeId === nodeId && claim.state === State.GIVEN_UP))
     await cluster.finish(cluster.volumes.remove(volume, nodeId, cluster.signal));
@@ -354,7 +355,6 @@ test('a move ends if its service fails over to a new volume', async () => {
 
 /** Each of these makes a move pointless or harmful, with the message that ends it. */
 const conflicts: [string, Fault, RegExp][] = [
-  ['the target is removed', ({ store }) => store.update((tx) => tx.delete('node', 'n2')), /n2 was removed/],
   [
     'a slot has left data on the target',
     ({ store }) =>
@@ -381,6 +381,20 @@ for (const [name, conflict, message] of conflicts)
     cluster.nodes.get('n1').containers.delete(standalone);
     await released(cluster, 'n1');
   });
+
+test('if the target is removed during the last round, the sealed source waits for the user', async () => {
+  await using cluster = await MovingCluster.with(database());
+  cluster.nodes.onPoint = (point) =>
+    point === 'last round is on the disk' && cluster.store.update((tx) => tx.delete('node', 'n2'));
+  await cluster.startMove('n2');
+  await reach(cluster, Phase.FAILED);
+  assert.match(cluster.move.error, /n2 was removed/);
+  await cluster.until('the task says why it waits', () =>
+    cluster.tasks().some(({ status }) => status?.err.includes('was replaced by a copy on')),
+  );
+  await cluster.finish(cluster.assign('n1'));
+  await released(cluster, 'n1');
+});
 
 test('a move does not replace files that appear on the target meanwhile', async () => {
   await using cluster = await MovingCluster.with(database());

@@ -2,12 +2,29 @@ import { delay, errorText, hasCode, SkeinError, withTimeout } from '../../../bas
 import type { VolumeMove } from '../../../base/swarmkit/gen/objects_pb.js';
 import { NodeStatus_State } from '../../../base/swarmkit/gen/types_pb.js';
 import type { NodeVolumes } from '../../rpc/index.ts';
+import type { Expected } from '../../spec/index.ts';
 import { NotLeader, type ReadTransaction, type WriteTransaction } from '../../store/index.ts';
 import type { LoopContext } from '../loop.ts';
 import { stopTimeoutMs } from '../orchestrator/index.ts';
-import { claimsIn, isStale, isUnderWay, movesIn, nodeName, Phase, State } from './claims.ts';
+import { isWanted } from '../tasks.ts';
+import { hasRun } from './adoption.ts';
+import {
+  claimsIn,
+  copiedBy,
+  isCurrent,
+  isStale,
+  isUnderWay,
+  movesIn,
+  Need,
+  newerThan,
+  nodeName,
+  Phase,
+  Role,
+  State,
+} from './claims.ts';
 import { groupOf, rehomeAll, replaceTasks, tasksUsing } from './groups.ts';
-import { canBeAsked, type Survey } from './survey.ts';
+import type { Survey } from './survey.ts';
+import { type Tidying, tidyUp } from './tidy-up.ts';
 
 /** While the service runs, the copy is repeated until a round is this short, so that little is left for the last one. */
 const shortRoundMs = 2_000;
@@ -19,7 +36,9 @@ const maximumStops = 3;
 const stopPollMs = 50;
 /** For tasks with the default grace period. */
 const leastStopMs = 60_000;
-const tidyPauseMs = 3_000;
+/** How long a move waits for the runs of jobs, which a stop would cut short. */
+const jobsMs = 60 * 60_000;
+const jobPollMs = 250;
 const installTimeoutMs = 60_000;
 /** Ended moves that are kept for their commands. */
 const keptMoves = 20;
@@ -35,12 +54,12 @@ export function writeMove(tx: WriteTransaction, move: VolumeMove): void {
 
 /**
  * Carries out the moves in the store. Each phase can be repeated, so a new leader continues where the former one died. One
- * transaction makes the target the valid copy, and the source is never changed.
+ * transaction makes the target the valid copy. The last round has sealed the source before, whose files never change.
  */
 export class Mover implements Disposable {
   readonly #context: LoopContext;
   readonly #nodes: Pick<NodeVolumes, 'copy' | 'order'>;
-  readonly #survey: Pick<Survey, 'read'>;
+  readonly #tidying: Tidying;
   /** By ID. BOUNDED by the moves under way. */
   readonly #running = new Map<string, { readonly stop: AbortController; copied: number }>();
   readonly #unwatch: () => void;
@@ -49,13 +68,12 @@ export class Mover implements Disposable {
   constructor(context: LoopContext, nodes: Pick<NodeVolumes, 'copy' | 'order'>, survey: Pick<Survey, 'read'>) {
     this.#context = context;
     this.#nodes = nodes;
-    this.#survey = survey;
+    this.#tidying = { ...context, nodes, survey, signal: this.#closed.signal };
     this.#unwatch = context.store.watch((events) => {
       if (events.some(({ table }) => table === 'cluster')) this.#follow();
     });
     this.#follow();
-    const ended = context.store.view(movesIn).filter((move) => !isUnderWay(move));
-    for (const nodeId of new Set(ended.map(({ to }) => to))) void this.#tidy(nodeId);
+    for (const move of context.store.view(movesIn)) if (!isUnderWay(move)) void tidyUp(this.#tidying, move);
   }
 
   /** @returns the bytes that this leader has seen copied. */
@@ -82,21 +100,8 @@ export class Mover implements Disposable {
       } else if (!isUnderWay(move) && running) {
         running.stop.abort();
         this.#running.delete(move.id);
-        void this.#tidy(move.to);
+        void tidyUp(this.#tidying, move);
       }
-    }
-  }
-
-  /** Asks the target of an ended move until it answers. The survey then removes what is left of the copy. */
-  async #tidy(nodeId: string): Promise<void> {
-    const { store, clock } = this.#context;
-    const { signal } = this.#closed;
-    const since = clock.elapsed();
-    while (!signal.aborted) {
-      const node = store.view((tx) => tx.get('node', nodeId));
-      if (!node || (canBeAsked(node) && 'inventory' in (this.#survey.read(nodeId, since) ?? {}))) return;
-      // It only rejects when the leader ends.
-      await delay(clock, tidyPauseMs, signal).catch(() => undefined);
     }
   }
 
@@ -129,6 +134,7 @@ export class Mover implements Disposable {
   async #step(move: VolumeMove, signal: AbortSignal, worked: () => void): Promise<void> {
     const { clock } = this.#context;
     if (move.phase === Phase.COPY) {
+      await this.#untilJobsEnd(move, signal);
       for (let round = 1; round <= maximumRounds; round++) {
         const begun = clock.elapsed();
         await this.#copy(move, false, signal);
@@ -137,6 +143,7 @@ export class Mover implements Disposable {
       }
       this.#change(move.id, (stored, tx) => {
         requireValidSource(tx, stored);
+        if (runningJob(tx, move)) return {};
         replaceTasks(tx, tasksUsing(tx, move.from, move.volumes), clock.date());
         return { phase: Phase.STOP, stops: stored.stops + 1, error: '' };
       });
@@ -146,7 +153,7 @@ export class Mover implements Disposable {
       this.#change(move.id, (stored, tx) => {
         requireValidSource(tx, stored);
         const replaced = this.#replaced(tx, stored);
-        rehomeAll(tx, move.volumes, move.from, move.to, State.MOVED);
+        rehomeAll(tx, move, State.MOVED);
         return { phase: Phase.INSTALL, replaced };
       });
     } else {
@@ -156,7 +163,14 @@ export class Mover implements Disposable {
   }
 
   async #install(move: VolumeMove, signal: AbortSignal): Promise<void> {
-    const order = { op: 'install', move: move.id, volumes: move.volumes, replace: move.replaced } as const;
+    const generation = move.generation || undefined;
+    const order = {
+      op: 'install',
+      move: move.id,
+      volumes: copiedBy(move),
+      replace: move.replaced,
+      generation,
+    } as const;
     const install = () => this.#nodes.order(move.to, order, withTimeout(signal, installTimeoutMs));
     await install().catch(async (error: unknown) => {
       // A leader that did not know of its end yet may have begun another round. No task has used the source since.
@@ -167,20 +181,36 @@ export class Mover implements Disposable {
   }
 
   async #copy(move: VolumeMove, isLast: boolean, signal: AbortSignal): Promise<void> {
-    const { id, volumes, from, to } = move;
-    const replace = this.#context.store.view((tx) => {
+    const { id, from, to, generation } = move;
+    const volumes = copiedBy(move);
+    const order = this.#context.store.view((tx) => {
       if (move.phase !== Phase.INSTALL) requireValidSource(tx, move);
-      return this.#replaced(tx, move);
+      const successor = { how: 'moved', nodeId: to, node: nodeName(tx, to), generation } as const;
+      const expected = volumes.map((volume) => expectedOfSource(tx, volume, from));
+      return { replace: this.#replaced(tx, move), ...(generation > 0 && { successor, expected }) };
     });
     const running = this.#running.get(id);
     const before = running?.copied ?? 0;
-    await this.#nodes.copy({ move: id, volumes, from, to, isLast, replace }, signal, (bytes) => {
+    await this.#nodes.copy({ move: id, volumes, from, to, isLast, ...order }, signal, (bytes) => {
       if (running) running.copied = before + bytes;
     });
   }
 
-  #replaced(tx: ReadTransaction, { phase, replaced, volumes, to }: VolumeMove): string[] {
-    return phase === Phase.INSTALL ? replaced : volumes.filter((volume) => isStale(claimsIn(tx), volume, to));
+  #replaced(tx: ReadTransaction, move: VolumeMove): string[] {
+    if (move.phase === Phase.INSTALL) return move.replaced;
+    return copiedBy(move).filter((volume) => isStale(claimsIn(tx), volume, move.to));
+  }
+
+  async #untilJobsEnd(move: VolumeMove, signal: AbortSignal): Promise<void> {
+    const { store, clock } = this.#context;
+    const running = () => store.view((tx) => runningJob(tx, move));
+    const deadline = clock.elapsed() + jobsMs;
+    for (let job = running(); job !== undefined; job = running()) {
+      if (clock.elapsed() > deadline)
+        throw new SkeinError('Conflict', `job ${job} still runs: move the volume when it has ended`);
+      this.#change(move.id, () => ({ error: `waiting for job ${job} to end` }));
+      await delay(clock, jobPollMs, signal);
+    }
   }
 
   async #untilStopped({ from, volumes }: VolumeMove, signal: AbortSignal): Promise<void> {
@@ -205,6 +235,24 @@ export class Mover implements Disposable {
   }
 }
 
+/** @returns the name of a job that has begun to work on one of the volumes. */
+const runningJob = (tx: ReadTransaction, { from, volumes }: VolumeMove): string | undefined =>
+  tasksUsing(tx, from, volumes).find((task) => task.jobIteration && isWanted(task) && hasRun(task))?.serviceAnnotations
+    ?.name;
+
+/** Any valid copy will do if no slot has used it. */
+function expectedOfSource(tx: ReadTransaction, volume: string, nodeId: string): Expected {
+  const claims = claimsIn(tx)
+    .ofVolume(volume)
+    .filter((claim) => claim.nodeId === nodeId && isCurrent(claim));
+  const {
+    data = '',
+    generation = 0,
+    need = Need.EXISTING,
+  } = claims.find(({ role }) => role === Role.WRITER) ?? claims[0] ?? {};
+  return { volume, data, generation, need };
+}
+
 /** Until the target is valid, a failure lets the tasks run on the source again. */
 function afterFailure({ phase, stops }: VolumeMove, error: string, isHopeless: boolean): Partial<VolumeMove> {
   if (phase === Phase.INSTALL) return { error };
@@ -218,6 +266,8 @@ function requireValidSource(tx: ReadTransaction, { volumes, from, to }: VolumeMo
   const claims = claimsIn(tx);
   const left = volumes.find((volume) => isStale(claims, volume, from));
   if (left) throw new SkeinError('Conflict', `the tasks of volume ${left} have left ${nodeName(tx, from)} meanwhile`);
+  const [newer] = volumes.flatMap((volume) => newerThan(claims, expectedOfSource(tx, volume, from)) ?? []);
+  if (newer) throw new SkeinError('Conflict', `${newer.hostname} has a newer copy of volume ${newer.volume}`);
   const added = volumes
     .flatMap((volume) => groupOf(tx, volume, from).volumes)
     .find((volume) => !volumes.includes(volume));

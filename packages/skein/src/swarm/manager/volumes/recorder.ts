@@ -1,11 +1,29 @@
+import { hasFeature } from '../../../base/index.ts';
 import type { Node, Service, Task, VolumeClaim } from '../../../base/swarmkit/gen/objects_pb.js';
-import type { StoreEvent, WriteTransaction } from '../../store/index.ts';
+import { NodeStatus_State } from '../../../base/swarmkit/gen/types_pb.js';
+import type { Expected } from '../../spec/index.ts';
+import type { ReadTransaction, StoreEvent, WriteTransaction } from '../../store/index.ts';
 import type { LoopContext, LoopTask } from '../loop.ts';
 import { isWanted } from '../tasks.ts';
 import { byRecency, donorsOn, hasRun, runs } from './adoption.ts';
-import { claimsIn, isCurrent, isPath, maximumClaims, newClaim, State, writeClaims } from './claims.ts';
-import { mountedBy, policyOf, type SlotSpec, serviceName, slotSpecOf, ties } from './data.ts';
+import {
+  asStale,
+  claimsIn,
+  isCurrent,
+  isPath,
+  isSettled,
+  Kind,
+  maximumClaims,
+  Need,
+  newClaim,
+  Role,
+  State,
+  writeClaims,
+} from './claims.ts';
+import { successorOf } from './corrections.ts';
+import { mountedBy, type SlotSpec, serviceName, shares, slotSpecOf, ties } from './data.ts';
 import { canBeAsked, type Survey } from './survey.ts';
+import { isSlot } from './users.ts';
 
 /** How often nodes are asked while a claim is unconfirmed, or a copy that a slot has left may be removed. */
 const confirmMs = 5_000;
@@ -22,6 +40,8 @@ export class ClaimRecorder implements LoopTask {
   /** A leader of an earlier release, or dockerd, has noted nothing. */
   #isCatchingUp = true;
   #seeksDonors = false;
+  /** Nodes whose disk may have changed unseen. BOUNDED by the nodes. */
+  readonly #returned = new Set<string>();
 
   constructor(context: LoopContext, survey: Survey | undefined) {
     this.#context = context;
@@ -36,7 +56,9 @@ export class ClaimRecorder implements LoopTask {
       if (table === 'task' && action === 'update' && hasRun(object as Task) && !hasRun(previous as Task))
         this.#begun.push(object as Task);
     this.#seeksDonors ||= events.some(mayReveal);
-    return this.#begun.length > 0 || this.#seeksDonors;
+    for (const { object } of events.filter(hasReturned)) this.#returned.add(object.id);
+    const hasClaims = events.some(({ table }) => table === 'cluster');
+    return this.#begun.length > 0 || this.#seeksDonors || this.#returned.size > 0 || hasClaims;
   }
 
   run(): number | undefined {
@@ -46,17 +68,20 @@ export class ClaimRecorder implements LoopTask {
       let claims = claimsIn(tx).all;
       for (const task of this.#begun) {
         const slot = slotSpecOf(tx, task);
-        if (!slot || (mountedBy(tx, slot).length === 0 && policyOf(slot.service) !== 'share')) continue;
-        claims = withClaims(tx, claims, slot, task.nodeId, this.#isCatchingUp ? runs(task) : isWanted(task));
+        if (!slot || (mountedBy(tx, slot).length === 0 && !shares(slot.service))) continue;
+        claims = withClaims(tx, claims, slot, task, this.#isCatchingUp ? runs(task) : isWanted(task));
         this.#unconfirmed.set(task.nodeId, now);
       }
       for (const { id } of this.#seeksDonors ? tx.list('node') : [])
         if (donorsOn(tx, id).length > 0) this.#unconfirmed.set(id, now);
+      const unseen = this.#isCatchingUp ? tx.list('node').map(({ id }) => id) : this.#returned;
+      if (claims.length > 0) for (const id of unseen) this.#unconfirmed.set(id, now);
       if (claims.length > maximumClaims)
         logger.warn({ limit: maximumClaims }, 'too many volumes: some are not tracked');
       writeClaims(tx, claims);
     });
-    const hasNews = this.#begun.length > 0 || this.#seeksDonors;
+    const hasNews = this.#begun.length > 0 || this.#seeksDonors || this.#returned.size > 0;
+    this.#returned.clear();
     [this.#begun, this.#isCatchingUp, this.#seeksDonors] = [[], false, false];
     return this.#confirm(hasNews ? now : undefined) ? clock.date() + confirmMs : undefined;
   }
@@ -73,11 +98,10 @@ export class ClaimRecorder implements LoopTask {
         else if (!node || !canBeAsked(node) || 'inventory' in (survey.read(nodeId, since) ?? {}))
           this.#unconfirmed.delete(nodeId);
       }
-      const left = claimsIn(tx).all.flatMap(
-        ({ state, nodeId }) => (state === State.LEFT && tx.get('node', nodeId)) || [],
-      );
-      for (const { id } of left.filter(canBeAsked)) survey.read(id, this.#context.clock.elapsed() - confirmMs / 2);
-      return this.#unconfirmed.size + left.length > 0;
+      const watched = claimsIn(tx).all.flatMap((claim) => (isWatched(tx, claim) && tx.get('node', claim.nodeId)) || []);
+      for (const { id } of new Set(watched.filter(canBeAsked)))
+        survey.read(id, this.#context.clock.elapsed() - confirmMs / 2);
+      return this.#unconfirmed.size + watched.length > 0;
     });
   }
 }
@@ -85,9 +109,36 @@ export class ClaimRecorder implements LoopTask {
 /** @returns whether there may be donors that their nodes have not heard of: a service begins to share, or a node is upgraded. */
 function mayReveal({ table, action, object, previous }: StoreEvent): boolean {
   if (action !== 'update') return false;
-  if (table === 'service') return policyOf(object as Service) !== policyOf(previous as Service);
+  if (table === 'service') return shares(object as Service) !== shares(previous as Service);
   const versionOf = (node: Node) => node.description?.engine?.engineVersion;
   return table === 'node' && versionOf(object as Node) !== versionOf(previous as Node);
+}
+
+const hasReturned = ({ table, action, object, previous }: StoreEvent): boolean =>
+  table === 'node' &&
+  action === 'update' &&
+  (object as Node).status?.state === NodeStatus_State.READY &&
+  (previous as Node).status?.state !== NodeStatus_State.READY;
+
+/** @returns whether the node's disk has yet to show what the claim says, or the user may remove a copy that a slot has left. */
+function isWatched(tx: ReadTransaction, claim: VolumeClaim): boolean {
+  if (claim.state === State.LEFT || claim.state === State.NEWER) return true;
+  if (
+    claim.kind !== Kind.LOCAL ||
+    isSettled(claim) ||
+    !hasFeature(tx.get('node', claim.nodeId) ?? {}, 'volume-identity')
+  )
+    return false;
+  return isCurrent(claim) ? claim.need !== Need.EMPTY && claim.need !== Need.ANY : successorOf(tx, claim) !== undefined;
+}
+
+/** @returns what a claim says about the copy on which a task has begun to run. */
+function copyOf({
+  data = '',
+  generation = 0,
+  need = Need.ANY,
+}: Partial<Expected> = {}): Pick<VolumeClaim, 'data' | 'generation' | 'need'> {
+  return { data, generation, need: need === Need.EXISTING || need === Need.ANY ? Need.EXISTING : Need.CHOSEN };
 }
 
 /** @param isLatest false for a task that the slot may have given up since. It only fills gaps. */
@@ -95,22 +146,35 @@ function withClaims(
   tx: WriteTransaction,
   before: readonly VolumeClaim[],
   slot: SlotSpec,
-  nodeId: string,
+  { nodeId, expectedVolumes }: Task,
   isLatest: boolean,
 ): readonly VolumeClaim[] {
-  const service = serviceName(slot.service);
+  const [service, userId] = [serviceName(slot.service), slot.service.id];
   let claims = before;
-  for (const { volume, kind } of mountedBy(tx, slot)) {
-    const isOwn = (claim: VolumeClaim): boolean => claim.service === service && claim.slot === slot.slot;
-    const former = claims.find((claim) => claim.volume === volume && isOwn(claim) && isCurrent(claim));
-    if (former?.nodeId === nodeId || (former && !isLatest)) continue;
+  for (const { volume, kind, role } of mountedBy(tx, slot)) {
+    const expected = expectedVolumes.find((each) => each.volume === volume);
+    const former = claims.find((claim) => claim.volume === volume && isSlot(claim, slot) && isCurrent(claim));
+    // Two tasks of a slot may fail over at once. The later decision counts.
+    const isOvertaken = role === Role.WRITER && expected?.data && former && expected.generation < former.generation;
+    if (former && former.nodeId !== nodeId && (!isLatest || isOvertaken)) continue;
+    if (former?.nodeId === nodeId && (!expected || !isLatest || expected.generation <= former.generation)) {
+      const isCreated = isPath(volume) || (expected?.generation === former.generation && former.need !== Need.CHOSEN);
+      const { need } = isCreated ? copyOf(isPath(volume) ? {} : former) : former;
+      if (former.role !== role || former.userId !== userId || former.need !== need)
+        claims = claims.map((claim) => (claim === former ? { ...claim, role, userId, need } : claim));
+      continue;
+    }
+    const isLeft = former?.nodeId !== nodeId && ties(tx, kind, slot.service) && !isPath(volume) && role !== Role.READER;
+    const isFresh = expected?.need === Need.EMPTY || expected?.need === Need.CHOSEN;
     const others = claims.flatMap((claim) => {
-      if (claim === former) return ties(kind, slot.service) && !isPath(volume) ? { ...claim, state: State.LEFT } : [];
-      const isSuperseded = claim.service === '' || isOwn(claim);
-      return claim.volume === volume && claim.nodeId === nodeId && isSuperseded ? [] : claim;
+      if (claim === former) return isLeft ? asStale(claim, State.LEFT) : [];
+      if (claim.volume !== volume || claim.nodeId !== nodeId) return claim;
+      // A task of an earlier leader may run on a stale copy, which is not made valid by that.
+      if (role !== Role.WRITER && !isFresh) return claim;
+      return claim.service === '' || isSlot(claim, slot) || (isFresh && !isCurrent(claim)) ? [] : claim;
     });
-    const serviceId = former?.serviceId ?? '';
-    claims = [...others, newClaim(tx, { volume, kind, nodeId, service, slot: slot.slot, serviceId })];
+    const fields = { volume, kind, role, nodeId, service, slot: slot.slot, userId, serviceId: former?.serviceId ?? '' };
+    claims = [...others, newClaim(tx, { ...fields, ...copyOf(expected), beside: expected?.beside ?? [] })];
   }
   return claims;
 }

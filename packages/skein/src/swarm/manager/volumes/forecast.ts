@@ -1,0 +1,67 @@
+/** Warnings for the command that creates or changes a service: where its tasks will not get the data that the user may expect. */
+import { create } from '@bufbuild/protobuf';
+import { type Service, ServiceSchema } from '../../../base/swarmkit/gen/objects_pb.js';
+import type { ServiceSpec } from '../../../base/swarmkit/gen/specs_pb.js';
+import { UpdateConfig_UpdateOrder } from '../../../base/swarmkit/gen/types_pb.js';
+import type { ReadTransaction } from '../../store/index.ts';
+import { Simulation } from '../scheduler/simulation.ts';
+import { newVolume } from '../tasks.ts';
+import { slotsOf } from './check.ts';
+import { Kind, Role, slotName } from './claims.ts';
+import type { Inventories } from './copies.ts';
+import { dataOf, isMovable, policyOf, type SlotSpec, serviceName } from './data.ts';
+import { describeVolume, ownHome } from './homes.ts';
+
+/** Further slots have little new to say. */
+const maximumWarnings = 3;
+
+const serviceOf = (tx: ReadTransaction, spec: ServiceSpec): Service =>
+  create(ServiceSchema, { id: tx.findByName('service', spec.annotations?.name ?? '')?.id ?? 'new', spec });
+
+/** @returns the slots whose volumes depend on what the nodes have. */
+export function openSlots(tx: ReadTransaction, spec: ServiceSpec): SlotSpec[] {
+  const service = serviceOf(tx, spec);
+  return (isMovable(service) ? slotsOf(service, spec.task) : []).filter((slot) =>
+    dataOf(tx, slot).some(
+      ({ volume, kind, role }) => kind === Kind.LOCAL && (role !== Role.WRITER || !ownHome(tx, slot, volume)),
+    ),
+  );
+}
+
+export function placementWarnings(
+  tx: ReadTransaction,
+  spec: ServiceSpec,
+  inventories: Inventories,
+  now: number,
+): string[] {
+  const simulation = new Simulation(tx, now);
+  const ask = (nodeId: string) => {
+    const inventory = inventories.get(nodeId);
+    return inventory ? { inventory } : { error: 'it does not answer' };
+  };
+  const warnings = openSlots(tx, spec).flatMap((slot) => {
+    const name = slotName({ service: serviceName(slot.service), slot: slot.slot });
+    const choice = simulation.place(slot, { ask, hasHeardAll: () => true });
+    if (!choice || 'isAsking' in choice) return [];
+    if ('load' in choice) return choice.remark.startsWith(newVolume) ? `WARNING: ${name} ${choice.remark}` : [];
+    // The scheduler's own question may still correct the store.
+    return choice.reason.startsWith('volume ') && !choice.isDisagreement
+      ? `WARNING: ${name} has to wait: ${choice.reason}`
+      : [];
+  });
+  return warnings.slice(0, maximumWarnings);
+}
+
+export function orderWarning(tx: ReadTransaction, spec: ServiceSpec | undefined): string | undefined {
+  const startsFirst = [spec?.update, spec?.rollback].some(
+    (each) => each?.order === UpdateConfig_UpdateOrder.START_FIRST,
+  );
+  if (!spec || !startsFirst || spec.mode.case !== 'replicated') return undefined;
+  const service = serviceOf(tx, spec);
+  const written = dataOf(tx, { service, slot: 1n, spec: spec.task }).find(({ role }) => role === Role.WRITER);
+  if (!written) return undefined;
+  const what = describeVolume(written.volume);
+  return policyOf(tx, service) === 'wait'
+    ? `WARNING: despite start-first, the old task of ${serviceName(service)} stops first, because ${what} has one writer: to let both write, add the label skein.volumes=share`
+    : `WARNING: with start-first, two tasks of ${serviceName(service)} write to ${what} at once: for a database, use stop-first`;
+}

@@ -1,0 +1,83 @@
+/** The slots that use the copies of a volume, and which of them may write to the same one. */
+import type { Service, VolumeClaim } from '../../../base/swarmkit/gen/objects_pb.js';
+import { volumesLabel } from '../../spec/index.ts';
+import type { ReadTransaction } from '../../store/index.ts';
+import { isOnNode, isWanted } from '../tasks.ts';
+import { claimsIn, isCurrent, isSettled, Kind, nodeName, Role, slotName } from './claims.ts';
+import { copiesOf, type Inventories } from './copies.ts';
+import { dataOf, policyOf, type SlotSpec, serviceName, slotSpecOf, userOf } from './data.ts';
+
+const stackLabel = 'com.docker.stack.namespace';
+
+/** `isOwner`: only the copy itself names the slot. */
+export type User = Pick<VolumeClaim, 'service' | 'slot' | 'nodeId' | 'kind' | 'role'> & {
+  readonly userId?: string;
+  readonly isOwner?: boolean;
+};
+/** @returns the slots whose tasks have a node, but may not have run there yet. */
+export type PlacedWith = (volume: string) => readonly User[];
+
+export const isSlot = (user: Pick<User, 'service' | 'slot'>, { service, slot }: SlotSpec): boolean =>
+  user.service === serviceName(service) && user.slot === slot;
+
+/** @returns the slots whose tasks should use a node's copy, also if they have not run yet. */
+export function placedOn(tx: ReadTransaction, nodeId: string, volume: string): User[] {
+  return tx.tasksByNode(nodeId).flatMap((task) => {
+    const slot = isOnNode(task) && isWanted(task) ? slotSpecOf(tx, task) : undefined;
+    const datum = slot && dataOf(tx, slot).find((each) => each.volume === volume);
+    return datum ? { ...datum, service: serviceName(slot.service), slot: slot.slot, nodeId } : [];
+  });
+}
+
+export function usersOf(tx: ReadTransaction, volume: string, inventories: Inventories, placed: PlacedWith): User[] {
+  const claims = claimsIn(tx).ofVolume(volume);
+  const owners = copiesOf(inventories, volume).flatMap(({ nodeId, identity }) => {
+    const [, service, slot] = /^(.+)\.(\d+)$/.exec(identity?.owner ?? '') ?? [];
+    const isClaimed = claims.some(
+      (claim) => claim.nodeId === nodeId && (claim.data === identity?.data || !isSettled(claim)),
+    );
+    if (!service || !slot || identity?.successor || isClaimed) return [];
+    return { service, slot: BigInt(slot), nodeId, kind: Kind.LOCAL, role: Role.WRITER, isOwner: true };
+  });
+  return [...claims.filter(isCurrent), ...owners, ...placed(volume)];
+}
+
+/** The services of a stack ask to share a volume by mounting it, unless a label says otherwise. */
+export function mayWriteTogether(tx: ReadTransaction, a: Service, b: Service): boolean {
+  const [first = {}, second = {}] = [a, b].map(({ spec }) => spec?.annotations?.labels);
+  const isOneStack =
+    serviceName(a) !== serviceName(b) && stackLabel in first && first[stackLabel] === second[stackLabel];
+  return [a, b].every(
+    (each) => (isOneStack ? each.spec?.annotations?.labels[volumesLabel] : policyOf(tx, each)) !== 'wait',
+  );
+}
+
+/** A slot keeps a copy that it has used, whoever else writes there. @returns why the slot cannot write on some nodes, by node. */
+export function otherWriters(
+  tx: ReadTransaction,
+  slot: SlotSpec,
+  inventories: Inventories,
+  placed: PlacedWith,
+): Map<string, string> {
+  const written = dataOf(tx, slot).filter(({ kind, role }) => role === Role.WRITER && kind === Kind.LOCAL);
+  return new Map(
+    written.flatMap(({ volume }) => {
+      // A service that was created again has not used the copy yet, and another one may have taken it over.
+      const users = usersOf(tx, volume, inventories, placed).filter(
+        ({ role, service, userId }) =>
+          role === Role.WRITER && (!userId || userId === tx.findByName('service', service)?.id),
+      );
+      const own = users.filter((user) => isSlot(user, slot) && !user.isOwner).map(({ nodeId }) => nodeId);
+      const isFree = new Set(
+        copiesOf(inventories, volume).flatMap(({ kind, nodeId }) => (kind === 'local' ? [] : nodeId)),
+      );
+      return users.flatMap((user) => {
+        if (isSlot(user, slot) || own.includes(user.nodeId) || isFree.has(user.nodeId)) return [];
+        const other = user.service === serviceName(slot.service) ? slot : userOf(tx, { ...user, volume });
+        if (!other || mayWriteTogether(tx, slot.service, other.service)) return [];
+        const why = `volume ${volume} on ${nodeName(tx, user.nodeId)} belongs to ${slotName(user)}, and a second writer could destroy it: use another name or node, or give their services the label ${volumesLabel}=share`;
+        return [[user.nodeId, why] as const];
+      });
+    }),
+  );
+}

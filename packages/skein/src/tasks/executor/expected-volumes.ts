@@ -1,0 +1,31 @@
+/** The node's check before each start: a task gets only the copies of its volumes that the manager has meant. */
+import { newObjectId } from '../../base/index.ts';
+import { type Task, VolumeClaim_Need } from '../../base/swarmkit/gen/objects_pb.js';
+import { userFiles } from '../../runtime/container/index.ts';
+import type { Volumes } from '../../runtime/container/types.ts';
+import { TemporaryError } from '../../swarm/agent/types.ts';
+import { admit, type Step, volumeKind } from '../../swarm/spec/index.ts';
+import { containerIdOf } from './names.ts';
+
+/** @throws TemporaryError that says why the task waits. */
+export async function checkVolumes(task: Task, volumes: Volumes, step: Step): Promise<void> {
+  for (const expected of task.expectedVolumes) {
+    const { volume: name, need, generation } = expected;
+    // The files of such a mount are outside of the data root, and have no identity.
+    if (need === VolumeClaim_Need.ANY && generation === 0) continue;
+    if (name.startsWith('/')) {
+      if (await userFiles.resolve(name)) continue;
+      throw new TemporaryError(
+        `path ${name} is missing on this node: mount its disk, or create it to start without data`,
+      );
+    }
+    await volumes.identify(name, (volume, identity) => {
+      if (volume && volumeKind(volume.Options ?? {}, volume.Labels ?? {}) !== 'local') return undefined;
+      const isKnown = volumes.users(name).some((id) => id !== containerIdOf(task.id));
+      const facts = { exists: volume !== undefined, identity, removals: volumes.removals(), isKnown };
+      const admission = admit(task, expected, facts, step, newObjectId());
+      if ('refusal' in admission) throw new TemporaryError(admission.refusal);
+      return admission.change;
+    });
+  }
+}

@@ -1,0 +1,104 @@
+/**
+ * Finds what has changed in a volume. rsync goes by size and modification time, and so misses some changes: those right after it
+ * has read a file, those of programs that restore the time, and directories that change places.
+ */
+import { createInterface } from 'node:readline';
+import * as z from 'zod';
+import { identityShape, type VolumeIdentity } from '../../base/volume-identity.ts';
+import type { Volume } from '../../runtime/container/types.ts';
+import { type Channel, sendStream, volumeFrames } from '../../swarm/rpc/index.ts';
+import { flush, run, start, untilEnded } from './programs.ts';
+
+/** File systems round their times down, and the kernel's clock for them lags. */
+const timeMarginMs = 1_000;
+/** The unit of find's `%b`. */
+const blockBytes = 512;
+
+/** Earlier releases send only the first three. */
+export const offerShape = z.object({
+  now: z.number(),
+  labels: z.record(z.string(), z.string()),
+  createdAt: z.string(),
+  identity: identityShape.optional(),
+  listsDirectories: z.boolean().optional(),
+  /** How much of the large files is data, and not holes. */
+  filledShare: z.number().optional(),
+});
+export type Offer = z.infer<typeof offerShape>;
+
+const findIn = (path: string, ...words: string[]): string[] => ['find', path, '-ignore_readdir_race', ...words];
+const timeOf = (ms: number): string => `@${ms / 1000}`;
+
+async function sendOutput(channel: Channel, words: readonly string[]): Promise<void> {
+  const { stdin, stdout, ended } = start(words, channel.closed);
+  stdin.end();
+  await sendStream(channel, untilEnded(stdout, ended));
+}
+
+/** Sends the offer, and the files whose inode has changed. */
+export async function sendChanges(
+  channel: Channel,
+  { Mountpoint: path, Labels: labels, CreatedAt: createdAt }: Volume,
+  identity: VolumeIdentity | undefined,
+  since: number | undefined,
+  isLast: boolean,
+): Promise<void> {
+  const now = Date.now();
+  // A write to a mapped file only changes the inode if the page was clean.
+  if (!isLast) await flush(path, channel.closed);
+  const offer: Offer = { now, labels: labels ?? {}, createdAt, identity, listsDirectories: true };
+  // The tasks wait for the last round, which has little left to send.
+  if (!isLast) offer.filledShare = await filledShareOf(path, channel.closed);
+  await channel.sendJson(volumeFrames.item, offer);
+  if (since === undefined) return await channel.send(volumeFrames.data);
+  await sendOutput(channel, findIn(path, '-type', 'f', '-newerct', timeOf(since - timeMarginMs), '-printf', './%P\\0'));
+}
+
+async function filledShareOf(path: string, signal: AbortSignal): Promise<number> {
+  const { stdin, stdout, ended } = start(findIn(path, '-type', 'f', '-size', '+1M', '-printf', '%s %b\\n'), signal);
+  stdin.end();
+  let [filled, all] = [1, 1];
+  for await (const line of createInterface({ input: stdout })) {
+    const [size = 0, blocks = 0] = line.split(' ').map(Number);
+    filled += Math.min(size, blocks * blockBytes);
+    all += size;
+  }
+  await ended;
+  return filled / all;
+}
+
+/**
+ * Sends each directory with its inode's number. A directory that has been away and is back has only a new time of change. It
+ * comes once more, with a word that no earlier list has.
+ */
+export async function sendDirectories(
+  channel: Channel,
+  { Mountpoint: path }: Volume,
+  since = Date.now(),
+): Promise<void> {
+  const time = timeOf(since - timeMarginMs);
+  const renamed = ['-newerct', time, '!', '-newermt', time, '-printf', `@${Date.now()} ./%P\\0`];
+  await sendOutput(channel, findIn(path, '-mindepth', '1', '-type', 'd', '-printf', '%i ./%P\\0', ...renamed));
+}
+
+/** Appends the directories that are only in the second list to the changes. Without the first list, that is all of them. */
+export async function addReplacedDirectories(
+  known: string,
+  listed: string,
+  changes: string,
+  signal: AbortSignal,
+): Promise<void> {
+  const script = `touch "$1"; sort -z "$1" >"$3.1"; sort -z "$2" >"$3.2"
+    comm -z -13 "$3.1" "$3.2" >"$3.3"; cut -z -d' ' -f2- "$3.3" >>"$3"`;
+  await run(['sh', '-ec', script, 'sh', known, listed, changes], signal);
+}
+
+/** @param since in milliseconds by this host's clock. */
+export async function hasChangedSince(
+  { Mountpoint: path }: Volume,
+  since: number,
+  signal: AbortSignal,
+): Promise<boolean> {
+  // The time is rounded down to a millisecond.
+  return (await run(findIn(path, '-newerct', timeOf(since + 1), '-printf', 'x', '-quit'), signal)) !== '';
+}
