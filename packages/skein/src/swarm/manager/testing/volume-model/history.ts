@@ -1,0 +1,333 @@
+/** For tests: plays what users and their machines do to a database, at random. */
+import { create } from '@bufbuild/protobuf';
+import type { Service, VolumeMove } from '../../../../base/swarmkit/gen/objects_pb.js';
+import {
+  NodeSpec_Availability,
+  ReplicatedJobSchema,
+  type ServiceSpec,
+} from '../../../../base/swarmkit/gen/specs_pb.js';
+import {
+  RestartPolicy_RestartCondition,
+  RestartPolicySchema,
+  TaskState,
+  UpdateConfig_UpdateOrder,
+  UpdateConfigSchema,
+} from '../../../../base/swarmkit/gen/types_pb.js';
+import { isRetired, lastGeneration } from '../../../../base/volume-identity.ts';
+import { isAlive, isWanted, stateOf } from '../../tasks.ts';
+import { claimsIn, isUnderWay, movesIn, Phase } from '../../volumes/claims.ts';
+import { isPrunable } from '../../volumes/needs.ts';
+import { setImage } from '../cluster.ts';
+import { emptyDisk, type FakeDisk } from '../volume-nodes.ts';
+import { taskOf, withVolumes } from '../volume-specs.ts';
+import { nodeIds, World } from './world.ts';
+
+const steps = 16;
+/** For the last restart, which waits five seconds, and the last move. */
+const settleTicks = 30;
+
+export class History {
+  readonly #world: World;
+  readonly #policy: string;
+  readonly #volumes: string[];
+  readonly #backups: (() => Promise<void>)[] = [];
+  /** By node: the disk that it has booted without. */
+  readonly #unmounted = new Map<string, FakeDisk>();
+
+  static async play(draw: World['draw']): Promise<World['ledger']['checks']> {
+    await using world = new World(draw);
+    try {
+      await new History(world).#play();
+    } catch (cause) {
+      const disks = world.nodes.all.flatMap(([id, { volumes }]) =>
+        [...volumes].map(
+          ([name, { writes, identity }]) => `${id} ${name} ${writes.at(-1)} ${JSON.stringify(identity)}`,
+        ),
+      );
+      const claims = world.store
+        .view(claimsIn)
+        .all.map(({ $typeName: _, slot, ...rest }) => `${slot} ${JSON.stringify(rest)}`);
+      const tasks = world
+        .tasks()
+        .filter(isAlive)
+        .map(
+          (task) =>
+            `${task.serviceAnnotations?.name}.${task.slot} ${task.nodeId} ${TaskState[stateOf(task)]} ${task.status?.err}`,
+        );
+      throw new Error([cause, ...world.history, ...disks, ...claims, ...tasks].join('\n  '), { cause });
+    }
+    return world.ledger.checks;
+  }
+
+  private constructor(world: World) {
+    this.#world = world;
+    this.#policy = this.#pick(['wait', 'wait', 'follow', 'share']);
+    this.#volumes = this.#pick([['data'], ['data'], ['data', 'log']]);
+    world.store.watch((events) => {
+      for (const { table, previous } of events)
+        if (table === 'cluster') this.#noteMoves((previous as { volumeMoves?: VolumeMove[] } | undefined)?.volumeMoves);
+    });
+  }
+
+  #noteMoves(before: readonly VolumeMove[] | undefined): void {
+    for (const { id, phase, from, volumes } of this.#world.store.view(movesIn))
+      if (phase === Phase.DONE && before?.some((move) => move.id === id && isUnderWay(move)))
+        for (const volume of volumes) this.#world.ledger.moved(from, volume);
+  }
+
+  async #play(): Promise<void> {
+    const world = this.#world;
+    await world.restartLoops();
+    world.note(`${this.#policy}, ${this.#volumes}`);
+    if (world.draw(4) === 0) this.#backups.push(world.backUp());
+    this.#deploy('db');
+    await world.pass(5);
+    this.#backups.push(world.backUp());
+    const actions = Object.entries(this.#actions()).flatMap(([name, [weight, act]]) =>
+      Array.from({ length: weight }, () => ({ name, act })),
+    );
+    for (let step = 0; step < steps; step++) {
+      const [{ name, act }, node] = [this.#pick(actions), this.#pick(nodeIds)];
+      world.note(`> ${name} (${node})`);
+      await act(node);
+      await world.pass(this.#pick([0, 1, 1, 2, 3, 6, 18]));
+    }
+    await this.#recover();
+  }
+
+  /** @returns each action with its weight. The node may be a mistyped one. */
+  #actions(): Record<string, [number, (node: string) => unknown]> {
+    const world = this.#world;
+    const { volumes, ledger } = world;
+    const volume = (): string => this.#pick(this.#volumes);
+    const relocation = (Node: string) => ({ Volume: volume(), Node, From: this.#pick(['', '', '', ...nodeIds]) });
+    return {
+      'power off': [3, (node) => world.setHost(node, 'off')],
+      'kill the daemon': [1, (node) => world.isUp(node) && world.setHost(node, 'no daemon')],
+      boot: [3, () => nodeIds.map((node) => world.setHost(node, 'up'))],
+      'swap the disk': [2, (node) => this.#swapDisk(node)],
+      'new leader': [1, () => world.endCommands().then(() => world.restartLoops())],
+      'lose answers': [1, () => world.nodes.loseAnswers()],
+      'back up': [2, () => this.#backups.push(world.backUp())],
+      restore: [3, () => this.#restore()],
+      drain: [2, (node) => this.#setAvailability(node, NodeSpec_Availability.DRAIN)],
+      activate: [2, () => nodeIds.map((node) => this.#setAvailability(node, NodeSpec_Availability.ACTIVE))],
+      'remove or join the node': [1, (node) => this.#toggleNode(node)],
+      scale: [
+        3,
+        () =>
+          this.#change('db', (spec) =>
+            Object.assign(spec.mode.value ?? {}, { replicas: BigInt(this.#pick([0, 1, 1, 2])) }),
+          ),
+      ],
+      update: [2, () => this.#change('db', (spec) => setImage(spec, `db:${world.clock.elapsed()}`))],
+      'remove the service': [2, () => this.#remove(this.#pick(['db', 'db', 'other']))],
+      deploy: [3, () => this.#deploy(this.#pick(['db', 'db', 'db', 'other', 'reader']))],
+      'run the job': [
+        2,
+        () =>
+          this.#service('job')
+            ? this.#change('job', (spec) => setImage(spec, `job:${world.clock.elapsed()}`))
+            : this.#deploy('job'),
+      ],
+      move: [6, (node) => world.command('move', (signal) => volumes.startMove(relocation(node), signal))],
+      assign: [2, (node) => this.#assign({ ...relocation(node), Empty: world.draw(3) === 0 }, true)],
+      'follow the advice': [2, () => this.#followAdvice()],
+      'rm --node': [2, (node) => this.#removeCopy(volume(), node, world.draw(5) === 0)],
+      'rm what is stale': [1, () => this.#removeStale()],
+      'docker volume rm': [
+        1,
+        (node) => {
+          const name = volume();
+          if (!this.#isUnused(node, name)) return;
+          ledger.giveUp(name, node);
+          world.nodes.get(node).remove(name);
+        },
+      ],
+      prune: [2, (node) => this.#prune(node)],
+      'docker run': [1, (node) => this.#runContainer(node, volume())],
+    };
+  }
+
+  #pick<Item>(items: readonly Item[]): Item {
+    return items[this.#world.draw(items.length)] as Item;
+  }
+
+  #service(name: string): Service | undefined {
+    return this.#world.store.view((tx) => tx.findByName('service', name));
+  }
+
+  #deploy(name: string): void {
+    if (this.#service(name)) return;
+    const isGuest = name === 'job' || name === 'reader';
+    const spec = withVolumes(name, this.#volumes, { policy: this.#policy, mount: { readOnly: isGuest } });
+    const order = this.#pick([UpdateConfig_UpdateOrder.STOP_FIRST, UpdateConfig_UpdateOrder.START_FIRST]);
+    if (name === 'job') {
+      spec.mode = {
+        case: 'replicatedJob',
+        value: create(ReplicatedJobSchema, { maxConcurrent: 1n, totalCompletions: 1n }),
+      };
+      taskOf(spec).restart = create(RestartPolicySchema, { condition: RestartPolicy_RestartCondition.NONE });
+    } else spec.update = create(UpdateConfigSchema, { order });
+    this.#world.note(`  ${name}, ${UpdateConfig_UpdateOrder[order]}`);
+    this.#world.control.createService(spec);
+  }
+
+  #change(name: string, change: (spec: ServiceSpec) => unknown): void {
+    const service = this.#service(name);
+    if (service) this.#world.update(service.id, change);
+  }
+
+  #remove(name: string): void {
+    const service = this.#service(name);
+    this.#world.note(`  ${name}`);
+    if (service) this.#world.control.removeService(service.id);
+  }
+
+  #hasNode(id: string): boolean {
+    return this.#world.store.view((tx) => tx.get('node', id)) !== undefined;
+  }
+
+  #setAvailability(node: string, availability: NodeSpec_Availability): void {
+    if (this.#hasNode(node)) this.#world.changeNode(node, ({ spec }) => Object.assign(spec ?? {}, { availability }));
+  }
+
+  /** n1 is the manager. */
+  #toggleNode(node: string): void {
+    if (node === 'n1') return;
+    const world = this.#world;
+    const isMember = this.#hasNode(node);
+    if (!isMember) world.addNode(node);
+    world.setHost(node, isMember ? 'off' : 'up');
+    if (isMember) world.control.removeNode(node, true);
+  }
+
+  /** The host boots without its disk, or with it again. What was written in between is hidden then. */
+  #swapDisk(id: string): void {
+    const node = this.#world.nodes.get(id);
+    const own = this.#unmounted.get(id);
+    this.#world.setHost(id, 'off');
+    if (own) for (const volume of this.#volumes) this.#world.ledger.giveUp(volume, id);
+    if (own) this.#unmounted.delete(id);
+    else this.#unmounted.set(id, node.disk);
+    node.disk = own ?? emptyDisk();
+    this.#world.setHost(id, 'up');
+  }
+
+  async #restore(): Promise<void> {
+    const world = this.#world;
+    const index = world.draw(this.#backups.length);
+    world.note(`  backup ${index}`);
+    await world.endCommands();
+    world.ledger.isRestored = true;
+    await this.#backups[index]?.();
+    for (const [id, { outages, containers }] of world.nodes.all) {
+      if (!this.#hasNode(id) || (outages > 0 && containers.size === 0)) world.setHost(id, 'off');
+      else world.setHost(id, outages > 0 ? 'no daemon' : 'up');
+    }
+  }
+
+  #assign(request: Parameters<World['volumes']['assign']>[0], isDecision: boolean): void {
+    this.#world.command(`assign ${JSON.stringify(request)}`, async (signal) => {
+      const { Volumes, NodeID } = await this.#world.volumes.assign(request, signal);
+      if (!request.Empty) for (const volume of Volumes) this.#world.ledger.revive(NodeID, volume);
+      if (isDecision) for (const volume of Volumes) this.#world.ledger.choose(volume, NodeID);
+    });
+  }
+
+  /** The ledger is not told: advice must lose nothing. */
+  #followAdvice(): void {
+    const errors = this.#world
+      .tasks()
+      .flatMap((task) => (isAlive(task) && isWanted(task) ? (task.status?.err ?? '') : []));
+    const [, From, Volume, Node] =
+      /use it with "skein volume assign --from (\S+) (\S+) (\S+)"/.exec(errors.join()) ?? [];
+    if (From && Volume && Node) this.#assign({ From, Volume, Node, Empty: false }, false);
+  }
+
+  #removeCopy(volume: string, nodeId: string, force: boolean): void {
+    const world = this.#world;
+    const node = world.nodes.get(nodeId);
+    const copy = node.volumes.get(volume);
+    world.command(`rm ${volume} on ${nodeId}${force ? ' by force' : ''}`, async (signal) => {
+      await world.volumes.remove(volume, nodeId, signal, force);
+      if (force) world.ledger.giveUp(volume);
+      else if (copy && node.volumes.get(volume) !== copy) world.ledger.removed('volume rm --node', volume, copy);
+    });
+  }
+
+  #removeStale(): void {
+    const world = this.#world;
+    world.command('ls', async (signal) => {
+      for (const { Name, NodeID, State } of (await world.volumes.list(signal)).Volumes)
+        if (State === 'stale' && this.#isUnused(NodeID, Name)) this.#removeUnasked('the word "stale"', NodeID, Name);
+    });
+  }
+
+  #isUnused(nodeId: string, volume: string): boolean {
+    const node = this.#world.nodes.get(nodeId);
+    const isPrepared = this.#world
+      .tasks()
+      .some((task) => task.nodeId === nodeId && isAlive(task) && stateOf(task) >= TaskState.READY);
+    return this.#world.isUp(nodeId) && node.volumes.has(volume) && node.users(volume).length === 0 && !isPrepared;
+  }
+
+  #removeUnasked(what: string, nodeId: string, volume: string): void {
+    const node = this.#world.nodes.get(nodeId);
+    const copy = node.volumes.get(volume) ?? { writes: [] };
+    this.#world.note(`  ${what} removes ${volume} on ${nodeId}`);
+    node.remove(volume);
+    this.#world.ledger.removed(what, volume, copy);
+  }
+
+  #prune(nodeId: string): void {
+    for (const [volume, { identity }] of this.#world.nodes.get(nodeId).volumes) {
+      const isNeeded =
+        identity &&
+        !this.#world.store.view((tx) =>
+          isPrunable(tx, nodeId, {
+            volume,
+            slot: '',
+            replacedIn: isRetired(identity) ? lastGeneration(identity) : undefined,
+          }),
+        );
+      if (!isNeeded && this.#isUnused(nodeId, volume)) this.#removeUnasked('a prune', nodeId, volume);
+    }
+  }
+
+  /** A container cannot mount a stale copy, but a program of the host can write to it. */
+  #runContainer(nodeId: string, volume: string): void {
+    const { volumes } = this.#world.nodes.get(nodeId);
+    if (!this.#world.isUp(nodeId)) return;
+    const copy = volumes.get(volume) ?? { writes: [] };
+    volumes.set(volume, copy);
+    if (isRetired(copy.identity)) copy.isTouched = true;
+  }
+
+  /** When all is repaired, a task runs or says what to do, and following the advice loses nothing. */
+  async #recover(): Promise<void> {
+    const world = this.#world;
+    world.note('> repair everything');
+    for (const id of [...this.#unmounted.keys()]) this.#swapDisk(id);
+    for (const id of nodeIds) {
+      if (!this.#hasNode(id)) world.addNode(id);
+      world.setHost(id, 'up');
+      this.#setAvailability(id, NodeSpec_Availability.ACTIVE);
+    }
+    await world.pass(settleTicks);
+    this.#followAdvice();
+    await world.pass(settleTicks / 3);
+    const isMoving = world.store.view(movesIn).some(isUnderWay);
+    const silent = world
+      .tasks()
+      .find(
+        (task) =>
+          isWanted(task) &&
+          task.desiredState > TaskState.READY &&
+          stateOf(task) < TaskState.READY &&
+          !/"skein volume|label skein/.test(task.status?.err ?? ''),
+      );
+    if (silent && !isMoving)
+      throw new Error(`${silent.serviceAnnotations?.name} waits without advice: ${silent.status?.err}`);
+  }
+}

@@ -1,0 +1,163 @@
+/** For tests: three hosts with fake agents and disks around the real control, scheduler, survey, mover and the nodes' check. */
+import { setImmediate as turn } from 'node:timers/promises';
+import { hasCode, silentLogger } from '../../../../base/index.ts';
+import type { Task } from '../../../../base/swarmkit/gen/objects_pb.js';
+import { NodeStatus_State, TaskState } from '../../../../base/swarmkit/gen/types_pb.js';
+import { mustWaitFor } from '../../../spec/index.ts';
+import { VolumeControl } from '../../control/volumes.ts';
+import { explainWait, isAlive, isOnNode, isWanted, stateOf } from '../../tasks.ts';
+import { TestCluster } from '../cluster.ts';
+import { FakeNodes } from '../volume-nodes.ts';
+import { containerOf } from '../volume-specs.ts';
+import { Ledger } from './ledger.ts';
+
+export const nodeIds = ['n1', 'n2', 'n3'];
+const tickMs = 400;
+
+interface Container {
+  readonly task: Task;
+  /** Until a job ends, or until a container that should stop has stopped. */
+  ticksLeft: number;
+}
+
+export class World extends TestCluster {
+  readonly nodes = new FakeNodes(this.clock, nodeIds);
+  readonly ledger = new Ledger(this);
+  readonly history: string[] = [];
+  /** A command dies with its manager. */
+  #session = new AbortController();
+  readonly #commands = new Set<Promise<unknown>>();
+  readonly #containers = new Map<string, Container>();
+  /** @returns a whole number below `count`. */
+  readonly draw: (count: number) => number;
+  readonly volumes = new VolumeControl({
+    store: this.store,
+    logger: silentLogger(),
+    nodeVolumes: this.nodes.api,
+    copied: () => 0,
+    now: this.clock.date,
+  });
+
+  constructor(draw: World['draw']) {
+    super();
+    this.draw = draw;
+    this.nodeVolumes = this.nodes.api;
+    for (const id of nodeIds) this.addNode(id);
+  }
+
+  override async [Symbol.asyncDispose](): Promise<void> {
+    await this.endCommands();
+    await super[Symbol.asyncDispose]();
+  }
+
+  note(text: string): void {
+    this.history.push(`${this.clock.elapsed()} ms: ${text}`);
+  }
+
+  /** Runs a command beside the history. A refusal is a result. */
+  command(what: string, run: (signal: AbortSignal) => Promise<unknown>): void {
+    const { signal } = this.#session;
+    this.note(what);
+    const command: Promise<unknown> = run(signal)
+      .then(
+        () => this.note(`  done: ${what}`),
+        (error: unknown) => {
+          if (hasCode(error, 'Conflict', 'InvalidArgument', 'NotFound', 'Unavailable'))
+            this.note(`  refused: ${error}`);
+          else if (error !== signal.reason) this.failures.push(error);
+        },
+      )
+      .finally(() => this.#commands.delete(command));
+    this.#commands.add(command);
+  }
+
+  async endCommands(): Promise<void> {
+    this.#session.abort();
+    this.#session = new AbortController();
+    await Promise.all(this.#commands);
+  }
+
+  isUp(nodeId: string): boolean {
+    return this.nodes.get(nodeId).outages === 0 && this.store.view((tx) => tx.get('node', nodeId)) !== undefined;
+  }
+
+  /** @param how without its daemon, a host keeps its containers. */
+  setHost(nodeId: string, how: 'up' | 'off' | 'no daemon'): void {
+    const node = this.nodes.get(nodeId);
+    node.outages = Number(how !== 'up');
+    if (how === 'off') for (const id of node.containers.keys()) this.#end(id);
+    if (!this.store.view((tx) => tx.get('node', nodeId))) return;
+    const state = how === 'up' ? NodeStatus_State.READY : NodeStatus_State.DOWN;
+    this.changeNode(nodeId, ({ status }) =>
+      Object.assign(status ?? {}, { state, hostAnswers: how !== 'off' && node.containers.size > 0 }),
+    );
+  }
+
+  async pass(ticks: number): Promise<void> {
+    for (let tick = 0; tick < ticks; tick++) {
+      await turn();
+      await this.clock.advanceAsync(tickMs);
+      for (const { task } of this.#containers.values()) this.ledger.write(task);
+      this.#stopContainers();
+      for (const task of this.tasks().filter((each) => isOnNode(each) && this.isUp(each.nodeId))) {
+        const next = this.#step(task);
+        if (typeof next === 'string') this.store.update((tx) => explainWait(tx, task, this.clock.date(), next));
+        else if (next > stateOf(task)) this.report(task.id, next);
+      }
+      this.checkFailures();
+    }
+  }
+
+  #stopContainers(): void {
+    for (const [id, container] of this.#containers) {
+      const stored = this.store.view((tx) => tx.get('task', id));
+      const isUp = this.isUp(container.task.nodeId);
+      const shouldStop = isUp && !(stored && isWanted(stored) && isAlive(stored));
+      if (!(shouldStop || container.task.jobIteration) || container.ticksLeft-- > 0) continue;
+      this.#end(id);
+      if (isUp && stored && isAlive(stored)) this.report(id, shouldStop ? TaskState.SHUTDOWN : TaskState.COMPLETE);
+    }
+  }
+
+  #end(id: string): void {
+    this.#containers.delete(id);
+    for (const [, node] of this.nodes.all) node.containers.delete(id);
+  }
+
+  /** @returns the task's next state, or why it waits. */
+  #step(task: Task): TaskState | string {
+    const [node, state] = [this.nodes.get(task.nodeId), stateOf(task)];
+    if (this.#containers.has(task.id)) return TaskState.RUNNING;
+    if (!isWanted(task)) return TaskState.SHUTDOWN;
+    if (state === TaskState.RUNNING) return TaskState.FAILED;
+    if (state === TaskState.ASSIGNED) this.ledger.assigned(task);
+    const refusal = node.admit(task, 'prepare');
+    if (refusal) return refusal;
+    if (state < TaskState.READY || task.desiredState < TaskState.RUNNING) return TaskState.READY;
+    if (state === TaskState.READY) return TaskState.STARTING;
+    return this.#blocker(task) ?? node.admit(task, 'start') ?? this.#start(task);
+  }
+
+  #start(task: Task): TaskState {
+    const running = [...this.#containers.values()].map((container) => container.task);
+    const volumes = containerOf(task.spec).mounts.map(({ source }) => source);
+    this.ledger.start(task, running);
+    this.#containers.set(task.id, { task, ticksLeft: this.draw(task.jobIteration ? 8 : 4) });
+    this.nodes.get(task.nodeId).containers.set(task.id, volumes);
+    return TaskState.RUNNING;
+  }
+
+  #blocker(task: Task): string | undefined {
+    const node = this.nodes.get(task.nodeId);
+    const isBusy = task.expectedVolumes.some((own) =>
+      node.users(own.volume).some((id) =>
+        mustWaitFor(
+          task,
+          own,
+          this.store.view((tx) => tx.get('task', id)),
+        ),
+      ),
+    );
+    return isBusy ? 'waiting for a task to stop' : undefined;
+  }
+}
