@@ -27,8 +27,18 @@ export class Ethernet implements AsyncDisposable {
   }
 
   /** Boots Debian's kernel with this machine's files. The first machine is node1 with the address 10.99.0.1, and so on. */
-  bootStockKernel(): Promise<StockKernelMachine> {
-    return this.#start((name, address) => new StockKernelMachine(name, address, this.#namespace));
+  bootStockKernel(disk?: string): Promise<StockKernelMachine> {
+    return this.#start((name, address) => new StockKernelMachine(name, address, this.#namespace, disk));
+  }
+
+  /** Ends a machine at once. @returns it after its next boot, with nothing but what has reached its disk. */
+  async cutPower(machine: StockKernelMachine, disk: string): Promise<StockKernelMachine> {
+    await machine.kill();
+    await machine[Symbol.asyncDispose]();
+    const next = new StockKernelMachine(machine.name, machine.address, this.#namespace, disk);
+    this.#machines[this.#machines.indexOf(machine)] = next;
+    await next.booted;
+    return next;
   }
 
   /** Boots a server with its own kernel and files. */

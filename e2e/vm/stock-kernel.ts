@@ -10,7 +10,8 @@ const root = resolve(import.meta.dirname, '../..');
 const folder = join(root, 'node_modules/.cache/vm/stock-kernel');
 
 export class StockKernelMachine extends Machine {
-  constructor(name: string, address: string, ethernet: string) {
+  /** @param disk a file that becomes `/dev/vda`. */
+  constructor(name: string, address: string, ethernet: string, disk?: string) {
     const parameters = [
       `start="${join(import.meta.dirname, 'init.sh')}"`,
       `name=${name}`,
@@ -24,6 +25,7 @@ export class StockKernelMachine extends Machine {
     super(name, address, ethernet, (share) => [
       ...qemu({ name, address, share, folder, parameters }),
       ...['-virtfs', 'local,path=/,mount_tag=host,security_model=none,readonly=on,multidevs=remap'],
+      ...(disk ? ['-drive', `file=${disk},format=raw,if=virtio`] : []),
       '-no-reboot',
     ]);
   }
