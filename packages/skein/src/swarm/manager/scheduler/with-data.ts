@@ -6,7 +6,8 @@ import type { Inventory } from '../../rpc/index.ts';
 import type { ReadTransaction } from '../../store/index.ts';
 import { isOnNode, isOutdated, isWanted, satisfiesPlacement } from '../tasks.ts';
 import { donorOf } from '../volumes/adoption.ts';
-import { claimsIn, isCurrent, isPath, Kind, moveOf, nodeName, Phase, Role, State } from '../volumes/claims.ts';
+import { claimsIn, isCurrent, isPath, Kind, moveOf, Need, nodeName, Phase, Role, State } from '../volumes/claims.ts';
+import { unseenSuccessor } from '../volumes/copies.ts';
 import { dataOf, mountedBy, policyOf, type SlotSpec, serviceName, slotSpecOf } from '../volumes/data.ts';
 import { disagreementOf, expectedOn, remarkOf, type Situation } from '../volumes/expected.ts';
 import {
@@ -138,6 +139,9 @@ export class DataPlacement {
       // Also if its node is down: a failover would bury the newer copy.
       const doubt = disagreementOf(situation, claims, nodeId);
       if (doubt?.fault === 'replaced') return { reason: doubt.text, isDisagreement: true };
+      const unseen = nodeId === '' ? unseenSuccessor(claimsIn(tx), inventories, volume) : undefined;
+      const gap = unseen && disagreementOf(situation, [{ ...unseen, volume, need: Need.EXISTING }], unseen.nodeId);
+      if (gap) return { reason: gap.text, isDisagreement: true };
     }
     let lost: Placement | undefined;
     for (;;) {

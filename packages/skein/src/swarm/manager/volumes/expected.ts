@@ -162,25 +162,37 @@ export function disagreementOf(
     if (isRival) refusal ??= { fault: 'lost', text: 'is newer than the copy that its service has' };
     if (!refusal) continue;
     const newest = newestOf(tx, inventories, expected);
-    const assign = (target: string): string => `"skein volume assign --from ${name} ${volume} ${target}"`;
-    // `assign` decides about all volumes of a slot at once.
-    const isSplit = claimsIn(tx)
-      .ofVolume(volume)
-      .flatMap((claim) =>
-        claim.nodeId === nodeId && isCurrent(claim) ? claimsIn(tx).ofSlot(claim.service, claim.slot) : [],
-      )
-      .some((claim) => isCurrent(claim) && (newestOf(tx, inventories, claim) ?? newest) !== newest);
-    const there = newest && !isSplit ? nodeName(tx, newest) : undefined;
-    const remedy =
-      there && there !== name
-        ? `the newest one is on ${there}: use it with ${assign(there)}, or name another node if that copy is lost for good`
-        : `${newest ? 'see "skein volume ls --cluster", and' : 'mount its disk, or'} choose a copy or an imported backup with ${assign('NODE')}, or no data with its flag --empty`;
+    const remedy = remedyFor({ tx, inventories }, volume, nodeId, newest);
     return {
       fault: newest ? 'replaced' : refusal.fault,
       text: `volume ${volume} on ${name} ${refusal.text}: ${remedy}`,
     };
   }
   return undefined;
+}
+
+/** A newer copy may have begun empty. So only one that a move or a user has put in this one's place is recommended. */
+function remedyFor(
+  { tx, inventories }: Omit<Situation, 'now'>,
+  volume: string,
+  nodeId: string,
+  newest: string | undefined,
+): string {
+  const assign = (target: string): string => `"skein volume assign --from ${nodeName(tx, nodeId)} ${volume} ${target}"`;
+  if (newest === undefined || newest === nodeId)
+    return `mount its disk, or choose a copy or an imported backup with ${assign('NODE')}, or no data with its flag --empty`;
+  // `assign` decides about all volumes of a slot at once.
+  const claims = claimsIn(tx)
+    .ofVolume(volume)
+    .flatMap((claim) =>
+      claim.nodeId === nodeId && isCurrent(claim) ? claimsIn(tx).ofSlot(claim.service, claim.slot) : [],
+    );
+  const isSplit = claims.some((claim) => isCurrent(claim) && (newestOf(tx, inventories, claim) ?? newest) !== newest);
+  const identity = copyIn(inventories.get(nodeId), volume)?.identity;
+  const there = nodeName(tx, newest);
+  return isRetired(identity) && identity?.successor?.nodeId === newest && !isSplit
+    ? `the newest one is on ${there}: use it with ${assign(there)}, or name another node if that copy is lost for good`
+    : `${there} has a newer one: compare them in "skein volume ls --cluster", and choose with ${assign('NODE')}`;
 }
 
 /** @returns the node whose copy has followed the expected one, as far as the nodes and the store tell. */
