@@ -1,8 +1,12 @@
 /** Two managers of 0.3.0 are upgraded, and one goes back. Connections stay open, and a project keeps its images and data. */
 import assert from 'node:assert/strict';
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { test } from 'node:test';
+import type { ClusterVolumes } from '../../packages/skein/src/base/engine-api/index.ts';
 import { isLong } from '../../packages/skein/src/base/testing.ts';
-import { Cluster } from '../support/cluster.ts';
+import { callApi } from '../support/api.ts';
+import { Cluster, eventually } from '../support/cluster.ts';
 import { commandOf } from '../support/upgrade.ts';
 import { bindDataRoot, Project, prepareDowngrade, watchFacts } from '../support/upgrade-next.ts';
 import { assertServiceUpdates, startWorkload, watchManagers } from '../support/upgrade-workload.ts';
@@ -19,6 +23,17 @@ test('a swarm of 0.3.0 is upgraded', async (context) => {
     await context.test(`${host} is upgraded`, () => assertChanges(host, 'current'));
 
   await context.test('the facts keep their entries', assertKeepsFacts);
+  await context.test('the volume of 0.3.0 has its identity, and the swarm keeps its default', async () => {
+    const owners = () =>
+      ['node1', 'node2'].flatMap((host) => {
+        const volumes = cluster.must(host, 'docker volume ls --quiet --filter name=files').split('\n').filter(Boolean);
+        const records = volumes.map((name) => join(cluster.lab.host(host).paths.data, 'volumes', name, 'volume.json'));
+        return records.map((path) => JSON.parse(readFileSync(path, 'utf8')).Identity?.owner);
+      });
+    await eventually('the record names its slot', () => owners().some((owner) => /^\w+\.1$/.test(owner ?? '')));
+    const { body } = await callApi(cluster.lab.host('node1').paths.socket, 'GET', '/skein/volumes');
+    assert.equal((body as ClusterVolumes).Default, 'follow');
+  });
   await context.test('a host that 0.3.0 installed still refuses a private bind of the data root', () =>
     assert.match(bindDataRoot(cluster).stderr, /must use either propagation mode/),
   );

@@ -2,9 +2,15 @@
 import type { Task } from '../../../../base/swarmkit/gen/objects_pb.js';
 import { newVolume } from '../../tasks.ts';
 import { policyOf, serviceName } from '../../volumes/data.ts';
-import type { FakeVolume } from '../volume-nodes.ts';
+import type { TestCluster } from '../cluster.ts';
+import type { FakeNodes, FakeVolume } from '../volume-nodes.ts';
 import { containerOf } from '../volume-specs.ts';
-import type { World } from './world.ts';
+
+interface World extends Pick<TestCluster, 'store' | 'failures'> {
+  readonly nodes: FakeNodes;
+  isUp(nodeId: string): boolean;
+  note(text: string): void;
+}
 
 const slotOf = ({ serviceAnnotations, slot }: Task): string => `${serviceAnnotations?.name}.${slot}`;
 const volumesOf = ({ spec }: Task): string[] => containerOf(spec).mounts.map(({ source }) => source);

@@ -22,7 +22,7 @@ interface Container {
 
 export class World extends TestCluster {
   readonly nodes = new FakeNodes(this.clock, nodeIds);
-  readonly ledger = new Ledger(this);
+  readonly ledger: Ledger = new Ledger(this);
   readonly history: string[] = [];
   /** A command dies with its manager. */
   #session = new AbortController();
