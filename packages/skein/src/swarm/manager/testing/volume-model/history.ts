@@ -231,7 +231,7 @@ export class History {
     this.#world.command(`assign ${JSON.stringify(request)}`, async (signal) => {
       const { Volumes, NodeID } = await this.#world.volumes.assign(request, signal);
       if (!request.Empty) for (const volume of Volumes) this.#world.ledger.revive(NodeID, volume);
-      if (isDecision) for (const volume of Volumes) this.#world.ledger.choose(volume, NodeID);
+      if (isDecision) for (const volume of Volumes) this.#world.ledger.choose(volume, request.Empty ? '' : NodeID);
     });
   }
 
