@@ -179,14 +179,15 @@ class Correction {
         claim.nodeId === this.#nodeId && (claim.data === '' || claim.data === data || claim.need === Need.EMPTY),
     );
     const current = claims.filter((claim) => isCurrent(claim) && claim.data === data);
-    const [first] = current;
     if (isExpected || isExplained) return [];
     const common = { volume, nodeId: this.#nodeId, data, generation };
     const ofOwner = claims.filter(
       (claim) =>
         isCurrent(claim) && claim.data !== '' && claim.nodeId !== this.#nodeId && slotName(claim) === identity.owner,
     );
-    const outdated = [...current, ...ofOwner].find((claim) => claim.generation < generation);
+    const related = [...current, ...ofOwner];
+    const [first] = related;
+    const outdated = related.find((claim) => claim.generation < generation);
     if (outdated)
       return [newClaim(tx, { ...common, state: State.NEWER, service: outdated.service, slot: outdated.slot })];
     if (!first || identity.successor || lastGeneration(identity) === first.generation) return [];

@@ -110,6 +110,7 @@ export class Ledger {
         !writes(task) && (write > (this.#assignedAt.get(task.id) ?? 0) || this.#newHomes.has(task.nodeId));
       if (isSaid || isOvertaken || this.#blind.has(task.id)) this.checks.excuses++;
       else this.#fail(`rules 1 and 3: ${slotOf(task)} starts without write ${write} of ${volume}`);
+      this.#last.delete(`${slotOf(task)} ${volume}`);
     }
     for (const other of running)
       if (slotOf(other) === slotOf(task) && other.nodeId !== task.nodeId) this.#disowned.add(other.id);
