@@ -16,6 +16,8 @@ export interface CopyFacts {
   readonly removals: readonly VolumeRemoval[];
   /** Whether containers of the node mount it, which proves that it has existed. */
   readonly isKnown?: boolean;
+  /** Whether one of them runs. */
+  readonly isBusy?: boolean;
 }
 
 /** `lost`: the expected copy is not there. `replaced`: it is, but a newer one exists. */
@@ -38,6 +40,7 @@ export function checkCopy(expected: Expected, facts: CopyFacts, newData: string)
   }
   if (isNews && data !== '' && (need === Need.CHOSEN || need === Need.EMPTY))
     return { identity: { data, generation }, setsAside: need === Need.EMPTY && identity !== undefined };
+  if (!identity && data !== '' && need === Need.CREATED && !isOvertaken) return { identity: { data, generation } };
   if (identity?.successor) return { fault: 'replaced', text: `was replaced by a copy on ${identity.successor.node}` };
   if (data === '') return { identity: identity ?? { data: newData, generation: Math.max(generation, 1) } };
   if (identity?.data !== data) return lost('is another one of that name');
@@ -67,6 +70,7 @@ export function admit(
     return { refusal: `volume ${volume} on this node ${verdict.text}: ${remedy}` };
   }
   const { identity, setsAside } = verdict;
+  if (setsAside && facts.isBusy) return { refusal: `waiting for the containers on the old volume ${volume} to stop` };
   if (setsAside) return { change: 'set aside' };
   if (!facts.exists || (step === 'prepare' && !isRetired(facts.identity))) return { change: undefined };
   const takesOver =

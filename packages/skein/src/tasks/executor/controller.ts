@@ -136,7 +136,7 @@ export class ContainerController implements TaskController {
     this.#context.admit?.();
     checkScopes(this.#task);
     await this.#orShutdown(signal, async () => {
-      await checkVolumes(this.#task, this.#context.runtime.volumes, 'prepare');
+      await checkVolumes(this.#task, this.#context.runtime, 'prepare');
       await this.#reachMounts();
       await checkBindSources(spec, this.#template());
       const imageId = this.#exists() ? undefined : await this.#provideImage(spec, signal);
@@ -155,10 +155,10 @@ export class ContainerController implements TaskController {
         await this.#networkUp(signal);
         await this.#context.network.openPorts(this.containerId);
       } else {
-        await checkVolumes(this.#task, this.#context.runtime.volumes, 'prepare');
+        await checkVolumes(this.#task, this.#context.runtime, 'prepare');
         await this.#reachMounts();
         await this.#context.slots.start(this.#task, signal, async () => {
-          await checkVolumes(this.#task, this.#context.runtime.volumes, 'start');
+          await checkVolumes(this.#task, this.#context.runtime, 'start');
           if (!this.#isConnected) await this.#networkUp(signal);
           await this.#context.network.openPorts(this.containerId);
           // Its first lookups may come before `start` returns.

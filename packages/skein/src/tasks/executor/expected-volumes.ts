@@ -2,13 +2,18 @@
 import { newObjectId } from '../../base/index.ts';
 import { type Task, VolumeClaim_Need } from '../../base/swarmkit/gen/objects_pb.js';
 import { userFiles } from '../../runtime/container/index.ts';
-import type { Volumes } from '../../runtime/container/types.ts';
+import type { ContainerRuntime } from '../../runtime/container/types.ts';
 import { TemporaryError } from '../../swarm/agent/types.ts';
 import { admit, type Step, volumeKind } from '../../swarm/spec/index.ts';
 import { containerIdOf } from './names.ts';
 
 /** @throws TemporaryError that says why the task waits. */
-export async function checkVolumes(task: Task, volumes: Volumes, step: Step): Promise<void> {
+export async function checkVolumes(
+  task: Task,
+  runtime: Pick<ContainerRuntime, 'volumes' | 'running'>,
+  step: Step,
+): Promise<void> {
+  const { volumes } = runtime;
   for (const expected of task.expectedVolumes) {
     const { volume: name, need, generation } = expected;
     // The files of such a mount are outside of the data root, and have no identity.
@@ -21,8 +26,9 @@ export async function checkVolumes(task: Task, volumes: Volumes, step: Step): Pr
     }
     await volumes.identify(name, (volume, identity) => {
       if (volume && volumeKind(volume.Options ?? {}, volume.Labels ?? {}) !== 'local') return undefined;
-      const isKnown = volumes.users(name).some((id) => id !== containerIdOf(task.id));
-      const facts = { exists: volume !== undefined, identity, removals: volumes.removals(), isKnown };
+      const users = volumes.users(name).filter((id) => id !== containerIdOf(task.id));
+      const [isKnown, isBusy] = [users.length > 0, runtime.running().some(({ id }) => users.includes(id))];
+      const facts = { exists: volume !== undefined, identity, removals: volumes.removals(), isKnown, isBusy };
       const admission = admit(task, expected, facts, step, newObjectId());
       if ('refusal' in admission) throw new TemporaryError(admission.refusal);
       return admission.change;

@@ -1133,6 +1133,13 @@ export enum VolumeClaim_Need {
    * @generated from enum value: EMPTY = 3;
    */
   EMPTY = 3,
+
+  /**
+   * The copy exists, and gets this identity if it has none yet.
+   *
+   * @generated from enum value: CREATED = 4;
+   */
+  CREATED = 4,
 }
 
 /**

@@ -81,7 +81,7 @@ export class DataPlacement {
     if (!('load' in choice)) return choice;
     const nodeId = choice.load.node.id;
     const { expected = [] } = choice;
-    if (this.#placed) this.#note(this.#placed, slot, nodeId);
+    if (this.#placed) this.#note(this.#placed, slot, { nodeId, expectedVolumes: expected });
     // The only writer of a copy stops first, also with `start-first`.
     const isReplaced = (other: Task): boolean =>
       other.serviceId === task.serviceId &&
@@ -128,7 +128,7 @@ export class DataPlacement {
   /** A node whose disk disagrees is no choice. Only a task that may fail over goes on, and only if no newer copy exists. */
   #checked(task: Task, slot: SlotSpec, inventories: Situation['inventories']): Placement {
     const { tx } = this.#context;
-    const situation = { tx, inventories, now: this.#now };
+    const situation = { tx, inventories, placed: this.#placedWith, now: this.#now };
     const closed = otherWriters(tx, slot, inventories, this.#placedWith);
     const hosts = hostsOf(tx, slot, this.#placedWith);
     for (const { volume } of dataOf(tx, slot)) {
@@ -240,13 +240,17 @@ export class DataPlacement {
       this.#placed = new Map();
       for (const task of tx.list('task')) {
         const slot = isOnNode(task) && isWanted(task) ? slotSpecOf(tx, task) : undefined;
-        if (slot) this.#note(this.#placed, slot, task.nodeId);
+        if (slot) this.#note(this.#placed, slot, task);
       }
     }
     return this.#placed.get(volume) ?? [];
   };
 
-  #note(placed: Map<string, User[]>, slot: SlotSpec, nodeId: string): void {
+  #note(
+    placed: Map<string, User[]>,
+    slot: SlotSpec,
+    { nodeId, expectedVolumes }: Pick<Task, 'nodeId' | 'expectedVolumes'>,
+  ): void {
     const data = dataOf(this.#context.tx, slot);
     // The first task of a group chooses the node for all its volumes.
     const others = sharedWith(slot).filter((volume) => !data.some((datum) => datum.volume === volume));
@@ -256,7 +260,14 @@ export class DataPlacement {
     ])
       placed.set(volume, [
         ...(placed.get(volume) ?? []),
-        { service: serviceName(slot.service), slot: slot.slot, nodeId, kind, role },
+        {
+          service: serviceName(slot.service),
+          slot: slot.slot,
+          nodeId,
+          kind,
+          role,
+          expected: expectedVolumes.find((each) => each.volume === volume),
+        },
       ]);
   }
 }

@@ -63,7 +63,12 @@ export class FakeNode {
 
   factsOf(volume: string): Parameters<typeof admit>[2] {
     const copy = this.volumes.get(volume);
-    return { exists: copy !== undefined, identity: copy?.identity, removals: this.disk.removals };
+    return {
+      exists: copy !== undefined,
+      identity: copy?.identity,
+      removals: this.disk.removals,
+      isBusy: this.users(volume).length > 0,
+    };
   }
 
   setAside(volume: string): void {

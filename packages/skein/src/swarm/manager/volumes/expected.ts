@@ -2,7 +2,7 @@
 import { create } from '@bufbuild/protobuf';
 import { hasFeature, newObjectId } from '../../../base/index.ts';
 import { type ExpectedVolume, ExpectedVolumeSchema, type Task } from '../../../base/swarmkit/gen/objects_pb.js';
-import { isRetired } from '../../../base/volume-identity.ts';
+import { isRetired, lastGeneration } from '../../../base/volume-identity.ts';
 import { checkCopy, type Expected, type Refusal } from '../../spec/index.ts';
 import type { ReadTransaction } from '../../store/index.ts';
 import { newVolume } from '../tasks.ts';
@@ -21,7 +21,7 @@ import {
 } from './claims.ts';
 import { copiesOf, copyIn, generationsOf, type Inventories, unseenSuccessor } from './copies.ts';
 import { type Datum, dataOf, kindOf, mountsOf, policyOf, type SlotSpec, serviceName } from './data.ts';
-import { isSlot } from './users.ts';
+import { isSlot, type PlacedWith } from './users.ts';
 
 /** More names would not help. */
 const namedNodes = 3;
@@ -31,6 +31,7 @@ type Copy = Partial<Pick<ExpectedVolume, 'data' | 'generation' | 'need' | 'besid
 export interface Situation {
   readonly tx: ReadTransaction;
   readonly inventories: Inventories;
+  readonly placed: PlacedWith;
   /** Milliseconds since the epoch. */
   readonly now: number;
 }
@@ -71,6 +72,12 @@ function copyFor(situation: Situation, slot: SlotSpec, { volume, role }: Datum, 
   const identity = copy?.identity;
   const generation = nextGeneration(now, generationsOf(claims, inventories, volume));
   const former = all.find((claim) => isCurrent(claim) && isSlot(claim, slot));
+  // Tasks that fail over to one node together have to agree on their new copy.
+  const ordered = situation
+    .placed(volume)
+    .find((user) => user.nodeId === nodeId && (user.expected?.need ?? Need.EXISTING) !== Need.EXISTING)?.expected;
+  if (ordered && !used && ordered.generation >= lastGeneration(identity))
+    return { data: ordered.data, generation: ordered.generation, need: ordered.need };
   const isValid = identity && !identity.successor && !isOld && (!used || used.data === identity.data);
   // Also a failover to another slot's copy has to leave a trace on the disk.
   if (isValid && role === Role.WRITER && former && former !== used)
@@ -132,7 +139,7 @@ export function remarkOf(
 
 /** @returns why the node would not start a task with these volumes, and what the user can do. */
 export function disagreementOf(
-  { tx, inventories }: Omit<Situation, 'now'>,
+  { tx, inventories }: Pick<Situation, 'tx' | 'inventories'>,
   volumes: readonly Expected[],
   nodeId: string,
 ): Refusal | undefined {
@@ -173,7 +180,7 @@ export function disagreementOf(
 
 /** A newer copy may have begun empty. So only one that a move or a user has put in this one's place is recommended. */
 function remedyFor(
-  { tx, inventories }: Omit<Situation, 'now'>,
+  { tx, inventories }: Pick<Situation, 'tx' | 'inventories'>,
   volume: string,
   nodeId: string,
   newest: string | undefined,

@@ -55,10 +55,10 @@ export type NextCopy = (volume: string, former: VolumeClaim | undefined) => Part
 
 /** The copy has the same data, in a later generation. */
 export const ofGeneration =
-  (generation: number): NextCopy =>
+  (generation: number, need = Need.CREATED): NextCopy =>
   (_, former) => ({
     generation: Math.max(generation, former?.generation ?? 0),
-    need: former?.data ? Need.CHOSEN : Need.EXISTING,
+    need: former?.data ? need : Need.EXISTING,
   });
 
 /** Makes the copies on `to` the valid ones. Those on the group's node become stale. */
@@ -110,5 +110,11 @@ export function rehomeAll(
   const claims = volumes
     .flatMap((volume) => claimsIn(tx).ofVolume(volume))
     .filter((claim) => claim.nodeId === from && isCurrent(claim));
-  rehome(tx, { nodeId: from, volumes, claims }, to, state, ofGeneration(generation));
+  rehome(
+    tx,
+    { nodeId: from, volumes, claims },
+    to,
+    state,
+    ofGeneration(generation, state === State.MOVED ? Need.CREATED : Need.CHOSEN),
+  );
 }

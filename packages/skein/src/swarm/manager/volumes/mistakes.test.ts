@@ -193,6 +193,15 @@ test('a failover sets a stale copy aside, and calls the copy with the data left'
   );
 });
 
+test('replicas and a reader that fail over to one node get the same new volume', async () => {
+  await using swarm = await Swarm.with({ policy: 'follow', replicas: 2 });
+  await swarm.deploy(withVolumes('reader', ['data'], { policy: 'follow', mount: { readOnly: true } }));
+  swarm.setActive('n3');
+  await swarm.pass(restartTicks);
+  assert.deepEqual([swarm.ps(), swarm.ps('reader')], ['n3 RUNNING\nn3 RUNNING', 'n3 RUNNING']);
+  assert.deepEqual(await swarm.ls(), ['data n1 left', 'data n2 left', 'data n3 current']);
+});
+
 test('a copy has one writer, unless services ask to share it', async () => {
   await using swarm = await Swarm.with({ change: label('com.docker.stack.namespace', 'shop') });
   swarm.setActive('n1');

@@ -138,7 +138,8 @@ function copyOf({
   generation = 0,
   need = Need.ANY,
 }: Partial<Expected> = {}): Pick<VolumeClaim, 'data' | 'generation' | 'need'> {
-  return { data, generation, need: need === Need.EXISTING || need === Need.ANY ? Need.EXISTING : Need.CHOSEN };
+  if (need === Need.ANY) return { data, generation, need: Need.EXISTING };
+  return { data, generation, need: need === Need.EMPTY ? Need.CREATED : need };
 }
 
 /** @param isLatest false for a task that the slot may have given up since. It only fills gaps. */
@@ -158,14 +159,14 @@ function withClaims(
     const isOvertaken = role === Role.WRITER && expected?.data && former && expected.generation < former.generation;
     if (former && former.nodeId !== nodeId && (!isLatest || isOvertaken)) continue;
     if (former?.nodeId === nodeId && (!expected || !isLatest || expected.generation <= former.generation)) {
-      const isCreated = isPath(volume) || (expected?.generation === former.generation && former.need !== Need.CHOSEN);
+      const isCreated = isPath(volume) || expected?.generation === former.generation;
       const { need } = isCreated ? copyOf(isPath(volume) ? {} : former) : former;
       if (former.role !== role || former.userId !== userId || former.need !== need)
         claims = claims.map((claim) => (claim === former ? { ...claim, role, userId, need } : claim));
       continue;
     }
     const isLeft = former?.nodeId !== nodeId && ties(tx, kind, slot.service) && !isPath(volume) && role !== Role.READER;
-    const isFresh = expected?.need === Need.EMPTY || expected?.need === Need.CHOSEN;
+    const isFresh = expected !== undefined && expected.need !== Need.EXISTING && expected.need !== Need.ANY;
     const others = claims.flatMap((claim) => {
       if (claim === former) return isLeft ? asStale(claim, State.LEFT) : [];
       if (claim.volume !== volume || claim.nodeId !== nodeId) return claim;
