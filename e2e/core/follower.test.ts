@@ -155,7 +155,10 @@ test('every swarm route works on a follower', { timeout: 480_000 }, async (conte
     );
     await call('POST', '/skein/volumes/assign', { Volume: 'data', Node: leader });
     await call('POST', '/skein/volumes/remove', { Volume: 'data', Node: follower });
-    const volumes = asList(at(await call('GET', '/skein/volumes'), 'Volumes'));
+    await call('POST', '/skein/volumes/default', { Default: 'follow' });
+    const listed = await call('GET', '/skein/volumes');
+    assert.equal(at(listed, 'Default'), 'follow');
+    const volumes = asList(at(listed, 'Volumes'));
     const shown = volumes.map((volume) => ['Name', 'Node', 'State'].map((key) => at(volume, key)).join(' '));
     assert.deepEqual(shown.sort(), [`copy ${leader} untracked`, `data ${leader} current`]);
     const disks = await call('GET', '/skein/disks');

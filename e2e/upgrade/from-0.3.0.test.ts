@@ -24,13 +24,13 @@ test('a swarm of 0.3.0 is upgraded', async (context) => {
 
   await context.test('the facts keep their entries', assertKeepsFacts);
   await context.test('the volume of 0.3.0 has its identity, and the swarm keeps its default', async () => {
-    const owners = () =>
+    const identities = () =>
       ['node1', 'node2'].flatMap((host) => {
         const volumes = cluster.must(host, 'docker volume ls --quiet --filter name=files').split('\n').filter(Boolean);
         const records = volumes.map((name) => join(cluster.lab.host(host).paths.data, 'volumes', name, 'volume.json'));
-        return records.map((path) => JSON.parse(readFileSync(path, 'utf8')).Identity?.owner);
+        return records.map((path) => JSON.parse(readFileSync(path, 'utf8')).Identity);
       });
-    await eventually('the record names its slot', () => owners().some((owner) => /^\w+\.1$/.test(owner ?? '')));
+    await eventually('the record has it', () => identities().some((identity) => identity?.generation > 0));
     const { body } = await callApi(cluster.lab.host('node1').paths.socket, 'GET', '/skein/volumes');
     assert.equal((body as ClusterVolumes).Default, 'follow');
   });

@@ -179,6 +179,7 @@ function rolling(config: Config, act: string, version: number): Probe {
     value: 2,
     also: {
       ...recorded(log),
+      Labels: { 'skein.volumes': 'share' },
       [template('ContainerSpec.Env')]: ['V=1'],
       [template('ContainerSpec.StopGracePeriod')]: 60 * second,
       'Mode.Replicated.Replicas': 3,
