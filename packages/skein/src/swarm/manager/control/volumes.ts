@@ -196,7 +196,9 @@ export class VolumeControl implements VolumeRequests {
       const writers = claimsIn(tx)
         .ofVolume(volume)
         .filter((claim) => isCurrent(claim) && claim.role === Role.WRITER);
-      const isMoving = moveOf(tx, volume, from) !== undefined;
+      // While a move installs, the claims name its target already.
+      const move = moveOf(tx, volume, from);
+      const isMoving = move?.phase === Phase.INSTALL && move.from === from;
       if (
         !isMoving &&
         writers.length > 0 &&

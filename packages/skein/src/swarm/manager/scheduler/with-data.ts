@@ -6,7 +6,20 @@ import type { Inventory } from '../../rpc/index.ts';
 import type { ReadTransaction } from '../../store/index.ts';
 import { isOnNode, isOutdated, isWanted, satisfiesPlacement } from '../tasks.ts';
 import { donorOf } from '../volumes/adoption.ts';
-import { claimsIn, isCurrent, isPath, Kind, moveOf, Need, nodeName, Phase, Role, State } from '../volumes/claims.ts';
+import {
+  claimsIn,
+  isCurrent,
+  isPath,
+  isUnderWay,
+  Kind,
+  moveOf,
+  movesIn,
+  Need,
+  nodeName,
+  Phase,
+  Role,
+  State,
+} from '../volumes/claims.ts';
 import { unseenSuccessor } from '../volumes/copies.ts';
 import { dataOf, mountedBy, policyOf, type SlotSpec, serviceName, slotSpecOf } from '../volumes/data.ts';
 import { disagreementOf, expectedOn, remarkOf, type Situation } from '../volumes/expected.ts';
@@ -139,6 +152,10 @@ export class DataPlacement {
       // Also if its node is down: a failover would bury the newer copy.
       const doubt = disagreementOf(situation, claims, nodeId);
       if (doubt?.fault === 'replaced') return { reason: doubt.text, isDisagreement: true };
+      // The copy that a new slot would take is in neither place meanwhile.
+      const move =
+        nodeId === '' ? movesIn(tx).find((each) => isUnderWay(each) && each.volumes.includes(volume)) : undefined;
+      if (move) return { reason: `volume ${volume} is moving to ${nodeName(tx, move.to)}` };
       const unseen = nodeId === '' ? unseenSuccessor(claimsIn(tx), inventories, volume) : undefined;
       const gap = unseen && disagreementOf(situation, [{ ...unseen, volume, need: Need.EXISTING }], unseen.nodeId);
       if (gap) return { reason: gap.text, isDisagreement: true };

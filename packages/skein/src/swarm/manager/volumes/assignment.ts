@@ -95,7 +95,7 @@ function chosenCopy(
   // A volume of the slot may well be empty, but a stray one is a mistake.
   const isStray =
     copy?.isEmpty && copy.kind === 'local' && nodeId !== to && (!copy.identity || copy.identity.data !== former?.data);
-  if ((!copy || isStray) && !mayBeEmpty) {
+  if ((!copy || (isStray && !isStale(claimsIn(tx), volume, to))) && !mayBeEmpty) {
     let finding = copy ? `volume ${volume} on ${name} is empty` : `${name} has no volume ${volume}`;
     if (typeof answer === 'string') finding = `cannot tell whether ${name} has volume ${volume} (${answer})`;
     throw invalid(`${finding}: use "skein volume move" or "skein volume import", or start without data with --empty`);

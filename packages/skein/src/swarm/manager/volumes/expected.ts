@@ -77,12 +77,18 @@ function copyFor(situation: Situation, slot: SlotSpec, { volume, role }: Datum, 
     .placed(volume)
     .find((user) => user.nodeId === nodeId && (user.expected?.need ?? Need.EXISTING) !== Need.EXISTING)?.expected;
   if (ordered && !used && ordered.generation >= lastGeneration(identity))
-    return { data: ordered.data, generation: ordered.generation, need: ordered.need };
+    return { data: ordered.data, generation: ordered.generation, need: ordered.need, beside: ordered.beside };
   const isValid = identity && !identity.successor && !isOld && (!used || used.data === identity.data);
   // Also a failover to another slot's copy has to leave a trace on the disk.
   if (isValid && role === Role.WRITER && former && former !== used)
     return { data: identity.data, generation, need: Need.CHOSEN };
-  if (used) return { data: used.data, generation: used.generation, need: used.need };
+  if (used)
+    return {
+      data: used.data,
+      generation: used.generation,
+      need: used.need,
+      beside: used === former ? [] : used.beside,
+    };
   const unseen = unseenSuccessor(claims, inventories, volume);
   if (unseen?.nodeId === nodeId) return { data: unseen.data, generation: unseen.generation };
   const data = (role === Role.WRITER && former?.data) || newObjectId();
@@ -194,7 +200,9 @@ function remedyFor(
     .flatMap((claim) =>
       claim.nodeId === nodeId && isCurrent(claim) ? claimsIn(tx).ofSlot(claim.service, claim.slot) : [],
     );
-  const isSplit = claims.some((claim) => isCurrent(claim) && (newestOf(tx, inventories, claim) ?? newest) !== newest);
+  const isSplit = claims.some(
+    (claim) => isCurrent(claim) && claim.kind === Kind.LOCAL && newestOf(tx, inventories, claim) !== newest,
+  );
   const identity = copyIn(inventories.get(nodeId), volume)?.identity;
   const there = nodeName(tx, newest);
   return isRetired(identity) && identity?.successor?.nodeId === newest && !isSplit

@@ -1,6 +1,6 @@
 /** The slots that use the copies of a volume, and which of them may write to the same one. */
-import type { Service, VolumeClaim } from '../../../base/swarmkit/gen/objects_pb.js';
-import { type Expected, volumesLabel } from '../../spec/index.ts';
+import type { ExpectedVolume, Service, VolumeClaim } from '../../../base/swarmkit/gen/objects_pb.js';
+import { volumesLabel } from '../../spec/index.ts';
 import type { ReadTransaction } from '../../store/index.ts';
 import { isOnNode, isWanted } from '../tasks.ts';
 import { claimsIn, isCurrent, isSettled, Kind, nodeName, Role, slotName } from './claims.ts';
@@ -14,7 +14,7 @@ export type User = Pick<VolumeClaim, 'service' | 'slot' | 'nodeId' | 'kind' | 'r
   readonly userId?: string;
   readonly isOwner?: boolean;
   /** Of a task that is placed. */
-  readonly expected?: Expected | undefined;
+  readonly expected?: ExpectedVolume | undefined;
 };
 /** @returns the slots whose tasks have a node, but may not have run there yet. */
 export type PlacedWith = (volume: string) => readonly User[];

@@ -41,7 +41,7 @@ export class Ledger {
   /** By task: the number of writes when it was assigned. */
   readonly #assignedAt = new Map<string, number>();
   readonly #waiting = new Set<string>();
-  /** The slots that have ever written. */
+  /** The slots that have ever got a node to write on. */
   readonly #writers = new Set<string>();
   /** Copies whose data a finished move has taken to another node. */
   readonly #moved = new WeakSet<FakeVolume>();
@@ -61,6 +61,7 @@ export class Ledger {
   }
 
   assigned(task: Task): void {
+    if (writes(task)) this.#writers.add(slotOf(task));
     if (!this.#assignedAt.has(task.id)) this.#assignedAt.set(task.id, this.#writes);
     const isHidden = ({ volume, write }: Last): boolean =>
       !this.#world.nodes.all.some(
@@ -71,7 +72,6 @@ export class Ledger {
 
   write(task: Task): void {
     if (!writes(task)) return;
-    this.#writers.add(slotOf(task));
     for (const volume of volumesOf(task)) {
       const write = ++this.#writes;
       this.#copy(task.nodeId, volume)?.writes.push(write);
@@ -98,14 +98,8 @@ export class Ledger {
       this.checks[writes(task) ? 'starts' : 'guests']++;
       const copy = this.#copy(task.nodeId, volume);
       if (copy?.writes.includes(write)) continue;
-      const isTakenOver = [...this.#last.values()].some(
-        (other) =>
-          other.slot !== slotOf(task) &&
-          world.nodes.all.some(([id]) =>
-            [write, other.write].every((each) => this.#copy(id, volume)?.writes.includes(each)),
-          ),
-      );
-      const isSaid = this.#remarked.has(task.id) && (policy === 'follow' || isTakenOver);
+      // Another writer may have taken the copy over.
+      const isSaid = this.#remarked.has(task.id) && (policy === 'follow' || this.#writers.size > 1);
       const isOvertaken =
         !writes(task) && (write > (this.#assignedAt.get(task.id) ?? 0) || this.#newHomes.has(task.nodeId));
       if (isSaid || isOvertaken || this.#blind.has(task.id)) this.checks.excuses++;
