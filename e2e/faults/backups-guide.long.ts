@@ -97,7 +97,7 @@ test('scheduled jobs, a backup of PostgreSQL and the swarm, and their restore', 
   await context.test('both are restored after the swarm and the volume are lost', async () => {
     await type('docker swarm leave --force');
     await until('the volume is free', () => type('docker volume rm shop_data'));
-    const commands = commandsOf('docs/guides/backups.md#restore-both', 7);
+    const commands = commandsOf('docs/guides/backups.md#restore-both', 8);
     const load = commands.pop() ?? '';
     for (const line of commands) await type(line);
     const tables = "select count(*) from pg_tables where tablename = 'orders'";
