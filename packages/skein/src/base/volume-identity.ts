@@ -1,4 +1,4 @@
-/** What a copy of a volume says about itself, in its record on the node's disk (ADR 0027). */
+/** The identity of a copy of a volume. The copy's record on the node's disk stores it (ADR 0027). */
 import * as z from 'zod';
 
 export const successorShape = z.object({

@@ -1,4 +1,4 @@
-/** What a move does to the identities of its two copies. */
+/** Computes the identities of a move's source and target. */
 import type { Successor, VolumeIdentity } from '../../base/volume-identity.ts';
 import { type CopyFacts, checkCopy, type Expected, type Refusal } from './volume-check.ts';
 

@@ -39,7 +39,7 @@ export function obstacleOn(
       isBrief: !mayLeaveDownNode(tx, service, task, node),
     };
   if (!availableFilter.passes(task, load, context)) return { why: 'is not ready yet', isBrief: true };
-  // The node may recover within seconds, so that is no reason to leave the data.
+  // An unfit node may recover within seconds, so the task stays with its data.
   if (node.status?.unfit) return { why: `cannot start tasks: ${node.status.unfit.subject}`, isBrief: true };
   const predecessor = leaving.find((other) => isWanted(other) && isOutdated(tx, service, other));
   return { why: 'has room when another task has stopped', isBrief: true, ...(predecessor && { predecessor }) };

@@ -51,7 +51,7 @@ type Placement = Choice & {
 /** `isAsking`: nodes have not answered yet. */
 export type DataChoice = Placement | { readonly isAsking: true };
 
-/** What the nodes say about their volumes. */
+/** The scheduler asks the nodes about their volumes through these calls. */
 export interface Questions {
   /** @returns a node's recent answer, or asks it. */
   ask(nodeId: string): Answer | undefined;
@@ -138,7 +138,7 @@ export class DataPlacement {
     return asking;
   }
 
-  /** A node whose disk disagrees is no choice. Only a task that may fail over goes on, and only if no newer copy exists. */
+  /** Refuses a node whose disk contradicts the store. A task that may fail over tries other nodes, unless a newer copy exists. */
   #checked(task: Task, slot: SlotSpec, inventories: Situation['inventories']): Placement {
     const { tx } = this.#context;
     const situation = { tx, inventories, placed: this.#placedWith, now: this.#now };

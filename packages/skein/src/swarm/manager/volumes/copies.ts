@@ -1,4 +1,4 @@
-/** What the nodes' answers say about the copies of a volume. */
+/** Finds the copies of a volume in the nodes' answers. */
 import { lastGeneration, type Successor, type VolumeIdentity } from '../../../base/volume-identity.ts';
 import type { Inventory, NodeVolume } from '../../rpc/index.ts';
 import { type Claims, isCurrent } from './claims.ts';

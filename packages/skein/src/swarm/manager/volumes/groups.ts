@@ -50,7 +50,7 @@ export function replaceTasks(tx: WriteTransaction, tasks: readonly Task[], now: 
   }
 }
 
-/** What a claim says about the copy that becomes the valid one. */
+/** Returns the fields of the claim for the copy that becomes the valid one. */
 export type NextCopy = (volume: string, former: VolumeClaim | undefined) => Partial<VolumeClaim>;
 
 /** The copy has the same data, in a later generation. */

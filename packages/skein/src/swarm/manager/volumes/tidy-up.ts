@@ -1,4 +1,4 @@
-/** What is left to do on the nodes when a move has ended. */
+/** Cleans up the target of an ended move, and releases the source of a failed one. */
 import { delay, errorText, withTimeout } from '../../../base/index.ts';
 import type { VolumeMove } from '../../../base/swarmkit/gen/objects_pb.js';
 import type { Inventory, NodeVolumes } from '../../rpc/index.ts';
