@@ -19,6 +19,7 @@ export class Ethernet implements AsyncDisposable {
   readonly folder = mkdtempSync(join(tmpdir(), 'skein-vm-'));
   readonly #namespace = join(this.folder, 'ethernet');
   readonly #machines: Member[] = [];
+  #removal: Promise<void> | undefined;
 
   constructor() {
     using namespace = NetworkNamespace.create(this.#namespace, { loopback: true });
@@ -35,6 +36,7 @@ export class Ethernet implements AsyncDisposable {
   async cutPower(machine: StockKernelMachine, disk: string): Promise<StockKernelMachine> {
     await machine.kill();
     await machine[Symbol.asyncDispose]();
+    this.#refuseAfterRemoval();
     const next = new StockKernelMachine(machine.name, machine.address, this.#namespace, disk);
     this.#machines[this.#machines.indexOf(machine)] = next;
     await next.booted;
@@ -77,12 +79,14 @@ export class Ethernet implements AsyncDisposable {
   }
 
   #next(): { name: string; address: string } {
+    this.#refuseAfterRemoval();
     const number = this.#machines.length + 1;
     return { name: `node${number}`, address: `10.99.0.${number}` };
   }
 
   /** @returns the path of a new namespace with a link to the Ethernet. It replaces the one before a reboot. */
   #connect(name: string, address: string): string {
+    this.#refuseAfterRemoval();
     const path = join(this.folder, name);
     NetworkNamespace.delete(path);
     using namespace = NetworkNamespace.create(path, { loopback: true });
@@ -103,11 +107,21 @@ export class Ethernet implements AsyncDisposable {
     return path;
   }
 
-  async [Symbol.asyncDispose](): Promise<void> {
-    this.#forget();
-    await Promise.all(this.#machines.map((machine) => machine[Symbol.asyncDispose]()));
+  /** A stop and the test that it fails both ask for the removal. Both wait for its end. */
+  [Symbol.asyncDispose](): Promise<void> {
+    this.#removal ??= this.#remove().finally(this.#forget);
+    return this.#removal;
+  }
+
+  #refuseAfterRemoval(): void {
+    if (this.#removal !== undefined) throw new Error('the machines are being removed');
+  }
+
+  async #remove(): Promise<void> {
+    const outcomes = await Promise.allSettled(this.#machines.map((machine) => machine[Symbol.asyncDispose]()));
     for (const { name } of this.#machines) NetworkNamespace.delete(join(this.folder, name));
     NetworkNamespace.delete(this.#namespace);
     rmSync(this.folder, { recursive: true, force: true });
+    for (const outcome of outcomes) if (outcome.status === 'rejected') throw outcome.reason;
   }
 }
