@@ -114,6 +114,22 @@ for (const [where, parent] of Object.entries({ 'one file system': tmpdir(), 'two
 }
 
 describe('moving volumes', () => {
+  const valid = { data: 'first', generation: 2, owner: 'db.1' };
+  const stale = { ...valid, successor: { how: 'moved', nodeId: 'other', node: 'node2', generation: 3 } };
+  for (const [name, Identity, expected] of [
+    ['keeps the identity of a valid copy', valid, valid],
+    ['drops the identity of a stale copy', stale, undefined],
+  ] as const)
+    it(`${name} on the way to dockerd and back`, async (context) => {
+      const { move, old, own } = host(context);
+      await moveVolumes(move);
+      fs.writeFileSync(join(own, '../volume.json'), JSON.stringify({ Identity }));
+      await returnVolumes(move);
+      await moveVolumes(move);
+      assert.deepEqual(JSON.parse(fs.readFileSync(join(own, '../volume.json'), 'utf8')).Identity, expected);
+      assert.deepEqual(fs.readdirSync(join(old, '..')), ['_data']);
+    });
+
   it('keeps both if Skein has a volume of the same name', async (context) => {
     const { move, old, own, warnings } = host(context);
     fs.mkdirSync(own, { recursive: true });

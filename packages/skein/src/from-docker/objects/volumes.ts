@@ -5,15 +5,18 @@
 import { mkdirSync, statSync, symlinkSync } from 'node:fs';
 import { rm, rmdir } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
+import { z } from 'zod';
 import { SkeinError } from '../../base/index.ts';
 import {
   json,
   makeDirectoryDurably,
   namesIn,
   readStored,
+  removeDurably,
   renameDurably,
   writeDurablySync,
 } from '../../base/state/index.ts';
+import { identityShape, type VolumeIdentity } from '../../base/volume-identity.ts';
 import {
   completeCopy,
   copiedSuffix,
@@ -30,6 +33,13 @@ type Roots = Pick<Move, 'dockerRoot' | 'skeinRoot'>;
 
 const hiddenPrefix = '.moving-';
 const recordFile = 'volume.json';
+/** Beside the data while dockerd has it, because the managers expect this identity when the node returns. dockerd removes both. */
+const identityFile = 'skein-identity.json';
+
+function identityIn(path: string): VolumeIdentity | undefined {
+  const remedy = 'remove it, and choose the copy with "skein volume assign" if its tasks wait';
+  return readStored(path, json(z.object({ Identity: identityShape.optional() })), remedy)?.Identity;
+}
 
 export function placesOf({ dockerRoot, skeinRoot }: Roots, name: string) {
   const docker = resolve(dockerRoot, 'volumes', name);
@@ -79,19 +89,21 @@ export function requireNoNamesake(roots: Roots, volume: Volume): void {
 
 export async function moveVolume(move: Move, volume: Volume): Promise<void> {
   const { Name, CreatedAt, Labels, Options } = volume;
-  const { skein, hidden, dockerData, skeinData, hiddenData, isLinked } = placesOf(move, Name);
+  const { docker, skein, hidden, dockerData, skeinData, hiddenData, isLinked } = placesOf(move, Name);
   if (isLinked) return;
   requireNoNamesake(move, volume);
   if (!isPresent(skein)) {
     makeDirectoryDurably(join(move.skeinRoot, 'volumes'));
     makeDirectoryDurably(hidden, 0o755);
-    const record = { CreatedAt, Labels, Options: hasOptions(volume) ? Options : null };
+    const Identity = identityIn(join(docker, identityFile));
+    const record = { CreatedAt, Labels, Options: hasOptions(volume) ? Options : null, Identity };
     writeDurablySync(join(hidden, recordFile), JSON.stringify(record));
     const copying = () => move.progress(`copying volume ${Name} to another file system`);
     if (!hasOptions(volume)) await moveDirectory(dockerData, hiddenData, copying);
     if (!isPresent(hiddenData)) mkdirSync(hiddenData, { mode: 0o755 });
     renameDurably(hidden, skein);
   }
+  removeDurably(join(docker, identityFile));
   if (!hasOptions(volume)) symlinkSync(skeinData, dockerData);
 }
 
@@ -123,6 +135,9 @@ export async function returnVolume(move: Move, volume: Volume): Promise<void> {
     renameDurably(skein, hidden);
   }
   if (!isPresent(hidden)) return;
+  const Identity = identityIn(join(hidden, recordFile));
+  // dockerd may write to a stale copy, so that it becomes another one.
+  if (Identity && !Identity.successor) writeDurablySync(join(docker, identityFile), JSON.stringify({ Identity }));
   completeCopy(dockerData, hiddenData);
   if (isLinked) await rm(dockerData);
   if (hasOptions(volume)) {
