@@ -34,5 +34,11 @@ export async function bootDockerServer(ethernet: Ethernet, replicas: number): Pr
 
 export async function untilClocksRun(server: Container, replicas: number): Promise<void> {
   const count = async (): Promise<number> => Number(await server.run('docker ps --quiet --filter name=clock | wc -l'));
-  await eventually(`${replicas} tasks run`, async () => (await count()) === replicas, 180_000);
+  try {
+    await eventually(`${replicas} tasks run`, async () => (await count()) === replicas, 180_000);
+  } catch (cause) {
+    const state =
+      'docker service ps --no-trunc clock; docker ps --all; journalctl -u skein -u docker -n 60 -o cat; true';
+    throw new Error(`${replicas} tasks do not run:\n${await server.run(state)}`, { cause });
+  }
 }
