@@ -9,6 +9,7 @@ import { volumeShape } from './inventory.ts';
 import { type Move, toSkein } from './move.ts';
 import { returnVolumes } from './to-dockerd.ts';
 import { finishObjects, moveVolumes } from './to-skein.ts';
+import { moveVolume } from './volumes.ts';
 
 /** A host whose dockerd has the volume `rows` and has stopped. @param skeinParent decides Skein's file system. */
 function host(context: TestContext, skeinParent = tmpdir()) {
@@ -125,7 +126,7 @@ describe('moving volumes', () => {
       await moveVolumes(move);
       fs.writeFileSync(join(own, '../volume.json'), JSON.stringify({ Identity }));
       await returnVolumes(move);
-      await moveVolumes(move);
+      await moveVolume(move, volumeShape.parse({ Name: 'rows' }));
       assert.deepEqual(JSON.parse(fs.readFileSync(join(own, '../volume.json'), 'utf8')).Identity, expected);
       assert.deepEqual(fs.readdirSync(join(old, '..')), ['_data']);
     });
