@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { join, resolve } from 'node:path';
-import { test } from 'node:test';
+import type { TestContext } from 'node:test';
 import { eventually } from '../../packages/skein/src/base/testing.ts';
 import { Ethernet } from './ethernet.ts';
 import { convergenceMs } from './swarm.ts';
@@ -20,7 +20,8 @@ const database = (address: string) => `cd /data; trap exit TERM
     echo $row >$row && sync $row . && echo $row | nc -w 5 ${address} 9000; sleep 1
   done`;
 
-test('moves survive a power cut of their source or their target', async (context) => {
+/** @param cutIn the phases to try. Each costs two boots, and all of them would take more than half an hour. */
+export async function cutPowerInMoves(context: TestContext, cutIn: readonly string[]): Promise<void> {
   await using ethernet = new Ethernet();
   const disk = join(ethernet.folder, 'disk');
   execFileSync('mkfs.ext4', ['-q', disk, '2G']);
@@ -61,7 +62,7 @@ test('moves survive a power cut of their source or their target', async (context
     );
   };
 
-  for (const phase of phases)
+  for (const phase of cutIn)
     for (const [role, target] of [
       ['target', 'node2'],
       ['source', 'node1'],
@@ -88,4 +89,4 @@ test('moves survive a power cut of their source or their target', async (context
       );
       context.diagnostic(`the ${role} has lost its power while ${cutAt}: all ${rows.length} rows are there`);
     }
-});
+}

@@ -1,0 +1,5 @@
+import { test } from 'node:test';
+import { cutPowerInMoves } from './power.ts';
+
+test('a move survives a power cut of its source or its target once the target is valid', (context) =>
+  cutPowerInMoves(context, ['installing', 'done']));
