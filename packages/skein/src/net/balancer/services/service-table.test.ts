@@ -50,6 +50,18 @@ test('a task without a peer record gets no flows', () => {
   assert.deepEqual([...table.virtualServices(network)], [['10.0.0.2', []]]);
 });
 
+test('a task of an earlier daemon keeps its flows if its record arrives before its peer record', () => {
+  const table = new ServiceTable();
+  const adoption = { until: 60_000, returning: new Map() };
+  table.adopt(network, '10.0.0.2', ['10.0.0.5'], adoption);
+  table.adopt('ingress', 'tcp-80', ['10.0.0.5'], adoption);
+  for (const each of [network, 'ingress']) table.set(each, 'a', record('10.0.0.5'), 0);
+  assert.deepEqual([...table.virtualServices(network)], [['10.0.0.2', ['10.0.0.5']]]);
+  assert.deepEqual([...table.publishedPorts('ingress')], [['tcp-80', ['10.0.0.5']]]);
+  table.set(network, 'a', record('10.0.0.5', { isDisabled: true }), 1);
+  assert.deepEqual([...table.virtualServices(network)], [['10.0.0.2', []]]);
+});
+
 test('a task adopted from an earlier daemon disappears with its record', () => {
   for (const order of ['before', 'after', 'instead'] as const) {
     const table = new ServiceTable();

@@ -65,6 +65,8 @@ interface Row {
   readonly lostUntil: number | undefined;
   /** Until when the task counts as doubtful. */
   readonly doubtUntil?: number | undefined;
+  /** The record has replaced one of a lost owner. So the task stays a last resort until its peer record has arrived. */
+  readonly wasKnown?: boolean;
 }
 
 interface NetworkRows {
@@ -314,6 +316,9 @@ export class ServiceTable {
     const before = network.rows.get(endpointId);
     setRow(network, endpointId, row);
     const superseded = supersede(network, row.record.address);
+    const lost = before && !isCurrent(before) ? [before, ...superseded] : superseded;
+    if (before?.wasKnown || lost.some(({ record }) => servedAlike(record, row.record)))
+      setRow(network, endpointId, { ...row, wasKnown: true });
     network.retired.delete(row.record.virtualIp);
     for (const each of superseded) retire(network, each, now);
     if (before !== undefined && before.record.virtualIp !== row.record.virtualIp) retire(network, before, now);
@@ -376,14 +381,14 @@ function servicesOf(
   const reachable = peerAddresses(network);
   const present = new Map<ServiceKey, Set<string>>();
   const lastResort = new Map<ServiceKey, Set<string>>();
-  for (const { record, lostUntil } of network.rows.values()) {
+  for (const { record, lostUntil, wasKnown } of network.rows.values()) {
     for (const key of keysOf(record)) {
       const known = present.get(key) ?? new Set();
       present.set(key, known);
       if (record.isDisabled) continue;
-      if (lostUntil === undefined) {
-        if (reachable.has(record.address)) known.add(record.address);
-      } else lastResort.set(key, (lastResort.get(key) ?? new Set()).add(record.address));
+      if (lostUntil === undefined && reachable.has(record.address)) known.add(record.address);
+      else if (lostUntil !== undefined || wasKnown)
+        lastResort.set(key, (lastResort.get(key) ?? new Set()).add(record.address));
     }
   }
   const choose = ([key, known]: [string, Set<string>]): [string, string[]] => [
@@ -392,6 +397,12 @@ function servicesOf(
   ];
   return new Map([...present].map(choose));
 }
+
+/** An adopted row has either the virtual IP or the ports. */
+const servedAlike = (former: BackendRecord, next: BackendRecord): boolean =>
+  !former.isDisabled &&
+  ((former.virtualIp !== '' && former.virtualIp === next.virtualIp) ||
+    former.ports.some(({ publishedPort }) => next.ports.some((port) => port.publishedPort === publishedPort)));
 
 /** Deletes rows of lost owners for this address, if a current record has it. @returns the deleted rows. */
 function supersede(network: NetworkRows, address: string): Row[] {
