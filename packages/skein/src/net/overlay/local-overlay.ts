@@ -285,7 +285,8 @@ export class LocalOverlay {
     this.#host.namespaces.delete(loadBalancerNamespaceName(this.network.id));
     if (this.#loadBalancer === undefined) return;
     this.#loadBalancer = undefined;
-    this.#store();
+    // A network has to go also on a full disk.
+    if (!this.#isClosed) this.#store();
   }
 
   #store(): void {
