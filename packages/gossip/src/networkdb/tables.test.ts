@@ -31,6 +31,28 @@ test('watchers get one event for the deletion by a living owner, even if the ent
   assert.deepEqual(told, ['delete unseen deleted', 'delete hidden deleted']);
 });
 
+for (const [when, end] of Object.entries({
+  'it returns': (store: TableStore, reachable: Set<string>) => {
+    reachable.add('lost');
+    store.ownerChanged('lost');
+  },
+  'it is given up': (store: TableStore) => store.removeOwner('lost', 'left'),
+  'the tombstone expires': (store: TableStore) => store.reap(1_000),
+}))
+  test(`watchers hear of a deletion by an unreachable owner when ${when}`, () => {
+    const [reachable, told] = [new Set(['lost']), [] as string[]];
+    const emit = ({ type, reason = '' }: { type: string; reason?: string }) => told.push(`${type} ${reason}`.trim());
+    const store = new TableStore({ self: 'self', config, isReachable: (owner) => reachable.has(owner), emit });
+    store.set('n', 't', 'key', owned('lost', 1));
+    reachable.clear();
+    store.ownerChanged('lost');
+    store.set('n', 't', 'key', owned('lost', 2, true));
+    assert.deepEqual(told, ['create', 'delete unreachable']);
+    end(store, reachable);
+    store.reap(1_000);
+    assert.deepEqual(told.slice(2), ['delete left']);
+  });
+
 test('an owner that fills a network loses its own newest entries, and the others can still write', () => {
   const store = new TableStore({ self: 'self', config, isReachable: () => true, emit: () => undefined });
   const write = (owner: string, key: string, length = 1, deleted = false): boolean => {

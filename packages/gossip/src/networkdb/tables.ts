@@ -13,6 +13,11 @@ export interface Entry {
   readonly reapAt: number;
   /** This node's own value, which the owner has overwritten. */
   readonly displaced?: Uint8Array;
+  /**
+   * A tombstone that has arrived while its owner was unreachable. Docker 20.10 makes up such tombstones. So the watchers hear of
+   * it only later, and with the reason `left`.
+   */
+  readonly isUntold?: boolean;
 }
 
 export interface Row extends Entry {
@@ -33,6 +38,9 @@ const ENTRY_OVERHEAD = 256;
 function sizeOf(table: string, key: string, value: Uint8Array): number {
   return ENTRY_OVERHEAD + table.length + key.length + value.length;
 }
+
+/** Watchers may keep an entry whose owner is unreachable. */
+const mayBeKept = ({ deleted, isUntold = false }: Entry): boolean => !deleted || isUntold;
 
 export interface TableStoreOptions {
   /** This node's name. */
@@ -126,7 +134,9 @@ export class TableStore {
     const tables = getOrCreate(this.#networks, networkId, (): Tables => new Map());
     const entries = getOrCreate(tables, table, () => new Map<string, Entry>());
     const before = entries.get(key);
-    entries.set(key, entry);
+    const isUntold =
+      entry.deleted && before !== undefined && mayBeKept(before) && !this.#options.isReachable(entry.owner);
+    entries.set(key, isUntold ? { ...entry, isUntold } : entry);
     const replaced = before ? sizeOf(table, key, before.value) : 0;
     this.#account(networkId, before ? 0 : 1, sizeOf(table, key, entry.value) - replaced);
     this.#tell({ networkId, table, key, ...entry }, before, this.isVisible(entry), reason);
@@ -175,12 +185,16 @@ export class TableStore {
     const isReachable = this.#options.isReachable(owner);
     for (const networkId of this.networks()) {
       for (const row of this.rows(networkId)) {
-        if (row.owner !== owner || row.deleted) continue;
-        const { table, key, value } = row;
+        if (row.owner !== owner) continue;
+        const { table, key, value, lTime, deleted, reapAt } = row;
         const change = { table, networkId, key, value, owner };
-        this.#options.emit(
-          isReachable ? { ...change, type: 'create' } : { ...change, type: 'delete', reason: 'unreachable' },
-        );
+        if (isReachable && row.isUntold) {
+          this.set(networkId, table, key, { owner, lTime, value, deleted, reapAt });
+          this.#options.emit({ ...change, type: 'delete', reason: 'left' });
+        } else if (!deleted)
+          this.#options.emit(
+            isReachable ? { ...change, type: 'create' } : { ...change, type: 'delete', reason: 'unreachable' },
+          );
       }
     }
   }
@@ -217,12 +231,7 @@ export class TableStore {
    */
   removeOwner(owner: string, reason: 'deleted' | 'left', networkIds: readonly string[] = this.networks()): void {
     for (const networkId of networkIds) {
-      this.remove(
-        networkId,
-        reason,
-        (row) => row.owner === owner,
-        (row) => !row.deleted,
-      );
+      this.remove(networkId, reason, (row) => row.owner === owner, mayBeKept);
     }
   }
 
@@ -233,7 +242,7 @@ export class TableStore {
       for (const entries of this.#networks.get(networkId)?.values() ?? []) {
         for (const entry of entries.values()) due ||= entry.deleted && entry.reapAt <= now;
       }
-      if (due) this.remove(networkId, 'deleted', (row) => row.deleted && row.reapAt <= now);
+      if (due) this.remove(networkId, 'left', (row) => row.deleted && row.reapAt <= now, mayBeKept);
     }
   }
 }

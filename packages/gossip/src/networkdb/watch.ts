@@ -18,7 +18,7 @@ export interface TableChange {
 /**
  * - `deleted`: by its owner, or because the owner left the network. The entry may never have been reported before.
  * - `unreachable`: the owner failed. A `create` follows if it returns.
- * - `left`: the owner left the cluster. It may have been unreachable before.
+ * - `left`: the owner left the cluster, or the entry was deleted while its owner was unreachable.
  * - `detached`: this node left the network.
  */
 export type DeleteReason = 'deleted' | 'unreachable' | 'left' | 'detached';
