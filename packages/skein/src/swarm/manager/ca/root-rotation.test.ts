@@ -78,3 +78,20 @@ test('a rotation that begins right after the end of another one asks the nodes a
   assert.equal(rootOf(cluster).lastForcedRotation, 2n);
   assert.equal(stateOfNode(cluster), ROTATE);
 });
+
+test('a rotation waits for a node that has missed the end of the former one', async () => {
+  await using cluster = new TestCluster();
+  const trust = (trustRoot: Uint8Array | undefined): void => {
+    cluster.changeNode('n1', ({ description }) => {
+      if (description) description.tlsInfo = create(NodeTLSInfoSchema, { trustRoot });
+    });
+    cluster.clock.advance(0);
+  };
+  trust(clusterRootCa(await createRootCa(Date.now()), false).caCert);
+  setRoot(cluster, clusterRootCa(await createRootCa(Date.now()), false));
+  await rotate(cluster, 1n);
+  cluster.clock.advance(60_000);
+  assert.notEqual(stateOfNode(cluster), ROTATE);
+  trust(rootOf(cluster).caCert);
+  assert.equal(stateOfNode(cluster), ROTATE);
+});

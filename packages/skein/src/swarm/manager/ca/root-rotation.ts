@@ -50,7 +50,19 @@ export class RootRotation implements LoopTask {
       this.#finish(cluster);
       return undefined;
     }
-    return this.#ask(former);
+    return this.#hasNodeWithEarlierRoot(cluster) ? undefined : this.#ask(former);
+  }
+
+  /** Such a node has missed the end of the last rotation. It would not trust a manager's certificate of this one. */
+  #hasNodeWithEarlierRoot({ rootCa }: Cluster): boolean {
+    const textOf = (pem: Uint8Array | undefined): string =>
+      Buffer.from(pem ?? [])
+        .toString('latin1')
+        .trim();
+    const trusted = this.#context.store.view((tx) =>
+      tx.list('node').map((node) => node.description?.tlsInfo?.trustRoot),
+    );
+    return trusted.some((root) => !['', textOf(rootCa?.caCert)].includes(textOf(root)));
   }
 
   #nodesToConvert({ rootCa }: Cluster): Node[] {
