@@ -385,3 +385,37 @@ test('a task that has finished is not replaced, and fails only an update that it
   exit(true);
   assert.equal(status(cluster, id)?.state, State.PAUSED);
 });
+
+test('a task that fails pauses its update, also if the labels have changed since its start', async () => {
+  await using cluster = new TestCluster();
+  const id = deploy(cluster, {});
+  cluster.behaviour = (task) => (image(task) === 'two' ? TaskState.STARTING : TaskState.RUNNING);
+  cluster.update(id, (spec) => setImage(spec, 'two'));
+  cluster.run(2_000);
+  cluster.update(id, ({ annotations }) => Object.assign(annotations?.labels ?? {}, { team: 'blue' }));
+  cluster.run(1_000);
+  cluster.behaviour = badTwo;
+  cluster.run(10_000);
+  assert.deepEqual([status(cluster, id)?.state, images(cluster, id)], [State.PAUSED, { one: 3 }]);
+});
+
+for (const [name, change] of Object.entries({
+  'a new leader': (cluster: TestCluster) => cluster.restartLoops(),
+  'a change of its labels': (cluster: TestCluster, id: string) =>
+    cluster.update(id, ({ annotations }) => Object.assign(annotations?.labels ?? {}, { team: 'blue' })),
+  'a further image': (cluster: TestCluster, id: string) => cluster.update(id, (spec) => setImage(spec, 'three')),
+}))
+  test(`an update keeps to its parallelism after ${name}`, async () => {
+    await using cluster = new TestCluster();
+    const id = deploy(cluster, {});
+    cluster.behaviour = (task) => (task.slot === 2n && image(task) !== 'one' ? TaskState.STARTING : TaskState.RUNNING);
+    cluster.update(id, (spec) => setImage(spec, 'two'));
+    cluster.run(2_000);
+    assert.deepEqual(images(cluster, id), { one: 2, two: 1 });
+    await change(cluster, id);
+    cluster.run(10_000);
+    assert.deepEqual(images(cluster, id), { one: 2, two: 1 });
+    cluster.behaviour = () => TaskState.RUNNING;
+    cluster.run(20_000);
+    assert.equal(status(cluster, id)?.state, State.COMPLETED);
+  });

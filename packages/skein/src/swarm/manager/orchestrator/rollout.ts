@@ -72,14 +72,16 @@ export class Rollouts {
     const slots = [...slotsOf(tx, service).values()].filter(
       (slot) => isOccupied(service, slot, now) && !wantedTasks(slot).some((task) => isCutOff(tx, service, task)),
     );
-    const outdated = slots.filter((slot) => needsWork(tx, service, slot));
+    const outdated = slots
+      .filter((slot) => needsWork(tx, service, slot))
+      .sort((a, b) => Number(arrivingIn(b) !== undefined) - Number(arrivingIn(a) !== undefined));
     const inProgress = state === State.UPDATING || state === State.ROLLBACK_STARTED;
     let progress = this.#progress.get(service.id);
     if (progress && progress.specVersion !== versionOf(service)) progress = undefined;
     if (!progress) {
       this.#progress.delete(service.id);
       if (outdated.length === 0 && !inProgress) return undefined;
-      progress = recover(service, slots, outdated.length, now);
+      progress = recover(service, slots, outdated, now);
       this.#progress.set(service.id, progress);
       if (!service.updateStatus) {
         setUpdateStatus(tx, service.id, State.UPDATING, 'update in progress', now);
@@ -181,34 +183,51 @@ function needsWork(tx: WriteTransaction, service: Service, slot: Slot): boolean 
   return tasks.length > 1 || (only !== undefined && isOutdated(tx, service, only));
 }
 
+/**
+ * A new leader, or a further change of the service, finds slots that are between two tasks. They count against the parallelism,
+ * and are updated first. @returns the task that is about to replace one that no longer serves.
+ */
+function arrivingIn(slot: Slot): Task | undefined {
+  const [task, ...others] = wantedTasks(slot);
+  if (task === undefined || others.length > 0 || slot.tasks.length === 1) return undefined;
+  // A task without a node may never get one.
+  const isOnItsWay = stateOf(task) >= TaskState.ASSIGNED || task.desiredState === TaskState.READY;
+  return isOnItsWay && stateOf(task) < TaskState.RUNNING ? task : undefined;
+}
+
 function stillOutdated(tx: WriteTransaction, service: Service, { key }: Slot): boolean {
   const slot = slotsOf(tx, service).get(key);
   return slot !== undefined && needsWork(tx, service, slot);
 }
 
 /** Starts tracking an update. If it began before a restart, tasks created since its start are monitored again. */
-function recover(service: Service, slots: readonly Slot[], outdated: number, now: number): Progress {
+function recover(service: Service, slots: readonly Slot[], outdated: readonly Slot[], now: number): Progress {
   const progress: Progress = {
     specVersion: versionOf(service),
-    total: outdated,
+    total: outdated.length,
     busy: new Map(),
     seenUp: new Map(),
     made: new Set(),
     reruns: new Set(),
     failed: new Set(),
   };
+  for (const slot of slots) {
+    const arriving = outdated.includes(slot) ? undefined : arrivingIn(slot);
+    if (arriving === undefined) continue;
+    progress.busy.set(slot.key, arriving.id);
+    progress.made.add(arriving.id);
+  }
   const startedAt = service.updateStatus?.startedAt;
-  if (!startedAt) return progress;
   const own = slots
     .flatMap((slot) => wantedTasks(slot))
     .filter(
-      (task) => (task.specVersion?.index ?? 0n) === progress.specVersion && createdMs(task) >= timestampMs(startedAt),
+      (task) => (task.specVersion?.index ?? 0n) === progress.specVersion && startedAt && createdMs(task) >= timestampMs(startedAt),
     );
   for (const task of own) {
     progress.made.add(task.id);
     if (stateOf(task) === TaskState.RUNNING) progress.seenUp.set(task.id, now);
   }
-  return { ...progress, total: outdated + own.length };
+  return { ...progress, total: outdated.length + progress.made.size };
 }
 
 /** Records when the new tasks come up. A task that ends or is given up before that counts too. */
