@@ -60,6 +60,8 @@ export interface ManagerOptions {
   /** `host:port` at which other nodes reach this manager. */
   readonly advertise: string;
   readonly logger: Logger;
+  /** @returns another manager's address as this node's last session has named it. */
+  readonly addressInSession?: ((nodeId: string) => string | undefined) | undefined;
   /** As in `ReplicationOptions`. */
   readonly electionMs?: number | undefined;
   readonly quotaBytes?: number | undefined;
@@ -121,10 +123,10 @@ export class Manager implements AsyncDisposable {
 
   /** @throws Error if the store cannot be opened or the port is taken. Nothing is left running then. */
   static async start(options: ManagerOptions): Promise<Manager> {
-    const { identity, logger, advertise } = options;
+    const { identity, logger, advertise, addressInSession } = options;
     const clusterId = identity.credentials.organization;
     await using parts = new AsyncDisposableStack();
-    const peers = new Peers({ identity, advertise, logger });
+    const peers = new Peers({ identity, advertise, logger, addressInSession });
     const port = parts.use(await ManagerPort.open({ ...options, clusterId, streams: peers.streams }));
     const replication = parts.use(await openStore(options, peers));
     const { store } = replication;

@@ -216,6 +216,7 @@ export class Membership implements AsyncDisposable {
       identity: this.identity,
       listen: addresses.listen,
       advertise: formatHostPort(addresses.advertise),
+      addressInSession: (id) => this.#agent?.status().managers.find(({ nodeId }) => nodeId === id)?.address,
       logger,
       localRoutes,
       electionMs: this.#context.electionMs,

@@ -425,30 +425,31 @@ class Node implements SwarmNode {
       for (const listener of this.#engineListeners) listener(connection);
     });
     membership.onRoleChange(() => {
-      this.#adjusting ??= this.#keepAdjusting(membership).finally(() => {
+      this.#adjusting ??= this.#keepAdjusting().finally(() => {
         this.#adjusting = undefined;
       });
     });
   }
 
-  /** Becomes a manager, or stops being one, until that has worked or the node leaves. */
-  async #keepAdjusting(membership: Membership): Promise<void> {
+  /** Becomes a manager, or stops being one, until that has worked or the node leaves. A new address does not end that. */
+  async #keepAdjusting(): Promise<void> {
     const backoff = new Backoff(paces.urgent);
-    while (this.#phase.membership === membership && membership.needsAnotherRole && !this.#closing.signal.aborted) {
+    while (this.#phase.membership?.needsAnotherRole && !this.#closing.signal.aborted) {
+      const { membership } = this.#phase;
       try {
         await this.#changes.run(async () => {
           if (this.#phase.membership !== membership) return;
           this.#phase = { kind: 'running', state: await membership.adjustRole(), membership };
         });
       } catch (error) {
-        if (this.#phase.membership !== membership || this.#closing.signal.aborted) return;
+        if (this.#phase.membership !== membership || this.#closing.signal.aborted) continue;
         // A demoted manager is removed before it gets a worker's certificate.
         if (!isNotPromoted(error)) this.#failed(error);
         await sleep(backoff.next(), undefined, { signal: this.#closing.signal }).catch(() => {});
       }
     }
     // Perhaps it shall no longer have the role that it could not get.
-    if (this.#phase.membership === membership && !membership.needsAnotherRole) this.#error = '';
+    if (this.#phase.membership?.needsAnotherRole === false) this.#error = '';
   }
 
   /** Logs why a start has failed, and keeps trying. */

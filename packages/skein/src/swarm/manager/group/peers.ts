@@ -26,11 +26,14 @@ export interface PeersOptions {
   /** `host:port` at which the others reach this manager. */
   readonly advertise: string;
   readonly logger: Logger;
+  /** @returns a manager's address as this node's last session has named it. */
+  readonly addressInSession?: ((nodeId: string) => string | undefined) | undefined;
 }
 
 /**
  * Connections to the other managers' ports. Their addresses come from the store, and from the managers themselves when they
- * connect: one that returns with a new address finds the others, and they learn it.
+ * connect: one that returns with a new address finds the others, and they learn it. If another one has moved meanwhile, only
+ * this node's session names its address.
  */
 export class Peers implements PeerNetwork {
   readonly #options: PeersOptions;
@@ -122,7 +125,8 @@ export class Peers implements PeerNetwork {
 
   async #dial(nodeId: string, protocol: string, signal: AbortSignal): Promise<TLSSocket> {
     const stored = this.#store?.view((transaction) => transaction.get('node', nodeId))?.managerStatus?.addr;
-    const addresses = new Set([this.#learned.get(nodeId), stored].filter((address) => address !== undefined));
+    const known = [this.#learned.get(nodeId), this.#options.addressInSession?.(nodeId), stored];
+    const addresses = new Set(known.filter((address) => address !== undefined));
     let failure: unknown = new SkeinError('Unavailable', `the address of manager ${nodeId} is unknown`);
     for (const address of addresses) {
       if (address === '') continue;
