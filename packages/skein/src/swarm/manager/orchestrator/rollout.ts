@@ -216,6 +216,8 @@ function recover(service: Service, slots: readonly Slot[], outdated: readonly Sl
     if (arriving === undefined) continue;
     progress.busy.set(slot.key, arriving.id);
     progress.made.add(arriving.id);
+    // Nobody knows any more whether it replaces a running task.
+    progress.reruns.add(arriving.id);
   }
   const startedAt = service.updateStatus?.startedAt;
   const own = slots
