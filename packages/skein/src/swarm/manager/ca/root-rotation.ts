@@ -55,14 +55,10 @@ export class RootRotation implements LoopTask {
 
   /** Such a node has missed the end of the last rotation. It would not trust a manager's certificate of this one. */
   #hasNodeWithEarlierRoot({ rootCa }: Cluster): boolean {
-    const textOf = (pem: Uint8Array | undefined): string =>
-      Buffer.from(pem ?? [])
-        .toString('latin1')
-        .trim();
-    const trusted = this.#context.store.view((tx) =>
-      tx.list('node').map((node) => node.description?.tlsInfo?.trustRoot),
-    );
-    return trusted.some((root) => !['', textOf(rootCa?.caCert)].includes(textOf(root)));
+    const textOf = (pem: Uint8Array | undefined): string => new TextDecoder().decode(pem).trim();
+    const nodes = this.#context.store.view((tx) => tx.list('node'));
+    const trusted = nodes.map(({ description }) => textOf(description?.tlsInfo?.trustRoot));
+    return trusted.some((root) => root !== '' && root !== textOf(rootCa?.caCert));
   }
 
   #nodesToConvert({ rootCa }: Cluster): Node[] {
