@@ -8,7 +8,7 @@ import {
   TaskState,
   UpdateStatus_UpdateState,
 } from '../../../base/swarmkit/gen/types_pb.js';
-import type { ReadTransaction } from '../../store/index.ts';
+import type { ReadTransaction, Store } from '../../store/index.ts';
 import { contains, isOverlay, overlaps, parseAddress, parseSubnet, vxlanIdsOption } from '../allocator/index.ts';
 import { isAlive, isWanted, stateOf } from '../tasks.ts';
 import type { TestCluster } from './cluster.ts';
@@ -26,7 +26,7 @@ function snapshot(tx: ReadTransaction): Snapshot {
 }
 
 /** Checks after each commit what must be true at every moment. */
-export function watchSafety(cluster: TestCluster): void {
+export function watchSafety(cluster: { store: Pick<Store, 'view' | 'watch'>; failures: unknown[] }): void {
   const failures = cluster.failures;
   cluster.store.watch((events) => {
     try {

@@ -1,0 +1,47 @@
+/** The services that each run deploys on the network `net`. */
+import { create } from '@bufbuild/protobuf';
+import { type ServiceSpec, ServiceSpecSchema } from '../../packages/skein/src/base/swarmkit/gen/specs_pb.js';
+import {
+  Mount_Type,
+  UpdateConfig_FailureAction,
+  UpdateConfig_UpdateOrder,
+} from '../../packages/skein/src/base/swarmkit/gen/types_pb.js';
+
+export const volume = 'data';
+
+interface Options {
+  readonly mode?: NonNullable<Parameters<typeof create<typeof ServiceSpecSchema>>[1]>['mode'];
+  readonly labels?: Record<string, string>;
+  readonly container?: object;
+  readonly startsFirst?: boolean;
+}
+
+export function specOf(
+  name: string,
+  replicas: number,
+  { mode, labels, container, startsFirst }: Options = {},
+): ServiceSpec {
+  const order = startsFirst ? UpdateConfig_UpdateOrder.START_FIRST : UpdateConfig_UpdateOrder.STOP_FIRST;
+  const value = { image: name, ...container };
+  return create(ServiceSpecSchema, {
+    annotations: { name, labels },
+    task: { runtime: { case: 'container', value }, networks: [{ target: 'net' }] },
+    mode: mode ?? { case: 'replicated', value: { replicas: BigInt(replicas) } },
+    ...(!mode && {
+      update: { parallelism: 1n, order, failureAction: UpdateConfig_FailureAction.ROLLBACK },
+      rollback: { parallelism: 1n, order },
+    }),
+  } as ServiceSpec);
+}
+
+export const application = (startsFirst: boolean): ServiceSpec[] => [
+  // Users never change these two. The tasks of the first one look for the other services.
+  specOf('client', 0, { mode: { case: 'global', value: {} } }),
+  specOf('steady', 2),
+  specOf('web', 3, { startsFirst, container: { healthcheck: { test: ['CMD', 'true'] } } }),
+  specOf('db', 1, { container: { mounts: [{ type: Mount_Type.VOLUME, source: volume, target: '/data' }] } }),
+  specOf('job', 0, {
+    mode: { case: 'replicatedJob', value: { maxConcurrent: 1n, totalCompletions: 1n } },
+    labels: { 'skein.schedule': '* * * * *' },
+  }),
+];

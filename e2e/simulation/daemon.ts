@@ -1,0 +1,104 @@
+/** The product's swarm node, executor and networks in a simulated process, put together as `daemon/` does it. */
+import { join } from 'node:path';
+import { NetworkNamespace } from '@skein/netlink';
+import { EventBus, type Logger } from '../../packages/skein/src/base/index.ts';
+import { createDiscovery } from '../../packages/skein/src/net/discovery/discovery.ts';
+import type { NodeNetworks } from '../../packages/skein/src/net/local/index.ts';
+import { createOverlayDriver } from '../../packages/skein/src/net/overlay/driver.ts';
+import { ClusterNetwork } from '../../packages/skein/src/net/sandbox/cluster-network.ts';
+import { ContainerNetwork } from '../../packages/skein/src/net/sandbox/container-network.ts';
+import { ContainerNamespaces } from '../../packages/skein/src/net/sandbox/namespaces.ts';
+import { managerPlugins } from '../../packages/skein/src/swarm/manager/index.ts';
+import { openSwarmNode } from '../../packages/skein/src/swarm/node/node.ts';
+import type { HostExecutorFactory, SwarmNode } from '../../packages/skein/src/swarm/node/types.ts';
+import type { NodeVolumes } from '../../packages/skein/src/swarm/rpc/index.ts';
+import { Attachments } from '../../packages/skein/src/tasks/executor/attachments.ts';
+import { ContainerExecutor } from '../../packages/skein/src/tasks/executor/executor.ts';
+import { createBalancer } from './kernel/balancer.ts';
+import { inert, ownKernel } from './kernel/kernel.ts';
+import { runtime } from './kernel/runtime.ts';
+
+const namespaceDirectory = '/run/skein/netns';
+
+export interface Daemon {
+  readonly node: SwarmNode;
+  /** Like SIGTERM. */
+  stop(options: { isRestart: boolean }): Promise<void>;
+}
+
+function openNetworking(parts: AsyncDisposableStack, directory: string, logger: Logger) {
+  const stateDirectory = join(directory, 'overlay');
+  const overlay = parts.use(
+    createOverlayDriver({ stateDirectory, namespaceDirectory, hostFirewall: inert(), events: new EventBus(), logger }),
+  );
+  const discovery = parts.use(createDiscovery({ logger, namesFile: join(directory, 'names.json') }));
+  const below = { overlay, discovery, balancer: parts.use(createBalancer()), logger };
+  const namespaces = new ContainerNamespaces(namespaceDirectory);
+  const network = parts.use(
+    new ContainerNetwork({
+      ...below,
+      namespaces,
+      host: NetworkNamespace.current(),
+      nodeNetworks: inert<NodeNetworks>({ list: () => [] }),
+      stateDirectory: join(directory, 'sandboxes'),
+      hostResolver: () => ({ nameservers: [], search: [], options: [] }),
+    }),
+  );
+  return { ...below, namespaces, network };
+}
+
+export async function openDaemon(directory: string, nodeVolumes: NodeVolumes, logger: Logger): Promise<Daemon> {
+  const [parts, kernel] = [new AsyncDisposableStack(), ownKernel()];
+  const networking = openNetworking(parts, directory, logger);
+  const { network, overlay, discovery, balancer } = networking;
+  const withNetwork = [...kernel.containers.values()].filter(({ state }) => state !== 'exited');
+  await network.adopt(new Set(withNetwork.map(({ id }) => id)));
+
+  let isRestarting = false;
+  const createExecutor: HostExecutorFactory = ({ nodeId, addresses, tlsInfo, tunnelKeys }) => {
+    const cluster = new ClusterNetwork({
+      ...networking,
+      nodeId,
+      addresses: { bind: addresses.listen.host, advertise: addresses.advertise.host, dataPath: addresses.dataPath },
+      tunnelKeys,
+      announcement: { meta: nodeId },
+    });
+    const executor = new ContainerExecutor({
+      ...{ nodeId, runtime, network, cluster, tlsInfo, logger },
+      hostname: kernel.machine.name,
+      engineVersion: 'simulated',
+      engineLabels: () => ({}),
+      morePlugins: managerPlugins,
+      hostNetwork: () => overlay.hostNetwork(addresses.dataPath),
+      genericResources: [],
+      downloadImage: () => Promise.reject(new Error('no image is shared')),
+      attachments: new Attachments(logger),
+      isRestarting: () => isRestarting,
+    });
+    const leave = (): Promise<void> => executor.leave();
+    return { executor, witness: cluster, leave, [Symbol.asyncDispose]: () => executor[Symbol.asyncDispose]() };
+  };
+  const node = parts.use(
+    await openSwarmNode({
+      ...{ logger, createExecutor, nodeVolumes },
+      stateDirectory: join(directory, 'swarm'),
+      afterLeaving: async () => {
+        for (const id of [...kernel.containers.keys()]) {
+          await runtime.remove(id, { force: true });
+          await network.down(id);
+        }
+      },
+      localRoutes: () => [],
+      hostNetwork: (address) => overlay.hostNetwork(address),
+      requireWireguard: async () => {},
+    }),
+  );
+  if (node.status().localNodeState === 'inactive') for (const part of [discovery, balancer]) part.leaveCluster();
+  return {
+    node,
+    stop: ({ isRestart }) => {
+      isRestarting = isRestart;
+      return parts.disposeAsync();
+    },
+  };
+}

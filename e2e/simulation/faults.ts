@@ -1,0 +1,135 @@
+/** The faults. Each begins without regard to the others, and has ended when its function resolves. */
+import { setTimeout as sleep } from 'node:timers/promises';
+import type { Host, TroubleKind } from './host.ts';
+import type { Damage, Machine } from './platform/machine.ts';
+import type { World } from './world.ts';
+
+type Fault = (world: World, host: Host, note: (text: string) => void) => Promise<void> | void;
+
+const seconds = (ms: number): string => `${(ms / 1000).toFixed(1)} s`;
+/** Most faults end before anything gives up, and some outlast every grace. */
+const lengthOf = ({ dice }: World): number => dice.span(500, dice.chance(0.2) ? 150_000 : 40_000);
+
+async function during(hosts: readonly Host[], kind: TroubleKind, ms: number): Promise<void> {
+  using troubles = new DisposableStack();
+  for (const host of hosts) troubles.use(host.trouble(kind));
+  await sleep(ms);
+}
+
+/** Damages all wires of a host or one of them, in one direction or both. */
+const damaging =
+  (draw: (world: World) => Omit<Damage, 'affects'>): Fault =>
+  async (world, host, note) => {
+    const { dice, network, hosts } = world;
+    const other = dice.chance(0.3) ? dice.pick(hosts.filter((each) => each !== host)) : undefined;
+    const [direction, ms] = [dice.pick(['to', 'from', 'to and from', 'to and from']) ?? '', lengthOf(world)];
+    const joins = (near: Machine, far: Machine): boolean => near === host.machine && (other?.machine ?? far) === far;
+    const damage = {
+      ...draw(world),
+      affects: (from: Machine, to: Machine) =>
+        (direction !== 'from' && joins(from, to)) || (direction !== 'to' && joins(to, from)),
+    };
+    const effect = `loses ${Math.round(damage.loss * 100)} % and delays by up to ${damage.delayMs} ms`;
+    note(`${effect} ${direction} ${other?.name ?? 'all'} for ${seconds(ms)}`);
+    network.damages.add(damage);
+    await during([host, other ?? host], 'network', ms);
+    network.damages.delete(damage);
+  };
+
+function restart(world: World, host: Host, note: (text: string) => void): void {
+  const [isRestart, downMs] = [world.dice.chance(0.8), world.dice.span(300, 40_000)];
+  note(`${host.name} ${isRestart ? 'restarts' : 'stops'}, and takes ${seconds(downMs)} to start`);
+  host.stop({ isRestart, downMs });
+}
+
+export const faults = {
+  kill(world, host, note) {
+    const downMs = lengthOf(world);
+    note(`is killed for ${seconds(downMs)}`);
+    host.kill(downMs);
+  },
+
+  async 'crash at a commit'(world, host, note) {
+    const [losesPower, downMs] = [world.dice.chance(0.3), lengthOf(world)];
+    let left = world.dice.span(1, 30);
+    host.disk.beforeChange = () => {
+      if (--left > 0) return;
+      note(`${losesPower ? 'loses its power' : 'is killed'} during a write, for ${seconds(downMs)}`);
+      if (!losesPower) return host.kill(downMs);
+      const trouble = host.trouble('host');
+      world.scheduler.after(downMs, () => trouble[Symbol.dispose]());
+      host.cutPower(downMs);
+    };
+    await sleep(30_000);
+    host.disk.beforeChange = undefined;
+  },
+
+  restart: (world, host) => restart(world, host, (text) => world.history.note(text)),
+
+  upgrade(world) {
+    for (const host of world.hosts) restart(world, host, (text) => world.history.note(text));
+  },
+
+  async pause(world, host, note) {
+    const [ms, { process, machine }] = [lengthOf(world), host];
+    const paused = world.dice.chance(0.5) ? [...machine.processes] : [process ?? []].flat();
+    note(`pauses ${paused.length > 1 ? 'its daemon and etcd' : 'its daemon'} for ${seconds(ms)}`);
+    for (const each of paused) each.pausedUntil = Math.max(each.pausedUntil, world.now + ms);
+    await during([host], 'away', ms);
+  },
+
+  async 'power cut'(world, host, note) {
+    const ms = 5_000 + lengthOf(world);
+    note(`loses its power for ${seconds(ms)}`);
+    host.cutPower(ms);
+    await during([host], 'host', ms);
+  },
+
+  /** The first host keeps its address, so that the others can always find a manager. */
+  async 'new address'(world, host, note) {
+    if (host === world.hosts[0]) return;
+    const [{ machine }, downMs] = [host, world.dice.chance(0.5) ? world.dice.span(1_000, 60_000) : 0];
+    machine.address = machine.address.replace(/\d+$/, (last) => String((Number(last) % 250) + 1));
+    note(`gets the address ${machine.address}${downMs > 0 ? ` in a reboot of ${seconds(downMs)}` : ''}`);
+    if (downMs > 0) host.cutPower(downMs);
+    // The daemon notices within ten seconds.
+    await during([host], 'host', downMs + 10_000);
+  },
+
+  partition: damaging(() => ({ loss: 1, delayMs: 0 })),
+  loss: damaging(({ dice }) => ({ loss: dice.between(1, 50) / 100, delayMs: 0 })),
+  delay: damaging(({ dice }) => ({ loss: 0, delayMs: dice.span(20, 2_000) })),
+
+  async 'clock jump'(world, host, note) {
+    const [byMs, ms] = [world.dice.span(500, 600_000) * (world.dice.chance(0.5) ? 1 : -1), lengthOf(world)];
+    note(`sets its clock by ${seconds(byMs)} for ${seconds(ms)}`);
+    host.machine.clockErrorMs += byMs;
+    await during([host], 'clock', ms);
+    host.machine.clockErrorMs -= byMs;
+  },
+
+  async overload(world, host, note) {
+    const [eventMs, ms] = [world.dice.span(2, 30), lengthOf(world)];
+    note(`takes up to ${eventMs} ms more for each event, for ${seconds(ms)}`);
+    host.machine.eventMs += eventMs;
+    await during([host], 'slow', ms);
+    host.machine.eventMs -= eventMs;
+  },
+
+  async 'full disk'(world, host, note) {
+    if (host.disk.isFull) return;
+    const ms = lengthOf(world);
+    note(`has a full disk for ${seconds(ms)}`);
+    host.disk.isFull = true;
+    await during([host], 'disk', ms);
+    host.disk.isFull = false;
+  },
+} satisfies Record<string, Fault>;
+
+export async function inject(world: World, name: keyof typeof faults): Promise<void> {
+  // The leader is the most interesting victim.
+  const host = (world.dice.chance(0.25) && world.hosts.find(({ leads }) => leads)) || world.dice.pick(world.hosts);
+  if (host === undefined) return;
+  world.count(`fault: ${name}`);
+  await (faults[name] as Fault)(world, host, (text) => world.history.note(`${host.name} ${text}`));
+}

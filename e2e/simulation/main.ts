@@ -1,0 +1,59 @@
+/** `npm run simulate`. docs/internals/simulation.md has the flags. */
+import { randomInt } from 'node:crypto';
+import { parseArgs } from 'node:util';
+import { refuse } from '../../scripts/test/command.ts';
+import { revert } from './old-faults.ts';
+import type { Plan } from './scenario.ts';
+
+const options = {
+  seed: { type: 'string', multiple: true },
+  minutes: { type: 'string' },
+  stories: { type: 'boolean' },
+  revert: { type: 'string' },
+  verbose: { type: 'boolean' },
+  debug: { type: 'boolean' },
+  'keep-going': { type: 'boolean' },
+} as const;
+const { values } = parseArgs({ options });
+const seeds = (values.seed ?? [String(randomInt(10 ** 8))]).map((text) =>
+  /^\d{1,9}$/.test(text) ? Number(text) : refuse(`--seed is "${text}": use a whole number of up to nine digits`),
+);
+if (!(Number(values.minutes ?? 1) > 0)) refuse(`--minutes is "${values.minutes}": use a number above 0`);
+
+if (values.revert !== undefined) revert(values.revert);
+// In this order: the product has to find the models.
+const { reportOf, runSeed, textOf } = await import('./run.ts');
+const { stories } = await import('./stories.ts');
+
+function* wanted(): Generator<{ name: string; seed: number; plan?: Plan }> {
+  if (values.stories) for (const [name, plan] of Object.entries(stories)) yield { name, seed: 1, plan };
+  else for (const seed of seeds) yield { name: `seed ${seed}`, seed };
+  const end = Number(values.minutes ?? 0) * 60_000;
+  for (let seed = Math.max(...seeds) + 1; performance.now() < end; seed++) yield { name: `seed ${seed}`, seed };
+}
+
+const counts = new Map<string, number>();
+let [runs, failures, simulatedMs] = [0, 0, 0];
+for (const { name, seed, plan } of wanted()) {
+  const result = await runSeed(seed, { ...plan, showsDebug: values.debug });
+  const { failure, digest } = result;
+  [runs, failures, simulatedMs] = [
+    runs + 1,
+    failures + Number(failure !== undefined),
+    simulatedMs + result.simulatedMs,
+  ];
+  for (const [what, count] of result.counts) counts.set(what, (counts.get(what) ?? 0) + count);
+  if (values.verbose || values.debug) console.log(textOf(result.lines));
+  else if (failure && !values['keep-going']) console.log(reportOf(result));
+  if (failure) console.log(`${name} breaks the rule "${failure.rule}": ${failure.text}`);
+  else if (values.minutes === undefined) console.log(`${name} keeps all rules; its history has the digest ${digest}`);
+  if (failure && !values['keep-going']) break;
+}
+
+if (values.minutes !== undefined) {
+  for (const [what, count] of [...counts].sort()) console.log(`${count}\t${what}`);
+  const { user, system } = process.cpuUsage();
+  const [hours, speed] = [(simulatedMs / 3_600_000).toFixed(1), Math.round((simulatedMs * 1000) / (user + system))];
+  console.log(`${runs} runs, ${failures} failed, ${hours} simulated hours, ${speed} times the processor time`);
+}
+process.exitCode = failures > 0 ? 1 : 0;

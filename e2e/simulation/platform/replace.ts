@@ -1,0 +1,19 @@
+/** Replaces functions of Node's modules for simulated processes. All other code keeps the real ones. */
+import { type Process, running } from './scheduler.ts';
+
+type Model<Arguments extends unknown[]> = (
+  call: { process: Process; real: (...given: unknown[]) => unknown },
+  ...given: Arguments
+) => unknown;
+
+export function replace<Owner extends object, Arguments extends unknown[]>(
+  owner: Owner,
+  name: keyof Owner & string,
+  model: Model<Arguments>,
+): void {
+  const original = owner[name] as (...given: unknown[]) => unknown;
+  const real = (...given: unknown[]): unknown => original.apply(owner, given);
+  const value = (...given: Arguments): unknown =>
+    running.process ? model({ process: running.process, real }, ...given) : real(...given);
+  Object.defineProperty(owner, name, { value, configurable: true, writable: true, enumerable: true });
+}

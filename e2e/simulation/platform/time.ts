@@ -1,0 +1,80 @@
+/** Clocks and timers of simulated processes. */
+import timers from 'node:timers/promises';
+import { replace } from './replace.ts';
+import { type Process, running } from './scheduler.ts';
+
+const dateOf = ({ scheduler, machine }: Process): number => scheduler.clock.date() + machine.clockErrorMs;
+
+class Timer {
+  cancel: () => void;
+
+  constructor(process: Process, ms: number, action: () => void, isRepeated = false) {
+    const run = (): void => {
+      if (isRepeated) this.cancel = process.after(ms, run);
+      action();
+    };
+    this.cancel = process.after(ms, run);
+  }
+
+  ref(): this {
+    return this;
+  }
+
+  unref(): this {
+    return this;
+  }
+}
+
+/** As in Node. */
+const limited = (ms: number | undefined): number => (ms !== undefined && ms >= 1 && ms < 2 ** 31 ? ms : 1);
+
+function pause(process: Process, ms: number, value: unknown, signal: AbortSignal | undefined): Promise<unknown> {
+  return new Promise((resolve, reject) => {
+    const abort = (): void => {
+      cancel();
+      const error = new Error('The operation was aborted', { cause: signal?.reason });
+      reject(Object.assign(error, { name: 'AbortError', code: 'ABORT_ERR' }));
+    };
+    const cancel = process.after(ms, () => {
+      signal?.removeEventListener('abort', abort);
+      resolve(value);
+    });
+    if (signal?.aborted) abort();
+    else signal?.addEventListener('abort', abort, { once: true });
+  });
+}
+
+export function installTime(): void {
+  replace(Date, 'now', ({ process }) => dateOf(process));
+  globalThis.Date = new Proxy(Date, {
+    construct: (real, given, target) =>
+      Reflect.construct(real, given.length === 0 && running.process ? [dateOf(running.process)] : given, target),
+  });
+  replace(performance, 'now', ({ process }) => process.scheduler.now - process.startedAt);
+  replace(performance, 'eventLoopUtilization', ({ process }) => ({ idle: process.scheduler.now, active: 0 }));
+
+  for (const name of ['setTimeout', 'setInterval'] as const)
+    replace(
+      globalThis,
+      name,
+      ({ process }, action: (...given: unknown[]) => void, ms?: number, ...given: unknown[]) =>
+        new Timer(process, limited(ms), () => action(...given), name === 'setInterval'),
+    );
+  replace(globalThis, 'setImmediate', ({ process }, action: () => void) => new Timer(process, 0, action));
+  for (const name of ['clearTimeout', 'clearInterval', 'clearImmediate'] as const)
+    replace(globalThis, name, ({ real }, timer: unknown) => (timer instanceof Timer ? timer.cancel() : real(timer)));
+
+  type Options = { signal?: AbortSignal };
+  replace(timers, 'setTimeout', ({ process }, ms?: number, value?: unknown, options?: Options) =>
+    pause(process, limited(ms), value, options?.signal),
+  );
+  replace(timers, 'setImmediate', ({ process }, value?: unknown, options?: Options) =>
+    pause(process, 0, value, options?.signal),
+  );
+  replace(AbortSignal, 'timeout', ({ process }, ms: number) => {
+    const timeout = new AbortController();
+    const reason = (): DOMException => new DOMException('The operation was aborted due to timeout', 'TimeoutError');
+    process.after(limited(ms), () => timeout.abort(reason()));
+    return timeout.signal;
+  });
+}

@@ -1,0 +1,108 @@
+/** Soon after the faults have ended, everything matches the specs, and nothing has leaked. */
+import type { Node, Service } from '../../../packages/skein/src/base/swarmkit/gen/objects_pb.js';
+import {
+  ManagerStatus_Reachability,
+  NodeRole,
+  NodeStatus_State,
+  TaskState,
+  UpdateStatus_UpdateState,
+} from '../../../packages/skein/src/base/swarmkit/gen/types_pb.js';
+import { runningChange } from '../../../packages/skein/src/swarm/manager/data-path/paths.ts';
+import { containerOf } from '../../../packages/skein/src/swarm/manager/testing/volume-specs.ts';
+import type { ReadTransaction } from '../../../packages/skein/src/swarm/store/index.ts';
+import { hasManagerFiles } from '../commands.ts';
+import type { Host } from '../host.ts';
+import { type Container, kernelAt } from '../kernel/kernel.ts';
+import type { World } from '../world.ts';
+import { reached } from './reach.ts';
+
+const addressOf = ({ namespace }: Container): string => namespace?.links[0]?.address ?? '';
+const listed = (texts: Iterable<string>): string => [...texts].sort().join(', ') || 'nothing';
+
+function* ofNode(host: Host, node: Node | undefined): Generator<string> {
+  const status = host.node?.status();
+  if (status?.localNodeState !== 'active' || status.error) yield `is ${status?.localNodeState}: ${status?.error}`;
+  if (node?.status?.state !== NodeStatus_State.READY) yield `is not ready: ${node?.status?.message}`;
+  const manages = node?.spec?.desiredRole === NodeRole.MANAGER;
+  const isReachable = node?.managerStatus?.reachability === ManagerStatus_Reachability.REACHABLE;
+  if (manages && !(host.manager && isReachable)) yield 'is no reachable manager';
+  if (!manages && (host.manager || node?.managerStatus || hasManagerFiles(host))) yield 'is partly a manager';
+}
+
+function* ofService(
+  world: World,
+  tx: ReadTransaction,
+  { id, spec, updateStatus, endpoint }: Service,
+): Generator<string> {
+  const [name, mode] = [spec?.annotations?.name ?? '', spec?.mode];
+  // A rollback can lead to an image that never runs.
+  if (mode?.case === 'replicatedJob' || containerOf(spec?.task).image.startsWith('broken')) return;
+  const { UPDATING, ROLLBACK_STARTED, PAUSED, ROLLBACK_PAUSED } = UpdateStatus_UpdateState;
+  const state = updateStatus?.state;
+  if (state === UPDATING || state === ROLLBACK_STARTED) yield 'is still being updated';
+  const isPaused = state === PAUSED || state === ROLLBACK_PAUSED;
+  const containers = world.running(name);
+  const tasks = tx.tasksByService(id).filter(({ desiredState }) => desiredState <= TaskState.RUNNING);
+  const waiting = tasks.find(({ status }) => status?.state !== TaskState.RUNNING);
+  if (isPaused && tasks.some((task) => containerOf(task.spec).image.startsWith('broken'))) return;
+  if (waiting)
+    yield `has task ${waiting.id} in the state ${TaskState[waiting.status?.state ?? 0]}: ${waiting.status?.err}`;
+  const wanted = mode?.case === 'replicated' ? Number(mode.value.replicas) : world.hosts.length;
+  const [running, stored] = [listed(containers.map(({ taskId }) => taskId)), listed(tasks.map((task) => task.id))];
+  if (containers.length !== wanted || running !== stored)
+    yield `wants ${wanted} tasks, has ${stored}, and runs ${running}`;
+  if (!isPaused && containers.some(({ image }) => image !== containerOf(spec?.task).image)) yield 'runs an old image';
+
+  const virtualIp = endpoint?.virtualIps[0]?.addr.replace(/\/.*/, '') ?? '';
+  for (const client of world.running('client')) {
+    const [from, { namespace }] = [`from ${client.kernel.machine.name}`, client];
+    const addresses = listed(containers.map(addressOf));
+    const views = {
+      'has the names': namespace?.resolve?.(`tasks.${name}`) ?? [],
+      'is balanced to': namespace?.virtualIps.get(virtualIp) ?? [],
+      'is reached at': reached(client, name, virtualIp).map(addressOf),
+    };
+    for (const [view, found] of Object.entries(views))
+      if (listed(found) !== addresses) yield `${view} ${listed(found)} ${from}, and runs at ${addresses}`;
+    if (namespace?.resolve?.(name).join() !== virtualIp) yield `does not have its virtual IP ${from}`;
+  }
+}
+
+function* leaks(world: World, tx: ReadTransaction, { kernel, nodeId }: Host): Generator<string> {
+  for (const { name, taskId } of kernel.containers.values())
+    if (tx.get('task', taskId)?.nodeId !== nodeId) yield `keeps the container ${name}`;
+  const used = new Set(
+    [...kernel.containers.values()].map(({ state, namespacePath }) => state !== 'exited' && namespacePath),
+  );
+  const links = world.hosts.flatMap((host) => [...host.kernel.namespaces.values()].flatMap((each) => each.links));
+  for (const [path, namespace] of kernel.namespaces) {
+    const isOfNetwork =
+      namespace.ends.length > 0 || /lb_/.test(path) || namespace.links[0]?.address.startsWith('10.0.0.');
+    if (!isOfNetwork && !used.has(path)) yield `keeps the namespace ${path}`;
+    const [end] = namespace.ends;
+    if (end === undefined) continue;
+    for (const [address, mac] of namespace.neighbours) {
+      // A host with a new address cannot be told from a lost one, whose rows stay for a day.
+      const isOfLostHost = !kernelAt(kernel, end, namespace.forwarding.get(mac) ?? '');
+      if (!isOfLostHost && !links.some((link) => link.address === address)) yield `keeps a row for ${address}`;
+    }
+  }
+  if (kernel.volumes.arrivals.size > 0) yield 'keeps a part of a move';
+}
+
+function* differences(world: World, tx: ReadTransaction): Generator<string> {
+  for (const host of world.hosts)
+    for (const text of ofNode(host, tx.get('node', host.nodeId))) yield `${host.name} ${text}`;
+  const [cluster] = tx.list('cluster');
+  if (cluster?.rootCa?.rootRotation) yield 'the root is still being rotated';
+  if (cluster && runningChange(cluster)) yield 'the data path is still changing';
+  for (const service of tx.list('service'))
+    for (const text of ofService(world, tx, service)) yield `${service.spec?.annotations?.name} ${text}`;
+  for (const host of world.hosts) for (const text of leaks(world, tx, host)) yield `${host.name} ${text}`;
+}
+
+/** @returns the first difference between the specs and the hosts. */
+export function firstDifference(world: World): string | undefined {
+  const found = world.read((tx) => differences(world, tx).next());
+  return found ? found.value : 'no manager leads';
+}

@@ -1,0 +1,67 @@
+/** A client that has reached a task by name and virtual IP goes on reaching its service, as long as both hosts are well. */
+import { TaskState } from '../../../packages/skein/src/base/swarmkit/gen/types_pb.js';
+import type { Host } from '../host.ts';
+import { type Container, deliver, type Kernel } from '../kernel/kernel.ts';
+import type { Rule, World } from '../world.ts';
+
+const rule = 'a running task stays reachable';
+const memoryMs = 180_000;
+
+/** @returns the containers of a service to which its virtual IP leads. */
+export function reached({ namespace }: Container, service: string, virtualIp: string): Container[] {
+  const link = namespace?.links[0];
+  const found = (namespace?.virtualIps.get(virtualIp) ?? []).flatMap(
+    (address) => (link && deliver(link, address)) ?? [],
+  );
+  return found.filter((container) => container.service === service);
+}
+
+/** Names and addresses outlast a daemon by a minute. After that they need the keeper, which is not simulated. */
+const isWell = (host: Host): boolean =>
+  host.troubledMs(memoryMs, 'host', 'network', 'disk', 'user') === 0 &&
+  host.troubledMs(memoryMs, 'away', 'restart') < 45_000;
+
+export function reach(world: World): Rule {
+  const pairs = new Map<string, { client: Container; server: Container; virtualIp: string }>();
+  const unwanted = new Set<string>();
+  const counts = (container: Container): boolean =>
+    container.state === 'running' && !unwanted.has(container.taskId) && isWell(world.hostOf(container.kernel));
+
+  function check(kernel?: Kernel): void {
+    for (const [key, { client, server, virtualIp }] of pairs) {
+      if (kernel && client.kernel !== kernel) continue;
+      const isLed = reached(client, server.service, virtualIp).length > 0;
+      const isNamed = kernel !== undefined || (client.namespace?.resolve?.(server.service).includes(virtualIp) ?? true);
+      if (!(counts(client) && counts(server))) pairs.delete(key);
+      else if (isLed && isNamed) world.check(rule, false);
+      else {
+        const tasks = client.namespace?.virtualIps.get(virtualIp)?.join() || 'no task';
+        const how = isLed ? 'its name is unknown' : `its virtual IP leads to ${tasks}`;
+        world.check(
+          rule,
+          `${client.kernel.machine.name} has lost ${server.name} on ${server.kernel.machine.name}: ${how}`,
+        );
+      }
+    }
+  }
+
+  return {
+    committed(events, { control }) {
+      for (const { table, object } of events) {
+        const task = table === 'task' && control.store.view((tx) => tx.get('task', object.id));
+        if (task !== false && (task?.desiredState ?? Infinity) > TaskState.RUNNING) unwanted.add(object.id);
+      }
+    },
+    virtualIpsChanged: check,
+    everySecond() {
+      check();
+      if (world.now % 5_000 >= 1_000) return;
+      for (const client of world.running('client').filter(counts))
+        for (const service of ['steady', 'db']) {
+          const [virtualIp = ''] = client.namespace?.resolve?.(service) ?? [];
+          for (const server of reached(client, service, virtualIp).filter(counts))
+            pairs.set(client.id + server.id, { client, server, virtualIp });
+        }
+    },
+  };
+}

@@ -1,0 +1,58 @@
+/** Plays a seed. One process can play several, one after the other. */
+import './install.ts';
+import { existsSync, mkdtempDisposableSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { type Line, timeOf } from './history.ts';
+import { running } from './platform/scheduler.ts';
+import { parsedChains } from './platform/tls.ts';
+import type { Plan } from './scenario.ts';
+
+const [{ World }, { play }] = await Promise.all([import('./world.ts'), import('./scenario.ts')]);
+
+export interface Result {
+  readonly failure: { readonly rule: string; readonly text: string } | undefined;
+  readonly simulatedMs: number;
+  readonly digest: string;
+  readonly counts: ReadonlyMap<string, number>;
+  readonly lines: readonly Line[];
+}
+
+export async function runSeed(
+  seed: number,
+  { showsDebug = false, ...plan }: Plan & { showsDebug?: boolean } = {},
+): Promise<Result> {
+  // The daemons sync a lot.
+  using directory = mkdtempDisposableSync(join(existsSync('/dev/shm') ? '/dev/shm' : tmpdir(), 'skein-simulation-'));
+  const world = new World(seed, directory.path, showsDebug);
+  const crash = (error: unknown): void => {
+    const text = `${running.process?.machine.name}: ${error instanceof Error ? error.stack : error}`;
+    if (!running.process?.isDead) world.check('no error ends a daemon', text);
+  };
+  process.on('uncaughtException', crash).on('unhandledRejection', crash);
+  let isOver = false;
+  void world.outside
+    .later(0, () => play(world, plan))
+    .then(() => {
+      isOver = true;
+    });
+  await world.scheduler.run(() => isOver || world.failure !== undefined, crash);
+  const { failure, now: simulatedMs, counts, history } = world;
+  const result = { failure, simulatedMs, counts, digest: history.digest, lines: [...history.lines] };
+
+  for (const machine of world.network.machines) machine.cutPower();
+  await world.scheduler.run(() => world.now > simulatedMs, crash);
+  process.off('uncaughtException', crash).off('unhandledRejection', crash);
+  parsedChains.clear();
+  return result;
+}
+
+export const textOf = (lines: readonly Line[]): string =>
+  lines.map(({ ms, text }) => `${timeOf(ms)} ${text}`).join('\n');
+
+/** @returns the last faults, commands and containers, and the daemons' last words. */
+export function reportOf({ lines }: Result): string {
+  const story = lines.filter(({ isOfDaemon, text }) => !isOfDaemon && !text.startsWith('  job.'));
+  const shown = new Set([...story.slice(-25), ...lines.slice(-15)]);
+  return `--verbose shows all of this history:\n${textOf(lines.filter((line) => shown.has(line)))}`;
+}

@@ -1,0 +1,62 @@
+/** Faults that the search has found. A seed gets another meaning with each change of the code, and a story does not. */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { NodeSpec_Availability } from '../../packages/skein/src/base/swarmkit/gen/specs_pb.js';
+import { NodeRole } from '../../packages/skein/src/base/swarmkit/gen/types_pb.js';
+import type { Host } from './host.ts';
+import type { Plan } from './scenario.ts';
+import type { World } from './world.ts';
+
+function lastHost({ hosts }: World): Host {
+  const host = hosts.at(-1);
+  if (host === undefined) throw new Error('the swarm has no host');
+  return host;
+}
+
+export const stories: Record<string, Plan> = {
+  'promotion-and-new-address': {
+    hosts: 3,
+    managers: 1,
+    async story(world, user) {
+      const host = lastHost(world);
+      using _moved = host.trouble('host');
+      await user.updateNode('promote', host, { desiredRole: NodeRole.MANAGER });
+      await sleep(200);
+      host.machine.address = '192.168.3.2';
+      await sleep(15_000);
+    },
+  },
+
+  'two-managers-with-new-addresses': {
+    hosts: 3,
+    managers: 3,
+    async story(world) {
+      const [first, second, third] = world.hosts as [Host, Host, Host];
+      using troubles = new DisposableStack();
+      for (const host of world.hosts) troubles.use(host.trouble('host'));
+      third.cutPower(60_000);
+      second.cutPower(1_000);
+      [second.machine.address, third.machine.address] = ['192.168.2.2', '192.168.3.2'];
+      await sleep(30_000);
+      // The only manager that the third one can find must not be the leader.
+      if (first.leads) first.stop({ isRestart: true, downMs: 1_000 });
+      await sleep(50_000);
+      world.check('the story goes as planned', first.leads && 'node1 leads');
+    },
+  },
+
+  'last-task-on-a-full-disk': {
+    hosts: 3,
+    managers: 1,
+    async story(world, user) {
+      const host = lastHost(world);
+      using _drained = host.trouble('user');
+      host.disk.isFull = true;
+      await user.updateNode('drain', host, { availability: NodeSpec_Availability.DRAIN });
+      await sleep(10_000);
+      const networks = [...host.kernel.namespaces.values()].filter(({ ends }) => ends.length > 0);
+      world.check('a network leaves with its last task', networks.length > 1 && 'it has more than the ingress network');
+      host.disk.isFull = false;
+      await user.updateNode('activate', host, { availability: NodeSpec_Availability.ACTIVE });
+    },
+  },
+};
