@@ -2,6 +2,7 @@
 import { readFileSync } from 'node:fs';
 import { registerHooks } from 'node:module';
 import { fileURLToPath } from 'node:url';
+import { refuse } from '../../scripts/test/command.ts';
 
 const membership = 'skein/src/swarm/node/membership.ts';
 
@@ -31,13 +32,13 @@ export const oldFaults: Record<string, readonly [file: string, fixed: string, br
   ],
 };
 
-/** Call it before the product is loaded. @throws Error if the commit is not listed, or its fix has changed. */
+/** Call it before the product is loaded. It ends the process if the commit is not listed, or its fix has changed. */
 export function revert(commit: string): void {
   const [file, fixed = '', broken = ''] = oldFaults[commit] ?? [];
-  if (file === undefined) throw new Error(`--revert is "${commit}": use one of ${Object.keys(oldFaults).join(', ')}`);
+  if (file === undefined) refuse(`--revert is "${commit}": use one of ${Object.keys(oldFaults).join(', ')}`);
   const wanted = import.meta.resolve(`../../packages/${file}`);
   const source = readFileSync(fileURLToPath(wanted), 'utf8');
-  if (!source.includes(fixed)) throw new Error(`${file} no longer contains "${fixed}": update old-faults.ts`);
+  if (!source.includes(fixed)) refuse(`${file} no longer contains "${fixed}": update old-faults.ts`);
   registerHooks({
     load: (url, context, next) =>
       url === wanted

@@ -21,5 +21,6 @@ export const notRun: ReadonlyArray<readonly [place: string, commands: RegExp, re
     /^skein (doctor$|trace )/,
     'Examples of findings. The tests of the doctor and of the trace inject such faults',
   ],
+  ['docs/internals/simulation.md', /./, "A search takes minutes. The simulation's test plays a seed"],
   ['docs/internals/benchmarks.md', /./, 'Benchmarks need an idle machine'],
 ];
