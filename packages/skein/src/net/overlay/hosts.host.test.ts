@@ -1,6 +1,7 @@
 /** Overlay networks on hosts that are not in one flat subnet with an MTU of 1500. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { eventually } from '../../base/testing.ts';
 import { reaches, show } from '../links/testing.ts';
 import { chooseSubnet } from '../local/node/pools.ts';
 import { type TestHost, TestUnderlay, testContainer, testNetwork } from './testing.ts';
@@ -90,4 +91,18 @@ test("a network without an MTU option follows the link among Skein's nodes, and 
   await host.driver.adopt(new Set([running.containerId, shared.containerId]));
   await underlay.join(host);
   assert.deepEqual([running, shared].map(mtuOf), [8951, 1450], 'a restart changes no running network');
+});
+
+test('rows that only wait to be written do not count as wrong', async () => {
+  await using underlay = new TestUnderlay();
+  const [here, there, shared] = [await underlay.addHost(), await underlay.addHost(), testNetwork(91)];
+  await here.driver.attach(testContainer('a', 3, [shared]));
+  const found: unknown[] = [];
+  // The driver has had each record a moment earlier.
+  underlay.gossip.nodes[0]?.watch(undefined, undefined, ({ owner }) => {
+    if (owner !== underlay.gossip.nodes[0]?.nodeName) found.push(here.driver.inspect()[0]?.differences);
+  });
+  await there.driver.attach(testContainer('b', 4, [shared]));
+  await eventually('the record arrives', () => found.length > 0);
+  assert.deepEqual(found[0], []);
 });

@@ -239,7 +239,7 @@ export class LocalNetworks {
     for (const overlay of this.#networks.values()) overlay.tables.rebuild();
   }
 
-  /** Compares the kernel with the peer records, without changing anything. */
+  /** Compares the kernel with the peer records. */
   inspect(): ForwardingReport[] {
     return [...this.#networks.values()].map((overlay) => overlay.tables.inspect());
   }

@@ -329,7 +329,7 @@ export interface OverlayDriver extends AsyncDisposable {
   removeGateway(): Promise<void>;
   /** Stops repairing forwarding rows that other programs change, or repairs all. For labs. */
   pauseRepairs(isPaused: boolean): void;
-  /** Compares the kernel's forwarding rows with the peer records, for diagnosis. Changes nothing. */
+  /** Compares the kernel's forwarding rows with the peer records, for diagnosis. Writes only what is due anyway. */
   inspect(): readonly ForwardingReport[];
   /** @param address this node's plain data path address, outside of any WireGuard tunnel. */
   hostNetwork(address: string): HostNetwork;

@@ -125,8 +125,9 @@ export class ForwardingTables {
     return this.#peers.members(viewOf(this.#local()));
   }
 
-  /** Compares the kernel with the records, without changing anything. */
+  /** Compares the kernel with the records. It first writes what is due, because rows that only wait for that are not wrong. */
   inspect(): ForwardingReport {
+    this.flush();
     const local = this.#local();
     const { network } = local;
     using overlay = this.#host.namespaces.open(networkNamespaceName(network.id));
