@@ -223,7 +223,10 @@ function recover(service: Service, slots: readonly Slot[], outdated: readonly Sl
   const own = slots
     .flatMap((slot) => wantedTasks(slot))
     .filter(
-      (task) => (task.specVersion?.index ?? 0n) === progress.specVersion && startedAt && createdMs(task) >= timestampMs(startedAt),
+      (task) =>
+        (task.specVersion?.index ?? 0n) === progress.specVersion &&
+        startedAt &&
+        createdMs(task) >= timestampMs(startedAt),
     );
   for (const task of own) {
     progress.made.add(task.id);
