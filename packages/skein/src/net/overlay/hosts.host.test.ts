@@ -94,7 +94,7 @@ test("a network without an MTU option follows the link among Skein's nodes, and 
 });
 
 test('rows that only wait to be written do not count as wrong', async () => {
-  await using underlay = new TestUnderlay();
+  await using underlay = new TestUnderlay('due');
   const [here, there, shared] = [await underlay.addHost(), await underlay.addHost(), testNetwork(91)];
   await here.driver.attach(testContainer('a', 3, [shared]));
   const found: unknown[] = [];
