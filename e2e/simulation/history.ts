@@ -2,7 +2,8 @@
 import { createHash } from 'node:crypto';
 import { errorText, type Logger } from '../../packages/skein/src/base/index.ts';
 import { partOf } from '../../packages/skein/src/base/testing.ts';
-import type { Process, Scheduler } from './platform/scheduler.ts';
+import type { Process } from './platform/process.ts';
+import type { Scheduler } from './platform/scheduler.ts';
 
 export interface Line {
   readonly ms: number;

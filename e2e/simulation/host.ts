@@ -3,12 +3,14 @@ import { join } from 'node:path';
 import { errorText } from '../../packages/skein/src/base/index.ts';
 import { Manager } from '../../packages/skein/src/swarm/manager/index.ts';
 import type { SwarmNode } from '../../packages/skein/src/swarm/node/types.ts';
+import type { NodeVolumes } from '../../packages/skein/src/swarm/rpc/index.ts';
 import { type Daemon, openDaemon } from './daemon.ts';
-import { Kernel } from './kernel/kernel.ts';
+import type { History } from './history.ts';
+import { Kernel, type Observer } from './kernel/kernel.ts';
 import { Disk } from './platform/disk.ts';
-import { Machine } from './platform/machine.ts';
-import { currentProcess, Process } from './platform/scheduler.ts';
-import type { World } from './world.ts';
+import { Machine, type Network } from './platform/machine.ts';
+import { currentProcess, Process } from './platform/process.ts';
+import type { Scheduler } from './platform/scheduler.ts';
 
 /**
  * `away`: the daemon is dead, paused or starting. `restart`: the same, but announced. `host`: the machine is off, or has a new
@@ -20,6 +22,17 @@ interface Trouble {
   readonly kind: TroubleKind;
   readonly from: number;
   until: number;
+}
+
+interface Surroundings {
+  readonly scheduler: Scheduler;
+  readonly network: Network;
+  readonly history: History;
+  readonly directory: string;
+  readonly showsDebug: boolean;
+  readonly observers: readonly Observer[];
+  newNodeVolumes(): NodeVolumes;
+  managerStarted(host: Host, manager: Manager): void;
 }
 
 /** The unit's RestartSec and TimeoutStopSec. */
@@ -35,18 +48,17 @@ export class Host {
   daemon: Daemon | undefined;
   /** The last one that a daemon has told. */
   nodeId = '';
-  readonly #world: World;
+  readonly #world: Surroundings;
   readonly #troubles: Trouble[] = [];
   /** No daemon starts before. */
   #heldUntil = 0;
   #absence: Disposable | undefined;
 
-  constructor(world: World, number: number) {
+  constructor(world: Surroundings, number: number) {
     this.#world = world;
     this.name = `node${number}`;
     this.machine = new Machine(this.name, `192.168.${number}.1`, world.network);
-    this.disk = new Disk(join(world.directory, this.name), world.scheduler);
-    this.machine.disk = this.disk;
+    this.disk = new Disk(join(world.directory, this.name), this.machine);
     this.kernel = new Kernel(this.machine, world.observers);
     this.#startIn(0);
   }

@@ -4,7 +4,7 @@ import { existsSync, mkdtempDisposableSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type Line, timeOf } from './history.ts';
-import { running } from './platform/scheduler.ts';
+import { running } from './platform/process.ts';
 import { parsedChains } from './platform/tls.ts';
 import type { Plan } from './scenario.ts';
 

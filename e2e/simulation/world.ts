@@ -9,7 +9,8 @@ import { History } from './history.ts';
 import { Host } from './host.ts';
 import { type Container, type Kernel, type Observer, ownKernel } from './kernel/kernel.ts';
 import { Machine, Network } from './platform/machine.ts';
-import { Dice, Process, Scheduler } from './platform/scheduler.ts';
+import { Process } from './platform/process.ts';
+import { Dice, Scheduler } from './platform/scheduler.ts';
 
 export interface Rule extends Observer {
   /** Gets the safe commits of each leader. */

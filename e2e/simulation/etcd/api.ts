@@ -9,7 +9,7 @@ import type {
   TxnRequest,
   WatchCreateRequest,
 } from '../../../packages/skein/src/swarm/replication/gen/rpc_pb.js';
-import { currentProcess } from '../platform/scheduler.ts';
+import { currentProcess } from '../platform/process.ts';
 import type { EtcdMember } from './member.ts';
 import { etcdOf } from './program.ts';
 

@@ -3,7 +3,7 @@ import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { TxnRequest } from '../../../packages/skein/src/swarm/replication/gen/rpc_pb.js';
 import type { Machine } from '../platform/machine.ts';
-import { as, type Process } from '../platform/scheduler.ts';
+import { as, type Process } from '../platform/process.ts';
 import { Keys } from './keys.ts';
 import { type Member, type Message, Raft, type Stored } from './raft.ts';
 import { type Stream, Streams } from './streams.ts';

@@ -2,7 +2,7 @@
 import { EventEmitter } from 'node:events';
 import { PassThrough } from 'node:stream';
 import type { Machine } from '../platform/machine.ts';
-import { currentProcess, Process } from '../platform/scheduler.ts';
+import { currentProcess, Process } from '../platform/process.ts';
 import { EtcdMember, type Settings } from './member.ts';
 
 export const etcdOf = new WeakMap<Machine, EtcdMember>();

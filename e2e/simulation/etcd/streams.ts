@@ -2,9 +2,9 @@
  * The connections between members. They lead through the product's sockets, which judge the other managers by this traffic.
  * Each byte on the wire stands for a message, which waits beside the connection.
  */
-import type { Process } from '../platform/scheduler.ts';
+import type { Process } from '../platform/process.ts';
 import { adopt, dial, occupy, ownPlace } from '../platform/sockets.ts';
-import type { Connection } from '../platform/tcp.ts';
+import { type Connection, listenersOf } from '../platform/tcp.ts';
 
 /** etcd server/etcdserver/api/rafthttp. */
 const [readTimeoutMs, keepAliveMs, redialMs] = [5_000, 1_667, 100];
@@ -45,7 +45,9 @@ export class Streams<Message> {
   constructor(options: StreamsOptions<Message>) {
     this.#options = options;
     const { process, name } = options;
-    occupy(process, process.machine.listeners, ownPlace().key(`${name}:2380`), (connection) => this.#serve(connection));
+    occupy(process, listenersOf(process.machine), ownPlace().key(`${name}:2380`), (connection) =>
+      this.#serve(connection),
+    );
   }
 
   /** Keeps a stream from each of these members, and from no other. */

@@ -2,7 +2,7 @@
 import { partOf } from '../../../packages/skein/src/base/testing.ts';
 import type { Query } from '../../../packages/skein/src/net/discovery/message.ts';
 import type { DnsServerOptions } from '../../../packages/skein/src/net/discovery/server.ts';
-import { as, currentProcess } from '../platform/scheduler.ts';
+import { as, currentProcess } from '../platform/process.ts';
 import { inert, type Namespace, ownKernel } from './kernel.ts';
 
 export const DnsServer = {

@@ -2,7 +2,7 @@
 import type { TunnelEnd } from '../../../packages/skein/src/net/overlay/types.ts';
 import { FakeNode } from '../../../packages/skein/src/swarm/manager/testing/volume-nodes.ts';
 import { type Machine, Place } from '../platform/machine.ts';
-import { currentProcess } from '../platform/scheduler.ts';
+import { currentProcess } from '../platform/process.ts';
 
 export interface Container {
   readonly id: string;

@@ -1,6 +1,6 @@
 /** Takes the place of these exports of `@skein/netlink`. */
 import { once } from 'node:events';
-import { systemError } from '../platform/scheduler.ts';
+import { systemError } from '../platform/process.ts';
 import { DatagramSocket, dial, Server, Socket } from '../platform/sockets.ts';
 import { type Namespace, ownKernel } from './kernel.ts';
 

@@ -4,7 +4,7 @@ import type { OverlayHost } from '../../../packages/skein/src/net/overlay/overla
 import type { StoredEndpoint } from '../../../packages/skein/src/net/overlay/state.ts';
 import type { PathProbe, ProbeSpec, TunnelEnd, TunnelSpec } from '../../../packages/skein/src/net/overlay/types.ts';
 import type { NamespacePlan } from '../../../packages/skein/src/net/overlay/vxlan/overlay-namespace.ts';
-import { currentProcess } from '../platform/scheduler.ts';
+import { currentProcess } from '../platform/process.ts';
 import { inert, kernelAt, Namespace, ownKernel } from './kernel.ts';
 import { NetworkNamespace } from './netlink.ts';
 

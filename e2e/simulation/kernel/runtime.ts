@@ -9,7 +9,7 @@ import type {
   Volume,
   Volumes,
 } from '../../../packages/skein/src/runtime/container/types.ts';
-import { currentProcess } from '../platform/scheduler.ts';
+import { currentProcess } from '../platform/process.ts';
 import { type Container, inert, ownKernel } from './kernel.ts';
 import { NetworkNamespace } from './netlink.ts';
 

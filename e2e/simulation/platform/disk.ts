@@ -6,8 +6,10 @@ import fs from 'node:fs';
 import promises from 'node:fs/promises';
 import { join } from 'node:path';
 import sqlite from 'node:sqlite';
+import type { Machine } from './machine.ts';
+import { as, type Process, running, systemError } from './process.ts';
 import { replace } from './replace.ts';
-import { as, type Process, running, type Scheduler, systemError } from './scheduler.ts';
+import type { Scheduler } from './scheduler.ts';
 
 /** Linux writes its cache back after this time. */
 const writeBackMs = 30_000;
@@ -18,6 +20,8 @@ interface UnsyncedLog {
   readonly checkpoint: bigint;
   readonly sizes: { readonly bytes: number; readonly at: number }[];
 }
+
+const disks = new WeakMap<Machine, Disk>();
 
 export class Disk {
   /** Each process gets a copy in a new directory, because the code of a killed one still runs to its next wait. */
@@ -32,9 +36,10 @@ export class Disk {
   readonly #scheduler: Scheduler;
   #copies = 0;
 
-  constructor(root: string, scheduler: Scheduler) {
+  constructor(root: string, machine: Machine) {
+    disks.set(machine, this);
     this.#root = root;
-    this.#scheduler = scheduler;
+    this.#scheduler = machine.scheduler;
     this.directory = join(root, '0');
     as(undefined, () => fs.mkdirSync(this.directory, { recursive: true }));
   }
@@ -94,7 +99,7 @@ export class Disk {
 
 /** Call it before a change. @returns undefined if the change has no effect, because the process is dead. */
 function changing(process: Process, { needsSpace = false } = {}): Disk | undefined {
-  const { disk } = process.machine;
+  const disk = disks.get(process.machine);
   if (!process.isDead) disk?.beforeChange?.();
   if (process.isDead) return undefined;
   if (needsSpace && disk?.isFull) throw systemError('ENOSPC', 'no space left on device, write');
@@ -142,7 +147,7 @@ function installFiles(): void {
     });
   // A small disk, because managers reserve a share of it.
   replace(fs, 'statfsSync', ({ process }) => {
-    return { bsize: 4096, blocks: 1000, bavail: process.machine.disk?.isFull ? 0 : 900, files: 0, ffree: 0 };
+    return { bsize: 4096, blocks: 1000, bavail: disks.get(process.machine)?.isFull ? 0 : 900, files: 0, ffree: 0 };
   });
 
   for (const name of Object.keys(promises) as (keyof typeof promises)[]) {
@@ -182,7 +187,7 @@ function installDatabases(): void {
     }
 
     override close(): void {
-      if (running.process && !running.process.isDead) running.process.machine.disk?.committing(this.#path, true);
+      if (running.process && !running.process.isDead) disks.get(running.process.machine)?.committing(this.#path, true);
       super.close();
     }
 

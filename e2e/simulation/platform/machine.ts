@@ -1,23 +1,19 @@
 /** The machines and the wires between them. */
 import type { TunnelSpec } from '../../../packages/skein/src/net/overlay/types.ts';
-import type { Disk } from './disk.ts';
-import type { Process, Scheduler } from './scheduler.ts';
-import type { Connection } from './tcp.ts';
+import type { Scheduler } from './scheduler.ts';
 
 export class Machine {
   readonly name: string;
   readonly network: Network;
   readonly scheduler: Scheduler;
   address: string;
-  disk: Disk | undefined;
   isOn = true;
   /** How far the time of day is ahead. */
   clockErrorMs = 0;
   /** The longest time that an event takes. */
   eventMs = 0;
-  readonly processes = new Set<Process>();
+  readonly processes = new Set<{ pausedUntil: number; kill(): void }>();
   /** By `Place.key`. */
-  readonly listeners = new Map<string, (connection: Connection) => void>();
   readonly receivers = new Map<string, (bytes: Buffer, from: { address: string; port: number }) => void>();
   /** WireGuard, by UDP port. */
   readonly tunnels = new Map<number, TunnelSpec>();

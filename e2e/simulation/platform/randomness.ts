@@ -3,8 +3,8 @@
  * They always have the same size, so they change no order of events.
  */
 import crypto from 'node:crypto';
+import type { Process } from './process.ts';
 import { replace } from './replace.ts';
-import type { Process } from './scheduler.ts';
 
 /** PKCS#8 before the 32 bytes of a key for X25519 (RFC 8410). */
 const x25519Prefix = Buffer.from('302e020100300506032b656e04220420', 'hex');

@@ -1,5 +1,5 @@
 /** Replaces functions of Node's modules for simulated processes. All other code keeps the real ones. */
-import { type Process, running } from './scheduler.ts';
+import { type Process, running } from './process.ts';
 
 type Model<Arguments extends unknown[]> = (
   call: { process: Process; real: (...given: unknown[]) => unknown },

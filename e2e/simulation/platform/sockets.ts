@@ -4,8 +4,8 @@ import { isIPv6 } from 'node:net';
 import { basename } from 'node:path';
 import { Duplex } from 'node:stream';
 import { loopback, Place } from './machine.ts';
-import { currentProcess, type Process, systemError } from './scheduler.ts';
-import { Connection, type Segment } from './tcp.ts';
+import { currentProcess, type Process, systemError } from './process.ts';
+import { Connection, listenersOf, type Segment } from './tcp.ts';
 
 export const ownPlace = (): Place => new Place(currentProcess().machine);
 
@@ -132,13 +132,13 @@ export class Server extends EventEmitter {
       process.resources.add(refuse);
       process.after(0, () => {
         process.resources.delete(refuse);
-        if (this.#place.machine.listeners.get(this.#place.key(port)) === accept) this.accept(connection);
+        if (listenersOf(this.#place.machine).get(this.#place.key(port)) === accept) this.accept(connection);
         else refuse();
       });
     };
     try {
       checkAddress(this.#place, address);
-      this.#free = occupy(process, this.#place.machine.listeners, this.#place.key(port), accept);
+      this.#free = occupy(process, listenersOf(this.#place.machine), this.#place.key(port), accept);
       this.#address = { address, port: Number(port) };
       process.after(0, () => this.emit('listening'));
     } catch (error) {

@@ -12,6 +12,15 @@ export type Segment =
 const connecting = { firstMs: 1_000, tries: 7 };
 const repeating = { firstMs: 200, longestMs: 120_000, tries: 16 };
 
+const listeners = new WeakMap<Machine, Map<string, (connection: Connection) => void>>();
+
+/** @returns the machine's listening sockets, by `Place.key`. */
+export function listenersOf(machine: Machine): Map<string, (connection: Connection) => void> {
+  const known = listeners.get(machine) ?? new Map();
+  listeners.set(machine, known);
+  return known;
+}
+
 /** One end of a connection. */
 export class Connection {
   /** Arrived, and not read yet. */
@@ -110,7 +119,7 @@ export class Connection {
     scheduler.after(there + back, () => {
       if (!this.#exists) return;
       if (!place.machine.isOn) return this.#connect(port, tries + 1);
-      const accept = place.machine.listeners.get(place.key(port));
+      const accept = listenersOf(place.machine).get(place.key(port));
       if (accept === undefined) return this.#break('ECONNREFUSED');
       this.#peer = new Connection(place, this.remote, this.local);
       this.#peer.#peer = this;

@@ -1,7 +1,7 @@
 /** Clocks and timers of simulated processes. */
 import timers from 'node:timers/promises';
+import { type Process, running } from './process.ts';
 import { replace } from './replace.ts';
-import { type Process, running } from './scheduler.ts';
 
 const dateOf = ({ scheduler, machine }: Process): number => scheduler.clock.date() + machine.clockErrorMs;
 
