@@ -245,10 +245,13 @@ test('a swarm with several managers', async (context) => {
     await until('node2 is down', () =>
       /node2 Down/.test(on('node4', ['node', 'ls', '--format', '{{.Hostname}} {{.Status}}'])),
     );
-    assert.match(
-      refused('node1', 'swarm leave'),
-      /Removing this node leaves 1 managers out of 2\. Without a Raft quorum/,
-    );
+    await until('node1 counts two managers, too', () => {
+      assert.match(
+        refused('node1', 'swarm leave'),
+        /Removing this node leaves 1 managers out of 2\. Without a Raft quorum/,
+      );
+      return true;
+    });
     on('node4', 'node rm node2');
     on('node1', 'node demote node4');
     await showsManagers('node1', 'node1');
