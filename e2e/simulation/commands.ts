@@ -110,7 +110,7 @@ export class Commands extends User {
       if (dice.chance(0.5)) break;
       await sleep(dice.between(0, 3_000));
     }
-    if (isPromotion) await this.expect(() => !host.manager && `${host.name} is no manager`, 90_000);
+    if (isPromotion) await this.expect(() => !host.manager && `${host.name} is not a manager`, 90_000);
     else await this.expect(() => hasManagerFiles(host) && `${host.name} has the files of a manager`, 30_000);
   }
 

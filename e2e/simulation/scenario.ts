@@ -59,7 +59,7 @@ async function repeat<T>(
   return begun;
 }
 
-/** What happens between the start of the swarm and the check at rest. @returns commands that may still run. */
+/** A story runs between the start of the swarm and the check at rest. @returns commands that may still run. */
 export type Story = (world: World, user: Commands) => Promise<Promise<unknown>[]> | Promise<void>;
 
 export interface Plan {

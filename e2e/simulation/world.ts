@@ -84,7 +84,7 @@ export class World {
 
   hostOf(kernel: Kernel): Host {
     const host = this.hosts.find((each) => each.kernel === kernel);
-    if (host === undefined) throw new Error(`${kernel.machine.name} is no host`);
+    if (host === undefined) throw new Error(`${kernel.machine.name} is not a host`);
     return host;
   }
 

@@ -25,7 +25,7 @@ function* ofNode(host: Host, node: Node | undefined): Generator<string> {
   if (node?.status?.state !== NodeStatus_State.READY) yield `is not ready: ${node?.status?.message}`;
   const manages = node?.spec?.desiredRole === NodeRole.MANAGER;
   const isReachable = node?.managerStatus?.reachability === ManagerStatus_Reachability.REACHABLE;
-  if (manages && !(host.manager && isReachable)) yield 'is no reachable manager';
+  if (manages && !(host.manager && isReachable)) yield 'is not a reachable manager';
   if (!manages && (host.manager || node?.managerStatus || hasManagerFiles(host))) yield 'is partly a manager';
 }
 
