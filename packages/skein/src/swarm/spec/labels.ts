@@ -4,14 +4,14 @@ import { EndpointSpec_ResolutionMode, type NetworkSpec, type ServiceSpec } from 
 import { balanceLabels, balancingProblems } from './balancing.ts';
 import { allPorts, isPublishLabel, publishLabelsLike, readScopes } from './port-scopes.ts';
 import { choiceProblems, invalidLabel, type Labels, quoted } from './problems.ts';
-import { scheduleLabels, scheduleProblems } from './schedule.ts';
+import { scheduleDoubts, scheduleLabels, scheduleProblems } from './schedule.ts';
 import { volumeProblems, volumesLabel, withLabel } from './volumes.ts';
 
 /** `masquerade` makes every entrance of the mesh replace clients' addresses with its own, as Docker does. `client` keeps them. */
 export const ingressSourceLabel = 'skein.ingress.source';
 const broadcastLabel = 'skein.broadcast';
 const skipLabel = 'skein.doctor.skip';
-const skippableChecks = ['services', 'programs', 'traffic'];
+const skippableChecks = ['services', 'programs', 'traffic', 'names'];
 const fixedServiceLabels = [ingressSourceLabel, ...balanceLabels, ...scheduleLabels, volumesLabel, withLabel];
 const ownTopics = ['publish', 'balance', 'broadcast', 'ingress', 'schedule', 'cron', 'timezone', 'volumes'];
 /** Similar words that are not mistakes for those. */
@@ -65,6 +65,7 @@ export function serviceLabelProblems(spec: ServiceSpec): string[] {
     ...balancingProblems(labels),
     ...volumeProblems(spec),
     ...scheduleProblems(spec),
+    ...scheduleDoubts(spec),
     ...readScopes(labels, ports).problems,
   ];
 }

@@ -68,3 +68,14 @@ test('an accepted schedule is always due again, at a later time', () => {
   });
   fc.assert(property, { numRuns: 500 });
 });
+
+test('what its author may mean differently is refused', () => {
+  assert.match(problems({ 'skein.schedule': '@daily', 'skein.schedule.timezone': 'BST' }), /several time zones/);
+  assert.match(problems({ 'skein.schedule': '0 12 * * ? *' }), /"\?" that is no day/);
+  assert.equal(problems({ 'skein.schedule': '0 0 12 * * ?', 'skein.schedule.timezone': 'JST' }), '');
+});
+
+test('as in crontab(5), a day field that begins with a star makes both necessary', () => {
+  assert.deepEqual(dueTimes('0 3 1-7 * */7', '2027-01-01T12:00Z', 2), ['01-03T02:00', '02-07T02:00']);
+  assert.deepEqual(dueTimes('0 3 1-7 * 0', '2027-01-01T12:00Z', 2), ['01-02T02:00', '01-03T02:00']);
+});

@@ -12,6 +12,9 @@ export const scheduleLabels = [scheduleLabel, timeZoneLabel];
 export const scheduleToleranceMs = 60_000;
 const longestExpression = 256;
 const example = 'write minute, hour, day, month and weekday, such as "30 3 * * *"';
+const zoneRemedy = 'use a name from "timedatectl list-timezones", such as Europe/Berlin';
+/** Node knows these abbreviations with only one of their meanings: its BST is in Bangladesh. */
+const ambiguousZones = ['ACT', 'ART', 'AST', 'BST', 'CST', 'ECT', 'IST', 'NST', 'SST'];
 
 export interface Schedule {
   readonly expression: string;
@@ -24,10 +27,16 @@ export function scheduleOf(spec: ServiceSpec | undefined): Schedule | undefined 
   return expression === undefined ? undefined : { expression, timeZone };
 }
 
+const fieldsOf = (expression: string): string[] => expression.trim().split(/\s+/);
+
 /** @returns the first due time after `time`, in ms since the epoch. @throws Error if the schedule is invalid. */
 export function dueAfter({ expression, timeZone }: Schedule, time: number): number {
   // With this rule, a change to summer time delays a list of hours, as in Debian's cron, and does not skip it.
-  const cron = new Cron(expression.trim(), { timezone: timeZone, mode: '5-or-6-parts', fixedTimeRule: 'no-wildcard' });
+  const rules = { mode: '5-or-6-parts', fixedTimeRule: 'no-wildcard' } as const;
+  // crontab(5): either of the two day fields is enough, unless one begins with a star.
+  const [day = '', , weekday = ''] = fieldsOf(expression).slice(-3);
+  const domAndDow = [day, weekday].some((field) => field.startsWith('*/'));
+  const cron = new Cron(expression.trim(), { ...rules, timezone: timeZone, domAndDow });
   const due = cron.nextRun(new Date(time));
   if (due === null) throw new Error('no such date exists');
   return due.getTime();
@@ -57,6 +66,18 @@ export function scheduleProblems(spec: ServiceSpec): string[] {
   }
 }
 
+/** @returns why a valid schedule may not mean what its author thinks. Those that an earlier release has stored keep running. */
+export function scheduleDoubts(spec: ServiceSpec): string[] {
+  const { expression = '', timeZone = '' } = scheduleOf(spec) ?? {};
+  if (ambiguousZones.includes(timeZone.toUpperCase()))
+    return [invalidLabel(timeZoneLabel, `${quoted(timeZone)} stands for several time zones: ${zoneRemedy}`)];
+  // Quartz and AWS allow `?` only for the day and the weekday. The sixth field of AWS is the year.
+  const isMisplaced = fieldsOf(expression)
+    .reverse()
+    .some((field, index) => field.includes('?') && index !== 0 && index !== 2);
+  return isMisplaced ? [invalidLabel(scheduleLabel, `${quoted(expression)} has a "?" that is no day: ${example}`)] : [];
+}
+
 function reasonOf(error: unknown): string {
   const text = errorText(error).replace(/^CronPattern: |\.$/g, '');
   // The parser's own words offer a seventh field, the year.
@@ -75,6 +96,5 @@ function isTimeZone(timeZone: string): boolean {
 
 function unknownTimeZone(zone: string): string {
   const suggestion = didYouMean(zone.slice(0, 80), Intl.supportedValuesOf('timeZone'));
-  const remedy = 'use a name from "timedatectl list-timezones", such as Europe/Berlin';
-  return invalidLabel(timeZoneLabel, `unknown time zone ${quoted(zone)}${suggestion}: ${remedy}`);
+  return invalidLabel(timeZoneLabel, `unknown time zone ${quoted(zone)}${suggestion}: ${zoneRemedy}`);
 }
