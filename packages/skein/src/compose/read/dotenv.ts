@@ -53,7 +53,8 @@ export function parseDotenv(text: string, outer: Lookup, warn: (message: string)
     if (take(/\s+|#[^\n]*/y)) continue;
     const start = offset;
     try {
-      const [, name, mark] = take(/(?:export[ \t]+)?([\p{L}\p{N}_.[\]-]+)[ \t]*(?:([=:])[ \t]*|\n|$)/uy) ?? [];
+      const [, name, mark] =
+        take(/(?:export[ \t]+)?([\p{L}\p{N}_.[\]-]+)[ \t\u00a0]*(?:([=:])[ \t\u00a0]*|\n|$)/uy) ?? [];
       if (name === undefined) throw new CommandError('write NAME=value, or begin a comment with #');
       const found = mark ? value() : outer(name, true);
       if (found !== undefined) values.set(name, found);

@@ -1,7 +1,7 @@
 /** The keys of daemon.json that have an effect, with their flags. */
 import { isIP } from 'node:net';
 import * as z from 'zod';
-import { addressPool, bytes, keyValues, runtimeOf, ulimitOf } from './values.ts';
+import { addressPool, bytes, goObject, keyValues, runtimeOf, ulimitOf } from './values.ts';
 
 /** One key. `Value` is what the daemon gets. */
 export interface Key<Value = unknown> {
@@ -52,7 +52,7 @@ const label = text.refine((value) => /^[^=\s]+(=|$)/.test(value), { error: 'must
 const device = text.regex(/^(?:\*|(?:\/|[\w.-]+\/[\w.-]+=)[^*]*\*?)$/, {
   error: 'must be an absolute path or a CDI name, with * only at its end',
 });
-const ulimit = z.strictObject({ Name: text.optional(), Soft: z.int(), Hard: z.int() });
+const ulimit = goObject({ Name: text.optional(), Soft: z.int(), Hard: z.int() });
 const noArguments = z
   .array(z.string())
   .max(0, { error: 'use the path of a script that adds the arguments' })
@@ -137,7 +137,10 @@ export const keys = {
   labels: key('--label list', z.array(label), [], 'Add a label to the daemon ("key=value")', { reloads: true }),
   'log-level': key(
     '-l, --log-level string',
-    z.enum(levels, { error: `must be one of ${levels.join(', ')}` }),
+    z.preprocess(
+      (value) => (typeof value === 'string' ? value.toLowerCase() : value),
+      z.enum(levels, { error: `must be one of ${levels.join(', ')}` }),
+    ),
     'info',
     'Minimum log level ("debug", "info", "warn", "error", "fatal")',
   ),

@@ -65,6 +65,8 @@ function fileValues(path: string, isRequired: boolean): Map<string, unknown> {
     const key = supported.get(name);
     const other = dockerKeys[name];
     const fail = (problem: string): SkeinError => fileError(path, `${name}: ${problem} (found ${show(value)})`);
+    // Go reads null as no value.
+    if (value === null && (key ?? other)) continue;
     if (key) values.set(name, checked(key.schema, value, fail));
     else if (other?.state === 'harmless') checked(other.schema, value, fail);
     else if (other) throw fileError(path, `${name} is not supported: ${other.note}`);

@@ -11,8 +11,19 @@ export const bytes = z.union([z.string(), z.int().positive()]).transform((value,
   return z.NEVER;
 });
 
+/** Like `z.strictObject`, but the case of members does not matter, as in Go. */
+export function goObject<Shape extends z.ZodRawShape>(shape: Shape) {
+  const nameOf = (given: string): string =>
+    Object.keys(shape).find((name) => name.toLowerCase() === given.toLowerCase()) ?? given;
+  const renamed = (value: unknown): unknown =>
+    typeof value === 'object' && value !== null && !Array.isArray(value)
+      ? Object.fromEntries(Object.entries(value).map(([name, member]) => [nameOf(name), member]))
+      : value;
+  return z.preprocess(renamed, z.strictObject(shape));
+}
+
 /** `size` is the prefix length of each subnet in the pool. Flags have texts. */
-export const addressPool = z.strictObject({ base: z.string(), size: z.coerce.number().int() }).refine(
+export const addressPool = goObject({ base: z.string(), size: z.coerce.number().int() }).refine(
   ({ base, size }) => {
     const [address = '', length = ''] = base.split('/');
     return isIP(address) === 4 && /^\d+$/.test(length) && size >= Number(length) && size <= 30;
