@@ -8,6 +8,7 @@ import { flagParameter, pathParameter, timeParameter } from '../parameters.ts';
 import { get, stream } from '../reply.ts';
 import { frame, outputFailure, outputType, write } from '../streams.ts';
 import type { Call, Engine, Reply, Route, StreamWriter } from '../types.ts';
+import { inOrderOfTime } from './log-order.ts';
 
 interface LogQuery {
   /** Selects the lines. */
@@ -61,7 +62,13 @@ function logQuery(call: Call): LogQuery {
 
 const hasTty = (spec: Task['spec']): boolean => spec?.runtime.case === 'container' && spec.runtime.value.tty;
 
-async function* clusterLines(
+/** `tail` counts for each task, as in dockerd. The newest of those lines should come last. */
+function clusterLines(...request: Parameters<typeof arrivingLines>): AsyncIterable<LogEntry> {
+  const { tail, follow } = request[2].options;
+  return tail === undefined || follow ? arrivingLines(...request) : inOrderOfTime(arrivingLines(...request));
+}
+
+async function* arrivingLines(
   logs: ClusterLogs,
   ids: { serviceIds: string[] } | { taskIds: string[] },
   { options: { until: _never, ...options } }: LogQuery,
