@@ -1,6 +1,7 @@
 /** The keys of `skein top`, and 1 to 4 for the views. */
 import { copyFix } from './actions.ts';
 import { checkNow } from './doctor.ts';
+import { commandIn } from './model/remedy.ts';
 import {
   closeTrace,
   cursor,
@@ -80,7 +81,7 @@ function press(key: string): boolean {
       // The page of a trace shows the fix that the trace has found.
       const isTrace = route.value.view === 'trace';
       const shown = document.querySelector(isTrace ? '.fix code' : '.row.open .fix code')?.textContent;
-      const fix = isTrace ? shown : (openProblem.value?.fix ?? shown);
+      const fix = commandIn((isTrace ? shown : (openProblem.value?.fix ?? shown)) ?? '');
       return fix !== undefined && done(() => void copyFix(fix));
     }
     default:

@@ -54,12 +54,25 @@ export function Headline() {
       <h1>{text}</h1>
       <p>{sizes()}</p>
       <p>{checked()}</p>
-      {gaps.value.map(({ subject: text, cause }) => (
-        <p key={text} class="gap">
-          <b>Incomplete</b> {cause === undefined ? text : `${text}: ${cause}`}.
-        </p>
-      ))}
+      <Gaps />
     </header>
+  );
+}
+
+/** Closed, so that the findings stay in sight on a small screen. */
+function Gaps() {
+  const [first, ...others] = gaps.value;
+  if (first === undefined) return null;
+  return (
+    <details class="gap">
+      <summary>
+        <b>Incomplete</b> {first.subject}
+        {others.length > 0 && `, and ${others.length} more`}
+      </summary>
+      {gaps.value.map(({ subject: text, cause }) => (
+        <p key={text}>{cause === undefined ? text : `${text}: ${cause}`}.</p>
+      ))}
+    </details>
   );
 }
 

@@ -1,10 +1,12 @@
 /** Problems and connections as rows that open in place. */
+
 import type { ComponentChildren } from 'preact';
 import { copied, copyFix } from '../actions.ts';
 import type { Flow } from '../api/types.ts';
 import { bytesOf, failuresOf, keyOf, serverText } from '../model/flows.ts';
 import { bytesPerSecond, count, share } from '../model/format.ts';
 import type { Problem } from '../model/problems.ts';
+import { commandIn } from '../model/remedy.ts';
 import { targetText, traceOf } from '../model/trace.ts';
 import { cluster, cursor, flowSeconds, showTrace } from '../state.ts';
 
@@ -106,15 +108,18 @@ export function Command({ text }: { readonly text: string }) {
   );
 }
 
-/** A command or an instruction, and a button that copies it. */
+/** A command or an instruction, and a button that copies the command in it. */
 export function Fix({ text }: { readonly text: string }) {
+  const command = commandIn(text);
   return (
     <div class="fix">
       <b>Fix</b>
       <Command text={text} />
-      <button type="button" class="copy" title="Copy (c)" onClick={() => void copyFix(text)}>
-        {copied.value === text ? 'Copied' : 'Copy'}
-      </button>
+      {command !== undefined && (
+        <button type="button" class="copy" title={`Copy (c): ${command}`} onClick={() => void copyFix(command)}>
+          {copied.value === command ? 'Copied' : 'Copy'}
+        </button>
+      )}
     </div>
   );
 }
@@ -177,6 +182,12 @@ export function FlowRow({
             <dd>
               {clientNodes.join(', ') || 'outside'} → {serverNodes.join(', ') || 'outside'}
             </dd>
+          </>
+        )}
+        {flow.addresses && (
+          <>
+            <dt>Trouble with</dt>
+            <dd>{flow.addresses.join(', ')}</dd>
           </>
         )}
         <dt>Network</dt>

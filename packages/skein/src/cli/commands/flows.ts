@@ -116,10 +116,11 @@ const denialsText = ({ denials = [] }: FlowsReport): string =>
 const missingText = ({ missing }: FlowsReport): string =>
   missing.map(({ node, reason }) => `Not counted: ${node} (${reason})\n`).join('');
 
-/** `db:5432`, `dns:53/udp` */
-export function serverOf({ server, ports }: Flow): string {
+/** `db:5432`, `dns:53/udp`, `outside:443 (192.0.2.1)` */
+export function serverOf({ server, ports, addresses }: Flow): string {
   const texts = ports.map((port) => port.replace(/\/tcp$/, ''));
-  return texts.length === 0 ? server : `${server}:${texts.join()}`;
+  const name = texts.length === 0 ? server : `${server}:${texts.join()}`;
+  return addresses ? `${name} (${addresses.join()})` : name;
 }
 
 export const rate = (bytes: number, seconds: number): string => `${humanSize(bytes / Math.max(seconds, 1), 3)}/s`;

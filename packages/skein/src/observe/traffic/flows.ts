@@ -6,6 +6,7 @@ import type { Flow, FlowOptions, FlowState, Volume } from './types.ts';
 /** Shares above which a flow is not healthy. */
 const limits = { failed: 0.05, retransmitted: 0.02 } as const;
 const maximumPorts = 4;
+const maximumAddresses = 3;
 const shortIdLength = 12;
 
 /**
@@ -61,6 +62,7 @@ class Sum {
   readonly #client: string;
   readonly #server: string;
   readonly #ports = new Set<string>();
+  readonly #addresses = new Set<string>();
   readonly #networks = new Set<string>();
   readonly #nodes = { client: new Set<string>(), server: new Set<string>() };
   #toServer: Volume = { bytes: 0, packets: 0 };
@@ -83,6 +85,7 @@ class Sum {
     for (const port of ports) if (protocol !== 'other') this.#ports.add(`${port}/${protocol}`);
     this.#networks.add(network);
     const [client, server] = toServer ? [source, destination] : [destination, source];
+    if (server.name === 'outside' && server.address !== undefined) this.#addresses.add(server.address);
     if (client.node !== '') this.#nodes.client.add(client.node);
     if (server.node !== '') this.#nodes.server.add(server.node);
     for (const name of ['attempts', 'accepts', 'refusals', 'unanswered', 'resets'] as const)
@@ -106,6 +109,7 @@ class Sum {
       client: this.#client,
       server: this.#server,
       ports: [...this.#ports].slice(0, maximumPorts),
+      ...(this.#addresses.size > 0 && { addresses: [...this.#addresses].slice(0, maximumAddresses) }),
       networks: [...this.#networks].sort(),
       clientNodes: [...this.#nodes.client].sort(),
       serverNodes: [...this.#nodes.server].sort(),

@@ -192,7 +192,8 @@ export class LocalTraffic implements Disposable {
       const networkId = endpoint?.network.id ?? (isOutside ? gatewayId : undefined);
       const source = container && endpoints.container(container.containerId);
       if (source === undefined || networkId === undefined) return undefined;
-      const destination = this.#partyAt(networkId, socket.destination, endpoints, now);
+      const party = this.#partyAt(networkId, socket.destination, endpoints, now);
+      const destination = isOutside ? { ...party, address: socket.destination } : party;
       return { source, destination, networkId, network: endpoints.networkName(networkId), protocol: 'tcp' };
     };
   }

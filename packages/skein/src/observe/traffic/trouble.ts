@@ -19,7 +19,8 @@ export function troubleIn(
   return (['name', 'task'] as const).flatMap((level) => {
     const names = (client: Party, server: Party) => [client.name, server[level]] as const;
     const latest = new Map(flowsBy(recent, names).map((flow) => [`${flow.client} ${flow.server}`, flow]));
-    return flowsBy(minute, names).flatMap(({ client, server, ports, connections, retransmits, retransmitShare }) => {
+    return flowsBy(minute, names).flatMap((flow) => {
+      const { client, server, ports, addresses, connections, retransmits, retransmitShare } = flow;
       const { attempts, accepts, refusals, unanswered, otherErrors = 0 } = connections;
       const service = level === 'task' ? serviceOfTask.get(server) || server : server;
       const isFine = refusals + unanswered + otherErrors + retransmits === 0 && (attempts === 0 || accepts > 0);
@@ -28,6 +29,7 @@ export function troubleIn(
       return {
         ...{ client, server: service, ports, attempts, refusals, unanswered, retransmits, retransmitShare },
         ...(otherErrors > 0 && { otherErrors }),
+        ...(addresses && { addresses }),
         ...(level === 'task' && { task: server }),
         ...((isComplete || accepts > 0) && { accepts }),
         recent: {

@@ -61,6 +61,8 @@ export type Flow = {
   readonly server: string;
   /** Ports of the server, such as `5432/tcp`. Only the first ones that were seen. */
   readonly ports: readonly string[];
+  /** If the server is `outside`: the first addresses to which connections have failed, or packets were lost. */
+  readonly addresses?: readonly string[];
   /** Names of networks. */
   readonly networks: readonly string[];
   /** Host names of the nodes with the client's and the server's tasks. Empty for `outside`. */

@@ -18,6 +18,8 @@
 /* asm-generic/errno.h */
 #define ECONNREFUSED 111
 #define LOOPBACK_NETWORK 127
+/* RFC 792 */
+#define ECHO_REQUEST 8
 
 /* The headers after the Ethernet header of an IPv4 packet without options. */
 struct headers {
@@ -133,8 +135,8 @@ INLINE int count_packet(struct __sk_buff *packet, int received)
 	u32 from = headers.source, to = headers.destination, peer = received ? from : to;
 	if (protocol == PROTOCOL_TCP || protocol == PROTOCOL_UDP)
 		key.protocol = protocol;
-	int has_ports = key.protocol && headers.version_and_length == VERSION_AND_LENGTH &&
-			!(headers.fragment & htons(FRAGMENT_OFFSET));
+	int has_header = headers.version_and_length == VERSION_AND_LENGTH && !(headers.fragment & htons(FRAGMENT_OFFSET));
+	int has_ports = key.protocol && has_header, is_icmp = protocol == PROTOCOL_ICMP;
 	if (has_ports) {
 		source = ntohs(headers.source_port);
 		destination = ntohs(headers.destination_port);
@@ -155,9 +157,12 @@ INLINE int count_packet(struct __sk_buff *packet, int received)
 		}
 	}
 	key.to_server = source == destination ? ntohl(to) < ntohl(from) : destination < source;
+	/* ICMP has its type where others have the source port. Answers and errors go to the client. */
+	if (is_icmp && has_header)
+		key.to_server = ntohs(headers.source_port) >> 8 == ECHO_REQUEST;
 
 	struct count *count = lookup(&pairs, &key);
-	if (!count && key.protocol && !has_ports) {
+	if (!count && (key.protocol || is_icmp) && !has_header) {
 		/* A later fragment belongs to the pair that its first one has created. */
 		key.to_server = !key.to_server;
 		count = lookup(&pairs, &key);
