@@ -168,6 +168,12 @@ test('every swarm route works on a follower', { timeout: 480_000 }, async (conte
     assert.deepEqual(at(await call('POST', `/skein/disks/prune?filters=${unmatched}`), 'Failures'), []);
     assert.deepEqual(at(await call('POST', '/skein/volumes/check', { Services: [] }), 'Errors'), []);
     assert.deepEqual(at(await call('GET', `/skein/nodes/${leader}/drain`), 'Unused'), ['data']);
+    const drain = `/skein/nodes/${follower}/drain`;
+    await call('POST', drain, {});
+    await eventually('it is drained', async () => at(await call('GET', `${drain}/progress`), 'Phase') === 'done');
+    assert.equal((await send(follower, 'POST', `${drain}/cancel`)).status, 409);
+    count('POST', `${drain}/cancel`);
+    await update(`/nodes/${follower}`, { Availability: 'active' });
     assert.deepEqual(await call('POST', '/skein/rebalance', { Services: ['web'] }), { Tasks: [], Skipped: [] });
   });
 

@@ -9,6 +9,7 @@ export type {
   ClusterVolumes,
   DataPathChange,
   DrainPlan,
+  NodeDrain,
   Rebalancing,
   VolumeAssignment,
   VolumeCheck,

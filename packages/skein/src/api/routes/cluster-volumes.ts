@@ -16,6 +16,7 @@ export const moveBody = relocation.extend({ LeaveBehind: z.boolean().default(fal
 export const assignBody = relocation.extend({ Empty: z.boolean().default(false) });
 export const defaultBody = z.strictObject({ Default: z.enum(['wait', 'follow']) });
 export const checkBody = z.strictObject({ Services: z.array(z.record(z.string(), z.unknown())).max(10_000) });
+export const drainBody = z.strictObject({ LeaveBehind: z.boolean().default(false) });
 export const rebalanceBody = z.strictObject({
   Services: z.array(name).default([]),
   DryRun: z.boolean().default(false),
@@ -23,6 +24,7 @@ export const rebalanceBody = z.strictObject({
 
 export function clusterVolumeRoutes(engine: Engine): Route[] {
   const volumes = () => engine.swarm.control().volumes;
+  const drains = () => engine.swarm.control().drains;
   return [
     get('/skein/volumes', async ({ signal }) => json(await volumes().list(signal))),
     post('/skein/volumes/moves', async (call) =>
@@ -62,6 +64,16 @@ export function clusterVolumeRoutes(engine: Engine): Route[] {
     get('/skein/nodes/:id/drain', async (call) =>
       json(await volumes().planDrain(pathParameter(call, 'id'), call.signal, flagParameter(call, 'leaveBehind'))),
     ),
+    post('/skein/nodes/:id/drain', async (call) => {
+      const { LeaveBehind } = decodeOwnBody(drainBody, (await call.json()) ?? {});
+      await drains().start(pathParameter(call, 'id'), LeaveBehind, call.signal);
+      return empty();
+    }),
+    get('/skein/nodes/:id/drain/progress', (call) => json(drains().inspect(pathParameter(call, 'id')))),
+    post('/skein/nodes/:id/drain/cancel', (call) => {
+      drains().cancel(pathParameter(call, 'id'));
+      return empty();
+    }),
     post('/skein/rebalance', async (call) => {
       const { Services, DryRun } = decodeOwnBody(rebalanceBody, (await call.json()) ?? {});
       return json(engine.swarm.control().rebalance(Services, DryRun));

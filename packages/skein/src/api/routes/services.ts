@@ -5,6 +5,7 @@ import { generateName, SkeinError } from '../../base/index.ts';
 import type { Service } from '../../base/swarmkit/gen/objects_pb.js';
 import type { ServiceSpec } from '../../base/swarmkit/gen/specs_pb.js';
 import type { Filters } from '../../runtime/container/types.ts';
+import { sharedNameWarnings } from '../../swarm/manager/index.ts';
 import type { Control } from '../../swarm/manager/types.ts';
 import { rejectUnsupportedFields } from '../compatibility/reject.ts';
 import { startIntervalSince } from '../convert/container-create.ts';
@@ -39,7 +40,8 @@ export function serviceRoutes(engine: Engine): Route[] {
       const spec = serviceSpec.decode(body, 'ServiceSpec');
       prepare(engine, control, spec, call, registryAuth(call));
       const ofVolumes = await control.volumes.warnings(spec, undefined, call.signal);
-      const warnings = [...ofVolumes, ...(await engine.imagePins.pin(spec))];
+      const ofNames = control.store.view((tx) => sharedNameWarnings(tx, spec, undefined));
+      const warnings = [...ofVolumes, ...ofNames, ...(await engine.imagePins.pin(spec))];
       ensureName(control, spec);
       return json({ ID: control.createService(spec).id, Warnings: warnings.length > 0 ? warnings : null }, 201);
     }),
@@ -103,6 +105,7 @@ async function updateService(engine: Engine, call: Call): Promise<Reply<api.Post
       ? []
       : [
           ...(await control.volumes.warnings(spec, current.spec, call.signal)),
+          ...control.store.view((tx) => sharedNameWarnings(tx, spec, current.spec)),
           ...(await engine.imagePins.pin(spec, current)),
         ];
   control.updateService(current.id, version, spec, { rollback: rollback === 'previous' ? 'previous' : 'none' });

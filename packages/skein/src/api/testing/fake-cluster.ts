@@ -13,6 +13,7 @@ import {
   TaskSchema,
 } from '../../base/swarmkit/gen/objects_pb.js';
 import { ManagerStatus_Reachability, NodeRole, NodeStatus_State, TaskState } from '../../base/swarmkit/gen/types_pb.js';
+import { partOf } from '../../base/testing.ts';
 import { VolumeControl } from '../../swarm/manager/control/volumes.ts';
 import { NotLeader } from '../../swarm/manager/index.ts';
 import type { ClusterLogMessage, ClusterLogs, Control } from '../../swarm/manager/types.ts';
@@ -57,6 +58,7 @@ export class FakeControl {
       dataPathChange: () => ({ change: undefined, awaited: [] }),
       unlockKey: () => '',
       rebalance: () => ({ Tasks: [], Skipped: [] }),
+      drains: partOf({}),
       volumes: new VolumeControl({
         store: { ...this.store, update: () => assert.fail('the fake moves no volumes') },
         logger: silentLogger(),

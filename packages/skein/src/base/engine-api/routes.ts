@@ -18,6 +18,7 @@ import type { ClusterDisks, ClusterPrune, DiskUsage, Info, Pruned, Version } fro
 import type {
   ClusterVolumes,
   DrainPlan,
+  NodeDrain,
   Rebalancing,
   Volume,
   VolumeAssignment,
@@ -40,6 +41,7 @@ export interface ObjectRoutes {
   [path: `/skein/builds/${string}`]: Sparse<BuildResult>;
   [path: `/skein/volumes/moves/${string}`]: Sparse<VolumeMove>;
   [path: `/skein/nodes/${string}/drain`]: Sparse<DrainPlan>;
+  [path: `/skein/nodes/${string}/drain/progress`]: Sparse<NodeDrain>;
   [path: `/containers/${string}/json`]: containers.Container;
   [path: `/containers/${string}/stats`]: containers.ContainerStats;
   [path: `/containers/${string}/top`]: Sparse<{ Titles: string[]; Processes: string[][] }>;
@@ -111,6 +113,8 @@ export interface PostRoutes {
   '/skein/swarm/network': Post<{ DataPath: string; DataPathPort: number; AddAddrPools: string[] }, { ID: string }>;
   '/skein/disks/prune': Post<never, ClusterPrune>;
   '/skein/rebalance': Post<{ Services: string[]; DryRun: boolean }, Rebalancing>;
+  [path: `/skein/nodes/${string}/drain`]: Post<{ LeaveBehind: boolean }>;
+  [path: `/skein/nodes/${string}/drain/cancel`]: Post<never>;
   [path: `/containers/${string}/${ContainerAction}`]: Post<never>;
   [path: `/containers/${string}/wait`]: Post<never, containers.ContainerExit>;
   [path: `/containers/${string}/update`]: Post<containers.ContainerUpdate, { Warnings: string[] }>;

@@ -82,6 +82,15 @@ export interface DrainPlan {
   Obstacles: string[];
 }
 
+export interface NodeDrain {
+  /** `done`: the node's availability is `drain`, and its remaining tasks are stopping. */
+  Phase: 'moving' | 'handing over' | 'done' | 'failed';
+  /** What it waits for, or why it has failed. */
+  Message: string;
+  /** The IDs of its moves so far. */
+  Moves: string[];
+}
+
 export interface VolumeCheck {
   /** Services that need one node, with all their volumes and constraints. */
   Groups: { Services: string[]; Volumes: string[]; Constraints: string[] }[];

@@ -13,6 +13,7 @@ export type { LocalRoute } from './loops.ts';
 export { Manager, type NewClusterOptions } from './manager.ts';
 export { labelsOf, nameOf, networkIdsOf } from './policy.ts';
 export { currentRules, policyWarnings } from './policy-report.ts';
+export { namesOfService, sharedNameWarnings } from './service-names.ts';
 export { hasFinished, imagePinOf, isAlive, isOnNode, isSameTemplate, isWanted } from './tasks.ts';
 export { type TunnelOffer, tunnelMetadata } from './tunnel.ts';
 export type { Control } from './types.ts';

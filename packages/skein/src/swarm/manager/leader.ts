@@ -9,6 +9,7 @@ import { Quarantine } from './allocator/index.ts';
 import { createControl } from './control/index.ts';
 import { DataKeyRotation } from './data-key-rotation.ts';
 import { DataPathChanger } from './data-path/index.ts';
+import { Drainer } from './drain/index.ts';
 import { type KeyExchange, ManagerStatuses, managersService, type Peers, RoleManager } from './group/index.ts';
 import { Loop } from './loop.ts';
 import { type LocalRoute, startManagerLoops } from './loops.ts';
@@ -57,7 +58,7 @@ export class Leader implements AsyncDisposable {
     const context = { store, clock: systemClock, logger };
     const dataPath = new DataPathChanger(context);
     const services = parts.use(
-      new LeaderServices({ ...options, store, nodeId: own.nodeId, clock: systemClock, managers, dataPath }),
+      new LeaderServices({ ...options, store, nodeId: own.nodeId, clock: systemClock, managers, dataPath, quarantine }),
     );
     parts.use(new Loop(context, dataPath)).start();
     const survey = nodeVolumes && parts.use(new Survey(context, nodeVolumes));
@@ -68,6 +69,7 @@ export class Leader implements AsyncDisposable {
     parts.use(new DataKeyRotation({ ...options, store, ownId: own.nodeId, members }));
     const copied = (move: string): number => mover?.copied(move) ?? 0;
     const control = createControl({ store, logger, localRoutes, quarantine, members, nodeVolumes, copied, dataPath });
+    parts.use(new Drainer(context, control.volumes));
     return new Leader(control, services, parts.move());
   }
 

@@ -3,6 +3,7 @@
 import type {
   ClusterVolumes,
   DrainPlan,
+  NodeDrain,
   Rebalancing,
   VolumeAssignment,
   VolumeCheck,
@@ -90,6 +91,7 @@ export interface Control {
   rebalance(references: readonly string[], isDryRun: boolean): Rebalancing;
 
   readonly volumes: VolumeRequests;
+  readonly drains: DrainRequests;
 
   findTask(reference: string): Task;
 
@@ -129,6 +131,15 @@ export interface VolumeRequests {
   check(specs: readonly ServiceSpec[], signal: AbortSignal): Promise<VolumeCheck>;
   /** @returns warnings about volumes that the tasks will not get as the user may expect. */
   warnings(spec: ServiceSpec, before: ServiceSpec | undefined, signal: AbortSignal): Promise<string[]>;
+}
+
+/** Nodes are given by name or ID. Only the leader answers. */
+export interface DrainRequests {
+  /** Begins a drain, unless one is under way. @throws SkeinError Conflict if something has no other node. */
+  start(node: string, leaveBehind: boolean, signal: AbortSignal): Promise<void>;
+  /** @returns the drain under way, or the last one. */
+  inspect(node: string): NodeDrain;
+  cancel(node: string): void;
 }
 
 /** A line of `service logs`, as a worker published it. */

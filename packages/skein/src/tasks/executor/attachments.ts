@@ -66,7 +66,7 @@ export class Attachments {
     if (known) return known;
     const { promise, resolve, reject } = Promise.withResolvers<Attachment>();
     this.#awaited.set(id, { promise, resolve, reject });
-    const why = `attaching to network ${target} failed: the manager assigned no address within ${attachTimeoutMs / 1000} s; a requested address may be taken`;
+    const why = `attaching to network ${target} failed: the manager assigned no address within ${attachTimeoutMs / 1000} s; the network may be full, or a requested address may be taken`;
     const timer = setTimeout(() => reject(new SkeinError('DeadlineExceeded', why)), attachTimeoutMs);
     try {
       return await promise;

@@ -5,11 +5,40 @@
 // What the cluster keeps: the stored objects. Source: swarmkit api/objects.proto (without the Volume, Resource and
 // Extension objects, which no node is ever sent).
 
-import type { GenEnum, GenFile, GenMessage } from "@bufbuild/protobuf/codegenv2";
-import type { Message } from "@bufbuild/protobuf";
-import type { Annotations, BlacklistedCertificate, Certificate, Driver, EncryptionKey, GenericResource, IPAMOptions, JobStatus, ManagerStatus, NodeDescription, NodeRole, NodeStatus, PortConfig, RootCA, TaskState, TaskStatus, UpdateStatus, Version, VolumeAttachment } from "./types_pb.js";
-import type { Any, Timestamp } from "@bufbuild/protobuf/wkt";
-import type { ClusterSpec, ConfigSpec, EndpointSpec, NetworkSpec, NodeSpec, SecretSpec, ServiceSpec, TaskSpec } from "./specs_pb.js";
+import type { Message } from '@bufbuild/protobuf';
+import type { GenEnum, GenFile, GenMessage } from '@bufbuild/protobuf/codegenv2';
+import type { Any, Timestamp } from '@bufbuild/protobuf/wkt';
+import type {
+  ClusterSpec,
+  ConfigSpec,
+  EndpointSpec,
+  NetworkSpec,
+  NodeSpec,
+  SecretSpec,
+  ServiceSpec,
+  TaskSpec,
+} from './specs_pb.js';
+import type {
+  Annotations,
+  BlacklistedCertificate,
+  Certificate,
+  Driver,
+  EncryptionKey,
+  GenericResource,
+  IPAMOptions,
+  JobStatus,
+  ManagerStatus,
+  NodeDescription,
+  NodeRole,
+  NodeStatus,
+  PortConfig,
+  RootCA,
+  TaskState,
+  TaskStatus,
+  UpdateStatus,
+  Version,
+  VolumeAttachment,
+} from './types_pb.js';
 
 /**
  * Describes the file objects.proto.
@@ -19,7 +48,7 @@ export declare const file_objects: GenFile;
 /**
  * @generated from message docker.swarmkit.v1.Meta
  */
-export declare type Meta = Message<"docker.swarmkit.v1.Meta"> & {
+export declare type Meta = Message<'docker.swarmkit.v1.Meta'> & {
   /**
    * @generated from field: docker.swarmkit.v1.Version version = 1;
    */
@@ -45,7 +74,7 @@ export declare const MetaSchema: GenMessage<Meta>;
 /**
  * @generated from message docker.swarmkit.v1.Node
  */
-export declare type Node = Message<"docker.swarmkit.v1.Node"> & {
+export declare type Node = Message<'docker.swarmkit.v1.Node'> & {
   /**
    * @generated from field: string id = 1;
    */
@@ -119,6 +148,13 @@ export declare type Node = Message<"docker.swarmkit.v1.Node"> & {
    * @generated from field: string wireguard_addr = 1001;
    */
   wireguardAddr: string;
+
+  /**
+   * Skein's own: the drain under way, or the last one.
+   *
+   * @generated from field: docker.swarmkit.v1.NodeDrain drain = 1002;
+   */
+  drain?: NodeDrain | undefined;
 };
 
 /**
@@ -128,9 +164,102 @@ export declare type Node = Message<"docker.swarmkit.v1.Node"> & {
 export declare const NodeSchema: GenMessage<Node>;
 
 /**
+ * Skein's own: the leader empties a node, and then sets its availability.
+ *
+ * @generated from message docker.swarmkit.v1.NodeDrain
+ */
+export declare type NodeDrain = Message<'docker.swarmkit.v1.NodeDrain'> & {
+  /**
+   * @generated from field: string id = 1;
+   */
+  id: string;
+
+  /**
+   * @generated from field: docker.swarmkit.v1.NodeDrain.Phase phase = 2;
+   */
+  phase: NodeDrain_Phase;
+
+  /**
+   * @generated from field: bool leave_behind = 3;
+   */
+  leaveBehind: boolean;
+
+  /**
+   * Since the epoch.
+   *
+   * @generated from field: double begun_ms = 4;
+   */
+  begunMs: number;
+
+  /**
+   * What it waits for, or why it has failed.
+   *
+   * @generated from field: string message = 5;
+   */
+  message: string;
+
+  /**
+   * IDs of the moves of volumes, and of the services whose tasks it has displaced.
+   *
+   * @generated from field: repeated string moves = 6;
+   */
+  moves: string[];
+
+  /**
+   * @generated from field: repeated string services = 7;
+   */
+  services: string[];
+
+  /**
+   * The node was active before.
+   *
+   * @generated from field: bool has_paused = 8;
+   */
+  hasPaused: boolean;
+};
+
+/**
+ * Describes the message docker.swarmkit.v1.NodeDrain.
+ * Use `create(NodeDrainSchema)` to create a new message.
+ */
+export declare const NodeDrainSchema: GenMessage<NodeDrain>;
+
+/**
+ * @generated from enum docker.swarmkit.v1.NodeDrain.Phase
+ */
+export enum NodeDrain_Phase {
+  /**
+   * @generated from enum value: MOVE = 0;
+   */
+  MOVE = 0,
+
+  /**
+   * Tasks with `start-first` are replaced. The node is paused.
+   *
+   * @generated from enum value: HAND_OVER = 1;
+   */
+  HAND_OVER = 1,
+
+  /**
+   * @generated from enum value: DONE = 2;
+   */
+  DONE = 2,
+
+  /**
+   * @generated from enum value: FAILED = 3;
+   */
+  FAILED = 3,
+}
+
+/**
+ * Describes the enum docker.swarmkit.v1.NodeDrain.Phase.
+ */
+export declare const NodeDrain_PhaseSchema: GenEnum<NodeDrain_Phase>;
+
+/**
  * @generated from message docker.swarmkit.v1.Service
  */
-export declare type Service = Message<"docker.swarmkit.v1.Service"> & {
+export declare type Service = Message<'docker.swarmkit.v1.Service'> & {
   /**
    * @generated from field: string id = 1;
    */
@@ -182,7 +311,7 @@ export declare type Service = Message<"docker.swarmkit.v1.Service"> & {
   jobStatus?: JobStatus | undefined;
 
   /**
-   * Skein's own, which swarmkit skips: the tasks that `service rebalance` replaces. The next update empties it.
+   * Skein's own, which swarmkit skips: the tasks that `service rebalance` or a drain replaces. The next update empties it.
    *
    * @generated from field: repeated string displaced_tasks = 1000;
    */
@@ -207,7 +336,7 @@ export declare const ServiceSchema: GenMessage<Service>;
  *
  * @generated from message docker.swarmkit.v1.ScheduleStatus
  */
-export declare type ScheduleStatus = Message<"docker.swarmkit.v1.ScheduleStatus"> & {
+export declare type ScheduleStatus = Message<'docker.swarmkit.v1.ScheduleStatus'> & {
   /**
    * The labels from which `next` was computed.
    *
@@ -293,7 +422,7 @@ export declare const ScheduleStatus_RunSchema: GenEnum<ScheduleStatus_Run>;
 /**
  * @generated from message docker.swarmkit.v1.Endpoint
  */
-export declare type Endpoint = Message<"docker.swarmkit.v1.Endpoint"> & {
+export declare type Endpoint = Message<'docker.swarmkit.v1.Endpoint'> & {
   /**
    * @generated from field: docker.swarmkit.v1.EndpointSpec spec = 1;
    */
@@ -326,7 +455,7 @@ export declare const EndpointSchema: GenMessage<Endpoint>;
 /**
  * @generated from message docker.swarmkit.v1.Endpoint.VirtualIP
  */
-export declare type Endpoint_VirtualIP = Message<"docker.swarmkit.v1.Endpoint.VirtualIP"> & {
+export declare type Endpoint_VirtualIP = Message<'docker.swarmkit.v1.Endpoint.VirtualIP'> & {
   /**
    * @generated from field: string network_id = 1;
    */
@@ -349,7 +478,7 @@ export declare const Endpoint_VirtualIPSchema: GenMessage<Endpoint_VirtualIP>;
 /**
  * @generated from message docker.swarmkit.v1.Task
  */
-export declare type Task = Message<"docker.swarmkit.v1.Task"> & {
+export declare type Task = Message<'docker.swarmkit.v1.Task'> & {
   /**
    * @generated from field: string id = 1;
    */
@@ -461,7 +590,7 @@ export declare const TaskSchema: GenMessage<Task>;
  *
  * @generated from message docker.swarmkit.v1.ExpectedVolume
  */
-export declare type ExpectedVolume = Message<"docker.swarmkit.v1.ExpectedVolume"> & {
+export declare type ExpectedVolume = Message<'docker.swarmkit.v1.ExpectedVolume'> & {
   /**
    * @generated from field: string volume = 1;
    */
@@ -509,7 +638,7 @@ export declare const ExpectedVolumeSchema: GenMessage<ExpectedVolume>;
 /**
  * @generated from message docker.swarmkit.v1.DeletedAttempts
  */
-export declare type DeletedAttempts = Message<"docker.swarmkit.v1.DeletedAttempts"> & {
+export declare type DeletedAttempts = Message<'docker.swarmkit.v1.DeletedAttempts'> & {
   /**
    * @generated from field: uint64 count = 1;
    */
@@ -532,7 +661,7 @@ export declare const DeletedAttemptsSchema: GenMessage<DeletedAttempts>;
 /**
  * @generated from message docker.swarmkit.v1.NetworkAttachment
  */
-export declare type NetworkAttachment = Message<"docker.swarmkit.v1.NetworkAttachment"> & {
+export declare type NetworkAttachment = Message<'docker.swarmkit.v1.NetworkAttachment'> & {
   /**
    * The whole object, so that a worker needs no look-up.
    *
@@ -567,7 +696,7 @@ export declare const NetworkAttachmentSchema: GenMessage<NetworkAttachment>;
 /**
  * @generated from message docker.swarmkit.v1.Network
  */
-export declare type Network = Message<"docker.swarmkit.v1.Network"> & {
+export declare type Network = Message<'docker.swarmkit.v1.Network'> & {
   /**
    * @generated from field: string id = 1;
    */
@@ -615,7 +744,7 @@ export declare const NetworkSchema: GenMessage<Network>;
 /**
  * @generated from message docker.swarmkit.v1.Cluster
  */
-export declare type Cluster = Message<"docker.swarmkit.v1.Cluster"> & {
+export declare type Cluster = Message<'docker.swarmkit.v1.Cluster'> & {
   /**
    * @generated from field: string id = 1;
    */
@@ -739,7 +868,7 @@ export declare const ClusterSchema: GenMessage<Cluster>;
  *
  * @generated from message docker.swarmkit.v1.DataPath
  */
-export declare type DataPath = Message<"docker.swarmkit.v1.DataPath"> & {
+export declare type DataPath = Message<'docker.swarmkit.v1.DataPath'> & {
   /**
    * @generated from field: bool wireguard = 1;
    */
@@ -771,7 +900,7 @@ export declare const DataPathSchema: GenMessage<DataPath>;
  *
  * @generated from message docker.swarmkit.v1.DataPathChange
  */
-export declare type DataPathChange = Message<"docker.swarmkit.v1.DataPathChange"> & {
+export declare type DataPathChange = Message<'docker.swarmkit.v1.DataPathChange'> & {
   /**
    * @generated from field: string id = 1;
    */
@@ -899,7 +1028,7 @@ export declare const DataPathChange_PhaseSchema: GenEnum<DataPathChange_Phase>;
  *
  * @generated from message docker.swarmkit.v1.DataPathEnd
  */
-export declare type DataPathEnd = Message<"docker.swarmkit.v1.DataPathEnd"> & {
+export declare type DataPathEnd = Message<'docker.swarmkit.v1.DataPathEnd'> & {
   /**
    * @generated from field: string node_id = 1;
    */
@@ -936,7 +1065,7 @@ export declare const DataPathEndSchema: GenMessage<DataPathEnd>;
  *
  * @generated from message docker.swarmkit.v1.VolumeClaim
  */
-export declare type VolumeClaim = Message<"docker.swarmkit.v1.VolumeClaim"> & {
+export declare type VolumeClaim = Message<'docker.swarmkit.v1.VolumeClaim'> & {
   /**
    * The volume's name, or the source of a bind mount.
    *
@@ -1179,7 +1308,7 @@ export declare const VolumeClaim_RoleSchema: GenEnum<VolumeClaim_Role>;
  *
  * @generated from message docker.swarmkit.v1.VolumeMove
  */
-export declare type VolumeMove = Message<"docker.swarmkit.v1.VolumeMove"> & {
+export declare type VolumeMove = Message<'docker.swarmkit.v1.VolumeMove'> & {
   /**
    * @generated from field: string id = 1;
    */
@@ -1298,7 +1427,7 @@ export declare const VolumeMove_PhaseSchema: GenEnum<VolumeMove_Phase>;
 /**
  * @generated from message docker.swarmkit.v1.Secret
  */
-export declare type Secret = Message<"docker.swarmkit.v1.Secret"> & {
+export declare type Secret = Message<'docker.swarmkit.v1.Secret'> & {
   /**
    * @generated from field: string id = 1;
    */
@@ -1329,7 +1458,7 @@ export declare const SecretSchema: GenMessage<Secret>;
 /**
  * @generated from message docker.swarmkit.v1.Config
  */
-export declare type Config = Message<"docker.swarmkit.v1.Config"> & {
+export declare type Config = Message<'docker.swarmkit.v1.Config'> & {
   /**
    * @generated from field: string id = 1;
    */
@@ -1351,4 +1480,3 @@ export declare type Config = Message<"docker.swarmkit.v1.Config"> & {
  * Use `create(ConfigSchema)` to create a new message.
  */
 export declare const ConfigSchema: GenMessage<Config>;
-

@@ -1,12 +1,13 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { CommandError } from '../../../base/command-error.ts';
-import type { DrainPlan } from '../../../base/engine-api/index.ts';
+import type { DrainPlan, NodeDrain } from '../../../base/engine-api/index.ts';
+import { EngineError } from '../../../base/engine-client/errors.ts';
 import { filterQuery } from '../../../base/engine-client/filters.ts';
 import { stateNumber, stateOf } from '../../../base/engine-client/progress.ts';
 import { type Context, command } from '../../command/command.ts';
 import { humanSize } from '../../output/index.ts';
 import { program } from '../../program.ts';
-import { leaveFlag, moveVolume, patiently, untilRunning } from './follow.ts';
+import { followMove, leaveFlag, moveVolume, patiently, untilRunning } from './follow.ts';
 
 const pollMs = 200;
 const stopMs = 15 * 60_000;
@@ -15,6 +16,7 @@ export const drain = command(
   'drain [OPTIONS] NODE',
   "Move a node's volumes, drain it, and wait until its tasks run elsewhere",
   `
+  --cancel        End a drain that is under way
   --dry-run       Only show the plan
   ${leaveFlag}
   `,
@@ -22,6 +24,12 @@ export const drain = command(
     const { client, out } = context;
     const id = (await client.get(`/nodes/${encodeURIComponent(name)}`)).ID ?? '';
     const leaveBehind = flags.on('leave-behind');
+    if (flags.on('cancel')) {
+      if (leaveBehind || flags.on('dry-run')) throw new CommandError('--cancel takes no other option');
+      await client.send(`/skein/nodes/${encodeURIComponent(name)}/drain/cancel`);
+      out.write(`${name} keeps the tasks that it still has. A move that has begun goes on.\n`);
+      return;
+    }
     const first = await readPlan(context, id, leaveBehind);
     out.write(
       describeDrain(first)
@@ -42,6 +50,49 @@ const readPlan = async (context: Context, id: string, leaveBehind: boolean): Pro
 
 export async function carryOutDrain(context: Context, id: string, name: string, leaveBehind: boolean): Promise<void> {
   const { client } = context;
+  const plan = await readPlan(context, id, leaveBehind);
+  refuseObstacles(plan, name);
+  const begin = () => client.send(`/skein/nodes/${id}/drain`, { body: { LeaveBehind: leaveBehind } });
+  const isBegun = await patiently(context, begin).then(() => true, unlessMissing);
+  await (isBegun ? followDrain(context, id, name) : drainFromHere(context, id, name, leaveBehind));
+  await untilRunning(context, plan.Tasks, (nodeId) => nodeId !== id, `${name} is drained, but `);
+  await untilEmpty(context, id, name);
+}
+
+function unlessMissing(error: unknown): false {
+  if (error instanceof EngineError && [404, 405].includes(error.status)) return false;
+  throw error;
+}
+
+async function followDrain(context: Context, id: string, name: string): Promise<void> {
+  const { client, out, err, signal } = context;
+  const followed = new Set<string>();
+  let [shown, isOver] = ['', false];
+  try {
+    for (; !isOver; await sleep(pollMs, undefined, { signal })) {
+      const { Phase, Message, Moves } = (await patiently(context, () =>
+        client.get(`/skein/nodes/${id}/drain/progress`),
+      )) as NodeDrain;
+      isOver = Phase === 'done' || Phase === 'failed';
+      if (Phase === 'failed') throw new CommandError(`cannot drain ${name}: ${Message}`);
+      for (const move of Moves.filter((each) => !followed.has(each))) {
+        followed.add(move);
+        // The manager keeps only the last moves.
+        await followMove(context, move).catch(unlessMissing);
+      }
+      if (Message !== '' && Message !== shown) out.write(`Waiting: ${Message}\n`);
+      shown = Message;
+    }
+  } catch (error) {
+    if (!isOver)
+      err.write(`The manager continues the drain, if it can. To end it: ${program} node drain --cancel ${name}\n`);
+    throw error;
+  }
+}
+
+/** For a leader of an earlier release. */
+async function drainFromHere(context: Context, id: string, name: string, leaveBehind: boolean): Promise<void> {
+  const { client } = context;
   // Volumes go first: a drained node's tasks would start elsewhere without them. More may have come meanwhile.
   let plan = await readPlan(context, id, leaveBehind);
   for (; plan.Moves.length > 0; plan = await readPlan(context, id, leaveBehind)) {
@@ -57,8 +108,6 @@ export async function carryOutDrain(context: Context, id: string, name: string, 
       body: { ...Spec, Availability: 'drain' },
     });
   });
-  await untilRunning(context, plan.Tasks, (nodeId) => nodeId !== id, `${name} is drained, but `);
-  await untilEmpty(context, id, name);
 }
 
 export function describeDrain({ Moves, Tasks, Unused }: DrainPlan): string[] {

@@ -52,18 +52,24 @@ export async function moveVolume(
     return;
   }
   try {
-    const move = await untilMoved(context, id);
-    const volumes = move.Volumes.join(' ');
-    await untilRunning(context, move.Slots, (nodeId) => nodeId === move.ToID, `The data is on ${move.To} now, but `);
-    if (move.LeftBehind?.length) out.write(`Left ${move.LeftBehind.join(' ')} on ${move.From}\n`);
-    if (volumes !== '')
-      out.write(
-        `Moved ${volumes} to ${move.To}. To remove the stale copy: ${program} volume rm --node ${move.From} ${volumes}\n`,
-      );
+    await followMove(context, id);
   } catch (error) {
     if (signal.aborted) err.write('The move continues in the background. Run the same command to follow it.\n');
     throw error;
   }
+}
+
+/** Waits until the tasks of a move run on its target. */
+export async function followMove(context: Context, id: string): Promise<void> {
+  const { out } = context;
+  const move = await untilMoved(context, id);
+  const volumes = move.Volumes.join(' ');
+  await untilRunning(context, move.Slots, (nodeId) => nodeId === move.ToID, `The data is on ${move.To} now, but `);
+  if (move.LeftBehind?.length) out.write(`Left ${move.LeftBehind.join(' ')} on ${move.From}\n`);
+  if (volumes !== '')
+    out.write(
+      `Moved ${volumes} to ${move.To}. To remove the stale copy: ${program} volume rm --node ${move.From} ${volumes}\n`,
+    );
 }
 
 async function untilMoved(context: Context, id: string): Promise<VolumeMove> {

@@ -1,6 +1,7 @@
 import type { Control } from '../types.ts';
 import { clusterControl } from './cluster.ts';
 import { configControl } from './configs.ts';
+import { drainControl } from './drains.ts';
 import { find } from './lookup.ts';
 import { networkLabelControl } from './network-labels.ts';
 import { networkControl } from './networks.ts';
@@ -13,6 +14,7 @@ import { VolumeControl } from './volumes.ts';
 
 /** Creates the control for a store. The loops (startManagerLoops) act on what it writes. */
 export function createControl(options: ControlOptions): Control {
+  const volumes = new VolumeControl(options);
   return {
     store: options.store,
     ...clusterControl(options),
@@ -24,6 +26,7 @@ export function createControl(options: ControlOptions): Control {
     ...secretControl(options),
     ...configControl(options),
     ...rebalanceControl(options),
-    volumes: new VolumeControl(options),
+    volumes,
+    drains: drainControl(options, volumes),
   };
 }

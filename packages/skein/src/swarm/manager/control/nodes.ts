@@ -7,6 +7,7 @@ import { BlacklistedCertificateSchema, NodeRole, NodeStatus_State } from '../../
 import type { ReplicationMember } from '../../replication/index.ts';
 import type { ReadTransaction } from '../../store/index.ts';
 import { issuedDates } from '../ca/index.ts';
+import { givenUp, isDraining } from '../drain/index.ts';
 import { canLoseManager, checkCanManage } from '../group/requirements.ts';
 import { orphanTasks } from '../orchestrator/index.ts';
 import type { Control } from '../types.ts';
@@ -32,6 +33,8 @@ export function nodeControl({
         const node = clone(NodeSchema, get(tx, 'node', id));
         checkRoleChange(tx, node, spec, members());
         startFrom(node, version);
+        if (isDraining(node) && spec.availability !== node.spec?.availability)
+          Object.assign(node, givenUp(tx, node, "the node's availability was changed", now()));
         node.spec = clone(NodeSpecSchema, spec);
         node.spec.membership = node.spec.membership || NodeSpec_Membership.ACCEPTED;
         tx.update('node', node);

@@ -1,16 +1,11 @@
 /** Replaces tasks on busy nodes, so that the scheduler spreads them. The replacement is an update like any other. */
-import { create } from '@bufbuild/protobuf';
-import { timestampFromMs } from '@bufbuild/protobuf/wkt';
 import type { Rebalancing } from '../../../base/engine-api/index.ts';
 import type { Service, Task } from '../../../base/swarmkit/gen/objects_pb.js';
-import {
-  UpdateStatus_UpdateState as State,
-  TaskState,
-  UpdateStatusSchema,
-} from '../../../base/swarmkit/gen/types_pb.js';
-import type { ReadTransaction, WriteTransaction } from '../../store/index.ts';
+import { TaskState } from '../../../base/swarmkit/gen/types_pb.js';
+import type { ReadTransaction } from '../../store/index.ts';
+import { displaceTasks, isBehind, isUpdating } from '../orchestrator/index.ts';
 import { Simulation } from '../scheduler/simulation.ts';
-import { isOutdated, isWanted, stateOf } from '../tasks.ts';
+import { isWanted, stateOf } from '../tasks.ts';
 import type { Control } from '../types.ts';
 import { nodeName } from '../volumes/claims.ts';
 import { hasData, serviceName } from '../volumes/data.ts';
@@ -34,7 +29,8 @@ export function rebalanceControl({ store, now = Date.now }: ControlOptions): Pic
           if (obstacle) result.Skipped.push({ Service: serviceName(service), Reason: obstacle });
           const displaced = obstacle ? [] : displace(simulation, service, free);
           result.Tasks.push(...displaced.map((task) => ({ ...nameOfSlot(task), Node: nodeName(tx, task.nodeId) })));
-          if (displaced.length > 0 && !isDryRun) begin(tx, service, displaced, now());
+          if (displaced.length > 0 && !isDryRun)
+            displaceTasks(tx, service, displaced, 'rebalancing in progress', now());
         }
         return result;
       }),
@@ -51,10 +47,7 @@ function obstacleOf(
 ): string | undefined {
   if (!isReplicated(service)) return 'it is not a replicated service';
   if (running.length > 0 && free.length === 0) return 'its tasks have data: use "skein volume move"';
-  const state = service.updateStatus?.state;
-  const isUpdating = state === State.UPDATING || state === State.ROLLBACK_STARTED;
-  const isBehind = running.some((task) => isOutdated(tx, { ...service, displacedTasks: [] }, task));
-  return isUpdating || isBehind ? 'its update has not ended: see "skein service ps"' : undefined;
+  return isUpdating(service) || isBehind(tx, service) ? 'its update has not ended: see "skein service ps"' : undefined;
 }
 
 /** @returns the tasks for which the scheduler knows a strictly better node. */
@@ -80,13 +73,4 @@ function displace(simulation: Simulation, service: Service, tasks: readonly Task
       left.delete(source.node.id);
     }
   }
-}
-
-function begin(tx: WriteTransaction, service: Service, tasks: readonly Task[], now: number): void {
-  const updateStatus = create(UpdateStatusSchema, {
-    state: State.UPDATING,
-    message: 'rebalancing in progress',
-    startedAt: timestampFromMs(now),
-  });
-  tx.update('service', { ...service, displacedTasks: tasks.map(({ id }) => id), updateStatus });
 }

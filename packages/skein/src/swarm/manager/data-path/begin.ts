@@ -67,8 +67,11 @@ const refusal = (obstacles: readonly string[]): SkeinError =>
 
 function obstacleOf(node: Node): string | undefined {
   const name = hostName(node);
+  // Right after an election, or while the other managers hang, the leader has not heard from healthy nodes either.
+  if (node.status?.state === NodeStatus_State.DOWN)
+    return `node ${name} is not ready: see "skein doctor". Only if it is gone for good: "docker node rm --force ${node.id}"`;
   if (node.status?.state !== NodeStatus_State.READY)
-    return `node ${name} is not ready: start its daemon, or remove it with "docker node rm --force ${node.id}"`;
+    return `node ${name} is not ready, because it has not reported to this leader yet: try again in a minute`;
   if (!runsSkein(node)) return `node ${name} runs dockerd: run "skein migrate" there`;
   if (!hasFeature(node, 'data-path-change')) return `node ${name} runs an earlier release of Skein: upgrade it`;
   return undefined;

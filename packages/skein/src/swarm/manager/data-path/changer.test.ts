@@ -118,7 +118,10 @@ for (const phase of phases) {
   test(`a node that fails, is down or is silent in ${Phase[phase]} ${isUndone ? 'undoes the change' : 'is awaited'}`, (t) => {
     const troubles: [RegExp, (swarm: ReturnType<typeof swarmOf>) => void][] = [
       [/^node host-n3 has failed: no {2}module$/, (swarm) => swarm.report(['n3'], { error: 'no\u001b module' })],
-      [/^node host-n3 is down: start its daemon, or remove it/, (swarm) => swarm.cluster.changeNode('n3', down)],
+      [
+        /^node host-n3 is down: see "skein doctor". Only if it is gone for good/,
+        (swarm) => swarm.cluster.changeNode('n3', down),
+      ],
       [/^node host-n3 has not answered$/, (swarm) => swarm.cluster.run(121_000, 121_000)],
     ];
     for (const [message, cause] of troubles) {
@@ -148,7 +151,7 @@ test('nodes that cannot take part are named with the remedy, and no pool is adde
     message: [
       'the data path cannot change: node host-n1 runs an earlier release of Skein: upgrade it',
       'node host-n2 runs dockerd: run "skein migrate" there',
-      'node host-n3 is not ready: start its daemon, or remove it with "docker node rm --force n3"',
+      'node host-n3 is not ready: see "skein doctor". Only if it is gone for good: "docker node rm --force n3"',
       'the gossip uses UDP 7946: choose another port',
     ].join('\n'),
   });

@@ -81,7 +81,8 @@ const isUsable = ({ vtep, advertiseAddr }: DataPathEnd): boolean => isReachable(
 const isDown = ({ status }: Node): boolean => status?.state === NodeStatus_State.DOWN;
 
 function troubleOf(change: DataPathChange, node: Node, reports: Reports): string {
-  if (isDown(node)) return `is down: start its daemon, or remove it with "docker node rm --force ${node.id}"`;
+  if (isDown(node))
+    return `is down: see "skein doctor". Only if it is gone for good: "docker node rm --force ${node.id}"`;
   const report = reportOf(change, node, reports);
   return report ? `has failed: ${errorOf(change, report)}` : 'has not answered';
 }

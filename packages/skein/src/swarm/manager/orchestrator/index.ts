@@ -3,9 +3,12 @@
  * desired state, but not where they run. Each service is reconciled in one transaction: stop tasks that cannot go on,
  * scale, continue an update, and release tasks that were held back.
  */
+
+export { displaceTasks, isBehind, isUpdating } from './displace.ts';
 export { Orchestrator } from './orchestrator.ts';
 export { OrphanKeeper, orphanTasks } from './orphans.ts';
 export { TaskReaper } from './reaper.ts';
 export { ReplacementLog } from './replacement-log.ts';
 export { stopTimeoutMs } from './restart.ts';
 export { isPresent } from './slots.ts';
+export { setUpdateStatus } from './update-status.ts';

@@ -1,6 +1,10 @@
 import { durationMs } from '@bufbuild/protobuf/wkt';
 import type { Service, Task } from '../../../base/swarmkit/gen/objects_pb.js';
-import { RestartPolicy_RestartCondition as Condition, TaskState } from '../../../base/swarmkit/gen/types_pb.js';
+import {
+  RestartPolicy_RestartCondition as Condition,
+  UpdateConfig_UpdateOrder as Order,
+  TaskState,
+} from '../../../base/swarmkit/gen/types_pb.js';
 import type { ReadTransaction, WriteTransaction } from '../../store/index.ts';
 import { isGivenUp, isUnreachable, mayFailOver } from '../failover.ts';
 import {
@@ -19,6 +23,7 @@ import {
   setDesiredState,
   stateOf,
 } from '../tasks.ts';
+import { hasData } from '../volumes/data.ts';
 import { restartsOf } from './attempts.ts';
 import { canReplace, isGlobal, type Slot, slotsOf, wantedTasks } from './slots.ts';
 
@@ -85,16 +90,22 @@ export function settleReplacements(tx: WriteTransaction, service: Service): void
       hasSameSpec(a, b) && isOutdated(tx, service, a) === isOutdated(tx, service, b);
     for (const task of tasks.filter(isAlive)) {
       const isSuperseded = reachable.includes(task)
-        ? preferred(reachable.filter((other) => isAlike(task, other))) !== task
+        ? preferred(
+            tx,
+            service,
+            reachable.filter((other) => isAlike(task, other)),
+          ) !== task
         : reachable.some((other) => hasStarted(other) && canReplace(service, other, task));
       if (isSuperseded) setDesiredState(tx, task.id, hasStarted(task) ? TaskState.SHUTDOWN : TaskState.REMOVE);
     }
   }
 }
 
-/** @param tasks oldest first. */
-function preferred(tasks: readonly Task[]): Task | undefined {
-  return tasks.findLast(hasStarted) ?? tasks[0];
+/** With `start-first`, a task that serves never gives way to one that only starts. @param tasks oldest first. */
+function preferred(tx: ReadTransaction, service: Service, tasks: readonly Task[]): Task | undefined {
+  const startsFirst = service.spec?.update?.order === Order.START_FIRST && !tasks.some((task) => hasData(tx, task));
+  const serving = startsFirst ? tasks.findLast((task) => stateOf(task) === TaskState.RUNNING) : undefined;
+  return serving ?? tasks.findLast(hasStarted) ?? tasks[0];
 }
 
 function hasStarted(task: Task): boolean {

@@ -6,6 +6,7 @@ import { LogBroker as LogBrokerService } from '../../../base/swarmkit/gen/logbro
 import { Managers } from '../../../base/swarmkit/gen/managers_pb.js';
 import { ResourceAllocator } from '../../../base/swarmkit/gen/resource_pb.js';
 import type { Store } from '../../store/index.ts';
+import type { Quarantine } from '../allocator/index.ts';
 import { CertificateService, CertificateSigner } from '../ca/index.ts';
 import type { DataPathChanger } from '../data-path/index.ts';
 import { Dispatcher } from '../dispatcher/index.ts';
@@ -33,6 +34,7 @@ export interface LeaderServicesOptions {
   readonly refusals: RefusalLog;
   /** This host's view of the nodes' hosts. */
   readonly witness?: HostWitness | undefined;
+  readonly quarantine?: Quarantine | undefined;
   readonly dataPath?: DataPathChanger | undefined;
   /** Without it, this manager accepts no others. */
   readonly managers?: ServiceImpl<typeof Managers> | undefined;
@@ -67,7 +69,7 @@ export class LeaderServices implements AsyncDisposable {
           .service(NodeCA, certificates.nodeCa(), small)
           .service(DispatcherService, dispatcher.service())
           .service(LogBrokerService, logs.service())
-          .service(ResourceAllocator, resourceAllocator(store, clock), small);
+          .service(ResourceAllocator, resourceAllocator(store, clock, options.quarantine), small);
         if (managers !== undefined) router.service(Managers, managers, small);
       },
     });

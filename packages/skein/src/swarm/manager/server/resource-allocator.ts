@@ -2,20 +2,24 @@ import { create } from '@bufbuild/protobuf';
 import { timestampFromMs } from '@bufbuild/protobuf/wkt';
 import type { ServiceImpl } from '@connectrpc/connect';
 import { type Clock, hasFeature, newObjectId, RpcError, rpcInvalid } from '../../../base/index.ts';
-import { type Network, TaskSchema } from '../../../base/swarmkit/gen/objects_pb.js';
+import { type Network, type Task, TaskSchema } from '../../../base/swarmkit/gen/objects_pb.js';
 import type { ResourceAllocator } from '../../../base/swarmkit/gen/resource_pb.js';
 import { TaskState } from '../../../base/swarmkit/gen/types_pb.js';
 import type { ReadTransaction, Store } from '../../store/types.ts';
-import { networkName, permanentObstacle } from '../allocator/index.ts';
+import { AddressBook, networkName, permanentObstacle, type Quarantine } from '../allocator/index.ts';
 import { isEnforced } from '../policy.ts';
-import { isAttachment } from '../tasks.ts';
+import { isAlive, isAttachment, isWanted } from '../tasks.ts';
 import { callerOf } from './peer.ts';
 
 /** Maximum number of attachments per node. Hosts run fewer containers. */
 const maxAttachments = 1_024;
 
 /** @returns the ResourceAllocator service: attachment tasks for standalone containers on attachable networks. */
-export function resourceAllocator(store: Store, clock: Clock): ServiceImpl<typeof ResourceAllocator> {
+export function resourceAllocator(
+  store: Store,
+  clock: Clock,
+  quarantine?: Quarantine,
+): ServiceImpl<typeof ResourceAllocator> {
   return {
     attachNetwork: ({ config, containerId }, { values }) => {
       const { nodeId } = callerOf(values);
@@ -29,7 +33,10 @@ export function resourceAllocator(store: Store, clock: Clock): ServiceImpl<typeo
           throw new RpcError('FailedPrecondition', text);
         }
         // Nodes give out the addresses of other networks themselves.
-        const addresses = (network.spec?.driverConfig?.name || 'overlay') === 'overlay' ? config.addresses : [];
+        const isOverlay = (network.spec?.driverConfig?.name || 'overlay') === 'overlay';
+        const addresses = isOverlay ? config.addresses : [];
+        if (isOverlay && addresses.length === 0 && quarantine)
+          requireRoom(transaction, new AddressBook(transaction, quarantine), network, containerId);
         for (const address of addresses) {
           const why = permanentObstacle(transaction, network, address);
           if (why !== '') {
@@ -71,6 +78,19 @@ export function resourceAllocator(store: Store, clock: Clock): ServiceImpl<typeo
       return {};
     },
   };
+}
+
+/** The container would wait in vain, and its node would not learn why. An address that is about to be free is worth the wait. */
+function requireRoom(tx: ReadTransaction, book: AddressBook, network: Network, containerId: string): void {
+  if (!network.ipam?.configs.length || book.free(network) > 0n) return;
+  const isLeaving = (task: Task): boolean =>
+    isAlive(task) &&
+    task.networks.some((each) => each.network?.id === network.id) &&
+    (!isWanted(task) ||
+      (task.spec?.runtime.case === 'attachment' && task.spec.runtime.value.containerId === containerId));
+  if (tx.list('task').some(isLeaving)) return;
+  const remedy = `add a subnet with "skein network update --subnet-add SUBNET ${networkName(network)}"`;
+  throw new RpcError('ResourceExhausted', `${book.describeFull(network)}: ${remedy}`);
 }
 
 function attachableNetwork(transaction: ReadTransaction, target: string): Network {

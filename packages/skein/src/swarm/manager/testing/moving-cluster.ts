@@ -5,7 +5,9 @@ import { hasCode, silentLogger } from '../../../base/index.ts';
 import type { Task, VolumeMove } from '../../../base/swarmkit/gen/objects_pb.js';
 import type { ServiceSpec } from '../../../base/swarmkit/gen/specs_pb.js';
 import { NodeStatus_State, TaskState } from '../../../base/swarmkit/gen/types_pb.js';
+import { drainControl } from '../control/drains.ts';
 import { VolumeControl } from '../control/volumes.ts';
+import { Drainer } from '../drain/index.ts';
 import { isAlive } from '../tasks.ts';
 import { claimsIn, isCurrent, isUnderWay, movesIn, Phase } from '../volumes/claims.ts';
 import { TestCluster } from './cluster.ts';
@@ -23,13 +25,16 @@ export class MovingCluster extends TestCluster {
   readonly acknowledged = new Map<string, number[]>();
   /** A failed test prints these events. */
   readonly history: string[] = [];
-  readonly volumes = new VolumeControl({
+  readonly #options = {
     store: this.store,
     logger: silentLogger(),
     nodeVolumes: this.nodes.api,
-    copied: (id) => this.mover?.copied(id) ?? 0,
+    copied: (id: string) => this.mover?.copied(id) ?? 0,
     now: this.clock.date,
-  });
+  };
+  readonly volumes = new VolumeControl(this.#options);
+  readonly drains = drainControl(this.#options, this.volumes);
+  #drainer: Drainer | undefined;
   /** False for tests in which the user or the policy `follow` gives up data. */
   isChecked = true;
   readonly #closed = new AbortController();
@@ -62,8 +67,15 @@ export class MovingCluster extends TestCluster {
 
   override async [Symbol.asyncDispose](): Promise<void> {
     this.#closed.abort();
+    this.#drainer?.[Symbol.dispose]();
     await Promise.all(this.#actions);
     await super[Symbol.asyncDispose]();
+  }
+
+  override async restartLoops(): Promise<void> {
+    this.#drainer?.[Symbol.dispose]();
+    await super.restartLoops();
+    this.#drainer = new Drainer({ ...this.#options, clock: this.clock }, this.volumes);
   }
 
   get moves(): readonly VolumeMove[] {

@@ -1,0 +1,3 @@
+/** drain: empties a node for `skein node drain`, whether or not that command still runs. */
+export { Drainer } from './drainer.ts';
+export { beginDrain, givenUp, giveUpDrain, isDraining, Phase as DrainPhase } from './state.ts';
