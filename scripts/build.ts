@@ -7,7 +7,7 @@
 import { execFileSync } from 'node:child_process';
 import { copyFileSync, cpSync, existsSync, globSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { basename, join, resolve } from 'node:path';
-import type { BuildOptions } from 'esbuild';
+import type { BuildOptions, Plugin } from 'esbuild';
 import { bundledLicences, licencesFile } from '../packaging/licences.ts';
 import { buildVersion, versionFile } from '../packaging/version.ts';
 import { compile, programs } from './bpf/compile.ts';
@@ -16,6 +16,16 @@ const root = resolve(import.meta.dirname, '..');
 
 /** Characters of a line of the bundle: a stack without source maps still leads to a place that can be read. */
 const LINE_LENGTH = 120;
+
+/** Leaves out the project's modules that an index exports and nobody uses, although they run code when they are loaded. */
+const onlyUsedModules: Plugin = {
+  name: 'only-used-modules',
+  setup: (build) =>
+    build.onResolve({ filter: /^\..*\.ts$/ }, ({ resolveDir, path }) => ({
+      path: resolve(resolveDir, path),
+      sideEffects: false,
+    })),
+};
 
 /** Ends the build if npm packages are missing, for example after a pull. */
 function requirePackages(): void {
@@ -77,6 +87,12 @@ async function bundleSkein(): Promise<string[]> {
     ...modules,
     entryPoints: ['packages/skein/src/runtime/container/user-paths/helper.ts'],
     outfile: join(outdir, 'path-helper.js'),
+  });
+  await build({
+    ...modules,
+    entryPoints: ['packages/skein/src/net/discovery/name-server/main.ts'],
+    outfile: join(outdir, 'name-server.js'),
+    plugins: [onlyUsedModules],
   });
   await build({
     ...common,

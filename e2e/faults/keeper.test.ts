@@ -127,6 +127,16 @@ test('the daemon is away', async (t) => {
     await untilJoined();
   });
 
+  await t.test('names resolve at the first attempt while the daemon is frozen', () => {
+    const daemon = lab.host('node1').daemon ?? assert.fail();
+    process.kill(daemon, 'SIGSTOP');
+    try {
+      assert.deepEqual([lookUp('+tries=1', 'web'), lookUp('+tries=1', 'example.test')], [known[0], known[3]]);
+    } finally {
+      process.kill(daemon, 'SIGCONT');
+    }
+  });
+
   await t.test('a service that is created afterwards converges, and its tasks can be reached', async () => {
     create('later');
     await until('both tasks have names', () => lookUp('tasks.later').length === 2);

@@ -3,6 +3,7 @@ import { join } from 'node:path';
 import { NetworkNamespace } from '@skein/netlink';
 import { EventBus, type Logger } from '../../packages/skein/src/base/index.ts';
 import { createDiscovery } from '../../packages/skein/src/net/discovery/discovery.ts';
+import { HostServers } from '../../packages/skein/src/net/discovery/name-server/host-servers.ts';
 import type { NodeNetworks } from '../../packages/skein/src/net/local/index.ts';
 import { createOverlayDriver } from '../../packages/skein/src/net/overlay/driver.ts';
 import { ClusterNetwork } from '../../packages/skein/src/net/sandbox/cluster-network.ts';
@@ -31,7 +32,9 @@ function openNetworking(parts: AsyncDisposableStack, directory: string, logger: 
   const overlay = parts.use(
     createOverlayDriver({ stateDirectory, namespaceDirectory, hostFirewall: inert(), events: new EventBus(), logger }),
   );
-  const discovery = parts.use(createDiscovery({ logger, namesFile: join(directory, 'names.json') }));
+  // It ends with the daemon here. `name-server/process.slow.test.ts` tests the real process.
+  const nameServer = parts.use(new HostServers({ logger, host: NetworkNamespace.current() }));
+  const discovery = parts.use(createDiscovery({ logger, nameServer, namesFile: join(directory, 'names.json') }));
   const below = { overlay, discovery, balancer: parts.use(createBalancer()), logger };
   const namespaces = new ContainerNamespaces(namespaceDirectory);
   const network = parts.use(

@@ -26,6 +26,7 @@ const replaced: Record<string, [model: string, names: string]> = {
     'NetworkNamespace, RouteSocket, udpSocketIn, tcpServerIn, dialTcpIn',
   ],
   'net/discovery/server.ts': ['kernel/dns', 'DnsServer'],
+  'net/discovery/server-port.ts': ['kernel/dns', 'redirectQueries'],
   'net/links/namespaces.ts': ['kernel/overlay', 'NamespaceDirectory'],
   'net/links/index.ts': ['kernel/overlay', 'ensureEndpoint, removeEndpoint, hasIpv6, foreignSubnets'],
   'net/nftables/index.ts': ['kernel/overlay', 'TableWatch'],

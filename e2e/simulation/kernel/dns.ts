@@ -6,7 +6,7 @@ import { as, currentProcess } from '../platform/process.ts';
 import { inert, type Namespace, ownKernel } from './kernel.ts';
 
 export const DnsServer = {
-  async listen(namespace: Namespace, { handler }: DnsServerOptions): Promise<Disposable> {
+  async listen(namespace: Namespace, _ports: unknown, { handler }: DnsServerOptions): Promise<Disposable> {
     const process = currentProcess();
     ownKernel();
     const close = (): void => {
@@ -20,6 +20,11 @@ export const DnsServer = {
       if (outcome instanceof Promise || outcome.type !== 'reply') return [];
       return outcome.reply.answers.flatMap((answer) => (answer.type === 'A' ? answer.address : []));
     };
-    return inert<Disposable>({ [Symbol.dispose]: close });
+    return inert({ ports: { udp: 53, tcp: 53 }, [Symbol.dispose]: close });
   },
 };
+
+export async function redirectQueries(_namespace: Namespace, listen: () => Promise<unknown>): Promise<Disposable> {
+  await listen();
+  return inert();
+}

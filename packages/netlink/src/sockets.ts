@@ -31,6 +31,7 @@ import {
 import { bind, closeOnError, connect, getSocketOption, listen, poll, setSocketOption, socket } from './kernel/libc.ts';
 import { inetAddress } from './kernel/sockaddr.ts';
 import type { NetworkNamespace } from './namespace.ts';
+import { preferSecondSocket } from './probe/filter.ts';
 
 export interface BindOptions {
   /** A local address of the namespace, or '0.0.0.0' or '::'. An IPv6 socket does not accept IPv4. */
@@ -39,8 +40,11 @@ export interface BindOptions {
   readonly port: number;
   /** SO_REUSEADDR. Default false for UDP, true for TCP servers. */
   readonly reuseAddress?: boolean | undefined;
-  /** SO_REUSEPORT: several sockets share the port. Default false. */
-  readonly reusePort?: boolean | undefined;
+  /**
+   * SO_REUSEPORT: several sockets share the port. Default false. With `handover`, the newer of two gets all new datagrams and
+   * connections, so that the older one can finish its work and close without a loss.
+   */
+  readonly reusePort?: boolean | 'handover' | undefined;
 }
 
 export interface ConnectOptions {
@@ -117,6 +121,7 @@ export function tcpListenerIn(namespace: NetworkNamespace, options: BindOptions 
   const fd = openBound(namespace, SOCK_STREAM, { ...options, reuseAddress: options.reuseAddress ?? true });
   return closeOnError(fd, () => {
     listen(fd, options.backlog ?? DEFAULT_BACKLOG);
+    if (options.reusePort === 'handover') preferSecondSocket(fd);
     return fd;
   });
 }
@@ -192,6 +197,7 @@ function openBound(namespace: NetworkNamespace, type: number, options: BindOptio
       if (options.reusePort) setSocketOption(fd, SOL_SOCKET, SO_REUSEPORT, 1);
       if (familyOf(address) === 'ipv6') setSocketOption(fd, IPPROTO_IPV6, IPV6_V6ONLY, 1);
       bind(fd, inetAddress(address, port), `bind ${address} port ${port}`);
+      if (options.reusePort === 'handover' && type === SOCK_DGRAM) preferSecondSocket(fd);
       return fd;
     });
   });

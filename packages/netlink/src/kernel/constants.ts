@@ -31,6 +31,7 @@ export const SO_RCVBUF = 8;
 export const SO_REUSEPORT = 15;
 export const SO_RCVTIMEO = 20;
 export const SO_ATTACH_FILTER = 26;
+export const SO_ATTACH_REUSEPORT_CBPF = 51;
 export const SO_RCVBUFFORCE = 33;
 export const SO_NETNS_COOKIE = 71;
 

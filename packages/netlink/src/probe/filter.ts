@@ -1,5 +1,5 @@
 /** Filters of sockets for marked probes, in classic BPF (linux/filter.h). */
-import { SO_ATTACH_FILTER, SOL_SOCKET } from '../kernel/constants.ts';
+import { SO_ATTACH_FILTER, SO_ATTACH_REUSEPORT_CBPF, SOL_SOCKET } from '../kernel/constants.ts';
 import { address, setSocketOption } from '../kernel/libc.ts';
 import { struct } from '../wire/struct.ts';
 import { MARK_MASK, type ProbeMarks } from './marks.ts';
@@ -79,9 +79,14 @@ export const encodeFilter = (steps: readonly FilterInstruction[]): Uint8Array =>
 export const rejectAll = (): Uint8Array => encodeFilter([{ code: RETURN, value: 0 }]);
 
 /** Sets the filter of a socket. */
-export function attachFilter(fd: number, instructions: Uint8Array): void {
+export function attachFilter(fd: number, instructions: Uint8Array, option = SO_ATTACH_FILTER): void {
   const copy = new Uint8Array(new ArrayBuffer(instructions.length));
   copy.set(instructions);
   const length = copy.length / instruction.size;
-  setSocketOption(fd, SOL_SOCKET, SO_ATTACH_FILTER, program.encode({ length, instructions: address(copy) }));
+  setSocketOption(fd, SOL_SOCKET, option, program.encode({ length, instructions: address(copy) }));
+}
+
+/** Leads everything for a shared port to the second of its sockets. While there is no second one, the kernel ignores this. */
+export function preferSecondSocket(fd: number): void {
+  attachFilter(fd, encodeFilter([{ code: RETURN, value: 1 }]), SO_ATTACH_REUSEPORT_CBPF);
 }

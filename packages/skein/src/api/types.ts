@@ -144,10 +144,11 @@ export interface EngineOptions {
   readonly tracer: Pick<Tracer, 'trace'>;
   readonly traffic: Pick<Traffic, 'report' | 'follow'> &
     Pick<LocalTraffic, 'totals' | 'dropped'> & {
-      /** @returns the number of containers' DNS queries by result. */
-      queries(): Readonly<Record<string, number>>;
-      /** @returns the same for each upstream server. */
-      upstreamQueries(): ReadonlyMap<string, Readonly<Record<string, number>>>;
+      /** @returns the number of containers' DNS queries by result, and the same for each upstream server. */
+      queries(): Promise<{
+        readonly results: Readonly<Record<string, number>>;
+        readonly upstreamTotals: ReadonlyMap<string, Readonly<Record<string, number>>>;
+      }>;
     };
   readonly verdicts: Pick<Verdicts, 'ask' | 'totals'>;
   /** Only for the daemons of a lab. */

@@ -1,5 +1,5 @@
 /** Reads about this host's processes in /proc (proc(5)). Any process may end at any moment, and then has no content. */
-import { readdirSync, readFileSync, readlinkSync } from 'node:fs';
+import { readdirSync, readFileSync, readlinkSync, writeFileSync } from 'node:fs';
 import { basename } from 'node:path';
 import { ignoring } from './errors.ts';
 
@@ -31,13 +31,21 @@ export function programOf(pid: number): string {
   return (name.endsWith('MainThread') && basename(commandLineOf(pid)[0] ?? '').slice(0, longestName)) || name;
 }
 
+/** Names this process for `ps` and `top`. `process.title` would replace the command line, by which all releases know each other. */
+export function nameProcess(name: string): void {
+  ignoring(['EROFS', ...unreadable], () => writeFileSync('/proc/self/comm', name));
+}
+
 /** @returns the targets of the open descriptors, such as `socket:[1234]`. */
 export const openFilesOf = (pid: number): string[] =>
   processEntries(pid, 'fd').map((descriptor) => processLink(pid, `fd/${descriptor}`));
 
 /** @returns fields of proc_pid_stat(5), with the processor time in `ticks` of 10 ms. A missing process has the state X, dead. */
-export function statOf(pid: number): { state: string; parent: number; flags: number; ticks: number; threads: number } {
-  const stat = processFile(pid, 'stat');
+export function statOf(
+  pid: number,
+  file = 'stat',
+): { state: string; parent: number; flags: number; ticks: number; threads: number } {
+  const stat = processFile(pid, file);
   // The name, which is field 2, may contain spaces and parentheses.
   const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
   const field = (number: number): number => Number(fields[number - 3] ?? 0);

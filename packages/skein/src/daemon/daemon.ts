@@ -1,6 +1,7 @@
 /** The order in which the daemon's parts start and recover. They stop in the reverse order. */
 
 import { createLogger } from '../base/index.ts';
+import { nameProcess } from '../base/processes.ts';
 import { releasePrograms } from '../net/balancer/index.ts';
 import { stopManagedContainerd, stopWaitingForMounts, unifiedCgroup } from '../runtime/container/index.ts';
 import { openApi } from './api.ts';
@@ -28,6 +29,7 @@ const exitTimeoutMs = 5_000;
 export async function runDaemon(source: ConfigurationSource): Promise<void> {
   await using parts = new AsyncDisposableStack();
   parts.defer(limitExit);
+  nameProcess('skeind');
   const stopping = Promise.withResolvers<NodeJS.Signals>();
   // An earlier signal ends the process like a crash, so users can end a start that hangs.
   const beforeApi = (): void => {
@@ -48,7 +50,9 @@ export async function removeEverything(source: ConfigurationSource): Promise<voi
   const settings = readSettings(source);
   {
     await using parts = new AsyncDisposableStack();
-    await removeObjects(await start(source, parts, { isPurge: true }));
+    const started = await start(source, parts, { isPurge: true });
+    await removeObjects(started);
+    await started.nameServer.endAll();
   }
   await stopManagedContainerd(managedContainerd(pathsOf(settings)));
   await removeDirectories(pathsOf(settings));

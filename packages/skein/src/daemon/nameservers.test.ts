@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { silentLogger } from '../base/index.ts';
 import type { Settings } from './configuration/index.ts';
-import { stepResolverOf } from './nameservers.ts';
+import { followNameservers, stepResolverOf } from './nameservers.ts';
 
 const stub = 'nameserver 127.0.0.53\nsearch lan\noptions edns0';
 const resolverWith = (host: string, resolved: string, settings: Partial<Settings> = {}) =>
@@ -24,4 +25,17 @@ test("each DNS setting replaces its part of the host's resolver", async () => {
     search: ['lan'],
     options: ['rotate'],
   });
+});
+
+test('other servers are passed on once, and a file without any changes nothing', (t) => {
+  t.mock.timers.enable({ apis: ['setTimeout'] });
+  let [nameservers, changes] = [['192.0.2.1'], 0];
+  const read = () => ({ nameservers, search: [], options: [] });
+  using _following = followNameservers(read, async () => void changes++, silentLogger());
+  const counts = [['192.0.2.1'], ['192.0.2.1'], [], ['192.0.2.2']].map((next) => {
+    nameservers = next;
+    t.mock.timers.tick(6_000);
+    return changes;
+  });
+  assert.deepEqual(counts, [1, 1, 1, 2]);
 });

@@ -2,6 +2,7 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { hasCode } from '@skein/netlink';
+import { errorText, everyTick, type Logger } from '../base/index.ts';
 import { parseResolvConf, type ResolvConf } from '../net/discovery/index.ts';
 import type { Settings } from './configuration/index.ts';
 
@@ -9,6 +10,7 @@ const hostFile = '/etc/resolv.conf';
 /** With systemd-resolved, the host's file only names the stub, and this one has the servers. */
 const resolvedFile = '/run/systemd/resolve/resolv.conf';
 const resolvedStub = '127.0.0.53';
+const followMs = 5_000;
 
 /** @returns the plain addresses of the host's DNS servers, except link-local ones. */
 export function hostNameservers(): string[] {
@@ -21,6 +23,24 @@ export function hostNameservers(): string[] {
 /** @returns the resolver of containers without one of their own: the host's, with the parts that the settings replace. */
 export function resolverOf(settings: Settings): ResolvConf {
   return withSettings(parseResolvConf(readFileSync(hostFile, 'utf8')), settings);
+}
+
+/** Calls `changed` when the servers are others. A file without any may be half written, and changes nothing. */
+export function followNameservers(read: () => ResolvConf, changed: () => Promise<void>, logger: Logger): Disposable {
+  let [known, lastError] = ['', ''];
+  const look = async (): Promise<void> => {
+    const servers = read().nameservers.join();
+    if (servers === '' || servers === known) return;
+    known = servers;
+    await changed();
+  };
+  return everyTick(followMs, () => {
+    look().catch((cause: unknown) => {
+      const error = errorText(cause);
+      if (error !== lastError) logger.warn({ error }, "containers may not use the host's present DNS servers");
+      lastError = error;
+    });
+  });
 }
 
 /**

@@ -1,16 +1,16 @@
 /** Opens the parts that make up containers' networks, and adopts the networks of an earlier daemon. */
 import { existsSync } from 'node:fs';
-import { relative } from 'node:path';
+import { join, relative } from 'node:path';
 import { NetworkNamespace } from '@skein/netlink';
 import { predefinedId } from '../api/index.ts';
 import { createLoadBalancer } from '../net/balancer/index.ts';
-import { createDiscovery } from '../net/discovery/index.ts';
+import { createDiscovery, NameServerLink } from '../net/discovery/index.ts';
 import { FirewalldZone, HostFirewall, NodeNetworks } from '../net/local/index.ts';
 import { createOverlayDriver } from '../net/overlay/index.ts';
 import { ContainerNamespaces, ContainerNetwork, ingressSandboxId } from '../net/sandbox/index.ts';
 import { type ContainerInspect, type ContainerRuntime, unifiedCgroup } from '../runtime/container/index.ts';
 import { keeperFiles } from './keeper/index.ts';
-import { hostNameservers, resolverOf } from './nameservers.ts';
+import { followNameservers, hostNameservers, resolverOf } from './nameservers.ts';
 import { openEgress, openPolicy } from './policy.ts';
 import type { DaemonProcess } from './process.ts';
 
@@ -33,11 +33,18 @@ export async function openNetworking(daemon: DaemonProcess) {
   const overlay = parts.use(
     createOverlayDriver({ ...shared, stateDirectory: layout.overlay, namespaceDirectory, fastPath, cachesFlows }),
   );
+  const nameServer = parts.use(
+    new NameServerLink({
+      directory: join(paths.execRoot, 'name-server'),
+      readyFile: keeperFiles(paths.execRoot).record,
+      logger: log('discovery'),
+    }),
+  );
   const discovery = parts.use(
     createDiscovery({
       logger: log('discovery'),
       namesFile: layout.names,
-      serversFile: keeperFiles(paths.execRoot).dnsServers,
+      nameServer,
       usesPrograms: settings['connect-time'] === 'auto',
     }),
   );
@@ -56,7 +63,8 @@ export async function openNetworking(daemon: DaemonProcess) {
   const network = parts.use(
     new ContainerNetwork({ ...below, stateDirectory: layout.sandboxes, hostResolver, logger: log('sandbox') }),
   );
-  return { ...below, network, defaultId, policy: await openPolicy(daemon, overlay, network) };
+  parts.use(followNameservers(hostResolver, () => network.renewResolvers(), log('discovery')));
+  return { ...below, nameServer, network, defaultId, policy: await openPolicy(daemon, overlay, network) };
 }
 
 async function connectTime({ settings }: DaemonProcess) {
@@ -71,7 +79,7 @@ async function connectTime({ settings }: DaemonProcess) {
 export async function adoptNetworks(
   { stored, isPurge }: DaemonProcess,
   runtime: ContainerRuntime,
-  { network, nodeNetworks, defaultId, firewalld }: Networking,
+  { network, nodeNetworks, defaultId, firewalld, nameServer }: Networking,
 ): Promise<void> {
   const lost = (await runtime.list()).filter(({ Id, State }) => stored.toStop.has(Id) && State.Running);
   await Promise.all(lost.map(({ Id }) => runtime.stop(Id)));
@@ -82,6 +90,7 @@ export async function adoptNetworks(
   nodeNetworks.renewDefault(network.nodeEndpoints(defaultId).length > 0);
   if (!isPurge) nodeNetworks.provideDefault();
   void firewalld.settle();
+  await nameServer.endOthers();
 }
 
 const hasNetwork = ({ State }: ContainerInspect): boolean =>

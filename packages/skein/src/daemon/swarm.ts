@@ -18,7 +18,7 @@ import { serveReach } from '../tasks/reach/index.ts';
 import { serveVolumes } from '../tasks/volumes/index.ts';
 import { releaseCompilers } from './compilers.ts';
 import { DaemonDiagnosis } from './diagnosis.ts';
-import { leavePlace } from './keeper/index.ts';
+import { leavePlace, readHang } from './keeper/index.ts';
 import { hostNameservers } from './nameservers.ts';
 import type { Networking } from './networking.ts';
 import { openVerdicts, policyFacts, policyPlugins } from './policy.ts';
@@ -65,6 +65,7 @@ export async function openSwarm(
       watch,
       survey,
       blocks: () => daemon.loop.blocks(),
+      hang: () => readHang(daemon.paths.execRoot),
       logger: log('diagnosis'),
     }),
   );

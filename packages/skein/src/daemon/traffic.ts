@@ -49,8 +49,7 @@ export function openTraffic(
     follow: (...request) => traffic.follow(...request),
     totals: () => local.totals(),
     dropped: () => local.dropped(),
-    queries: () => discovery.inspect().results,
-    upstreamQueries: () => discovery.inspect().upstreamTotals,
+    queries: () => discovery.queries(),
     [Symbol.dispose]: () => local[Symbol.dispose](),
   };
 }

@@ -8,7 +8,7 @@ import type { Engine } from '../types.ts';
 import { engineMetrics, processMetrics } from './engine.ts';
 import { contentType, exposition, gaugeBy, type Metric } from './exposition.ts';
 import { diskMetrics, hostMetrics } from './host.ts';
-import { skeinMetrics } from './skein.ts';
+import { nameMetrics, skeinMetrics } from './skein.ts';
 import { swarmMetrics } from './swarm.ts';
 
 /** Prometheus keeps one connection for each target. */
@@ -16,7 +16,7 @@ const maxConnections = 64;
 /** Prometheus waits for ten seconds by default. */
 const sourceTimeoutMs = 5_000;
 
-/** Metrics that depend on containerd or a disk. If one of those fails or hangs, the others matter all the more. */
+/** Metrics that depend on containerd, a disk or the name server. If one of those fails or hangs, the others matter all the more. */
 type Sources = Readonly<Record<string, () => Promise<Metric[]>>>;
 
 /** @returns a server that does not listen yet. */
@@ -25,6 +25,7 @@ export function createMetricsServer(engine: Engine): Server {
     engine: oneAtATime(() => engineMetrics(engine)),
     host: () => hostMetrics(engine),
     disk: () => diskMetrics(engine),
+    names: () => nameMetrics(engine),
   };
   const server = createServer(({ method = '', url = '' }, response) => {
     const path = url.split('?', 1)[0];

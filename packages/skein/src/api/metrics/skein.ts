@@ -19,18 +19,6 @@ export function skeinMetrics({ diagnosis, swarm, traffic, verdicts }: Engine): M
       kind: 'counter' as const,
       samples: traffic.dropped().map(({ network, reason, packets }) => [{ network, reason }, packets] as const),
     },
-    {
-      ...gaugeBy('skein_dns_questions_total', 'DNS queries of containers by result.', 'result', traffic.queries()),
-      kind: 'counter' as const,
-    },
-    {
-      name: 'skein_dns_upstream_queries_total',
-      help: 'Queries for outside names by upstream server and result.',
-      kind: 'counter' as const,
-      samples: [...traffic.upstreamQueries()].flatMap(([server, counts]) =>
-        Object.entries(counts).map(([result, count]) => [{ server, result }, count] as const),
-      ),
-    },
     denials(verdicts.totals()),
     findings(doctor.findings),
     gaugeBy('skein_doctor_verdict', 'The verdict of "skein doctor" in the background has the value 1.', 'verdict', {
@@ -40,6 +28,24 @@ export function skeinMetrics({ diagnosis, swarm, traffic, verdicts }: Engine): M
   ];
   // Only managers see the whole cluster.
   return swarm.status().controlAvailable ? [...metrics, addresses(diagnosis.networks()), unfitNodes(swarm)] : metrics;
+}
+
+export async function nameMetrics({ traffic }: Engine): Promise<Metric[]> {
+  const { results, upstreamTotals } = await traffic.queries();
+  return [
+    {
+      ...gaugeBy('skein_dns_questions_total', 'DNS queries of containers by result.', 'result', results),
+      kind: 'counter',
+    },
+    {
+      name: 'skein_dns_upstream_queries_total',
+      help: 'Queries for outside names by upstream server and result.',
+      kind: 'counter',
+      samples: [...upstreamTotals].flatMap(([server, counts]) =>
+        Object.entries(counts).map(([result, count]) => [{ server, result }, count] as const),
+      ),
+    },
+  ];
 }
 
 const unfitNodes = (swarm: Engine['swarm']): Metric => ({

@@ -85,8 +85,7 @@ export const fakeTraffic: EngineOptions['traffic'] = {
   },
   totals: () => [{ source: 'web', destination: 'db', protocol: 'tcp', toServer: true, counts }],
   dropped: () => [{ network: 'shop', reason: 'NETFILTER_DROP', packets: 4 }],
-  queries: () => ({ own: 3 }),
-  upstreamQueries: () => new Map([['192.0.2.53', { slow: 2 }]]),
+  queries: async () => ({ results: { own: 3 }, upstreamTotals: new Map([['192.0.2.53', { slow: 2 }]]) }),
 };
 
 export const noNodes: EngineOptions['nodes'] = {

@@ -11,7 +11,7 @@ export const descriptors = {
   api: 3,
   /** Listens at `control`. A starting daemon stays connected. It sends a byte, and gets one when the logs are closed. */
   control: 4,
-  /** Leads to the daemon that started the keeper, and ends with it. A line wakes the keeper, which answers when it is ready. */
+  /** Leads to the daemon that started the keeper, and ends with it. An empty line wakes the keeper, which answers when it is ready. */
   parent: 5,
 } as const;
 
@@ -26,9 +26,9 @@ export const keeperFiles = (execRoot: string) => {
     directory,
     record: join(directory, 'keeper.json'),
     control: join(directory, 'control'),
-    dnsServers: join(directory, 'dns-servers'),
     place: join(directory, 'gossip.json'),
     overlayState: join(directory, 'overlay'),
+    hang: join(directory, 'hang.json'),
     log: join(directory, 'keeper.log'),
   };
 };

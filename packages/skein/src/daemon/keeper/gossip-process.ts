@@ -1,4 +1,4 @@
-/** The keeper's child `skein keeper-gossip`. In a process of its own, it cannot take socket, names and logs down with it. */
+/** The keeper's child `skein keeper-gossip`. In a process of its own, it cannot take socket and logs down with it. */
 
 import { type ChildProcess, spawn } from 'node:child_process';
 import { existsSync } from 'node:fs';

@@ -1,13 +1,14 @@
 /** The daemon's side: it takes the API's socket from the former keeper, and keeps one of its own ready. */
 
 import { spawn } from 'node:child_process';
-import { closeSync, lstatSync, openSync, rmSync, statSync } from 'node:fs';
+import { closeSync, lstatSync, rmSync } from 'node:fs';
 import type { Socket } from 'node:net';
 import { resolve } from 'node:path';
 import { copyDescriptor, unixListener } from '@skein/netlink';
-import { backoffMs, errorText, type Logger, makePrivateDirectory, paces } from '../../base/index.ts';
+import { backoffMs, errorText, everyTick, type Logger, makePrivateDirectory, paces } from '../../base/index.ts';
 import { ownCommand } from '../../base/own-processes.ts';
 import { writeCache } from '../../base/state/index.ts';
+import { openProcessLog } from '../../base/state/process-log.ts';
 import {
   backlog,
   descriptors,
@@ -20,12 +21,24 @@ import {
 } from './files.ts';
 import { ask, FormerKeeper } from './former.ts';
 
-/** A shell needs a fiftieth of Node's memory. `read` also returns when the daemon has died. */
-const standby = `read -r line <&${descriptors.parent}; exec "$@"`;
-/** A stopping daemon waits this long until its keeper answers lookups, in milliseconds. */
+/** The daemon writes a dot this often, in milliseconds. */
+const pulseMs = 5_000;
+/**
+ * A shell needs a thirtieth of Node's memory. It becomes the keeper when the daemon says so, or has died. While no dot arrives,
+ * `keeper-watch` runs. The command ends with `keeper` and two directories.
+ */
+const standby = `
+listen() { pulse=; IFS= read -r -N 1 "$@" pulse <&${descriptors.parent}; }
+pulse=.
+while [[ $pulse == . ]]; do
+  listen -t ${(3 * pulseMs) / 1000}
+  (($? > 128)) && [[ -z $pulse ]] || continue
+  "\${@:1:$#-3}" keeper-watch "\${@: -2}" $PPID ${Object.values(descriptors).join('>&- ')}>&- &
+  listen && kill $! && wait $!
+done
+exec "$@"`;
+/** A stopping daemon waits this long until its keeper is ready, in milliseconds. */
 const wakeTimeoutMs = 5_000;
-/** A new keeper empties a larger log. */
-const maximumLogBytes = 1024 * 1024;
 
 export interface KeeperOptions {
   readonly dataRoot: string;
@@ -47,6 +60,7 @@ export class Keeper implements Disposable {
   #restart: NodeJS.Timeout | undefined;
   #failures = 0;
   #isLeaving = false;
+  readonly #pulse = everyTick(pulseMs, () => this.#isLeaving || this.#link?.write('.'));
 
   private constructor(options: KeeperOptions, former: FormerKeeper | undefined) {
     this.#options = options;
@@ -59,7 +73,7 @@ export class Keeper implements Disposable {
     return new Keeper(options, await FormerKeeper.contact(options));
   }
 
-  /** Takes the socket and the containers' output from the former keeper. It still answers lookups until `start`. */
+  /** Takes the socket and the containers' output from the former keeper. One of an earlier release answers lookups until `start`. */
   async takeOver(): Promise<void> {
     const former = this.#former;
     if (former === undefined) return;
@@ -99,7 +113,7 @@ export class Keeper implements Disposable {
     return copyDescriptor(this.#socket.fd);
   }
 
-  /** Replaces the former keeper, which may be of another build. Call it when the daemon answers lookups itself. */
+  /** Replaces the former keeper, which may be of another build. Call it when the name server has all containers. */
   async start(): Promise<void> {
     this.#keepRunning();
     await this.#former?.end();
@@ -109,8 +123,7 @@ export class Keeper implements Disposable {
   }
 
   /**
-   * Wakes the keeper, so that it answers lookups before the daemon closes its DNS servers. The keeper takes over the
-   * containers' output later, when this object is disposed.
+   * Wakes the keeper, so that it is ready for the containers' output. It takes that over when this object is disposed.
    * @param isRestart whether clients of the API should wait for the next daemon.
    */
   async wake({ isRestart }: { isRestart: boolean }): Promise<void> {
@@ -118,12 +131,13 @@ export class Keeper implements Disposable {
     this.#isLeaving = true;
     clearTimeout(this.#restart);
     const isAwake = this.#link && (await ask(this.#link, `\n${isRestart ? '' : noRestart}`, wakeTimeoutMs));
-    if (!isAwake) this.#options.logger.warn('the keeper is not ready: lookups wait until it is');
+    if (!isAwake) this.#options.logger.warn('the keeper is not ready: the containers’ output waits until it is');
   }
 
   [Symbol.dispose](): void {
     this.#isLeaving = true;
     clearTimeout(this.#restart);
+    this.#pulse[Symbol.dispose]();
     this.#link?.destroy();
     this.#former?.[Symbol.dispose]();
     if (this.#isSocketNew && this.#socket) removeSocket(this.#socket.file);
@@ -159,9 +173,7 @@ export class Keeper implements Disposable {
     const [dataRoot, execRoot] = [resolve(this.#options.dataRoot), resolve(this.#options.execRoot)];
     const files = keeperFiles(this.#options.execRoot);
     using opened = new DisposableStack();
-    const isLogFull = (statSync(files.log, { throwIfNoEntry: false })?.size ?? 0) > maximumLogBytes;
-    if (isLogFull) rmSync(files.log);
-    const log = opened.adopt(openSync(files.log, 'a', 0o600), closeSync);
+    const log = opened.adopt(openProcessLog(files.log), closeSync);
     rmSync(files.control, { force: true });
     const control = opened.adopt(unixListener(files.control, backlog), closeSync);
     // The daemon's young generation is larger than the keeper needs. The last flag counts.
@@ -171,7 +183,7 @@ export class Keeper implements Disposable {
       '--max-semi-space-size=1',
     );
     const command = [process.execPath, ...words];
-    const child = spawn('/bin/sh', ['-c', standby, 'skein-keeper', ...command], {
+    const child = spawn('bash', ['-c', standby, 'skein-keeper', ...command], {
       cwd: files.directory,
       detached: true,
       stdio: ['ignore', log, log, this.#socket.fd, control, 'pipe'],

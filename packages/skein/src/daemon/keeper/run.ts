@@ -1,11 +1,11 @@
 /** `skein keeper`: the keeper while its daemon is away. It imports single files, because whole folders would double its size. */
-import { writeSync } from 'node:fs';
+import { rmSync, writeSync } from 'node:fs';
 import { createServer, Socket } from 'node:net';
 import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
 import { createLogger, errorText, ignoring, type Logger, SerialQueue } from '../../base/index.ts';
+import { nameProcess } from '../../base/processes.ts';
 import { layoutOf } from '../../base/state/layout.ts';
 import { lockHolder } from '../../base/state/lock.ts';
-import { KeeperDns } from '../../net/discovery/keeper-dns.ts';
 import { KeeperOutput } from '../../runtime/container/process/keeper-output.ts';
 import { descriptors, keeperFiles, noRestart, readRecord, removeSocket, type SocketFile } from './files.ts';
 import { GossipProcess } from './gossip-process.ts';
@@ -18,6 +18,7 @@ const checkIntervalMs = 100;
 
 /** Runs until another keeper or a signal ends it, or until nothing is left to keep. Then it ends the process. */
 export async function runKeeper([dataRoot = '', execRoot = '']: readonly string[]): Promise<never> {
+  nameProcess('skein-keeper');
   const logger = createLogger('info');
   // The socket would lose its identity with this process.
   process.on('uncaughtException', (error) => logger.error({ err: error }, 'the keeper failed, and continues'));
@@ -36,7 +37,6 @@ class KeeperRun {
   readonly #dataRoot: string;
   readonly #execRoot: string;
   readonly #logger: Logger;
-  readonly #dns: KeeperDns;
   readonly #output: KeeperOutput;
   readonly #gossip: GossipProcess;
   readonly #refusals: Refusals;
@@ -49,11 +49,10 @@ class KeeperRun {
   readonly #steps = new SerialQueue('the keeper');
 
   constructor(dataRoot: string, execRoot: string, logger: Logger) {
-    const { names, containers } = layoutOf(dataRoot);
+    const { containers } = layoutOf(dataRoot);
     this.#dataRoot = dataRoot;
     this.#execRoot = execRoot;
     this.#logger = logger;
-    this.#dns = new KeeperDns({ namesFile: names, serversFile: keeperFiles(execRoot).dnsServers, logger });
     this.#output = new KeeperOutput({ stateDirectory: containers, runDirectory: `${execRoot}/containers`, logger });
     this.#gossip = new GossipProcess(dataRoot, execRoot, logger);
     this.#refusals = new Refusals(descriptors.api, logger);
@@ -95,6 +94,8 @@ class KeeperRun {
 
   #giveUp(socket: SocketFile, reason: string): string {
     removeSocket(socket);
+    // The name server takes this as its signal to end.
+    rmSync(keeperFiles(this.#execRoot).record, { force: true });
     return reason;
   }
 
@@ -105,14 +106,11 @@ class KeeperRun {
     });
     // `close` follows.
     parent.on('error', () => undefined);
-    void this.#step(() => this.#output.hold());
-    void this.#step(() => this.#dns.load()).then(() => answer(parent));
+    void this.#step(() => this.#output.hold()).then(() => answer(parent));
     parent.once('close', () => {
       this.#leftMs = performance.now();
       this.#logger.info({ pid: process.pid }, 'the daemon is away: the keeper stands in');
       void this.#settle();
-      // The daemon may have changed something while it stopped.
-      void this.#step(() => this.#dns.load());
     });
   }
 

@@ -11,11 +11,9 @@ import { connectTcpIn, NetworkNamespace, Nftables, tcpServerIn, udpClientIn, udp
 import packet from 'dns-packet';
 import { connect, send, socket } from '../../../../netlink/src/kernel/libc.ts';
 import { inetAddress } from '../../../../netlink/src/kernel/sockaddr.ts';
-import { silentLogger } from '../../base/index.ts';
-import { createDiscovery } from './discovery.ts';
 import { openRedirect, redirectedPorts, type ServerPorts } from './redirect.ts';
 import { frame, MessageReader } from './tcp-messages.ts';
-import { type Decoded, data, endpoint, folder, Names, question, within } from './testing.ts';
+import { type Decoded, data, endpoint, folder, localDiscovery, Names, question, within } from './testing.ts';
 
 const AF_INET = 2;
 const SOCK_RAW = 3;
@@ -97,7 +95,7 @@ test('queries that repeat in a burst get the answer of a single one, in varying 
   };
   const firsts = (await assertBurst('A', 'test', [opt])).map(({ answers }) => data({ answers: answers?.slice(0, 1) }));
   assert.equal(new Set(firsts.flat()).size, 3);
-  assert.equal(names.discovery.inspect().results.own, ids.length + 1);
+  assert.equal((await names.discovery.queries()).results.own, ids.length + 1);
   for (const type of ['AAAA', 'ANY', 'MX']) await assertBurst(type, 'test');
   await assertBurst('PTR', '3.1.0.10.in-addr.arpa');
   await assertBurst('A', 'many');
@@ -199,7 +197,7 @@ test('a refused lookup from an internal network does not count as a failure of t
   const failures = async (internalOnly: boolean): Promise<number> => {
     await names.discovery.attach(names.resolver({ upstream: [silent], internalOnly }));
     assert.equal((await names.ask('A', 'example.com')).rcode, 'SERVFAIL');
-    return names.discovery.inspect().outside.failed;
+    return (await names.discovery.queries()).outside.failed;
   };
   assert.deepEqual([await failures(true), await failures(false)], [0, 1]);
 });
@@ -215,7 +213,7 @@ test('only names that no upstream server has are reported as unknown', async () 
     const servers = [{ address: '127.0.0.1', port, fromContainer: false }];
     await names.discovery.attach(names.resolver({ upstream: servers, search: ['example'] }));
     for (const name of ['printer', 'cache', 'cache.example', 'nobody']) await names.ask('A', name);
-    assert.deepEqual(names.discovery.inspect().unknown, [{ containerId: 'c1', name: 'nobody', count: 1 }]);
+    assert.deepEqual((await names.discovery.queries()).unknown, [{ containerId: 'c1', name: 'nobody', count: 1 }]);
   } finally {
     server.close();
   }
@@ -365,7 +363,7 @@ test('an alias that is a public domain hides only its addresses', async () => {
   assert.deepEqual(data(await names.ask('A', 'shop.test')), ['10.0.1.3']);
   assert.deepEqual(data(await names.ask('TXT', 'shop.test')), ['public']);
   await names.ask('SRV', 'test');
-  assert.deepEqual(names.discovery.inspect().unknown, [], 'a service without such a record is not unknown');
+  assert.deepEqual((await names.discovery.queries()).unknown, [], 'a service without such a record is not unknown');
 });
 
 test('with ndots set, names without a dot are not forwarded', async () => {
@@ -456,7 +454,7 @@ test('a new daemon uses the same ports again, and detach removes the rules', asy
   const ports = portsIn(names.container);
   await names.discovery[Symbol.asyncDispose]();
   client.send(question('A', 'test'));
-  const again = createDiscovery({ logger: silentLogger(), hostNamespace: names.host });
+  const again = localDiscovery(names.host);
   try {
     again.publish(endpoint(3));
     await sleep(20);

@@ -8,6 +8,7 @@ import type { ResolvConfOptions } from './types.ts';
 
 /** Address of the embedded DNS server in every container (libnetwork resolver_unix.go). */
 export const resolverAddress = '127.0.0.11';
+export const domainPort = 53;
 /**
  * Names without a dot are tried as they are first, so that service names are not looked up in the host's search
  * domains.

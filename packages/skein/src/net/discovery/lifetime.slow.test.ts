@@ -1,28 +1,20 @@
-/** How names come and go: with gossip, restarts of daemons, and the keeper. */
+/** How names come and go: with gossip, and restarts of daemons. */
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { type TestContext, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { NetworkDB, type WatchHandler } from '@skein/gossip';
 import { connectTcpIn, udpClientIn } from '@skein/netlink';
-import { silentLogger } from '../../base/index.ts';
 import { partOf } from '../../base/testing.ts';
-import { createDiscovery } from './discovery.ts';
-import { KeeperDns } from './keeper-dns.ts';
 import { encodeRecord, endpointTable, recordOf } from './records.ts';
-import { data, endpoint, folder, Names, network, question, within } from './testing.ts';
+import { data, endpoint, folder, localDiscovery, Names, network, question, within } from './testing.ts';
 import type { Discovery, PublishedEndpoint } from './types.ts';
 
-test('a query while no daemon runs is not refused, and the next daemon knows all names at once', async () => {
+test('a query while no name server runs is not refused, and the next daemon knows all names at once', async () => {
   await using names = new Names('gap');
   const namesFile = `${folder}/gap/names.json`;
   const start = (rememberMs?: number): Discovery =>
-    createDiscovery({
-      logger: silentLogger(),
-      hostNamespace: names.host,
-      namesFile,
-      ...(rememberMs && { rememberMs }),
-    });
+    localDiscovery(names.host, { namesFile, ...(rememberMs && { rememberMs }) });
   const before = start();
   before.publish(endpoint(3));
   await before.attach(names.resolver());
@@ -50,12 +42,12 @@ test('a query while no daemon runs is not refused, and the next daemon knows all
 
 test('the next daemon forgets the names of containers that are gone', async () => {
   await using names = new Names('gone');
-  const options = { logger: silentLogger(), hostNamespace: names.host, namesFile: `${folder}/gone/names.json` };
-  const before = createDiscovery(options);
+  const options = { namesFile: `${folder}/gone/names.json` };
+  const before = localDiscovery(names.host, options);
   before.publish(endpoint(3));
   before.publish(endpoint(4));
   await before[Symbol.asyncDispose]();
-  await using again = createDiscovery(options);
+  await using again = localDiscovery(names.host, options);
   await again.attach(names.resolver());
   again.withdraw(endpoint(3).id);
   assert.deepEqual(data(await names.ask('A', 'test')), ['10.0.1.4']);
@@ -179,20 +171,3 @@ test('the record of an earlier daemon does not keep the name of a task that has 
   here.discovery.withdraw(after.id);
   assert.deepEqual(await addressesAfter(0), [], 'the task is of this host');
 });
-
-for (const usesPrograms of [true, false]) {
-  test(`the keeper answers as the daemon did, without the tasks of lost hosts (${usesPrograms ? 'BPF' : 'nft'})`, async (t) => {
-    const files = { namesFile: `${folder}/keeper/names`, serversFile: `${folder}/keeper/servers` };
-    await using here = new Names('keeper', { ...files, usesPrograms });
-    const { tell } = await followRecords(t, here);
-    const links = { targets: new Map([['linked', 'test']]), networks: [network] };
-    await here.discovery.attach(here.resolver({ links }));
-    tell(endpoint(3), 'create');
-    tell(endpoint(4), 'create');
-    tell(endpoint(4), 'unreachable');
-    await here.discovery[Symbol.asyncDispose]();
-    using keeper = new KeeperDns({ ...files, logger: silentLogger() });
-    await keeper.load();
-    for (const name of ['test', 'linked']) assert.deepEqual(data(await here.ask('A', name)), ['10.0.1.3']);
-  });
-}

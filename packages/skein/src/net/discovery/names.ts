@@ -4,14 +4,28 @@
  */
 import { isIPv4, isIPv6 } from 'node:net';
 import { normalizeAddress } from '@skein/netlink';
-import type { EndpointRecord } from './gen/agent_pb.js';
 
 /** The part of an EndpointRecord that names need. */
-export type NamedEndpoint = Pick<
-  EndpointRecord,
-  'name' | 'serviceName' | 'serviceId' | 'virtualIp' | 'endpointIp' | 'aliases' | 'taskAliases' | 'serviceDisabled'
-> &
-  Partial<Pick<EndpointRecord, 'endpointIpv6' | 'virtualIpv6'>>;
+export interface NamedEndpoint {
+  readonly name: string;
+  readonly serviceName: string;
+  readonly serviceId: string;
+  readonly virtualIp: string;
+  readonly endpointIp: string;
+  readonly virtualIpv6?: string | undefined;
+  readonly endpointIpv6?: string | undefined;
+  readonly aliases: readonly string[];
+  readonly taskAliases: readonly string[];
+  readonly serviceDisabled: boolean;
+}
+
+/** @returns only that part. */
+export function namesOf(record: NamedEndpoint): NamedEndpoint {
+  const { name, serviceName, serviceId, aliases, taskAliases, serviceDisabled } = record;
+  const { virtualIp, endpointIp, virtualIpv6, endpointIpv6 } = record;
+  const addresses = { virtualIp, endpointIp, virtualIpv6, endpointIpv6 };
+  return { name, serviceName, serviceId, aliases, taskAliases, serviceDisabled, ...addresses };
+}
 
 /** A network that a container searches. */
 export interface SearchedNetwork {
@@ -29,7 +43,7 @@ export const hasName = (network: SearchedNetwork, name: string): boolean =>
 export const tasksPrefix = 'tasks.';
 
 /** Key → values. Each value has a counter, because several records may add the same one. */
-class CountedValues {
+export class CountedValues {
   /** BOUNDED by the records. */
   readonly #values = new Map<string, Map<string, number>>();
 
@@ -85,7 +99,6 @@ class NetworkNames {
   readonly #lost = new NameIndex();
   /** By endpoint ID. BOUNDED by the tasks and containers of the cluster on this network. */
   readonly #records = new Map<string, { readonly record: NamedEndpoint; readonly index: NameIndex }>();
-  readonly #endpointsByAddress = new CountedValues();
 
   get size(): number {
     return this.#records.size;
@@ -104,13 +117,7 @@ class NetworkNames {
     const known = this.#records.get(endpointId);
     if (known === undefined) return;
     known.index.count(known.record, -1);
-    this.#endpointsByAddress.add(known.record.endpointIp, endpointId, -1);
     this.#records.delete(endpointId);
-  }
-
-  sharingAddress(endpointId: string): readonly string[] | undefined {
-    const known = this.#records.get(endpointId);
-    return known && this.#endpointsByAddress.get(known.record.endpointIp);
   }
 
   addresses(name: string): readonly string[] | undefined {
@@ -129,7 +136,6 @@ class NetworkNames {
     this.delete(endpointId);
     this.#records.set(endpointId, { record, index });
     index.count(record, 1);
-    this.#endpointsByAddress.add(record.endpointIp, endpointId, 1);
   }
 }
 
@@ -163,11 +169,6 @@ export class NameTable {
     const network = this.#networks.get(networkId);
     network?.delete(endpointId);
     if (network?.size === 0) this.#networks.delete(networkId);
-  }
-
-  /** @returns the IDs of all endpoints with this one's address, including its own. */
-  sharingAddress(networkId: string, endpointId: string): readonly string[] {
-    return this.#networks.get(networkId)?.sharingAddress(endpointId) ?? [];
   }
 
   /**

@@ -1,6 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { silentLogger } from '../../base/index.ts';
+import { partOf } from '../../base/testing.ts';
+import { HostServers } from './name-server/host-servers.ts';
 import { NameTable } from './names.ts';
 import { withOwnNames } from './own-names.ts';
 import { recordOf } from './records.ts';
@@ -22,6 +24,11 @@ const task = (service: string, host: number, hasEarlyNames: boolean): PublishedE
   hasEarlyNames,
 });
 
+function startingNames() {
+  const server = new HostServers({ logger: silentLogger(), host: partOf({}) });
+  return { server, starting: new StartingNames(server, silentLogger()) };
+}
+
 for (const isCompose of [false, true]) {
   test(`a task finds itself by its service's name (Compose: ${isCompose})`, () => {
     const [own, ready] = [task('db', 1, isCompose), new NameTable()];
@@ -34,10 +41,10 @@ for (const isCompose of [false, true]) {
   });
 
   test(`only starting tasks reach a starting service (Compose: ${isCompose})`, () => {
-    const starting = new StartingNames(silentLogger());
+    const { server, starting } = startingNames();
     starting.announce('c1', [task('db', 1, isCompose)]);
     starting.announce('c2', [task('peer', 2, isCompose)]);
-    const found = (asker: string, name: string) => starting.seenBy(asker, new NameTable()).addresses(name, networks);
+    const found = (asker: string, name: string) => server.namesFor(asker).addresses(name, networks);
     assert.deepEqual(found('c2', 'db'), isCompose ? ['10.0.0.1'] : undefined);
     assert.deepEqual(found('client', 'db'), isCompose ? ['10.0.0.100'] : undefined);
     assert.equal(found('client', 'tasks.db'), undefined);
@@ -47,8 +54,8 @@ for (const isCompose of [false, true]) {
 }
 
 test('a health check keeps reaching a peer that still starts, and other clients never do', () => {
-  const starting = new StartingNames(silentLogger());
-  const found = (asker: string) => starting.seenBy(asker, new NameTable()).addresses('db', networks)?.join();
+  const { server, starting } = startingNames();
+  const found = (asker: string) => server.namesFor(asker).addresses('db', networks)?.join();
   starting.announce('db', [task('db', 1, true)]);
   starting.announce('checks', [task('checks', 2, true)]);
   starting.announce('other', [task('other', 3, true)]);

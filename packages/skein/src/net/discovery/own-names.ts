@@ -1,6 +1,5 @@
 /** Lets a task find itself by the names of its service, from its first instruction on. Pure. */
 import { type Names, NameTable, tasksPrefix } from './names.ts';
-import { recordOf } from './records.ts';
 import type { PublishedEndpoint } from './types.ts';
 
 /** By the resolver's list of endpoints. */
@@ -11,7 +10,7 @@ function tableOf(own: readonly PublishedEndpoint[]): NameTable {
   if (known) return known;
   const table = new NameTable();
   for (const endpoint of own)
-    table.set(endpoint.networkId, endpoint.id, { ...recordOf(endpoint, false), virtualIp: '', virtualIpv6: '' });
+    table.set(endpoint.networkId, endpoint.id, { ...endpoint, serviceDisabled: false, virtualIp: '', virtualIpv6: '' });
   tables.set(own, table);
   return table;
 }

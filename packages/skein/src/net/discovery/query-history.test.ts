@@ -15,6 +15,8 @@ test('failed names without a dot are remembered for some minutes, and outside na
   history.count('outside');
   const report = {
     results,
+    upstreams: [],
+    upstreamTotals: new Map(),
     unknown: [{ containerId: 'a', name: 'cache', count: 2 }],
     outside: { answered: 1, failed: 1 },
   };
@@ -22,7 +24,7 @@ test('failed names without a dot are remembered for some minutes, and outside na
   now = 160_000;
   assert.deepEqual(history.report(), { ...report, unknown: [{ ...report.unknown[0], isOver: true }] });
   now = 320_000;
-  assert.deepEqual(history.report(), { results, unknown: [], outside: { answered: 0, failed: 0 } });
+  assert.deepEqual(history.report(), { ...report, unknown: [], outside: { answered: 0, failed: 0 } });
 });
 
 test('a name is not unknown if it is found in a search domain', () => {

@@ -4,7 +4,7 @@
  */
 import type { ForwardResult } from './forwarder.ts';
 import { tasksPrefix } from './names.ts';
-import type { DiscoveryReport, QueryResult } from './types.ts';
+import type { QueryReport, QueryResult } from './types.ts';
 import { UpstreamHistory } from './upstream-history.ts';
 
 /** Queries are counted in two periods. A report covers the current and the last one: 2.5 to 5 minutes. */
@@ -83,7 +83,7 @@ export class QueryHistory {
     else if (result === 'failed') this.#period().failed++;
   }
 
-  report(): Pick<DiscoveryReport, 'unknown' | 'outside' | 'results'> {
+  report(): QueryReport {
     const periods = [this.#period(), this.#last];
     const counts = new Map<string, number>();
     for (const [key, count] of periods.flatMap(({ unknown }) => [...unknown])) {
@@ -99,6 +99,8 @@ export class QueryHistory {
     return {
       unknown,
       results: { ...this.#results },
+      upstreams: this.upstreams.report(),
+      upstreamTotals: this.upstreams.totals(),
       outside: { answered: total('answered'), failed: total('failed') },
     };
   }

@@ -4,8 +4,8 @@
  * namespace. A restarted daemon reads the ports from them and uses the same ones, so that connections known to conntrack
  * keep working.
  *
- * While no daemon runs, the kernel would refuse queries, and lookups would fail at once. Two further rules drop these
- * refusals. Clients then send their query again, until the next daemon answers.
+ * While no name server runs, the kernel would refuse queries, and lookups would fail at once. Two further rules drop these
+ * refusals. Clients then send their query again, until the next one answers.
  */
 import type { NetworkNamespace, NftObject, NftStatement } from '@skein/netlink';
 import { ManagedTable, type TableShape } from '../nftables/index.ts';

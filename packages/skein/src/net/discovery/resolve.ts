@@ -1,13 +1,13 @@
 /** Answers a container's query from the names of the cluster, or forwards it. */
 import type { NetworkNamespace } from '@skein/netlink';
 import { answerQuestion, asksForAddress } from './answer.ts';
-import { resolverAddress } from './files.ts';
+import { domainPort, resolverAddress } from './files.ts';
 import type { Forwarder, ForwardResult, Transport, Upstream } from './forwarder.ts';
 import { type Query, type Question, recordType, responseCode, responseCodeOf } from './message.ts';
 import type { Names } from './names.ts';
 import { withOwnNames } from './own-names.ts';
 import { isOutsideName, type QueryHistory } from './query-history.ts';
-import { domainPort, type Outcome } from './server.ts';
+import type { Outcome } from './server.ts';
 import type { QueryResult, Resolver } from './types.ts';
 
 /** Shared by all containers of a host. */
@@ -25,27 +25,24 @@ export interface Asker {
   readonly namespace: NetworkNamespace;
 }
 
-/** @param asker is undefined while the container's server starts. */
 export function resolveQuery(
   { names, host, forwarder, history }: Sources,
-  containerId: string,
-  asker: Asker | undefined,
+  asker: Asker,
   query: Query,
   message: Uint8Array,
   transport: Transport,
 ): Outcome | Promise<Outcome> {
-  const { networks = [], links, own } = asker?.resolver ?? {};
+  const { containerId, networks, links, own, ndots = 0 } = asker.resolver;
   const reply = answerQuestion(query.question, withOwnNames(names, own), networks, undefined, links);
   if (reply !== undefined) {
     history.count('own');
     return { type: 'reply', reply };
   }
-  if ((asker?.resolver.ndots ?? 0) > 0 && asksForAddress(query.question) && !query.question.name.includes('.')) {
+  if (ndots > 0 && asksForAddress(query.question) && !query.question.name.includes('.')) {
     history.unknown(containerId, query.question.name);
     history.count('unknown');
     return ownReply(responseCode.noError);
   }
-  if (asker === undefined) return ownReply(responseCode.serverFailure);
   const upstreams = upstreamsOf(asker, host);
   const { name, type } = query.question;
   // Many addresses have broken reverse zones, which says nothing about the servers.

@@ -2,8 +2,8 @@
  * Translates the port of the DNS server in a container, for packets that `lo` sends. Queries to port 53 of 127.0.0.11 go to
  * the server's own port, and answers come from port 53. Nothing is remembered between packets.
  *
- * While no daemon runs, the kernel would refuse queries, and lookups would fail at once. These refusals are dropped, so
- * clients send their query again until the next daemon answers.
+ * While no name server runs, the kernel would refuse queries, and lookups would fail at once. These refusals are dropped, so
+ * clients send their query again until the next one answers.
  */
 #include "../../base/bpf.h"
 
@@ -12,7 +12,7 @@
 /* RFC 792 */
 #define DESTINATION_UNREACHABLE 3
 
-/* 127.0.0.11. server.ts has the same address and ports. */
+/* 127.0.0.11. files.ts and server-port.ts have the same address and ports. */
 #define RESOLVER htonl(0x7f00000b)
 #define DOMAIN_PORT htons(53)
 #define SERVER_PORT htons(61053)

@@ -6,10 +6,9 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { Conntrack, connectTcpIn, Nftables, RouteSocket, tcpServerIn, udpClientIn, udpSocketIn } from '@skein/netlink';
 import packet from 'dns-packet';
 import { TestNamespaces } from '../../../../netlink/src/testing.ts';
-import { silentLogger } from '../../base/index.ts';
 import { eventually } from '../../base/testing.ts';
-import { createDiscovery } from './discovery.ts';
 import { frame, MessageReader } from './tcp-messages.ts';
+import { localDiscovery } from './testing.ts';
 import type { Discovery } from './types.ts';
 
 const server = { address: '127.0.0.11', port: 53 };
@@ -20,12 +19,7 @@ test('containers reach their DNS server without tables and tracked flows, and wa
   using namespaces = new TestNamespaces('server-port');
   const [host, container] = [namespaces.create('host'), namespaces.create('container')];
   const start = async () => {
-    const discovery = createDiscovery({
-      logger: silentLogger(),
-      hostNamespace: host,
-      usesPrograms: true,
-      auditIntervalMs: 20,
-    });
+    const discovery = localDiscovery(host, { usesPrograms: true, auditIntervalMs: 20 });
     const endpoint = {
       id: '1'.repeat(64),
       networkId: 'net',
@@ -98,7 +92,7 @@ test('a client keeps its socket when the program replaces the table of an earlie
   using namespaces = new TestNamespaces('server-port-upgrade');
   const [host, container] = [namespaces.create('host'), namespaces.create('container')];
   const start = async (usesPrograms: boolean): Promise<Discovery> => {
-    const discovery = createDiscovery({ logger: silentLogger(), hostNamespace: host, usesPrograms });
+    const discovery = localDiscovery(host, { usesPrograms });
     const resolver = { networks: [], upstream: [], internalOnly: true };
     await discovery.attach({ containerId: 'c1', networkNamespace: container.path, ...resolver });
     return discovery;

@@ -8,15 +8,11 @@
  */
 import { readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
-import { BpfObject, type BpfProgram, type NetworkNamespace, RouteSocket } from '@skein/netlink';
+import { BpfObject, type BpfProgram, Conntrack, type NetworkNamespace, RouteSocket } from '@skein/netlink';
+import { errorText, type Logger } from '../../base/index.ts';
 import type { ManagedTable } from '../nftables/index.ts';
+import { domainPort, resolverAddress } from './files.ts';
 import { openRedirect, type Redirection, redirectedPorts, type ServerPorts } from './redirect.ts';
-
-/** Where clients send their queries. */
-export interface DomainAddress {
-  readonly address: string;
-  readonly port: number;
-}
 
 export interface ServerRedirect extends Disposable {
   /** The ports at which the server should listen, if there is a preference. */
@@ -44,8 +40,51 @@ export function loadPortProgram(): BpfProgram {
   return new BpfObject(readFileSync(objectPath)).loadProgram('skein_dns_port', new Map());
 }
 
+/**
+ * Leads a container's queries to its DNS server.
+ * @param listen starts that server, at the given ports if they are free.
+ * @param program translates the port. Without it, an nft table does.
+ * @throws SystemError, NftablesError, and what `listen` throws.
+ */
+export async function redirectQueries(
+  namespace: NetworkNamespace,
+  listen: (wanted: ServerPorts | undefined) => Promise<ServerPorts>,
+  program: BpfProgram | undefined,
+  logger: Logger,
+): Promise<ServerRedirect> {
+  using opened = new DisposableStack();
+  const table = opened.use(new TableRedirect(namespace));
+  if (program !== undefined) {
+    using attempt = new DisposableStack();
+    const redirect = attempt.use(new ProgramRedirect(namespace, program));
+    const ports = await listen(redirect.wanted);
+    try {
+      redirect.apply(ports);
+      // An earlier daemon may have made it.
+      if (table.remove()) forgetQueries(namespace, logger);
+      attempt.move();
+      return redirect;
+    } catch (error) {
+      logger.warn({ error: errorText(error) }, "cannot translate the DNS server's port with BPF, using nftables");
+    }
+  }
+  table.apply(await listen(table.wanted));
+  opened.move();
+  return table;
+}
+
+/** Without this, the kernel continues to translate queries from sockets that it knows to the port of an earlier server. */
+function forgetQueries(namespace: NetworkNamespace, logger: Logger): void {
+  try {
+    using conntrack = Conntrack.open(namespace);
+    conntrack.deleteMatching(({ original }) => original.destination === resolverAddress, { family: 'ipv4' });
+  } catch (error) {
+    logger.warn({ error: errorText(error) }, 'some DNS clients get no answers until they open another socket');
+  }
+}
+
 /** Redirects by the program. */
-export class ProgramRedirect implements ServerRedirect {
+class ProgramRedirect implements ServerRedirect {
   readonly wanted = { udp: serverPort, tcp: serverPort };
   readonly #program: BpfProgram;
   readonly #route: RouteSocket;
@@ -79,19 +118,17 @@ export class ProgramRedirect implements ServerRedirect {
 }
 
 /** Redirects by an nft table, which remembers the ports for the next daemon. */
-export class TableRedirect implements ServerRedirect {
+class TableRedirect implements ServerRedirect {
   readonly wanted: ServerPorts | undefined;
   readonly #table: ManagedTable<Redirection>;
-  readonly #to: DomainAddress;
 
-  constructor(namespace: NetworkNamespace, to: DomainAddress) {
+  constructor(namespace: NetworkNamespace) {
     this.#table = openRedirect(namespace);
-    this.#to = to;
     this.wanted = redirectedPorts(this.#table.read());
   }
 
   apply(server: ServerPorts): void {
-    this.#table.apply({ ...this.#to, server });
+    this.#table.apply({ address: resolverAddress, port: domainPort, server });
   }
 
   repair(): boolean {

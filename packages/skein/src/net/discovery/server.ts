@@ -1,6 +1,6 @@
 /** The DNS server in a container's namespace, at 127.0.0.11. `server-port.ts` leads port 53 to it. */
 import type { Server, Socket } from 'node:net';
-import { type BpfProgram, Conntrack, hasCode, type NetworkNamespace, tcpServerIn, UdpServer } from '@skein/netlink';
+import { hasCode, type NetworkNamespace, tcpServerIn, UdpServer } from '@skein/netlink';
 import { errorText, FairSlots, type Logger } from '../../base/index.ts';
 import { resolverAddress } from './files.ts';
 import type { Transport } from './forwarder.ts';
@@ -17,11 +17,9 @@ import {
 } from './message.ts';
 import { ReadyAnswers } from './ready-answers.ts';
 import type { ServerPorts } from './redirect.ts';
-import { ProgramRedirect, type ServerRedirect, TableRedirect } from './server-port.ts';
 import { type Answer, serveConnection } from './tcp-connection.ts';
 import { maximumTcpMessageSize } from './tcp-messages.ts';
 
-export const domainPort = 53;
 /** TCP connections from all containers of this host, each with one descriptor. */
 const maximumConnections = 512;
 
@@ -42,68 +40,36 @@ export interface DnsServerOptions {
   readonly onRepeat?: () => void;
   /** Shared by all servers of the host. */
   readonly connectionSlots: FairSlots<DnsServer>;
-  /** Translates the port. Without it, an nft table does. */
-  readonly portProgram?: BpfProgram | undefined;
   readonly logger: Logger;
 }
 
 export class DnsServer implements Disposable {
   readonly #udp: UdpServer;
   readonly #tcp: Server;
-  readonly #redirect: ServerRedirect;
   readonly #options: DnsServerOptions;
   #isClosed = false;
 
-  private constructor(udp: UdpServer, tcp: Server, redirect: ServerRedirect, options: DnsServerOptions) {
+  private constructor(udp: UdpServer, tcp: Server, options: DnsServerOptions) {
     this.#udp = udp;
     this.#tcp = tcp;
-    this.#redirect = redirect;
     this.#options = options;
     tcp.on('error', (error) => options.logger.warn({ error: errorText(error) }, 'DNS listener failed'));
     tcp.on('connection', (connection) => this.#serve(connection));
   }
 
   /**
-   * Starts a server in the namespace and redirects queries to it. It uses the ports of an earlier server there, if they
-   * are free. The namespace must stay open until the server is disposed.
-   * @throws SystemError, NftablesError.
+   * Starts a server in the namespace, which must stay open until the server is disposed.
+   * @param known ports, which it uses if they are free, or if another name server has them.
+   * @throws SystemError.
    */
-  static async listen(namespace: NetworkNamespace, options: DnsServerOptions): Promise<DnsServer> {
-    const { portProgram: program, logger } = options;
-    const openTable = (): TableRedirect => new TableRedirect(namespace, { address: resolverAddress, port: domainPort });
-    if (program === undefined) return DnsServer.#listen(namespace, openTable(), options);
-    using table = openTable();
-    try {
-      using opened = new DisposableStack();
-      const server = opened.use(await DnsServer.#listen(namespace, new ProgramRedirect(namespace, program), options));
-      // An earlier daemon may have made it.
-      if (table.remove()) forgetQueries(namespace, logger);
-      opened.move();
-      return server;
-    } catch (error) {
-      logger.warn({ error: errorText(error) }, "cannot translate the DNS server's port with BPF, using nftables");
-      return DnsServer.#listen(namespace, openTable(), options);
-    }
-  }
-
-  /** Starts a server at the ports of another one, which may still run, and relies on its redirection. */
-  static join(namespace: NetworkNamespace, ports: ServerPorts, options: DnsServerOptions): Promise<DnsServer> {
-    const untouched = (): void => undefined;
-    const redirect = { wanted: ports, apply: untouched, repair: () => false, remove: untouched };
-    return DnsServer.#listen(namespace, { ...redirect, [Symbol.dispose]: untouched }, options);
-  }
-
-  /** @param opened is disposed with the server. */
-  static async #listen(
+  static async listen(
     namespace: NetworkNamespace,
-    opened: ServerRedirect,
+    known: ServerPorts | undefined,
     options: DnsServerOptions,
   ): Promise<DnsServer> {
-    await using made = new AsyncDisposableStack();
-    const redirect = made.use(opened);
-    const known = redirect.wanted;
-    // The daemon and its keeper overlap, so that no query finds the port closed.
-    const shared = { address: resolverAddress, reusePort: true };
+    using made = new DisposableStack();
+    // In an upgrade two processes overlap, so that no query finds the port closed. The newer one gets all new queries.
+    const shared = { address: resolverAddress, reusePort: 'handover' } as const;
     const handlers = {
       answer: (message: Uint8Array) => answerMessage(options, message, 'udp'),
       beginBurst: () => answerBurst(options),
@@ -113,29 +79,12 @@ export class DnsServer implements Disposable {
       await bindAt(known?.udp, (port) => UdpServer.listen(namespace, { ...shared, port }, handlers)),
     );
     const tcp = await bindAt(known?.tcp, (port) => tcpServerIn(namespace, { ...shared, port }));
-    made.defer(() => void tcp.close());
-    const server = new DnsServer(udp, tcp, redirect, options);
-    server.ensureRedirect();
     made.move();
-    return server;
-  }
-
-  /** Redirects queries in the namespace to this server, if they are not redirected already. */
-  ensureRedirect(): void {
-    this.#redirect.apply(this.ports);
+    return new DnsServer(udp, tcp, options);
   }
 
   get ports(): ServerPorts {
     return { udp: this.#udp.port, tcp: portOf(this.#tcp) };
-  }
-
-  removeRedirect(): void {
-    this.#redirect.remove();
-  }
-
-  /** Restores the rules if another program changed them. @returns whether that was necessary. */
-  repair(): boolean {
-    return this.#redirect.repair();
   }
 
   [Symbol.dispose](): void {
@@ -143,7 +92,6 @@ export class DnsServer implements Disposable {
     this.#isClosed = true;
     this.#udp[Symbol.dispose]();
     this.#tcp.close();
-    this.#redirect[Symbol.dispose]();
     this.#options.connectionSlots.revokeAll(this);
   }
 
@@ -205,16 +153,6 @@ function answerMessage(
 function encodeOutcome(query: Query, outcome: Outcome, limit: number): Uint8Array {
   if (outcome.type === 'reply') return encodeReply(query, outcome.reply, limit);
   return outcome.message.length > limit ? truncate(outcome.message, query) : outcome.message;
-}
-
-/** Without this, the kernel continues to translate queries from sockets that it knows to the port of an earlier server. */
-function forgetQueries(namespace: NetworkNamespace, logger: Logger): void {
-  try {
-    using conntrack = Conntrack.open(namespace);
-    conntrack.deleteMatching(({ original }) => original.destination === resolverAddress, { family: 'ipv4' });
-  } catch (error) {
-    logger.warn({ error: errorText(error) }, 'some DNS clients get no answers until they open another socket');
-  }
 }
 
 /** Binds to the wanted port, or to any free one if that is taken. */

@@ -7,6 +7,7 @@ import { NetworkNamespace, udpClientIn } from '@skein/netlink';
 import packet from 'dns-packet';
 import { silentLogger } from '../../base/index.ts';
 import { createDiscovery, type DiscoveryOptions } from './discovery.ts';
+import { HostServers } from './name-server/host-servers.ts';
 import type { Discovery, PublishedEndpoint, Resolver } from './types.ts';
 
 export const network = { id: 'n'.repeat(25), name: 'uber-net' };
@@ -15,6 +16,21 @@ export const folder = `/run/skein-test-${process.pid}`;
 /** The types of dns-packet lack the name of the response code. */
 export type Decoded = packet.DecodedPacket & { rcode: string };
 
+type Options = Partial<DiscoveryOptions> & { readonly forwardTimeoutMs?: number };
+
+/** @returns a DNS service whose name server runs in this process, and ends with it. */
+export function localDiscovery(host: NetworkNamespace, options: Options = {}): Discovery {
+  const logger = silentLogger();
+  const nameServer = new HostServers({ logger, host, forwardTimeoutMs: options.forwardTimeoutMs });
+  const discovery = createDiscovery({ logger, nameServer, ...options });
+  const dispose = discovery[Symbol.asyncDispose].bind(discovery);
+  discovery[Symbol.asyncDispose] = async () => {
+    await dispose();
+    nameServer[Symbol.dispose]();
+  };
+  return discovery;
+}
+
 /** Two namespaces that act as a host and a container, and a DNS service. */
 export class Names implements AsyncDisposable {
   readonly host: NetworkNamespace;
@@ -22,12 +38,11 @@ export class Names implements AsyncDisposable {
   readonly discovery: Discovery;
   readonly #folder: string;
 
-  constructor(name: string, options: Partial<DiscoveryOptions> = {}) {
+  constructor(name: string, options: Options = {}) {
     this.#folder = `${folder}/${name}`;
     this.host = NetworkNamespace.create(`${this.#folder}/host`, { loopback: true });
     this.container = NetworkNamespace.create(`${this.#folder}/container`, { loopback: true });
-    const host = { hostNamespace: this.host, auditIntervalMs: 20, forwardTimeoutMs: 200 };
-    this.discovery = createDiscovery({ logger: silentLogger(), ...host, ...options });
+    this.discovery = localDiscovery(this.host, { auditIntervalMs: 20, forwardTimeoutMs: 200, ...options });
   }
 
   resolver(changes: Partial<Resolver> = {}): Resolver {

@@ -114,7 +114,7 @@ export interface UpstreamReport {
 }
 
 /** The observations of the DNS servers in the last minutes. */
-export interface DiscoveryReport {
+export interface QueryReport {
   /** Names without a dot that neither a network of the container nor anybody else knows. */
   readonly unknown: readonly {
     readonly containerId: string;
@@ -128,12 +128,10 @@ export interface DiscoveryReport {
   /** Queries for names of the outside: answered by an upstream server, or by none. */
   readonly outside: { readonly answered: number; readonly failed: number };
   readonly upstreams: readonly UpstreamReport[];
-  /** Queries for names of the outside since the daemon started, by address of the server. */
+  /** Queries for names of the outside since the name server started, by address of the server. */
   readonly upstreamTotals: ReadonlyMap<string, UpstreamCounts>;
-  /** Queries since the daemon started. */
+  /** Queries since the name server started. */
   readonly results: Readonly<Record<QueryResult, number>>;
-  /** Tables that other programs had changed. */
-  readonly repairs: readonly TableRepair[];
 }
 
 /** Settings for the container's /etc/resolv.conf. */
@@ -165,6 +163,10 @@ export interface Discovery extends AsyncDisposable {
   awaitReaders(endpointId: string): Promise<void>;
   /** Deletes the record. */
   withdraw(endpointId: string): void;
-  /** For diagnosis. */
-  inspect(): DiscoveryReport;
+  /** Resolves when this host's containers get the names as they are now. Never rejects. */
+  settled(): Promise<void>;
+  /** For diagnosis. @throws Error if the name server does not answer. */
+  queries(): Promise<QueryReport>;
+  /** @returns the tables that other programs had changed. */
+  repairs(): readonly TableRepair[];
 }

@@ -69,7 +69,7 @@ export class UpstreamHistory {
     });
   }
 
-  /** @returns the queries since the daemon started, by address. */
+  /** @returns the queries since the start, by address. */
   totals(): Map<string, UpstreamCounts> {
     return new Map([...this.#servers].map(([address, { totals }]) => [address, { ...totals }]));
   }

@@ -6,7 +6,7 @@ import { connectTcpIn, NetworkNamespace, Nftables, RouteSocket, tcpServerIn } fr
 import { EventBus, silentLogger } from '../../base/index.ts';
 import { noRules } from '../../base/policy/index.ts';
 import { createLoadBalancer } from '../balancer/index.ts';
-import { createDiscovery } from '../discovery/index.ts';
+import { localDiscovery } from '../discovery/testing.ts';
 import { Egress } from '../egress/index.ts';
 import { networkNamespaceName } from '../links/index.ts';
 import { NodeNetworks } from '../local/index.ts';
@@ -58,7 +58,7 @@ async function daemonOn({ underlay, host }: Scene, running: string[] = []) {
     namespaces: new ContainerNamespaces(`${host.namespaceDirectory}-containers`),
     overlay,
     nodeNetworks,
-    discovery: parts.use(createDiscovery({ logger })),
+    discovery: parts.use(localDiscovery(namespace)),
     balancer: parts.use(createLoadBalancer({ logger, hostNamespace: namespace })),
     egress: parts.use(new Egress({ host: namespace, networkNamespace, logger })),
     hostResolver: () => ({ nameservers: [], search: [], options: [] }),

@@ -173,6 +173,12 @@ export class ContainerNetwork implements Disposable {
     await Promise.all(changed.map((record) => discovery.attach(this.#sealedResolver(record))));
   }
 
+  /** Call it when the host has other DNS servers. */
+  async renewResolvers(): Promise<void> {
+    const records = [...this.#sealed.keys()].flatMap((containerId) => this.#records.get(containerId) ?? []);
+    await Promise.all(records.map((record) => this.#options.discovery.attach(this.#sealedResolver(record))));
+  }
+
   /** Call it before a container with CAP_NET_ADMIN joins this namespace: it may filter and forward packets there. */
   async allowFiltering(networkNamespace: string): Promise<void> {
     const { namespaces, overlay } = this.#options;
@@ -225,6 +231,11 @@ export class ContainerNetwork implements Disposable {
   announce(containerId: string): void {
     const record = this.#records.get(containerId);
     if (record !== undefined) this.#options.discovery.announce(containerId, this.#namedEndpoints(record));
+  }
+
+  /** Resolves when this host's containers find the names that were announced and published so far. */
+  namesSettled(): Promise<void> {
+    return this.#options.discovery.settled();
   }
 
   /** Call it with the result of a running task's last health check, which may need a task that still starts. */

@@ -15,5 +15,6 @@ export type { DataPathSettings } from './data-path.ts';
 export type { GossipAnnouncement, GossipPlace } from './gossip.ts';
 export { presumedStack, projectLabel } from './member.ts';
 export { ContainerNamespaces, containerNamespaceName } from './namespaces.ts';
+export { bySearchOrder, type NetworkRank } from './network-order.ts';
 export { gatewayKey, sandboxRecords } from './records.ts';
 export type * from './types.ts';

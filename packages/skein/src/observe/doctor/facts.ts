@@ -78,7 +78,7 @@ export type HostFacts = {
   /** Rules of other programs that drop packets to published ports. */
   readonly drops: readonly (PortFacts & { readonly rule: string })[];
   /** Rules of other programs that drop packets of containers to the outside, by bridge. */
-  readonly outwardDrops?: readonly { readonly bridge: string; readonly rule: string }[];
+  readonly outwardDrops?: readonly { readonly bridge: string; readonly rule: string; readonly isReply?: boolean }[];
   /** Rules of other programs that drop packets to the ports of the swarm, as `UDP 4789`. */
   readonly swarmDrops?: readonly { readonly port: string; readonly rule: string }[];
   readonly skippedRules?: SkippedRules;
@@ -88,6 +88,8 @@ export type HostFacts = {
   readonly outsideNames: { readonly answered: number; readonly failed: number };
   /** The same by server. */
   readonly dnsServers?: readonly DnsServerFacts[];
+  /** Why its name server has not reported those. */
+  readonly nameServerError?: string;
   /** Absent if the host does not count connections. */
   readonly connections?: ConnectionFacts;
   /** Namespaces and links without an owner. */
@@ -96,6 +98,10 @@ export type HostFacts = {
   readonly clockOffsetMs?: number;
   /** When its daemon could not work for a while, and for how long; both in milliseconds. */
   readonly blocks?: readonly { readonly time: number; readonly milliseconds: number }[];
+  /** The last daemon that the keeper has ended, and the file with this evidence. */
+  readonly hang?:
+    | { readonly time: number; readonly kind: string; readonly stack: readonly string[]; readonly file: string }
+    | undefined;
   /** The host that relayed the question, because the node that asked could not reach this one. */
   readonly relay?: string;
   /** Connections that it has tried to other nodes. */
@@ -340,6 +346,8 @@ export type ClusterFacts = {
     readonly manager: boolean;
     readonly ready: boolean;
     readonly drained?: boolean;
+    /** It is down, but its host answers. */
+    readonly hostAnswers?: boolean;
     /** Why it cannot start tasks, although it is ready. */
     readonly unfit?: { readonly subject: string; readonly remedy: string };
     /** Whether the leader reaches it. Only for managers. */
@@ -350,6 +358,8 @@ export type ClusterFacts = {
     readonly name: string;
     /** Its further names on these networks. */
     readonly aliases: readonly string[];
+    /** All its names on each network, in the order in which its tasks search those. */
+    readonly names?: readonly { readonly networkId: string; readonly names: readonly string[] }[];
     /** The stack that it belongs to, if any. */
     readonly stack?: string | undefined;
     /** IDs of its networks. */
@@ -416,6 +426,10 @@ export type ReplicaFacts = {
   readonly hasNoNode?: boolean;
   /** Why its update has stopped halfway. */
   readonly pausedUpdate?: string;
+  /** All its tasks have the spec of that update. */
+  readonly isUpToDate?: boolean;
+  /** For each task that ran when its node went down, and has no successor that runs: that node's ID. */
+  readonly lostOn?: readonly string[];
   /** A task is starting, or has just started. */
   readonly hasNewTasks?: boolean;
 };
@@ -435,6 +449,8 @@ export type TrafficFacts = {
   /** Segments that were sent again: their number, and their share of all packets. */
   readonly retransmits: number;
   readonly retransmitShare: number;
+  /** Some addresses outside with which it has had trouble. */
+  readonly addresses?: readonly string[];
   /** The task of the server, if the numbers are only about that one. */
   readonly task?: string;
   /** Undefined if a node that may have accepted connections has not counted them. */

@@ -2,6 +2,7 @@
 import { release } from 'node:os';
 import { setImmediate as turn } from 'node:timers/promises';
 import type { NetworkNamespace } from '@skein/netlink';
+import { errorText } from '../../base/index.ts';
 import type { BalancerReport, LoadBalancer } from '../../net/balancer/types.ts';
 import type { Discovery } from '../../net/discovery/types.ts';
 import { plainAddress } from '../../net/links/index.ts';
@@ -55,6 +56,7 @@ export interface FactSources {
   readonly running: () => Promise<ReadonlyMap<string, RunningContainer>>;
   /** When the event loop was blocked, and for how long; both in milliseconds. */
   readonly blocks: () => NonNullable<HostFacts['blocks']>;
+  readonly hang: () => HostFacts['hang'];
   readonly node: () => NodeFacts;
   readonly nodes: () => readonly QueriedNode[];
   /** Undefined while the host is in no swarm. */
@@ -88,7 +90,8 @@ async function inspectHost(
 ): Promise<Omit<HostFacts, 'reached' | 'tunnels' | 'time'>> {
   const { host, overlay, discovery, network, product } = sources;
   const cluster = sources.cluster();
-  const names = discovery.inspect();
+  const names = await discovery.queries().catch(errorText);
+  const unknown = typeof names === 'string' ? [] : names.unknown;
   const running = await sources.running();
   const gateways = new Map(overlay.networks().map((each) => [each.network.id, gatewaysOf(each)]));
   const containers: ContainerFacts[] = [];
@@ -102,7 +105,7 @@ async function inspectHost(
       stalledPorts: stalled[index] ?? [],
       ...inspectContainer(report, gateways, !balanced.withoutReturnPath.includes(report.containerId)),
       balances: balanced.wrong.filter(({ containerId }) => containerId === report.containerId).map(withoutContainer),
-      unknownNames: names.unknown.filter(({ containerId }) => containerId === report.containerId).map(withoutContainer),
+      unknownNames: unknown.filter(({ containerId }) => containerId === report.containerId).map(withoutContainer),
     });
     await turn();
   }
@@ -135,16 +138,18 @@ async function inspectHost(
     addresses: addressesOf(host, overlay.underlay),
     peers: sources.nodes().map(({ networks: _, ...peer }) => peer),
     blocks: sources.blocks(),
+    hang: sources.hang(),
     networks,
     containers,
     ...portsOf(host, balanced, reports, dataPathPort),
     repairs: [
       ...repairsOf('balancing', balanced.repairs),
-      ...repairsOf('names', names.repairs),
+      ...repairsOf('names', discovery.repairs()),
       ...repairsOf('ports', network.repairs()),
     ],
-    outsideNames: names.outside,
-    dnsServers: names.upstreams,
+    ...(typeof names === 'string'
+      ? { outsideNames: { answered: 0, failed: 0 }, nameServerError: names }
+      : { outsideNames: names.outside, dnsServers: names.upstreams }),
     ...encryptionOf(overlay),
     leftovers: leftoversOf({ ...sources, containers: reports }),
     skippedRules: await skippedRulesOf(host, dataPathPort, [...fastPathHosts], sources.balancer.flowCache.isInUse),

@@ -8,7 +8,7 @@ import type { StandaloneRecord } from './record.ts';
 
 interface StarterParts {
   readonly runtime: ContainerRuntime;
-  readonly network: Pick<ContainerNetwork, 'publish'>;
+  readonly network: Pick<ContainerNetwork, 'publish' | 'namesSettled'>;
   readonly networking: Networking;
   readonly announce: Announce;
   readonly forget: (record: StandaloneRecord) => void;
@@ -48,6 +48,7 @@ export class Starter {
       throw error;
     }
     network.publish(id);
+    await network.namesSettled();
   }
 
   /** Updates the network of a running container after a change of its networks or its name. */
@@ -56,5 +57,6 @@ export class Starter {
     const id = record.containerId;
     await runtime.setNetwork(id, await networking.up(record, await runtime.inspect(id)));
     network.publish(id);
+    await network.namesSettled();
   }
 }

@@ -42,6 +42,7 @@ function scene(
     hostNetwork: () => ({ networkNamespace: '', ...files }),
     openPorts: nothing,
     announce: () => undefined,
+    namesSettled: async () => undefined,
     publish: () => undefined,
     setFailing: () => undefined,
     setBalancing: () => undefined,

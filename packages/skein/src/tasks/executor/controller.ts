@@ -75,6 +75,7 @@ export interface ControllerContext {
     | 'hostNetwork'
     | 'openPorts'
     | 'announce'
+    | 'namesSettled'
     | 'publish'
     | 'setFailing'
     | 'setBalancing'
@@ -164,6 +165,7 @@ export class ContainerController implements TaskController {
           // Its first lookups may come before `start` returns.
           const [check = 'NONE'] = this.#spec().healthcheck?.test ?? [];
           if (check !== 'NONE') this.#context.network.announce(this.containerId);
+          await this.#context.network.namesSettled();
           await this.#context.runtime.start(this.containerId).catch(throwStartFailure);
           this.#started.resolve();
         });
@@ -173,6 +175,7 @@ export class ContainerController implements TaskController {
       await this.#untilHealthy(signal);
       this.#context.network.publish(this.containerId);
       this.#isPublished = true;
+      await this.#context.network.namesSettled();
     });
   }
 
