@@ -8,16 +8,17 @@ const reports: Readonly<Record<CheckName, string>> = {
   tunnel:
     'VXLAN or ESP that does not arrive; no WireGuard handshake; plaintext on an encrypted network; hosts with different address families; firewall rules that the fast path bypasses',
   mtu: 'full-size packets that do not arrive, with the largest size that does',
-  members: 'a node that is missing from the gossip, or keeps disappearing; a daemon that stalls for seconds',
+  members:
+    'a node that is missing from the gossip, or keeps disappearing; a daemon that stalls for seconds; one that the keeper has ended in the last day',
   records:
     "a container that its host does not announce; a record without a container; a host that lacks another one's record, or has an old one",
   rows: "wrong forwarding entries, and a program that keeps deleting them; a container's interface that was changed; policy that a host does not enforce",
   balancing: "a virtual IP that leads to the wrong tasks; a program that keeps changing Skein's rules for it",
   ports:
-    'a published port that another program has, or that is open on no node; firewall rules that drop packets to published ports, to the outside or in a container; rules in `DOCKER-USER` that nothing calls; rules that need every packet, while the flow cache shows them a sample',
+    'a published port that another program has, or that is open on no node; firewall rules that drop packets to published ports, to the outside, their replies, or packets in a container; rules in `DOCKER-USER` that nothing calls; rules that need every packet, while the flow cache shows them a sample',
   listener: 'a published port on which no program listens, or only on the loopback address',
   names:
-    'lookups of a service on another network; a DNS server that has failed 5 queries for outside names in a row, or at least 5 and over 10 % in the last 45 s; one that took half a second for at least 5 and over 25 %; names in policy labels that match no service',
+    'a name server that does not answer; lookups of a service on another network; a name that leads to a service of another stack; a DNS server that has failed 5 queries for outside names in a row, or at least 5 and over 10 % in the last 45 s; one that took half a second for at least 5 and over 25 %; names in policy labels that match no service',
   addresses:
     "an address that is used twice; a network with less than 10 % free addresses; a host's route that overlaps an overlay network",
   leftovers: "Skein's objects in the kernel that belong to no container and no network",

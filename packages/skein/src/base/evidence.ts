@@ -8,7 +8,7 @@ import { bytesSize, sizeOf } from './size.ts';
 /** Its texts are short, printable, and free of the container's secrets. */
 export interface Evidence {
   /** The end of the last run. */
-  readonly exit?: { readonly code: number; readonly ranMs: number };
+  readonly exit?: { readonly code: number; readonly ranMs: number; readonly wasGone?: boolean };
   /** The kernel has killed one of its processes. `limit` is in bytes, and 0 if the container had not reached one. */
   readonly outOfMemory?: { readonly limit: number };
   /** The last health check, if it failed. */
@@ -18,6 +18,8 @@ export interface Evidence {
 }
 
 const outputMark = 'last output: ';
+/** Its program has not failed, as far as anybody knows. */
+export const lostText = 'its container was gone when the daemon started, as after a reboot';
 /** An exit code above this one is the number of a signal, added to it. */
 const signalBase = 128;
 /** dockerd's words for a task whose container has ended. */
@@ -29,6 +31,7 @@ export const withEvidence = (words: string, evidence: string): string => (eviden
 export function evidenceText({ exit, outOfMemory, health, output }: Evidence): string {
   const signal = Object.entries(constants.signals).find(([, number]) => signalBase + number === exit?.code)?.[0];
   const parts = [
+    exit?.wasGone && lostText,
     outOfMemory ? outOfMemoryText(outOfMemory.limit) : signal && `ended by ${signal}`,
     health && `health check: ${health.output || `exit code ${health.code}, no output`}`,
     output && `${outputMark}${output}`,

@@ -92,7 +92,27 @@ export function diagnoseAll(snapshots: readonly Snapshot[], selected?: readonly 
   const looks = snapshots.map((snapshot) => diagnose(snapshot, selected));
   const last = looks.pop() ?? [];
   const earlier = new Set(looks.flat().map(keyOf));
-  return last.filter((each) => looks.length === 0 || each.unchecked !== undefined || earlier.has(keyOf(each)));
+  const isLasting = (each: Finding): boolean =>
+    looks.length === 0 || each.unchecked !== undefined || earlier.has(keyOf(each));
+  const seenOnce = last.filter((each) => !isLasting(each) && isProblem(each));
+  return [...last.filter(isLasting), ...unconfirmed(snapshots, seenOnce, selected)];
+}
+
+/** @returns notes on the findings that no earlier look could have had, because their host missed it. */
+function unconfirmed(snapshots: readonly Snapshot[], seenOnce: readonly Finding[], selected?: readonly CheckName[]) {
+  const last = snapshots.at(-1);
+  const answered = new Set(snapshots.slice(0, -1).flatMap(({ hosts }) => hosts.map(({ node }) => node.id)));
+  const late = last?.hosts.filter(({ node }) => !answered.has(node.id)) ?? [];
+  if (last === undefined || late.length === 0 || seenOnce.length === 0) return [];
+  const without = diagnose({ ...last, hosts: last.hosts.filter((host) => !late.includes(host)) }, selected);
+  const ofOthers = new Set(without.map(({ subject }) => subject));
+  const cause = `it was seen only once: ${late.map(({ node }) => node.hostname).join(', ')} missed the earlier look`;
+  return seenOnce
+    .filter(({ subject }) => !ofOthers.has(subject))
+    .map(({ check, subject }): Finding => {
+      const remedy = 'run skein doctor again';
+      return { check, severity: 'note', unchecked: [check], subject: `not confirmed: ${subject}`, cause, remedy };
+    });
 }
 
 /** One outage may have another symptom at each look: a task that is missing at first may then run and fail. */

@@ -210,6 +210,16 @@ const faults: Readonly<Record<string, { facts: Snapshot; finding: Partial<Findin
     facts: onFirstHost(() => ({ blocks: minutesAgo(11).map((time) => ({ time, milliseconds: 3_400 })) })),
     finding: { check: 'members', cause: 'it was blocked 11 times, for up to 3.4 s' },
   },
+  'a daemon that hung': {
+    facts: onFirstHost(({ time }) => ({
+      hang: { time, kind: 'waiting', stack: ['nfs_wait', 'statx'], file: '/hang' },
+    })),
+    finding: { check: 'members', cause: 'it waited in the kernel (nfs_wait, statx)' },
+  },
+  'a silent name server': {
+    facts: onFirstHost(() => ({ nameServerError: 'no answer' })),
+    finding: { check: 'names', subject: 'node1: the name server does not answer' },
+  },
   'a forwarding row to the wrong host': {
     facts: onFirstHost(({ networks }) => ({
       networks: networks.map((network) =>

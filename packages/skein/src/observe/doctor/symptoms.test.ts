@@ -253,3 +253,51 @@ test('a published port whose scope matches no node is a warning, unless a node t
   for (const other of [second.node.id, 'silent'])
     assert.deepEqual(causes({ addresses, nodeIds: [first.node.id, other] }), []);
 });
+
+test('a finding of a host that has missed the first look is not dropped in silence', () => {
+  const faulty = { ...healthy, ...onSecond({ nameServerError: 'no answer' }) };
+  const subjects = (...looks: Snapshot[]) => reportOn(looks, ['names']).findings.map(({ subject }) => subject);
+  assert.deepEqual(subjects({ ...healthy, hosts: [first] }, faulty), [
+    'not confirmed: node2: the name server does not answer',
+  ]);
+  assert.deepEqual(subjects(healthy, faulty), []);
+});
+
+test("a name that leads to another stack's service is found, and one that nobody shares a network with is not", () => {
+  const service = (name: string, ...networks: string[]) => {
+    const [stack, alias = ''] = name.split('_');
+    const names = networks.map((networkId) => ({ networkId, names: [name, alias] }));
+    return { id: name, name, stack, aliases: [alias], networks, names };
+  };
+  const subjects = (...services: ReturnType<typeof service>[]) =>
+    reportOn([{ ...healthy, cluster: { ...cluster, services } }], ['names']).findings.map(({ subject }) => subject);
+  const [app, stranger] = [service('shop_app', 'shared', 'shop'), service('blog_db', 'shared')];
+  assert.deepEqual(subjects(app, service('shop_db', 'shop'), stranger), ['"db" leads to blog_db, not to shop_db']);
+  assert.deepEqual(subjects(app, service('shop_db', 'shared'), stranger), [
+    '"db" leads to blog_db, and also to shop_db',
+  ]);
+  assert.deepEqual(
+    subjects(app, service('shop_db', 'shop'), service('blog_app', 'shared', 'blog'), service('blog_db', 'blog')),
+    [],
+  );
+});
+
+test('an address without an owner, and large packets that are lost outside, are named as causes', () => {
+  const cause = (change: Partial<Snapshot>) =>
+    reportOn([{ ...healthy, ...change }], ['traffic']).findings[0]?.cause ?? '';
+  const silent = { attempts: 9, unanswered: 9 };
+  assert.match(
+    cause(flow({ server: '10.0.1.99', ...silent }, silent)),
+    /no service or container has the address 10.0.1.99/,
+  );
+  const lossy = {
+    server: 'outside',
+    addresses: ['192.0.2.9'],
+    attempts: 20,
+    accepts: 20,
+    retransmits: 90,
+    retransmitShare: 0.2,
+  };
+  assert.match(cause(flow(lossy, { retransmits: 9 })), /192.0.2.9 open at once.* MTU/);
+  assert.equal(cause(flow({ ...lossy, unanswered: 1 }, { retransmits: 9 })), '');
+});

@@ -12,6 +12,8 @@ import {
   TaskState,
 } from '../../base/swarmkit/gen/types_pb.js';
 import { plainAddress } from '../../net/links/index.ts';
+import { bySearchOrder, type NetworkRank } from '../../net/sandbox/index.ts';
+import { namesOfService } from '../../swarm/manager/index.ts';
 import type { Control } from '../../swarm/manager/types.ts';
 import { parseConstraints, satisfiesConstraints, skippedChecks } from '../../swarm/spec/index.ts';
 import type { ClusterFacts, ScopedPortFacts } from '../doctor/facts.ts';
@@ -55,6 +57,10 @@ export function clusterFacts(control: Pick<Control, 'store'>): ClusterFacts {
         return [each.id, facts && isUnplaced ? { ...facts, placement: placementOf(each, nodes, tasks) } : facts];
       }),
     );
+    const rankOf = ({ networkId }: { readonly networkId: string }): NetworkRank => {
+      const { annotations, internal = false } = tx.get('network', networkId)?.spec ?? {};
+      return { name: annotations?.name ?? '', priority: 0, isInternal: internal, gateways: 0, isOfSwarm: true };
+    };
     const schedules = new Map(services.map((each) => [each.id, scheduleFacts(tx, each, Date.now())]));
     return {
       autolock: tx.list('cluster').some(({ spec }) => spec?.encryptionConfig?.autoLockManagers),
@@ -69,6 +75,7 @@ export function clusterFacts(control: Pick<Control, 'store'>): ClusterFacts {
         scopedPorts: endpoint?.scopedPorts.map((port) => scopeFacts(port, nodes)),
         name: spec?.annotations?.name ?? '',
         aliases: (spec?.task?.networks ?? []).flatMap(({ aliases }) => aliases),
+        names: namesOfService(spec).sort((a, b) => bySearchOrder(rankOf(a), rankOf(b))),
         virtualIps:
           endpoint?.virtualIps.map(({ networkId, addr }) => ({ networkId, address: plainAddress(addr) })) ?? [],
         stack: spec?.annotations?.labels['com.docker.stack.namespace'],
@@ -106,6 +113,7 @@ const nodeFacts = ({ id, description, status, role, spec, managerStatus }: Node)
   manager: role === NodeRole.MANAGER,
   ready: status?.state === NodeStatus_State.READY,
   drained: spec?.availability === NodeSpec_Availability.DRAIN,
+  ...(status?.hostAnswers && { hostAnswers: true }),
   ...(status?.state === NodeStatus_State.READY &&
     status.unfit && { unfit: { subject: status.unfit.subject, remedy: status.unfit.remedy } }),
   ...(managerStatus && { reachable: managerStatus.reachability === ManagerStatus_Reachability.REACHABLE }),

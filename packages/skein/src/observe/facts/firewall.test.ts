@@ -89,3 +89,11 @@ test('rules about addresses are certain if the addresses of the packet are known
   assert.equal(dropping({ prefix: { addr: '198.51.101.0', len: 24 } }), false);
   assert.equal(dropping({ range: ['10.0.0.1', '10.0.0.9'] }), false);
 });
+
+test('a chain that only accepts packets from a bridge drops their replies', () => {
+  const fromBridge: NftStatement = { match: { op: '==', left: { meta: { key: 'iifname' } }, right: 'skein0' } };
+  const reply = { protocol: 'tcp', port: 49_152, isReply: true, way: { from: 'eth0', to: 'skein0' } };
+  const outward = [fromBridge, { accept: null }] as const;
+  assert.equal(droppedBy(chain('drop', outward), 'forward', reply), 'policy drop of table ip filter, chain FORWARD');
+  assert.equal(droppedBy(chain('drop', outward, [established, { accept: null }]), 'forward', reply), undefined);
+});

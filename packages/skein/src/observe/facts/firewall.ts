@@ -34,8 +34,10 @@ export function dropRule(object: NftObject): string[] {
 export const placeOf = ({ family, table, chain, handle }: NftRule): string =>
   `table ${family} ${table}, chain ${chain}, handle ${handle}`;
 
-/** A new connection as a firewall sees it. */
+/** A packet as a firewall sees it. */
 export interface FilteredPacket {
+  /** Otherwise it opens a connection. */
+  readonly isReply?: boolean;
   readonly protocol: string;
   /** Destination port at the hook. */
   readonly port: number;
@@ -129,7 +131,8 @@ export function matchOf(expressions: readonly NftStatement[], packet: FilteredPa
   return answers.includes('maybe') ? 'maybe' : 'yes';
 }
 
-function answerOf(statement: Record<string, unknown>, { protocol, port, way, addresses }: FilteredPacket): Answer {
+function answerOf(statement: Record<string, unknown>, packet: FilteredPacket): Answer {
+  const { protocol, port, way, addresses, isReply } = packet;
   const { match } = statement as { match?: { op: string; left: Record<string, never>; right: unknown } };
   if (match === undefined) return Object.keys(statement).every((name) => unconditional.has(name)) ? 'yes' : 'maybe';
   const { payload, meta, ct } = match.left as unknown as {
@@ -146,7 +149,7 @@ function answerOf(statement: Record<string, unknown>, { protocol, port, way, add
     if (payload.protocol === 'ip6') return 'no';
     if (payload.protocol === 'ip') return isEqual(addresses[payload.field]);
   }
-  if (ct?.key === 'state') return isEqual('new');
+  if (ct?.key === 'state') return isEqual(isReply ? 'established' : 'new');
   if (way !== undefined) {
     if (ct?.key === 'status' && match.right === 'dnat') return isEqual('');
     if (meta?.key === 'iifname') return isEqual(way.from);

@@ -14,6 +14,7 @@ const swarmPorts = [
 
 /** Stands for all packets of containers to the outside. */
 const webRequest = { protocol: 'tcp', port: 443 };
+const webReply = { protocol: 'tcp', port: 49_152, isReply: true };
 
 export function portsOf(
   host: NetworkNamespace,
@@ -52,7 +53,9 @@ export function portsOf(
     drops: dropsOf(tables, all),
     outwardDrops: waysOut(host).flatMap((way) => {
       const rule = droppedBy(tables, 'forward', { ...webRequest, way });
-      return rule === undefined ? [] : [{ bridge: way.from, rule }];
+      if (rule !== undefined) return [{ bridge: way.from, rule }];
+      const back = droppedBy(tables, 'forward', { ...webReply, way: { from: way.to, to: way.from } });
+      return back === undefined ? [] : [{ bridge: way.from, rule: back, isReply: true }];
     }),
   };
 }

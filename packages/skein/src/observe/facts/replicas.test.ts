@@ -2,9 +2,14 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { create, type MessageInitShape } from '@bufbuild/protobuf';
 import { timestampFromMs } from '@bufbuild/protobuf/wkt';
+import { lostText } from '../../base/evidence.ts';
 import { ServiceSchema, type Task, TaskSchema } from '../../base/swarmkit/gen/objects_pb.js';
 import type { ServiceSpecSchema } from '../../base/swarmkit/gen/specs_pb.js';
-import { RestartPolicy_RestartCondition, TaskState } from '../../base/swarmkit/gen/types_pb.js';
+import {
+  RestartPolicy_RestartCondition,
+  TaskState,
+  UpdateStatus_UpdateState,
+} from '../../base/swarmkit/gen/types_pb.js';
 import { checkServices } from '../doctor/checks/services.ts';
 import type { Snapshot } from '../doctor/facts.ts';
 import { View } from '../doctor/view.ts';
@@ -28,11 +33,17 @@ function task(ageSeconds: number, state: TaskState, desiredState: TaskState, err
 }
 const crash = (ageSeconds: number): Task => task(ageSeconds, FAILED, SHUTDOWN, 'exit 1');
 
+type More = { hosts?: object[]; nodes?: object[]; service?: object };
+
 /** @returns what the doctor says about a service with these tasks. */
-function said(tasks: readonly Task[], spec: Spec = {}, down: readonly string[] = []): string[] {
-  const service = create(ServiceSchema, { spec: { mode: { case: 'replicated', value: { replicas: 1n } }, ...spec } });
+function said(tasks: readonly Task[], spec: Spec = {}, down: readonly string[] = [], more: More = {}): string[] {
+  const { hosts = [], nodes = [], service: fields } = more;
+  const service = create(ServiceSchema, {
+    spec: { mode: { case: 'replicated', value: { replicas: 1n } }, ...spec },
+    ...fields,
+  });
   const services = [{ name: 'db', replicas: replicasOf(service, tasks, new Set(down), now) }];
-  const snapshot = { node: {}, hosts: [], cluster: { services, tasks: [], nodes: [] } } as unknown as Snapshot;
+  const snapshot = { node: {}, hosts, cluster: { services, tasks: [], nodes } } as unknown as Snapshot;
   return checkServices(new View(snapshot)).map(({ severity, subject, cause }) =>
     [severity, subject, cause].filter(Boolean).join(': '),
   );
@@ -110,4 +121,31 @@ test('rare failures, a single kill for memory, and a replica that is not restart
 test('a global service without a node is a warning', () => {
   assert.match(said([], { mode: { case: 'global', value: {} } }).join(), /^warn: db runs on no node/);
   assert.deepEqual(said([task(900, RUNNING, RUNNING)], { mode: { case: 'global', value: {} } }), []);
+});
+
+test("the managers' view is no fact where the node shows otherwise", () => {
+  const lost = (more: More) => said([task(900, RUNNING, RUNNING)], {}, ['a'], more).join();
+  const node = { id: 'a', hostname: 'node2' };
+  const host = (containers: object[]) => ({ node, peers: [], containers });
+  assert.match(lost({ nodes: [{ ...node, hostAnswers: true }] }), /^warn: the managers do not hear .* probably runs$/);
+  const running = { name: 'db.1.x', service: 'db', started: 1, endpoints: [] };
+  assert.match(lost({ nodes: [node], hosts: [host([running])] }), /node2 is down for them, but runs the task$/);
+  assert.match(lost({ nodes: [{ ...node, hostAnswers: true }], hosts: [host([])] }), /^fail: db lacks replicas/);
+});
+
+test('reboots are no loop of crashes', () => {
+  const rebooted = (age: number) => task(age, FAILED, SHUTDOWN, `task: non-zero exit (255): ${lostText}`);
+  assert.deepEqual(said([rebooted(200), rebooted(100), task(40, RUNNING, RUNNING)]), []);
+});
+
+test('a paused update is no problem once all tasks are new and run', () => {
+  const service = { specVersion: { index: 2n }, updateStatus: { state: UpdateStatus_UpdateState.PAUSED } };
+  const withVersion = (version: bigint) => said([task(900, RUNNING, RUNNING, '', version)], {}, [], { service }).join();
+  assert.match(withVersion(1n), /^warn: the update of db is paused/);
+  assert.match(withVersion(2n), /^note: /);
+});
+
+test('a program that exists and is "not found" lacks its interpreter', () => {
+  const error = 'task: non-zero exit (1): last output: exec /start.sh: no such file or directory';
+  assert.match(said([task(9, FAILED, SHUTDOWN, error), task(1, READY, READY)]).join(), /Windows line ends/);
 });

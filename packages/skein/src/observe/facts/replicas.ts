@@ -1,6 +1,6 @@
 /** Whether a service has its tasks, from the manager's store. Pure. */
 import { type Timestamp, timestampMs } from '@bufbuild/protobuf/wkt';
-import { evidenceIn, memoryLimitIn } from '../../base/evidence.ts';
+import { evidenceIn, lostText, memoryLimitIn } from '../../base/evidence.ts';
 import type { Service, Task } from '../../base/swarmkit/gen/objects_pb.js';
 import {
   RestartPolicy_RestartCondition,
@@ -68,6 +68,10 @@ export function replicasOf(
     slots.find(({ hasRelapses }) => hasRelapses);
   const { state, message = '' } = service.updateStatus ?? {};
   const isPaused = state === UpdateStatus_UpdateState.PAUSED || state === UpdateStatus_UpdateState.ROLLBACK_PAUSED;
+  const lostOn = histories
+    .filter((_, index) => slots[index]?.state === 'missing')
+    .flatMap((history) => history.find((task) => isWanted(task) && stateOf(task) === TaskState.RUNNING)?.nodeId ?? []);
+  const isUpToDate = present.filter(isWanted).every((task) => task.specVersion?.index === service.specVersion?.index);
   return {
     wanted: Math.max(0, all - count('done')),
     running: count('running'),
@@ -79,7 +83,8 @@ export function replicasOf(
     ...(worst?.hasRelapses && { hasRelapses: true }),
     ...(state === UpdateStatus_UpdateState.PAUSED && service.previousSpec && { canRollBack: true }),
     ...(mode.case === 'global' && all === 0 && !isNew && { hasNoNode: true }),
-    ...(isPaused && { pausedUpdate: message }),
+    ...(isPaused && { pausedUpdate: message, isUpToDate }),
+    ...(lostOn.length > 0 && { lostOn }),
     hasNewTasks: slots.some(({ isYoung }) => isYoung),
   };
 }
@@ -107,7 +112,8 @@ function slotOf(service: Service, history: readonly Task[], down: ReadonlySet<st
     hasFinished(latest) ||
     (restart !== undefined && restart.condition !== RestartPolicy_RestartCondition.ANY) ||
     (restart?.delay?.seconds ?? 0n) >= periodicSeconds;
-  const isCrash = (task: Task): boolean => hasFailed(task) || (stateOf(task) === TaskState.COMPLETE && !mayComplete);
+  const isCrash = (task: Task): boolean =>
+    hasFailed(task) ? !task.status?.err.includes(lostText) : stateOf(task) === TaskState.COMPLETE && !mayComplete;
   const runs = (task: Task): boolean => stateOf(task) === TaskState.RUNNING && !down.has(task.nodeId);
   const crashed = [latest, previous].find((task) => task !== undefined && isCrash(task));
   const isOnLostNode = down.has(latest.nodeId) && stateOf(latest) <= TaskState.RUNNING;

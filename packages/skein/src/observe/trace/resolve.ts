@@ -78,6 +78,9 @@ function sentence(
   const count = `${tasks.length} ${tasks.length === 1 ? 'task' : 'tasks'}`;
   const [first = ''] = addresses;
   const method = tasks.some(({ isSteered }) => isSteered) ? 'chosen by its labels skein.balance' : 'round robin';
+  const services = [...new Set(tasks.map(({ service }) => service).filter(Boolean))].sort();
+  if (services.length > 1)
+    return `"${target}" resolves to ${addresses.join(', ')}: ${services.length} services have this name (${services.join(', ')}), and clients reach any of them.`;
   if (isVirtual) return `"${target}" resolves to ${first}, a virtual IP for ${count} (${method}).`;
   if (tasks.length > 0) return `"${target}" resolves to ${addresses.join(', ')}.`;
   return `"${target}" resolves to ${addresses.join(', ')}, outside of the cluster.`;
@@ -89,7 +92,7 @@ function notFound(target: string, { outcome }: NameAnswer, context: NameContext)
   if (outcome === 'no answer' && known === undefined && target.includes('.')) {
     return {
       hops: [here(node, 'name', `the DNS server at 127.0.0.11 does not answer for "${target}"`)],
-      because: 'the name is outside of the cluster and its DNS server fails, or skeind on this node is overloaded',
+      because: 'the name is outside of the cluster and its DNS server fails, or this node is overloaded',
       fix: `check the DNS servers in /etc/resolv.conf on ${node}`,
     };
   }

@@ -126,7 +126,7 @@ function obstacleOf(hostname: string, way: WayOutFacts, target: string): Explana
   if (rule === undefined) return undefined;
   return {
     cause: `a firewall rule of ${hostname} stops them: ${rule}; Skein did not create it`,
-    remedy: `on ${hostname}, accept packets from ${bridge} to ${target} before this rule: nft -a list ruleset`,
+    remedy: `on ${hostname}, accept packets from ${bridge} to ${target} and their replies before this rule: nft -a list ruleset`,
   };
 }
 

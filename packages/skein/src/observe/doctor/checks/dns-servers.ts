@@ -10,7 +10,13 @@ const common = { check: 'names', severity: 'warn' } as const;
 
 export const checkDnsServers = (view: View): Finding[] => view.hosts.flatMap(findingsOf);
 
-function findingsOf({ node: { hostname }, outsideNames, dnsServers }: HostFacts): Finding[] {
+function findingsOf({ node: { hostname }, outsideNames, dnsServers, nameServerError }: HostFacts): Finding[] {
+  if (nameServerError !== undefined) {
+    const subject = `${hostname}: the name server does not answer`;
+    const affects = `containers on ${hostname}: their lookups wait`;
+    const remedy = `skeind replaces it within 20 s. If this stays, read that log on ${hostname}`;
+    return [{ check: 'names', severity: 'fail', subject, affects, cause: nameServerError, remedy }];
+  }
   const noServer = `${hostname}: no DNS server answers queries for outside names`;
   // An earlier release has only the sums.
   if (dnsServers === undefined) {
@@ -51,7 +57,7 @@ const goesOn = (server: DnsServerFacts, count: number, share: number): boolean =
 const isFailing = (server: DnsServerFacts): boolean =>
   server.failuresInRow >= limits.queries || goesOn(server, failuresOf(server), limits.failed);
 
-/** A single stall of the daemon also delays answers, but all of them end in one period. */
+/** A single stall of the name server also delays answers, but all of them end in one period. */
 const isSlow = (server: DnsServerFacts): boolean =>
   server.slowPeriods > 1 && goesOn(server, server.counts.slow, limits.slow);
 
@@ -70,8 +76,8 @@ function failuresText(server: DnsServerFacts): string {
 
 function remedyOf(hostname: string, servers: readonly DnsServerFacts[]): string {
   const addresses = servers.flatMap(({ address }) => address || []).join(', ');
-  const restart = `/etc/resolv.conf of ${hostname} (or "dns" in daemon.json) and restart skeind; its containers keep running`;
-  if (addresses === '') return `name a server in ${restart}`;
-  const place = servers.every(({ fromContainer }) => fromContainer) ? "the containers' option --dns" : restart;
+  const file = `/etc/resolv.conf of ${hostname} (with "dns" in daemon.json: there, and restart skeind)`;
+  if (addresses === '') return `name a server in ${file}`;
+  const place = servers.every(({ fromContainer }) => fromContainer) ? "the containers' option --dns" : file;
   return `repair ${addresses}, or replace it in ${place}`;
 }

@@ -16,6 +16,7 @@ export function checkMembers(view: View): Finding[] {
     ...differentMembers(view),
     ...flappingMembers(view),
     ...view.hosts.flatMap(blockedDaemon),
+    ...view.hosts.flatMap(endedDaemon),
   ];
 }
 
@@ -112,9 +113,29 @@ function blockedDaemon(host: HostFacts): Finding[] {
       check: 'members',
       severity: 'warn',
       subject: `${hostname}: skeind cannot work for seconds at a time`,
-      affects: `containers on ${hostname}: DNS answers are late, and other hosts may lose them for a while`,
+      affects: `containers on ${hostname}: they learn of new tasks late, and other hosts may lose them for a while`,
       cause: `it was blocked ${plural(blocks.length, 'time')}, for up to ${(longest / 1000).toFixed(1)} s`,
       remedy: `on ${hostname}, look for a lack of CPU time or memory, and for a slow disk: vmstat 1`,
+    },
+  ];
+}
+
+/** A hang at night is still reported in the morning. */
+function endedDaemon({ node: { hostname }, hang, time }: HostFacts): Finding[] {
+  if (hang === undefined || time - hang.time > 24 * hourMs) return [];
+  const waited = `it waited in the kernel (${hang.stack.slice(0, 4).join(', ') || 'place unknown'})`;
+  const [cause, advice] = {
+    stopped: ['it got SIGSTOP', 'find the program that stopped it'],
+    looping: ['it computed without an end', 'report this fault of Skein, with its log'],
+  }[hang.kind] ?? [waited, 'look for a disk or mount that hung: dmesg'];
+  return [
+    {
+      check: 'members',
+      severity: 'warn',
+      subject: `${hostname}: skeind did nothing for a minute, and was restarted`,
+      affects: `tasks on ${hostname}: the managers may have replaced them at ${new Date(hang.time).toISOString()}`,
+      cause,
+      remedy: `on ${hostname}, ${advice}. This warning stays for a day, or until you remove ${hang.file}`,
     },
   ];
 }

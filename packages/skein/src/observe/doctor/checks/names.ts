@@ -4,6 +4,7 @@ import type { Finding } from '../types.ts';
 import { shortName, type View } from '../view.ts';
 import { checkDnsServers } from './dns-servers.ts';
 import { repairFindings } from './repairs.ts';
+import { checkSharedNames } from './shared-names.ts';
 
 type Service = ClusterFacts['services'][number];
 
@@ -14,7 +15,8 @@ export function checkNames(view: View): Finding[] {
   const { cluster } = view.snapshot;
   const services = servicesByName(cluster?.services ?? []);
   return [
-    ...(cluster ? view.hosts.flatMap(({ containers }) => separated(containers, cluster, services)) : []),
+    ...(cluster ? view.hosts.flatMap(({ containers }) => separated(view, containers, cluster, services)) : []),
+    ...checkSharedNames(view),
     ...checkDnsServers(view),
     ...repairFindings(view, 'names', 'DNS queries of containers'),
   ];
@@ -22,12 +24,13 @@ export function checkNames(view: View): Finding[] {
 
 /** Containers that look up a service with which they share no network. */
 function separated(
+  view: View,
   containers: readonly ContainerFacts[],
   cluster: ClusterFacts,
   services: ReadonlyMap<string, readonly Service[]>,
 ): Finding[] {
   const findings = new Map<string, Finding>();
-  for (const container of containers) {
+  for (const container of containers.filter(({ service }) => !view.skips(service, 'names'))) {
     // Names do not resolve on the ingress network.
     const endpoints = container.endpoints.filter(({ network }) => network !== 'ingress');
     const own = new Set(endpoints.map(({ networkId }) => networkId));

@@ -27,16 +27,16 @@ export function checkPorts(view: View): Finding[] {
         remedy: `on ${hostname}, accept the port before this rule: nft -a list ruleset`,
       };
     }),
-    ...outwardDrops.map(({ bridge, rule }): Finding => {
+    ...outwardDrops.map(({ bridge, rule, isReply }): Finding => {
       return {
         check: 'ports',
         severity: 'fail',
-        subject: `${hostname}: a firewall rule drops packets of containers to the outside`,
+        subject: `${hostname}: a firewall rule drops ${isReply ? 'the replies to ' : ''}packets of containers to the outside`,
         affects: `containers on the bridge ${bridge}`,
         cause: `${rule}; Skein did not create it`,
         remedy: rule.includes('table inet firewalld')
           ? `on ${hostname}: firewall-cmd --permanent --zone=trusted --change-interface=${bridge} && firewall-cmd --reload`
-          : `on ${hostname}, accept packets from ${bridge} before this rule: nft -a list ruleset`,
+          : `on ${hostname}, accept packets from ${bridge} and their replies (ct state established,related) before this rule: nft -a list ruleset`,
       };
     }),
   ]);

@@ -28,6 +28,18 @@ const notChecked = (cause: string, remedy: string): Finding => ({
   remedy,
 });
 
+/** A node that is down for the managers may still run its tasks. @returns the evidence for each such task. */
+function unwatchedOf(view: View, name: string, { lostOn = [] }: ReplicaFacts): string[] {
+  return [...Map.groupBy(lostOn, (id) => id)].flatMap(([id, { length }]) => {
+    const node = view.snapshot.cluster?.nodes.find((each) => each.id === id);
+    const host = view.hosts.find((each) => each.node.id === id);
+    const running = host?.containers.filter(({ service, started }) => service === name && started !== null);
+    if (running) return running.slice(0, length).map(() => `${node?.hostname} is down for them, but runs the task`);
+    const guess = `the daemon of ${node?.hostname} is away, but its host answers, so the task probably runs`;
+    return node?.hostAnswers ? Array<string>(length).fill(guess) : [];
+  });
+}
+
 function findingsOf(view: View, name: string, replicas: ReplicaFacts): Finding[] {
   const { wanted, running, starting, error, crashes, pausedUpdate, hasNoNode, hasRelapses, isGivenUp } = replicas;
   const node = view.snapshot.cluster?.nodes.find(({ id }) => id === replicas.nodeId);
@@ -60,6 +72,13 @@ function findingsOf(view: View, name: string, replicas: ReplicaFacts): Finding[]
       cause,
       remedy: `${logs}; docker service ps --no-trunc ${name}`,
     });
+  const unwatched = unwatchedOf(view, name, replicas);
+  if (running + starting < wanted && running + starting + unwatched.length >= wanted)
+    return finding('warn', `the managers do not hear of ${plural(unwatched.length, 'task')} of ${name}`, {
+      affects: `clients of ${name}, if such a task fails: nobody would replace it`,
+      cause: [...new Set(unwatched)].join('; '),
+      remedy: 'skein doctor --only nodes',
+    });
   if (running + starting < wanted)
     return finding(running === 0 ? 'fail' : 'warn', `${name} lacks replicas`, {
       affects: `${running === 0 ? 'all clients' : 'clients'} of ${name}: ${count}${isGivenUp ? ', and its restart policy starts no other' : ''}`,
@@ -71,6 +90,10 @@ function findingsOf(view: View, name: string, replicas: ReplicaFacts): Finding[]
       cause: error || advice?.cause || 'it is a global service, and no active node satisfies its constraints',
       remedy: `docker service inspect --pretty ${name}`,
     });
+  if (pausedUpdate !== undefined && replicas.isUpToDate && running >= wanted) {
+    const subject = `the update of ${name} was paused, but all its tasks are new and run`;
+    return [{ check: 'services', severity: 'note', subject, cause: pausedUpdate, remedy: logs }];
+  }
   if (pausedUpdate !== undefined)
     return finding('warn', `the update of ${name} is paused`, {
       affects: `${name} runs tasks of two versions`,

@@ -53,6 +53,13 @@ export function adviceFor(service: string, replicas: ReplicaFacts, hostname: str
       `build the image for the processor of ${hostname}, or: ${update(service, `--constraint-add node.hostname!=${shellWord(hostname)}`)}`,
       `the program is not made for the processor of ${hostname}, or is a script without #!`,
     );
+  // The runtime has found the file, and the kernel has not found what runs it.
+  const [, file] = /exec (\S+): no such file or directory$/.exec(evidence ?? '') ?? [];
+  if (file !== undefined)
+    return advice(
+      `give ${file} Unix line ends, or add its interpreter, and build the image again`,
+      `${file} exists, but its interpreter does not: a script has Windows line ends (CRLF), or the image lacks the program after #! or the C library`,
+    );
   const known = evidence === undefined ? startAdvice(service, error, hostname) : undefined;
   if (known) return known.isOfSpec ? advice(known.remedy) : { remedy: known.remedy };
   if (evidence !== undefined && /^health check: /.test(evidence))

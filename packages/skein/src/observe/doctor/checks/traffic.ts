@@ -1,8 +1,9 @@
 /** Connections that fail and packets that are lost, as the counters of all nodes see them. */
+import { isIP } from 'node:net';
 import type { TrafficFacts } from '../facts.ts';
 import type { Finding } from '../types.ts';
 import { isProblem } from '../verdict.ts';
-import { shortName, type View } from '../view.ts';
+import { renewCommand, shortName, type View } from '../view.ts';
 import { clientOf, failedShare, leastFailures } from './connections.ts';
 import { althoughListening, closedPortOf } from './listening.ts';
 import { isDenied } from './policy.ts';
@@ -85,6 +86,13 @@ function failing(view: View, flow: TrafficFacts): Finding | undefined {
 function explain(view: View, flow: TrafficFacts, counts: Counts): Pick<Finding, 'cause'> & { remedy?: string } {
   const { server, task } = flow;
   const { refusals, unanswered, otherErrors = 0 } = counts;
+  if (isVacant(view, server)) {
+    const { client } = flow;
+    return {
+      cause: `no service or container has the address ${server}: ${client} may have looked up a name only once, and still use its old address`,
+      remedy: renewCommand({ service: view.service(client) ? client : '', name: client }),
+    };
+  }
   const servers = view.hosts
     .flatMap(({ containers }) => containers)
     .filter(
@@ -104,6 +112,16 @@ function explain(view: View, flow: TrafficFacts, counts: Counts): Pick<Finding, 
   };
 }
 
+/** Only a manager knows all addresses. A flow has one as its name if no node knows its owner. */
+function isVacant({ snapshot: { cluster } }: View, server: string): boolean {
+  if (cluster === undefined || isIP(server) === 0) return false;
+  const used = [
+    ...cluster.services.flatMap(({ virtualIps = [] }) => virtualIps),
+    ...cluster.tasks.flatMap(({ endpoints }) => endpoints),
+  ];
+  return !used.some(({ address }) => address === server);
+}
+
 /** New tasks refuse connections until their programs listen. That is an outage only if most clients of the service notice. */
 function isStarting(view: View, { server, task }: TrafficFacts, counts: Counts): boolean {
   if (!view.service(server)?.replicas?.hasNewTasks || isFailing({ ...counts, refusals: 0, otherErrors: 0 }))
@@ -121,7 +139,18 @@ function lossy(flow: TrafficFacts): Finding | undefined {
     subject: `packets between ${client} and ${server} are lost`,
     affects: `${Math.round(retransmitShare * percent)} % of the last packets were sent again`,
     remedy: remedyOf(flow),
+    ...largePacketsOf(flow),
     flow: { client, server },
+  };
+}
+
+/** Random loss would also hit the small packets that open connections. */
+function largePacketsOf({ server, addresses = [], attempts, unanswered }: TrafficFacts): Partial<Finding> {
+  const [address] = addresses;
+  if (server !== 'outside' || address === undefined || attempts < limits.failures || unanswered > 0) return {};
+  return {
+    cause: `connections to ${addresses.join(', ')} open at once, and then lose data: the way probably drops large packets, because its MTU is smaller and no ICMP says so`,
+    remedy: `allow ICMP "fragmentation needed" on the way, or lower the MTU of the host's link. To confirm it: ping -c 3 -M do -s 1472 ${address}`,
   };
 }
 

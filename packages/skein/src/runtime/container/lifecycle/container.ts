@@ -250,7 +250,7 @@ export class Container {
     return this.state.Running && livenessOf(this.state.Pid) !== 'gone';
   }
 
-  async #recordExit(waiting: Promise<Exit>): Promise<void> {
+  async #recordExit(waiting: Promise<Exit>, wasGone = false): Promise<void> {
     const exit = await waiting;
     this.#health?.stop();
     // The cgroup goes with the task.
@@ -261,7 +261,13 @@ export class Container {
     });
     const ended = { Running: false, Paused: false, Pid: 0, ExitCode: exit.exitCode };
     const ranMs = Number(exit.exitedAt / 1_000_000n) - Date.parse(this.state.StartedAt);
-    this.record.lastExit = { code: exit.exitCode, ranMs, at: Date.now(), ...(outOfMemory && { outOfMemory }) };
+    this.record.lastExit = {
+      code: exit.exitCode,
+      ranMs,
+      at: Date.now(),
+      ...(wasGone && { wasGone }),
+      ...(outOfMemory && { outOfMemory }),
+    };
     await this.#save({
       ...ended,
       ...(outOfMemory && { OOMKilled: true }),
@@ -291,7 +297,7 @@ export class Container {
     if (!process) {
       if (!this.state.Running) this.#streams.resumeLog();
       if (this.state.Running)
-        await this.#recordExit(Promise.resolve({ exitCode: 255, exitedAt: BigInt(Date.now()) * 1_000_000n }));
+        await this.#recordExit(Promise.resolve({ exitCode: 255, exitedAt: BigInt(Date.now()) * 1_000_000n }), true);
       return;
     }
     if (process.status === Status.CREATED) {

@@ -1,0 +1,48 @@
+/** A stack's services call each other by short names, which a service of another stack may have, too. */
+import type { ClusterFacts } from '../facts.ts';
+import type { Finding } from '../types.ts';
+import type { View } from '../view.ts';
+
+type Service = ClusterFacts['services'][number];
+
+/** Many stacks have a `web` on the network of their proxy. That matters only to a client in one of these stacks. */
+export function checkSharedNames(view: View): Finding[] {
+  const { services = [], networks = [] } = view.snapshot.cluster ?? {};
+  const named = services.flatMap((service) =>
+    (service.names ?? []).flatMap(({ networkId, names }) => names.map((name) => ({ service, networkId, name }))),
+  );
+  const owners = Map.groupBy(named, ({ networkId, name }) => `${networkId} ${name}`);
+  const byStack = Map.groupBy(named, ({ service }) => service.stack);
+  const findings = new Map<string, Finding>();
+  for (const client of services.filter(({ stack, name }) => stack !== undefined && !view.skips(name, 'names'))) {
+    for (const { service: meant, networkId: home, name } of byStack.get(client.stack) ?? []) {
+      if (meant === client || !client.networks.includes(home)) continue;
+      const first = client.names?.find(({ networkId }) => owners.has(`${networkId} ${name}`))?.networkId;
+      const found = (owners.get(`${first} ${name}`) ?? []).map(({ service }) => service);
+      const stranger = found.find(({ stack }) => stack !== client.stack);
+      if (stranger === undefined) continue;
+      const network = networks.find(({ id }) => id === first)?.name ?? '';
+      const finding = findingOf({ client, meant, stranger }, name, network, found.includes(meant));
+      findings.set(finding.subject, finding);
+    }
+  }
+  return [...findings.values()];
+}
+
+function findingOf(
+  { client, meant, stranger }: Record<'client' | 'meant' | 'stranger', Service>,
+  name: string,
+  network: string,
+  isMixed: boolean,
+): Finding {
+  return {
+    check: 'names',
+    severity: 'warn',
+    subject: `"${name}" leads to ${stranger.name}, ${isMixed ? 'and also' : 'not'} to ${meant.name}`,
+    affects: `${client.name}, if it uses that name`,
+    cause: isMixed
+      ? `both have the name on the network ${network}`
+      : `${stranger.name} has the name on the network ${network}, which is searched first`,
+    remedy: `let ${client.name} use the name ${meant.name}, and give it the label skein.doctor.skip=names; or rename one of the two`,
+  };
+}
