@@ -1,7 +1,8 @@
 /** The embedded DNS server, queried from inside a container. */
 
+import { setTimeout as sleep } from 'node:timers/promises';
 import { trafficCpu, turns } from '../probe.ts';
-import { cpuSeconds } from '../stage/processes.ts';
+import { cpuSeconds, nameServerOf } from '../stage/processes.ts';
 import type { Member, Swarm } from '../stage/swarm.ts';
 import type { Bench, Section } from '../types.ts';
 
@@ -16,6 +17,10 @@ const askingSeconds = 0.5;
 const warmingSeconds = 1;
 /** If more than this share of queries has no answer, the rate is meaningless. */
 const bearableLoss = 0.01;
+/** Longer than each of the outages. A client asks 50 times a second meanwhile. */
+const watchSeconds = 15;
+const missed = (when: string) =>
+  ({ title: `DNS queries lost or slower than 250 ms, ${when}`, unit: 'queries', better: 'lower' }) as const;
 
 export const dns: Section = {
   name: 'dns',
@@ -23,9 +28,12 @@ export const dns: Section = {
   budgetSeconds: 60,
   measures: {
     'dns.rate': { title: `DNS queries, ${outstanding} outstanding`, unit: '1/s', better: 'higher' },
-    'dns.core': { title: "DNS queries per second of the daemon's CPU time", unit: '1/s', better: 'higher' },
+    'dns.core': { title: "DNS queries per second of the server's CPU time", unit: '1/s', better: 'higher' },
     'dns.p50': { title: 'DNS latency, p50', unit: 'ms', better: 'lower' },
     'dns.p99': { title: 'DNS latency, p99', unit: 'ms', better: 'lower' },
+    'dns.restart': missed('while the daemon restarts'),
+    'dns.kill': missed('after kill -9 of the daemon'),
+    'dns.freeze': missed('while the daemon is frozen for 10 s'),
   },
   async run(bench) {
     const clients: { swarm: Swarm; member: Member }[] = [];
@@ -47,6 +55,8 @@ export const dns: Section = {
           await bench.attempt(`queries to ${swarm.contestant}`, () => ask(bench, swarm, member));
       }
     }
+    for (const { swarm, member } of clients)
+      await bench.attempt(`outages of ${swarm.contestant}`, () => askThroughOutages(bench, swarm, member));
     for (const { swarm } of clients) {
       await bench.attempt(`removing the containers of ${swarm.contestant}`, async () => {
         await swarm.removeService(service);
@@ -58,10 +68,10 @@ export const dns: Section = {
   },
 };
 
-/** The client has a CPU of its own, so the daemon can use the other. */
+/** The client has a CPU of its own, so the server can use the other. */
 async function ask(bench: Bench, swarm: Swarm, member: Member): Promise<void> {
   const seconds = askingSeconds;
-  const pid = swarm.engines.pid('node1');
+  const pid = nameServerOf(swarm.engines.pid('node1'));
   const before = cpuSeconds(pid);
   const load = await bench.probe.run(member, 'dns', name, seconds, outstanding, trafficCpu);
   const used = cpuSeconds(pid) - before;
@@ -73,4 +83,27 @@ async function ask(bench: Bench, swarm: Swarm, member: Member): Promise<void> {
   const { p50Us = 0, p99Us = 0 } = await bench.probe.run(member, 'dns', name, seconds, 1, trafficCpu);
   bench.record('dns.p50', swarm.contestant, p50Us / 1000);
   bench.record('dns.p99', swarm.contestant, p99Us / 1000);
+}
+
+/** A dockerd is only frozen, because its restart ends the client. */
+async function askThroughOutages(bench: Bench, { engines, contestant }: Swarm, member: Member): Promise<void> {
+  const restart = (signal: 'SIGTERM' | 'SIGKILL') => async (): Promise<void> => {
+    await engines.kill('node1', signal);
+    await sleep(3_000);
+    await engines.start('node1');
+  };
+  const freeze = async (): Promise<void> => {
+    process.kill(engines.pid('node1'), 'SIGSTOP');
+    await sleep(10_000);
+    process.kill(engines.pid('node1'), 'SIGCONT');
+  };
+  const restarts = engines.kind('node1') === 'skeind' && { restart: restart('SIGTERM'), kill: restart('SIGKILL') };
+  for (const [measure, outage] of Object.entries({ ...restarts, freeze })) {
+    const watching = bench.probe.start(member, 'watch', name, watchSeconds);
+    await sleep(1_000);
+    await outage();
+    const { silent = 0, least = 0 } = await watching.report;
+    if (least === 0) throw new Error(`an answer had no address (${measure})`);
+    bench.record(`dns.${measure}`, contestant, silent);
+  }
 }

@@ -2,11 +2,11 @@
 import { readdirSync, readFileSync, readlinkSync } from 'node:fs';
 
 /** Names of the engines' processes. Shims begin with `containerd-shim`. */
-const engineNames = /^(node|MainThread|skeind|dockerd|containerd)$/;
+const engineNames = /^(node|MainThread|skeind|skein-names|dockerd|containerd)$/;
 
 /** Memory of the engine on one host, in MB. */
 export interface EngineMemory {
-  /** RSS of daemon and containerd, as in `ps`. */
+  /** RSS of daemon, name server and containerd, as in `ps`. */
   readonly resident: number;
   /** PSS of daemon, containerd, shims and other helpers. Shared pages count once. */
   readonly proportional: number;
@@ -27,6 +27,13 @@ export function engineMemory(namespace: string): EngineMemory {
     proportional += megabytes('Pss');
   }
   return { resident, proportional };
+}
+
+/** @param pid of a host's engine. @returns the process that answers the lookups of its containers. */
+export function nameServerOf(pid: number): number {
+  const isIt = (each: number): boolean =>
+    read(`/proc/${each}/comm`) === 'skein-names\n' && linkOf(each) === linkOf(pid);
+  return readdirSync('/proc').map(Number).find(isIt) ?? pid;
 }
 
 /** CPU time of a process, in seconds. */

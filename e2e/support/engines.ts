@@ -36,10 +36,10 @@ export class Engines {
     else this.#dockerds.set(host, await startDockerd(this.#cluster, host, { version: this.#version }));
   }
 
-  /** kill -9 of a host's engine. skeind's containers keep running. A dockerd ends its own when it starts again. */
-  async kill(host: string): Promise<void> {
+  /** Ends a host's engine. skeind's containers keep running. A dockerd ends its own when it starts again. */
+  async kill(host: string, signal: 'SIGKILL' | 'SIGTERM' = 'SIGKILL'): Promise<void> {
     const pid = this.pid(host);
-    process.kill(pid, 'SIGKILL');
+    process.kill(pid, signal);
     await eventually(`the ${this.kind(host)} of ${host} has ended`, () => hasEnded(pid));
     if (this.kind(host) === 'skeind') return;
     // dockerd's containerd dies with it. If nobody reaps it, the next dockerd would wait for it to answer.
