@@ -894,6 +894,69 @@ paths:
                 $ref: "#/components/schemas/DrainPlan"
         default:
           $ref: "#/components/responses/Failure"
+    post:
+      operationId: startDrain
+      summary: Begins to drain a node, unless that is under way
+      description: The leader moves the volumes, replaces the tasks with `start-first`, and then sets the availability.
+      parameters:
+        - name: id
+          in: path
+          required: true
+          description: The node's name or ID.
+          schema:
+            type: string
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              properties:
+                LeaveBehind:
+                  default: false
+                  type: boolean
+              additionalProperties: false
+      responses:
+        "204":
+          description: Success.
+        default:
+          $ref: "#/components/responses/Failure"
+  /skein/nodes/{id}/drain/progress:
+    get:
+      operationId: inspectDrain
+      summary: Reports the progress of a node's drain, or the end of its last one
+      parameters:
+        - name: id
+          in: path
+          required: true
+          description: The node's name or ID.
+          schema:
+            type: string
+      responses:
+        "200":
+          description: Success.
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/NodeDrain"
+        default:
+          $ref: "#/components/responses/Failure"
+  /skein/nodes/{id}/drain/cancel:
+    post:
+      operationId: cancelDrain
+      summary: Ends a drain that is under way
+      parameters:
+        - name: id
+          in: path
+          required: true
+          description: The node's name or ID.
+          schema:
+            type: string
+      responses:
+        "204":
+          description: Success.
+        default:
+          $ref: "#/components/responses/Failure"
   /skein/rebalance:
     post:
       operationId: rebalance
@@ -1218,6 +1281,9 @@ components:
                 type: boolean
               drained:
                 type: boolean
+              hostAnswers:
+                description: It is down, but its host answers.
+                type: boolean
               unfit:
                 description: Why it cannot start tasks, although it is ready.
                 type: object
@@ -1251,6 +1317,21 @@ components:
                 type: array
                 items:
                   type: string
+              names:
+                description: All its names on each network, in the order in which its tasks search those.
+                type: array
+                items:
+                  type: object
+                  required:
+                    - networkId
+                    - names
+                  properties:
+                    networkId:
+                      type: string
+                    names:
+                      type: array
+                      items:
+                        type: string
               stack:
                 description: The stack that it belongs to, if any.
                 type: string
@@ -2468,6 +2549,11 @@ components:
           type: array
           items:
             type: string
+        addresses:
+          description: "If the server is `outside`: the first addresses to which connections have failed, or packets were lost."
+          type: array
+          items:
+            type: string
         networks:
           description: Names of networks.
           type: array
@@ -2901,6 +2987,8 @@ components:
                 type: string
               rule:
                 type: string
+              isReply:
+                type: boolean
         swarmDrops:
           description: Rules of other programs that drop packets to the ports of the swarm, as `UDP 4789`.
           type: array
@@ -2937,6 +3025,9 @@ components:
           type: array
           items:
             $ref: "#/components/schemas/DnsServerFacts"
+        nameServerError:
+          description: Why its name server has not reported those.
+          type: string
         connections:
           description: Absent if the host does not count connections.
           $ref: "#/components/schemas/ConnectionFacts"
@@ -2961,6 +3052,25 @@ components:
                 type: number
               milliseconds:
                 type: number
+        hang:
+          description: The last daemon that the keeper has ended, and the file with this evidence.
+          type: object
+          required:
+            - time
+            - kind
+            - stack
+            - file
+          properties:
+            time:
+              type: number
+            kind:
+              type: string
+            stack:
+              type: array
+              items:
+                type: string
+            file:
+              type: string
         relay:
           description: The host that relayed the question, because the node that asked could not reach this one.
           type: string
@@ -3390,6 +3500,29 @@ components:
       properties:
         Subnets:
           description: All subnets of the network.
+          type: array
+          items:
+            type: string
+    NodeDrain:
+      type: object
+      required:
+        - Phase
+        - Message
+        - Moves
+      properties:
+        Phase:
+          description: "`done`: the node's availability is `drain`, and its remaining tasks are stopping."
+          type: string
+          enum:
+            - done
+            - failed
+            - handing over
+            - moving
+        Message:
+          description: What it waits for, or why it has failed.
+          type: string
+        Moves:
+          description: The IDs of its moves so far.
           type: array
           items:
             type: string
@@ -3946,6 +4079,14 @@ components:
         pausedUpdate:
           description: Why its update has stopped halfway.
           type: string
+        isUpToDate:
+          description: All its tasks have the spec of that update.
+          type: boolean
+        lostOn:
+          description: "For each task that ran when its node went down, and has no successor that runs: that node's ID."
+          type: array
+          items:
+            type: string
         hasNewTasks:
           description: A task is starting, or has just started.
           type: boolean
@@ -4419,6 +4560,11 @@ components:
           type: number
         retransmitShare:
           type: number
+        addresses:
+          description: Some addresses outside with which it has had trouble.
+          type: array
+          items:
+            type: string
         task:
           description: The task of the server, if the numbers are only about that one.
           type: string
