@@ -74,6 +74,9 @@ test('no new connection by name fails', async (t) => {
   };
   const serving = (): string => placed()[0]?.split(' ')[0] ?? assert.fail();
 
+  // 0.3.0 loses the queries that wait when it closes its own sockets. Its keepers answer from here on.
+  await Promise.all(hosts.map((host) => lab.stopDaemon(host, 'SIGTERM')));
+  await sleep(5_000);
   await step('an upgrade from 0.3.0', async () => {
     for (const host of hosts) await changeVersion(cluster, host, 'current');
   });

@@ -1,5 +1,5 @@
 /** Prepares a container for its start: files in /etc, snapshot, containerd record and specification. */
-import { chmod, chown, mkdir, realpath, rm, symlink, writeFile } from 'node:fs/promises';
+import { chmod, chown, constants, mkdir, open, realpath, rm, symlink, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { errorText, ifCode, invalid, SkeinError } from '../../../base/index.ts';
 import { isAlreadyExists, snapshotter, unlessNotFound } from '../containerd/client.ts';
@@ -52,7 +52,14 @@ export async function writeEtcFiles(
 ): Promise<void> {
   await mkdir(directory, { recursive: true, mode: 0o710 });
   const files = { hostname: `${contents.hostname}\n`, hosts: contents.hosts, 'resolv.conf': contents.resolvConf };
-  for (const [name, text] of Object.entries(files)) await writeFile(join(directory, name), text, { mode: 0o644 });
+  for (const [name, text] of Object.entries(files)) await overwrite(join(directory, name), Buffer.from(text));
+}
+
+/** A running container has the file mounted, so it cannot be replaced. It is never empty: a lookup would fail in that moment. */
+async function overwrite(path: string, content: Buffer): Promise<void> {
+  await using file = await open(path, constants.O_WRONLY | constants.O_CREAT, 0o644);
+  await file.writeFile(content);
+  await file.truncate(content.length);
 }
 
 /**
