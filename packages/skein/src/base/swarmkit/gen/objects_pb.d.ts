@@ -5,40 +5,11 @@
 // What the cluster keeps: the stored objects. Source: swarmkit api/objects.proto (without the Volume, Resource and
 // Extension objects, which no node is ever sent).
 
-import type { Message } from '@bufbuild/protobuf';
-import type { GenEnum, GenFile, GenMessage } from '@bufbuild/protobuf/codegenv2';
-import type { Any, Timestamp } from '@bufbuild/protobuf/wkt';
-import type {
-  ClusterSpec,
-  ConfigSpec,
-  EndpointSpec,
-  NetworkSpec,
-  NodeSpec,
-  SecretSpec,
-  ServiceSpec,
-  TaskSpec,
-} from './specs_pb.js';
-import type {
-  Annotations,
-  BlacklistedCertificate,
-  Certificate,
-  Driver,
-  EncryptionKey,
-  GenericResource,
-  IPAMOptions,
-  JobStatus,
-  ManagerStatus,
-  NodeDescription,
-  NodeRole,
-  NodeStatus,
-  PortConfig,
-  RootCA,
-  TaskState,
-  TaskStatus,
-  UpdateStatus,
-  Version,
-  VolumeAttachment,
-} from './types_pb.js';
+import type { GenEnum, GenFile, GenMessage } from "@bufbuild/protobuf/codegenv2";
+import type { Message } from "@bufbuild/protobuf";
+import type { Annotations, BlacklistedCertificate, Certificate, Driver, EncryptionKey, GenericResource, IPAMOptions, JobStatus, ManagerStatus, NodeDescription, NodeRole, NodeStatus, PortConfig, RootCA, TaskState, TaskStatus, UpdateStatus, Version, VolumeAttachment } from "./types_pb.js";
+import type { Any, Timestamp } from "@bufbuild/protobuf/wkt";
+import type { ClusterSpec, ConfigSpec, EndpointSpec, NetworkSpec, NodeSpec, SecretSpec, ServiceSpec, TaskSpec } from "./specs_pb.js";
 
 /**
  * Describes the file objects.proto.
@@ -48,7 +19,7 @@ export declare const file_objects: GenFile;
 /**
  * @generated from message docker.swarmkit.v1.Meta
  */
-export declare type Meta = Message<'docker.swarmkit.v1.Meta'> & {
+export declare type Meta = Message<"docker.swarmkit.v1.Meta"> & {
   /**
    * @generated from field: docker.swarmkit.v1.Version version = 1;
    */
@@ -74,7 +45,7 @@ export declare const MetaSchema: GenMessage<Meta>;
 /**
  * @generated from message docker.swarmkit.v1.Node
  */
-export declare type Node = Message<'docker.swarmkit.v1.Node'> & {
+export declare type Node = Message<"docker.swarmkit.v1.Node"> & {
   /**
    * @generated from field: string id = 1;
    */
@@ -168,7 +139,7 @@ export declare const NodeSchema: GenMessage<Node>;
  *
  * @generated from message docker.swarmkit.v1.NodeDrain
  */
-export declare type NodeDrain = Message<'docker.swarmkit.v1.NodeDrain'> & {
+export declare type NodeDrain = Message<"docker.swarmkit.v1.NodeDrain"> & {
   /**
    * @generated from field: string id = 1;
    */
@@ -259,7 +230,7 @@ export declare const NodeDrain_PhaseSchema: GenEnum<NodeDrain_Phase>;
 /**
  * @generated from message docker.swarmkit.v1.Service
  */
-export declare type Service = Message<'docker.swarmkit.v1.Service'> & {
+export declare type Service = Message<"docker.swarmkit.v1.Service"> & {
   /**
    * @generated from field: string id = 1;
    */
@@ -336,7 +307,7 @@ export declare const ServiceSchema: GenMessage<Service>;
  *
  * @generated from message docker.swarmkit.v1.ScheduleStatus
  */
-export declare type ScheduleStatus = Message<'docker.swarmkit.v1.ScheduleStatus'> & {
+export declare type ScheduleStatus = Message<"docker.swarmkit.v1.ScheduleStatus"> & {
   /**
    * The labels from which `next` was computed.
    *
@@ -422,7 +393,7 @@ export declare const ScheduleStatus_RunSchema: GenEnum<ScheduleStatus_Run>;
 /**
  * @generated from message docker.swarmkit.v1.Endpoint
  */
-export declare type Endpoint = Message<'docker.swarmkit.v1.Endpoint'> & {
+export declare type Endpoint = Message<"docker.swarmkit.v1.Endpoint"> & {
   /**
    * @generated from field: docker.swarmkit.v1.EndpointSpec spec = 1;
    */
@@ -455,7 +426,7 @@ export declare const EndpointSchema: GenMessage<Endpoint>;
 /**
  * @generated from message docker.swarmkit.v1.Endpoint.VirtualIP
  */
-export declare type Endpoint_VirtualIP = Message<'docker.swarmkit.v1.Endpoint.VirtualIP'> & {
+export declare type Endpoint_VirtualIP = Message<"docker.swarmkit.v1.Endpoint.VirtualIP"> & {
   /**
    * @generated from field: string network_id = 1;
    */
@@ -478,7 +449,7 @@ export declare const Endpoint_VirtualIPSchema: GenMessage<Endpoint_VirtualIP>;
 /**
  * @generated from message docker.swarmkit.v1.Task
  */
-export declare type Task = Message<'docker.swarmkit.v1.Task'> & {
+export declare type Task = Message<"docker.swarmkit.v1.Task"> & {
   /**
    * @generated from field: string id = 1;
    */
@@ -590,7 +561,7 @@ export declare const TaskSchema: GenMessage<Task>;
  *
  * @generated from message docker.swarmkit.v1.ExpectedVolume
  */
-export declare type ExpectedVolume = Message<'docker.swarmkit.v1.ExpectedVolume'> & {
+export declare type ExpectedVolume = Message<"docker.swarmkit.v1.ExpectedVolume"> & {
   /**
    * @generated from field: string volume = 1;
    */
@@ -638,7 +609,7 @@ export declare const ExpectedVolumeSchema: GenMessage<ExpectedVolume>;
 /**
  * @generated from message docker.swarmkit.v1.DeletedAttempts
  */
-export declare type DeletedAttempts = Message<'docker.swarmkit.v1.DeletedAttempts'> & {
+export declare type DeletedAttempts = Message<"docker.swarmkit.v1.DeletedAttempts"> & {
   /**
    * @generated from field: uint64 count = 1;
    */
@@ -661,7 +632,7 @@ export declare const DeletedAttemptsSchema: GenMessage<DeletedAttempts>;
 /**
  * @generated from message docker.swarmkit.v1.NetworkAttachment
  */
-export declare type NetworkAttachment = Message<'docker.swarmkit.v1.NetworkAttachment'> & {
+export declare type NetworkAttachment = Message<"docker.swarmkit.v1.NetworkAttachment"> & {
   /**
    * The whole object, so that a worker needs no look-up.
    *
@@ -696,7 +667,7 @@ export declare const NetworkAttachmentSchema: GenMessage<NetworkAttachment>;
 /**
  * @generated from message docker.swarmkit.v1.Network
  */
-export declare type Network = Message<'docker.swarmkit.v1.Network'> & {
+export declare type Network = Message<"docker.swarmkit.v1.Network"> & {
   /**
    * @generated from field: string id = 1;
    */
@@ -744,7 +715,7 @@ export declare const NetworkSchema: GenMessage<Network>;
 /**
  * @generated from message docker.swarmkit.v1.Cluster
  */
-export declare type Cluster = Message<'docker.swarmkit.v1.Cluster'> & {
+export declare type Cluster = Message<"docker.swarmkit.v1.Cluster"> & {
   /**
    * @generated from field: string id = 1;
    */
@@ -868,7 +839,7 @@ export declare const ClusterSchema: GenMessage<Cluster>;
  *
  * @generated from message docker.swarmkit.v1.DataPath
  */
-export declare type DataPath = Message<'docker.swarmkit.v1.DataPath'> & {
+export declare type DataPath = Message<"docker.swarmkit.v1.DataPath"> & {
   /**
    * @generated from field: bool wireguard = 1;
    */
@@ -900,7 +871,7 @@ export declare const DataPathSchema: GenMessage<DataPath>;
  *
  * @generated from message docker.swarmkit.v1.DataPathChange
  */
-export declare type DataPathChange = Message<'docker.swarmkit.v1.DataPathChange'> & {
+export declare type DataPathChange = Message<"docker.swarmkit.v1.DataPathChange"> & {
   /**
    * @generated from field: string id = 1;
    */
@@ -1028,7 +999,7 @@ export declare const DataPathChange_PhaseSchema: GenEnum<DataPathChange_Phase>;
  *
  * @generated from message docker.swarmkit.v1.DataPathEnd
  */
-export declare type DataPathEnd = Message<'docker.swarmkit.v1.DataPathEnd'> & {
+export declare type DataPathEnd = Message<"docker.swarmkit.v1.DataPathEnd"> & {
   /**
    * @generated from field: string node_id = 1;
    */
@@ -1065,7 +1036,7 @@ export declare const DataPathEndSchema: GenMessage<DataPathEnd>;
  *
  * @generated from message docker.swarmkit.v1.VolumeClaim
  */
-export declare type VolumeClaim = Message<'docker.swarmkit.v1.VolumeClaim'> & {
+export declare type VolumeClaim = Message<"docker.swarmkit.v1.VolumeClaim"> & {
   /**
    * The volume's name, or the source of a bind mount.
    *
@@ -1308,7 +1279,7 @@ export declare const VolumeClaim_RoleSchema: GenEnum<VolumeClaim_Role>;
  *
  * @generated from message docker.swarmkit.v1.VolumeMove
  */
-export declare type VolumeMove = Message<'docker.swarmkit.v1.VolumeMove'> & {
+export declare type VolumeMove = Message<"docker.swarmkit.v1.VolumeMove"> & {
   /**
    * @generated from field: string id = 1;
    */
@@ -1427,7 +1398,7 @@ export declare const VolumeMove_PhaseSchema: GenEnum<VolumeMove_Phase>;
 /**
  * @generated from message docker.swarmkit.v1.Secret
  */
-export declare type Secret = Message<'docker.swarmkit.v1.Secret'> & {
+export declare type Secret = Message<"docker.swarmkit.v1.Secret"> & {
   /**
    * @generated from field: string id = 1;
    */
@@ -1458,7 +1429,7 @@ export declare const SecretSchema: GenMessage<Secret>;
 /**
  * @generated from message docker.swarmkit.v1.Config
  */
-export declare type Config = Message<'docker.swarmkit.v1.Config'> & {
+export declare type Config = Message<"docker.swarmkit.v1.Config"> & {
   /**
    * @generated from field: string id = 1;
    */
@@ -1480,3 +1451,4 @@ export declare type Config = Message<'docker.swarmkit.v1.Config'> & {
  * Use `create(ConfigSchema)` to create a new message.
  */
 export declare const ConfigSchema: GenMessage<Config>;
+
