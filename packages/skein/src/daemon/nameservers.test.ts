@@ -32,10 +32,10 @@ test('other servers are passed on once, and a file without any changes nothing',
   let [nameservers, changes] = [['192.0.2.1'], 0];
   const read = () => ({ nameservers, search: [], options: [] });
   using _following = followNameservers(read, async () => void changes++, silentLogger());
-  const counts = [['192.0.2.1'], ['192.0.2.1'], [], ['192.0.2.2']].map((next) => {
+  const counts = [['192.0.2.1'], [], ['192.0.2.2'], ['192.0.2.2']].map((next) => {
     nameservers = next;
     t.mock.timers.tick(6_000);
     return changes;
   });
-  assert.deepEqual(counts, [1, 1, 1, 2]);
+  assert.deepEqual(counts, [0, 0, 1, 1]);
 });

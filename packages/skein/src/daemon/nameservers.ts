@@ -28,19 +28,20 @@ export function resolverOf(settings: Settings): ResolvConf {
 /** Calls `changed` when the servers are others. A file without any may be half written, and changes nothing. */
 export function followNameservers(read: () => ResolvConf, changed: () => Promise<void>, logger: Logger): Disposable {
   let [known, lastError] = ['', ''];
-  const look = async (): Promise<void> => {
-    const servers = read().nameservers.join();
-    if (servers === '' || servers === known) return;
-    known = servers;
-    await changed();
-  };
-  return everyTick(followMs, () => {
-    look().catch((cause: unknown) => {
+  const look = async (action: () => Promise<void>): Promise<void> => {
+    try {
+      const servers = read().nameservers.join();
+      if (servers === '' || servers === known) return;
+      known = servers;
+      await action();
+    } catch (cause) {
       const error = errorText(cause);
       if (error !== lastError) logger.warn({ error }, "containers may not use the host's present DNS servers");
       lastError = error;
-    });
-  });
+    }
+  };
+  void look(async () => undefined);
+  return everyTick(followMs, () => void look(changed));
 }
 
 /**
