@@ -10,6 +10,8 @@ import { program } from '../../program.ts';
 import { followMove, leaveFlag, moveVolume, patiently, untilRunning } from './follow.ts';
 
 const pollMs = 200;
+/** Shorter waits are not worth a line. */
+const quietPolls = 10;
 const stopMs = 15 * 60_000;
 
 export const drain = command(
@@ -67,7 +69,7 @@ function unlessMissing(error: unknown): false {
 async function followDrain(context: Context, id: string, name: string): Promise<void> {
   const { client, out, err, signal } = context;
   const followed = new Set<string>();
-  let [shown, isOver] = ['', false];
+  let [waiting, polls, isOver] = ['', 0, false];
   try {
     for (; !isOver; await sleep(pollMs, undefined, { signal })) {
       const { Phase, Message, Moves } = (await patiently(context, () =>
@@ -80,8 +82,8 @@ async function followDrain(context: Context, id: string, name: string): Promise<
         // The manager keeps only the last moves.
         await followMove(context, move).catch(unlessMissing);
       }
-      if (Message !== '' && Message !== shown) out.write(`Waiting: ${Message}\n`);
-      shown = Message;
+      [waiting, polls] = [Message, Message === waiting ? polls + 1 : 0];
+      if (waiting !== '' && polls === quietPolls) out.write(`Waiting: ${waiting}\n`);
     }
   } catch (error) {
     if (!isOver)
