@@ -26,7 +26,7 @@ test('nothing is left behind', async (t) => {
   const docker = (words: string): string => cluster.must('node1', `docker ${words}`).trim();
   const kills = new Kills(cluster, seed);
   await kills.warmUp();
-  const untilClean = await rememberRemains(cluster, meshPort);
+  const untilClean = await rememberRemains(cluster, new RegExp(`${meshPort.source}|processes: skein-names`));
 
   await t.test(`by ${containers} containers that come and go, and the daemon does not grow`, async (step) => {
     step.diagnostic(await soak(cluster, containers));
