@@ -2550,7 +2550,7 @@ components:
           items:
             type: string
         addresses:
-          description: "If the server is `outside`: the first addresses to which connections have failed, or packets were lost."
+          description: "If the server is `outside`, or has them no longer: the first addresses to which connections have failed, or packets were lost."
           type: array
           items:
             type: string

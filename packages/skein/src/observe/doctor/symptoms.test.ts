@@ -290,6 +290,7 @@ test('an address without an owner, and large packets that are lost outside, are 
     cause(flow({ server: '10.0.1.99', ...silent }, silent)),
     /no service or container has the address 10.0.1.99/,
   );
+  assert.match(cause(flow({ addresses: ['10.0.1.98'], ...silent }, silent)), /has the address 10.0.1.98/);
   const lossy = {
     server: 'outside',
     addresses: ['192.0.2.9'],

@@ -18,7 +18,7 @@ export type Party = {
   readonly id?: string;
   /** Host name; '' for the outside. */
   readonly node: string;
-  /** If there is no name. For the outside, only in counts of failures and losses. */
+  /** If there is no name. For the outside and for a former owner, only in counts of failures and losses. */
   readonly address?: string;
 };
 

@@ -85,7 +85,7 @@ class Sum {
     for (const port of ports) if (protocol !== 'other') this.#ports.add(`${port}/${protocol}`);
     this.#networks.add(network);
     const [client, server] = toServer ? [source, destination] : [destination, source];
-    if (server.name === 'outside' && server.address !== undefined) this.#addresses.add(server.address);
+    if (server.name !== '' && server.address !== undefined) this.#addresses.add(server.address);
     if (client.node !== '') this.#nodes.client.add(client.node);
     if (server.node !== '') this.#nodes.server.add(server.node);
     for (const name of ['attempts', 'accepts', 'refusals', 'unanswered', 'resets'] as const)

@@ -193,7 +193,9 @@ export class LocalTraffic implements Disposable {
       const source = container && endpoints.container(container.containerId);
       if (source === undefined || networkId === undefined) return undefined;
       const party = this.#partyAt(networkId, socket.destination, endpoints, now);
-      const destination = isOutside ? { ...party, address: socket.destination } : party;
+      // A name that is only remembered would hide that the client uses an old address.
+      const isNamed = !isOutside && endpoints.at(networkId, socket.destination).name !== '';
+      const destination = isNamed ? party : { ...party, address: socket.destination };
       return { source, destination, networkId, network: endpoints.networkName(networkId), protocol: 'tcp' };
     };
   }

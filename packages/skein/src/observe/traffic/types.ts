@@ -61,7 +61,7 @@ export type Flow = {
   readonly server: string;
   /** Ports of the server, such as `5432/tcp`. Only the first ones that were seen. */
   readonly ports: readonly string[];
-  /** If the server is `outside`: the first addresses to which connections have failed, or packets were lost. */
+  /** If the server is `outside`, or has them no longer: the first addresses to which connections have failed, or packets were lost. */
   readonly addresses?: readonly string[];
   /** Names of networks. */
   readonly networks: readonly string[];

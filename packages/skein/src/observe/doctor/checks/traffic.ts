@@ -86,10 +86,11 @@ function failing(view: View, flow: TrafficFacts): Finding | undefined {
 function explain(view: View, flow: TrafficFacts, counts: Counts): Pick<Finding, 'cause'> & { remedy?: string } {
   const { server, task } = flow;
   const { refusals, unanswered, otherErrors = 0 } = counts;
-  if (isVacant(view, server)) {
+  const vacant = [server, ...(server === 'outside' ? [] : (flow.addresses ?? []))].find((each) => isVacant(view, each));
+  if (vacant !== undefined && view.service(server)?.replicas?.running !== 0) {
     const { client } = flow;
     return {
-      cause: `no service or container has the address ${server}: ${client} may have looked up a name only once, and still use its old address`,
+      cause: `no service or container has the address ${vacant}: ${client} may have looked up a name only once, and still use its old address`,
       remedy: renewCommand({ service: view.service(client) ? client : '', name: client }),
     };
   }
