@@ -8,6 +8,8 @@ export const mayFinishLabel = 'skein.stack.may-finish';
 export const ranAgainLabel = 'skein.stack.ran-again';
 /** `PROJECT-SERVICE`. With a hyphen and its number, a task has the name that Compose gives to a container. */
 export const containerNamesLabel = 'skein.stack.container-names';
+/** The names of the services in its `depends_on`, separated by commas. `stack rm` stops those later. */
+export const dependsOnLabel = 'skein.stack.depends-on';
 /** On networks: the name that the file asks for, if a swarm does not allow it. Also without `--compose`. */
 export const networkNameLabel = 'skein.stack.name';
 /** On containers: `SERVICE:ALIAS,…`. Only the container itself knows these services by these aliases. */

@@ -37,6 +37,12 @@ test('a file that deploys without --compose keeps its meaning, and the warning n
   assert.deepEqual([merged.stack.services.web?.dns, /--compose.*!override/.test(merged.warnings)], [['a', 'b'], true]);
 });
 
+test('an empty profile is on unless another one is chosen, as in Compose 2.26', async () => {
+  const text = web('', ', optional: {image: b, profiles: [""]}');
+  assert.deepEqual((await load(text, compose)).stack.inactive, []);
+  assert.deepEqual((await load(text, { ...compose, profiles: ['x'] })).stack.inactive, ['optional']);
+});
+
 test('keys that were refused need no flag', async () => {
   const keys = 'extends: base, mem_limit: 1g, mem_reservation: 1024, cpus: 0.5, pids_limit: 9, scale: 0, user: $U';
   const text = `version: "2.4"\nname: My.Shop\n${web(keys, ', base: {image: b, hostname: h}, off: {image: c, profiles: [x]}')}`;

@@ -1,10 +1,18 @@
 /** Compares service specs as the manager does: a default equals its absence, and some lists have no order. */
-import { containerNamesLabel, deploymentLabel, mayFinishLabel, ranAgainLabel } from '../../base/compose-labels.ts';
+import {
+  containerNamesLabel,
+  dependsOnLabel,
+  deploymentLabel,
+  mayFinishLabel,
+  ranAgainLabel,
+} from '../../base/compose-labels.ts';
 import type { Mount, SecretReference, Service, ServiceSpec, Ulimit } from '../../base/engine-api/index.ts';
 
 /** A deployment sets these on the services that it writes for other reasons. */
 const ownLabels = new Set(
-  [containerNamesLabel, deploymentLabel, mayFinishLabel, ranAgainLabel].map((label) => `Labels[${label}]`),
+  [containerNamesLabel, dependsOnLabel, deploymentLabel, mayFinishLabel, ranAgainLabel].map(
+    (label) => `Labels[${label}]`,
+  ),
 );
 
 export interface Change {

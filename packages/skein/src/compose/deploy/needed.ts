@@ -2,6 +2,7 @@
 
 import {
   containerNamesLabel,
+  dependsOnLabel,
   deploymentLabel,
   mayFinish,
   mayFinishLabel,
@@ -10,6 +11,7 @@ import {
 import type { Service, Task } from '../../base/engine-api/index.ts';
 import { isTerminal, stateOf } from '../../base/engine-client/progress.ts';
 import { hasSchedule } from '../../base/engine-client/schedule.ts';
+import { serviceName } from '../convert/scope.ts';
 import type { Stack } from '../read/load.ts';
 import { labelled } from '../stack-objects.ts';
 import { deploymentOf, isJob, isPaused, latestDeployment, modeOf, restartsTasks } from './changes.ts';
@@ -30,6 +32,8 @@ export async function keepUnchanged({ client }: Target, stack: Stack, plan: read
     const { key, spec, existing, changes } = service;
     spec.Labels = { ...spec.Labels, [deploymentLabel]: String(latestDeployment(services) + 1) };
     spec.Labels[containerNamesLabel] = `${stack.name}-${key}`;
+    const others = Object.keys(stack.services[key]?.depends_on ?? {}).map((other) => serviceName(stack.name, other));
+    if (others.length > 0) spec.Labels[dependsOnLabel] = others.join();
     const isUpgrade = existing !== undefined && onlyTiesToData(service);
     if (mayRunOnce(service) && (!isUpgrade || mayFinish(existing?.Spec?.Labels))) spec.Labels[mayFinishLabel] = 'true';
     if (existing === undefined) continue;

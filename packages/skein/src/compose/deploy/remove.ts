@@ -1,38 +1,81 @@
 /** Removes stacks. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { CommandError } from '../../base/command-error.ts';
-import type { Network, Service } from '../../base/engine-api/index.ts';
+import { dependsOnLabel } from '../../base/compose-labels.ts';
+import type { Network, Service, Task } from '../../base/engine-api/index.ts';
 import { isTerminal, stateOf } from '../../base/engine-client/progress.ts';
 import { byName, labelled, nameOf } from '../stack-objects.ts';
 import { remove, type Target } from './target.ts';
 
 const pollMs = 500;
+const defaultGraceMs = 10_000;
+/** After its grace period, a task that has not ended is on a node that does not answer. */
+const reportMs = 10_000;
 /** The parts of a stack, in the order in which they can be removed. */
 const kinds = ['service', 'secret', 'config', 'network'] as const;
+
+type Part = Pick<Service, 'ID' | 'Spec'> & Network;
 
 /** @returns errors for what could not be removed. */
 export async function removeStack(target: Target): Promise<string[]> {
   const failures: string[] = [];
   let isEmpty = true;
   for (const kind of kinds) {
-    const found: (Pick<Service, 'ID'> & Network)[] = await labelled(target.client, `/${kind}s`, target.stack);
-    for (const item of found.sort(byName)) {
-      isEmpty = false;
-      try {
-        await remove(target, kind, nameOf(item), item.ID ?? item.Id ?? '');
-      } catch (error) {
-        if (!(error instanceof CommandError)) throw error;
-        failures.push(`Failed to remove ${kind} ${nameOf(item)}: ${error.message}`);
+    const found: Part[] = await labelled(target.client, `/${kind}s`, target.stack);
+    const waves = dependentsFirst(found.sort(byName));
+    for (const wave of waves) {
+      for (const item of wave) {
+        isEmpty = false;
+        try {
+          await remove(target, kind, nameOf(item), item.ID ?? item.Id ?? '');
+        } catch (error) {
+          if (!(error instanceof CommandError)) throw error;
+          failures.push(`Failed to remove ${kind} ${nameOf(item)}: ${error.message}`);
+        }
       }
+      if (wave !== waves.at(-1))
+        await untilStopped(
+          target,
+          wave.filter((item) => dependenciesOf(item).length > 0),
+        );
     }
   }
   if (isEmpty) target.reporter.warn(`Nothing found in stack: ${target.stack}`);
   return failures;
 }
 
-/** Waits until all tasks of a removed stack have ended. */
-export async function tasksGone({ client, stack, signal }: Target): Promise<void> {
+const dependenciesOf = ({ Spec }: Part): string[] => Spec?.Labels?.[dependsOnLabel]?.split(',') ?? [];
+
+/** @returns groups that can stop together. The labels of different deployments may form a cycle, which stops at once. */
+export function dependentsFirst(parts: readonly Part[]): (readonly Part[])[] {
+  const needed = new Set(parts.flatMap(dependenciesOf));
+  const { later = [], now } = Object.groupBy(parts, (part) => (needed.has(nameOf(part)) ? 'later' : 'now'));
+  return now && later.length > 0 ? [now, ...dependentsFirst(later)] : [parts];
+}
+
+async function untilStopped(target: Target, services: readonly Part[]): Promise<void> {
+  const graces = services.map(({ Spec }) => Spec?.TaskTemplate?.ContainerSpec?.StopGracePeriod);
+  const graceMs = Math.max(0, ...graces.map((grace) => (grace == null ? defaultGraceMs : Number(grace) / 1e6)));
+  target.reporter.say(`Waiting for ${services.map(nameOf).join(', ')} to stop`);
+  for (
+    const deadline = performance.now() + graceMs + reportMs;
+    ;
+    await sleep(pollMs, undefined, { signal: target.signal })
+  ) {
+    const running = await runningTasks(target);
+    const left = services.filter(({ ID }) => running.some(({ ServiceID }) => ServiceID === ID));
+    if (left.length === 0) return;
+    if (performance.now() < deadline) continue;
+    return target.reporter.warn(`Going on, although ${left.map(nameOf).join(', ')} may still run`);
+  }
+}
+
+async function runningTasks({ client, stack }: Target): Promise<Task[]> {
   const hasEnded = (state: string): boolean => isTerminal(state) || state === 'remove' || state === 'orphaned';
-  while (!(await labelled(client, '/tasks', stack)).map(stateOf).every(hasEnded))
-    await sleep(pollMs, undefined, { signal });
+  return (await labelled(client, '/tasks', stack)).filter((task) => !hasEnded(stateOf(task)));
+}
+
+/** Waits until all tasks of a removed stack have ended. */
+export async function tasksGone(target: Target): Promise<void> {
+  while ((await runningTasks(target)).length > 0) await sleep(pollMs, undefined, { signal: target.signal });
 }

@@ -86,7 +86,12 @@ export const ignoredKeys: readonly (readonly [pattern: string, why: string])[] =
   ...keysOf(service, 'mac_address', 'the swarm assigns addresses, so use the name of the service'),
   ...keysOf(
     `${service}networks.*.`,
-    'ipv4_address ipv6_address link_local_ips mac_address',
+    'ipv4_address ipv6_address',
+    'the swarm assigns addresses, so use the name of the service. If others need the address, as in dns, put skein.virtual-ip=ADDRESS into deploy.labels',
+  ),
+  ...keysOf(
+    `${service}networks.*.`,
+    'link_local_ips mac_address',
     'the swarm assigns addresses, so use the name of the service',
   ),
   ...keysOf(`${service}networks.*.`, 'gw_priority interface_name priority', 'the swarm arranges the interfaces'),

@@ -12,7 +12,8 @@ export function selectServices(
   file: ComposeFile,
   profiles: readonly string[],
 ): { file: ComposeFile; inactive: string[] } {
-  const wanted = profiles.map((profile) => profile.trim()).filter(Boolean);
+  // Without a chosen profile, Compose has the empty one. People use that for `profiles: ["${OFF:-}"]`.
+  const wanted = profiles.map((profile) => profile.trim()).filter((profile) => profile !== '' || reading.compose);
   const all = Object.entries(file.services);
   for (const profile of wanted)
     if (profile !== '*' && reading.options.profiles?.length && !all.some(([, own]) => own.profiles?.includes(profile)))

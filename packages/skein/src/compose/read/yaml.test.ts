@@ -49,6 +49,7 @@ test('cyclic, deep and exploding YAML is refused with its line', () => {
     [`a:\n ${'- '.repeat(100_000)}x`, /line 2: .* more than 100 levels deep/],
     [chain('x', 200, (alias) => `[${alias}]`), /line 102: .* more than 100 levels deep/],
     [chain('x', 50, (alias) => `[${alias}, ${alias}]`), /line 20: .* more than 1000000 values/],
+    [`a:\n${'- x\n'.repeat(1_000_001)}b: [`, /^CommandError: yaml: the file has more than 1000000 values/],
     [chain('x'.repeat(100_000), 12, (alias) => `[${alias}, ${alias}]`), /line 11: .* 64 MiB of text/],
   ];
   for (const [text, message] of cases) assert.throws(() => read(text), message);

@@ -1,4 +1,4 @@
-import { Composer, type CST, isScalar, LineCounter, Parser, type ScalarTag, type YAMLError } from 'yaml';
+import { Composer, CST, isScalar, LineCounter, Parser, type ScalarTag, type YAMLError } from 'yaml';
 import { CommandError } from '../../base/command-error.ts';
 import { asObject, type JsonObject } from '../../base/json.ts';
 import { LenientLexer } from './yaml-lexer.ts';
@@ -37,6 +37,7 @@ export function readYaml(text: string, warn: (message: string) => void, mayBeEmp
     error: (offset, message) => new CommandError(`yaml: ${at(offset, message)}`),
     warn: (offset, message) => warn(at(offset, message)),
   };
+  refuseTooMany(text);
   // `YamlValues` looks for repeated keys, in linear time.
   const composer = new Composer({ merge: true, uniqueKeys: false, customTags: (tags) => [octal, ...tags] });
   const [first, ...others] = composer.compose(tokensOf(text, lines, reports), true, text.length);
@@ -53,6 +54,20 @@ export function readYaml(text: string, warn: (message: string) => void, mayBeEmp
   if (value === null || typeof value !== 'object' || Array.isArray(value))
     throw new CommandError('top-level object must be a mapping');
   return { source: asObject(value), tags };
+}
+
+/** Parsing needs about a kilobyte for each value, so they are counted first. Each of these marks stands for at least one. */
+function refuseTooMany(text: string): void {
+  if (text.length <= limits.values) return;
+  let [count, depth, previous] = [0, 0, ''];
+  for (const lexeme of new LenientLexer().lex(text.replaceAll('\r', '\n'))) {
+    const mark = previous === CST.SCALAR ? '' : lexeme;
+    previous = mark;
+    if (mark === '[' || mark === '{') depth++;
+    else if (mark === ']' || mark === '}') depth--;
+    else if (mark === '-' || mark === (depth > 0 ? ',' : ':')) count++;
+    if (count > limits.values) throw new CommandError(`yaml: the file has more than ${limits.values} values`);
+  }
 }
 
 function* tokensOf(text: string, lines: LineCounter, reports: Reports): Generator<CST.Token> {
