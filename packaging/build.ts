@@ -1,7 +1,7 @@
 /**
  * Builds dist/skein_VERSION_amd64.deb and _arm64.deb: the bundle, Node, koffi's native part, a systemd unit, shell
  * completions and a man page. Node and koffi for the other architecture come from the npm registry. Usage:
- * `npm run package [amd64|arm64]`.
+ * `npm run package [amd64|arm64]`. SKEIN_PACKAGE_DIRECTORY names another directory.
  */
 import { execFileSync } from 'node:child_process';
 import { cpSync, existsSync, mkdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
@@ -114,7 +114,10 @@ async function buildPackage(architecture: string): Promise<string> {
     put(`DEBIAN/${script}`, readFileSync(join(debian, script)), 0o755);
 
   // The file is named after the release alone, so each build replaces the one before.
-  const output = join(root, 'dist', `skein_${version.split('+')[0]}_${architecture}.deb`);
+  const output = join(
+    process.env.SKEIN_PACKAGE_DIRECTORY || join(root, 'dist'),
+    `skein_${version.split('+')[0]}_${architecture}.deb`,
+  );
   mkdirSync(dirname(output), { recursive: true });
   const compression = { DPKG_DEB_COMPRESSOR_TYPE: 'zstd', DPKG_DEB_COMPRESSOR_LEVEL: '9' };
   const env = { ...compression, ...process.env };

@@ -9,7 +9,7 @@ const ownArchitecture = process.arch === 'arm64' ? 'arm64' : 'amd64';
 /** `$0` is the package, and `$2` its architecture. The rename lets another test go on reading the one before. */
 const script = `
 if [ -e "$0" ] && [ -z "$(find packaging packages/skein/bin packages/skein/dist -newer "$0")" ]; then exit; fi
-built=$(DPKG_DEB_COMPRESSOR_TYPE=none "$1" --conditions=source packaging/build.ts "$2")
+built=$(DPKG_DEB_COMPRESSOR_TYPE=none SKEIN_PACKAGE_DIRECTORY="$0.new" "$1" --conditions=source packaging/build.ts "$2")
 mv "$(echo "$built" | tail -n 1)" "$0"`;
 
 /** @returns the package's file. */

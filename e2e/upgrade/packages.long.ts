@@ -70,8 +70,17 @@ test('the tarball installs the command, and each tarball has its licences', asyn
 
 test('the Debian package has all licences, passes lintian, and its command works', async () => {
   using tree = temporary();
+  using output = temporary();
+  const build = [
+    `SKEIN_PACKAGE_DIRECTORY=${output.path}`,
+    process.execPath,
+    '--conditions=source',
+    'packaging/build.ts',
+  ];
   const deb =
-    run(root, process.execPath, '--conditions=source', 'packaging/build.ts', 'amd64').split('\n').at(-1) ?? '';
+    run(root, 'env', ...build, 'amd64')
+      .split('\n')
+      .at(-1) ?? '';
   const lintian = spawnSync('lintian', ['--allow-root', '--fail-on', 'error', deb], { encoding: 'utf8' });
   assert.equal(lintian.status, 0, lintian.stdout + lintian.stderr);
   run(root, 'dpkg-deb', '--extract', deb, tree.path);
