@@ -96,6 +96,18 @@ test('a Compose project is deployed, changed and rolled back without a failed re
     assert.deepEqual(files.split('\n'), ['.dockerignore', 'Dockerfile', 'app']);
   });
 
+  await context.test('skein build builds its image, and skein compose shows the project', () => {
+    assert.equal(must('skein build -q -t by-hand .').trim(), docker('image inspect --format={{.Id}} by-hand'));
+    assert.equal(docker('run --rm by-hand ls /context'), 'Dockerfile\napp');
+    assert.deepEqual(
+      must('skein compose -p shop ps -q')
+        .split('\n')
+        .filter((id) => database.includes(id)),
+      database,
+    );
+    assert.match(must('skein compose -p shop logs db'), /^shop_db\.1\S+ +\| /);
+  });
+
   await context.test('a deployment without changes restarts nothing, although files have new times', () => {
     utimesSync(path('app/migrate'), 1000, 1000);
     assert.equal(must(deployAgain).match(/^Service shop_\w+ is up to date$/gm)?.length, 3);

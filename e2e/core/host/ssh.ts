@@ -3,15 +3,15 @@ import assert from 'node:assert/strict';
 import { execFile, execFileSync, spawn } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
-import { appendFileSync, mkdirSync, mkdtempDisposableSync, readFileSync, writeFileSync } from 'node:fs';
-import { type AddressInfo, createServer } from 'node:net';
+import { appendFileSync, mkdtempDisposableSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { dirname, join } from 'node:path';
+import { join } from 'node:path';
 import { buffer, text } from 'node:stream/consumers';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { eventually, skeinBinary } from '../../support/cluster.ts';
 import { commandsOf } from '../../support/guide.ts';
+import { prepareSsh, startSshd } from '../../support/sshd.ts';
 import { part } from '../parts.ts';
 
 export const ssh = part('a daemon through ssh', async ({ cluster, context, alone }) => {
@@ -19,36 +19,11 @@ export const ssh = part('a daemon through ssh', async ({ cluster, context, alone
   const socket = join(cluster.lab.host('node1').paths.run, 'skein.sock');
   using temporary = mkdtempDisposableSync(join(tmpdir(), 'skein-ssh-'));
   const file = (name: string): string => join(temporary.path, name);
-  for (const key of ['host', 'user']) execFileSync('ssh-keygen', ['-q', '-t', 'ed25519', '-N', '', '-f', file(key)]);
-  writeFileSync(
-    file('sshd_config'),
-    `HostKey ${file('host')}\nAuthorizedKeysFile ${file('user.pub')}\nStrictModes no\nPermitRootLogin prohibit-password
-PasswordAuthentication no\nKbdInteractiveAuthentication no\nPermitUserRC no
-SetEnv PATH=${dirname(skeinBinary)}:/usr/bin:/bin SKEIN_HOST=unix://${socket} HOME=${temporary.path}\n`,
-  );
-  writeFileSync(file('known_hosts'), `node1 ${readFileSync(file('host.pub'))}`);
-  writeFileSync(
-    file('ssh_config'),
-    `IdentityFile ${file('user')}\nUserKnownHostsFile ${file('known_hosts')}\nHostKeyAlias node1\nBatchMode yes\n`,
-  );
-  // ssh finds its configuration by the user's entry in /etc/passwd, not by HOME.
-  writeFileSync(file('ssh'), `#!/bin/sh\nexec /usr/bin/ssh -F ${file('ssh_config')} "$@"\n`, { mode: 0o755 });
-  mkdirSync('/run/sshd', { recursive: true });
+  const env = prepareSsh(temporary.path);
+  let slowLogin = 0;
+  await using server = await startSshd(temporary.path, socket, (login) => login === slowLogin && sleep(3_000));
+  const { url: address, logins } = server;
 
-  const logins = { total: 0, open: 0, slow: 0 };
-  await using server = createServer({ pauseOnConnect: true }, async (connection) => {
-    logins.open++;
-    if (++logins.total === logins.slow) await sleep(3_000);
-    const sshd = spawn('/usr/sbin/sshd', ['-i', '-e', '-f', file('sshd_config')], {
-      stdio: [connection, connection, 'ignore'],
-    });
-    sshd.once('exit', () => logins.open--);
-    connection.destroy();
-  }).listen(0, '127.0.0.1');
-  await once(server, 'listening');
-  const address = `ssh://root@127.0.0.1:${(server.address() as AddressInfo).port}`;
-
-  const env = { PATH: `${temporary.path}:${process.env.PATH}`, HOME: temporary.path };
   const start = (words: readonly string[], host = address) => {
     return spawn(skeinBinary, ['-H', host, ...words], { env, detached: true, timeout: 120_000, killSignal: 'SIGKILL' });
   };
@@ -86,7 +61,7 @@ SetEnv PATH=${dirname(skeinBinary)}:/usr/bin:/bin SKEIN_HOST=unix://${socket} HO
       ['start', '--attach', 'brief'],
     ]) {
       // The first login carries the output, and the second one waits for the exit.
-      logins.slow = logins.total + 2;
+      slowLogin = logins.total + 2;
       const { code, err } = await skein(words, { input: Buffer.from('\n') });
       assert.deepEqual([code, err], [3, ''], words.join(' '));
     }
@@ -110,7 +85,10 @@ SetEnv PATH=${dirname(skeinBinary)}:/usr/bin:/bin SKEIN_HOST=unix://${socket} HO
     const stranger = await skein(['ps'], { host: address.replace('root', 'nobody-here') });
     assert.match(stranger.err, /^error during connect to ssh:.*status 255: .*Permission denied/s);
     const missing = await skein(['ps'], { host: `${address}${file("it's $HOME.sock")}` });
-    assert.match(missing.err, /Cannot connect to the Skein daemon at unix:\S+\/it's \$HOME\.sock/);
+    assert.match(
+      missing.err,
+      /Cannot connect to the Skein daemon at unix:\S+\/it's \$HOME\.sock.*systemctl status skein/,
+    );
   });
 
   await context.test('the context of docs/guides/client.md deploys a stack', async () => {

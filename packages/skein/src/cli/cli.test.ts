@@ -392,7 +392,10 @@ test('help shows usage, aliases and flags', async () => {
     out,
     /^Usage: {2}skein ps \[OPTIONS\]\n\nList containers\n\nAliases:\n {2}skein container ls, .*skein ps\n\nOptions:\n {2}-a, --all {13}Show all/,
   );
-  assert.match((await skein([])).out, /Swarm Commands:\n {2}cluster .*\n {2}config {6}Manage Swarm configs/);
+  assert.match(
+    (await skein([])).out,
+    /Swarm Commands:\n {2}cluster .*\n {2}compose .*\n {2}config {6}Manage Swarm configs/,
+  );
 });
 
 test('swarm unlock without a key fails', async (t) => {

@@ -2,15 +2,15 @@ import type { Readable, Writable } from 'node:stream';
 import { CommandError } from '../base/command-error.ts';
 import { SkeinError } from '../base/errors.ts';
 import { Client } from './client/client.ts';
-import { resolveHost, targetFlags, targetVariables } from './client/target.ts';
-import { type Command, checkArity } from './command/command.ts';
+import { contextWithManagers, resolveHost, targetFlags, targetVariables } from './client/target.ts';
+import { type Command, type CommandGroup, checkArity } from './command/command.ts';
 import { FlagError, SilentExit, usageExitCode } from './command/errors.ts';
 import { Flags, flagTable, type ParsedLine, parseLine } from './command/flags.ts';
 import { commandHelp, entryLines, flagLines, groupHelp, type HelpEntry, usageLine } from './command/help.ts';
 import { interruptedExitCode } from './command/interruption.ts';
 import { escaping } from './output/terminal.ts';
 import { program } from './program.ts';
-import { findCommand, groups, shortcutOnly, shortcuts } from './tree.ts';
+import { findCommand, firstSteps, groups, shortcutOnly, shortcuts, suitsAnyManager } from './tree.ts';
 import { clientVersion } from './version.ts';
 
 /** The streams and environment of one run of the CLI. */
@@ -147,7 +147,17 @@ async function findTarget(name: string, rest: readonly string[]): Promise<Target
     if (!command) throw new Error(`no command ${shortcut.group} ${shortcut.command}`);
     return { path: `${program} ${name}`, command, group: group.name, argv: rest };
   }
-  return findInGroup(group, commands, rest);
+  return findInGroup(group, commands, verbFirst(group, rest));
+}
+
+/** Turns `-f a.yml up` into `up --file=a.yml`. */
+function verbFirst({ name, leadingFlags }: CommandGroup, words: readonly string[]): readonly string[] {
+  if (leadingFlags === undefined) return words;
+  const path = `${program} ${name}`;
+  const parse = () => parseLine(words, flagTable(leadingFlags), false);
+  const { flags, help, args } = withUsage(`${path} [OPTIONS] COMMAND`, path, parse);
+  if (help || args.length === 0) return ['--help'];
+  return args.toSpliced(1, 0, ...flags.given().flatMap((flag) => flags.list(flag).map((text) => `--${flag}=${text}`)));
 }
 
 function findInGroup(group: HelpEntry, commands: readonly Command[], rest: readonly string[]): Target | string {
@@ -197,8 +207,25 @@ async function runCommand({ path, command, group, argv }: Target, globals: Flags
     );
   }
   streams.onCommand?.(command.name);
-  using client = clientOf(globals, streams);
-  await command.run({ ...streams, client }, flags, args);
+  // "self" is the context's own node.
+  const mayChoose = suitsAnyManager(group, command.name) && !(group === 'node' && args.includes('self'));
+  using client = (mayChoose && (await managerClient(globals, streams))) || clientOf(globals, streams);
+  try {
+    await command.run({ ...streams, client }, flags, args);
+  } catch (error) {
+    if (!(error instanceof CommandError) || error instanceof SilentExit) throw error;
+    const { advised } = await import('./advice.ts');
+    throw await advised(error, { client, group, command: command.name, args });
+  }
+}
+
+/** @returns undefined unless the context knows its cluster's managers. */
+async function managerClient(globals: Flags, { environment, signal, err }: Streams): Promise<Client | undefined> {
+  const context = contextWithManagers(environment);
+  if (context === undefined) return undefined;
+  const { reachManager } = await import('./client/managers.ts');
+  const warn = (line: string): void => void err.write(`WARNING: ${line}\n`);
+  return await reachManager(context, resolveHost(globals, environment), { environment, signal, warn });
 }
 
 function clientOf(globals: Flags, { environment, signal, err }: Streams): Client {
@@ -238,6 +265,7 @@ function programHelp(extras: readonly ExtraCommand[]): string {
   return `${[
     `Usage:  ${program} [OPTIONS] COMMAND`,
     "Docker Swarm's overlay network and the engine around it",
+    section('First Steps', firstSteps),
     section(
       'Common Commands',
       shortcuts.filter((shortcut) => shortcut.common),

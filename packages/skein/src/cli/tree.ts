@@ -1,5 +1,13 @@
 import type { Command, CommandGroup } from './command/command.ts';
 
+/** The flags that choose a Compose project. */
+export const projectFlags = `
+  --env-file list            Read the variables of the Compose files from this file instead of .env
+  -f, --file list            Path to a Compose file
+  --profile list             Include the services of this profile
+  -p, --project-name string  Name of the stack
+`;
+
 /** The command groups. Each is loaded when one of its commands is called, so that `skein --version` starts fast. */
 export const groups: readonly (CommandGroup & { readonly section: 'management' | 'swarm' })[] = [
   { section: 'management', name: 'container', summary: 'Manage containers', load: () => container() },
@@ -9,6 +17,13 @@ export const groups: readonly (CommandGroup & { readonly section: 'management' |
   { section: 'management', name: 'system', summary: 'Manage Skein', load: () => system() },
   { section: 'management', name: 'volume', summary: 'Manage volumes', load: () => volume() },
   { section: 'swarm', name: 'cluster', summary: 'Install and upgrade a swarm over ssh', load: () => cluster() },
+  {
+    section: 'swarm',
+    name: 'compose',
+    summary: "Compose's words for stacks: up, down, ps and logs",
+    leadingFlags: projectFlags,
+    load: () => compose(),
+  },
   { section: 'swarm', name: 'config', summary: 'Manage Swarm configs', load: () => objects('config') },
   { section: 'swarm', name: 'node', summary: 'Manage Swarm nodes', load: () => node() },
   { section: 'swarm', name: 'policy', summary: 'Explain the policy between services', load: () => policy() },
@@ -19,9 +34,16 @@ export const groups: readonly (CommandGroup & { readonly section: 'management' |
 ];
 
 const cluster = async () => (await import('./commands/cluster/index.ts')).clusterCommands;
+const compose = async () => (await import('./commands/compose.ts')).composeCommands;
 const container = async () => (await import('./commands/container/index.ts')).containerCommands;
 const context = async () => (await import('./commands/context.ts')).contextCommands;
-const image = async () => (await import('./commands/image.ts')).imageCommands;
+const image = async () => {
+  const [{ build }, { imageCommands }] = await Promise.all([
+    import('./commands/build.ts'),
+    import('./commands/image.ts'),
+  ]);
+  return [build, ...imageCommands];
+};
 const network = async () => (await import('./commands/network.ts')).networkCommands;
 const system = async () => {
   const [{ systemCommands }, { capture }, { dashboard }, { dialStdio }, { login, logout }, { flows }, { trace }] =
@@ -60,6 +82,7 @@ const shortcutTable = `
 run       container run      Create and run a new container from an image
 exec      container exec     Execute a command in a running container
 ps        container ls       List containers
+build     image build        Build an image from a Dockerfile
 pull      image pull         Download an image from a registry
 images    image ls           List images
 version   system version     Show the Skein version information
@@ -104,7 +127,7 @@ wait      container wait     Block until one or more containers stop, then print
 
 /** Commands that Docker does not have. */
 const ownShortcuts = new Set(['capture', 'dashboard', 'doctor', 'flows', 'trace']);
-const commonShortcuts = new Set(['run', 'exec', 'ps', 'pull', 'images', 'version', 'info']);
+const commonShortcuts = new Set(['run', 'exec', 'ps', 'build', 'pull', 'images', 'version', 'info']);
 
 /** The top-level commands. */
 export const shortcuts: readonly Shortcut[] = shortcutTable
@@ -134,6 +157,24 @@ export const shortcutOnly = new Set([
   'system logout',
   'system trace',
 ]);
+
+/** The README's commands, with which the help begins. */
+export const firstSteps: readonly { readonly name: string; readonly summary: string }[] = [
+  { name: 'cluster create', summary: 'Install Skein on servers, and make them a swarm' },
+  { name: 'cluster connect', summary: 'Use an existing cluster from this machine' },
+  { name: 'stack deploy', summary: 'Deploy a Compose file' },
+  { name: 'service ls', summary: 'List services' },
+  { name: 'service logs', summary: 'Fetch the logs of a service' },
+  { name: 'doctor', summary: 'Check services, connections and nodes, and say what to do' },
+];
+
+/** @returns whether every manager does the same for this command. The others must never reach a node that nobody named. */
+export function suitsAnyManager(group: string, command: string): boolean {
+  if (group === 'system') return ownShortcuts.has(command);
+  if (group === 'swarm') return ['ca', 'join-token', 'unlock-key', 'update'].includes(command);
+  if (['cluster connect', 'cluster create', 'stack config'].includes(`${group} ${command}`)) return false;
+  return groups.some(({ name, section }) => name === group && section === 'swarm');
+}
 
 /** @returns the command with this name or alias. */
 export function findCommand(commands: readonly Command[], name: string): Command | undefined {

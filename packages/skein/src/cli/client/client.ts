@@ -1,4 +1,5 @@
-import type { Agent, ClientRequest, IncomingMessage } from 'node:http';
+import { existsSync } from 'node:fs';
+import type { Agent, ClientRequest, IncomingHttpHeaders, IncomingMessage } from 'node:http';
 import type { Duplex } from 'node:stream';
 import { text as readText } from 'node:stream/consumers';
 import { CommandError } from '../../base/command-error.ts';
@@ -8,7 +9,7 @@ import type { ListRoutes, ObjectRoutes, PostRoutes } from '../../base/engine-api
 import { EngineError } from '../../base/engine-client/errors.ts';
 import { jsonText } from '../../base/json-text.ts';
 import { clientApiVersion } from '../version.ts';
-import type { Host } from './host.ts';
+import { defaultHost, type Host } from './host.ts';
 import type { Environment } from './settings.ts';
 import { agentFor, dialer } from './transport.ts';
 
@@ -52,7 +53,7 @@ export class Client implements EngineClient, Disposable {
   #agent: Promise<Agent> | undefined;
   #opened: Agent | undefined;
   readonly #signal: AbortSignal | undefined;
-  #version: Promise<string> | undefined;
+  #greeting: Promise<IncomingHttpHeaders> | undefined;
 
   /**
    * @param host a function is called on first use, so that commands without requests work despite a broken context.
@@ -81,17 +82,22 @@ export class Client implements EngineClient, Disposable {
   }
 
   /** @returns the newest API version that both sides support, negotiated with `GET /_ping` on the first call. */
-  version(): Promise<string> {
-    this.#version ??= this.#negotiate();
-    return this.#version;
+  async version(): Promise<string> {
+    return olderVersion(String((await this.#greet())['api-version'] ?? fallbackApiVersion), newestApiVersion);
   }
 
-  async #negotiate(): Promise<string> {
-    const reply = await this.#send('GET', '/_ping', {});
-    // The connection is free for the next request once its body has been read.
-    await readText(reply.body);
-    const offered = String(reply.headers['api-version'] ?? fallbackApiVersion);
-    return olderVersion(offered, newestApiVersion);
+  /** @returns whether the daemon was a manager at the first request. */
+  async isManager(): Promise<boolean> {
+    return (await this.#greet()).swarm === 'active/manager';
+  }
+
+  #greet(): Promise<IncomingHttpHeaders> {
+    this.#greeting ??= this.#send('GET', '/_ping', {}).then(async ({ headers, body }) => {
+      // The connection is free for the next request once its body has been read.
+      await readText(body);
+      return headers;
+    });
+    return this.#greeting;
   }
 
   async get<Path extends keyof ObjectRoutes>(path: Path, options?: CallOptions<never>): Promise<ObjectRoutes[Path]> {
@@ -198,13 +204,23 @@ export class Client implements EngineClient, Disposable {
     if (error.code && ['ENOENT', 'ECONNREFUSED', 'ETIMEDOUT', 'EHOSTUNREACH', 'ENOTFOUND'].includes(error.code)) {
       const note = this.host.note ? `\n${this.host.note}` : '';
       return new CommandError(
-        `Cannot connect to the Skein daemon at ${this.host.text}. Is the daemon running? Start it with: skein daemon${note}`,
+        `Cannot connect to the Skein daemon at ${this.host.text}. Is the daemon running? ${remedyFor(this.host)}${note}`,
         1,
         { cause: error },
       );
     }
-    return new CommandError(`error during connect to ${this.host.text}: ${error.message}`, 1, { cause: error });
+    const { text, others } = this.host;
+    const note = others ? `\nThis command acts on one node. Choose another with --host: ${others.join(', ')}` : '';
+    return new CommandError(`error during connect to ${text}: ${error.message}${note}`, 1, { cause: error });
   }
+}
+
+/** Only a machine that has had a daemon should start one. */
+function remedyFor({ kind, text }: Host): string {
+  if (kind !== 'unix') return 'See "systemctl status skein" there';
+  const isServer = ['/var/lib/skein', '/run/skein', '/usr/lib/skein'].some((path) => existsSync(path));
+  if (isServer || text !== defaultHost) return 'Start it with: skein daemon';
+  return 'To use a cluster from this machine, run: skein cluster connect ssh://USER@MANAGER';
 }
 
 /** @returns `?a=b&c=d` or an empty string. Undefined, empty and false values are omitted; lists are repeated. */

@@ -11,6 +11,8 @@ export const defaultContext = 'default';
 export const tlsParts = ['ca', 'cert', 'key'] as const;
 export type TlsPart = (typeof tlsParts)[number];
 export type TlsFiles = Partial<Record<TlsPart, string>>;
+/** ssh addresses by node ID. */
+export type Managers = Readonly<Record<string, string>>;
 
 /** @returns the paths of those of ca.pem, cert.pem and key.pem that exist. */
 export function tlsFilesIn(directory: string): TlsFiles {
@@ -78,7 +80,28 @@ export class ContextStore {
     const files = this.tlsFiles(name);
     const verify = !endpoint.skipsVerify;
     const tls = !verify || Object.keys(files).length > 0 ? { verify, ...files } : undefined;
-    return parseHost(endpoint.host, tls);
+    const others = Object.values(this.managers(name) ?? {}).filter((url) => url !== endpoint.host);
+    return { ...parseHost(endpoint.host, tls), ...(others.length > 0 && { others }) };
+  }
+
+  /** @returns undefined unless `skein cluster` has saved them. Docker ignores the field. */
+  managers(name: string): Managers | undefined {
+    const { SkeinManagers } = asObject(this.metadata(name).Metadata);
+    if (SkeinManagers === undefined) return undefined;
+    return Object.fromEntries(Object.entries(asObject(SkeinManagers)).map(([id, url]) => [id, asText(url)]));
+  }
+
+  saveManagers(name: string, SkeinManagers: Managers): void {
+    const saved = this.metadata(name);
+    writeSettings(this.#metadataFile(name), { ...saved, Metadata: { ...asObject(saved.Metadata), SkeinManagers } });
+  }
+
+  /** Keeps everything else. */
+  saveHost(name: string, Host: string): void {
+    const saved = this.metadata(name);
+    const endpoints = asObject(saved.Endpoints);
+    const Endpoints = { ...endpoints, docker: { ...asObject(endpoints.docker), Host } };
+    writeSettings(this.#metadataFile(name), { ...saved, Endpoints });
   }
 
   /** The metadata comes last, so that a context never lacks its TLS files. */

@@ -20,6 +20,8 @@ export interface SshHost {
   readonly port: string;
   /** On the other machine. Empty for its default. */
   readonly socketPath: string;
+  /** Such as `BatchMode=yes`. */
+  readonly sshOptions?: readonly string[];
 }
 
 /** The daemon's address: a unix socket, a TCP port, or a machine that ssh reaches. */
@@ -31,6 +33,8 @@ export type Host = (
   readonly text: string;
   /** For the user, who may have expected another address. */
   readonly note?: string | undefined;
+  /** The other managers of its cluster, for the error if it does not answer. */
+  readonly others?: readonly string[] | undefined;
 };
 
 const unbracketed = (address: string): string => address.replace(/^\[|\]$/g, '');

@@ -14,9 +14,10 @@ const notFound = 127;
 const quoted = (word: string): string => `'${word.replaceAll("'", `'\\''`)}'`;
 
 /** @returns ssh's options and the destination. Further options go before them, and a command after them. */
-export function sshLogin({ address, user, port }: SshHost): string[] {
+export function sshLogin({ address, user, port, sshOptions = [] }: SshHost): string[] {
   return [
     ...['-T', '-o', `ConnectTimeout=${connectTimeoutSeconds}`, '-o', `ServerAliveInterval=${probeSeconds}`],
+    ...sshOptions.flatMap((option) => ['-o', option]),
     ...(user ? ['-l', user] : []),
     ...(port ? ['-p', port] : []),
     ...['--', address],
@@ -51,7 +52,9 @@ export class SshConnection extends Duplex {
     this.#ssh.once('close', (status, signal) => {
       if (status === 0) return void this.push(null);
       const remedy = status === notFound ? ' (this machine needs ssh, and the other one needs skein in its PATH)' : '';
-      this.destroy(new Error(`ssh ended with ${signal ?? `status ${status}`}: ${said.trim()}${remedy}`));
+      // That advice is for someone at the other machine.
+      const reason = said.trim().replace(/Start it with: skein daemon.*/s, 'See "systemctl status skein" there');
+      this.destroy(new Error(`ssh ended with ${signal ?? `status ${status}`}: ${reason}${remedy}`));
     });
   }
 

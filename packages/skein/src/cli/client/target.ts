@@ -52,6 +52,12 @@ export function currentContext(environment: Environment): string {
   return environment.DOCKER_CONTEXT || savedContext(environment) || defaultContext;
 }
 
+/** @returns the current context, if it has a list of managers. @throws CommandError */
+export function contextWithManagers(environment: Environment): string | undefined {
+  const name = currentContext(environment);
+  return name !== defaultContext && new ContextStore(environment).managers(name) ? name : undefined;
+}
+
 /** @returns a note if the user may expect `skein` to use the context that `docker` uses. */
 function unfollowedContext(environment: Environment): string | undefined {
   const { SKEIN_HOST, SKEIN_CONTEXT, DOCKER_HOST } = environment;

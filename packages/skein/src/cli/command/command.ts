@@ -42,6 +42,8 @@ export interface Command {
 export interface CommandGroup {
   readonly name: string;
   readonly summary: string;
+  /** Flags of all its commands that may stand before the verb, too. */
+  readonly leadingFlags?: string;
   load(): Promise<readonly Command[]>;
 }
 

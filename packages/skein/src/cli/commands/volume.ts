@@ -106,10 +106,7 @@ const remove = command(
   (context, flags, names) =>
     forEachName(context, names, async (name) => {
       const [Node, query] = [flags.text('node'), { force: flags.on('force') }];
-      if (Node)
-        await context.client.send('/skein/volumes/remove', {
-          body: { Volume: name, Node, ...(query.force && { Force: true }) },
-        });
+      if (Node) await removeCopy(context, { Volume: name, Node, ...(query.force && { Force: true }) });
       else await context.client.text('DELETE', path(name), { query });
       return name;
     }),
@@ -134,3 +131,15 @@ export async function pruneVolumes(context: Context, filters: readonly string[],
 
 /** `skein volume …`. */
 export const volumeCommands = [assign, create, exportVolume, importVolume, inspect, list, move, prune, remove];
+
+async function removeCopy(
+  { client, err }: Context,
+  body: { Volume: string; Node: string; Force?: boolean },
+): Promise<void> {
+  await client.send('/skein/volumes/remove', { body });
+  const nodes = await client.list('/nodes');
+  if (nodes.some(({ ID, Description }) => ID?.startsWith(body.Node) || Description?.Hostname === body.Node)) return;
+  err.write(
+    `WARNING: ${body.Node} has left the swarm, so only the record of ${body.Volume} is gone. To delete the data, run "skein volume rm ${body.Volume}" on that host.\n`,
+  );
+}

@@ -1,7 +1,7 @@
 /** Builds the images of a stack's services on the daemon. */
 import { Readable } from 'node:stream';
 import { CommandError } from '../../base/command-error.ts';
-import { parseAnswer, type RegistryAuth } from '../../base/engine-api/index.ts';
+import { type EngineClient, parseAnswer, type RegistryAuth } from '../../base/engine-api/index.ts';
 import { EngineError } from '../../base/engine-client/errors.ts';
 import { familiarImage } from '../../base/engine-client/images.ts';
 import { errorText } from '../../base/index.ts';
@@ -38,9 +38,7 @@ export class BuiltImages {
     }
     for (const [name, id] of names) {
       built.#byName.set(name, `${name}@${id}`);
-      const colon = name.lastIndexOf(':');
-      const query = { repo: name.slice(0, colon), tag: name.slice(colon + 1) };
-      if (!target.isDryRun) await target.client.send(`/images/${id}/tag`, { query });
+      if (!target.isDryRun) await tagImage(target.client, id, name);
     }
     return built;
   }
@@ -49,6 +47,19 @@ export class BuiltImages {
   of(service: string, image: string): string | undefined {
     return this.#byService.get(service) ?? this.#byName.get(familiarImage(image));
   }
+}
+
+/** @param name with a tag. */
+export function tagImage(client: EngineClient, id: string, name: string): Promise<void> {
+  const colon = name.lastIndexOf(':');
+  return client.send(`/images/${id}/tag`, { query: { repo: name.slice(0, colon), tag: name.slice(colon + 1) } });
+}
+
+/** @throws Error */
+export function packSources({ context = '.', ...build }: ComposeBuild): Promise<PackedContext> {
+  if (/^(?:[a-z][a-z0-9+.-]*:\/\/|git@)/i.test(context))
+    throw new CommandError(`Skein does not fetch ${context}: clone it, and name its directory as the context`);
+  return packContext({ ...build, context });
 }
 
 interface Building {
@@ -62,14 +73,11 @@ interface Building {
 /** Builds an image, unless the daemon has the one of these sources. Its cache may be gone. @returns the image's ID. */
 async function provideImage(target: Target, build: ComposeBuild, building: Building): Promise<string> {
   const { client, reporter, signal } = target;
-  const { context: directory = '.' } = build;
   const read = async () => {
-    const packed = await packContext({ ...build, context: directory });
+    const packed = await packSources(build);
     return { packed, fingerprint: await fingerprintOf(client, build, packed, building.credentials) };
   };
   try {
-    if (/^(?:[a-z][a-z0-9+.-]*:\/\/|git@)/i.test(directory))
-      throw new CommandError(`Skein does not fetch ${directory}: clone it, and name its directory as the context`);
     const { packed, fingerprint } = await read();
     const known = fingerprint && !build.no_cache && (await ifFound(client.get(`/skein/builds/${fingerprint}`)))?.Image;
     reporter.say(known ? `Image ${building.name} is up to date` : `Building image ${building.name}`);
@@ -86,11 +94,11 @@ async function provideImage(target: Target, build: ComposeBuild, building: Build
 }
 
 /** @returns the image's ID. */
-async function buildImage(
-  { client, reporter, signal }: Target,
+export async function buildImage(
+  { client, reporter, signal }: Pick<Target, 'client' | 'reporter' | 'signal'>,
   build: ComposeBuild,
   packed: PackedContext,
-  { service, credentials, secrets }: Building,
+  { service, credentials, secrets }: Omit<Building, 'name'>,
 ): Promise<string> {
   let archive: Readable | undefined;
   try {

@@ -8,6 +8,7 @@ import type { Context } from '../../command/command.ts';
 
 const requestMs = 120_000;
 const pollMs = 500;
+const silentMs = 5_000;
 /** The managers wait as long for a daemon that restarts. */
 const settleMs = 120_000;
 
@@ -48,12 +49,17 @@ export class Daemon implements Disposable {
    * @throws CommandError with `failure` and the last problem.
    */
   async until(failure: string, problemOf: (client: Client) => Promise<string | undefined>): Promise<void> {
-    const { signal } = this.#context;
-    for (const deadline = performance.now() + settleMs; ; await sleep(pollMs, undefined, { signal })) {
+    const { signal, out } = this.#context;
+    let shown = '';
+    for (const start = performance.now(); ; await sleep(pollMs, undefined, { signal })) {
       const problem = await this.ask(problemOf).catch(errorText);
       signal.throwIfAborted();
       if (problem === undefined) return;
-      if (performance.now() > deadline) throw new CommandError(`${failure}: ${problem}`);
+      const waitedMs = performance.now() - start;
+      if (waitedMs > settleMs) throw new CommandError(`${failure}: ${problem}`);
+      if (waitedMs < silentMs || problem === shown) continue;
+      out.write(`Waiting: ${problem}\n`);
+      shown = problem;
     }
   }
 

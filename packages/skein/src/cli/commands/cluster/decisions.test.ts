@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import type { ClusterVolume, SwarmNode } from '../../../base/engine-api/index.ts';
+import { allAddresses, checkInterface, chosenAddresses, interfaceObstacles } from './addresses.ts';
 import { clockObstacles, nameObstacles, newcomerObstacles, notesOn, packageObstacles, unsupported } from './checks.ts';
 import { chooseNetwork, type DataPath, type Peer, type Probe, probesBetween } from './network.ts';
 import { planRemoval, type Removal } from './remove.ts';
@@ -37,6 +38,22 @@ describe('hosts', () => {
     );
     assert.equal(parseFacts(`${output}etcd=(none)\n`, 0).etcd, '');
     assert.throws(() => parseFacts(output.replace(/^time.*/m, ''), 0), /incomplete/);
+  });
+
+  test('--interface chooses by name or subnet, and a new swarm leaves a tailnet alone', async () => {
+    const facts = parseFacts(`${output}address=5: tailscale0 inet6 fd7a:115c:a1e0::7/128 scope global\n`, 0);
+    const chosen = ['enp7s0', '203.0.113.0/24', 'tailscale0'].map((each) =>
+      chosenAddresses(facts, checkInterface(each)),
+    );
+    assert.deepEqual(chosen, [['10.0.0.2'], ['203.0.113.1'], ['fd7a:115c:a1e0::7']]);
+    assert.deepEqual(interfaceObstacles(host('a'), 'eth1'), [
+      'a has no address for --interface eth1, but 203.0.113.1 on eth0, 10.0.0.2 on enp7s0',
+    ]);
+    for (const text of ['', '10.0.0.1', '10.0.0.0/33'])
+      assert.throws(() => checkInterface(text), /invalid --interface/);
+    const surveyed = { facts, server: { destination: async () => '127.0.0.1' } };
+    assert.deepEqual(await allAddresses(surveyed, true), ['203.0.113.1', '10.0.0.2']);
+    assert.deepEqual(await allAddresses(surveyed, false), facts.addresses);
   });
 
   test('a daemon is current only if it runs the installed program', () => {

@@ -2,12 +2,17 @@
 import { CommandError } from '../../../base/command-error.ts';
 import { command } from '../../command/command.ts';
 import type { Flags } from '../../command/flags.ts';
+import { checkInterface } from './addresses.ts';
+import { connectCluster } from './connect.ts';
 import { addHost, createCluster, type JoinOptions } from './join.ts';
 import { defaultSource } from './packages.ts';
 import { removeHost } from './remove.ts';
 import { upgradeCluster } from './upgrade.ts';
 
 const dryRunFlag = '--dry-run  Check the hosts and show the plan, but change nothing';
+const interfaceFlag =
+  "--interface string  The swarm's network: an interface such as eth1, or a subnet such as 10.0.0.0/24";
+const nameFlag = '--name string=cluster  Name of the context to save';
 const packageFlag =
   "--package list  Skein's Debian package: a file, a directory or a URL (default: the current directory, or dist)";
 
@@ -16,28 +21,44 @@ const joinOptions = (flags: Flags): JoinOptions => ({
   isDryRun: flags.on('dry-run'),
 });
 
+const linkOf = (flags: Flags): string | undefined =>
+  flags.changed('interface') ? checkInterface(flags.text('interface')) : undefined;
+
 const create = command(
   'create [OPTIONS] ssh://HOST [ssh://HOST...]',
   'Install Skein on servers, and make them a swarm',
   `
   --data-path string     What carries the traffic between nodes ("vxlan", "wireguard"; default: vxlan only in a private network)
   ${dryRunFlag}
-  --name string=cluster  Name of the context to save
+  ${interfaceFlag}
+  ${nameFlag}
   ${packageFlag}
   `,
   async (context, flags, urls) => {
     const dataPath = (['vxlan', 'wireguard'] as const).find((name) => name === flags.text('data-path'));
     if (flags.changed('data-path') && !dataPath)
       throw new CommandError(`invalid --data-path "${flags.text('data-path')}": use vxlan or wireguard`);
-    await createCluster(context, urls, { ...joinOptions(flags), name: flags.text('name'), dataPath });
+    await createCluster(context, urls, {
+      ...joinOptions(flags),
+      name: flags.text('name'),
+      dataPath,
+      link: linkOf(flags),
+    });
   },
 );
 
 const add = command(
   'add [OPTIONS] ssh://HOST',
   'Install Skein on a server, and add it to the swarm',
-  `${dryRunFlag}\n${packageFlag}`,
-  (context, flags, [url = '']) => addHost(context, url, joinOptions(flags)),
+  `${dryRunFlag}\n${interfaceFlag}\n${packageFlag}`,
+  (context, flags, [url = '']) => addHost(context, url, { ...joinOptions(flags), link: linkOf(flags) }),
+);
+
+const connect = command(
+  'connect [OPTIONS] ssh://MANAGER',
+  'Use an existing cluster from this machine',
+  nameFlag,
+  (context, flags, [url = '']) => connectCluster(context, url, flags.text('name')),
 );
 
 const remove = command(
@@ -65,4 +86,4 @@ const upgrade = command(
     upgradeCluster(context, { ...joinOptions(flags), backup: flags.text('backup'), skip: flags.list('skip') }),
 );
 
-export const clusterCommands = [add, create, remove, upgrade];
+export const clusterCommands = [add, connect, create, remove, upgrade];

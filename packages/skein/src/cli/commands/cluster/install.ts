@@ -3,7 +3,7 @@ import { hash } from 'node:crypto';
 import { pipeline } from 'node:stream/promises';
 import { shellWord } from '../../../base/shell-word.ts';
 import type { Package } from './deb.ts';
-import { type Server, socketPath } from './server.ts';
+import { type Server, socketPath, waitMark } from './server.ts';
 
 export const installLock = '/run/skein-install.lock';
 export const installSeconds = 30 * 60;
@@ -43,11 +43,16 @@ export async function upload(server: Server, deb: Package, onProgress: (percent:
 
 /** A new server runs apt by itself at first. `apt-get update` does not wait for it. If a source fails, the installation decides. */
 const updateLists = `
-if command -v cloud-init; then timeout 600 cloud-init status --wait || true; fi
+if command -v cloud-init; then
+  printf 'waiting for cloud-init '
+  timeout 600 cloud-init status --wait || true
+fi
 for attempt in $(seq 120); do
+  [ $attempt != 1 ] || echo 'running apt-get update'
   said=$(apt-get update 2>&1) || true
   echo "$said"
-  case $said in *'Could not get lock'*) sleep 5 ;; *) break ;; esac
+  echo "$said" | grep 'Could not get lock' || break
+  sleep 5
 done`;
 
 /** The daemon starts its own etcd, so the package's service must not run. */
@@ -65,8 +70,19 @@ if [ -n "$SUDO_USER" ] && [ "$SUDO_USER" != root ]; then
   [ ! -e ${socketPath} ] || chgrp docker ${socketPath}
 fi`;
 
+/** @returns a script that shows a log's last line every five seconds, until its shell ends. apt names there who has its lock. */
+export const reportingOn = (file: string): string => `
+while sleep 5 >/dev/null; do
+  printf '${waitMark}%s\\n' "$(tail -c 2000 ${file} | tr '\\r' '\\n' | grep . | tail -n 1 | cut -c -160)"
+done 2>/dev/null &
+trap "kill $! || true" EXIT`;
+
 /** Installs an uploaded package. When this returns, the daemon runs that version. */
-export async function install(server: Server, deb: Package, { needsEtcd }: { needsEtcd: boolean }): Promise<void> {
+export async function install(
+  server: Server,
+  deb: Package,
+  { needsEtcd, onWait }: { needsEtcd: boolean; onWait: (text: string) => void },
+): Promise<void> {
   const steps = `
 set -e
 export DEBIAN_FRONTEND=noninteractive NEEDRESTART_SUSPEND=1
@@ -89,9 +105,11 @@ touch "$1"
 ls -t ${packageDirectory}/skein_*.deb | tail -n +3 | xargs rm -f`;
   // The output goes to a file, so that dpkg completes its work if the connection ends.
   const script = `
+${reportingOn(log)}
 flock --close -w ${installSeconds} ${installLock} sh -c ${shellWord(`exec >${log} 2>&1${steps}`)} && exit
 echo 'the installation failed. ${log} ends with:' >&2
 tail -n 15 ${log} >&2
 exit 1`;
-  await server.run(script, 2 * installSeconds * 1000);
+  await server.run(script, 2 * installSeconds * 1000, onWait);
+  await server.endSharing(checkMs);
 }

@@ -2,6 +2,7 @@
 import type { Swarm, SwarmNode } from '../../../base/engine-api/index.ts';
 import type { Context } from '../../command/command.ts';
 import { program } from '../../program.ts';
+import { allAddresses, chosenAddresses, interfaceObstacles } from './addresses.ts';
 import { clockObstacles, nameObstacles, newcomerObstacles, notesOn, packageObstacles } from './checks.ts';
 import type { Daemon } from './daemon.ts';
 import {
@@ -17,7 +18,7 @@ import {
 } from './network.ts';
 import { type Packages, packageFor } from './packages.ts';
 import { sendProbes } from './probes.ts';
-import type { Plan } from './report.ts';
+import { type Plan, refuse } from './report.ts';
 import {
   type Candidate,
   candidatesAmong,
@@ -29,7 +30,7 @@ import {
   promotions,
   wantedManagers,
 } from './roles.ts';
-import { addressesOf, type Surveyed } from './survey.ts';
+import type { Surveyed } from './survey.ts';
 
 /** A swarm that exists already. */
 export interface Existing {
@@ -46,6 +47,8 @@ export interface JoinRequest {
   readonly existing: Existing | undefined;
   readonly packages: Packages;
   readonly dataPath: DataPath | undefined;
+  /** The interface's name, or the subnet, that the user has chosen. */
+  readonly link: string | undefined;
 }
 
 export interface JoinPlan extends Plan {
@@ -63,6 +66,7 @@ export const nodeOf = ({ facts }: Surveyed, nodes: readonly SwarmNode[] = []): S
 export async function planJoin(context: Context, request: JoinRequest): Promise<JoinPlan> {
   const { hosts, witnesses, existing, packages } = request;
   const newcomers = hosts.filter((host) => !isMember(host));
+  refuse(newcomers.flatMap((host) => interfaceObstacles(host, request.link)));
   const { network, busy } = await checkNetwork(context, request, newcomers);
   const { managers, candidates } = chooseManagers(request);
   const lacksManagers = candidates.length >= wantedManagers && managers.length < wantedManagers;
@@ -149,7 +153,7 @@ const wishOf = ({ swarm }: Existing): Wish => ({
 /** Probes between the newcomers, and between them and the managers. The doctor checks the other pairs later. */
 async function checkNetwork(
   { out }: Context,
-  { hosts, witnesses, existing, dataPath }: JoinRequest,
+  { hosts, witnesses, existing, dataPath, link }: JoinRequest,
   newcomers: readonly Surveyed[],
 ): Promise<{ network: Network; busy: string[] }> {
   const wish = existing ? wishOf(existing) : { dataPath, dataPort: defaultDataPort };
@@ -160,8 +164,10 @@ async function checkNetwork(
     const [, address = '', port] = /^\[?(.*?)\]?:(\d+)$/.exec(node.ManagerStatus?.Addr ?? '') ?? [];
     return { name: server?.name ?? nameOf(node), addresses: [address], managerPort: Number(port), canSend: !!server };
   });
-  for (const host of newcomers)
-    peers.push({ name: host.server.name, addresses: await addressesOf(host), canSend: true });
+  for (const host of newcomers) {
+    const addresses = link === undefined ? await allAddresses(host, !existing) : chosenAddresses(host.facts, link);
+    peers.push({ name: host.server.name, addresses, canSend: true });
+  }
   const probers = [
     ...managers.flatMap(({ server }) => (server ? [{ name: server.name, server, listensOn: [] }] : [])),
     ...newcomers.map(({ server }) => ({ name: server.name, server, listensOn: portsOf(wish) })),

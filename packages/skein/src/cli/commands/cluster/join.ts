@@ -1,6 +1,7 @@
 /** `cluster create` and `cluster add`. They keep no journal: each run reads from the hosts what is left to do. */
 import { CommandError } from '../../../base/command-error.ts';
 import { checkContextName } from '../../client/contexts.ts';
+import { sshLabel } from '../../client/managers.ts';
 import type { Context } from '../../command/command.ts';
 import { program } from '../../program.ts';
 import { Daemon } from './daemon.ts';
@@ -18,7 +19,6 @@ import {
   nameOf,
   problemOf,
   promotions,
-  sshLabel,
   sshOf,
   wantedManagers,
 } from './roles.ts';
@@ -30,12 +30,14 @@ export interface JoinOptions {
   /** Where the packages are. */
   readonly sources: readonly string[];
   readonly isDryRun: boolean;
+  /** The interface's name, or the subnet, that the swarm is to use. */
+  readonly link?: string | undefined;
 }
 
 export async function createCluster(
   context: Context,
   urls: readonly string[],
-  { sources, isDryRun, name, dataPath }: JoinOptions & { name: string; dataPath: DataPath | undefined },
+  { sources, isDryRun, link, name, dataPath }: JoinOptions & { name: string; dataPath: DataPath | undefined },
 ): Promise<void> {
   checkContextName(name);
   using owner = new DisposableStack();
@@ -46,7 +48,7 @@ export async function createCluster(
   const packages = await packagesFor(context, hosts, sources);
   const first = hosts.find(({ facts }) => facts.swarm?.ControlAvailable);
   const existing = first && (await readSwarm(first.server.daemon));
-  const request = { hosts, witnesses: [], existing, packages, dataPath };
+  const request = { hosts, witnesses: [], existing, packages, dataPath, link };
   const plan = await planJoin(context, request);
   // A join that was cut short may have left a node without a description.
   const strangers = existing?.nodes.filter(
@@ -55,7 +57,7 @@ export async function createCluster(
   const obstacles = [
     ...(strangers?.length
       ? [
-          `${first?.server.name} is in a swarm with ${strangers.map(nameOf).join(', ')}: extend that with "${program} cluster add"`,
+          `${first?.server.name} is in a swarm with ${strangers.map(nameOf).join(', ')}: run "${program} cluster connect ${first?.server.url}", and extend that with "${program} cluster add"`,
         ]
       : []),
     ...plan.obstacles,
@@ -72,9 +74,10 @@ export async function createCluster(
     const { server } = first ?? (await found(context, installed, plan.network));
     await joinAll(context, server.daemon, installed, plan.network);
     const managers = await promote(context, server.daemon, installed);
+    const { nodes } = await readSwarm(server.daemon);
     if (hosts.length >= wantedManagers && managers < wantedManagers)
-      throw new CommandError(etcdObstacle(candidatesAmong((await readSwarm(server.daemon)).nodes)));
-    saveContext(context, name, server.url);
+      throw new CommandError(etcdObstacle(candidatesAmong(nodes)));
+    saveContext(context, name, server.url, nodes);
     await endWithDoctor(
       context,
       server.daemon,
@@ -83,7 +86,7 @@ export async function createCluster(
   });
 }
 
-export async function addHost(context: Context, url: string, { sources, isDryRun }: JoinOptions): Promise<void> {
+export async function addHost(context: Context, url: string, { sources, isDryRun, link }: JoinOptions): Promise<void> {
   using owner = new DisposableStack();
   const server = owner.use(new Server(url, context));
   const manager = owner.use(new Daemon(context.client.host, context));
@@ -96,7 +99,7 @@ export async function addHost(context: Context, url: string, { sources, isDryRun
   const surveyed = await surveyAll(context, [server, ...others]);
   const hosts = surveyed.slice(0, 1);
   const packages = await packagesFor(context, hosts, sources);
-  const request = { hosts, witnesses: surveyed.slice(1), existing, packages, dataPath: undefined };
+  const request = { hosts, witnesses: surveyed.slice(1), existing, packages, dataPath: undefined, link };
   const plan = await planJoin(context, request);
   if (!announce(context, plan, isDryRun)) return;
   await resumably(context, async () => {
@@ -123,7 +126,7 @@ function installAll(context: Context, { hosts, packages }: JoinRequest): Promise
       const deb = packageFor(host, packages);
       await lines.upload(server, deb);
       lines.show(server.name, 'installing');
-      await install(server, deb, { needsEtcd: true });
+      await install(server, deb, { needsEtcd: true, onWait: (text) => lines.show(server.name, `installing: ${text}`) });
       lines.show(server.name, 'installed');
       return await survey(server);
     }),

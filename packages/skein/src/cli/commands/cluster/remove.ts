@@ -2,6 +2,7 @@
 import { CommandError } from '../../../base/command-error.ts';
 import type { ClusterVolume, ClusterVolumes, DrainPlan, SwarmNode } from '../../../base/engine-api/index.ts';
 import { EngineError } from '../../../base/engine-client/errors.ts';
+import { sshLabel } from '../../client/managers.ts';
 import type { Context } from '../../command/command.ts';
 import { program } from '../../program.ts';
 import { carryOutDrain, describeDrain } from '../data/drain.ts';
@@ -9,7 +10,7 @@ import { Daemon } from './daemon.ts';
 import { readSwarm } from './join-plan.ts';
 import { setRole, untilManaging } from './nodes.ts';
 import { announce, endWithDoctor, type Plan, resumably } from './report.ts';
-import { isManager, isReady, nameOf, problemOf, quorumObstacles, sshLabel, sshOf, successorOf } from './roles.ts';
+import { isManager, isReady, nameOf, problemOf, quorumObstacles, sshOf, successorOf } from './roles.ts';
 import { redirectContexts } from './saved-context.ts';
 import { Server } from './server.ts';
 
@@ -110,7 +111,7 @@ export async function removeHost(
     // A manager that is down goes first, because it would count against the larger quorum.
     if (isReady(node)) await promoteSuccessor();
     await untilManaging(manager);
-    if (next) redirectContexts(context, [label ?? '', server?.url ?? ''], next);
+    if (next) redirectContexts(context, [label ?? '', server?.url ?? '', isOwn ? current.host.text : ''], next);
     if (isManager(node)) out.write(`${name}: becoming a worker\n`);
     await setRole(manager, id, 'worker');
     if (!isReady(node)) await promoteSuccessor();

@@ -1,8 +1,7 @@
 /** Which nodes become managers, which may go, and in which order they are upgraded. Pure. */
 import type { SwarmNode } from '../../../base/engine-api/index.ts';
+import { sshLabel } from '../../client/managers.ts';
 
-/** The node label that says how ssh reaches the node. */
-export const sshLabel = 'skein.ssh';
 export const wantedManagers = 3;
 const oldestEtcd = '3.4';
 

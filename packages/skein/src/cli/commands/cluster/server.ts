@@ -1,6 +1,7 @@
 /** A host that the system's ssh reaches. Scripts and data travel on standard input, so no command line shows them. */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
+import { createInterface } from 'node:readline';
 import type { Readable, Writable } from 'node:stream';
 import { withTimeout } from '../../../base/clock.ts';
 import { CommandError } from '../../../base/command-error.ts';
@@ -13,10 +14,14 @@ const maximumOutput = 1024 * 1024;
 const shownErrorLines = 20;
 /** ssh's own failures. */
 const sshFailed = 255;
+/** cloud-init's answer to root. It names the right user on standard output. */
+const cloudRefusal = 142;
 /** Every login shell reads these words alike. */
 const asRoot = `sh -c '[ "$(id -u)" = 0 ] || set -- sudo -n "$@"; exec "$@"' sh`;
 const path = '/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:/snap/bin';
 export const socketPath = '/run/skein.sock';
+/** Begins a line in which a script says what it waits for. */
+export const waitMark = 'waiting=';
 
 /** A program that runs on a server. */
 export interface Session {
@@ -42,14 +47,17 @@ export class Server implements Disposable {
       throw new CommandError(`invalid host ${url}: use ssh://[USER@]HOST[:PORT], such as ssh://root@192.0.2.1`);
     this.url = url.replace(/\/$/, '');
     this.name = this.url.replace(/^ssh:\/\/(.*@)?/, '');
-    this.daemon = new Daemon({ ...host, socketPath }, context);
+    // A shared connection may be older than the user's membership of the group docker.
+    const sshOptions = host.user === 'root' ? [] : ['ControlPath=none'];
+    this.daemon = new Daemon({ ...host, socketPath, sshOptions }, context);
     this.#host = host;
     this.#context = context;
   }
 
   /** Runs a shell script as root, until its first failure. @returns its output. */
-  run(script: string, timeoutMs: number): Promise<string> {
-    const { input, ended } = this.start('sh -s', timeoutMs);
+  run(script: string, timeoutMs: number, onWait?: (text: string) => void): Promise<string> {
+    const { input, output, ended } = this.start('sh -s', timeoutMs);
+    createInterface(output).on('line', (line) => line.startsWith(waitMark) && onWait?.(line.slice(waitMark.length)));
     // The braces keep the shell from running a part of the script if the connection breaks.
     input.end(`{\nset -e\nexport LC_ALL=C PATH=${path}\n${script}\n} </dev/null\n`);
     return ended;
@@ -67,6 +75,16 @@ export class Server implements Disposable {
     return /^hostname (\S+)/m.exec(await ended)?.[1] ?? this.#host.address;
   }
 
+  /** Makes ssh's ControlMaster take no further sessions, so that later logins have the user's new groups. */
+  async endSharing(timeoutMs: number): Promise<void> {
+    const { input, ended } = this.#ssh(['-O', 'stop', ...sshLogin(this.#host)], timeoutMs);
+    input.end();
+    await ended.catch((error: unknown) => {
+      // Most people share no connection, and ssh calls that a failure.
+      if (!(error instanceof CommandError)) throw error;
+    });
+  }
+
   #ssh(words: readonly string[], timeoutMs: number): Session {
     const { environment, signal } = this.#context;
     const ssh = spawn('ssh', words, { env: environment, signal: withTimeout(signal, timeoutMs) });
@@ -81,7 +99,8 @@ export class Server implements Disposable {
       ([status]) => {
         signal.throwIfAborted();
         if (status === 0) return said.stdout;
-        const reason = said.stderr.trim().split(/\r?\n/).slice(-shownErrorLines).join('\n  ');
+        const refusal = status === cloudRefusal ? said.stdout : '';
+        const reason = (said.stderr + refusal).trim().split(/\r?\n/).slice(-shownErrorLines).join('\n  ');
         throw new CommandError(
           `${this.name}: ${reason || `ended with status ${status}`}${this.#remedy(status, reason)}`,
         );

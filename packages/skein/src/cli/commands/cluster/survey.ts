@@ -1,11 +1,10 @@
 /** What a host is and has. The survey changes nothing there. */
-import { lookup } from 'node:dns/promises';
 import { CommandError } from '../../../base/command-error.ts';
 import { parseAnswer } from '../../../base/engine-api/common.ts';
 import type { Info, SwarmInfo } from '../../../base/engine-api/index.ts';
 import type { Context } from '../../command/command.ts';
 import { installLock, installSeconds } from './install.ts';
-import { type Server, socketPath } from './server.ts';
+import { type Server, socketPath, waitMark } from './server.ts';
 
 export interface Facts {
   readonly hostname: string;
@@ -20,6 +19,8 @@ export interface Facts {
   /** By how much its clock is ahead of this machine's, to half a second. */
   readonly clockMs: number;
   readonly addresses: readonly string[];
+  /** The interface of each address. */
+  readonly links: ReadonlyMap<string, string>;
   readonly docker: 'none' | 'installed' | 'swarm';
   /** Major and minor version of the installed etcd, or else of the one that apt offers. Empty if neither is known. */
   readonly etcd: string;
@@ -41,7 +42,10 @@ export interface Surveyed {
 const surveyMs = (installSeconds + 120) * 1000;
 
 const script = `
-[ ! -e ${installLock} ] || flock -w ${installSeconds} ${installLock} true
+[ ! -e ${installLock} ] || flock -w 5 ${installLock} true || {
+  echo '${waitMark}waiting for an earlier installation to end'
+  flock -w ${installSeconds} ${installLock} true
+}
 set +e
 exec 2>/dev/null
 has() { command -v "$1" >/dev/null; }
@@ -87,6 +91,12 @@ export function parseFacts(output: string, now: number): Facts {
   if (!one('time')) throw new Error(`the survey's output is incomplete: ${output.slice(-200)}`);
   const info = one('info') ? parseAnswer<Info>(one('info')) : undefined;
   const swarm = info?.Swarm?.LocalNodeState ? info.Swarm : undefined;
+  const links = new Map(
+    all('address').flatMap((line) => {
+      const [, link = '', , address = ''] = line.split(/[\s/]+/);
+      return ownLinks.test(link) || / (temporary|deprecated|tentative) /.test(line) ? [] : [[address, link] as const];
+    }),
+  );
   return {
     hostname: one('hostname'),
     system: one('system'),
@@ -96,10 +106,8 @@ export function parseFacts(output: string, now: number): Facts {
     lacks: all('lacks'),
     freeBytes: Number(one('free')) * 1024,
     clockMs: (Number(one('time')) + 0.5) * 1000 - now,
-    addresses: all('address').flatMap((line) => {
-      const [, link = '', , address = ''] = line.split(/[\s/]+/);
-      return ownLinks.test(link) || / (temporary|deprecated|tentative) /.test(line) ? [] : [address];
-    }),
+    addresses: [...links.keys()],
+    links,
     docker: (['swarm', 'installed'] as const).find((state) => state === one('docker')) ?? 'none',
     etcd: /^(?:\d+:)?(\d+\.\d+)/.exec(one('etcd'))?.[1] ?? '',
     installed: one('installed'),
@@ -109,8 +117,8 @@ export function parseFacts(output: string, now: number): Facts {
   };
 }
 
-export async function survey(server: Server): Promise<Surveyed> {
-  return { server, facts: parseFacts(await server.run(script, surveyMs), Date.now()) };
+export async function survey(server: Server, onWait?: (text: string) => void): Promise<Surveyed> {
+  return { server, facts: parseFacts(await server.run(script, surveyMs, onWait), Date.now()) };
 }
 
 /** One host after the other, because ssh may ask about each host's key. @throws CommandError that names all failures. */
@@ -120,7 +128,7 @@ export async function surveyAll({ out }: Context, servers: readonly Server[]): P
   for (const server of servers) {
     try {
       out.write(`${server.name}: checking\n`);
-      hosts.push(await survey(server));
+      hosts.push(await survey(server, (text) => out.write(`${server.name}: ${text}\n`)));
     } catch (error) {
       if (!(error instanceof CommandError)) throw error;
       failures.push(error.message);
@@ -128,12 +136,4 @@ export async function surveyAll({ out }: Context, servers: readonly Server[]): P
   }
   if (failures.length > 0) throw new CommandError([...failures, 'Nothing was changed.'].join('\n'));
   return hosts;
-}
-
-/** @returns the host's own addresses, and those at which ssh reaches it: behind 1:1 NAT, no link has the public one. */
-export async function addressesOf({ server, facts }: Surveyed): Promise<string[]> {
-  // Only a jump host may know the name.
-  const outer = await lookup(await server.destination(surveyMs), { all: true }).catch(() => []);
-  const usable = outer.map(({ address }) => address).filter((address) => !/^(127\.|::1$|fe80:)/.test(address));
-  return [...new Set([...facts.addresses, ...usable])];
 }

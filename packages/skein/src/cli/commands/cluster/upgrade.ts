@@ -4,6 +4,7 @@ import { dirname } from 'node:path';
 import { CommandError } from '../../../base/command-error.ts';
 import type { SwarmNode } from '../../../base/engine-api/index.ts';
 import type { DoctorReport } from '../../../observe/doctor/index.ts';
+import { sshLabel } from '../../client/managers.ts';
 import { settingsPath } from '../../client/settings.ts';
 import type { Context } from '../../command/command.ts';
 import { program } from '../../program.ts';
@@ -18,7 +19,7 @@ import type { JoinOptions } from './join.ts';
 import { type Existing, lockedObstacle, nodeOf, readSwarm } from './join-plan.ts';
 import { packageFor, packagesFor } from './packages.ts';
 import { announce, examine, failuresIn, HostLines, refuse, resumably, settledReport } from './report.ts';
-import { isManager, nameOf, problemOf, sshLabel, sshOf, upgradeOrder } from './roles.ts';
+import { isManager, nameOf, problemOf, sshOf, upgradeOrder } from './roles.ts';
 import { allOf, Server } from './server.ts';
 import { type Surveyed, surveyAll } from './survey.ts';
 
@@ -141,7 +142,10 @@ async function upgradeHost(
     });
   await untilAllAreHealthy('the cluster is not healthy');
   out.write(`${server.name}: installing\n`);
-  await install(server, deb, { needsEtcd: false });
+  await install(server, deb, {
+    needsEtcd: false,
+    onWait: (text) => out.write(`${server.name}: installing: ${text}\n`),
+  });
   out.write(`${server.name}: waiting until it is healthy\n`);
   const failure = `${server.name} has not come back`;
   await server.daemon.until(failure, async (client) => {

@@ -121,6 +121,10 @@ export const list = command(
       ? { ...containerListing, table: [...containerListing.table, 'Size'] }
       : containerListing;
     printList(context.out, shown, rows, { format, quiet: flags.on('quiet') });
+    const { others, text } = context.client.host;
+    // Scripts may read standard error.
+    if (others && 'isTTY' in context.err && context.err.isTTY === true)
+      context.err.write(`These are the containers of ${text} alone. "skein stack ps STACK" shows all nodes.\n`);
   },
   { aliases: ['list', 'ps'] },
 );

@@ -4,7 +4,7 @@ import { buffer } from 'node:stream/consumers';
 import { parseDuration } from '../../../base/input/units.ts';
 import type { Target } from '../../../compose/deploy/target.ts';
 import type { Stack } from '../../../compose/read/load.ts';
-import type { LoadOptions } from '../../../compose/read/reading.ts';
+import type { LoadOptions, Surroundings } from '../../../compose/read/reading.ts';
 import { checkedName } from '../../../compose/stack-objects.ts';
 import type { Context } from '../../command/command.ts';
 import type { Flags } from '../../command/flags.ts';
@@ -17,16 +17,24 @@ export const fileFlags = `
   --profile strings           Include the services of this profile
 `;
 
+const surroundingsOf = ({ environment, signal, stdin, err }: Context): Surroundings => ({
+  environment,
+  readInput: () => buffer(addAbortSignal(signal, stdin)),
+  warn: (line) => err.write(`${line}\n`),
+});
+
 /** Reads the stack that `fileFlags` choose. */
 export async function readStack(context: Context, flags: Flags, options: LoadOptions): Promise<Stack> {
   const { loadStack } = await import('../../../compose/index.ts');
-  const surroundings = {
-    environment: context.environment,
-    readInput: () => buffer(addAbortSignal(context.signal, context.stdin)),
-    warn: (line: string) => context.err.write(`${line}\n`),
-  };
   const files = { compose: flags.on('compose'), envFiles: flags.list('env-file'), profiles: flags.list('profile') };
-  return await loadStack(surroundings, flags.list('compose-file'), { ...files, ...options });
+  return await loadStack(surroundingsOf(context), flags.list('compose-file'), { ...files, ...options });
+}
+
+/** @returns the name that a deployment of these files would have. It leaves their warnings to the deployment. */
+export async function readProjectName(context: Context, files: string[], envFiles: string[]): Promise<string> {
+  const { loadStack } = await import('../../../compose/index.ts');
+  const silent = { ...surroundingsOf(context), warn: () => undefined };
+  return (await loadStack(silent, files, { compose: true, envFiles, profiles: ['*'] })).name;
 }
 
 export const timeoutFlag = '--wait-timeout duration  Fail if the services have not converged after this time';
