@@ -41,10 +41,13 @@ export class ManagerClients {
   readonly errors: string[] = [];
   readonly #sockets: readonly string[];
   readonly #random: () => number;
+  readonly #prefix: string;
   readonly #counters: Counter[] = [];
   #stopped = false;
 
-  constructor(sockets: readonly string[], random: () => number) {
+  /** @param prefix of the configs' names. */
+  constructor(sockets: readonly string[], random: () => number, prefix = 'c') {
+    this.#prefix = prefix;
     this.#sockets = sockets;
     this.#random = random;
   }
@@ -83,7 +86,7 @@ export class ManagerClients {
     const client: Client = { home: this.#sockets[number] };
     for (let round = 0; !this.#stopped; round++) {
       const counter: Counter = {
-        name: `c${number}-${round}`,
+        name: `${this.#prefix}${number}-${round}`,
         acknowledged: 0,
         sent: 1,
         seen: 0,
