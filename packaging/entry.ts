@@ -12,7 +12,7 @@ const { lstatSync, mkdirSync } = process.getBuiltinModule('node:fs');
 const { createRequire, enableCompileCache } = process.getBuiltinModule('node:module');
 
 /** No command line without one of these words reaches what `scripts/build.ts` leaves out of the client. */
-const beyondClient = /^(daemon|keeper(-.+)?|lab|migrate(-.+)?|stack)$/;
+const beyondClient = /^(build|compose|daemon|keeper(-.+)?|lab|migrate(-.+)?|stack)$/;
 
 /** Keeps the client's compiled code until the next boot. Node runs what it finds there, so nobody else may write it. */
 function cacheCompiledCode(): void {

@@ -99,7 +99,14 @@ async function bundleSkein(): Promise<string[]> {
     outfile: join(outdir, 'client.cjs'),
     format: 'cjs',
     // packaging/entry.ts gives these commands to the whole bundle.
-    external: ['./daemon/*', './from-docker/*', './cli/commands/lab.ts', './commands/stack/index.ts'],
+    external: [
+      './daemon/*',
+      './from-docker/*',
+      './cli/commands/lab.ts',
+      './commands/stack/index.ts',
+      './commands/compose.ts',
+      '../../compose/deploy/build.ts',
+    ],
     define: { ...common.define, 'import.meta.dirname': '__dirname' },
   });
   const [whole] = Object.entries(metafile.outputs).find(([, output]) => output.entryPoint === main) ?? [];
