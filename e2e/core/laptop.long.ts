@@ -6,8 +6,10 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { Cluster, eventually, skeinBinary } from '../support/cluster.ts';
+import { commandsOf } from '../support/guide.ts';
 import { prepareSsh, startSshd } from '../support/sshd.ts';
 
+const [connect = ''] = commandsOf('docs/operations/cluster.md#connect', 1);
 const hosts = ['node1', 'node2', 'node3'];
 
 test('a laptop has the cluster, not one server', async (t) => {
@@ -39,7 +41,10 @@ test('a laptop has the cluster, not one server', async (t) => {
   // `cluster` names the daemon's usual socket, which exists only within the lab's hosts.
   const ssh = `#!/bin/bash\nexec /usr/bin/ssh -F ${directory.path}/ssh_config "\${@/ --host *sock?/}"\n`;
   writeFileSync(join(directory.path, 'ssh'), ssh);
-  assert.match(await must(`cluster connect ${urls[0]}`), /^The current context is now "cluster"/m);
+  assert.match(
+    await must(connect.replace(/^skein (.*) \S+$/, `$1 ${urls[0]}`)),
+    /^The current context is now "cluster"/m,
+  );
 
   await t.test('skein build builds and tags', async () => {
     writeFileSync(join(cwd, 'Other'), 'FROM ubuntu\nARG WORD\nRUN echo $WORD >/word\n');
