@@ -10,7 +10,7 @@ import { Cluster, eventually } from '../support/cluster.ts';
 import { ManagerClients } from './managers/clients.ts';
 import { planOf, Scene } from './nemesis/actions.ts';
 import { Application, hosts } from './nemesis/application.ts';
-import { assertAtRest, kernelObjects, largest, undo } from './nemesis/at-rest.ts';
+import { assertAtRest, assertNoMoreThan, kernelObjects, largest, undo } from './nemesis/at-rest.ts';
 
 const minutes = Number(process.env.SKEIN_MINUTES ?? 10);
 const first = testSeed();
@@ -41,7 +41,7 @@ test(`${minutes} minutes of faults, from seed ${first}`, { timeout: (minutes + 1
     await assert.rejects(application.assertWhole(), /lost writes/);
     await application.ask('lpush', 'log', number);
 
-    cluster.must('node2', 'docker run -d --name second ubuntu redis-server');
+    cluster.must('node2', 'docker run -d --name second --network none ubuntu redis-server');
     await eventually('two writers are seen', () => application.twoWriters.size > 0);
     await assert.rejects(assertAtRest(scene), /running containers/);
     cluster.must('node2', 'docker rm -f second');
@@ -86,6 +86,6 @@ test(`${minutes} minutes of faults, from seed ${first}`, { timeout: (minutes + 1
   await t.test('the kernel has no more objects than at the start', async () => {
     cluster.must('node1', 'docker service rm db web client');
     await eventually('the network is removed', () => cluster.must('node1', 'docker network rm net'));
-    await eventually('nothing is left', () => assert.deepEqual(kernelObjects(cluster), empty) ?? true, 90_000);
+    await eventually('nothing is left', () => assertNoMoreThan(empty, cluster) ?? true, 90_000);
   });
 });

@@ -15,7 +15,8 @@ const redis = 'redis-server --dir /data --appendonly yes --appendfsync always --
 
 export class Application implements Disposable {
   readonly #cluster: Cluster;
-  readonly #journal: string;
+  readonly #directory = mkdtempDisposableSync(join(tmpdir(), 'skein-nemesis-'));
+  readonly #journal = join(this.#directory.path, 'acknowledged');
   readonly #watching: NodeJS.Timeout;
   /** The hosts of each moment at which two servers ran. */
   readonly twoWriters = new Set<string>();
@@ -24,7 +25,6 @@ export class Application implements Disposable {
 
   private constructor(cluster: Cluster) {
     this.#cluster = cluster;
-    this.#journal = join(cluster.lab.paths.run, 'acknowledged');
     const writer = join(import.meta.dirname, 'writer.ts');
     cluster.start('outside', [process.execPath, writer, this.#journal, ...hosts.map(addressOf)]);
     this.#watching = setInterval(() => {
@@ -32,7 +32,7 @@ export class Application implements Disposable {
       this.home = servers[0] ?? this.home;
       // One may have ended, and the next one started, during the first look.
       if (servers.length > 1 && this.#servers().length > 1) this.twoWriters.add(servers.join());
-    }, 500);
+    }, 500).unref();
   }
 
   static async loadImage(cluster: Cluster): Promise<void> {
@@ -80,6 +80,7 @@ export class Application implements Disposable {
 
   [Symbol.dispose](): void {
     clearInterval(this.#watching);
+    this.#directory.remove();
   }
 
   #acknowledged(): string[] {

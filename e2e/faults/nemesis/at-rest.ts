@@ -88,14 +88,18 @@ async function assertReaches(
   assert.deepEqual(counts, [1, 1, 1, 1, 0], `programs of ${host}`);
 }
 
-/** @returns how many links, addresses, namespaces and mounts each host has. */
-export const kernelObjects = (cluster: Cluster): string[] =>
+/** @returns the links, addresses, namespaces and mounts of each host. */
+export const kernelObjects = (cluster: Cluster): (readonly string[])[] =>
   hosts.flatMap((host) => {
     const { links = [], addresses = [], namespaceFiles = [], mounts = [] } = hostState(cluster, host);
-    return Object.entries({ links, addresses, namespaceFiles, mounts }).map(
-      ([kind, { length }]) => `${host} ${kind} ${length}`,
-    );
+    return [links, addresses, namespaceFiles, mounts].map((items) => items.map((item) => `${host}: ${item}`));
   });
+
+/** Names change after a power cut, so only the numbers count. */
+export function assertNoMoreThan(before: readonly (readonly string[])[], cluster: Cluster): void {
+  for (const [index, items] of kernelObjects(cluster).entries())
+    if (items.length > (before[index]?.length ?? 0)) assert.deepEqual(items, before[index]);
+}
 
 /** @returns the largest size and number of descriptors among the hosts' processes of this name. */
 export function largest(scene: Scene, name: string): { megabytes: number; descriptors: number } {
