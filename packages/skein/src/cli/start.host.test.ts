@@ -17,13 +17,14 @@ test("the client's file has no library but the one for archives", () => {
   assert.deepEqual([...libraries].sort(), forArchives);
 });
 
-test('every group but stack runs from two files, and service loads no cryptography', () => {
+test('every group that reads no Compose file runs from two files, and service loads no cryptography', () => {
   const hook = `process.getBuiltinModule('module').registerHooks({ load: (url, context, next) => (console.log('loads', url), next(url, context)) })`;
   const env = { ...process.env, NODE_OPTIONS: `--import=data:text/javascript,${encodeURIComponent(hook)}` };
   for (const { name } of groups) {
     const printed = execFileSync(launcher, ['--debug', name, '--help'], { encoding: 'utf8', env });
     assert.match(printed, new RegExp(`Usage: +skein ${name} `));
-    if (name !== 'stack') assert.deepEqual(printed.match(/(?<=^loads file:.*\/)[^/\n]+$/gm), ['main.js', 'client.cjs']);
+    if (!['compose', 'stack'].includes(name))
+      assert.deepEqual(printed.match(/(?<=^loads file:.*\/)[^/\n]+$/gm), ['main.js', 'client.cjs']);
     if (name === 'service') assert.doesNotMatch(printed, /^loads node:(crypto|tls|http2|child_process)$/m);
   }
 });

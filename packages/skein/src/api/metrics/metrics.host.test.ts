@@ -64,6 +64,7 @@ test('a disk that fails and a containerd that hangs cost only their own metrics'
     '{source="engine"} 0',
     '{source="host"} 1',
     '{source="disk"} 0',
+    '{source="names"} 1',
   ]);
   assert.match(text, /^skein_host_cpus 2$.*^skein_doctor_verdict/ms);
   assert.doesNotMatch(text, /skein_host_disk|engine_daemon/);
