@@ -71,6 +71,8 @@ export class Disk {
   }
 
   written(path: string, isSynced: boolean): void {
+    // The collector of coverage writes elsewhere.
+    if (!path.startsWith(`${this.directory}/`)) return;
     if (isSynced) this.#unsyncedFiles.delete(this.#nameOf(path));
     else this.#unsyncedFiles.set(this.#nameOf(path), this.#scheduler.now);
   }

@@ -39,7 +39,7 @@ for (const [situation, preparation, isCached] of [
   ['NODE_DISABLE_COMPILE_CACHE', 'export NODE_DISABLE_COMPILE_CACHE=1', false],
 ] as const) {
   test(`with ${situation}, the command runs silently and keeps ${isCached ? 'its' : 'no'} compiled code`, () => {
-    const script = `mount -t tmpfs -o size=1M none /run; unset NODE_COMPILE_CACHE; ${preparation}
+    const script = `mount -t tmpfs -o size=1M none /run; unset NODE_COMPILE_CACHE NODE_DISABLE_COMPILE_CACHE; ${preparation}
       "$0" --version 2>&1; find /run -mindepth 3 -type f -size +0`;
     const printed = execFileSync('unshare', ['--mount', 'sh', '-ec', script, launcher], { encoding: 'utf8' });
     assert.match(printed, isCached ? /^Skein version \S+\n\/run\/skein-compiled\/\S+\n$/ : /^Skein version \S+\n$/);
