@@ -1,12 +1,5 @@
 import type { Command, CommandGroup } from './command/command.ts';
-
-/** The flags that choose a Compose project. */
-export const projectFlags = `
-  --env-file list            Read the variables of the Compose files from this file instead of .env
-  -f, --file list            Path to a Compose file
-  --profile list             Include the services of this profile
-  -p, --project-name string  Name of the stack
-`;
+import { projectFlags } from './commands/project-flags.ts';
 
 /** The command groups. Each is loaded when one of its commands is called, so that `skein --version` starts fast. */
 export const groups: readonly (CommandGroup & { readonly section: 'management' | 'swarm' })[] = [

@@ -1,18 +1,21 @@
 /** `skein compose …`: Compose's words for the commands of stacks. */
 import { CommandError } from '../../base/command-error.ts';
+import { serviceName } from '../../compose/convert/scope.ts';
 import { labelled, nameOf } from '../../compose/stack-objects.ts';
-import { type Context, command } from '../command/command.ts';
+import { type Command, type Context, command } from '../command/command.ts';
 import { type Flags, parseLine } from '../command/flags.ts';
-import { findCommand, groups, projectFlags } from '../tree.ts';
+import { projectFlags } from './project-flags.ts';
+import { logs as serviceLogs } from './service/logs.ts';
+import { deployCommand } from './stack/deploy.ts';
+import { readProjectName } from './stack/flags.ts';
+import { stackPs, stackRemove } from './stack/index.ts';
 
 /** `logs` needs -f for itself. Before the verb, it always means a file. */
 const longProjectFlags = projectFlags.replace('-f, ', '');
 
-async function runAs(context: Context, group: string, verb: string, words: readonly string[]): Promise<void> {
-  const found = findCommand((await groups.find(({ name }) => name === group)?.load()) ?? [], verb);
-  if (!found) throw new Error(`no command ${group} ${verb}`);
-  const { flags, args } = parseLine(words, found.flags, true);
-  await found.run(context, flags, args);
+function runAs(context: Context, other: Command, words: readonly string[]): Promise<void> {
+  const { flags, args } = parseLine(words, other.flags, true);
+  return other.run(context, flags, args);
 }
 
 /** @returns the given ones of these flags as words. */
@@ -21,7 +24,6 @@ const passed = (flags: Flags, ...names: string[]): string[] =>
 
 async function stackName(context: Context, flags: Flags): Promise<string> {
   if (flags.changed('project-name')) return flags.text('project-name');
-  const { readProjectName } = await import('./stack/flags.ts');
   return await readProjectName(context, flags.list('file'), flags.list('env-file'));
 }
 
@@ -38,7 +40,7 @@ const up = command(
   --wait-timeout uint  Fail if the services do not run after this many seconds
   `,
   (context, flags) =>
-    runAs(context, 'stack', 'deploy', [
+    runAs(context, deployCommand, [
       '--compose',
       `--prune=${flags.on('remove-orphans')}`,
       ...flags.list('file').map((file) => `--compose-file=${file}`),
@@ -52,7 +54,7 @@ const down = command(
   'down [OPTIONS]',
   "Remove the project's services and networks, and keep its volumes: stack rm",
   `${projectFlags}\n--remove-orphans  All services of the stack are always removed`,
-  async (context, flags) => runAs(context, 'stack', 'rm', ['--detach=false', '--', await stackName(context, flags)]),
+  async (context, flags) => runAs(context, stackRemove, ['--detach=false', '--', await stackName(context, flags)]),
 );
 
 const ps = command(
@@ -60,7 +62,7 @@ const ps = command(
   "List the project's tasks on all nodes: stack ps",
   `${projectFlags}\n-a, --all  Also show the tasks that have ended\n--no-trunc  Do not truncate output\n-q, --quiet  Only display task IDs`,
   async (context, flags) =>
-    runAs(context, 'stack', 'ps', [
+    runAs(context, stackPs, [
       ...(flags.on('all') ? [] : ['--filter=desired-state=running', '--filter=desired-state=ready']),
       ...passed(flags, 'no-trunc', 'quiet'),
       ...['--', await stackName(context, flags)],
@@ -81,12 +83,11 @@ const logs = command(
     const stack = await stackName(context, flags);
     const all = (await labelled(context.client, '/services', stack)).map(nameOf).sort();
     if (all.length === 0) throw new CommandError(`nothing found in stack: ${stack}`);
-    const { serviceName } = await import('../../compose/convert/scope.ts');
     const unknown = keys.find((key) => !all.includes(serviceName(stack, key)));
     if (unknown !== undefined) throw new CommandError(`no such service: ${unknown}. The stack has ${all.join(', ')}`);
     const names = keys.length === 0 ? all : keys.map((key) => serviceName(stack, key));
     const options = passed(flags, 'follow', 'since', 'tail', 'timestamps');
-    const show = (name: string): Promise<void> => runAs(context, 'service', 'logs', [...options, '--', name]);
+    const show = (name: string): Promise<void> => runAs(context, serviceLogs, [...options, '--', name]);
     if (flags.on('follow')) await Promise.all(names.map(show));
     else for (const name of names) await show(name);
   },

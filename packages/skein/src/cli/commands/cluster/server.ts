@@ -57,7 +57,12 @@ export class Server implements Disposable {
   /** Runs a shell script as root, until its first failure. @returns its output. */
   run(script: string, timeoutMs: number, onWait?: (text: string) => void): Promise<string> {
     const { input, output, ended } = this.start('sh -s', timeoutMs);
-    createInterface(output).on('line', (line) => line.startsWith(waitMark) && onWait?.(line.slice(waitMark.length)));
+    let shown = '';
+    createInterface(output).on('line', (line) => {
+      if (!line.startsWith(waitMark) || line === shown) return;
+      shown = line;
+      onWait?.(line.slice(waitMark.length).trim());
+    });
     // The braces keep the shell from running a part of the script if the connection breaks.
     input.end(`{\nset -e\nexport LC_ALL=C PATH=${path}\n${script}\n} </dev/null\n`);
     return ended;

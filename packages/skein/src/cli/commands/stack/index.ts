@@ -55,7 +55,7 @@ const list = command(
   { aliases: ['list'] },
 );
 
-const ps = command(
+export const stackPs = command(
   'ps [OPTIONS] STACK',
   'List the tasks in the stack',
   taskFlags,
@@ -83,7 +83,7 @@ const services = command(
   },
 );
 
-const remove = command(
+export const stackRemove = command(
   'rm [OPTIONS] STACK [STACK...]',
   'Remove one or more stacks',
   '-d, --detach bool=true  Do not wait for stack removal',
@@ -103,4 +103,4 @@ const remove = command(
 );
 
 /** `skein stack …`. */
-export const stackCommands = [configCommand, deployCommand, list, ps, remove, rollback, services];
+export const stackCommands = [configCommand, deployCommand, list, stackPs, stackRemove, rollback, services];
