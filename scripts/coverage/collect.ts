@@ -60,7 +60,7 @@ function write(): void {
   session.post('Profiler.takePreciseCoverage', (error, coverage) => {
     if (error) throw error;
     const lines = coverage.result
-      .map((script) => ({ script, path: script.url.replace(/^file:\/\//, '') }))
+      .map((script) => ({ script, path: script.url.replace(/^file:\/\/|\?.*/g, '') }))
       .filter(({ path }) => path.startsWith(folder))
       .map(({ script, path }): Parts => [decodeURI(path), newParts(script)])
       .filter(([, parts]) => parts.length > 0);
