@@ -10,8 +10,11 @@ import { receive, send } from './channel.ts';
 import { Supervisor, type SupervisorOptions } from './supervisor.ts';
 import type { Change, Fact, NameServer, Order, Request, Response } from './types.ts';
 
-/** A name server that misses three pings is killed. Ticks are counted, so that a paused machine misses only one. */
-const pings = { periodMs: 5_000, missed: 3 };
+/**
+ * A name server that misses three pings is killed. Ticks are counted, so that a paused machine misses only one. A start takes
+ * long on an overloaded host, and another start would take as long. So a process gets more time for its first answer.
+ */
+const pings = { periodMs: 5_000, missed: 3, missedAtStart: 36 };
 /** Long enough for a name server that hangs to be replaced. In milliseconds, like the following. */
 const requestTimeoutMs = 60_000;
 const reportTimeoutMs = 3_000;
@@ -45,6 +48,8 @@ export class NameServerLink implements NameServer, Disposable {
   /** Whether there is a connection, or an attempt to make one. */
   #isActive = false;
   #missedPings = 0;
+  /** This daemon has started a process, or has seen one end, and has had no answer since. */
+  #isStarting = false;
   #nextStartMs = 0;
   #onRestart: (() => void) | undefined;
   #isDisposed = false;
@@ -168,6 +173,7 @@ export class NameServerLink implements NameServer, Disposable {
       isFirst = false;
       await closed;
       this.#socket = undefined;
+      this.#isStarting = true;
       if (this.#containers.size > 0 && !this.#isDisposed)
         this.#logger.warn('the name server has ended: it starts again');
     }
@@ -180,6 +186,7 @@ export class NameServerLink implements NameServer, Disposable {
     if (this.#containers.size === 0) return false;
     if (performance.now() < this.#nextStartMs) return true;
     this.#nextStartMs = performance.now() + startPauseMs;
+    this.#isStarting = true;
     this.#supervisor.start();
     return true;
   }
@@ -190,6 +197,7 @@ export class NameServerLink implements NameServer, Disposable {
     socket.on('drain', () => this.#sendChanges());
     receive<Response>(socket, (response) => {
       this.#missedPings = 0;
+      this.#isStarting = false;
       this.#pending.get(response.number)?.settle(response);
     });
     this.#changed.clear();
@@ -200,7 +208,7 @@ export class NameServerLink implements NameServer, Disposable {
   #ping(): void {
     if (!this.#isActive) return;
     this.#send({ number: 0, request: { type: 'ping' } });
-    if (++this.#missedPings <= pings.missed) return;
+    if (++this.#missedPings <= (this.#isStarting ? pings.missedAtStart : pings.missed)) return;
     this.#missedPings = 0;
     this.#logger.error({ log: this.#supervisor.log }, 'the name server does not answer: ending it');
     this.#supervisor.kill();

@@ -1,6 +1,6 @@
 /**
  * The name server's process. The build makes it `dist/name-server.js`. Arguments: its directory, and the `readyFile` of
- * `supervisor.ts`. It exits with 0 when it is no longer needed.
+ * `supervisor.ts`. The process exits with 0 when no container needs it.
  */
 import { fstatSync, readFileSync, rmSync } from 'node:fs';
 import { createServer, type Socket } from 'node:net';
@@ -18,6 +18,8 @@ import type { Order, Request, Response } from './types.ts';
 
 /** Without containers it stays this long, so that a series of short ones needs only one start. In milliseconds. */
 const lingerMs = 3_000;
+/** On an overloaded host, the daemon may need this long to send its first request. */
+const firstRequestMs = 60_000;
 /** A daemon sends everything again after a crash. So the snapshot may be this much behind, in milliseconds. */
 const snapshotDelayMs = 1_000;
 const deletedCheckMs = 5_000;
@@ -35,11 +37,11 @@ const readyMark = (): string | undefined => ignoring(['ENOENT'], () => readFileS
 const isRemoved = (): boolean => fstatSync(lockDescriptor).nlink === 0;
 
 let daemon: Socket | undefined;
-/** What `readyFile` had when the daemon left. */
+/** The content of `readyFile` when the daemon left. */
 let knownMark = readyMark();
 /** Containers that this daemon has asked for. It closes them, too. */
 const claimed = new Set<string>();
-let usedMs = performance.now();
+let usedMs = performance.now() + firstRequestMs;
 let snapshotTimer: NodeJS.Timeout | undefined;
 
 function store(path: string, content: string | Uint8Array): void {

@@ -96,6 +96,23 @@ test('the daemon replaces one that hangs, and one that was killed with its shell
   await untilFound(host.found, '10.0.1.3,10.0.1.4');
 });
 
+test('one that starts slowly is not replaced, because the next would be as slow', async (context) => {
+  await using host = scene('slow');
+  const preload = `${folder}/slow-start.cjs`;
+  writeFileSync(
+    preload,
+    `const { prototype } = require('node:net').Server, { listen } = prototype;
+    prototype.listen = function (...words) { setTimeout(() => listen.apply(this, words), 4000); };`,
+  );
+  const before = process.env;
+  process.env = { ...before, NODE_OPTIONS: `--require ${preload}` };
+  context.after(() => Object.assign(process, { env: before }));
+  const { discovery } = host.daemon({ pingPeriodMs: 800 });
+  discovery.publish(endpoint(3));
+  await discovery.attach(host.names.resolver());
+  assert.equal(await host.found(), '10.0.1.3');
+});
+
 for (const usesPrograms of [true, false]) {
   test(`an upgrade loses no query, not even one that waits for a slow server (${usesPrograms ? 'BPF' : 'nft'})`, async () => {
     await using host = scene('upgrade');
