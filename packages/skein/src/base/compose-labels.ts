@@ -10,6 +10,8 @@ export const ranAgainLabel = 'skein.stack.ran-again';
 export const containerNamesLabel = 'skein.stack.container-names';
 /** The names of the services in its `depends_on`, separated by commas. `stack rm` stops those later. */
 export const dependsOnLabel = 'skein.stack.depends-on';
+/** `true`: another service only waits for its start. While no task is healthy, its virtual IP leads to the starting ones. */
+export const servesEarlyLabel = 'skein.stack.serves-early';
 /** On networks: the name that the file asks for, if a swarm does not allow it. Also without `--compose`. */
 export const networkNameLabel = 'skein.stack.name';
 /** On containers: `SERVICE:ALIAS,…`. Only the container itself knows these services by these aliases. */

@@ -5,12 +5,13 @@ import {
   deploymentLabel,
   mayFinishLabel,
   ranAgainLabel,
+  servesEarlyLabel,
 } from '../../base/compose-labels.ts';
 import type { Mount, SecretReference, Service, ServiceSpec, Ulimit } from '../../base/engine-api/index.ts';
 
 /** A deployment sets these on the services that it writes for other reasons. */
 const ownLabels = new Set(
-  [containerNamesLabel, dependsOnLabel, deploymentLabel, mayFinishLabel, ranAgainLabel].map(
+  [containerNamesLabel, dependsOnLabel, deploymentLabel, mayFinishLabel, ranAgainLabel, servesEarlyLabel].map(
     (label) => `Labels[${label}]`,
   ),
 );

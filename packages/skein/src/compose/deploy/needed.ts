@@ -7,6 +7,7 @@ import {
   mayFinish,
   mayFinishLabel,
   ranAgainLabel,
+  servesEarlyLabel,
 } from '../../base/compose-labels.ts';
 import type { Service, Task } from '../../base/engine-api/index.ts';
 import { isTerminal, stateOf } from '../../base/engine-client/progress.ts';
@@ -34,6 +35,8 @@ export async function keepUnchanged({ client }: Target, stack: Stack, plan: read
     spec.Labels[containerNamesLabel] = `${stack.name}-${key}`;
     const others = Object.keys(stack.services[key]?.depends_on ?? {}).map((other) => serviceName(stack.name, other));
     if (others.length > 0) spec.Labels[dependsOnLabel] = others.join();
+    if (Object.values(stack.services).some(({ depends_on }) => depends_on?.[key]?.condition === 'service_started'))
+      spec.Labels[servesEarlyLabel] = 'true';
     const isUpgrade = existing !== undefined && onlyTiesToData(service);
     if (mayRunOnce(service) && (!isUpgrade || mayFinish(existing?.Spec?.Labels))) spec.Labels[mayFinishLabel] = 'true';
     if (existing === undefined) continue;

@@ -4,6 +4,8 @@ import { type EndpointRecord, EndpointRecordSchema, PortConfig_Protocol } from '
 import type { PublishedEndpoint } from './types.ts';
 
 export const endpointTable = 'endpoint_table';
+/** Has the same records, for tasks that are not healthy yet. */
+export const startingTable = 'skein_starting_table';
 /** Gossip's bulk syncs run every 30 s: a record that is missing after two of them no longer exists. */
 export const recordGraceMs = 60_000;
 /** libnetwork writes this for a service without a virtual IP. It is how Go prints a missing address. */
@@ -29,6 +31,7 @@ export function recordOf(endpoint: PublishedEndpoint, isDisabled: boolean): Endp
     endpointIpv6: endpoint.endpointIpv6 ?? '',
     virtualIpv6: endpoint.virtualIpv6 ?? '',
     earlyNames: endpoint.hasEarlyNames ?? false,
+    servesEarly: endpoint.servesEarly ?? false,
   });
 }
 

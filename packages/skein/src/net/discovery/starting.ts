@@ -7,10 +7,8 @@ import { errorText, type Logger } from '../../base/index.ts';
 import type { EndpointRecord } from './gen/agent_pb.js';
 import { factKey, type NameServer } from './name-server/types.ts';
 import { namesOf } from './names.ts';
-import { decodeRecord, encodeRecord, recordOf } from './records.ts';
+import { decodeRecord, encodeRecord, recordOf, startingTable } from './records.ts';
 import type { PublishedEndpoint } from './types.ts';
-
-export const startingTable = 'skein_starting_table';
 
 export class StartingNames {
   readonly #server: NameServer;

@@ -81,6 +81,8 @@ export interface PublishedEndpoint {
   readonly masqueradedSubnets?: readonly string[];
   /** While the task starts, the names of its service exist already. */
   readonly hasEarlyNames?: boolean | undefined;
+  /** While the task starts, it is the last resort of its virtual IP. */
+  readonly servesEarly?: boolean | undefined;
   /** The network exists only on this host, such as a bridge. Its names are not gossiped. */
   readonly local?: boolean;
 }

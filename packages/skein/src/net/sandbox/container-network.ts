@@ -227,7 +227,7 @@ export class ContainerNetwork implements Disposable {
     if (this.#published.has(containerId)) this.publish(containerId);
   }
 
-  /** Lets a task that is not healthy yet be found by its own names. Its service sends it no connections. */
+  /** Lets a task that is not healthy yet be found by its own names. It gets connections only with `servesEarly`. */
   announce(containerId: string): void {
     const record = this.#records.get(containerId);
     if (record !== undefined) this.#options.discovery.announce(containerId, this.#namedEndpoints(record));

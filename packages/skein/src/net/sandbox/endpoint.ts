@@ -43,6 +43,7 @@ export function publishedEndpoint(spec: ContainerNetworkSpec, endpoint: Endpoint
     taskAliases: [...new Set([containerId.slice(0, shortIdLength), hostname, service?.composeName ?? hostname])],
     local: endpoint.isLocal,
     ...(service?.hasEarlyNames && { hasEarlyNames: true }),
+    ...(service?.servesEarly && { servesEarly: true }),
   };
 }
 

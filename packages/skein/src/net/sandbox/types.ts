@@ -87,6 +87,8 @@ export interface ServiceMembership {
   readonly scopedHostPorts?: readonly ScopedHostPort[] | undefined;
   /** The service is part of a Compose project, whose programs expect names as early as under Compose. */
   readonly hasEarlyNames?: boolean | undefined;
+  /** While the service has no healthy task, its virtual IP leads to the starting ones. */
+  readonly servesEarly?: boolean | undefined;
   /** The task's name under Compose: `PROJECT-SERVICE-1`. */
   readonly composeName?: string | undefined;
   /** Undefined if the service's tasks take turns. */

@@ -1,5 +1,5 @@
 /** Translates a task's networks and ports for `net/sandbox/`. */
-import { containerNamesLabel, deploymentLabel, linksLabel } from '../../base/compose-labels.ts';
+import { containerNamesLabel, deploymentLabel, linksLabel, servesEarlyLabel } from '../../base/compose-labels.ts';
 import { RpcError } from '../../base/index.ts';
 import { stackLabel } from '../../base/policy/index.ts';
 import type { Node, Task } from '../../base/swarmkit/gen/objects_pb.js';
@@ -103,6 +103,7 @@ function serviceOf(task: Task, filtersPackets: boolean): ServiceMembership {
     ...(scopedHostPorts.length > 0 && { scopedHostPorts }),
     ...(balancing && { balancing }),
     ...(serviceAnnotations?.labels[deploymentLabel] !== undefined && { hasEarlyNames: true }),
+    ...(serviceAnnotations?.labels[servesEarlyLabel] === 'true' && { servesEarly: true }),
     ...(prefix && { composeName: `${prefix}-${composeNumber(task)}` }),
     // A container's own routes and firewall, such as a VPN's, expect clients of the mesh in a local subnet.
     hidesClients: source === 'masquerade' || (filtersPackets && source !== 'client'),

@@ -1,6 +1,6 @@
 /** Copies the endpoint and peer records in gossip to the service table. */
 import type { NetworkDB, TableChange } from '@skein/gossip';
-import { decodeRecord, endpointTable } from '../../discovery/records.ts';
+import { decodeRecord, endpointTable, startingTable } from '../../discovery/records.ts';
 import { backendOf, ipv6BackendOf, peerAddressesOf, peerTable } from './records.ts';
 import type { BackendRecord, ServiceTable } from './service-table.ts';
 
@@ -32,6 +32,7 @@ export class ServiceFeed implements Disposable {
     this.#gossip = { db, watches };
     watches.defer(db.watch(peerTable, undefined, (change) => this.#takePeer(change)));
     watches.defer(db.watch(endpointTable, undefined, (change) => this.#takeEndpoint(change)));
+    watches.defer(db.watch(startingTable, undefined, (change) => this.#takeStarting(change)));
     for (const { key, value } of db.deletedEntries(endpointTable)) {
       for (const [, backend] of backendsOf(key, value)) if (backend) this.#options.noteEnd(backend);
     }
@@ -58,6 +59,14 @@ export class ServiceFeed implements Disposable {
       if (type === 'delete') this.#remove(networkId, id, backend, reason);
       else this.#put(networkId, id, backend);
     }
+    this.#options.changed(networkId);
+  }
+
+  /** Such a task has no place in the routing mesh, and is forgotten as soon as its node is lost. */
+  #takeStarting({ type, networkId, key, value }: TableChange): void {
+    if (!decodeRecord(value)?.servesEarly) return;
+    for (const [id, backend] of backendsOf(`starting ${key}`, value))
+      this.#put(networkId, id, type === 'delete' ? undefined : backend && { ...backend, ports: [], isStarting: true });
     this.#options.changed(networkId);
   }
 

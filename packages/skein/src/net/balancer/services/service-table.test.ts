@@ -40,6 +40,23 @@ test('a virtual IP is also refused if the owner of its last task was lost', () =
   ]);
 });
 
+test('a starting task gets flows only while no other task can take them', () => {
+  const table = new ServiceTable();
+  const backends = () => table.virtualServices(network).get('10.0.0.2');
+  table.set(network, 'starting a', record('10.0.0.5', { isStarting: true }), 0);
+  assert.deepEqual(backends(), []);
+  table.setPeer(network, 'a', '10.0.0.5');
+  assert.deepEqual(backends(), ['10.0.0.5']);
+  table.set(network, 'b', record('10.0.0.6'), 0);
+  table.setPeer(network, 'b', '10.0.0.6');
+  assert.deepEqual(backends(), ['10.0.0.6']);
+  table.lose(network, 'b', 60_000, 1);
+  table.set(network, 'starting b', record('10.0.0.6', { isStarting: true }), 2);
+  assert.deepEqual(backends(), ['10.0.0.6'], 'a task that was healthy comes first');
+  table.expire(60_000);
+  assert.deepEqual(backends(), ['10.0.0.5', '10.0.0.6']);
+});
+
 test('a task without a peer record gets no flows', () => {
   const table = new ServiceTable();
   table.set(network, 'a', record('10.0.0.5'), 0);

@@ -31,6 +31,8 @@ export interface BackendRecord {
   readonly balancing?: TaskBalancing | undefined;
   /** The task is shutting down and gets no new flows. */
   readonly isDisabled: boolean;
+  /** The task is not healthy yet. It gets new flows only if no other task can. */
+  readonly isStarting?: boolean | undefined;
   /**
    * The task answers through the entrance that forwarded the request. So the entrance can keep the client's address.
    */
@@ -167,7 +169,7 @@ export class ServiceTable {
     { until, returning, isScoped, now = until }: Adoption,
   ): void {
     const network = this.#network(networkId);
-    const current = new Set([...network.rows.values()].filter(isCurrent).map(({ record }) => record.address));
+    const current = new Set([...network.rows.values()].filter(isConfirmed).map(({ record }) => record.address));
     const range = parseRangeKey(key);
     const virtualIp = range ? '' : key;
     const scope = isScoped ? ('unknown' as const) : undefined;
@@ -275,7 +277,8 @@ export class ServiceTable {
   steered(networkId: string): SteeredNetwork {
     const network = this.#networks.get(networkId);
     if (network === undefined) return steeredOf([], new Set());
-    network.steered ??= steeredOf([...network.rows.values()], peerAddresses(network));
+    const healthy = ({ record }: Row): boolean => !record.isStarting;
+    network.steered ??= steeredOf([...network.rows.values()].filter(healthy), peerAddresses(network));
     return network.steered;
   }
 
@@ -381,19 +384,23 @@ function servicesOf(
   const reachable = peerAddresses(network);
   const present = new Map<ServiceKey, Set<string>>();
   const lastResort = new Map<ServiceKey, Set<string>>();
+  const starting = new Map<ServiceKey, Set<string>>();
   for (const { record, lostUntil, wasKnown } of network.rows.values()) {
     for (const key of keysOf(record)) {
       const known = present.get(key) ?? new Set();
       present.set(key, known);
       if (record.isDisabled) continue;
-      if (lostUntil === undefined && reachable.has(record.address)) known.add(record.address);
+      const isReachable = lostUntil === undefined && reachable.has(record.address);
+      if (record.isStarting) {
+        if (isReachable) starting.set(key, (starting.get(key) ?? new Set()).add(record.address));
+      } else if (isReachable) known.add(record.address);
       else if (lostUntil !== undefined || wasKnown)
         lastResort.set(key, (lastResort.get(key) ?? new Set()).add(record.address));
     }
   }
   const choose = ([key, known]: [string, Set<string>]): [string, string[]] => [
     key,
-    [...(known.size > 0 ? known : (lastResort.get(key) ?? []))].sort(),
+    [...(known.size > 0 ? known : (lastResort.get(key) ?? starting.get(key) ?? []))].sort(),
   ];
   return new Map([...present].map(choose));
 }
@@ -401,6 +408,7 @@ function servicesOf(
 /** An adopted row has either the virtual IP or the ports. */
 const servedAlike = (former: BackendRecord, next: BackendRecord): boolean =>
   !former.isDisabled &&
+  !former.isStarting &&
   ((former.virtualIp !== '' && former.virtualIp === next.virtualIp) ||
     former.ports.some(({ publishedPort }) => next.ports.some((port) => port.publishedPort === publishedPort)));
 
@@ -408,7 +416,7 @@ const servedAlike = (former: BackendRecord, next: BackendRecord): boolean =>
 function supersede(network: NetworkRows, address: string): Row[] {
   const lost = lostRows(network).filter(([, { record }]) => record.address === address);
   if (lost.length === 0) return [];
-  const hasCurrentRecord = [...network.rows.values()].some((row) => row.record.address === address && isCurrent(row));
+  const hasCurrentRecord = [...network.rows.values()].some((row) => row.record.address === address && isConfirmed(row));
   if (!hasCurrentRecord) return [];
   for (const [endpointId] of lost) removeRow(network, endpointId);
   return lost.map(([, row]) => row);
@@ -435,6 +443,9 @@ function lostRows({ rows, lost }: NetworkRows): [string, Row][] {
 
 /** Whether the owner of the record is present. */
 const isCurrent = ({ lostUntil }: Row): boolean => lostUntil === undefined;
+
+/** A starting task does not replace what is known of its address: it may be a healthy one whose daemon has restarted. */
+const isConfirmed = (row: Row): boolean => isCurrent(row) && !row.record.isStarting;
 
 /** Keeps the virtual IP of a deleted row for a while, if no other row has it, so that connections to it are refused. */
 function retire(network: NetworkRows, { record: { virtualIp } }: Row, now: number): void {

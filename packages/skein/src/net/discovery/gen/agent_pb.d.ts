@@ -126,6 +126,13 @@ export declare type EndpointRecord = Message<"libnetwork.EndpointRecord"> & {
    * @generated from field: bool early_names = 1006;
    */
   earlyNames: boolean;
+
+  /**
+   * Skein's own, for such a task: it is the last resort of its virtual IP.
+   *
+   * @generated from field: bool serves_early = 1007;
+   */
+  servesEarly: boolean;
 };
 
 /**

@@ -9,7 +9,7 @@ interface Starting {
   readonly finders: Set<string>;
 }
 
-/** What is known of a container that asks. */
+/** The container that sends a query. */
 export interface Seeker {
   readonly containerId: string;
   /** Its service, if it is not healthy yet itself. */
@@ -35,7 +35,7 @@ export class StartingView {
     const ofService = new Set([record.serviceName, ...record.aliases].map((name) => name.toLowerCase()));
     const taskAliases = record.taskAliases.filter((name) => !ofService.has(name.toLowerCase()));
     this.#public.set(networkId, id, { ...ownNames(record), taskAliases });
-    // A proxy may not start unless the name exists. The virtual IP leads to no task before one is healthy.
+    // A proxy may not start unless the name exists. The virtual IP leads to a starting task only with `servesEarly`.
     if (record.earlyNames) this.#public.set(networkId, serviceKey(id), serviceNames(record));
   }
 

@@ -1,4 +1,4 @@
-/** What the daemon tells the name server, and what it asks of it. Both are always of the same build. */
+/** The messages between the daemon and the name server. Both are always of the same build. */
 import type { NamedEndpoint } from '../names.ts';
 import type { ServerPorts } from '../redirect.ts';
 import type { QueryReport, Resolver } from '../types.ts';
@@ -7,7 +7,7 @@ export interface StartingEndpoint extends NamedEndpoint {
   readonly earlyNames: boolean;
 }
 
-/** One piece of what the answers depend on. A later fact replaces the one with the same kind and ID. */
+/** The answers depend on these facts. A later fact replaces the one with the same kind and ID. */
 export type Fact =
   /** An endpoint that takes traffic. If its host is lost, its names are a last resort. */
   | { kind: 'ready'; id: string; networkId: string; record: NamedEndpoint; isLost: boolean }
