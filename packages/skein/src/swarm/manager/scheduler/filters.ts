@@ -22,7 +22,7 @@ import { type AddressBook, attachedNetworks, knowsSubnet, overlayNetworks } from
 import { isRestarting } from '../dispatcher/index.ts';
 import { meetsNeed, needs } from '../needs.ts';
 import { isAttachment, satisfiesPlacement } from '../tasks.ts';
-import { genericAmounts, hostPortsOf, type NodeLoad } from './node-load.ts';
+import { genericAmounts, type NodeLoad } from './node-load.ts';
 
 /** The data that filters can use besides the node. */
 export interface FilterContext {
@@ -64,7 +64,7 @@ export const fitFilter: Filter = {
 };
 
 export const hostPortFilter: Filter = {
-  passes: (task, load) => hostPortsOf(task).every((port) => !load.hostPorts.has(port)),
+  passes: (task, load) => load.hasPortsFor(task),
   explain: (count) => `host-mode port already in use on ${nodes(count)}`,
 };
 

@@ -1,4 +1,5 @@
 import { timestampMs } from '@bufbuild/protobuf/wkt';
+import { overlapsText } from '../../../base/subnet.ts';
 import type { Node, Task } from '../../../base/swarmkit/gen/objects_pb.js';
 import {
   type GenericResource,
@@ -19,8 +20,8 @@ export class NodeLoad {
   memoryBytes = 0n;
   /** Free amounts by kind; a named resource counts as one. */
   readonly generic = new Map<string, bigint>();
-  /** The number of tasks that use each port. */
-  readonly hostPorts = new Map<string, number>();
+  /** By `protocol/port`, and then by task: the subnets in which the task has that port. */
+  readonly #hostPorts = new Map<string, Map<string, readonly string[]>>();
   /** The version of each task that is counted. BOUNDED by the node's tasks. */
   readonly #tasks = new Map<string, Task>();
   readonly #byService = new Map<string, number>();
@@ -66,6 +67,13 @@ export class NodeLoad {
     return [...failures.values()].filter((at) => at > since).length;
   }
 
+  /** @param leaving the ID of a task whose ports count as free. */
+  hasPortsFor(task: Task, leaving?: string): boolean {
+    return hostPortsOf(task).every(({ port, subnets }) =>
+      [...(this.#hostPorts.get(port) ?? [])].every(([user, taken]) => user === leaving || !collide(subnets, taken)),
+    );
+  }
+
   /** Counts a task of the node, in place of its earlier version. */
   put(task: Task): void {
     this.remove(task.id);
@@ -89,7 +97,11 @@ export class NodeLoad {
   #count(task: Task, step: 1 | -1): void {
     if (!isOnNode(task)) return;
     this.#addResources(task.spec?.resources?.reservations, BigInt(-step));
-    for (const port of hostPortsOf(task)) addTo(this.hostPorts, port, step);
+    for (const { port, subnets } of hostPortsOf(task)) {
+      const users = this.#hostPorts.get(port) ?? new Map<string, readonly string[]>();
+      if (step > 0) this.#hostPorts.set(port, users.set(task.id, subnets));
+      else if (users.delete(task.id) && users.size === 0) this.#hostPorts.delete(port);
+    }
     if (!isWanted(task)) return;
     this.total += step;
     addTo(this.#bySlot, `${task.serviceId}.${task.slot}`, step);
@@ -125,9 +137,12 @@ export function genericAmounts(resources: Resources | undefined): Map<string, bi
   return amounts;
 }
 
-/** @returns the fixed host-mode ports of a task, as `protocol/port`. */
-export function hostPortsOf(task: Task): string[] {
+/** @returns the fixed host-mode ports of a task, as `protocol/port`. Without subnets, a port takes all addresses. */
+export function hostPortsOf(task: Task): { port: string; subnets: readonly string[] }[] {
   return allPorts(task.endpoint)
     .filter((port) => port.publishMode === PortConfig_PublishMode.HOST && port.publishedPort !== 0)
-    .map((port) => `${port.protocol}/${port.publishedPort}`);
+    .map((each) => ({ port: `${each.protocol}/${each.publishedPort}`, subnets: each.scope?.addresses ?? [] }));
 }
+
+const collide = (ones: readonly string[], others: readonly string[]): boolean =>
+  ones.length === 0 || others.length === 0 || ones.some((one) => others.some((other) => overlapsText(one, other)));

@@ -29,9 +29,8 @@ export function blockingPredecessor(
   const old = placed.find((other) => other.slot === task.slot && isOutdated(tx, service, other));
   const load = candidates.find(({ node }) => node.id === old?.nodeId);
   if (!old || !load) return undefined;
-  const freed = hostPortsOf(old);
   const fits =
-    hostPortsOf(task).every((port) => freed.includes(port) || !load.hostPorts.has(port)) &&
+    load.hasPortsFor(task, old.id) &&
     filters.every((filter) => filter === hostPortFilter || filter.passes(task, load, context));
   return fits ? old : undefined;
 }

@@ -89,6 +89,20 @@ test('each filter rejects unsuitable nodes, and the waiting task shows why', asy
   }
 });
 
+test('tasks share the number of a host port if their addresses differ', async () => {
+  await using cluster = new TestCluster();
+  const runsAt = (address?: string): boolean => {
+    const id = deploy(cluster, 1, (spec) => {
+      hostPort(spec);
+      if (address && spec.annotations) spec.annotations.labels['skein.publish.8080.address'] = address;
+    });
+    return cluster.running(id).length === 1;
+  };
+  cluster.addNode('n1');
+  assert.deepEqual(['127.0.0.1', '10.0.0.0/8', '::'].map(runsAt), [true, true, true]);
+  assert.deepEqual(['10.1.1.1', '192.0.2.1,::1', '0.0.0.0', undefined].map(runsAt), [false, false, false, false]);
+});
+
 test('several reasons are listed in one message, the most frequent first', async () => {
   await using cluster = new TestCluster();
   for (const node of ['n2', 'n3'])
