@@ -56,6 +56,18 @@ test("if a host's link covers the pools, networks still avoid its address and ev
   assert.throws(() => allocate(cluster, 'clash', '10.0.3.0/24'), /of docker_gwbridge on node host-worker/);
 });
 
+test("WireGuard's packets fit into Ethernet, also on hosts with jumbo frames", async () => {
+  await using cluster = new TestCluster();
+  cluster.store.update((tx) => {
+    for (const each of tx.list('cluster')) tx.update('cluster', { ...each, wireguard: true });
+  });
+  addHost(cluster, 'n1', { mtu: 9001, wireguardMtu: 8941 });
+  assert.equal(allocate(cluster, 'ipv4').mtu, '1440');
+  addHost(cluster, 'n2', { mtu: 9001, wireguardMtu: 8921 });
+  assert.equal(allocate(cluster, 'ipv6').mtu, '1420');
+  assert.equal(allocate(cluster, 'jumbo', '', { [mtuOption]: '8921' }).mtu, '8921');
+});
+
 test('a network gets the MTU that all nodes can carry, at most 1500, and keeps it', async () => {
   await using cluster = new TestCluster();
   addHost(cluster, 'n1', { mtu: 9001 });

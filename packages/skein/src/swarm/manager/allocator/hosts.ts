@@ -63,23 +63,31 @@ function hostSubnet(text: string, kind: HostSubnet['kind'], owner: string): Host
   return [{ subnet, kind: subnet.prefix === bits ? 'address' : kind, owner }];
 }
 
+type HostMtus = Pick<HostNetwork, 'mtu' | 'wireguardMtu'>;
+/** Over IPv6. */
+const largestWireguardOverhead = 80;
+
+const hostsOf = (tx: ReadTransaction, first: HostMtus | undefined): (HostMtus | undefined)[] => [
+  first,
+  ...tx.list('node').map(({ description }) => description?.hostNetwork),
+];
+
 /**
  * @param first the network of the first manager's host, which has not described itself yet.
  * @returns the MTU option of a new network: the largest that all of Skein's nodes can carry, and at most Ethernet's.
+ * WireGuard's packets have to fit into Ethernet, too: they often leave a cloud's jumbo frames for the internet.
  */
-export function underlayMtu(tx: ReadTransaction, first?: Pick<HostNetwork, 'mtu' | 'wireguardMtu'>): number {
+export function underlayMtu(tx: ReadTransaction, first?: HostMtus): number {
   const usesWireguard = tx.list('cluster').some(({ wireguard }) => wireguard);
-  return Math.min(ethernetMtu, smallestHostMtu(tx, usesWireguard, first) ?? ethernetMtu);
+  const hosts = usesWireguard ? hostsOf(tx, first) : [];
+  const overheads = hosts.map((host) => (host?.wireguardMtu ? host.mtu - host.wireguardMtu : 0));
+  const largest = ethernetMtu - Math.min(largestWireguardOverhead, Math.max(0, ...overheads));
+  return Math.min(largest, smallestHostMtu(tx, usesWireguard, first) ?? largest);
 }
 
 /** @returns the largest packet that all of Skein's nodes can send, inside WireGuard or outside. Undefined if none has said. */
-export function smallestHostMtu(
-  tx: ReadTransaction,
-  usesWireguard: boolean,
-  first?: Pick<HostNetwork, 'mtu' | 'wireguardMtu'>,
-): number | undefined {
-  const hosts = [first, ...tx.list('node').map(({ description }) => description?.hostNetwork)];
-  const reported = hosts.map((host) => (usesWireguard ? host?.wireguardMtu : host?.mtu) ?? 0);
+export function smallestHostMtu(tx: ReadTransaction, usesWireguard: boolean, first?: HostMtus): number | undefined {
+  const reported = hostsOf(tx, first).map((host) => (usesWireguard ? host?.wireguardMtu : host?.mtu) ?? 0);
   const believed = reported.filter((mtu) => mtu >= smallestMtu);
   return believed.length > 0 ? Math.min(...believed) : undefined;
 }
