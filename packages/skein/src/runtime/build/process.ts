@@ -79,7 +79,9 @@ export async function* buildah(
   signal: AbortSignal,
   environment: Readonly<Record<string, string>> = {},
 ): AsyncGenerator<string> {
-  const child = spawn('buildah', flags, { stdio: ['ignore', 'pipe', 'pipe'], env: { ...process.env, ...environment } });
+  // That directory is the client's. buildah would take logins from it, and fails if it has no file.
+  const { DOCKER_CONFIG: _, ...inherited } = process.env;
+  const child = spawn('buildah', flags, { stdio: ['ignore', 'pipe', 'pipe'], env: { ...inherited, ...environment } });
   if (child.pid !== undefined) endProtection(child.pid);
   const abandoned = new AbortController();
   const exit = exitOf(child, AbortSignal.any([signal, abandoned.signal]));

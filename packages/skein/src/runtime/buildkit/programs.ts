@@ -2,7 +2,9 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync, readdirSync } from 'node:fs';
+import { mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { getCACertificates } from 'node:tls';
 import { evidenceText } from '../../base/evidence.ts';
 import { errorText, SkeinError } from '../../base/index.ts';
 import type { ResolvConf } from '../../net/discovery/index.ts';
@@ -11,6 +13,8 @@ import type { ContainerRuntime, PullProgress } from '../container/types.ts';
 import type { StandaloneContainers } from '../standalone/types.ts';
 
 export const defaultImage = 'moby/buildkit:v0.32.2';
+/** The container is privileged, so its image must not change behind the tag. */
+const defaultDigest = 'sha256:28a898719c18a33f4e8000685287fa36fd0dd9560c6440227d3a732d79bb41d8';
 const containerName = 'skein_buildkit';
 const ownLabel = 'skein.buildkit';
 const stopSeconds = 10;
@@ -124,7 +128,9 @@ export async function runContainer(
   const { runtime, standalone } = containers;
   if ((await runtime.images.exchange.describe(image)) === undefined) {
     try {
-      for await (const line of runtime.images.pull(image, { signal })) report(line);
+      const pinned = image === defaultImage ? image.replace(/:[^:]+$/, `@${defaultDigest}`) : image;
+      for await (const line of runtime.images.pull(pinned, { signal })) report(line);
+      if (pinned !== image) await runtime.images.tag(pinned, image);
     } catch (error) {
       const ways = `Load that image with docker load, install buildkitd, or set "buildkit-address" in daemon.json. DOCKER_BUILDKIT=0 builds without BuildKit`;
       throw new SkeinError(
@@ -137,13 +143,18 @@ export async function runContainer(
   await removeContainer(containers);
   const inside = '/var/lib/buildkit';
   const certificates = registries.certificateDirectories.filter(existsSync).map((path) => `${path}:${path}:ro`);
+  // The image has only the public authorities, but `FROM` should trust those that a pull trusts.
+  const authorities = join(run, 'authorities');
+  await mkdir(authorities, { recursive: true });
+  await writeFile(join(authorities, 'host.pem'), getCACertificates('system').join('\n'));
+  const environment = { ...proxies(registries), SSL_CERT_DIR: `/etc/ssl/certs:${authorities}` };
   const id = await standalone.create({
     name: containerName,
     config: {
       ...{ Hostname: '', User: '', Entrypoint: null, WorkingDir: '', Tty: false, OpenStdin: false },
       Image: image,
       Cmd: flags(inside, run),
-      Env: Object.entries(proxies(registries)).map((pair) => pair.join('=')),
+      Env: Object.entries(environment).map((pair) => pair.join('=')),
       Labels: { [ownLabel]: 'true' },
     },
     hostConfig: {

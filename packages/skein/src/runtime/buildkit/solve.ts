@@ -31,7 +31,7 @@ export function exportToSession(asked: SolveRequest): boolean {
 /** @returns the digests of this host's images by their names, unless the build asks for newer ones. */
 export async function basesFor(asked: SolveRequest, store: BuildStore): Promise<ReadonlyMap<string, string>> {
   const { 'image-resolve-mode': mode, platform = '' } = asked.frontendAttrs;
-  return asked.internal || mode === 'pull' ? new Map() : await store.bases(platform.includes(',') ? '' : platform);
+  return mode === 'pull' ? new Map() : await store.bases(platform.includes(',') ? '' : platform);
 }
 
 /** Lets the names of this host's images mean these images. */
