@@ -22,6 +22,8 @@ function runAs(context: Context, other: Command, words: readonly string[]): Prom
 const passed = (flags: Flags, ...names: string[]): string[] =>
   names.flatMap((name) => flags.list(name).map((value) => `--${name}=${value}`));
 
+const isOff = (flags: Flags, name: string): boolean => flags.changed(name) && !flags.on(name);
+
 async function stackName(context: Context, flags: Flags): Promise<string> {
   if (flags.changed('project-name')) return flags.text('project-name');
   return await readProjectName(context, flags.list('file'), flags.list('env-file'));
@@ -36,25 +38,39 @@ const up = command(
   -d, --detach         The command never stays to show logs
   --dry-run            Show what would change and restart, and leave the stack as it is
   --remove-orphans     Remove the services that the files do not define
-  --wait               The command always waits
+  --wait               Wait until the services run. That is the default; --wait=false ends earlier
   --wait-timeout uint  Fail if the services do not run after this many seconds
   `,
-  (context, flags) =>
-    runAs(context, deployCommand, [
+  async (context, flags) => {
+    if (isOff(flags, 'detach'))
+      throw new CommandError('--detach=false is not supported: run "skein compose logs -f" afterwards');
+    if (isOff(flags, 'build'))
+      throw new CommandError(
+        '--build=false is not supported: to deploy an image as it is, remove "build" from the file',
+      );
+    await runAs(context, deployCommand, [
       '--compose',
+      ...(isOff(flags, 'wait') ? ['--detach'] : []),
       `--prune=${flags.on('remove-orphans')}`,
       ...flags.list('file').map((file) => `--compose-file=${file}`),
       ...passed(flags, 'env-file', 'profile', 'dry-run'),
       ...(flags.number('wait-timeout') > 0 ? [`--wait-timeout=${flags.number('wait-timeout')}s`] : []),
       ...['--', ...flags.list('project-name')],
-    ]),
+    ]);
+  },
 );
 
 const down = command(
   'down [OPTIONS]',
-  "Remove the project's services and networks, and keep its volumes: stack rm",
+  "Remove the project's networks and its services of all profiles, and keep its volumes: stack rm",
   `${projectFlags}\n--remove-orphans  All services of the stack are always removed`,
-  async (context, flags) => runAs(context, stackRemove, ['--detach=false', '--', await stackName(context, flags)]),
+  async (context, flags) => {
+    if (isOff(flags, 'remove-orphans'))
+      throw new CommandError(
+        '--remove-orphans=false is not supported: to keep services, remove the others with "skein service rm"',
+      );
+    await runAs(context, stackRemove, ['--detach=false', '--', await stackName(context, flags)]);
+  },
 );
 
 const ps = command(

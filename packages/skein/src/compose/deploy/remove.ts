@@ -33,11 +33,12 @@ export async function removeStack(target: Target): Promise<string[]> {
           failures.push(`Failed to remove ${kind} ${nameOf(item)}: ${error.message}`);
         }
       }
-      if (wave !== waves.at(-1))
-        await untilStopped(
-          target,
-          wave.filter((item) => dependenciesOf(item).length > 0),
-        );
+      if (wave === waves.at(-1)) continue;
+      if (failures.length > 0) return [...failures, 'The rest of the stack stays, because services depend on it'];
+      await untilStopped(
+        target,
+        wave.filter((item) => dependenciesOf(item).length > 0),
+      );
     }
   }
   if (isEmpty) target.reporter.warn(`Nothing found in stack: ${target.stack}`);
