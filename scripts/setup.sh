@@ -9,15 +9,15 @@ case "$purpose" in
   *) echo "skein setup: unknown option '$purpose'; use --unit, --build, --demo, --test, --full, --long, --bench or --fresh" >&2 && exit 2 ;;
 esac
 
-# Debian lacks these programs, and micromamba, which installs them. Without it, e2e/support/conda.ts skips their tests.
+# Debian lacks these programs or versions, and micromamba, which installs them. Without it, e2e/support/conda.ts skips their tests.
 case "$purpose" in
-  --long) conda_packages="traefik=3 actionlint=1" ;;
+  --long) conda_packages="traefik=3 actionlint=1 docker-compose=5" ;;
   *) conda_packages="" ;;
 esac
 from_conda=""
 for package in $conda_packages; do
   program="${package%=*}"
-  path="node_modules/.cache/$program/bin/$program"
+  path="node_modules/.cache/conda/$program/bin/$program"
   if command -v micromamba >/dev/null 2>&1; then
     from_conda="$from_conda $package"
   elif [ ! -x "$path" ]; then
@@ -68,6 +68,9 @@ if [ "$purpose" = "--long" ]; then
   need_command tshark tshark
   need_command iperf3 iperf3
   need_command sudo sudo
+  need_command patchelf patchelf
+  need_file /usr/sbin/cron cron
+  need_command faketime faketime
   # They make and run test machines.
   need_command qemu-system-x86_64 qemu-system-x86
   need_command depmod kmod
@@ -214,12 +217,13 @@ if [ -n "${is_long:-}" ]; then
   fi
   sh e2e/vm/stock-kernel.sh
   sh e2e/vm/rented.sh
+  sh e2e/vm/cloud-image.sh
   # The tutorial's application.
   unpack trixie miniflux miniflux
 fi
 for package in $from_conda; do
   program="${package%=*}"
-  prefix="node_modules/.cache/$program"
+  prefix="node_modules/.cache/conda/$program"
   [ ! -x "$prefix/bin/$program" ] || continue
   echo "skein setup: installing conda-forge's $program in $prefix"
   micromamba create --quiet --yes --prefix "$PWD/$prefix" --override-channels --channel conda-forge "$package" >/dev/null

@@ -1,6 +1,7 @@
 /** Finds the plugins of Docker's client that `scripts/setup.sh --test` provides. */
 import { existsSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
+import { condaProgram } from './conda.ts';
 
 const cache = resolve(import.meta.dirname, '../../node_modules/.cache');
 const plugins = '/usr/libexec/docker/cli-plugins';
@@ -17,3 +18,6 @@ export const composeDirectory = (): string => directoryOf('docker-compose', ['/'
 
 /** @returns the directory of the program `docker-buildx`. */
 export const buildxDirectory = (): string => directoryOf('docker-buildx', [join(cache, 'docker-buildx'), '/']);
+
+/** Version 5, for long tests. */
+export const currentCompose = condaProgram('docker-compose');

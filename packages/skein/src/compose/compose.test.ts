@@ -72,7 +72,7 @@ test('keys that were refused need no flag', async () => {
 test('devices, GPUs and privileges become labels, and memory becomes mounts', async () => {
   const requests = '[{capabilities: [gpu], count: 2}, {driver: cdi, capabilities: [x], device_ids: [a.example/b=c]}]';
   const { container } = await load(
-    web(`devices: ["/dev/a:/dev/b:r", {source: /dev/c, permissions: rw}], gpus: all, privileged: true, shm_size: 1m,
+    web(`devices: ["/dev/a:/dev/b:r", {source: /dev/c, target: /dev/c, permissions: rw}], gpus: all, privileged: true, shm_size: 1m,
       tmpfs: ["/t:size=1m,exec"], security_opt: ["no-new-privileges:true", seccomp=unconfined],
       deploy: {resources: {reservations: {devices: ${requests}}}}`),
     compose,
@@ -88,6 +88,18 @@ test('devices, GPUs and privileges become labels, and memory becomes mounts', as
     { Type: 'tmpfs', Target: '/dev/shm', TmpfsOptions: { SizeBytes: 2 ** 20 } },
   ]);
   assert.deepEqual(container?.Privileges, { NoNewPrivileges: true, Seccomp: { Mode: 'unconfined' } });
+});
+
+test("Compose's refusals apply with --compose, and so does its patience with empty and repeated values", async () => {
+  for (const [keys, message] of [
+    ['ports: null', /services.web.ports has no value/],
+    ['extra_hosts: [db]', /extra_hosts is \["db"\]: write each as HOST=ADDRESS/],
+    ['healthcheck: {test: [curl, a]}', /begin the list with CMD/],
+    ['volumes: [{type: volume, target: /a, volume: {subpth: a}}]', /volume.subpth is no option: use nocopy, subpath/],
+  ] as const)
+    await assert.rejects(load(web(keys), compose), message);
+  const { container } = await load(web('dns: ["", 192.0.2.1, 192.0.2.1], deploy: null'), compose);
+  assert.deepEqual(container?.DNSConfig, { Nameservers: ['192.0.2.1'] });
 });
 
 test('no service can depend on a scheduled job', async () => {

@@ -11,7 +11,15 @@ export function checkServices(stack: Stack): void {
         for (const { source } of service[`${kind}s`] ?? [])
           if (!Object.hasOwn(stack[`${kind}s`], source))
             throw new CommandError(`undefined ${kind} ${JSON.stringify(source)}`);
+      for (const { source } of service.build?.secrets ?? [])
+        if (!Object.hasOwn(stack.secrets, source))
+          throw new CommandError(`undefined build secret ${JSON.stringify(source)}`);
     });
+}
+
+/** @throws CommandError */
+export function refuseMistakes({ mistakes }: Stack): void {
+  if (mistakes.length > 0) throw new CommandError(mistakes.join('\n'));
 }
 
 /** Values in the body of a request (docs/reference/limits.md). */

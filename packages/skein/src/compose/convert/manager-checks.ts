@@ -31,6 +31,7 @@ export interface Deployed {
   readonly networks: ReadonlySet<string>;
   readonly secrets: ReadonlySet<string>;
   readonly configs: ReadonlySet<string>;
+  readonly allowsEmptyFiles?: boolean;
 }
 
 /** @param deployed without it, the files of secrets and configs are not read. @throws CommandError in the manager's words. */
@@ -70,8 +71,8 @@ export function checkAsManager(stack: Stack, deployed?: Deployed): void {
       );
       if (deployed === undefined) continue;
       const request = fileSpec(stack.name, key, item);
-      // An empty file keeps the data.
-      if (!request.Data && deployed[`${kind}s`].has(request.Name ?? '')) continue;
+      // An empty file keeps the data that exists.
+      if (!request.Data && (deployed.allowsEmptyFiles || deployed[`${kind}s`].has(request.Name ?? ''))) continue;
       checking(`${kind} ${key}`, () =>
         kind === 'secret'
           ? checkSecretSpec(secretSpec.decode(request, 'SecretSpec'))

@@ -67,6 +67,15 @@ export function fileSpec(stack: string, key: string, item: ComposeFileObject): D
   });
 }
 
+/** A swarm refuses empty data, but Compose mounts an empty file. @returns a spec with a template that gives one. */
+export const asEmptyFile = (spec: DataSpec): DataSpec => ({
+  ...spec,
+  Data: Buffer.from('{{""}}').toString('base64'),
+  Templating: { Name: 'golang' },
+});
+
+export const isEmptyFile = ({ Data, Driver }: DataSpec): boolean => Data === undefined && Driver === undefined;
+
 /** @returns the data in base64. */
 export function dataOf(key: string, { file, content, environment }: ComposeFileObject): string {
   if (content !== undefined) return Buffer.from(content).toString('base64');

@@ -1,7 +1,7 @@
 /** Builds a stack's images, and creates or updates its networks, secrets, configs and services. */
 
 import { CommandError } from '../../base/command-error.ts';
-import { checkServices } from '../convert/check.ts';
+import { checkServices, refuseMistakes } from '../convert/check.ts';
 import { checkAsManager, type Deployed } from '../convert/manager-checks.ts';
 import { serviceName } from '../convert/scope.ts';
 import type { Stack } from '../read/load.ts';
@@ -32,8 +32,11 @@ export async function deployStack(target: Target, written: Stack, options: Deplo
   await requirePortScopes(target.client, certainLabels(written));
   // An invalid service or a failed build leaves the stack as it is.
   checkServices(written);
+  if (written.mistakes.length > 0 && (await labelled(target.client, '/services', written.name)).length === 0)
+    refuseMistakes(written);
+  for (const mistake of written.mistakes) target.reporter.warn(`WARNING: ${mistake}`);
   if (options.compose || target.isDryRun)
-    checkAsManager(withoutBuildSecrets(written), await deployedOf(target, written, options.prune));
+    checkAsManager(withoutBuildSecrets(written), await deployedOf(target, written, options));
   const stack = options.compose ? await withLastingData(target, written) : written;
   const built = await BuiltImages.build(target, stack, options.credentials);
   await deployNetworks(target, stack);
@@ -41,8 +44,8 @@ export async function deployStack(target: Target, written: Stack, options: Deplo
     new Versions(target, 'secret', withoutBuildSecrets(stack)),
     new Versions(target, 'config', stack),
   ];
-  await secrets.deploy();
-  await configs.deploy();
+  await secrets.deploy(options.compose);
+  await configs.deploy(options.compose);
   const plan = await planServices(target, stack, { ...options, secrets, configs, built });
   await requirePortScopes(target.client, new Map(plan.map(({ key, spec }) => [key, Object.keys(spec.Labels ?? {})])));
   if (options.compose) await keepUnchanged(target, stack, plan);
@@ -58,7 +61,11 @@ export async function deployStack(target: Target, written: Stack, options: Deplo
   await configs.removeUnused();
 }
 
-async function deployedOf({ client }: Target, stack: Stack, prunes: boolean): Promise<Deployed> {
+async function deployedOf(
+  { client }: Target,
+  stack: Stack,
+  { prune: prunes, compose }: DeployOptions,
+): Promise<Deployed> {
   const names = async (path: '/networks' | '/secrets' | '/configs') => new Set((await client.list(path)).map(nameOf));
   const all = await client.list('/services');
   const services = all.filter((service) => stackOf(service) === stack.name);
@@ -69,6 +76,7 @@ async function deployedOf({ client }: Target, stack: Stack, prunes: boolean): Pr
     networks: await names('/networks'),
     secrets: await names('/secrets'),
     configs: await names('/configs'),
+    allowsEmptyFiles: compose,
   };
 }
 

@@ -8,7 +8,7 @@ import type { ConfigReference, DataObject, DataSpec, SecretReference } from '../
 import { isConflict } from '../../base/engine-client/conflicts.ts';
 import { EngineError } from '../../base/engine-client/errors.ts';
 import { isTerminal, stateOf } from '../../base/engine-client/progress.ts';
-import { fileSpec } from '../convert/objects.ts';
+import { asEmptyFile, fileSpec, isEmptyFile } from '../convert/objects.ts';
 import { scoped } from '../convert/scope.ts';
 import type { ComposeFile, ComposeFileObject, FileReference } from '../read/schema.ts';
 import { nameOf, stackOf } from '../stack-objects.ts';
@@ -38,15 +38,15 @@ export class Versions {
     this.#declared = file[`${kind}s`];
   }
 
-  /** Finds or creates a version with the data of each file. */
-  async deploy(): Promise<void> {
+  /** Finds or creates a version with the data of each file. @param compose allows empty files. */
+  async deploy(compose: boolean): Promise<void> {
     const created = (item: DataObject): number => Date.parse(item.CreatedAt ?? '');
     this.#existing = (await this.#target.client.list(`/${this.#kind}s`)).sort(
       (left, right) => created(right) - created(left),
     );
     for (const [key, item] of Object.entries(this.#declared)) {
       const found = this.#existing.find((each) => nameOf(each) === this.#firstName(key));
-      if (!item.external?.external) this.#chosen.set(key, await this.#choose(fileSpec(this.#target.stack, key, item)));
+      if (!item.external?.external) this.#chosen.set(key, await this.#choose(this.#specOf(key, item, compose)));
       else if (found) this.#chosen.set(key, { name: nameOf(found), id: found.ID ?? '' });
     }
   }
@@ -104,6 +104,16 @@ export class Versions {
     }
   }
 
+  /** An empty file does not replace data. */
+  #specOf(key: string, item: ComposeFileObject, compose: boolean): DataSpec {
+    const spec = fileSpec(this.#target.stack, key, item);
+    if (!compose || !isEmptyFile(spec)) return spec;
+    if (this.#versionsOf(nameOf(spec)).some(({ Spec }) => Spec?.Templating?.Name === spec.Templating?.Name))
+      return spec;
+    this.#target.reporter.warn(`${this.#kind} ${nameOf(spec)} is empty`);
+    return asEmptyFile(spec);
+  }
+
   async #choose(spec: DataSpec): Promise<{ name: string; id: string }> {
     const first = nameOf(spec);
     const named = (name: string): DataSpec =>
@@ -111,7 +121,7 @@ export class Versions {
     const versions = this.#versionsOf(first);
     for (const item of versions) {
       if (!(await this.#update(item, named(nameOf(item))))) continue;
-      if (spec.Data === undefined && spec.Driver === undefined)
+      if (isEmptyFile(spec))
         this.#target.reporter.warn(`${this.#kind} ${nameOf(item)} keeps its data, because its file is empty`);
       return { name: nameOf(item), id: item.ID ?? '' };
     }

@@ -1,7 +1,7 @@
 /** Takes the keys that change nothing out of a file, and names them. Docker drops many of them without a word. */
 
 import { CommandError } from '../../base/command-error.ts';
-import { asList, asObject, type Json, type JsonObject } from '../../base/json.ts';
+import { asList, asObject, type JsonObject } from '../../base/json.ts';
 import { portText } from './expansion.ts';
 import {
   composeOnlyKeys,
@@ -11,7 +11,9 @@ import {
   ignoredKeys,
   unsupportedOptions,
 } from './options.ts';
+import { type Place, placesOf } from './places.ts';
 import type { Reading } from './reading.ts';
+import { findMistakes, tidy } from './strictness.ts';
 
 /** The keys that count, for mappings in which the schema accepts any key. */
 const fileKeys = ['source', 'target', 'uid', 'gid', 'mode'];
@@ -23,18 +25,22 @@ const knownKeys: Readonly<Record<string, readonly string[]>> = {
   'services.*.volumes.*.cluster': [],
   'services.*.secrets.*': fileKeys,
   'services.*.configs.*': fileKeys,
+  'services.*.build.secrets.*': fileKeys,
 };
 
 /** Keys for which no value is a value. */
 const meaningfulNull =
   /^services\0[^\0]+\0(command$|entrypoint$|networks\0[^\0]+$|((build|deploy)\0)?(environment|args|labels|sysctls)\0)|\0x-/;
 
+/** Compose accepts these without a value, although that means nothing. */
+const mayBeNull = /\.deploy$|\.logging\.options\./;
+
 /** Under `docker compose`, other keys of a service without a value leave the earlier file's value in place. */
 function emptyPlaces(parent: JsonObject, above: readonly string[]): Place[] {
   return Object.entries(parent).flatMap(([key, value]) => {
     const path = [...above, key];
     if (meaningfulNull.test(path.join('\0'))) return [];
-    return value === null ? [{ path: path.join('.'), parent, key }] : emptyPlaces(asObject(value), path);
+    return value === null ? [{ path: path.join('.'), parent, key, isItem: false }] : emptyPlaces(asObject(value), path);
   });
 }
 
@@ -45,27 +51,12 @@ function warnOfPortChoices(reading: Reading, name: string, source: JsonObject): 
         reading.warn(name, `${path}: ${text} publishes every port of the range, where docker compose picks one`);
 }
 
-interface Place {
-  readonly path: string;
-  readonly parent: JsonObject;
-  readonly key: string;
-}
-
-/** @param pattern keys with dots between them, where `*` is any key or item. */
-function placesOf(value: Json | undefined, pattern: string, above = ''): Place[] {
-  const [step = '', ...rest] = pattern.split('.');
-  const parent = asObject(value);
-  const children = Array.isArray(value) ? Object.fromEntries(asList(value).entries()) : parent;
-  const keys = step === '*' ? Object.keys(children) : Object.hasOwn(parent, step) ? [step] : [];
-  return keys.flatMap((key) =>
-    rest.length === 0
-      ? [{ path: above + key, parent, key }]
-      : placesOf(children[key], rest.join('.'), `${above}${key}.`),
-  );
-}
-
-/** Changes `source`. @param name of the file. @throws CommandError for keys that it would be wrong to ignore. */
-export function dropKeys(reading: Reading, name: string, source: JsonObject): void {
+/**
+ * Changes `source`.
+ * @param name of the file. @param isFirst no earlier file has values for it.
+ * @throws CommandError for keys that it would be wrong to ignore.
+ */
+export function dropKeys(reading: Reading, name: string, source: JsonObject, isFirst: boolean): void {
   const options = (keys: readonly string[]) => keys.flatMap((key) => placesOf(source, `services.*.${key}`));
   const drop = ({ path, parent, key }: Place, why?: string): void => {
     delete parent[key];
@@ -77,7 +68,7 @@ export function dropKeys(reading: Reading, name: string, source: JsonObject): vo
   if (!reading.compose) {
     const reported = options([...unsupportedOptions, ...Object.keys(deprecatedOptions)]);
     for (const place of placesOf(source, 'services.*.depends_on.*'))
-      if (place.key in place.parent) drop(place, 'services start in any order, unless you use --compose');
+      if (!place.isItem) drop(place, 'services start in any order, unless you use --compose');
     for (const place of options(composeOnlyKeys)) {
       reading.withhold(place.key);
       drop(place, place.path.includes('.volumes.') ? 'it needs --compose' : undefined);
@@ -90,15 +81,23 @@ export function dropKeys(reading: Reading, name: string, source: JsonObject): vo
   }
   if (reading.compose) {
     warnOfPortChoices(reading, name, source);
-    for (const place of emptyPlaces(asObject(source.services), ['services']))
-      drop(place, 'it has no value. To remove an earlier value, write !reset');
+    const isWhole = isFirst && options(['extends']).every(({ parent }) => parent.extends === null);
+    findMistakes(reading, name, source, isWhole);
+    for (const place of emptyPlaces(asObject(source.services), ['services'])) {
+      drop(place, isWhole ? undefined : 'it has no value. To remove an earlier value, write !reset');
+      if (isWhole && !mayBeNull.test(place.path))
+        reading.refuse(name, `${place.path} has no value: give it one, or remove the key`);
+    }
+    tidy(source);
   }
   for (const place of options(['command', 'entrypoint'])) cutAtOperator(reading, name, place);
   for (const [pattern, why] of ignoredKeys) for (const place of placesOf(source, pattern)) drop(place, why);
   for (const [pattern, known] of Object.entries(knownKeys))
-    for (const place of placesOf(source, `${pattern}.*`))
-      if (place.key in place.parent && !known.includes(place.key) && !place.key.startsWith('x-'))
-        drop(place, 'stack files have no such option');
+    for (const place of placesOf(source, `${pattern}.*`)) {
+      if (place.isItem || known.includes(place.key) || place.key.startsWith('x-')) continue;
+      drop(place, reading.compose ? undefined : 'stack files have no such option');
+      if (reading.compose) reading.refuse(name, `${place.path} is no option: use ${known.join(', ') || 'none'}`);
+    }
 }
 
 /** No shell runs a command. `docker compose` ends it at a shell's operator, and `docker stack deploy` does not. */

@@ -19,6 +19,8 @@ export interface Stack extends ComposeFile {
   readonly name: string;
   /** Services that were left out because their profiles are off. */
   readonly inactive: readonly string[];
+  /** Compose refuses these. Earlier releases did not, so a stack that exists only gets warnings. */
+  readonly mistakes: readonly string[];
 }
 
 /** Loads the stack, and warns about options without effect. @throws CommandError in docker's words. */
@@ -63,7 +65,8 @@ async function load(reading: Reading, paths: readonly string[]): Promise<Stack> 
   const merged = project.merge(sources);
   const profiles = options.profiles?.length ? options.profiles : (variables('COMPOSE_PROFILES') ?? '').split(',');
   const { file, inactive } = selectServices(reading, merged, profiles);
-  return { ...adapted(reading, project.complete(file), name, directory), name, inactive };
+  const stack = adapted(reading, project.complete(file), name, directory);
+  return { ...stack, name, inactive, mistakes: [...reading.mistakes] };
 }
 
 const fileNames = ['compose.yaml', 'compose.yml', 'docker-compose.yml', 'docker-compose.yaml'];
@@ -79,7 +82,10 @@ function defaultFiles(reading: Reading): string[] {
   const variables = projectVariables(reading, directory, reading.options.envFiles ?? [], environment);
   const listed = variables('COMPOSE_FILE');
   if (listed) return listed.split(variables('COMPOSE_PATH_SEPARATOR') || ':');
-  if (!found) throw new CommandError(`${missing}: ${directory} has none of ${fileNames.join(', ')}`);
+  if (!found)
+    throw new CommandError(
+      `${missing}: ${directory} has none of ${fileNames.join(', ')}. That flag is for stack deploy; skein compose has --file`,
+    );
   if (others.length > 0) reading.warn(others.join(', '), `ignored in favor of ${found}`);
   const overrides = find(fileNames.map((name) => name.replace('.', '.override.')));
   return [found, ...overrides.slice(0, 1)];

@@ -60,7 +60,7 @@ export class Project {
   merge(sources: readonly Source[]): ComposeFile {
     let merged = checkFile({});
     for (const source of sources) {
-      const read = () => this.#file(source);
+      const read = () => this.#file(source, source === sources[0]);
       const file = sources.length === 1 && this.#ancestry.chain.length === 0 ? read() : inFile(source.name, read);
       const base = { ...checkFile({}), ...source.tags.reduce((rest, { path }) => without(rest, path), merged) };
       // `docker stack deploy` reads env files before it merges, so that they override an earlier `environment`.
@@ -82,17 +82,17 @@ export class Project {
     return withVariables(this.#reading, { ...service, ...(build && { build }) }, this.#variables);
   }
 
-  #file(source: Source): ComposeFile {
-    const { include = [], ...file } = this.#checked(source, source.source, this.#directory);
+  #file(source: Source, isFirst: boolean): ComposeFile {
+    const { include = [], ...file } = this.#checked(source, source.source, this.#directory, isFirst);
     const services = mapValues(file.services, (service, name) =>
       this.#extended(source, this.#directory, name, service, []),
     );
     return include.reduce<ComposeFile>((all, entry) => this.#include(all, entry), { ...file, services });
   }
 
-  #checked({ name }: Source, part: JsonObject, directory: string): ComposeFile {
+  #checked({ name }: Source, part: JsonObject, directory: string, isFirst = false): ComposeFile {
     const source = interpolate(this.#reading, name, part, this.#variables);
-    dropKeys(this.#reading, name, source);
+    dropKeys(this.#reading, name, source, isFirst);
     this.#reading.expansion.addShortForms(source);
     return resolvedFile(checkFile(source), directory, counted(this.#reading, this.#variables), this.#reading.compose);
   }

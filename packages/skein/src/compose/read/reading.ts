@@ -26,6 +26,8 @@ export class Reading {
   readonly options: LoadOptions;
   readonly compose: boolean;
   readonly expansion = new Expansion();
+  /** See `Stack.mistakes`. */
+  readonly mistakes = new Set<string>();
   readonly #warned = new Set<string>();
   readonly #withheld = new Set<string>();
   readonly #ignored = new Set<string>();
@@ -41,6 +43,11 @@ export class Reading {
     const key = `${subject}: ${message}`;
     if (!this.#warned.has(key)) this.surroundings.warn(fileWarning(subject, message));
     this.#warned.add(key);
+  }
+
+  /** Notes a mistake that Compose refuses, and that the loader can read past. */
+  refuse(subject: string, message: string): void {
+    this.mistakes.add(`${subject}: ${message}`);
   }
 
   /** Notes something that only takes effect with `--compose`. */
