@@ -10,7 +10,7 @@ const startTimeoutMs = 300_000;
 /** The newer dockerd and containerd that scripts/setup.sh unpacks. */
 export const unpacked = resolve(import.meta.dirname, '../../node_modules/.cache/dockerd/usr');
 /** Those of Debian unstable, which are version 28 or newer. */
-const unpackedUnstable = resolve(import.meta.dirname, '../../node_modules/.cache/dockerd-unstable/usr');
+export const unpackedUnstable = resolve(import.meta.dirname, '../../node_modules/.cache/dockerd-unstable/usr');
 
 /** The installed dockerd, and the unpacked ones. */
 const prefixes = { '20.10': undefined, '26.1': unpacked, '28': unpackedUnstable } as const;

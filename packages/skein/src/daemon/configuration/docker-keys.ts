@@ -80,7 +80,7 @@ export const dockerKeys: Readonly<Record<string, DockerKey>> = {
   'selinux-enabled': only(false, 'Skein sets no SELinux labels'),
   'shutdown-timeout': harmless(z.int(), 'containers keep running while the daemon is down'),
   'storage-driver': harmless(
-    z.enum(['overlay2', 'overlayfs'], { error: 'only overlay2 is supported' }),
+    z.enum(['overlay2', 'overlayfs', ''], { error: 'only overlay2 is supported' }),
     'Skein always uses overlayfs',
   ),
   'storage-opts': rejected('limit volumes with the options of a file system'),

@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs';
 import { decodeText, didYouMean, errorText, invalid, type SkeinError } from '../../base/index.ts';
 import { checked } from './checked.ts';
 import { dockerKeys } from './docker-keys.ts';
-import { flagValues, type GivenFlags } from './flags.ts';
+import { flagOf, flagValues, type GivenFlags } from './flags.ts';
 import { type Key, keys, type Settings } from './keys.ts';
 
 export const defaultConfigFile = '/etc/skein/daemon.json';
@@ -65,8 +65,7 @@ function fileValues(path: string, isRequired: boolean): Map<string, unknown> {
     const key = supported.get(name);
     const other = dockerKeys[name];
     const fail = (problem: string): SkeinError => fileError(path, `${name}: ${problem} (found ${show(value)})`);
-    // Go reads null as no value.
-    if (value === null && (key ?? other)) continue;
+    if ((value === null && (key ?? other)) || (key && isEmpty(key, value))) continue;
     if (key) values.set(name, checked(key.schema, value, fail));
     else if (other?.state === 'harmless') checked(other.schema, value, fail);
     else if (other) throw fileError(path, `${name} is not supported: ${other.note}`);
@@ -74,6 +73,13 @@ function fileValues(path: string, isRequired: boolean): Map<string, unknown> {
   }
   if (unknown.length === 0) return values;
   throw fileError(path, `the following directives don't match any configuration option: ${unknown.join(', ')}`);
+}
+
+/** dockerd reads null and empty values as no value, and generated files have them. An empty list may have a meaning. */
+function isEmpty(key: Key, value: unknown): boolean {
+  if (value === '') return flagOf(key).kind === 'string';
+  const isEmptyList = Array.isArray(value) && value.length === 0;
+  return isEmptyList && key.schema.safeParse(value).error?.issues[0]?.code === 'too_small';
 }
 
 /** @returns the file's members, with those of `proxies` beside the others. */
