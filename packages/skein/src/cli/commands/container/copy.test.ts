@@ -67,6 +67,18 @@ test('a name before a colon is a container, unless the argument begins like a pa
   for (const path of ['/a:b', './a:b', 'plain']) assert.deepEqual(splitName(path), { container: '', path });
 });
 
+test('a copy replaces a link, and leaves the file behind the link alone', async (context) => {
+  const root = mkdtempSync(join(tmpdir(), 'skein-cp-'));
+  context.after(() => rmSync(root, { recursive: true }));
+  for (const name of ['new', 'behind']) writeFileSync(join(root, name), name);
+  symlinkSync('behind', join(root, 'link'));
+  await unpackLocal(packLocal(join(root, 'new'), 'new'), root, 'link');
+  assert.deepEqual(
+    ['link', 'behind'].map((name) => readFileSync(join(root, name), 'utf8')),
+    ['new', 'behind'],
+  );
+});
+
 test('a directory tree is unpacked as it was packed', async (context) => {
   const folder = mkdtempSync(join(tmpdir(), 'skein-cp-'));
   context.after(() => rmSync(folder, { recursive: true, force: true }));

@@ -210,6 +210,25 @@ test('a slow follower reads all remaining rotated files, one open file at a time
   });
 });
 
+test('a log of one file begins again when it is full', async () => {
+  await withLog({ maximumBytes: 400, maximumFiles: 1 }, async (path, log) => {
+    log.begin();
+    for (let number = 1; number <= 20; number++) await log.append(entryOf(`${number}\n`));
+    await log.finish();
+    const seen: number[] = [];
+    for await (const { line } of log.read({ stdout: true, stderr: true, follow: false })) seen.push(Number(line));
+    assert.ok(seen.length > 0 && seen.length <= 6, seen.join());
+    assert.deepEqual(
+      seen,
+      seen.map((_, index) => 21 - seen.length + index),
+    );
+    assert.deepEqual(
+      (await readdir(dirname(path))).filter((name) => /\.\d/.test(name)),
+      [],
+    );
+  });
+});
+
 test('a follower hears of lines that were rotated away before it read them', async () => {
   await withLog({ maximumBytes: 400, maximumFiles: 2 }, async (_path, log) => {
     log.begin();
