@@ -1,12 +1,18 @@
-/** Projects run under `docker compose up` on dockerd 26.1, and on two nodes of Skein. Their containers see the same. */
+/** Projects run under Compose 5 on dockerd 26.1, and on two nodes of Skein. Their containers see the same. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { testSeed } from '../../packages/skein/src/base/testing.ts';
 import { Cluster } from '../support/cluster.ts';
+import { currentCompose } from '../support/compose.ts';
 import { Engine } from './clients/engine.ts';
 import { Deployment, type Side } from './compose-runs/deployment.ts';
 import { projects, type Seen } from './compose-runs/projects.ts';
+import { seededProject } from './compose-runs/seeded.ts';
 
-test('Compose projects at run time', async (context) => {
+const seeds = [0, 1, 2, 3].map((step) => testSeed() + step);
+const all = { ...projects, ...Object.fromEntries(seeds.map((seed) => [`seed${seed}`, seededProject(seed)])) };
+
+test('Compose projects at run time', { skip: currentCompose.skip }, async (context) => {
   await using cluster = await Cluster.start('compose-runs', 3, { daemons: false });
   // No server answers queries for outside names here.
   cluster.skipFinalChecks('names');
@@ -22,7 +28,7 @@ test('Compose projects at run time', async (context) => {
     { cluster, tool: 'skein', hosts: ['node1', 'node2'] },
   ];
 
-  for (const [name, { files, observe, differences = {} }] of Object.entries(projects)) {
+  for (const [name, { files, observe, differences = {} }] of Object.entries(all)) {
     if (!name.includes(process.env.SKEIN_PART ?? '')) continue;
     await context.test(name, async () => {
       const both = sides.map(async (side): Promise<Seen> => {

@@ -4,10 +4,11 @@ import { join } from 'node:path';
 import { serviceName } from '../../../packages/skein/src/compose/convert/scope.ts';
 import { ProjectFolder } from '../../../packages/skein/src/compose/testing.ts';
 import { type Cluster, eventually, skeinBinary } from '../../support/cluster.ts';
-import { composeDirectory } from '../../support/compose.ts';
+import { currentCompose } from '../../support/compose.ts';
 import { dockerdSocket } from '../../support/dockerd.ts';
 
 const patienceMs = 120_000;
+const withErrors = ['sh', '-c', 'exec env "$@" 2>&1', 'sh'];
 
 export interface Side {
   readonly cluster: Cluster;
@@ -64,6 +65,12 @@ export class Deployment implements Disposable {
     return Object.fromEntries(names.map((name, index) => [`${service} asks ${name}`, answers[index] ?? '']));
   }
 
+  /** @returns the answer at a published port of the first host, or `-`. */
+  async fetchPort(port: number): Promise<string> {
+    const { cluster, hosts } = this.#side;
+    return (await cluster.runAsync(hosts[0], `curl -fsS -m 5 http://127.0.0.1:${port}/`)).stdout.trim() || '-';
+  }
+
   async inspect(service: string, format: string): Promise<string> {
     const { host, id } = await this.#container(service);
     return await this.#docker(host, 'inspect', `--format=${format}`, id);
@@ -115,12 +122,19 @@ export class Deployment implements Disposable {
   }
 
   #compose(...words: string[]): Promise<string> {
-    const program = join(composeDirectory(), 'docker-compose');
-    return this.#inFolder([`DOCKER_HOST=${dockerdSocket}`, program, '--project-name', this.#name, ...words]);
+    return this.#inFolder([
+      `DOCKER_HOST=${dockerdSocket}`,
+      currentCompose.path,
+      '--project-name',
+      this.#name,
+      ...words,
+    ]);
   }
 
   #inFolder(words: readonly string[]): Promise<string> {
     const { cluster, hosts } = this.#side;
-    return cluster.mustAsync(hosts[0], ['env', '-C', this.folder.path, ...words], { timeoutMs: patienceMs });
+    return cluster.mustAsync(hosts[0], ['env', '-C', this.folder.path, ...withErrors, ...words], {
+      timeoutMs: patienceMs,
+    });
   }
 }
