@@ -1,9 +1,10 @@
-/** Follows docs/start/servers.md on a laptop, from three empty servers to an upgrade. */
+/** Follows docs/start/servers.md on a laptop, from three servers as people rent them to an upgrade. */
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { eventually } from '../../packages/skein/src/base/testing.ts';
 import { condaProgram } from '../support/conda.ts';
 import { commandsOf, fileOf, followGuide, type GuideRunner } from '../support/guide.ts';
+import { beginUpgrades, makeCloudImage, user } from './cloud-image.ts';
 import type { Container } from './container.ts';
 import { Ethernet } from './ethernet.ts';
 import { laterPackage, rentServers } from './rented.ts';
@@ -26,6 +27,35 @@ while [ ! -e stop ]; do
     sleep 0.1
   done
 done`;
+
+/** Each obstacle of a new server is named, and the user removes it as the manual says. */
+async function create(context: TestContext, command: string, laptop: Container, servers: readonly Container[]) {
+  await assert.rejects(laptop.run(command, commandMs), /Please login as the user "admin"/);
+  const asUser = command.replaceAll('root@', `${user}@`);
+  await assert.rejects(laptop.run(asUser, commandMs), /Open 2377\/tcp, 7946\/tcp, 7946\/udp, 4789\/udp between/);
+  const allow = commandsOf('docs/start/installation.md#ufw', 2).join(' && ');
+  const subnet = `${laptop.address.replace(/\d+$/, '0')}/24`;
+  for (const server of servers) await server.run(allow.replaceAll('10.0.0.0/24', subnet));
+  for (const server of servers) await beginUpgrades(server);
+  const creating = laptop.run(`${asUser} >create.out 2>&1 || { cat create.out; exit 1; }`, commandMs);
+  const waits = () => laptop.run("grep 'held by process' create.out");
+  await Promise.race([creating, eventually('the command says what it waits for', waits, commandMs, 2000)]);
+  for (const server of servers) await server.run('touch /run/upgraded');
+  await creating;
+  const output = await laptop.run('cat create.out');
+  context.diagnostic(output);
+  assert.match(output, /held by process/);
+  return output;
+}
+
+/** The base image comes from a registry with a company's certificate, and the step needs the provider's DNS server. */
+async function build(laptop: Container, internet: Internet): Promise<void> {
+  await laptop.run(
+    `mkdir app && printf 'FROM postgres:17\\nRUN nslookup -type=a registry-1.docker.io. >/seen\\n' >app/Dockerfile`,
+  );
+  await laptop.run('skein build -t app app', commandMs);
+  assert.ok((await laptop.run('skein run --rm app cat /seen')).includes(`Address: ${internet.address}\n`));
+}
 
 function reader(context: TestContext, laptop: Container, servers: readonly Container[]): GuideRunner {
   let load = Promise.resolve('');
@@ -55,12 +85,14 @@ function reader(context: TestContext, laptop: Container, servers: readonly Conta
       await laptop.run('kill -INT $(cat forward.pid)');
       assert.equal(await forward, '');
     },
+    'node1 dies': async () => await servers[0]?.[Symbol.asyncDispose](),
     'a new version appears': () => laptop.run(laterPackage('skein_2_$(dpkg --print-architecture).deb', 'next')),
   };
   return {
     prepare: async (what) => void (await (acts[what] ?? assert.fail(`unknown step: ${what}`))()),
     async run({ command }) {
       if (command.startsWith('curl ')) return await eventually(command, () => laptop.run(command), patienceMs, 1000);
+      if (command.startsWith('skein cluster create ')) return await create(context, command, laptop, servers);
       if (!command.startsWith('skein service forward ')) {
         const output = await laptop.run(command, commandMs);
         context.diagnostic(`$ ${command}\n${output}`);
@@ -80,10 +112,12 @@ test('the tutorial leads from empty servers to HTTPS, and through an upgrade', {
   const internet = await Internet.boot(ethernet);
   for (const image of await writeTutorialImages(ethernet.folder, traefik.path, internet)) await internet.publish(image);
   for (const server of servers) await internet.connect(server);
+  for (const server of servers) await makeCloudImage(server, internet.address);
   await internet.register(domain, servers, laptop);
   await laptop.run(`mv skein.deb skein_1_$(dpkg --print-architecture).deb
 cat >compose.yaml <<'END'\n${fileOf(page, 'yaml')}END`);
-  const [create = ''] = commandsOf('README.md#install-a-cluster', 4);
-  assert.ok(fileOf(page, 'console').startsWith(`laptop$ ${create}\n`), "the tutorial begins with the README's command");
+  const [first = ''] = commandsOf('README.md#install-a-cluster', 4);
+  assert.ok(fileOf(page, 'console').startsWith(`laptop$ ${first}\n`), "the tutorial begins with the README's command");
   await followGuide(context, 'start/servers.md', reader(context, laptop, servers));
+  await context.test('the laptop builds an image', () => build(laptop, internet));
 });

@@ -1,8 +1,9 @@
-/** One machine stands in for the internet. It runs a registry for Docker Hub's names, and an ACME server. */
+/** One machine stands in for the internet. It runs a registry for Docker Hub's names, a DNS server and an ACME server. */
 import { createHash } from 'node:crypto';
 import { statSync } from 'node:fs';
 import { eventually } from '../../../packages/skein/src/base/testing.ts';
 import type { Image } from '../../support/images.ts';
+import { serveNames } from '../cloud-image.ts';
 import type { Container } from '../container.ts';
 import type { Ethernet } from '../ethernet.ts';
 
@@ -48,10 +49,16 @@ export class Internet {
   static async boot(ethernet: Ethernet): Promise<Internet> {
     const machine = await ethernet.bootContainer('internet');
     await machine.run(`: >/etc/resolv.conf; ${start(machine.address)}`);
+    await machine.run(`echo '${machine.address} ${registry}' >>/etc/hosts`);
+    await serveNames(machine);
     const internet = new Internet(machine);
     const ask = `${curl} https://${machine.address}/v2/ ${internet.acmeDirectory}`;
     await eventually('the registry and Pebble answer', async () => (await machine.run(ask)).includes('newOrder'));
     return internet;
+  }
+
+  get address(): string {
+    return this.#machine.address;
   }
 
   get acmeDirectory(): string {
@@ -70,9 +77,8 @@ export class Internet {
     await trust(visitor, await this.#machine.run(`${curl} https://${this.#machine.address}:${managementPort}/roots/0`));
   }
 
-  /** Lets a server pull from the registry. */
+  /** Lets a server trust the registry, as it would a company's. */
   async connect(server: Container): Promise<void> {
-    await server.run(`echo '${this.#machine.address} ${registry}' >>/etc/hosts`);
     await trust(server, await this.authority());
   }
 
@@ -110,5 +116,5 @@ export class Internet {
 }
 
 async function trust(machine: Container, certificate: string): Promise<void> {
-  await machine.run(`echo '${certificate}' >>/etc/ssl/certs/ca-certificates.crt`);
+  await machine.run(`echo '${certificate}' >/usr/local/share/ca-certificates/own.crt && update-ca-certificates`);
 }
