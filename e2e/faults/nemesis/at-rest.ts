@@ -1,4 +1,4 @@
-/** What has to be true soon after a round, and what must not grow from round to round. */
+/** Checks the swarm after a round of faults, and measures its processes and kernel objects. */
 import assert from 'node:assert/strict';
 import type { ClusterVolumes, Service, SwarmNode, Task } from '../../../packages/skein/src/base/engine-api/index.ts';
 import { processEntries, processFile } from '../../../packages/skein/src/base/processes.ts';

@@ -86,7 +86,7 @@ export function attachFilter(fd: number, instructions: Uint8Array, option = SO_A
   setSocketOption(fd, SOL_SOCKET, option, program.encode({ length, instructions: address(copy) }));
 }
 
-/** Leads everything for a shared port to the second of its sockets. While there is no second one, the kernel ignores this. */
+/** Two sockets can share a port. This filter gives all datagrams to the second. The kernel ignores it while there is only one. */
 export function preferSecondSocket(fd: number): void {
   attachFilter(fd, encodeFilter([{ code: RETURN, value: 1 }]), SO_ATTACH_REUSEPORT_CBPF);
 }

@@ -4,7 +4,7 @@ import { nameOf } from '../compose/stack-objects.ts';
 import type { Client } from './client/client.ts';
 import { program } from './program.ts';
 
-/** What does the work of a container's command for a service. */
+/** For each command of containers, the command that does the same for a service. */
 const forServices: Readonly<Record<string, string>> = {
   exec: 'service exec',
   logs: 'service logs',

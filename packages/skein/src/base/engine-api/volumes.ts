@@ -85,7 +85,7 @@ export interface DrainPlan {
 export interface NodeDrain {
   /** `done`: the node's availability is `drain`, and its remaining tasks are stopping. */
   Phase: 'moving' | 'handing over' | 'done' | 'failed';
-  /** What it waits for, or why it has failed. */
+  /** The reason for a wait or a failure. */
   Message: string;
   /** The IDs of its moves so far. */
   Moves: string[];

@@ -99,7 +99,10 @@ test('the list follows the swarm, and a host of another swarm gets no command', 
   await skein('service rm two');
   swarm.moved = 'd';
   const { code, err } = await skein('service rm three');
-  assert.match(err, /^no manager of the cluster answers:\n.*@a is no manager\n.*refused\n.*@d is no manager of this/);
+  assert.match(
+    err,
+    /^no manager of the cluster answers:\n.*@a is not a manager\n.*refused\n.*@d is not a manager of this/,
+  );
   assert.deepEqual([code, swarm.changes], [1, ['b /services/one', 'd /services/two']]);
   assert.match(
     (await skein('-H ssh://a swarm unlock-key')).err + (await skein('-H ssh://a swarm ca')).err,

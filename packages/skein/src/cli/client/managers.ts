@@ -58,7 +58,7 @@ async function firstManager(own: Host, known: Managers, { signal, environment }:
   const others = Object.entries(known).filter(([, url]) => url !== own.text);
   const clients = [new Client({ ...own, others: undefined }, signal, environment)] as [Client, ...Client[]];
   if (others.length === 0) return clients[0];
-  const first = clients[0].isManager().then((isManager) => (isManager ? clients[0] : refuse(own, 'no manager')));
+  const first = clients[0].isManager().then((isManager) => (isManager ? clients[0] : refuse(own, 'not a manager')));
   const tryOther = async ([id, url]: [string, string]): Promise<Client> => {
     // A question of ssh would mix with one about the first host.
     const host = { ...parseHost(url), sshOptions: ['BatchMode=yes'] };
@@ -66,7 +66,7 @@ async function firstManager(own: Host, known: Managers, { signal, environment }:
     clients.push(client);
     const { Swarm } = await client.get('/info');
     // A node gets a new ID in another swarm.
-    return Swarm?.NodeID === id && Swarm.ControlAvailable ? client : refuse(host, 'no manager of this cluster');
+    return Swarm?.NodeID === id && Swarm.ControlAvailable ? client : refuse(host, 'not a manager of this cluster');
   };
   const late = Promise.withResolvers<undefined>();
   const timer = setTimeout(() => late.resolve(undefined), headStartMs);

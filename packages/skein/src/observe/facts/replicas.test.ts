@@ -123,7 +123,7 @@ test('a global service without a node is a warning', () => {
   assert.deepEqual(said([task(900, RUNNING, RUNNING)], { mode: { case: 'global', value: {} } }), []);
 });
 
-test("the managers' view is no fact where the node shows otherwise", () => {
+test('if a node contradicts the managers, the finding says what the node shows', () => {
   const lost = (more: More) => said([task(900, RUNNING, RUNNING)], {}, ['a'], more).join();
   const node = { id: 'a', hostname: 'node2' };
   const host = (containers: object[]) => ({ node, peers: [], containers });
@@ -138,7 +138,7 @@ test('reboots are no loop of crashes', () => {
   assert.deepEqual(said([rebooted(200), rebooted(100), task(40, RUNNING, RUNNING)]), []);
 });
 
-test('a paused update is no problem once all tasks are new and run', () => {
+test('a paused update is not reported once all tasks are new and run', () => {
   const service = { specVersion: { index: 2n }, updateStatus: { state: UpdateStatus_UpdateState.PAUSED } };
   const withVersion = (version: bigint) => said([task(900, RUNNING, RUNNING, '', version)], {}, [], { service }).join();
   assert.match(withVersion(1n), /^warn: the update of db is paused/);

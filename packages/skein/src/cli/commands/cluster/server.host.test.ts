@@ -1,4 +1,4 @@
-/** What the user learns from a server's scripts. A script stands for ssh, and runs them here. */
+/** The output of a server's scripts reaches the user. A stand-in for ssh runs them on this machine. */
 import assert from 'node:assert/strict';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
