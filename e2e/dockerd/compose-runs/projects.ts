@@ -121,7 +121,8 @@ networks: {default: {name: opentelemetry-demo, driver: bridge}}`,
     return {
       ...seen,
       ...(await project.fetch('plain', ['cart', 'checkout.opentelemetry-demo'])),
-      ulimits: await project.exec('frontend', 'ulimit -Sn; ulimit -Hn'),
+      // For an exec, Go's runtime in runc 1.1 may raise the soft limit again.
+      ulimits: await project.exec('frontend', 'grep "open files" /proc/1/limits'),
       'mode of a secret': await project.exec('frontend', 'stat -c %a /run/secrets/token'),
       'arguments of an entrypoint': await project.exec('wrapped', 'cat /tmp/arguments'),
       ping: await project.exec('plain', 'ping -c 1 -W 5 cart >/dev/null; echo $?'),

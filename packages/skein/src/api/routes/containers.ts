@@ -70,7 +70,7 @@ export function containerRoutes(engine: Engine): Route[] {
     post('/containers/create', (call) => createContainer(engine, call)),
     get('/containers/:id/json', async (call) => {
       const id = idOf(call);
-      await standalone.released(id);
+      await standalone.settled(id);
       const container = await runtime.inspect(id, { size: flagParameter(call, 'size') });
       return json(containerDetails(engine, container, call.apiVersion));
     }),

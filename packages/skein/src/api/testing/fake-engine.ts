@@ -150,6 +150,7 @@ export function fakeStandalone(): StandaloneContainers {
     remove: unused,
     update: unused,
     released: async () => {},
+    settled: async () => {},
     networking: () => undefined,
     connect: unused,
     disconnect: unused,

@@ -16,7 +16,7 @@ import { basename, join, normalize } from 'node:path';
 import { Readable } from 'node:stream';
 import { errorText, ifCode, invalid, type Logger, SerialQueue, shortId } from '../../base/index.ts';
 import type { ContainerNetwork } from '../../net/sandbox/index.ts';
-import { decompressed, hostAppArmor, type RegistrySettings } from '../container/index.ts';
+import { decompressed, hostAppArmor, padded, type RegistrySettings } from '../container/index.ts';
 import type { ContainerRuntime } from '../container/types.ts';
 import { buildFlags } from './arguments.ts';
 import { adaptDockerfile } from './dockerfile.ts';
@@ -122,7 +122,7 @@ export class ImageBuilder implements Builder {
     try {
       const source = join(work, 'context');
       await mkdir(source);
-      await unpack(Readable.from(decompressed(context)), source, signal);
+      await unpack(Readable.from(padded(decompressed(context))), source, signal);
       const { id, isOnHost } = yield* this.#run(work, source, request, signal);
       if (!isOnHost) {
         const archive = join(work, 'image.tar');

@@ -20,6 +20,7 @@ export type { ManagedContainerd } from './containerd/supervisor.ts';
 export { stopManagedContainerd } from './containerd/supervisor.ts';
 export { type ContainerDefaults, defaultHostConfig } from './defaults.ts';
 export { execInspect } from './exec/exec-inspect.ts';
+export { padded } from './files/padding.ts';
 export { defaultCgroupParent, unifiedCgroup } from './host.ts';
 export { decompressed } from './images/archive.ts';
 export { chainIds, hostPlatform, parseImageConfig, parseManifest } from './images/manifest.ts';

@@ -60,6 +60,8 @@ class Containers implements StandaloneContainers {
   readonly #unsubscribe: () => void;
   /** Containers that are restarting: `--rm` does not remove them. BOUNDED by the current calls. */
   readonly #kept = new Set<string>();
+  /** By container: the end of a `restart` that is under way. */
+  readonly #comingBack = new Map<string, Promise<unknown>>();
   #closed = false;
 
   constructor(options: StandaloneOptions) {
@@ -202,6 +204,22 @@ class Containers implements StandaloneContainers {
   }
 
   async restart(id: string, options: { timeout?: number; signal?: string }): Promise<void> {
+    const restarted = this.#restart(id, options);
+    const settled = Promise.allSettled([restarted]);
+    this.#comingBack.set(id, settled);
+    await settled;
+    if (this.#comingBack.get(id) === settled) this.#comingBack.delete(id);
+    await restarted;
+  }
+
+  async settled(id: string): Promise<void> {
+    await this.released(id);
+    const restart = this.#comingBack.get(id);
+    if (restart && !this.#options.runtime.state(id).Running)
+      await Promise.race([restart, sleep(releaseMs, undefined, { ref: false })]);
+  }
+
+  async #restart(id: string, options: { timeout?: number; signal?: string }): Promise<void> {
     const record = this.#register.get(id);
     const { runtime } = this.#options;
     this.#kept.add(id);

@@ -65,6 +65,8 @@ export interface StandaloneContainers extends AsyncDisposable {
   update(id: string, change: Partial<HostConfig>): Promise<void>;
   /** Resolves when a container that has exited, or each one, has released its addresses and ports. Accepts any ID. */
   released(id?: string): Promise<void>;
+  /** Like `released`, and a container in a `restart` runs again. Compose ends if it finds one stopped. */
+  settled(id: string): Promise<void>;
   networking(id: string): StandaloneNetworking | undefined;
   /** @param network name or ID of a bridge or an attachable network. */
   connect(id: string, network: string, request: EndpointRequest): Promise<void>;

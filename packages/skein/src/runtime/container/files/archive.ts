@@ -9,6 +9,7 @@ import { invalid, SkeinError } from '../../../base/index.ts';
 import { decompressed } from '../images/archive.ts';
 import { mknod } from '../libc.ts';
 import type { PathStat, UnpackOptions } from '../types.ts';
+import { padded } from './padding.ts';
 import { at, holdAt, type RootDirectory, removeAt } from './root-directory.ts';
 import { sendTar } from './tar.ts';
 
@@ -125,7 +126,7 @@ export async function writeArchive(
     throw isNoDirectory(error) ? invalid('extraction point is not a directory', error) : error;
   });
   const unpack = extract();
-  const feeding = pipeline(decompressed(archive), unpack).catch((error: unknown) => {
+  const feeding = pipeline(padded(decompressed(archive)), unpack).catch((error: unknown) => {
     unpack.destroy(error instanceof Error ? error : new Error(String(error)));
   });
   const base = posix.resolve('/', path);

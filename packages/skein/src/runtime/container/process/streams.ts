@@ -122,6 +122,7 @@ export class ContainerStreams {
       this.#run?.output.disconnect();
       this.#run = undefined;
       this.endEarlyClients();
+      await this.#log.finish();
     }
   }
 
