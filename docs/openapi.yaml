@@ -746,6 +746,84 @@ paths:
           description: Success.
         default:
           $ref: "#/components/responses/Failure"
+  /skein/access:
+    post:
+      operationId: limitConnection
+      summary: Limits this connection to a role, for as long as it lasts
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              oneOf:
+                - type: object
+                  properties:
+                    Role:
+                      type: string
+                      const: read
+                    Name:
+                      type: string
+                      pattern: ^\w[\w.@-]{0,127}$
+                    Logs:
+                      default: false
+                      type: boolean
+                  required:
+                    - Role
+                    - Name
+                  additionalProperties: false
+                - type: object
+                  properties:
+                    Role:
+                      type: string
+                      const: deploy
+                    Name:
+                      type: string
+                      pattern: ^\w[\w.@-]{0,127}$
+                    Stacks:
+                      minItems: 1
+                      maxItems: 100
+                      type: array
+                      items:
+                        type: string
+                        pattern: ^\w[\w.@-]{0,127}$
+                    Networks:
+                      default: []
+                      maxItems: 100
+                      type: array
+                      items:
+                        type: string
+                        pattern: ^\w[\w.@-]{0,127}$
+                  required:
+                    - Role
+                    - Name
+                    - Stacks
+                  additionalProperties: false
+      responses:
+        "204":
+          description: Success.
+        default:
+          $ref: "#/components/responses/Failure"
+  /skein/swarm/remote-containers:
+    post:
+      operationId: setRemoteContainers
+      summary: Sets whether managers answer for the containers of other nodes' tasks
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              properties:
+                Enabled:
+                  type: boolean
+              required:
+                - Enabled
+              additionalProperties: false
+      responses:
+        "204":
+          description: Success.
+        default:
+          $ref: "#/components/responses/Failure"
   /skein/volumes/check:
     post:
       operationId: checkVolumes
@@ -2939,6 +3017,11 @@ components:
                     type: array
                     items:
                       type: string
+            withOwnRoutes:
+              description: Services and containers that bind docker.sock, while it serves Skein's own routes and nobody has chosen that.
+              type: array
+              items:
+                type: string
             lacksAppArmorParser:
               description: The kernel has AppArmor, but the program that loads profiles is not installed.
               type: boolean
@@ -3519,7 +3602,7 @@ components:
             - handing over
             - moving
         Message:
-          description: What it waits for, or why it has failed.
+          description: The reason for a wait or a failure.
           type: string
         Moves:
           description: The IDs of its moves so far.

@@ -24,7 +24,7 @@ const routes = allRoutes({ runtime: {} } as Engine);
 const router = createRouter(routes);
 /** Routes that concern one host. All others have to succeed on the follower in this test. */
 const hostPath =
-  /^\/(auth|build|commit|containers|distribution|exec|grpc|images|plugins|session|system\/df|version|volumes)(\/|$)/;
+  /^\/(auth|build|commit|containers|distribution|exec|grpc|images|plugins|session|skein\/access|system\/df|version|volumes)(\/|$)/;
 
 test('every swarm route works on a follower', { timeout: 480_000 }, async (context) => {
   await using cluster = await startLab('follower', 3, { managers: 3 });
@@ -156,6 +156,7 @@ test('every swarm route works on a follower', { timeout: 480_000 }, async (conte
     await call('POST', '/skein/volumes/assign', { Volume: 'data', Node: leader });
     await call('POST', '/skein/volumes/remove', { Volume: 'data', Node: follower });
     await call('POST', '/skein/volumes/default', { Default: 'follow' });
+    await call('POST', '/skein/swarm/remote-containers', { Enabled: true });
     const listed = await call('GET', '/skein/volumes');
     assert.equal(at(listed, 'Default'), 'follow');
     const volumes = asList(at(listed, 'Volumes'));

@@ -77,7 +77,7 @@ test('a host uses up something of its kernel, and the doctor says what', async (
   const textOf = ({ subject, cause = '' }: Finding): string => `${subject}: ${cause}`;
   const problems = async (): Promise<Finding[]> => {
     // The pause keeps the questions from overloading the emulated processor.
-    const ask = `sleep 8; curl -sS --unix-socket /run/docker.sock --json '{"Only":["host"]}' http://engine/skein/doctor`;
+    const ask = `sleep 8; curl -sS --unix-socket /run/skein.sock --json '{"Only":["host"]}' http://engine/skein/doctor`;
     const answer = await machine.run(ask);
     return ((JSON.parse(answer) as Partial<DoctorReport>).findings ?? assert.fail(answer)).filter(isProblem);
   };

@@ -30,7 +30,7 @@ done`;
 
 /** Each obstacle of a new server is named, and the user removes it as the manual says. */
 async function create(context: TestContext, command: string, laptop: Container, servers: readonly Container[]) {
-  await assert.rejects(laptop.run(command, commandMs), /Please login as the user "admin"/);
+  await assert.rejects(laptop.run(command, commandMs), /Please login as the user admin/);
   const asUser = command.replaceAll('root@', `${user}@`);
   await assert.rejects(laptop.run(asUser, commandMs), /Open 2377\/tcp, 7946\/tcp, 7946\/udp, 4789\/udp between/);
   const allow = commandsOf('docs/start/installation.md#ufw', 2).join(' && ');
@@ -55,6 +55,26 @@ async function build(laptop: Container, internet: Internet): Promise<void> {
   );
   await laptop.run('skein build -t app app', commandMs);
   assert.ok((await laptop.run('skein run --rm app cat /seen')).includes(`Address: ${internet.address}\n`));
+}
+
+/** Follows docs/operations/access.md. */
+async function deployFromCi(laptop: Container): Promise<void> {
+  const [keygen, grant, deploy = '', revoke = ''] = commandsOf('docs/operations/access.md#a-key-for-ci', 4);
+  const file =
+    'services: {shop: {image: "postgres:17", command: sleep 999, networks: [front]}}\\nnetworks: {front: {name: reader_front, external: true}}';
+  await laptop.run(`${keygen} && ${grant} && printf '${file}' >shop.yaml`, commandMs);
+  const asCi = (line: string) =>
+    laptop.run(
+      `printf 'IdentityFile /root/ci\\nIdentitiesOnly yes' >.ssh/config; trap 'rm .ssh/config' EXIT; ${line}`,
+      commandMs,
+    );
+  const deployAs = deploy.replace('root@', `${user}@`);
+  await asCi(deployAs);
+  await assert.rejects(asCi(deployAs.replace(/shop$/, 'reader')), /ci has the role deploy, which may not/);
+  assert.doesNotMatch(await asCi(`ssh ${user}@node2 id </dev/null`), /uid=/);
+  await laptop.run(`${revoke} && skein stack rm shop`, commandMs);
+  await assert.rejects(asCi(deployAs), /Permission denied/);
+  await assert.rejects(laptop.run(revoke), /no manager had a grant called ci/);
 }
 
 function reader(context: TestContext, laptop: Container, servers: readonly Container[]): GuideRunner {
@@ -85,7 +105,10 @@ function reader(context: TestContext, laptop: Container, servers: readonly Conta
       await laptop.run('kill -INT $(cat forward.pid)');
       assert.equal(await forward, '');
     },
-    'node1 dies': async () => await servers[0]?.[Symbol.asyncDispose](),
+    'node1 dies': async () => {
+      await context.test('a key of CI deploys its stack, and nothing else', () => deployFromCi(laptop));
+      await servers[0]?.[Symbol.asyncDispose]();
+    },
     'a new version appears': () => laptop.run(laterPackage('skein_2_$(dpkg --print-architecture).deb', 'next')),
   };
   return {

@@ -1,5 +1,7 @@
 /** The public `/skein` routes. Requests are the handlers' own schemas, and answers name the types of answers.ts. */
 import type * as z from 'zod';
+import { roleShape } from '../../packages/skein/src/api/access/index.ts';
+import { remoteContainersBody } from '../../packages/skein/src/api/routes/access.ts';
 import { resultBody } from '../../packages/skein/src/api/routes/build.ts';
 import {
   assignBody,
@@ -294,6 +296,22 @@ export const operations: readonly Operation[] = [
     summary: 'Sets the policy of services without the label `skein.volumes`',
     commands: ['swarm update'],
     request: defaultBody,
+    status: 204,
+  },
+  {
+    id: 'limitConnection',
+    route: 'POST /skein/access',
+    summary: 'Limits this connection to a role, for as long as it lasts',
+    commands: ['system dial-stdio'],
+    request: roleShape,
+    status: 204,
+  },
+  {
+    id: 'setRemoteContainers',
+    route: 'POST /skein/swarm/remote-containers',
+    summary: "Sets whether managers answer for the containers of other nodes' tasks",
+    commands: ['swarm update'],
+    request: remoteContainersBody,
     status: 204,
   },
   {

@@ -26,6 +26,8 @@ export function probesFor(address: string, dir: string): Readonly<Record<keyof S
     'service-devices': 'e2e/core/stacks/devices.ts',
     'service-privileged': 'e2e/core/stacks/devices.ts',
     'node-generic-resources': 'e2e/core/service-options.test.ts',
+    'limit-docker-socket': 'e2e/core/access.test.ts',
+    'report-as-docker': 'e2e/core/access.test.ts',
     'disk-cleanup': 'e2e/faults/failures/disk.long.ts',
     'log-rotation': 'e2e/faults/failures/disk.long.ts',
     'connect-time': 'e2e/core/balancing/connect-time.ts',

@@ -11,18 +11,22 @@ import { createServer as createSecureServer } from 'node:https';
 import type { AddressInfo, Socket } from 'node:net';
 import { type Duplex, Readable, type Writable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
+import { TLSSocket } from 'node:tls';
 import type { ErrorAnswer } from '../base/engine-api/index.ts';
 import { errorText, jsonText, SkeinError } from '../base/index.ts';
+import type { Role } from './access/index.ts';
+import { answer, type Client } from './answer.ts';
 import { RequestBody } from './body.ts';
 import { httpStatus, invalid } from './errors.ts';
-import { answerAsManager, checkForwarded, notLeaderHeader } from './leader.ts';
+import { checkForwarded, notLeaderHeader } from './leader.ts';
 import { serveDisk } from './node-disk.ts';
+import { serveRelays } from './relay.ts';
 import { apiVersion, createRouter, type Router } from './router.ts';
 import { allRoutes } from './routes/index.ts';
 import { ApiRequest, splitBody } from './sessions.ts';
 import { claimSocket, listen, shareSocket } from './socket.ts';
 import { rawStream, write } from './streams.ts';
-import type { Call, Engine, EngineOptions, EngineServer, Reply, StreamFailure, TcpListener } from './types.ts';
+import type { Call, Engine, EngineOptions, EngineServer, Reply, Route, StreamFailure, TcpListener } from './types.ts';
 import { readUrl } from './url.ts';
 import { publishClusterEvents } from './views/cluster-events.ts';
 import { refuseWebPages } from './web-pages.ts';
@@ -40,10 +44,11 @@ const formPath = /^\/(containers\/[^/]+\/(kill|stop|restart|rename|resize|wait)|
 
 /** Where a request comes from. */
 interface Origin {
+  readonly client: Client;
   /** Throws if the listener does not accept requests with these headers. */
-  readonly admit: (headers: IncomingHttpHeaders) => void;
+  readonly admit?: ((headers: IncomingHttpHeaders) => void) | undefined;
   /** Whether another manager passes its requests on. */
-  readonly isForwarded: boolean;
+  readonly isForwarded?: boolean;
   /** Accepts lines that end without a carriage return, as Go does for `echo … | nc -U`. */
   readonly isLenient?: boolean;
 }
@@ -67,16 +72,21 @@ export async function startEngine(options: EngineOptions): Promise<EngineServer>
 
 /** @param servers receives each server before it listens. */
 async function openServers(options: EngineOptions, dispatcher: Dispatcher, servers: Server[]): Promise<EngineServer> {
-  servers.push(dispatcher.createServer({ admit: () => {}, isForwarded: false, isLenient: true }));
+  servers.push(dispatcher.createServer({ client: { via: options.socketPath }, isLenient: true }));
   const failed = (error: Error): void => options.logger.warn({ error: error.message }, 'API listener error');
   const { socketDescriptor: fd, socketPath: path } = options;
   await listen(servers[0] as Server, fd === undefined ? { path } : { fd }, failed);
   shareSocket(options.socketPath, options.socketGroup);
+  for (const [name, side] of Object.entries(options.sideSockets ?? {})) {
+    const server = dispatcher.createServer({ client: sideClient(name), isLenient: name === 'docker' });
+    servers.push(server);
+    await listen(server, { fd: side }, failed);
+  }
   let port: number | undefined;
   for (const { host, port: wanted, tls } of options.tcp ?? []) {
     // Web pages have no client certificate.
-    const admit = tls?.ca === undefined ? refuseWebPages : () => {};
-    const server = dispatcher.createServer({ admit, isForwarded: false }, tls);
+    const admit = tls?.ca === undefined ? refuseWebPages : undefined;
+    const server = dispatcher.createServer({ client: { via: `tcp://${host}:${wanted}` }, admit }, tls);
     servers.push(server);
     await listen(server, { host, port: wanted }, failed);
     port ??= (server.address() as AddressInfo).port;
@@ -88,9 +98,15 @@ async function openServers(options: EngineOptions, dispatcher: Dispatcher, serve
     options.logger.info(options.metrics, 'serving metrics');
   }
   const metricsPort = (metrics?.address() as AddressInfo | undefined)?.port;
-  const forwarded = dispatcher.createServer({ admit: () => {}, isForwarded: true });
+  const forwarded = dispatcher.createServer({ client: { via: 'a manager', isNode: true }, isForwarded: true });
   servers.push(forwarded);
   options.swarm.onEngineConnection((connection) => forwarded.emit('connection', connection));
+  const relays = dispatcher.createServer({ client: { via: 'a node', isNode: true } });
+  servers.push(relays);
+  serveRelays(options, (connection, { nodeId, ...limits }) => {
+    dispatcher.clients.set(connection, { via: nodeId, isNode: true, ...limits });
+    relays.emit('connection', connection);
+  });
   serveDisk(options);
   const stopEvents = publishClusterEvents(options);
   let closing: Promise<void> | undefined;
@@ -102,7 +118,23 @@ async function openServers(options: EngineOptions, dispatcher: Dispatcher, serve
   return { socketPath: options.socketPath, port, metricsPort, close, [Symbol.asyncDispose]: close };
 }
 
+/** Proxies such as Portainer pass on the routes that they do not know, whoever asks. */
+function refuseOwnRoutes({ path }: Route): void {
+  if (path.startsWith('/skein/'))
+    throw new SkeinError(
+      'PermissionDenied',
+      `docker.sock does not serve Skein's own routes, such as ${path}: use /run/skein.sock`,
+    );
+}
+
+const sideClient = (name: string): Client =>
+  name === 'docker'
+    ? { via: 'docker.sock', check: refuseOwnRoutes }
+    : { via: `${name}.sock`, role: { Role: 'read', Name: 'skein.socket', Logs: name === 'logs' } };
+
 class Dispatcher {
+  /** The connections whose client differs from that of their listener. */
+  readonly clients = new WeakMap<Duplex, Client>();
   readonly #engine: Engine;
   readonly #router: Router;
   readonly #headersTimeoutMs: number;
@@ -118,7 +150,7 @@ class Dispatcher {
   }
 
   createServer(origin: Origin, tls?: TcpListener['tls']): Server {
-    const answer = (request: IncomingMessage, response: ServerResponse): void => {
+    const serve = (request: IncomingMessage, response: ServerResponse): void => {
       void this.#answer(request, response, request, origin, undefined);
     };
     const options = {
@@ -135,8 +167,8 @@ class Dispatcher {
       IncomingMessage: ApiRequest,
     };
     const server = tls
-      ? createSecureServer({ ...options, ...tls, requestCert: tls.ca !== undefined }, answer)
-      : createServer(options, answer);
+      ? createSecureServer({ ...options, ...tls, requestCert: tls.ca !== undefined }, serve)
+      : createServer(options, serve);
     server.maxConnections = maxConnections;
     // Node would silently drop headers past its limit.
     server.maxHeadersCount = 0;
@@ -154,7 +186,7 @@ class Dispatcher {
   }
 
   async close(servers: readonly Server[]): Promise<void> {
-    for (const answer of this.#underWay) answer.abort();
+    for (const request of this.#underWay) request.abort();
     const closed = servers.map(
       (server) =>
         new Promise<void>((resolve) => {
@@ -192,7 +224,7 @@ class Dispatcher {
     request: IncomingMessage,
     response: ServerResponse,
     source: Readable,
-    { admit, isForwarded }: Origin,
+    { admit, isForwarded = false, client: ofListener }: Origin,
     upgrade: { socket: Socket; rest: Buffer } | undefined,
   ): Promise<void> {
     const underWay = new AbortController();
@@ -214,7 +246,7 @@ class Dispatcher {
     response.setHeader('Ostype', 'linux');
     response.setHeader('Server', `Skein/${this.#engine.version.version} (linux)`);
     try {
-      admit(request.headers);
+      admit?.(request.headers);
       const url = readUrl(request.url ?? '/');
       if (url.kind === 'invalid') throw invalid(url.reason);
       if (request.method === 'OPTIONS' && (url.kind === 'clean' || request.url === '*')) return void response.end();
@@ -225,6 +257,7 @@ class Dispatcher {
       const { route, ...target } = this.#router.find(request.method ?? 'GET', url);
       if (route.method === 'POST' && formPath.test(target.path))
         for (const [name, value] of await body.form()) query.set(name, value);
+      const client = this.clients.get(socket) ?? withCertificate(ofListener, socket);
       const call: Call = {
         ...target,
         method: route.method,
@@ -232,11 +265,13 @@ class Dispatcher {
         headers: request.headers,
         signal,
         isForwarded,
+        isLimited: client.role !== undefined,
+        limit: (role: Role) => void this.clients.set(socket, { ...client, role }),
         json: () => body.json(),
         body: () => body.stream(),
       };
       if (isForwarded) checkForwarded(call);
-      const reply = await answerAsManager(this.#engine.swarm, route.handler, call, { url: request.url ?? '/', body });
+      const reply = await answer(this.#engine, route, call, { url: request.url ?? '/', body }, client);
       await this.#send(reply, response, signal, upgrade);
     } catch (error) {
       if (signal.aborted) response.destroy();
@@ -348,6 +383,11 @@ class Dispatcher {
       notLeaderHeader(error),
     );
   }
+}
+
+function withCertificate(client: Client, socket: Duplex): Client {
+  const subject = socket instanceof TLSSocket ? socket.getPeerX509Certificate()?.subject : undefined;
+  return subject === undefined ? client : { ...client, via: subject };
 }
 
 /** Sends a body with its length, so that simple clients need not decode chunks. */

@@ -25,6 +25,7 @@ import type { TaskExecs } from '../tasks/exec/index.ts';
 import type { ImageNeeds, ImagePins } from '../tasks/image-sharing/index.ts';
 import type { TaskReach } from '../tasks/reach/index.ts';
 import type { VolumeNeeds } from '../tasks/volumes/index.ts';
+import type { Role } from './access/roles.ts';
 
 /** Skein's version, for /version and the Server header. */
 export interface ProductVersion {
@@ -41,6 +42,8 @@ export interface HostFacts {
   readonly id: string;
   readonly hostname: string;
   readonly dataRoot: string;
+  /** Other programs get Docker's version, and the driver that cAdvisor needs. */
+  readonly reportsAsDocker?: boolean;
   /** `key=value` */
   readonly labels: readonly string[];
   readonly debug: boolean;
@@ -109,6 +112,8 @@ export interface EngineOptions {
   readonly tcp?: readonly TcpListener[];
   /** Where to serve metrics for Prometheus, without authentication. */
   readonly metrics?: { readonly host: string; readonly port: number } | undefined;
+  /** Listening descriptors: `docker` lacks Skein's own routes, and `read` and `logs` have the role `read`. */
+  readonly sideSockets?: Readonly<Partial<Record<'docker' | 'read' | 'logs', number>>>;
   /** How long a client may take to send the headers of a request; one minute by default. */
   readonly headersTimeoutMs?: number;
   readonly runtime: ContainerRuntime;
@@ -158,7 +163,7 @@ export interface EngineOptions {
 /** The part of the options that routes have access to. */
 export type Engine = Omit<
   EngineOptions,
-  'socketPath' | 'socketDescriptor' | 'socketGroup' | 'tcp' | 'metrics' | 'headersTimeoutMs'
+  'socketPath' | 'socketDescriptor' | 'socketGroup' | 'sideSockets' | 'tcp' | 'metrics' | 'headersTimeoutMs'
 >;
 
 export interface EngineServer extends AsyncDisposable {
@@ -190,6 +195,10 @@ export interface Call {
   readonly signal: AbortSignal;
   /** Whether another manager passed the request on, because this one leads. */
   readonly isForwarded: boolean;
+  /** Whether the client has a role. */
+  readonly isLimited: boolean;
+  /** Gives the connection a role for good. */
+  limit(role: Role): void;
   /** Parses the body as JSON. @throws SkeinError InvalidArgument in Go's words. */
   json(): Promise<unknown>;
   /** The raw body, for archives. */

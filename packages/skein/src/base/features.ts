@@ -33,6 +33,8 @@ const builtIn = [
   'data-path-change',
   // As a manager, the node expects the leader's heartbeat only twice a second.
   'slow-heartbeat',
+  // The node's engine answers managers about its tasks' containers, and tasks get the socket of skein.socket.
+  'engine-relay',
 ] as const;
 
 /** Features that depend on the host or its configuration. The daemon adds them to the executor's `morePlugins`. */

@@ -9,6 +9,7 @@ import type { Plugin } from './features.ts';
 
 export const devicesLabel = 'skein.devices';
 export const privilegedLabel = 'skein.privileged';
+export const socketLabel = 'skein.socket';
 const pluginTypes = { device: 'SkeinDevice', privilege: 'SkeinPrivilege' } as const;
 
 export interface HostAccess {
@@ -22,6 +23,15 @@ export function hostAccessOf(labels: Readonly<Record<string, string>>): HostAcce
   if (privileged !== 'true' && privileged !== 'false')
     throw invalid(`invalid ${privilegedLabel} "${privileged}": use true or false`);
   return { devices: list ? list.split(',').map(serviceDevice) : [], isPrivileged: privileged === 'true' };
+}
+
+/** `logs` is the role `read` with logs. */
+export type SocketRole = 'read' | 'logs';
+
+/** @returns the socket that a service's containers get. An invalid value gives none. */
+export function socketRoleOf(labels: Readonly<Record<string, string>>): SocketRole | undefined {
+  if (labels[socketLabel] === 'read') return 'read';
+  return labels[socketLabel] === 'read,logs' ? 'logs' : undefined;
 }
 
 function serviceDevice(text: string): Device {

@@ -37,6 +37,9 @@ export {
   privilegedLabel,
   refusedDevice,
   requireAllowed,
+  type SocketRole,
+  socketLabel,
+  socketRoleOf,
 } from './host-access.ts';
 export { newHexId, newObjectId, objectIdLength, shortId } from './identifiers.ts';
 export { jsonText } from './json-text.ts';

@@ -12,22 +12,24 @@ import { DiskCleaner } from '../tasks/disk-cleaner.ts';
 import { ImageNeeds, ImagePins } from '../tasks/image-sharing/index.ts';
 import { removeForwardSockets, TaskReach } from '../tasks/reach/index.ts';
 import { VolumeNeeds } from '../tasks/volumes/index.ts';
-import { dockerSocketPath, linkDockerSocket } from './docker-socket.ts';
+import { dockerSocketPath, linkDockerSocket, openDockerSocket } from './docker-socket.ts';
 import { renewSocketMounts } from './keeper/index.ts';
 import { defaultSocketPath, listenAddresses, metricsAddress } from './listen.ts';
 import { stepResolverOf } from './nameservers.ts';
 import type { Networking } from './networking.ts';
 import type { DaemonProcess } from './process.ts';
+import { openServiceSocket } from './service-sockets.ts';
 import type { SwarmParts } from './swarm.ts';
 import { engineSettings, logLevelOf, registrySettings } from './translate.ts';
 import { productVersion } from './version.ts';
 
 export async function openApi(
-  { parts, isPurge, settings, live, paths, layout, disk, stored, keeper, events, logger, log }: DaemonProcess,
+  daemon: DaemonProcess,
   { overlay, balancer, network, nodeNetworks }: Networking,
   { swarm, taskExecs, nodeVolumes, diagnosis, verdicts }: SwarmParts,
   { runtime, ...others }: Pick<EngineOptions, 'runtime' | 'standalone' | 'tracer' | 'traffic'>,
 ): Promise<void> {
+  const { parts, isPurge, settings, live, paths, layout, disk, stored, keeper, events, logger, log } = daemon;
   const { socketPath, tcp } = listenAddresses(settings);
   const lab: LabControls = {
     pauseRepairs: (isPaused) => overlay.pauseRepairs(isPaused),
@@ -74,6 +76,7 @@ export async function openApi(
     socketPath,
     socketDescriptor: isPurge ? undefined : await keeper.openSocket(claimSocket),
     socketGroup: settings.group,
+    sideSockets: isPurge ? {} : await openSideSockets(daemon, socketPath),
     tcp,
     metrics: metricsAddress(settings),
     runtime,
@@ -108,6 +111,7 @@ export async function openApi(
       get warnings() {
         return disk.warnings();
       },
+      reportsAsDocker: daemon.reportsAsDocker,
       isUpgraded: !disk.isNewInstallation,
       started: new Date(),
     },
@@ -137,7 +141,25 @@ export async function openApi(
     }),
   );
   await keeper.start();
-  // A daemon with an address of its own, perhaps the second one of this host, listens only there.
-  if (socketPath === defaultSocketPath) await linkDockerSocket(socketPath, dockerSocketPath, logger);
-  void renewSocketMounts(await runtime.list(), socketPath, log('keeper'));
+  if (usesDockerSocket(socketPath) && !daemon.limitsDockerSocket)
+    await linkDockerSocket(socketPath, dockerSocketPath, logger);
+  const sockets = [socketPath, ...keeper.sides.paths];
+  void renewSocketMounts(await runtime.list(), sockets, log('keeper'));
+}
+
+/** A daemon with an address of its own, perhaps the second one of this host, listens only there. */
+const usesDockerSocket = (socketPath: string): boolean => socketPath === defaultSocketPath;
+
+async function openSideSockets(
+  { keeper, paths, settings, limitsDockerSocket, logger }: DaemonProcess,
+  apiSocket: string,
+) {
+  const place = { apiSocket, group: settings.group, path: dockerSocketPath };
+  const docker =
+    limitsDockerSocket && usesDockerSocket(apiSocket) ? await openDockerSocket(keeper, place, logger) : undefined;
+  return {
+    ...(docker !== undefined && { docker }),
+    read: await openServiceSocket(keeper, paths.execRoot, 'read'),
+    logs: await openServiceSocket(keeper, paths.execRoot, 'logs'),
+  };
 }

@@ -3,10 +3,11 @@ import { existsSync, readdirSync, statSync } from 'node:fs';
 import { type Layout, writeDurablySync } from '../base/state/index.ts';
 import type { Settings } from './configuration/index.ts';
 
-/** Call it before the daemon stores anything else. `skein migrate` removes the mark. */
+/** Call it before the daemon stores anything else. `skein migrate` removes the mark `newInstallation`. */
 export function markIfNew(layout: Layout): void {
   const stored = [layout.format, layout.engineId, layout.containers, layout.containerd, layout.swarm, layout.volumes];
-  if (!stored.some(hasContent)) writeDurablySync(layout.newInstallation, '', 0o600);
+  if (stored.some(hasContent)) return;
+  for (const mark of [layout.newInstallation, layout.toolDefaults]) writeDurablySync(mark, '', 0o600);
 }
 
 /** An empty directory may be a mount point that was prepared for the first start. */

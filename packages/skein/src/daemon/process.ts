@@ -1,5 +1,5 @@
 /** Everything that the daemon's parts share: settings, directories, stored state, log and events. */
-import { rmSync, writeFileSync } from 'node:fs';
+import { existsSync, rmSync, writeFileSync } from 'node:fs';
 import { hostname } from 'node:os';
 import { join } from 'node:path';
 import { createAdjustableLogger, EventBus, explainFullDisks } from '../base/index.ts';
@@ -17,6 +17,7 @@ import { LiveSettings } from './live-settings.ts';
 import { LoopMonitor } from './loop-monitor.ts';
 import { systemdNotifier } from './notify.ts';
 import { pathsOf, protectDirectories } from './paths.ts';
+import { prepareServiceSockets } from './service-sockets.ts';
 import { openStoredState } from './stored-state/index.ts';
 import { checkSettings, logLevelOf } from './translate.ts';
 
@@ -53,9 +54,13 @@ export async function openProcess(source: ConfigurationSource, parts: AsyncDispo
   const changed = (fresh: typeof settings) => setLevel(logLevelOf(fresh));
   const live = parts.use(new LiveSettings({ source, settings, events, logger: log('daemon'), engine, changed }));
   await (isPurge ? keeper.dismiss() : keeper.takeOver());
+  if (!isPurge) await prepareServiceSockets(keeper, paths.execRoot);
+  const isOn = (key: 'report-as-docker' | 'limit-docker-socket'): boolean =>
+    settings[key] ?? existsSync(layout.toolDefaults);
+  const forTools = { reportsAsDocker: isOn('report-as-docker'), limitsDockerSocket: isOn('limit-docker-socket') };
   const disk = new DiskSettings(layout, live);
   for (const warning of disk.warnings()) log('daemon').warn(warning);
-  const places = { paths, layout, disk, namespaceDirectory: join(paths.execRoot, 'netns') };
+  const places = { ...forTools, paths, layout, disk, namespaceDirectory: join(paths.execRoot, 'netns') };
   const stop = { isRestart: false };
   return { ...places, parts, isPurge, settings, live, stored, keeper, events, loop, logger, log, reportReady, stop };
 }

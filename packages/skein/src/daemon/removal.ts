@@ -1,8 +1,8 @@
 /** Removes what Skein has made on this host, when it leaves the swarm or is uninstalled. */
 import { readdirSync, rmdirSync, rmSync } from 'node:fs';
-import { join } from 'node:path';
-import { errorText, type Logger, SkeinError } from '../base/index.ts';
-import { dataNames } from '../base/state/index.ts';
+import { dirname, join } from 'node:path';
+import { errorText, ignoring, type Logger, SkeinError } from '../base/index.ts';
+import { dataNames, layoutOf } from '../base/state/index.ts';
 import { type ContainerRuntime, isMountPoint, mountsBelow, unmount } from '../runtime/container/index.ts';
 import type { StandaloneContainers } from '../runtime/standalone/index.ts';
 import type { SwarmNode } from '../swarm/node/index.ts';
@@ -75,5 +75,8 @@ export async function removeDirectories(paths: {
     for (const place of await mountsBelow(path)) await unmount(place);
     rmSync(path, { recursive: true, force: true, maxRetries: 10 });
   }
+  const { layerFiles } = layoutOf(dataRoot);
+  rmSync(layerFiles, { recursive: true, force: true });
+  ignoring(['ENOENT', 'ENOTEMPTY', 'ENOTDIR'], () => rmdirSync(dirname(layerFiles)));
   if (readdirSync(dataRoot).length === 0 && !(await isMountPoint(dataRoot))) rmdirSync(dataRoot);
 }

@@ -6,13 +6,14 @@ import { predefinedId } from '../api/index.ts';
 import { type ContainerRuntime, openContainerRuntime } from '../runtime/container/index.ts';
 import { openStandalone, type StandaloneContainers } from '../runtime/standalone/index.ts';
 import { stopWithHost } from './host-shutdown.ts';
+import { keepLayerFiles } from './layer-files.ts';
 import type { Networking } from './networking.ts';
 import { managedContainerd } from './paths.ts';
 import type { DaemonProcess } from './process.ts';
 import type { SwarmParts } from './swarm.ts';
 import { registrySettings } from './translate.ts';
 
-export async function openRuntime({ parts, paths, layout, live, disk, events, log }: DaemonProcess) {
+export async function openRuntime({ parts, paths, layout, live, disk, events, log, reportsAsDocker }: DaemonProcess) {
   const { containerd, 'cgroup-parent': cgroupParent } = live.current;
   const runtime = await openContainerRuntime({
     stateDirectory: layout.containers,
@@ -22,12 +23,14 @@ export async function openRuntime({ parts, paths, layout, live, disk, events, lo
     events,
     logger: log('container'),
     ...(cgroupParent ? { cgroupParent } : {}),
-    defaults: () => ({ ...live.defaults, rotatesLogs: disk.isOn('log-rotation') }),
+    defaults: () => ({ ...live.defaults, rotatesLogs: disk.isOn('log-rotation'), hasDockerCgroups: reportsAsDocker }),
     registries: () => registrySettings(live.current),
     openDatagrams: (path) => new UnixDatagramClient(path),
   });
   parts.use(runtime);
   parts.defer(() => stopWithHost(runtime, live.defaults.stopTimeout, log('daemon')));
+  const ids = reportsAsDocker ? (await runtime.list()).map(({ Id }) => Id) : undefined;
+  if (ids) parts.use(keepLayerFiles(paths.dataRoot, ids, events, log('container')));
   return runtime;
 }
 

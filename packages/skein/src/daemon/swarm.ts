@@ -18,12 +18,15 @@ import { serveReach } from '../tasks/reach/index.ts';
 import { serveVolumes } from '../tasks/volumes/index.ts';
 import { releaseCompilers } from './compilers.ts';
 import { DaemonDiagnosis } from './diagnosis.ts';
+import { dockerSocketPath, isLinked } from './docker-socket.ts';
 import { leavePlace, readHang } from './keeper/index.ts';
+import { defaultSocketPath } from './listen.ts';
 import { hostNameservers } from './nameservers.ts';
 import type { Networking } from './networking.ts';
 import { openVerdicts, policyFacts, policyPlugins } from './policy.ts';
 import type { DaemonProcess } from './process.ts';
 import { removeTaskContainers } from './removal.ts';
+import { serviceSocketPath } from './service-sockets.ts';
 import { labelsOf } from './translate.ts';
 import { productVersion } from './version.ts';
 
@@ -65,6 +68,8 @@ export async function openSwarm(
       watch,
       survey,
       blocks: () => daemon.loop.blocks(),
+      hasFullDockerSocket: () =>
+        settings['limit-docker-socket'] === undefined && isLinked(defaultSocketPath, dockerSocketPath),
       hang: () => readHang(daemon.paths.execRoot),
       logger: log('diagnosis'),
     }),
@@ -117,6 +122,7 @@ export async function openSwarm(
       runtime,
       downloadImage: (image, signal) => downloads.download(image, signal),
       isManager: manages,
+      socketPath: (role) => serviceSocketPath(daemon.paths.execRoot, role),
       network,
       cluster,
       attachments,

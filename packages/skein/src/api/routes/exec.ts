@@ -5,6 +5,7 @@ import type { ExecCreate, Execs, TerminalSize } from '../../runtime/container/ty
 import { parseDetachKeys } from '../detach-keys.ts';
 import { invalid } from '../errors.ts';
 import { pathParameter } from '../parameters.ts';
+import { remoteTask } from '../remote-task.ts';
 import { empty, get, json, post } from '../reply.ts';
 import { decodeBody, goBool, goInt, goString, goStrings, goStruct } from '../schema.ts';
 import { frame, outputFailure, outputType } from '../streams.ts';
@@ -39,7 +40,10 @@ export function execRoutes(engine: Engine): Route[] {
   return [
     post('/containers/:id/exec', async (call) => {
       const spec = await specOf(call);
-      const id = await runtime.execs.create(runtime.find(pathParameter(call, 'id')), spec);
+      const task = remoteTask(engine, pathParameter(call, 'id'));
+      const id = task
+        ? (await taskExecs.create(`${task.serviceId}.${task.slot}.${task.id}`, spec, call.signal)).id
+        : await runtime.execs.create(runtime.find(pathParameter(call, 'id')), spec);
       return json({ Id: id }, 201);
     }),
     post('/skein/services/:id/exec', async (call) => {
@@ -73,11 +77,15 @@ async function startExec(engine: Engine, call: Call): Promise<Reply> {
   const id = pathParameter(call, 'id');
   const body = decodeBody(startBody, await call.json(), 'ExecStartRequest');
   const exec = execs.inspect(id);
-  if (exec.Running) throw new SkeinError('Conflict', `exec command ${id} is already running`);
-  if (exec.ExitCode !== null) throw new SkeinError('Conflict', `exec command ${id} has already run`);
+  // dockerd answers an attached start before it looks, and `compose watch` relies on that.
+  const requireNew = (): void => {
+    if (exec.Running) throw new SkeinError('Conflict', `exec command ${id} is already running`);
+    if (exec.ExitCode !== null) throw new SkeinError('Conflict', `exec command ${id} has already run`);
+  };
   // Only a client with a terminal has a size (moby api/server/router/container/exec.go).
   const size = body.Tty ? sizeOf(body.ConsoleSize) : undefined;
   if (body.Detach) {
+    requireNew();
     await execs.startDetached(id, size);
     return empty(200);
   }
@@ -87,6 +95,7 @@ async function startExec(engine: Engine, call: Call): Promise<Reply> {
   const wanted = { stdout: exec.OpenStdout, stderr: exec.OpenStderr, tty: exec.ProcessConfig.tty, isRaw };
   const isInTask = execs === taskExecs;
   const session: RawSession = async (connection, signal) => {
+    requireNew();
     const streams = await execs.start(id, size);
     using end = new DisposableStack();
     if (isInTask) {

@@ -1,5 +1,6 @@
 import type { Engine, Route } from '../types.ts';
 import { withRemovals } from '../views/api-1.52.ts';
+import { accessRoutes } from './access.ts';
 import { buildRoutes } from './build.ts';
 import { buildKitRoutes } from './buildkit.ts';
 import { clusterDiskRoutes } from './cluster-disks.ts';
@@ -29,6 +30,7 @@ export function allRoutes(engine: Engine): Route[] {
   return [
     ...systemRoutes(engine),
     ...swarmRoutes(engine),
+    ...accessRoutes(engine),
     ...nodeRoutes(engine),
     ...serviceRoutes(engine),
     ...taskRoutes(engine),

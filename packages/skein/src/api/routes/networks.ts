@@ -226,7 +226,7 @@ function inspect(engine: Engine, call: Call): Reply<api.Network> {
 }
 
 /** Finds a network by ID, then name, then ID prefix, as dockerd's getNetwork does. */
-function findNetwork(engine: Engine, term: string, scope = ''): NetworkView {
+export function findNetwork(engine: Engine, term: string, scope = ''): NetworkView {
   const views = networkViews(engine).filter((view) => scope === '' || view.Scope === scope);
   const byId = views.find((view) => view.Id === term);
   if (byId !== undefined) return byId;

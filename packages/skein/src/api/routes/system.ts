@@ -1,6 +1,7 @@
 /** /_ping, /version, /info, /events, /system/df, /auth. */
 
 import { type EngineEvent, jsonText, longestTimeoutMs } from '../../base/index.ts';
+import { visibleEvent } from '../access/visible.ts';
 import { invalid } from '../errors.ts';
 import { parseFilters } from '../filters.ts';
 import { flagParameter, timeParameter } from '../parameters.ts';
@@ -12,7 +13,7 @@ import type { Call, Engine, Reply, Route } from '../types.ts';
 import { api52 } from '../views/api-1.52.ts';
 import { diskUsage } from '../views/disk-usage.ts';
 import { eventFilters, eventJson, eventMatches } from '../views/events.ts';
-import { swarmHeader, systemInfo, systemVersion } from '../views/info.ts';
+import { reportedVersion, swarmHeader, systemInfo, systemVersion } from '../views/info.ts';
 
 /** Events queued for a slow reader; one that falls further behind is disconnected, as it would miss events. */
 const maxWaitingEvents = 1_024;
@@ -34,8 +35,8 @@ export function systemRoutes(engine: Engine): Route[] {
   return [
     get('/_ping', ping),
     head('/_ping', ping),
-    get('/version', async () => json(await systemVersion(engine))),
-    get('/info', async () => json(await systemInfo(engine, listeners.count))),
+    get('/version', async (call) => json(await systemVersion(engine, reportedVersion(engine, call)))),
+    get('/info', async (call) => json(await systemInfo(engine, listeners.count, reportedVersion(engine, call)))),
     get('/events', (call) => followEvents(engine, call, listeners)),
     get('/system/df', async (call) => {
       const options = { types: call.query.getAll('type'), verbose: flagParameter(call, 'verbose') };
@@ -70,9 +71,10 @@ function followEvents(engine: Engine, call: Call, listeners: { count: number }):
   const accepted = (call.headers.accept ?? '').split(',').map((each) => each.split(';', 1)[0]?.trim() ?? '');
   const type = accepted.find((each) => eventTypes.includes(each)) ?? (isLegacy ? 'application/json' : jsonLines);
   const [before, after] = type === jsonSequence ? ['\x1e', '\n'] : ['', type === 'application/json' ? '\r\n' : '\n'];
-  const line = (event: EngineEvent): string => `${before}${jsonText(eventJson(event, isLegacy))}${after}`;
+  const shown = (event: EngineEvent): EngineEvent => (call.isLimited ? visibleEvent(event) : event);
+  const line = (event: EngineEvent): string => `${before}${jsonText(eventJson(shown(event), isLegacy))}${after}`;
   const wanted = (event: EngineEvent): boolean =>
-    (until === undefined || event.timeNano <= until) && eventMatches(event, filters);
+    (until === undefined || event.timeNano <= until) && eventMatches(shown(event), filters);
   return stream(type, async (response, signal) => {
     const waiting: EngineEvent[] =
       since === undefined && until === undefined

@@ -64,6 +64,7 @@ export class FakeControl {
         logger: silentLogger(),
       }),
       confirmUnlockKey: () => {},
+      answerForTasks: () => {},
       findNode: find('node'),
       updateNode: update('node'),
       removeNode: (id) => {

@@ -8,7 +8,7 @@ import { logDrivers } from '../../runtime/container/index.ts';
 import { unlockKeyOf } from '../../swarm/manager/index.ts';
 import { clusterInfo } from '../convert/cluster.ts';
 import { apiVersion, minApiVersion } from '../router.ts';
-import type { Engine, EngineSettings } from '../types.ts';
+import type { Call, Engine, EngineSettings } from '../types.ts';
 import { encryptionOptions } from './encryption.ts';
 import { readLimits, readMachine } from './host.ts';
 
@@ -17,7 +17,17 @@ const goVersion = `none (Node.js ${process.version})`;
 /** Docker Hub's index, the default registry of image references. */
 const indexServer = 'https://index.docker.io/v1/';
 
-export async function systemInfo(engine: Engine, eventListeners: number): Promise<api.Info> {
+/** The first Docker with our API. Tools allow exactly one x.y.z, and take a suffix with `-` for a pre-release. */
+const dockerVersion = '29.0.0+skein';
+
+/** Skein's own command always gets Skein's version: `skein cluster` of every release waits for it. */
+export function reportedVersion({ host, version }: Engine, { headers }: Call): string {
+  const agent = headers['user-agent'];
+  const isOwnClient = agent === undefined ? headers.host === 'skein' : agent === 'Skein-Client';
+  return host.reportsAsDocker && !isOwnClient ? dockerVersion : version.version;
+}
+
+export async function systemInfo(engine: Engine, eventListeners: number, reported: string): Promise<api.Info> {
   const { host, runtime, version } = engine;
   const { settings } = host;
   const facts = await runtime.info();
@@ -25,6 +35,7 @@ export async function systemInfo(engine: Engine, eventListeners: number): Promis
   const ofSettings = host.warnings?.map((warning) => `WARNING: ${warning}`) ?? [];
   const ofKernel = bpfRefusals().map(({ consequence, reason }) => `WARNING: ${consequence}: ${reason}`);
   const warnings = [...engine.diagnosis.warnings(), ...lockWarnings(engine), ...ofSettings, ...ofKernel];
+  const ownVersion: [string, string] = ['Skein', version.version];
   const commit = (id: string): api.Commit => ({ ID: id, Expected: id });
   return {
     ID: host.id,
@@ -33,8 +44,9 @@ export async function systemInfo(engine: Engine, eventListeners: number): Promis
     ContainersPaused: facts.containers.paused,
     ContainersStopped: facts.containers.stopped,
     Images: facts.images,
-    Driver: facts.snapshotter,
-    DriverStatus: [['driver-type', 'io.containerd.snapshotter.v1']],
+    // For `overlayfs`, cAdvisor would ask containerd about dockerd's containers.
+    Driver: host.reportsAsDocker ? 'skein' : facts.snapshotter,
+    DriverStatus: [['driver-type', 'io.containerd.snapshotter.v1'], ...(host.reportsAsDocker ? [ownVersion] : [])],
     Plugins: {
       Volume: ['local'],
       Network: ['bridge', 'host', 'ipvlan', 'macvlan', 'null', 'overlay'],
@@ -67,7 +79,7 @@ export async function systemInfo(engine: Engine, eventListeners: number): Promis
     Name: host.hostname,
     Labels: [...host.labels],
     ExperimentalBuild: false,
-    ServerVersion: version.version,
+    ServerVersion: reported,
     Runtimes: {
       runc: { path: 'runc' },
       'io.containerd.runc.v2': { path: 'runc' },
@@ -155,7 +167,7 @@ export function swarmHeader(engine: Engine): string {
   return localNodeState === 'active' ? `active/${controlAvailable ? 'manager' : 'worker'}` : localNodeState;
 }
 
-export async function systemVersion(engine: Engine): Promise<api.Version> {
+export async function systemVersion(engine: Engine, reported: string): Promise<api.Version> {
   const { version, gitCommit, buildTime } = engine.version;
   const facts = await engine.runtime.info();
   const machine = readMachine();
@@ -165,7 +177,7 @@ export async function systemVersion(engine: Engine): Promise<api.Version> {
       {
         // The CLI looks for the server's component under this name.
         Name: 'Engine',
-        Version: version,
+        Version: reported,
         Details: {
           ApiVersion: apiVersion,
           Arch: machine.goArchitecture,
@@ -180,8 +192,9 @@ export async function systemVersion(engine: Engine): Promise<api.Version> {
       },
       { Name: 'containerd', Version: facts.containerdVersion, Details: { GitCommit: facts.containerdCommit } },
       { Name: 'runc', Version: facts.runcVersion, Details: { GitCommit: '' } },
+      ...(reported === version ? [] : [{ Name: 'Skein', Version: version, Details: { GitCommit: gitCommit } }]),
     ],
-    Version: version,
+    Version: reported,
     ApiVersion: apiVersion,
     MinAPIVersion: minApiVersion,
     GitCommit: gitCommit,

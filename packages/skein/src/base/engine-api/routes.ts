@@ -108,6 +108,8 @@ export interface PostRoutes {
   '/skein/volumes/moves': Post<{ Volume: string; Node: string; From: string; LeaveBehind?: boolean }, { ID: string }>;
   '/skein/volumes/assign': Post<{ Volume: string; Node: string; From: string; Empty: boolean }, VolumeAssignment>;
   '/skein/volumes/remove': Post<{ Volume: string; Node: string; Force?: boolean }>;
+  '/skein/access': Post<AccessRequest>;
+  '/skein/swarm/remote-containers': Post<{ Enabled: boolean }>;
   '/skein/volumes/default': Post<{ Default: string }>;
   '/skein/volumes/check': { body: { Services: ServiceSpec[] }; answer: Sparse<VolumeCheck> };
   '/skein/swarm/network': Post<{ DataPath: string; DataPathPort: number; AddAddrPools: string[] }, { ID: string }>;
@@ -131,3 +133,8 @@ export interface PostRoutes {
   [path: `/skein/networks/${string}/subnets`]: Post<{ Config: IpamConfig[] }, { Subnets: string[] }>;
   [path: `/skein/images/${string}/digests`]: Post<{ Digests: string[] }>;
 }
+
+/** Skein's own: a role for a connection. */
+export type AccessRequest =
+  | { Role: 'read'; Name: string; Logs: boolean }
+  | { Role: 'deploy'; Name: string; Stacks: string[]; Networks: string[] };

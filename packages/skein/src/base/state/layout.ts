@@ -14,6 +14,8 @@ export function layoutOf(dataRoot: string) {
     lock: at('skeind.pid'),
     engineId: at('engine-id'),
     newInstallation: at('new-installation'),
+    toolDefaults: at('defaults-for-tools'),
+    layerFiles: at('image/skein'),
     build: at('build'),
     buildKit: at('buildkit'),
     containerd: at('containerd'),
@@ -37,11 +39,16 @@ const relative = layoutOf('');
 /** The daemon creates these entries in its data root. Other programs may have files there, for example in /srv. */
 export const dataNames: readonly string[] = [
   ...Object.values(relative).filter((path) => !path.includes('/')),
-  ...[relative.format, relative.conversion, relative.engineId, relative.newInstallation, relative.names].map(
-    (name) => name + unfinishedSuffix,
-  ),
+  ...[
+    relative.format,
+    relative.conversion,
+    relative.engineId,
+    relative.newInstallation,
+    relative.toolDefaults,
+    relative.names,
+  ].map((name) => name + unfinishedSuffix),
 ];
 
-/** The package keeps the program in the data root, and a file system its lost files. */
+/** The package keeps the program in the data root, and a file system its lost files. Other programs may share `image`. */
 export const isOwnName = (name: string): boolean =>
-  dataNames.includes(name) || /^(program(\..*)?|lost\+found)$/.test(name);
+  dataNames.includes(name) || /^(image|program(\..*)?|lost\+found)$/.test(name);

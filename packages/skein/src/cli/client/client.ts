@@ -164,7 +164,7 @@ export class Client implements EngineClient, Disposable {
       method,
       path: path + queryText(options.query ?? {}),
       agent: this.#opened,
-      headers: { ...(options.stream ? uploadHeaders : json), ...options.headers },
+      headers: { 'User-Agent': 'Skein-Client', ...(options.stream ? uploadHeaders : json), ...options.headers },
       ...(signal && { signal }),
     });
   }

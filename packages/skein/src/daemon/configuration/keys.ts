@@ -135,6 +135,11 @@ export const keys = {
     'Do not drop packets between other networks of the host when turning on IP forwarding',
   ),
   labels: key('--label list', z.array(label), [], 'Add a label to the daemon ("key=value")', { reloads: true }),
+  'limit-docker-socket': optional(
+    '--limit-docker-socket',
+    z.boolean(),
+    "Do not serve Skein's own routes at /run/docker.sock (on in new installations)",
+  ),
   'log-level': key(
     '-l, --log-level string',
     z.preprocess(
@@ -156,6 +161,11 @@ export const keys = {
     'Advertise a resource that services can reserve ("SSD=3" or "gpu=UUID1")',
   ),
   pidfile: optional('-p, --pidfile string', path, 'Path to use for the daemon PID file'),
+  'report-as-docker': optional(
+    '--report-as-docker',
+    z.boolean(),
+    "Give other programs Docker's version, and the names and files that monitors look for (on in new installations)",
+  ),
   'service-devices': key(
     '--service-device list',
     z.array(device),

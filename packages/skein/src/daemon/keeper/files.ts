@@ -13,7 +13,14 @@ export const descriptors = {
   control: 4,
   /** Leads to the daemon that started the keeper, and ends with it. An empty line wakes the keeper, which answers when it is ready. */
   parent: 5,
+  /** Each of these listens if the record has its file in `sides`. */
+  docker: 6,
+  read: 7,
+  logs: 8,
 } as const;
+
+export const sideNames = ['docker', 'read', 'logs'] as const;
+export type SideName = (typeof sideNames)[number];
 
 /** Follows the line that wakes the keeper if no restart is planned. */
 export const noRestart = 'stop\n';
@@ -34,7 +41,12 @@ export const keeperFiles = (execRoot: string) => {
 };
 
 const socketShape = z.object({ paths: z.array(z.string()), ino: z.number(), dev: z.number() });
-const recordShape = z.object({ pid: z.number().int().positive(), dataRoot: z.string(), socket: socketShape });
+const recordShape = z.object({
+  pid: z.number().int().positive(),
+  dataRoot: z.string(),
+  socket: socketShape,
+  sides: z.record(z.string(), socketShape).optional(),
+});
 
 /** The file of the API's socket, and the names that it may have. */
 export type SocketFile = z.output<typeof socketShape>;

@@ -7,7 +7,15 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { copyDescriptor } from '@skein/netlink';
 import { allProcesses, fromProc, processLink, signalProcess } from '../../base/processes.ts';
 import { lockHolder } from '../../base/state/index.ts';
-import { descriptors, type KeeperRecord, keeperFiles, leadsTo, readRecord, type SocketFile } from './files.ts';
+import {
+  descriptors,
+  type KeeperRecord,
+  keeperFiles,
+  leadsTo,
+  readRecord,
+  type SideName,
+  type SocketFile,
+} from './files.ts';
 
 /** Time for a keeper to start and to answer, or to exit, also on a busy host. In milliseconds. */
 const answerTimeoutMs = 20_000;
@@ -25,12 +33,14 @@ export function ask(link: Socket, request: string, timeoutMs: number): Promise<b
 
 export class FormerKeeper implements Disposable {
   readonly socket: SocketFile;
+  readonly sides: Readonly<Record<string, SocketFile>>;
   readonly #pid: number;
   readonly #execRoot: string;
   readonly #control: Socket;
 
-  private constructor({ pid, socket }: KeeperRecord, execRoot: string, control: Socket) {
+  private constructor({ pid, socket, sides = {} }: KeeperRecord, execRoot: string, control: Socket) {
     this.socket = socket;
+    this.sides = sides;
     this.#pid = pid;
     this.#execRoot = execRoot;
     this.#control = control;
@@ -47,9 +57,9 @@ export class FormerKeeper implements Disposable {
     return new FormerKeeper(record, execRoot, control);
   }
 
-  /** @returns a descriptor of the API's socket. @throws SystemError. */
-  copySocket(): number {
-    return copyDescriptor(descriptors.api, this.#pid);
+  /** @returns a descriptor of one of the API's sockets. @throws SystemError. */
+  copySocket(name: 'api' | SideName = 'api'): number {
+    return copyDescriptor(descriptors[name], this.#pid);
   }
 
   /** @returns whether the keeper has closed the containers' pipes and logs. */

@@ -20,6 +20,7 @@ import {
   type SocketFile,
 } from './files.ts';
 import { ask, FormerKeeper } from './former.ts';
+import { SideSockets } from './side-sockets.ts';
 
 /** The daemon writes a dot this often, in milliseconds. */
 const pulseMs = 5_000;
@@ -51,6 +52,7 @@ export interface KeeperOptions {
 
 /** The daemon calls `contact`, `takeOver`, `openSocket`, `start` and `wake`, in this order. */
 export class Keeper implements Disposable {
+  readonly sides = new SideSockets();
   readonly #options: KeeperOptions;
   readonly #former: FormerKeeper | undefined;
   #socket: { readonly fd: number; readonly file: SocketFile } | undefined;
@@ -83,6 +85,7 @@ export class Keeper implements Disposable {
     } catch (error) {
       logger.warn({ error: errorText(error) }, "cannot take the API's socket from the keeper");
     }
+    this.sides.takeOver(former, logger);
     if (await former.releaseOutput()) return;
     logger.warn('the keeper does not answer: ending it');
     await former.end('SIGKILL');
@@ -93,6 +96,8 @@ export class Keeper implements Disposable {
     if (this.#former === undefined) return;
     await this.#former.end();
     removeSocket(this.#former.socket);
+    for (const file of Object.values(this.#former.sides))
+      if (!this.sides.paths.includes(file.paths[0] ?? '')) removeSocket(file);
   }
 
   /**
@@ -142,6 +147,7 @@ export class Keeper implements Disposable {
     this.#former?.[Symbol.dispose]();
     if (this.#isSocketNew && this.#socket) removeSocket(this.#socket.file);
     this.#closeSocket();
+    this.sides[Symbol.dispose]();
   }
 
   #closeSocket(): void {
@@ -183,17 +189,23 @@ export class Keeper implements Disposable {
       '--max-semi-space-size=1',
     );
     const command = [process.execPath, ...words];
+    const sides = this.sides.forKeeper();
     const child = spawn('bash', ['-c', standby, 'skein-keeper', ...command], {
       cwd: files.directory,
       detached: true,
-      stdio: ['ignore', log, log, this.#socket.fd, control, 'pipe'],
+      stdio: ['ignore', log, log, this.#socket.fd, control, 'pipe', ...sides.fds],
     });
     child.once('error', (error) => ended(errorText(error))).unref();
     if (child.pid === undefined) return;
     try {
       writeCache(
         files.record,
-        JSON.stringify({ pid: child.pid, dataRoot, socket: this.#socket.file } satisfies KeeperRecord),
+        JSON.stringify({
+          pid: child.pid,
+          dataRoot,
+          socket: this.#socket.file,
+          sides: sides.files,
+        } satisfies KeeperRecord),
       );
     } catch (error) {
       child.kill('SIGKILL');

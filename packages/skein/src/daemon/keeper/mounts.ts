@@ -18,14 +18,15 @@ const patienceMs = 2_000;
 /** Logs what it cannot repair, and never rejects. */
 export async function renewSocketMounts(
   containers: readonly ContainerInspect[],
-  socketPath: string,
+  sockets: readonly string[],
   logger: Logger,
 ): Promise<void> {
   for (const { Name: container, State, Mounts } of containers.filter(({ State }) => State.Running)) {
     try {
       for (const { Type, Source, Destination, RW } of Mounts) {
-        if (Type !== 'bind' || !hasRemovedSource(State.Pid) || !(await isSameFile(Source, socketPath))) continue;
-        const words = ['keeper-rebind', socketPath, String(State.Pid), Destination, RW ? 'rw' : 'ro'];
+        if (Type !== 'bind' || !hasRemovedSource(State.Pid) || !(await isOneOf(Source, sockets))) continue;
+        // By this very name, so that the mount shows when the name gets another socket.
+        const words = ['keeper-rebind', Source, String(State.Pid), Destination, RW ? 'rw' : 'ro'];
         await run(process.execPath, ownCommand(...words), { timeout: timeoutMs });
         logger.info({ container, path: Destination }, "a container has the API's socket again");
       }
@@ -38,8 +39,11 @@ export async function renewSocketMounts(
 /** proc_pid_mountinfo(5). */
 const hasRemovedSource = (pid: number): boolean => processFile(pid, 'mountinfo').includes('//deleted ');
 
-async function isSameFile(source: string, socketPath: string): Promise<boolean> {
+async function isOneOf(source: string, sockets: readonly string[]): Promise<boolean> {
   const found = await userFiles.find(source, patienceMs).catch(ifDeadMount);
-  const socket = await userFiles.find(socketPath);
-  return found !== undefined && found.ino === socket?.ino && found.dev === socket.dev;
+  for (const path of sockets) {
+    const socket = await userFiles.find(path);
+    if (found !== undefined && found.ino === socket?.ino && found.dev === socket.dev) return true;
+  }
+  return false;
 }

@@ -7,7 +7,15 @@ import { nameProcess } from '../../base/processes.ts';
 import { layoutOf } from '../../base/state/layout.ts';
 import { lockHolder } from '../../base/state/lock.ts';
 import { KeeperOutput } from '../../runtime/container/process/keeper-output.ts';
-import { descriptors, keeperFiles, noRestart, readRecord, removeSocket, type SocketFile } from './files.ts';
+import {
+  descriptors,
+  type KeeperRecord,
+  keeperFiles,
+  noRestart,
+  readRecord,
+  removeSocket,
+  sideNames,
+} from './files.ts';
 import { GossipProcess } from './gossip-process.ts';
 import { Refusals } from './refusals.ts';
 
@@ -39,7 +47,7 @@ class KeeperRun {
   readonly #logger: Logger;
   readonly #output: KeeperOutput;
   readonly #gossip: GossipProcess;
-  readonly #refusals: Refusals;
+  readonly #refusals: Refusals[];
   /** Starting daemons, and whether each has asked for the output. BOUNDED by the processes of root. */
   readonly #daemons = new Map<Socket, boolean>();
   /** When the daemon that started this keeper was gone, as `performance.now()`. */
@@ -55,7 +63,8 @@ class KeeperRun {
     this.#logger = logger;
     this.#output = new KeeperOutput({ stateDirectory: containers, runDirectory: `${execRoot}/containers`, logger });
     this.#gossip = new GossipProcess(dataRoot, execRoot, logger);
-    this.#refusals = new Refusals(descriptors.api, logger);
+    const sides = sideNames.filter((name) => name in (readRecord(execRoot)?.sides ?? {}));
+    this.#refusals = ['api' as const, ...sides].map((name) => new Refusals(descriptors[name], logger));
   }
 
   /** @returns why it has ended. */
@@ -85,15 +94,15 @@ class KeeperRun {
     // A daemon connects before it locks, so its connection is known after this.
     await nextTurn();
     if (!wasAlone || this.#daemons.size > 0) return undefined;
-    if (holder !== undefined && holder !== process.ppid) return this.#giveUp(record.socket, 'an earlier release runs');
-    if (isOver && this.#output.isIdle()) return this.#giveUp(record.socket, 'no container runs');
-    this.#refusals.set(isOver);
+    if (holder !== undefined && holder !== process.ppid) return this.#giveUp(record, 'an earlier release runs');
+    if (isOver && this.#output.isIdle()) return this.#giveUp(record, 'no container runs');
+    for (const each of this.#refusals) each.set(isOver);
     this.#gossip.startIfDue();
     return undefined;
   }
 
-  #giveUp(socket: SocketFile, reason: string): string {
-    removeSocket(socket);
+  #giveUp({ socket, sides = {} }: KeeperRecord, reason: string): string {
+    for (const file of [socket, ...Object.values(sides)]) removeSocket(file);
     // The name server takes this as its signal to end.
     rmSync(keeperFiles(this.#execRoot).record, { force: true });
     return reason;
@@ -116,7 +125,7 @@ class KeeperRun {
 
   #followDaemon(daemon: Socket): void {
     this.#daemons.set(daemon, false);
-    this.#refusals.set(false);
+    for (const each of this.#refusals) each.set(false);
     daemon.on('error', () => daemon.destroy());
     daemon.once('data', () => {
       this.#daemons.set(daemon, true);

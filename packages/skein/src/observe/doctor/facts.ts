@@ -69,6 +69,8 @@ export type HostFacts = {
   readonly confinement?: {
     /** Running containers without protections that a new start would give them. `service` is '' for standalone ones. */
     readonly exposed: readonly { readonly name: string; readonly service: string; readonly lacks: readonly string[] }[];
+    /** Services and containers that bind docker.sock, while it serves Skein's own routes and nobody has chosen that. */
+    readonly withOwnRoutes?: readonly string[];
     /** The kernel has AppArmor, but the program that loads profiles is not installed. */
     readonly lacksAppArmorParser?: boolean;
   };

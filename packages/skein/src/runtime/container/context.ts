@@ -43,5 +43,5 @@ export function cgroupOf(
   { cgroupParent }: Context,
   { id, hostConfig }: Pick<ContainerRecord, 'id' | 'hostConfig'>,
 ): string {
-  return join('/', hostConfig.CgroupParent || cgroupParent, id);
+  return join('/', hostConfig.CgroupParent || cgroupParent, hostConfig.hasDockerCgroup ? `docker-${id}` : id);
 }

@@ -22,6 +22,7 @@ export interface ContainerDefaults {
   readonly runtime: string;
   /** Directories with descriptions of CDI devices. */
   readonly cdiDirectories: readonly string[];
+  readonly hasDockerCgroups?: boolean;
 }
 
 export const stockRuntime = 'runc';
@@ -62,6 +63,7 @@ export function withDefaults(host: HostConfig, defaults: ContainerDefaults): Hos
     ...(defaults.cgroupnsMode !== '' && { CgroupnsMode: host.CgroupnsMode || defaults.cgroupnsMode }),
     SecurityOpt: [...host.SecurityOpt, ...securityOptions.filter((option) => !names.has(optionName(option)))],
     ...((host.MaskedPaths?.length === 0 || host.ReadonlyPaths?.length === 0) && { keepsEmptyPaths: true }),
+    ...(defaults.hasDockerCgroups && !host.CgroupParent && { hasDockerCgroup: true }),
     Runtime: host.Runtime || defaults.runtime,
   };
 }

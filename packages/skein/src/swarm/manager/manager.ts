@@ -346,6 +346,7 @@ function createCluster(store: Store, { identity, localRoutes }: ManagerOptions, 
     ...cluster,
     rootCa: clusterRootCa(cluster.authority),
     waitsForVolumes: true,
+    answersForTasks: true,
     node: {
       id: identity.nodeId,
       availability: cluster.availability,

@@ -1,6 +1,6 @@
 /** The features that a task needs from its node. A node without them would ignore a setting, or fail the task. */
 import { linksLabel } from '../../base/compose-labels.ts';
-import { type Feature, hasFeature } from '../../base/index.ts';
+import { type Feature, hasFeature, socketLabel } from '../../base/index.ts';
 import { egressLabel, fromLabel } from '../../base/policy/index.ts';
 import type { Network, Node, Task } from '../../base/swarmkit/gen/objects_pb.js';
 import { hasBroadcast, readScopes } from '../spec/index.ts';
@@ -58,6 +58,12 @@ export const needs: readonly Need[] = [
     setting: 'an alias in links',
     remedy: 'run this version of Skein there, or give the linked service that alias on its network',
     applies: ({ task: { spec } }) => spec?.runtime.case === 'container' && linksLabel in spec.runtime.value.labels,
+  },
+  {
+    feature: 'engine-relay',
+    setting: socketLabel,
+    remedy: upgrade,
+    applies: ({ task: { spec } }) => spec?.runtime.case === 'container' && socketLabel in spec.runtime.value.labels,
   },
   {
     feature: 'policy',

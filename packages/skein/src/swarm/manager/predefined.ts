@@ -71,6 +71,7 @@ export interface NewCluster {
   };
   /** The default of the label skein.volumes is `wait`. */
   readonly waitsForVolumes?: boolean;
+  readonly answersForTasks?: boolean;
   readonly allocation?: NetworkAllocationOptions;
 }
 
@@ -92,6 +93,7 @@ export function createClusterObjects(store: Store, options: NewCluster): Cluster
       vxlanUdpPort: options.dataPathPort,
       wireguard: options.tunnel !== undefined,
       waitsForVolumes: options.waitsForVolumes ?? false,
+      answersForTasks: options.answersForTasks ?? false,
     });
     // The root is new, so there is nothing to rotate.
     if (cluster.rootCa) cluster.rootCa.lastForcedRotation = cluster.spec?.caConfig?.forceRotate ?? 0n;

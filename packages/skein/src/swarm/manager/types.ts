@@ -65,6 +65,9 @@ export interface Control {
   /** @returns the last change, and a line about each node that it waits for. @throws NotLeader while it is under way. */
   dataPathChange(): { change: DataPathChange | undefined; awaited: string[] };
 
+  /** Sets whether managers answer requests about the containers of other nodes' tasks. */
+  answerForTasks(isOn: boolean): void;
+
   /** The key that unlocks restarted managers, in Docker's form; '' if they are not locked. */
   unlockKey(): string;
   /** Lets the managers use a new unlock key. Writes nothing if they use it already. */

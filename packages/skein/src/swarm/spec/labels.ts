@@ -1,5 +1,5 @@
 /** Finds the mistakes in the labels for publishing, balancing and broadcast. */
-import { closest, devicesLabel, didYouMean, privilegedLabel } from '../../base/index.ts';
+import { closest, devicesLabel, didYouMean, privilegedLabel, socketLabel } from '../../base/index.ts';
 import { EndpointSpec_ResolutionMode, type NetworkSpec, type ServiceSpec } from '../../base/swarmkit/gen/specs_pb.js';
 import { balanceLabels, balancingProblems } from './balancing.ts';
 import { allPorts, isPublishLabel, publishLabelsLike, readScopes } from './port-scopes.ts';
@@ -46,10 +46,11 @@ export function serviceLabelProblems(spec: ServiceSpec): string[] {
         ? invalidLabel(key, 'it is for networks: set it when you create the network')
         : unknownLabel(key, [...fixedServiceLabels, ...publishLabelsLike(key.slice(0, 80), ports)], list),
     );
-  const misplaced = meantKeys(task?.runtime.case === 'container' ? task.runtime.value.labels : {}).map((key) =>
+  const ofContainer = task?.runtime.case === 'container' ? task.runtime.value.labels : {};
+  const misplaced = meantKeys(ofContainer).map((key) =>
     invalidLabel(key, 'it has no effect on a container: use --label, or deploy.labels in a stack file'),
   );
-  const forContainers = [devicesLabel, privilegedLabel]
+  const forContainers = [devicesLabel, privilegedLabel, socketLabel]
     .filter((key) => key in labels)
     .map((key) => invalidLabel(key, 'it has no effect on a service: use --container-label, or labels in a stack file'));
   const withoutBalancer = (endpoint?.mode === EndpointSpec_ResolutionMode.DNSRR ? balanceLabels : [])
@@ -60,6 +61,7 @@ export function serviceLabelProblems(spec: ServiceSpec): string[] {
     ...misplaced,
     ...forContainers,
     ...withoutBalancer,
+    ...choiceProblems(ofContainer, socketLabel, ['read', 'read,logs']),
     ...choiceProblems(labels, ingressSourceLabel, ['client', 'masquerade']),
     ...skippedChecks(labels).flatMap((name) => choiceProblems({ [skipLabel]: name }, skipLabel, skippableChecks)),
     ...balancingProblems(labels),

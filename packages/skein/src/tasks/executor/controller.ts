@@ -10,6 +10,7 @@ import {
   type RepeatedMessages,
   retryMs,
   SkeinError,
+  type SocketRole,
   unlessAborted,
 } from '../../base/index.ts';
 import type { Task } from '../../base/swarmkit/gen/objects_pb.js';
@@ -53,7 +54,7 @@ import { containerIdOf } from './names.ts';
 import { usesDefaultBridge } from './node-network.ts';
 import { usesHostNetwork } from './overlay-network.ts';
 import type { PinnedImages } from './pinned-images.ts';
-import { checkBindSources, mountSpec } from './task-mounts.ts';
+import { checkBindSources, mountSpec, withSocket } from './task-mounts.ts';
 import { openedPorts, taskNetworkSpec } from './task-network.ts';
 import type { TaskPulls } from './task-pulls.ts';
 
@@ -87,6 +88,8 @@ export interface ControllerContext {
     | 'findNodeNetwork'
   >;
   readonly node: () => TemplateContext['node'];
+  /** @returns the path of the host's socket for the label skein.socket. */
+  readonly socketPath?: ((role: SocketRole) => string) | undefined;
   readonly logger: Logger;
   /** For what repeats with each task. */
   readonly repeats: RepeatedMessages;
@@ -372,7 +375,7 @@ export class ContainerController implements TaskController {
       name: taskNameOf(this.#task),
       config: containerConfig(spec, this.containerId, template),
       imageId,
-      hostConfig: hostConfig(spec, template),
+      hostConfig: withSocket(hostConfig(spec, template), spec, this.#context.socketPath),
       ...network,
       files: taskFiles(spec, this.#dependencies, template),
       nameVolume: await lastingVolumes(this.#task, this.#context.runtime),

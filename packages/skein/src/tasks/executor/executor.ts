@@ -24,7 +24,7 @@ import type { ContainerRuntime } from '../../runtime/container/types.ts';
 import type { Dependencies, Executor, Fitness, TaskController } from '../../swarm/agent/types.ts';
 import { AttachmentController, type Attachments } from './attachments.ts';
 import { containerSpecOf } from './container-spec.ts';
-import { ContainerController } from './controller.ts';
+import { ContainerController, type ControllerContext } from './controller.ts';
 import { ExclusiveSlots } from './exclusive-slots.ts';
 import { isOverlay, overlayNetworkOf } from './overlay-network.ts';
 import { type DownloadImage, PinnedImages } from './pinned-images.ts';
@@ -70,6 +70,7 @@ export interface ContainerExecutorOptions {
   /** @returns this node's trust root and issuer. */
   readonly tlsInfo: () => NodeTLSInfo | undefined;
   readonly isManager?: () => boolean;
+  readonly socketPath?: ControllerContext['socketPath'];
   readonly fitness?: Fitness;
   /** @returns whether the daemon is stopping in order to restart. */
   readonly isRestarting?: () => boolean;
@@ -188,6 +189,7 @@ export class ContainerExecutor implements Executor, AsyncDisposable {
       slots: this.#slots,
       network: this.#options.network,
       node: () => node,
+      socketPath: this.#options.socketPath,
       logger: this.#options.logger,
       repeats: this.#repeats,
       admit,

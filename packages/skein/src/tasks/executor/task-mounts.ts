@@ -1,9 +1,11 @@
 /** Converts the mounts of a task to those of its container. */
+
+import { type SocketRole, socketRoleOf } from '../../base/host-access.ts';
 import { invalid } from '../../base/index.ts';
 import type { ContainerSpec } from '../../base/swarmkit/gen/specs_pb.js';
 import { type Mount, Mount_BindOptions_Propagation, Mount_Type } from '../../base/swarmkit/gen/types_pb.js';
 import { isDockerPath, userFiles } from '../../runtime/container/index.ts';
-import type { BindOptions, MountSpec, TmpfsOptions, VolumeOptions } from '../../runtime/container/types.ts';
+import type { BindOptions, HostConfig, MountSpec, TmpfsOptions, VolumeOptions } from '../../runtime/container/types.ts';
 import { expandTemplate, type TemplateContext } from '../../swarm/template/index.ts';
 
 /** @returns the Engine API's `Mount`. @throws SkeinError InvalidArgument for an unsupported type. */
@@ -67,4 +69,18 @@ export async function checkBindSources(spec: ContainerSpec, context: TemplateCon
     if (!isDockerPath(source) && !(await userFiles.resolve(source)))
       throw invalid(`invalid bind mount source, source path not found: ${source}`);
   }
+}
+
+/** Adds the socket of the label skein.socket. */
+export function withSocket(
+  host: HostConfig,
+  { labels }: ContainerSpec,
+  pathOf: ((role: SocketRole) => string) | undefined,
+): HostConfig {
+  const role = socketRoleOf(labels);
+  if (role === undefined || pathOf === undefined) return host;
+  return {
+    ...host,
+    Mounts: [...host.Mounts, { Type: 'bind', Source: pathOf(role), Target: '/var/run/docker.sock', ReadOnly: true }],
+  };
 }

@@ -814,6 +814,13 @@ export declare type Cluster = Message<"docker.swarmkit.v1.Cluster"> & {
   waitsForVolumes: boolean;
 
   /**
+   * Skein's own: managers answer requests about the containers of tasks on other nodes.
+   *
+   * @generated from field: bool answers_for_tasks = 1005;
+   */
+  answersForTasks: boolean;
+
+  /**
    * Skein's own: as DataPath.mtu.
    *
    * @generated from field: uint32 data_path_mtu = 1020;

@@ -2,8 +2,10 @@
 import { CommandError } from '../../../base/command-error.ts';
 import { command } from '../../command/command.ts';
 import type { Flags } from '../../command/flags.ts';
+import { roleFlags, roleOf } from '../role-flags.ts';
 import { checkInterface } from './addresses.ts';
 import { connectCluster } from './connect.ts';
+import { grant, revoke } from './grants.ts';
 import { addHost, createCluster, type JoinOptions } from './join.ts';
 import { defaultSource } from './packages.ts';
 import { removeHost } from './remove.ts';
@@ -86,4 +88,18 @@ const upgrade = command(
     upgradeCluster(context, { ...joinOptions(flags), backup: flags.text('backup'), skip: flags.list('skip') }),
 );
 
-export const clusterCommands = [add, connect, create, remove, upgrade];
+const grantCommand = command(
+  'grant [OPTIONS] NAME PUBLIC_KEY_FILE',
+  'Let an ssh key use the cluster with a limited role',
+  roleFlags,
+  (context, flags, [name = '', file = '']) => grant(context, roleOf(name, flags), file),
+);
+
+const revokeCommand = command(
+  'revoke NAME',
+  "Remove a key's role, and end its connections",
+  '',
+  (context, _flags, [name = '']) => revoke(context, name),
+);
+
+export const clusterCommands = [add, connect, create, grantCommand, remove, revokeCommand, upgrade];

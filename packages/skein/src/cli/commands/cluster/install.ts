@@ -67,7 +67,7 @@ const admitUser = `
 if [ -n "$SUDO_USER" ] && [ "$SUDO_USER" != root ]; then
   groupadd --force --system docker
   usermod --append --groups docker "$SUDO_USER"
-  [ ! -e ${socketPath} ] || chgrp docker ${socketPath}
+  for socket in ${socketPath} /run/docker.sock; do [ ! -e $socket ] || chgrp docker $socket; done
 fi`;
 
 /** @returns a script that shows a log's last line every five seconds, until its shell ends. apt names there who has its lock. */

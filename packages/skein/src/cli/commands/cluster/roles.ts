@@ -1,6 +1,7 @@
 /** Which nodes become managers, which may go, and in which order they are upgraded. Pure. */
 import type { SwarmNode } from '../../../base/engine-api/index.ts';
 import { sshLabel } from '../../client/managers.ts';
+import { program } from '../../program.ts';
 
 export const wantedManagers = 3;
 const oldestEtcd = '3.4';
@@ -101,3 +102,6 @@ export function problemOf(node: SwarmNode): string | undefined {
   if (isManager(node)) return isReachable(node) ? undefined : `the manager ${nameOf(node)} is not reachable`;
   return node.ManagerStatus ? `${nameOf(node)} is still a manager` : undefined;
 }
+
+export const addressObstacle = (node: SwarmNode): string =>
+  `${nameOf(node)} has no ssh address: run "${program} node update --label-add ${sshLabel}=ssh://root@HOST ${node.ID}"`;

@@ -19,7 +19,7 @@ import type { JoinOptions } from './join.ts';
 import { type Existing, lockedObstacle, nodeOf, readSwarm } from './join-plan.ts';
 import { packageFor, packagesFor } from './packages.ts';
 import { announce, examine, failuresIn, HostLines, refuse, resumably, settledReport } from './report.ts';
-import { isManager, nameOf, problemOf, sshOf, upgradeOrder } from './roles.ts';
+import { addressObstacle, isManager, nameOf, problemOf, sshOf, upgradeOrder } from './roles.ts';
 import { allOf, Server } from './server.ts';
 import { type Surveyed, surveyAll } from './survey.ts';
 
@@ -93,9 +93,6 @@ export async function upgradeCluster(context: Context, options: UpgradeOptions):
   });
   out.write(`${reportText(report)}All hosts run Skein ${version}.\n`);
 }
-
-const addressObstacle = (node: SwarmNode): string =>
-  `${nameOf(node)} has no ssh address: run "${program} node update --label-add ${sshLabel}=ssh://root@HOST ${node.ID}"`;
 
 function identityObstacles(host: Surveyed, expected: readonly SwarmNode[]): string[] {
   const { server, facts } = host;

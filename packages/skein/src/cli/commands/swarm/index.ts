@@ -136,20 +136,23 @@ const leave = command(
   },
 );
 
-const volumesFlag = `
+const ownFlags = `
+  --remote-containers  Let managers answer logs, exec, inspect, stats, top and cp for tasks on other nodes (on in new swarms)
   --volumes string  What a task does if the node of its volumes cannot run it, unless its service has the label skein.volumes (wait, follow)
 `;
 
 const update = command(
   'update [OPTIONS]',
   'Update the swarm',
-  networkFlags + settingFlags + volumesFlag,
+  networkFlags + settingFlags + ownFlags,
   async (context, flags) => {
     const Default = flags.text('volumes');
     if (flags.changed('volumes') && !['wait', 'follow'].includes(Default))
       throw new CommandError(`invalid --volumes ${JSON.stringify(Default)}: use wait or follow`);
     await updateNetwork(context, flags);
     if (Default) await context.client.send('/skein/volumes/default', { body: { Default } });
+    if (flags.changed('remote-containers'))
+      await context.client.send('/skein/swarm/remote-containers', { body: { Enabled: flags.on('remote-containers') } });
     await updateSwarm(context, (spec) => applySettings(spec, flags, false));
     context.out.write('Swarm updated.\n');
     if (flags.on('autolock')) await printUnlockKey(context);

@@ -10,13 +10,14 @@ type Exposed = NonNullable<HostFacts['confinement']>['exposed'][number];
 
 export function checkConfinement({ hosts }: View): Finding[] {
   return hosts.flatMap(({ node: { hostname }, confinement }) => {
-    const { exposed = [], lacksAppArmorParser } = confinement ?? {};
+    const { exposed = [], withOwnRoutes = [], lacksAppArmorParser } = confinement ?? {};
     const { open = [], outdated = [] } = Object.groupBy(exposed, ({ lacks }) =>
       lacks.every((protection) => extraLayers.includes(protection)) ? 'outdated' : 'open',
     );
     return [
       ...open.map((container) => notConfined(hostname, container)),
       ...(outdated.length > 0 ? [olderDefaults(hostname, outdated)] : []),
+      ...(withOwnRoutes.length > 0 ? [ownRoutes(hostname, withOwnRoutes)] : []),
       ...(lacksAppArmorParser ? [noParser(hostname)] : []),
     ];
   });
@@ -41,6 +42,16 @@ function olderDefaults(hostname: string, containers: readonly Exposed[]): Findin
     subject: `${hostname}: a restart adds newer protections to ${[...names].join(', ')}`,
     remedy: restart(hostname, containers),
     evidence: containers.map(({ name, lacks }) => `${name} runs without ${lacks.join(', ')}`),
+  };
+}
+
+function ownRoutes(hostname: string, names: readonly string[]): Finding {
+  return {
+    check: 'host',
+    severity: 'warn',
+    subject: `${hostname}: docker.sock serves Skein's own routes to ${[...new Set(names)].join(', ')}`,
+    affects: "a proxy such as Portainer passes them on unchecked, so its users could get the swarm's secrets",
+    remedy: `on ${hostname}, set "limit-docker-socket" to true in daemon.json and restart skeind, or to false to end this warning`,
   };
 }
 

@@ -130,6 +130,8 @@ export interface HostConfig {
    * stored an empty list where the request had none.
    */
   keepsEmptyPaths?: true;
+  /** Not in Docker's: its cgroup is `docker-ID`, by which Netdata knows a container. */
+  hasDockerCgroup?: true;
   /** Initial size of the terminal: height and width. */
   ConsoleSize?: number[];
   /** The fields below are stored and shown here; the caller that creates the container implements them. */

@@ -23,6 +23,7 @@ type ClusterControl =
   | 'cluster'
   | 'updateCluster'
   | 'unlockKey'
+  | 'answerForTasks'
   | 'confirmUnlockKey'
   | 'changeNetwork'
   | 'dataPathChange';
@@ -66,6 +67,8 @@ export function clusterControl({ store, dataPath }: ControlOptions): Pick<Contro
       const found = unlockKeyOf(store.view(theCluster));
       return found ? formatUnlockKey(found.key) : '';
     },
+    answerForTasks: (answersForTasks) =>
+      void store.update((tx) => tx.update('cluster', { ...theCluster(tx), answersForTasks })),
     confirmUnlockKey: (shown) => {
       const cluster = withKnownKey(store.view(theCluster), parseUnlockKey(shown));
       if (cluster) store.update((tx) => tx.update('cluster', cluster));

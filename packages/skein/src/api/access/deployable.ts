@@ -1,0 +1,186 @@
+/** The specs that the role `deploy` may write. None of them reaches the host or another stack. */
+import { containerNamesLabel, linksLabel } from '../../base/compose-labels.ts';
+import type * as api from '../../base/engine-api/index.ts';
+import type { Service } from '../../base/swarmkit/gen/objects_pb.js';
+import type { ServiceSpec } from '../../base/swarmkit/gen/specs_pb.js';
+import { defaultCapabilities } from '../../runtime/container/index.ts';
+import type { Control } from '../../swarm/manager/types.ts';
+import type { ReadTransaction } from '../../swarm/store/index.ts';
+import type { NetworkCreateBody } from '../convert/node-network.ts';
+import { serviceSpec } from '../convert/service.ts';
+import { type Fields, firstUnlisted, whole } from './fields.ts';
+import { type DeployRole, refusal } from './roles.ts';
+import { isNameOf, isOwn, requireOwn, requireOwnName, stackLabel } from './stack-owner.ts';
+
+const attachments = whole('Target Aliases');
+
+const serviceFields: Fields = {
+  ...whole('Name Labels Mode UpdateConfig RollbackConfig EndpointSpec'),
+  Networks: attachments,
+  TaskTemplate: {
+    ...whole('RestartPolicy Placement ForceUpdate Runtime LogDriver'),
+    Resources: { ...whole('Limits SwapBytes MemorySwappiness'), Reservations: whole('NanoCPUs MemoryBytes') },
+    Networks: attachments,
+    ContainerSpec: {
+      ...whole(`Image Labels Command Args Hostname Env Dir User Groups Init StopSignal TTY OpenStdin ReadOnly StopGracePeriod Healthcheck
+        Hosts DNSConfig Secrets Configs Isolation Sysctls CapabilityAdd CapabilityDrop Ulimits OomScoreAdj`),
+      Privileges: { NoNewPrivileges: true, Seccomp: whole('Mode'), AppArmor: whole('Mode') },
+      Mounts: {
+        ...whole('Type Source Target ReadOnly Consistency TmpfsOptions'),
+        VolumeOptions: { ...whole('NoCopy Subpath Labels'), DriverConfig: whole('Name') },
+      },
+    },
+  },
+};
+
+const networkFields: Fields = {
+  ...whole('Name Labels Driver Scope EnableIPv4 EnableIPv6 Internal Attachable'),
+  IPAM: whole('Driver Config'),
+  Options: whole('encrypted com.docker.network.driver.mtu'),
+};
+
+/** Of Skein's own labels, these concern only the object that has them. */
+const harmlessLabel =
+  /^skein\.(stack\.|publish\.|balance\.|policy\.|schedule|volumes|(failover|ingress\.source|doctor\.skip|broadcast|cache)$)/;
+/** Docker's API, and the swarm's own. A published port would take them from the host, like those below 1024. */
+const hostPorts = [2375, 2376, 2377, 4789, 7946];
+
+/** Throws a refusal unless the condition holds. */
+type Require = (condition: boolean, what: string) => void;
+
+const requirer =
+  (role: DeployRole): Require =>
+  (condition, what) => {
+    if (!condition) throw refusal(role, what);
+  };
+
+function checkFields(require: Require, value: unknown, fields: Fields): void {
+  const unlisted = firstUnlisted(value, fields);
+  require(unlisted === undefined, `set ${unlisted}`);
+}
+
+function checkLabels(
+  require: Require,
+  stack: string,
+  labels: Readonly<Record<string, string>> | null | undefined,
+): void {
+  for (const [key, value] of Object.entries(labels ?? {}))
+    require(key === stackLabel
+      ? value === stack
+      : !key.startsWith('skein.') || harmlessLabel.test(key), `set the label ${key}=${value}`);
+}
+
+export function checkNetwork(tx: ReadTransaction, role: DeployRole, body: NetworkCreateBody): void {
+  const require = requirer(role);
+  checkLabels(require, requireOwnName(tx, role, 'network', body.Name, body.Labels), body.Labels);
+  checkFields(require, body, networkFields);
+  require(body.Driver === 'overlay', `create a network with the driver ${body.Driver || 'bridge'}: use overlay`);
+}
+
+/** Checks all that does not refer to other objects, which need not exist yet. @returns the stack. */
+export function checkSettings(tx: ReadTransaction, role: DeployRole, spec: ServiceSpec): string {
+  const require = requirer(role);
+  // The JSON of the decoded spec has one spelling for each field.
+  const shown: api.ServiceSpec = serviceSpec.encode(spec);
+  const { Name = '', Labels, TaskTemplate: task, EndpointSpec } = shown;
+  const stack = requireOwnName(tx, role, 'service', Name ?? '', Labels);
+  require(spec.task?.runtime.case === 'container', 'run anything but containers');
+  for (const mount of task?.ContainerSpec?.Mounts ?? []) checkMount(tx, role, stack, mount);
+  checkFields(require, shown, serviceFields);
+  checkLabels(require, stack, Labels);
+  checkContainer(require, stack, task?.ContainerSpec ?? {});
+  require((Labels?.[containerNamesLabel] ?? `${stack}-`).startsWith(
+    `${stack}-`,
+  ), `set ${containerNamesLabel} to another stack's`);
+  for (const volume of Labels?.['skein.volumes.with']?.split(',') ?? [])
+    require(isNameOf(tx, stack, volume), `follow the volume ${volume}`);
+  const driver = task?.LogDriver?.Name || 'json-file';
+  require(['json-file', 'local', 'none'].includes(driver), `use the log driver ${driver}, which runs on the host`);
+  // Without a name, the options would go to the host's default driver.
+  require(Boolean(task?.LogDriver?.Name) ||
+    Object.keys(task?.LogDriver?.Options ?? {}).length === 0, 'set log options without a driver');
+  for (const port of (EndpointSpec?.Ports ?? []).map(({ PublishedPort }) => PublishedPort ?? 0))
+    require([0, 80, 443].includes(port) ||
+      (port >= 1024 && !hostPorts.includes(port)), `publish the host's port ${port}`);
+  return stack;
+}
+
+function checkContainer(require: Require, stack: string, container: api.ContainerSpec): void {
+  const { Labels, CapabilityAdd, Privileges, Ulimits, OomScoreAdj } = container;
+  const { [linksLabel]: _, ...labels } = Labels ?? {};
+  checkLabels(require, stack, labels);
+  const bare = (capability: string): string => capability.toUpperCase().replace(/^CAP_/, '');
+  for (const capability of CapabilityAdd ?? [])
+    require(defaultCapabilities.map(bare).includes(bare(capability)), `add the capability ${capability}`);
+  for (const [name, profile] of Object.entries({ seccomp: Privileges?.Seccomp, AppArmor: Privileges?.AppArmor }))
+    require((profile?.Mode || 'default') === 'default', `change the ${name} profile`);
+  for (const { Name } of Ulimits ?? []) require(!/^(rtprio|nice)$/i.test(Name ?? ''), `set the ulimit ${Name}`);
+  require(Number(OomScoreAdj ?? 0) >= 0, 'lower OomScoreAdj');
+}
+
+function checkMount(
+  tx: ReadTransaction,
+  role: DeployRole,
+  stack: string,
+  { Type, Source, VolumeOptions }: api.Mount,
+): void {
+  const require = requirer(role);
+  require(Type === 'volume' || Type === 'tmpfs', `mount the ${Type || 'bind'} ${Source}: use a volume or a config`);
+  require((VolumeOptions?.DriverConfig?.Name || 'local') ===
+    'local', `use the volume driver ${VolumeOptions?.DriverConfig?.Name}`);
+  checkLabels(require, stack, VolumeOptions?.Labels);
+  if (!Source) return;
+  // Other templates could yield any name.
+  const name = Source.replaceAll('{{.Task.Slot}}', '1');
+  const isForeign = ({ spec }: Service): boolean =>
+    !isOwn(role, spec?.annotations?.labels) &&
+    spec?.task?.runtime.case === 'container' &&
+    spec.task.runtime.value.mounts.some(({ source }) => source.replaceAll('{{.Task.Slot}}', '1') === name);
+  const isOwnVolume = /^[\w.-]+$/.test(name) && isNameOf(tx, stack, name) && !tx.list('service').some(isForeign);
+  require(isOwnVolume, `mount the volume ${Source}: its name has to begin with ${stack}_, and no other stack may use it`);
+}
+
+/** Checks a whole spec, whose networks have names or IDs. */
+export function checkService(control: Control, role: DeployRole, spec: ServiceSpec): void {
+  const require = requirer(role);
+  control.store.view((tx) => {
+    checkSettings(tx, role, spec);
+    const container = spec.task?.runtime.case === 'container' ? spec.task.runtime.value : undefined;
+    for (const { secretId } of container?.secrets ?? [])
+      requireOwn(role, 'secret', tx.get('secret', secretId)?.spec?.annotations);
+    for (const { configId } of container?.configs ?? [])
+      requireOwn(role, 'config', tx.get('config', configId)?.spec?.annotations);
+  });
+  for (const { target, aliases } of spec.task?.networks ?? []) {
+    const { id, spec: network } = control.findNetwork(target);
+    const name = network?.annotations?.name ?? '';
+    if (isOwn(role, network?.annotations?.labels)) continue;
+    require(role.Networks.includes(name), `use the network ${name}: grant it with --network`);
+    const taken = control.store.view((tx) => namesAround(tx, role, id));
+    for (const alias of [...aliases, hostnameOf(spec)].filter(Boolean))
+      require(/^[\w-]+$/.test(alias) &&
+        !taken.some((each) =>
+          each.test(alias),
+        ), `take the name ${alias} on the shared network ${name}, where it could stand for another server: choose another one, without a dot`);
+  }
+}
+
+const hostnameOf = ({ task }: ServiceSpec): string =>
+  task?.runtime.case === 'container' ? task.runtime.value.hostname : '';
+
+/** @returns patterns of the names that other stacks' services on a network look up: those on all their networks. */
+function namesAround(tx: ReadTransaction, role: DeployRole, networkId: string): RegExp[] {
+  const others = tx.list('service').flatMap(({ spec }) => (spec && !isOwn(role, spec.annotations?.labels) ? spec : []));
+  const targetsOf = ({ task }: ServiceSpec): string[] => task?.networks.map(({ target }) => target) ?? [];
+  const around = new Set(others.map(targetsOf).flatMap((targets) => (targets.includes(networkId) ? targets : [])));
+  const exactly = (name: string, rest = ''): RegExp => new RegExp(`^${name.replace(/\W/g, '.')}${rest}$`, 'i');
+  return others.flatMap((spec) => {
+    const attached = spec.task?.networks.filter(({ target }) => around.has(target)) ?? [];
+    if (attached.length === 0) return [];
+    const names = [spec.annotations?.name ?? '', hostnameOf(spec), ...attached.flatMap(({ aliases }) => aliases)];
+    return [
+      ...names.map((name) => exactly(name)),
+      exactly(spec.annotations?.labels[containerNamesLabel] ?? '', '-\\d+'),
+    ];
+  });
+}

@@ -1,0 +1,191 @@
+/** The routes of each role. A route that is not listed here is refused before its handler runs. */
+import type * as api from '../../base/engine-api/index.ts';
+import type { ConfigSpec, SecretSpec } from '../../base/swarmkit/gen/specs_pb.js';
+import type { Control } from '../../swarm/manager/types.ts';
+import { networkCreateBody, withIpv6 } from '../convert/node-network.ts';
+import { configSpec, secretSpec } from '../convert/secret.ts';
+import { serviceSpec } from '../convert/service.ts';
+import { pathParameter } from '../parameters.ts';
+import { checkBody } from '../routes/cluster-volumes.ts';
+import { labelsBody } from '../routes/network-growth.ts';
+import { findNetwork } from '../routes/networks.ts';
+import { decodeBody, decodeOwnBody } from '../schema.ts';
+import type { Call, Engine, Route } from '../types.ts';
+import { checkNetwork, checkService, checkSettings } from './deployable.ts';
+import { type Fields, pick } from './fields.ts';
+import { type DeployRole, type Role, refusal } from './roles.ts';
+import { isOwn, requireOwn, requireOwnName } from './stack-owner.ts';
+import { visible } from './visible.ts';
+
+export interface Rule {
+  /** Runs just before the handler. @throws SkeinError PermissionDenied */
+  readonly check?: (call: Call) => void | Promise<void>;
+  /** Reduces the answer's JSON. */
+  readonly view?: (answer: unknown) => unknown;
+}
+
+/** By `METHOD path`. */
+type Rules = Readonly<Record<string, Rule>>;
+
+/** The answer holds nothing to hide. */
+const open: Rule = {};
+const showing = (fields: Fields): Rule => ({ view: (answer) => pick(answer, fields) });
+const listAndItems = (path: string, rule: Rule): Rules => ({ [`GET ${path}`]: rule, [`GET ${path}/:id`]: rule });
+
+const common: Rules = {
+  'GET /_ping': open,
+  'HEAD /_ping': open,
+  'GET /version': open,
+  'GET /skein/features': open,
+  'GET /info': showing(visible.info),
+  ...listAndItems('/nodes', showing(visible.node)),
+};
+
+const reading: Rules = {
+  ...common,
+  ...listAndItems('/services', showing(visible.service)),
+  ...listAndItems('/tasks', showing(visible.task)),
+  ...listAndItems('/networks', showing(visible.network)),
+  ...listAndItems('/secrets', showing(visible.file)),
+  ...listAndItems('/configs', showing(visible.file)),
+  'GET /networks/': showing(visible.network),
+  'GET /containers/json': showing(visible.containerSummary),
+  'GET /containers/:id/json': showing(visible.container),
+  'GET /containers/:id/stats': open,
+  'GET /images/json': showing(visible.image),
+  'GET /volumes': showing(visible.volumes),
+  'GET /volumes/:name': showing(visible.volume),
+  // `Call.isLimited` reduces the events before they are filtered, or a filter could guess a command.
+  'GET /events': open,
+};
+
+const logs: Rules = { 'GET /containers/:id/logs': open, 'GET /services/:id/logs': open, 'GET /tasks/:id/logs': open };
+
+const idOf = (call: Call): string => pathParameter(call, 'id');
+/** @param isShown gets the items of the route's answer. */
+const only = <Item>(isShown: (item: Item) => boolean): Rule => ({
+  view: (answer) => (answer as Item[]).filter(isShown),
+});
+
+function serviceRules(control: () => Control, role: DeployRole): Rules {
+  const own = (call: Call) => {
+    const service = control().findService(idOf(call));
+    requireOwn(role, 'service', service.spec?.annotations);
+    return service;
+  };
+  const ofOwn: Rule = { check: (call) => void own(call) };
+  const ofOwnTask: Rule = {
+    check: (call) => requireOwn(role, 'service', control().findTask(idOf(call)).serviceAnnotations),
+  };
+  const checkWritten = async (call: Call) =>
+    checkService(control(), role, serviceSpec.decode(await call.json(), 'ServiceSpec'));
+  return {
+    'GET /services': only<api.Service>(({ Spec }) => isOwn(role, Spec?.Labels)),
+    'GET /services/:id': ofOwn,
+    'GET /services/:id/logs': ofOwn,
+    'DELETE /services/:id': ofOwn,
+    'POST /services/create': { check: checkWritten },
+    'POST /services/:id/update': {
+      check: async (call) => {
+        const { previousSpec } = own(call);
+        // The earlier spec may have privileges that an administrator has taken away since.
+        if (call.query.get('rollback') !== 'previous') await checkWritten(call);
+        else if (previousSpec) checkService(control(), role, previousSpec);
+      },
+    },
+    'GET /tasks': only<api.Task>(({ ID }) =>
+      control().store.view((tx) => isOwn(role, tx.get('task', ID ?? '')?.serviceAnnotations?.labels)),
+    ),
+    'GET /tasks/:id': ofOwnTask,
+    'GET /tasks/:id/logs': ofOwnTask,
+    'POST /skein/volumes/check': {
+      check: async (call) => {
+        const { Services } = decodeOwnBody(checkBody, await call.json());
+        for (const spec of Services)
+          control().store.view((tx) => checkSettings(tx, role, serviceSpec.decode(spec, 'ServiceSpec')));
+      },
+    },
+  };
+}
+
+function fileRules(control: () => Control, role: DeployRole, kind: 'secret' | 'config'): Rules {
+  const checkOwn = (call: Call): void =>
+    requireOwn(role, kind, control()[kind === 'secret' ? 'findSecret' : 'findConfig'](idOf(call)).spec?.annotations);
+  const checkWritten = async (call: Call): Promise<void> => {
+    const spec: SecretSpec | ConfigSpec = (kind === 'secret' ? secretSpec : configSpec).decode(
+      await call.json(),
+      'Spec',
+    );
+    const { name = '', labels } = spec.annotations ?? {};
+    control().store.view((tx) => requireOwnName(tx, role, kind, name, labels));
+    if ('driver' in spec && spec.driver?.name) throw refusal(role, 'use a driver for secrets');
+  };
+  return {
+    [`GET /${kind}s`]: only<api.DataObject>(({ Spec }) => isOwn(role, Spec?.Labels)),
+    [`GET /${kind}s/:id`]: { check: checkOwn },
+    [`DELETE /${kind}s/:id`]: { check: checkOwn },
+    [`POST /${kind}s/create`]: { check: checkWritten },
+    [`POST /${kind}s/:id/update`]: { check: (call) => checkWritten(call).then(() => checkOwn(call)) },
+  };
+}
+
+function networkRules(engine: Engine, role: DeployRole): Rules {
+  const isGranted = ({ Name, Labels, Scope }: api.Network): boolean =>
+    Scope === 'swarm' && (isOwn(role, Labels) || role.Networks.includes(Name ?? ''));
+  const shown = { ...visible.network, Containers: {}, Options: true } as const;
+  const list: Rule = { view: (answer) => pick((answer as api.Network[]).filter(isGranted), shown) };
+  return {
+    'GET /networks': list,
+    'GET /networks/': list,
+    'GET /networks/:id': {
+      view: (answer) => {
+        const network = answer as api.Network;
+        if (isGranted(network)) return pick(network, shown);
+        throw refusal(role, `use the network ${network.Name}: grant it with --network`);
+      },
+    },
+    'POST /networks/create': {
+      check: async (call) => {
+        const body = withIpv6(decodeBody(networkCreateBody, await call.json(), 'NetworkCreateRequest'));
+        engine.swarm.control().store.view((tx) => checkNetwork(tx, role, body));
+      },
+    },
+    'DELETE /networks/:id': {
+      check: (call) => {
+        const { Name, Labels, Scope } = findNetwork(engine, idOf(call), '');
+        if (Scope !== 'swarm' || !isOwn(role, Labels)) throw refusal(role, `remove the network ${Name}`);
+      },
+    },
+    'POST /skein/networks/:id/labels': {
+      check: async (call) => {
+        requireOwn(role, 'network', engine.swarm.control().findNetwork(idOf(call)).spec?.annotations);
+        const { Add, Remove } = decodeBody(labelsBody, await call.json(), 'NetworkLabels');
+        const other = [...Object.keys(Add), ...Remove].find((key) => !key.startsWith('skein.policy.'));
+        if (other !== undefined) throw refusal(role, `change the label ${other} of a network`);
+      },
+    },
+  };
+}
+
+function rulesOf(engine: Engine, role: Role): Rules {
+  if (role.Role === 'read') return role.Logs ? { ...reading, ...logs } : reading;
+  const control = (): Control => engine.swarm.control();
+  return {
+    ...common,
+    'GET /distribution/*': open,
+    ...serviceRules(control, role),
+    ...fileRules(control, role, 'secret'),
+    ...fileRules(control, role, 'config'),
+    ...networkRules(engine, role),
+  };
+}
+
+export const keyOf = ({ method, path }: Route): string => `${method} ${path}`;
+
+/** @throws SkeinError PermissionDenied */
+export function ruleFor(engine: Engine, role: Role, route: Route): Rule {
+  const rule = rulesOf(engine, role)[keyOf(route)];
+  if (rule !== undefined) return rule;
+  const remedy = role.Role === 'read' && keyOf(route) in logs ? ': logs have to be granted too' : '';
+  throw refusal(role, `call ${keyOf(route)}${remedy}`);
+}

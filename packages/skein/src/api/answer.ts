@@ -1,0 +1,63 @@
+/** Takes a request from its route to its reply: the client's role, other nodes, the leader, and the audit log. */
+import { SkeinError } from '../base/index.ts';
+import { audit, type Role, type Rule, resultOf, ruleFor } from './access/index.ts';
+import { httpStatus } from './errors.ts';
+import { answerAsManager, type OriginalRequest } from './leader.ts';
+import { relayed } from './relay.ts';
+import type { Call, Engine, Handler, Reply, Route } from './types.ts';
+
+export interface Client {
+  /** For the audit log. */
+  readonly via: string;
+  readonly role?: Role | undefined;
+  /** @throws SkeinError for a request that this way to the daemon does not serve. */
+  readonly check?: ((route: Route, call: Call) => void) | undefined;
+  /** Another node has got the request first, and audits it. */
+  readonly isNode?: boolean;
+}
+
+export async function answer(
+  engine: Engine,
+  route: Route,
+  given: Call,
+  original: OriginalRequest,
+  client: Client,
+): Promise<Reply> {
+  const { via, role, isNode } = client;
+  let body: unknown;
+  const json = async (): Promise<unknown> => {
+    body = await given.json();
+    return body;
+  };
+  const call = { ...given, json };
+  const note = (result: number | 'begun'): void => {
+    if (!isNode) audit(engine.logger, { via, role, route, path: call.path, query: call.query, body }, result);
+  };
+  try {
+    client.check?.(route, call);
+    const rule = role ? ruleFor(engine, role, route) : {};
+    const remote = isNode ? undefined : await relayed(engine, route, call, original.url, role);
+    const reply =
+      remote ?? reduced(await answerAsManager(engine.swarm, checked(route.handler, rule), call, original), rule);
+    note(resultOf(reply));
+    return reply;
+  } catch (error) {
+    note(httpStatus(error));
+    throw error;
+  }
+}
+
+const checked = (handler: Handler, { check }: Rule): Handler =>
+  check === undefined
+    ? handler
+    : async (call) => {
+        await check(call);
+        return await handler(call);
+      };
+
+function reduced(reply: Reply, { view }: Rule): Reply {
+  if (view === undefined) return reply;
+  if (reply.kind === 'json') return { ...reply, value: view(reply.value) };
+  if (reply.kind === 'forwarded') reply.response.destroy();
+  throw new SkeinError('Unavailable', "this manager cannot reduce the leader's answer to the client's role: ask again");
+}

@@ -1,0 +1,25 @@
+/** The flags that describe a role. */
+import { CommandError } from '../../base/command-error.ts';
+import type { AccessRequest } from '../../base/engine-api/index.ts';
+import type { Flags } from '../command/flags.ts';
+
+export const roleFlags = `
+  --logs             With the role read: also allow logs
+  --network strings  With the role deploy: a network of others that the stacks may use
+  --role string      Limit the client to a role ("read", "deploy")
+  --stack strings    With the role deploy: a stack that the client may deploy
+`;
+
+/** @throws CommandError */
+export function roleOf(Name: string, flags: Flags): AccessRequest {
+  const [Role, Stacks, Networks] = [flags.text('role'), flags.list('stack'), flags.list('network')];
+  if (Role !== 'read' && Role !== 'deploy') throw new CommandError(`invalid --role "${Role}": use read or deploy`);
+  const foreign = (Role === 'read' ? ['stack', 'network'] : ['logs']).find((flag) => flags.changed(flag));
+  if (foreign) throw new CommandError(`--${foreign} has no meaning for the role ${Role}: remove it`);
+  if (Role === 'deploy' && Stacks.length === 0) throw new CommandError('the role deploy needs --stack');
+  const invalid = [Name, ...Stacks, ...Networks].find((name) => !/^\w[\w.@-]{0,127}$/.test(name));
+  if (invalid !== undefined) throw new CommandError(`invalid name "${invalid}": use letters, digits and "_.@-"`);
+  const ofHost = Networks.find((name) => ['host', 'bridge', 'ingress'].includes(name));
+  if (ofHost) throw new CommandError(`the network ${ofHost} belongs to the hosts, and cannot be granted`);
+  return Role === 'read' ? { Role, Name, Logs: flags.on('logs') } : { Role, Name, Stacks, Networks };
+}
