@@ -105,14 +105,7 @@ const asDocker: readonly [
     400,
     'rpc error: code = InvalidArgument desc = ContainerSpec: "UPPER CASE" is not a valid repository/tag',
   ],
-  [
-    'node1',
-    'POST',
-    '/services/create',
-    'notjson',
-    400,
-    `invalid JSON: Unexpected token 'o', "notjson" is not valid JSON`,
-  ],
+  ['node1', 'POST', '/services/create', 'notjson', 400, "invalid JSON: invalid character 'o'"],
   [
     'node1',
     'POST',

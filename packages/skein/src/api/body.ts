@@ -1,8 +1,10 @@
 /** Reads request bodies, with limits on size and time. */
 import type { IncomingHttpHeaders } from 'node:http';
 import type { Readable } from 'node:stream';
-import { invalid, withPrefix } from './errors.ts';
+import { errorText } from '../base/index.ts';
+import { invalid } from './errors.ts';
 import { parse } from './json.ts';
+import { syntaxError } from './json-errors.ts';
 
 /** Largest JSON body: a config of 1,000 KB (swarmkit's limit) takes 1.4 MB as base64. */
 export const maxJsonBytes = 2 * 1024 * 1024;
@@ -26,7 +28,11 @@ export class RequestBody {
     if (type !== '' || !this.#isEmpty) requireJson(type);
     if (this.#isEmpty) return {};
     const text = (await this.bytes()).toString('utf8');
-    return await withPrefix('invalid JSON', () => parse(text));
+    try {
+      return parse(text);
+    } catch (error) {
+      throw invalid(syntaxError(text, errorText(error)), error);
+    }
   }
 
   /** The whole body. @throws SkeinError InvalidArgument if it is larger than any JSON that Docker sends. */

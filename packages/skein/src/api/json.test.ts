@@ -3,6 +3,7 @@ import { describe, it } from 'node:test';
 import fc from 'fast-check';
 import { jsonText } from '../base/index.ts';
 import { member, parse } from './json.ts';
+import { syntaxError } from './json-errors.ts';
 
 describe('JSON as in Go', () => {
   it('rejects damaged texts as invalid arguments', () => {
@@ -33,4 +34,19 @@ describe('JSON as in Go', () => {
     const found = ['name', 'Name', 'other', 'inherited', 'constructor'].map((name) => member(object, name));
     assert.deepEqual(found, [2, 1, undefined, undefined, undefined]);
   });
+});
+
+it('words syntax errors as dockerd 28.5 does', () => {
+  for (const [text, words] of [
+    ['{', 'invalid JSON: unexpected EOF'],
+    ['{"a":"b', 'invalid JSON: unexpected EOF'],
+    ['{} x', 'unexpected content after JSON'],
+    ['{"a":}', "invalid JSON: invalid character '}' looking for beginning of value"],
+    ['{a}', "invalid JSON: invalid character 'a' looking for beginning of object key string"],
+  ] as const)
+    assert.throws(
+      () => parse(text),
+      ({ message }: Error) => syntaxError(text, message) === words,
+      text,
+    );
 });

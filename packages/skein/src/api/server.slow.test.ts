@@ -97,7 +97,7 @@ describe('the HTTP server', () => {
     assert.deepEqual(
       answers.map(({ status, json }) => `${status} ${(json as { message: string }).message}`),
       [
-        '400 invalid JSON: Unexpected end of JSON input',
+        '400 invalid JSON: unexpected EOF',
         '400 invalid JSON: json: cannot unmarshal string into Go struct field NetworkCreateRequest.Internal of type bool',
         "400 unsupported Content-Type header (text/plain): must be 'application/json'",
         "400 invalid filter 'nope'",

@@ -14,9 +14,10 @@ export function keepLayerFiles(
   const directory = join(layoutOf(dataRoot).layerFiles, 'layerdb/mounts');
   const set = (id: string, exists: boolean): void => {
     try {
-      if (!exists) return rmSync(join(directory, id), { recursive: true, force: true });
-      mkdirSync(join(directory, id), { recursive: true, mode: 0o700 });
-      writeFileSync(join(directory, id, 'mount-id'), id);
+      if (exists) {
+        mkdirSync(join(directory, id), { recursive: true, mode: 0o700 });
+        writeFileSync(join(directory, id, 'mount-id'), id);
+      } else rmSync(join(directory, id), { recursive: true, force: true });
     } catch (error) {
       logger.warn({ id, error: errorText(error) }, "cannot change the container's file for cAdvisor");
     }

@@ -74,6 +74,12 @@ export function containerRoutes(engine: Engine): Route[] {
       const container = await runtime.inspect(id, { size: flagParameter(call, 'size') });
       return json(containerDetails(engine, container, call.apiVersion));
     }),
+    get('/containers/:id/:alias/json', async (call) => {
+      const name = `/${pathParameter(call, 'id')}/${pathParameter(call, 'alias')}`;
+      const [target] = [...linkNames(await runtime.list())].find(([, names]) => names.includes(name)) ?? [];
+      if (target === undefined) throw new SkeinError('NotFound', `No such container: ${name.slice(1)}`);
+      return json(containerDetails(engine, await runtime.inspect(runtime.find(target)), call.apiVersion));
+    }),
     get('/containers/:id/top', async (call) =>
       json(await runtime.top(idOf(call), call.query.get('ps_args') || defaultPsArguments)),
     ),
@@ -107,7 +113,11 @@ export function containerRoutes(engine: Engine): Route[] {
     post('/containers/prune', async ({ query }) =>
       json(await pruneContainers(engine, parseFilters(query.get('filters'), pruneFilters))),
     ),
-    post('/containers/:id/update', (call) => update(engine, idOf(call), call)),
+    post('/containers/:id/update', async (call) => {
+      // dockerd reads the body before it looks for the container.
+      const body = await call.json();
+      return await update(engine, idOf(call), body, call);
+    }),
     post('/containers/:id/resize', async (call) => {
       await runtime.resize(idOf(call), terminalSize(call));
       return empty(200);
@@ -234,10 +244,10 @@ const pidsLimitSince = 40;
 async function update(
   { runtime, standalone }: Engine,
   id: string,
+  body: unknown,
   call: Call,
 ): Promise<Reply<api.PostAnswer<'/containers/:id/update'>>> {
   if (!standalone.has(id)) throw taskContainerError(id, '--limit-cpu and --limit-memory');
-  const body = await call.json();
   rejectUnsupportedFields('container update', body);
   const { RestartPolicy, ...limits } = decodeBody(updateBody, body, 'UpdateConfig');
   // runc removes the limit for -1, and keeps it for 0.

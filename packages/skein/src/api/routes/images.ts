@@ -25,14 +25,16 @@ export function imageRoutes(engine: Engine): Route[] {
   return [
     get('/images/json', async (call) => {
       const { until = [], ...filters } = parseFilters(call.query.get('filters'), imageFilters);
-      const end = Math.min(...until.map((time) => untilOf({ until: [time] }) ?? Number.POSITIVE_INFINITY));
+      const ends = until.map((time) => String(untilOf({ until: [time] })));
       booleanFilter(filters, 'dangling');
-      const found = await images.list(filters, {
-        all: flagParameter(call, 'all'),
-        digests: flagParameter(call, 'digests'),
-      });
-      const shown = found.filter(({ Created }) => Number(Created) * 1000 < end);
-      return json(shown.map((image) => namesFor(call.apiVersion, image)));
+      const found = await images.list(
+        { ...filters, ...(ends.length > 0 && { until: ends }) },
+        {
+          all: flagParameter(call, 'all'),
+          digests: flagParameter(call, 'digests'),
+        },
+      );
+      return json(found.map((image) => namesFor(call.apiVersion, image)));
     }),
     post('/images/create', (call) =>
       call.query.has('fromSrc') && !call.query.get('fromImage') ? importImage(engine, call) : pullImage(engine, call),

@@ -19,6 +19,8 @@ const matchers: Readonly<Record<string, Matcher>> = {
     return label !== undefined && (wanted === undefined || label === wanted);
   },
   before: async (image, value, createdOf) => created(image) < Date.parse(await createdOf(value)),
+  /** In milliseconds since the epoch. */
+  until: (image, value) => !(created(image) >= Number(value)),
   since: async (image, value, createdOf) => created(image) > Date.parse(await createdOf(value)),
 };
 
