@@ -11,7 +11,7 @@ esac
 
 # Debian lacks these programs or versions, and micromamba, which installs them. Without it, e2e/support/conda.ts skips their tests.
 case "$purpose" in
-  --long) conda_packages="traefik=3 actionlint=1 docker-compose=5" ;;
+  --long) conda_packages="traefik=3 actionlint=1 docker-compose=5 tofu=1" ;;
   *) conda_packages="" ;;
 esac
 from_conda=""
@@ -71,6 +71,8 @@ if [ "$purpose" = "--long" ]; then
   need_command patchelf patchelf
   need_file /usr/sbin/cron cron
   need_command faketime faketime
+  need_file /usr/sbin/netdata netdata-core
+  need_file /usr/lib/netdata/plugins.d/cgroup-name.sh netdata-plugins-bash
   # They make and run test machines.
   need_command qemu-system-x86_64 qemu-system-x86
   need_command depmod kmod
@@ -226,7 +228,8 @@ for package in $from_conda; do
   prefix="node_modules/.cache/conda/$program"
   [ ! -x "$prefix/bin/$program" ] || continue
   echo "skein setup: installing conda-forge's $program in $prefix"
-  micromamba create --quiet --yes --prefix "$PWD/$prefix" --override-channels --channel conda-forge "$package" >/dev/null
+  if [ "$program" = tofu ]; then set -- "open$package" terraform-provider-docker=4; else set -- "$package"; fi
+  micromamba create --quiet --yes --prefix "$PWD/$prefix" --override-channels --channel conda-forge "$@" >/dev/null
 done
 version="$(node_modules/.bin/node --version)"
 echo "skein setup: ready (node $version)"

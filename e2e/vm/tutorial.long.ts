@@ -1,6 +1,7 @@
 /** Follows docs/start/servers.md on a laptop, from three servers as people rent them to an upgrade. */
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
+import { findProgram } from '../../packages/skein/src/base/find-program.ts';
 import { eventually } from '../../packages/skein/src/base/testing.ts';
 import { condaProgram } from '../support/conda.ts';
 import { commandsOf, fileOf, followGuide, type GuideRunner } from '../support/guide.ts';
@@ -63,6 +64,9 @@ async function deployFromCi(laptop: Container): Promise<void> {
   const file =
     'services: {shop: {image: "postgres:17", command: sleep 999, networks: [front]}}\\nnetworks: {front: {name: reader_front, external: true}}';
   await laptop.run(`${keygen} && ${grant} && printf '${file}' >shop.yaml`, commandMs);
+  // Debian 12's own docker cannot wait for a stack.
+  laptop.give(findProgram('docker') ?? assert.fail('docker is missing'), 'docker');
+  await laptop.run('ln -s /tmp/share/docker /usr/local/bin/');
   const asCi = (line: string) =>
     laptop.run(
       `printf 'IdentityFile /root/ci\\nIdentitiesOnly yes' >.ssh/config; trap 'rm .ssh/config' EXIT; ${line}`,
@@ -77,7 +81,12 @@ async function deployFromCi(laptop: Container): Promise<void> {
   await assert.rejects(laptop.run(revoke), /no manager had a grant called ci/);
 }
 
-function reader(context: TestContext, laptop: Container, servers: readonly Container[]): GuideRunner {
+function reader(
+  context: TestContext,
+  laptop: Container,
+  servers: readonly Container[],
+  internet: Internet,
+): GuideRunner {
   let load = Promise.resolve('');
   let forward = Promise.resolve('');
   let category = 0;
@@ -106,6 +115,7 @@ function reader(context: TestContext, laptop: Container, servers: readonly Conta
       assert.equal(await forward, '');
     },
     'node1 dies': async () => {
+      await context.test('the laptop builds an image', () => build(laptop, internet));
       await context.test('a key of CI deploys its stack, and nothing else', () => deployFromCi(laptop));
       await servers[0]?.[Symbol.asyncDispose]();
     },
@@ -141,6 +151,5 @@ test('the tutorial leads from empty servers to HTTPS, and through an upgrade', {
 cat >compose.yaml <<'END'\n${fileOf(page, 'yaml')}END`);
   const [first = ''] = commandsOf('README.md#install-a-cluster', 4);
   assert.ok(fileOf(page, 'console').startsWith(`laptop$ ${first}\n`), "the tutorial begins with the README's command");
-  await followGuide(context, 'start/servers.md', reader(context, laptop, servers));
-  await context.test('the laptop builds an image', () => build(laptop, internet));
+  await followGuide(context, 'start/servers.md', reader(context, laptop, servers, internet));
 });
