@@ -82,6 +82,7 @@ const sentry: Project = {
 const telemetry: Project = {
   files: {
     'token.txt': 'secret\n',
+    'blank.txt': '',
     'flags.json': '{}\n',
     'more.env': 'FROM_FILE="a b" # note\n',
     'compose.yaml': `services:
@@ -92,11 +93,11 @@ const telemetry: Project = {
      tmpfs: ["/scratch:size=1m"], shm_size: 32m, cap_drop: [ALL], ulimits: {nofile: {soft: 1000, hard: 2000}},
      sysctls: {net.core.somaxconn: 777}, extra_hosts: ["one:192.0.2.1", "two=192.0.2.2"], dns_search: [example.test],
      env_file: more.env, environment: [UNSET, EMPTY=, "FORMAT={{.Name}}", PRICE=$$5], oom_score_adj: 100,
-     secrets: [token, {source: token, target: renamed}], configs: [flags, {source: flags, target: /etc/flags.json}],
+     secrets: [token, blank, {source: token, target: renamed}], configs: [flags, {source: flags, target: /etc/flags.json}],
      deploy: {resources: {limits: {memory: 64M}}}}
   plain: {${idle}}
   wrapped: {${common}, entrypoint: [sh, -c, 'echo "$$0 $$#" >/tmp/arguments; exec sleep infinity']}
-secrets: {token: {file: token.txt}}
+secrets: {token: {file: token.txt}, blank: {file: blank.txt}}
 configs: {flags: {file: flags.json}}
 networks: {default: {name: opentelemetry-demo, driver: bridge}}`,
   },
@@ -112,7 +113,7 @@ networks: {default: {name: opentelemetry-demo, driver: bridge}}`,
       'grep -c "^$(hostname -i).*$(hostname)" /etc/hosts; grep 192.0.2 /etc/hosts | sort',
       'grep -E "^(nameserver|search .*example)" /etc/resolv.conf | sort',
       'cat /proc/sys/net/core/somaxconn /proc/sys/net/ipv4/ip_unprivileged_port_start /proc/sys/net/ipv4/ping_group_range',
-      'cat /run/secrets/token /run/secrets/renamed /flags /etc/flags.json',
+      'cat /run/secrets/blank /run/secrets/token /run/secrets/renamed /flags /etc/flags.json',
       'test "$(cat /proc/1/comm)" = sleep || echo init; ls /dev | xargs',
     ];
     const seen: Seen = {};

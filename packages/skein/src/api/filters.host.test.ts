@@ -21,16 +21,9 @@ test('volumes are not pruned by age', async () => {
 test('images are listed by age', async (t) => {
   await using engine = await FakeEngine.start();
   const list = t.mock.method(engine.runtime.images, 'list');
-  // The image was created at 1795477843.
-  for (const [until, count] of [
-    ['1795477844', 1],
-    ['1795477843', 0],
-  ] as const) {
-    const filters = encodeURIComponent(JSON.stringify({ until: [until], label: ['a'] }));
-    const { json } = await engine.request('GET', `/images/json?filters=${filters}`);
-    assert.equal((json as unknown[]).length, count, until);
-  }
-  assert.deepEqual(list.mock.calls[0]?.arguments[0], { label: ['a'] });
+  const filters = encodeURIComponent(JSON.stringify({ until: ['1795477843.5'], label: ['a'] }));
+  await engine.request('GET', `/images/json?filters=${filters}`);
+  assert.deepEqual(list.mock.calls[0]?.arguments[0], { label: ['a'], until: ['1795477843500'] });
 });
 
 test('no filter or value can block the engine', { timeout: 20_000 }, async () => {

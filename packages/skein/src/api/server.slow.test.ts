@@ -362,7 +362,8 @@ describe('attached sessions', () => {
       [200, 'application/vnd.docker.raw-stream', '\x01\0\0\0\0\0\0\x06plain\n'],
     );
     const again = await engine.request('POST', `/v1.41/exec/${id}/start`, {});
-    assert.equal(again.status, 409);
+    assert.deepEqual([again.status, /has already run/.test(again.text)], [200, true], 'as dockerd 28.5');
+    assert.equal((await engine.request('POST', `/v1.41/exec/${id}/start`, { Detach: true })).status, 409);
   });
 
   it('end within the grace period when the engine stops', async () => {

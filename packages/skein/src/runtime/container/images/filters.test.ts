@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { withReferences } from './filters.ts';
+import { matchesFilters, withReferences } from './filters.ts';
 import type { StoredImage } from './stored-image.ts';
 
 test('reference filters keep the images and names that they match', { timeout: 20_000 }, async () => {
@@ -24,4 +24,10 @@ test('reference filters keep the images and names that they match', { timeout: 2
   assert.deepEqual(await named('*:2', 'registry:5000/*/web'), ['registry:5000/team/web:2']);
   assert.deepEqual(await named(`${'*a'.repeat(30)}b`), []);
   assert.equal((await named()).length, 4);
+});
+
+test('until compares fractions of a second', async () => {
+  const image = { config: { created: '1970-01-01T00:00:01.5Z' } } as Parameters<typeof matchesFilters>[0];
+  const isBefore = (ms: string) => matchesFilters(image, { until: [ms] }, async () => '');
+  assert.deepEqual([await isBefore('1400'), await isBefore('1600')], [false, true]);
 });
