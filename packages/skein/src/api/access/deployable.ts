@@ -46,76 +46,78 @@ const harmlessLabel =
 const hostPorts = [2375, 2376, 2377, 4789, 7946];
 
 /** Throws a refusal unless the condition holds. */
-type Require = (condition: boolean, what: string) => void;
+type Demand = (condition: boolean, what: string) => void;
 
-const requirer =
-  (role: DeployRole): Require =>
+const demandsOf =
+  (role: DeployRole): Demand =>
   (condition, what) => {
     if (!condition) throw refusal(role, what);
   };
 
-function checkFields(require: Require, value: unknown, fields: Fields): void {
+function checkFields(demand: Demand, value: unknown, fields: Fields): void {
   const unlisted = firstUnlisted(value, fields);
-  require(unlisted === undefined, `set ${unlisted}`);
+  demand(unlisted === undefined, `set ${unlisted}`);
 }
 
-function checkLabels(
-  require: Require,
-  stack: string,
-  labels: Readonly<Record<string, string>> | null | undefined,
-): void {
+function checkLabels(demand: Demand, stack: string, labels: Readonly<Record<string, string>> | null | undefined): void {
   for (const [key, value] of Object.entries(labels ?? {}))
-    require(key === stackLabel
-      ? value === stack
-      : !key.startsWith('skein.') || harmlessLabel.test(key), `set the label ${key}=${value}`);
+    demand(
+      key === stackLabel ? value === stack : !key.startsWith('skein.') || harmlessLabel.test(key),
+      `set the label ${key}=${value}`,
+    );
 }
 
 export function checkNetwork(tx: ReadTransaction, role: DeployRole, body: NetworkCreateBody): void {
-  const require = requirer(role);
-  checkLabels(require, requireOwnName(tx, role, 'network', body.Name, body.Labels), body.Labels);
-  checkFields(require, body, networkFields);
-  require(body.Driver === 'overlay', `create a network with the driver ${body.Driver || 'bridge'}: use overlay`);
+  const demand = demandsOf(role);
+  checkLabels(demand, requireOwnName(tx, role, 'network', body.Name, body.Labels), body.Labels);
+  checkFields(demand, body, networkFields);
+  demand(body.Driver === 'overlay', `create a network with the driver ${body.Driver || 'bridge'}: use overlay`);
 }
 
 /** Checks all that does not refer to other objects, which need not exist yet. @returns the stack. */
 export function checkSettings(tx: ReadTransaction, role: DeployRole, spec: ServiceSpec): string {
-  const require = requirer(role);
+  const demand = demandsOf(role);
   // The JSON of the decoded spec has one spelling for each field.
   const shown: api.ServiceSpec = serviceSpec.encode(spec);
   const { Name = '', Labels, TaskTemplate: task, EndpointSpec } = shown;
   const stack = requireOwnName(tx, role, 'service', Name ?? '', Labels);
-  require(spec.task?.runtime.case === 'container', 'run anything but containers');
+  demand(spec.task?.runtime.case === 'container', 'run anything but containers');
   for (const mount of task?.ContainerSpec?.Mounts ?? []) checkMount(tx, role, stack, mount);
-  checkFields(require, shown, serviceFields);
-  checkLabels(require, stack, Labels);
-  checkContainer(require, stack, task?.ContainerSpec ?? {});
-  require((Labels?.[containerNamesLabel] ?? `${stack}-`).startsWith(
-    `${stack}-`,
-  ), `set ${containerNamesLabel} to another stack's`);
+  checkFields(demand, shown, serviceFields);
+  checkLabels(demand, stack, Labels);
+  checkContainer(demand, stack, task?.ContainerSpec ?? {});
+  demand(
+    (Labels?.[containerNamesLabel] ?? `${stack}-`).startsWith(`${stack}-`),
+    `set ${containerNamesLabel} to another stack's`,
+  );
   for (const volume of Labels?.['skein.volumes.with']?.split(',') ?? [])
-    require(isNameOf(tx, stack, volume), `follow the volume ${volume}`);
+    demand(isNameOf(tx, stack, volume), `follow the volume ${volume}`);
   const driver = task?.LogDriver?.Name || 'json-file';
-  require(['json-file', 'local', 'none'].includes(driver), `use the log driver ${driver}, which runs on the host`);
+  demand(['json-file', 'local', 'none'].includes(driver), `use the log driver ${driver}, which runs on the host`);
   // Without a name, the options would go to the host's default driver.
-  require(Boolean(task?.LogDriver?.Name) ||
-    Object.keys(task?.LogDriver?.Options ?? {}).length === 0, 'set log options without a driver');
+  demand(
+    Boolean(task?.LogDriver?.Name) || Object.keys(task?.LogDriver?.Options ?? {}).length === 0,
+    'set log options without a driver',
+  );
   for (const port of (EndpointSpec?.Ports ?? []).map(({ PublishedPort }) => PublishedPort ?? 0))
-    require([0, 80, 443].includes(port) ||
-      (port >= 1024 && !hostPorts.includes(port)), `publish the host's port ${port}`);
+    demand(
+      [0, 80, 443].includes(port) || (port >= 1024 && !hostPorts.includes(port)),
+      `publish the host's port ${port}`,
+    );
   return stack;
 }
 
-function checkContainer(require: Require, stack: string, container: api.ContainerSpec): void {
+function checkContainer(demand: Demand, stack: string, container: api.ContainerSpec): void {
   const { Labels, CapabilityAdd, Privileges, Ulimits, OomScoreAdj } = container;
   const { [linksLabel]: _, ...labels } = Labels ?? {};
-  checkLabels(require, stack, labels);
+  checkLabels(demand, stack, labels);
   const bare = (capability: string): string => capability.toUpperCase().replace(/^CAP_/, '');
   for (const capability of CapabilityAdd ?? [])
-    require(defaultCapabilities.map(bare).includes(bare(capability)), `add the capability ${capability}`);
+    demand(defaultCapabilities.map(bare).includes(bare(capability)), `add the capability ${capability}`);
   for (const [name, profile] of Object.entries({ seccomp: Privileges?.Seccomp, AppArmor: Privileges?.AppArmor }))
-    require((profile?.Mode || 'default') === 'default', `change the ${name} profile`);
-  for (const { Name } of Ulimits ?? []) require(!/^(rtprio|nice)$/i.test(Name ?? ''), `set the ulimit ${Name}`);
-  require(Number(OomScoreAdj ?? 0) >= 0, 'lower OomScoreAdj');
+    demand((profile?.Mode || 'default') === 'default', `change the ${name} profile`);
+  for (const { Name } of Ulimits ?? []) demand(!/^(rtprio|nice)$/i.test(Name ?? ''), `set the ulimit ${Name}`);
+  demand(Number(OomScoreAdj ?? 0) >= 0, 'lower OomScoreAdj');
 }
 
 function checkMount(
@@ -124,11 +126,13 @@ function checkMount(
   stack: string,
   { Type, Source, VolumeOptions }: api.Mount,
 ): void {
-  const require = requirer(role);
-  require(Type === 'volume' || Type === 'tmpfs', `mount the ${Type || 'bind'} ${Source}: use a volume or a config`);
-  require((VolumeOptions?.DriverConfig?.Name || 'local') ===
-    'local', `use the volume driver ${VolumeOptions?.DriverConfig?.Name}`);
-  checkLabels(require, stack, VolumeOptions?.Labels);
+  const demand = demandsOf(role);
+  demand(Type === 'volume' || Type === 'tmpfs', `mount the ${Type || 'bind'} ${Source}: use a volume or a config`);
+  demand(
+    (VolumeOptions?.DriverConfig?.Name || 'local') === 'local',
+    `use the volume driver ${VolumeOptions?.DriverConfig?.Name}`,
+  );
+  checkLabels(demand, stack, VolumeOptions?.Labels);
   if (!Source) return;
   // Other templates could yield any name.
   const name = Source.replaceAll('{{.Task.Slot}}', '1');
@@ -137,12 +141,15 @@ function checkMount(
     spec?.task?.runtime.case === 'container' &&
     spec.task.runtime.value.mounts.some(({ source }) => source.replaceAll('{{.Task.Slot}}', '1') === name);
   const isOwnVolume = /^[\w.-]+$/.test(name) && isNameOf(tx, stack, name) && !tx.list('service').some(isForeign);
-  require(isOwnVolume, `mount the volume ${Source}: its name has to begin with ${stack}_, and no other stack may use it`);
+  demand(
+    isOwnVolume,
+    `mount the volume ${Source}: its name has to begin with ${stack}_, and no other stack may use it`,
+  );
 }
 
 /** Checks a whole spec, whose networks have names or IDs. */
 export function checkService(control: Control, role: DeployRole, spec: ServiceSpec): void {
-  const require = requirer(role);
+  const demand = demandsOf(role);
   control.store.view((tx) => {
     checkSettings(tx, role, spec);
     const container = spec.task?.runtime.case === 'container' ? spec.task.runtime.value : undefined;
@@ -155,13 +162,13 @@ export function checkService(control: Control, role: DeployRole, spec: ServiceSp
     const { id, spec: network } = control.findNetwork(target);
     const name = network?.annotations?.name ?? '';
     if (isOwn(role, network?.annotations?.labels)) continue;
-    require(role.Networks.includes(name), `use the network ${name}: grant it with --network`);
+    demand(role.Networks.includes(name), `use the network ${name}: grant it with --network`);
     const taken = control.store.view((tx) => namesAround(tx, role, id));
     for (const alias of [...aliases, hostnameOf(spec)].filter(Boolean))
-      require(/^[\w-]+$/.test(alias) &&
-        !taken.some((each) =>
-          each.test(alias),
-        ), `take the name ${alias} on the shared network ${name}, where it could stand for another server: choose another one, without a dot`);
+      demand(
+        /^[\w-]+$/.test(alias) && !taken.some((each) => each.test(alias)),
+        `take the name ${alias} on the shared network ${name}, where it could stand for another server: choose another one, without a dot`,
+      );
   }
 }
 
