@@ -17,7 +17,11 @@ export function checkSettings(settings: Settings): void {
   labelsOf(settings);
   settings['node-generic-resources'].forEach(parseGenericResource);
   const { logConfig, runtimes, runtime } = containerDefaults(settings);
-  checkLogConfig(logConfig);
+  try {
+    checkLogConfig(logConfig);
+  } catch (cause) {
+    throw invalid(`log-driver and log-opts: ${errorText(cause)}`, cause);
+  }
   for (const [name, path] of Object.entries(runtimes)) {
     if (!path.includes('/')) continue;
     try {
