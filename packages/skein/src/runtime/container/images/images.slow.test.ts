@@ -201,6 +201,31 @@ describe('images', { timeout: 300_000 }, () => {
     await clear();
   });
 
+  test('unpacks a layer while a later one is still on its way', async () => {
+    await using registry = await startRegistry('none');
+    const added = registry.add('overlap', 'v1', [bottom, top]);
+    const [first, second = ''] = added.layers;
+    const unpacked = Promise.withResolvers();
+    registry.intercept = ({ url }, response) => {
+      if (!url?.endsWith(second)) return false;
+      void unpacked.promise.then(() => response.end(packImage([bottom, top]).blobs.get(second)));
+      return true;
+    };
+    for await (const { id, status } of images.pull(`${registry.host}/overlap:v1`, {}))
+      if (id === first?.slice(7, 19) && status === 'Pull complete') unpacked.resolve(undefined);
+    assert.equal((await images.inspect(`${registry.host}/overlap:v1`)).Id, added.config);
+    await clear();
+  });
+
+  test('a layer that fails ends the pull at once, although an earlier one never arrives', async () => {
+    await using registry = await startRegistry('none');
+    const [first = '', second = ''] = registry.add('stalled', 'v1', [bottom, top]).layers;
+    registry.intercept = ({ url }) => url?.endsWith(first) === true;
+    registry.corrupt(second);
+    await assert.rejects(pull(`${registry.host}/stalled:v1`), new RegExp(second));
+    assert.deepEqual(await images.list({}, { all: true, digests: true }), []);
+  });
+
   test('rejects contents that do not match the digest', async () => {
     await using registry = await startRegistry('none');
     const added = registry.add('app', 'latest', [bottom]);

@@ -1,5 +1,6 @@
-/** `docker pull`: gets the manifest for this platform, then config and layers, verified, at most three at a time. */
+/** `docker pull`: gets the manifest for this platform, then config and layers. Each layer is unpacked while later ones arrive. */
 import { EventEmitter, on } from 'node:events';
+import { unlessAborted } from '../../../base/clock.ts';
 import { invalid, SkeinError, shortId } from '../../../base/index.ts';
 import type { Containerd } from '../containerd/client.ts';
 import { RepositoryClient } from '../registry/client.ts';
@@ -37,6 +38,12 @@ interface PullOptions {
   readonly isHurried?: boolean;
 }
 
+interface RunningPull extends PullOptions {
+  readonly signal: AbortSignal;
+  /** Aborts the signal. */
+  readonly end: (reason?: unknown) => void;
+}
+
 /** @yields Docker's progress lines. @throws SkeinError in Docker's words. */
 export async function* pullImage(
   containerd: Containerd,
@@ -48,18 +55,19 @@ export async function* pullImage(
   const lines = on(progress, 'line', { close: ['end'] });
   const left = new AbortController();
   const signal = AbortSignal.any([left.signal, ...(options.signal ? [options.signal] : [])]);
-  const work = pull(containerd, reference, { ...options, signal }, (line) => progress.emit('line', line));
+  const end = (reason?: unknown): void => left.abort(reason);
+  const work = pull(containerd, reference, { ...options, signal, end }, (line) => progress.emit('line', line));
   const ended = Promise.allSettled([work]).then(() => progress.emit('end'));
   try {
     for await (const [line] of lines) yield line as PullProgress;
     await work;
   } finally {
-    left.abort(); // The pull ends when its client disconnects.
+    end(); // The pull ends when its client disconnects.
     await ended;
   }
 }
 
-async function pull(containerd: Containerd, reference: Reference, options: PullOptions, report: Report): Promise<void> {
+async function pull(containerd: Containerd, reference: Reference, options: RunningPull, report: Report): Promise<void> {
   await using client = new RepositoryClient(reference, options);
   const wanted = reference.digest ?? reference.tag ?? 'latest';
   const repository = repositoryName(reference);
@@ -76,38 +84,36 @@ async function pull(containerd: Containerd, reference: Reference, options: PullO
   if (config.rootfs.diff_ids.length !== manifest.layers.length) {
     throw invalid('the image config and the manifest have different numbers of layers');
   }
-  const existing = await fetchLayers(
-    containerd,
-    client,
-    lease,
-    { layers: manifest.layers, diffIds: config.rootfs.diff_ids },
-    report,
-    options,
+  const diffIds = config.rootfs.diff_ids;
+  const missing = await missingLayers(containerd, lease, manifest.layers, diffIds, report);
+  await using downloads = startDownloads(missing, options, (layer) =>
+    fetchLayer(containerd, client, lease, layer, report, options.signal),
   );
   const before = await imageIdOf(containerd, fullReference(reference));
-  const layers: Descriptor[] = [];
-  for (const [position, layer] of manifest.layers.entries()) {
-    // As in dockerd, the contents tell the compression. Some tools write the wrong media type.
-    const found = existing.has(layer)
-      ? layer
-      : await findLayer(containerd, config.rootfs.diff_ids[position] ?? '', layer.digest);
-    layers.push(found ?? layer);
-  }
+  const missingAt = (position: number) => missing.find((layer) => layer === manifest.layers[position]);
   const { id, target } = await storeImage(
     containerd,
     lease,
-    { config, configBytes, manifest: chosen, layers },
+    { config, configBytes, manifest: chosen, layers: manifest.layers },
     {
-      unpacking: (position) => {
-        const layer = manifest.layers[position];
-        if (layer && !existing.has(layer)) report({ status: 'Extracting', id: shortId(layer.digest) });
+      arrival: async (position) => {
+        const layer = missingAt(position);
+        if (layer === undefined) return undefined;
+        await downloads.arrival(layer);
+        report({ status: 'Extracting', id: shortId(layer.digest) });
+        // As in dockerd, the contents tell the compression. Some tools write the wrong media type.
+        return await findLayer(containerd, diffIds[position] ?? '', layer.digest);
       },
-      ...(options.signal && { signal: options.signal }),
+      unpacked: (position) => {
+        const layer = missingAt(position);
+        if (layer) report({ status: 'Pull complete', id: shortId(layer.digest) });
+      },
+      signal: options.signal,
     },
-  );
-  for (const layer of manifest.layers) {
-    if (!existing.has(layer)) report({ status: 'Pull complete', id: shortId(layer.digest) });
-  }
+  ).catch((error: unknown) => {
+    options.signal.throwIfAborted(); // A failed download also interrupts the unpacking.
+    throw error;
+  });
   // A tag without its digest would pass for a local build.
   await putRecord(containerd, `${repository}@${topDigest}`, id, target);
   if (reference.digest === undefined) await putRecord(containerd, fullReference(reference), id, target);
@@ -154,33 +160,44 @@ async function platformManifest(
   return { ...manifest, mediaType: entry.mediaType || manifest.mediaType };
 }
 
-/** @returns the layers that existed already. */
-async function fetchLayers(
+async function missingLayers(
   containerd: Containerd,
-  client: RepositoryClient,
   lease: Lease,
-  image: { layers: readonly Descriptor[]; diffIds: readonly string[] },
+  layers: readonly Descriptor[],
+  diffIds: readonly string[],
   report: Report,
-  options: PullOptions,
-): Promise<Set<Descriptor>> {
-  const existing = new Set<Descriptor>();
-  const pending: Descriptor[] = [];
-  const chain = chainIds(image.diffIds);
-  for (const [position, layer] of image.layers.entries()) {
+): Promise<Descriptor[]> {
+  const missing: Descriptor[] = [];
+  const chain = chainIds(diffIds);
+  for (const [position, layer] of layers.entries()) {
     const isUnpacked = await keepSnapshot(containerd, lease, chain[position] ?? '');
     const exists =
-      isUnpacked && (await keepLayer(containerd, lease, layer.digest, image.diffIds[position] ?? '')) !== undefined;
-    if (exists) existing.add(layer);
+      isUnpacked && (await keepLayer(containerd, lease, layer.digest, diffIds[position] ?? '')) !== undefined;
     report({ status: exists ? 'Already exists' : 'Pulling fs layer', id: shortId(layer.digest) });
-    if (!exists && !pending.some(({ digest }) => digest === layer.digest)) pending.push(layer);
+    if (!exists) missing.push(layer);
   }
-  const workers = Array.from({ length: options.registries.concurrentDownloads }, async () => {
-    for (let layer = pending.shift(); layer; layer = pending.shift()) {
-      await fetchLayer(containerd, client, lease, layer, report, options);
-    }
-  });
-  await Promise.all(workers);
-  return existing;
+  return missing;
+}
+
+/** Fetches a few layers at a time, in their order. The first failure ends the pull, and so does disposal. */
+function startDownloads(
+  layers: readonly Descriptor[],
+  { registries, signal, end }: RunningPull,
+  fetch: (layer: Descriptor) => Promise<void>,
+): AsyncDisposable & { arrival(layer: Descriptor): Promise<void> } {
+  const downloads = new Map(layers.map((layer) => [layer.digest, { layer, ...Promise.withResolvers<void>() }]));
+  const waiting = downloads.values();
+  const work = async (): Promise<void> => {
+    for (const { layer, resolve } of waiting) await fetch(layer).then(resolve);
+  };
+  const workers = Array.from({ length: registries.concurrentDownloads }, () => work().catch(end));
+  return {
+    arrival: ({ digest }) => unlessAborted(downloads.get(digest)?.promise ?? Promise.resolve(), signal),
+    [Symbol.asyncDispose]: async () => {
+      end();
+      await Promise.all(workers);
+    },
+  };
 }
 
 async function fetchLayer(
@@ -189,7 +206,7 @@ async function fetchLayer(
   lease: Lease,
   layer: Descriptor,
   report: Report,
-  { signal }: PullOptions,
+  signal: AbortSignal,
 ): Promise<void> {
   const id = shortId(layer.digest);
   if (!(await hasBlob(containerd, layer.digest))) {

@@ -32,19 +32,25 @@ export interface NewImage {
   readonly layers: readonly LayerArchive[];
 }
 
+interface StoreHooks {
+  /** Waits for a layer that is still on its way. @returns its archive, which replaces that of the image. */
+  readonly arrival?: (position: number) => Promise<LayerArchive | undefined>;
+  readonly unpacked?: (position: number) => void;
+  readonly signal?: AbortSignal;
+}
+
 /** Unpacks the layers, stores config and manifest, and creates the image's own record. @returns the image ID. */
 export async function storeImage(
   containerd: Containerd,
   lease: Lease,
   image: NewImage,
-  hooks: { unpacking?: (layer: number) => void; signal?: AbortSignal } = {},
+  hooks: StoreHooks = {},
 ): Promise<{ id: string; target: Descriptor }> {
   const diffIds = image.config.rootfs.diff_ids;
   const chain = chainIds(diffIds);
   const labels: Record<string, string> = {};
   for (const [position, chainId] of chain.entries()) {
-    hooks.unpacking?.(position);
-    const blob = image.layers[position];
+    const blob = (await hooks.arrival?.(position)) ?? image.layers[position];
     const diffId = diffIds[position];
     if (blob === undefined || diffId === undefined)
       throw invalid(`the image has ${diffIds.length} layers, but only ${position} were given`);
@@ -53,6 +59,7 @@ export async function storeImage(
       await unpackLayer(containerd, lease, { blob, diffId, chainId, parent: chain[position - 1] ?? '' }, hooks.signal);
     const archive = await keepLayer(containerd, lease, blob.digest, diffId);
     if (archive !== undefined) labels[`containerd.io/gc.ref.content.l.${position}`] = archive;
+    hooks.unpacked?.(position);
   }
   const id = digestOf(image.configBytes);
   const top = chain.at(-1);
