@@ -1,5 +1,6 @@
 /** Writes long answers, with back-pressure, until they end or the client disconnects. */
 import type { Readable, Writable } from 'node:stream';
+import { notePassed } from '../base/garbage.ts';
 import { errorText, jsonText } from '../base/index.ts';
 
 /** Length of a frame's header: stream type, three zeros, payload length (big endian); see Docker's attach format. */
@@ -72,6 +73,7 @@ export async function copyOutput(
   try {
     for await (const chunk of source) {
       const bytes = Buffer.isBuffer(chunk) ? chunk : Buffer.from(chunk as string | Uint8Array);
+      notePassed(bytes);
       if (!(await write(target, name === 'raw' ? bytes : frame(name, bytes), signal))) break;
     }
   } catch (error) {

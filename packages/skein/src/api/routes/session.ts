@@ -1,6 +1,7 @@
 /** Connects a process's streams to a client, for exec and attach. */
 import type { Duplex, Writable } from 'node:stream';
 import { finished } from 'node:stream/promises';
+import { notePassed } from '../../base/garbage.ts';
 import type { ProcessStreams } from '../../runtime/container/types.ts';
 import { detachFilter } from '../detach-keys.ts';
 import { copyOutput } from '../streams.ts';
@@ -69,6 +70,7 @@ export async function joinSession(
         )
       : connection;
     input.pipe(stdin, { end: !wanted.tty });
+    input.on('data', notePassed);
     if (wanted.tty || wanted.keepsInput) input.once('end', () => leave.abort());
     // The process may close its input at any time.
     stdin.on('error', () => input.unpipe(stdin));

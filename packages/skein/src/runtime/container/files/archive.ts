@@ -26,6 +26,8 @@ const goMode = {
   sticky: 2 ** 20,
 } as const;
 const writeFlags = constants.O_WRONLY | constants.O_CREAT | constants.O_EXCL | constants.O_NOFOLLOW;
+/** Each write is a trip to another thread, so it takes all that has arrived meanwhile, up to this size. */
+const writeBytes = 1024 * 1024;
 
 const specialFiles = {
   fifo: constants.S_IFIFO,
@@ -219,7 +221,7 @@ async function makeEntry(
     case 'file':
     case 'contiguous-file': {
       const file = await open(place, writeFlags, 0o600);
-      await pipeline(contents, file.createWriteStream());
+      await pipeline(contents, file.createWriteStream({ highWaterMark: writeBytes }));
       return;
     }
     case 'fifo':

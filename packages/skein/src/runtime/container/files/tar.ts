@@ -32,15 +32,19 @@ export async function sendTar(
     (error: Error) => error.message,
   );
   async function* chunks(): AsyncGenerator<Buffer> {
-    let held = Buffer.alloc(0);
+    const held: Buffer[] = [];
+    let heldBytes = 0;
     for await (const chunk of child.stdout as AsyncIterable<Buffer>) {
-      held = Buffer.concat([held, chunk]);
-      if (held.length <= endBytes) continue;
-      yield held.subarray(0, -endBytes);
-      held = held.subarray(-endBytes);
+      held.push(chunk);
+      heldBytes += chunk.length;
+      for (let [first] = held; first && heldBytes - first.length >= endBytes; [first] = held) {
+        held.shift();
+        heldBytes -= first.length;
+        yield first;
+      }
     }
     const reason = await failure;
-    if (reason === undefined) yield held;
+    if (reason === undefined) yield* held;
     else if (!signal.aborted) throw new SkeinError('Internal', `could not read all files: ${reason}`);
   }
   const archive = Readable.from(chunks(), { objectMode: false });

@@ -3,6 +3,7 @@ import { createHash, randomUUID } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { create } from '@bufbuild/protobuf';
 import { Code } from '@connectrpc/connect';
+import { notePassed } from '../../../base/garbage.ts';
 import { invalid, retryMs, SkeinError } from '../../../base/index.ts';
 import {
   applyTimeoutMs,
@@ -96,6 +97,25 @@ export async function* readBlob(
   }
 }
 
+/** Each write costs a request and an answer, whatever its size. */
+async function* inPieces(source: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
+  let piece = Buffer.allocUnsafe(writeChunkBytes);
+  let length = 0;
+  for await (const chunk of source) {
+    for (let start = 0; start < chunk.length; ) {
+      const part = chunk.subarray(start, start + piece.length - length);
+      piece.set(part, length);
+      start += part.length;
+      length += part.length;
+      if (length < piece.length) continue;
+      notePassed(piece);
+      yield piece;
+      [piece, length] = [Buffer.allocUnsafe(writeChunkBytes), 0];
+    }
+  }
+  if (length > 0) yield piece.subarray(0, length);
+}
+
 async function* requests(
   common: { ref: string; expected: string; total: bigint },
   source: AsyncIterable<Uint8Array>,
@@ -103,13 +123,10 @@ async function* requests(
   seen: (chunk: Uint8Array) => void,
 ): AsyncGenerator<WriteContentRequest> {
   let offset = 0n;
-  for await (const chunk of source) {
-    seen(chunk);
-    for (let start = 0; start < chunk.length; start += writeChunkBytes) {
-      const data = chunk.subarray(start, start + writeChunkBytes);
-      yield create(WriteContentRequestSchema, { ...common, action: WriteAction.WRITE, offset, data });
-      offset += BigInt(data.length);
-    }
+  for await (const data of inPieces(source)) {
+    seen(data);
+    yield create(WriteContentRequestSchema, { ...common, action: WriteAction.WRITE, offset, data });
+    offset += BigInt(data.length);
   }
   yield create(WriteContentRequestSchema, { ...common, action: WriteAction.COMMIT, offset, labels });
 }
