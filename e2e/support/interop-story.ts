@@ -53,7 +53,9 @@ export function testMixedSwarm(manager: Engine, dockerd: DockerdVersion): void {
 
     await context.test('each node is ready, with its engine version and plugins', () => {
       for (const host of hosts) {
-        const [version] = swarm.must(host, ['version', '--format', '{{.Server.Version}}']).trim().split('\n');
+        // A node of Skein has its own version, which `skein cluster upgrade` waits for.
+        const field = dockerds.includes(host) ? '{{.Server.Version}}' : '{{.Server.Platform.Name}}';
+        const [version] = swarm.must(host, ['version', '--format', field]).trim().replace('Skein ', '').split('\n');
         const inspect = (format: string): string =>
           swarm.must('node1', ['node', 'inspect', '--format', format, host]).trim();
         assert.equal(inspect('{{.Description.Engine.EngineVersion}}'), version);
