@@ -91,7 +91,7 @@ test('the daemon is away', async (t) => {
     assert.deepEqual(names(), known);
     await lab.startDaemon('node1');
     assert.equal(await (waiting ?? ping()), 200);
-    assert.equal(statSync(paths.socket).ino, statSync(bound).ino);
+    assert.equal(statSync(join(paths.run, 'docker.sock')).ino, statSync(bound).ino);
     await until('the former keeper has ended', () => hasEnded(former));
   };
 
