@@ -121,6 +121,7 @@ const samples: readonly (readonly [RegExp, Json])[] = [
   [/\.(networks|secrets|configs)\.0(\.source)?$/, 'a'],
   [/\.ports\.0(\.target|\.published)?$|\.(cpus|oom_score_adj|scale|replicas|count)$/, 3],
   [/volumes\.0\.source$/, 'a'],
+  [/healthcheck\.test\.0$/, 'NONE'],
   [/host_ip$/, '127.0.0.1'],
   [/(memory|mem_\w+|size|cpu_quota|cpu_period)$/, 2048],
   [/volumes\.0$/, '/x:/x'],
@@ -143,8 +144,10 @@ const siblings: readonly (readonly [RegExp, JsonObject])[] = [
   [/^services\.a\.volumes\.0\.tmpfs/, { type: 'tmpfs', target: '/x' }],
   [/^services\.a\.volumes\.0\.(source|volume)/, { type: 'volume', source: 'v', target: '/x' }],
   [/^services\.a\.volumes\.0\./, { type: 'volume', target: '/x' }],
-  [/^services\.a\.(secrets|configs)\.0\./, { source: 'b' }],
-  [/^services\.a\.devices\.0\./, { source: '/dev/b' }],
+  [/^services\.a\.(build\.secrets|secrets|configs)\.0\./, { source: 'b' }],
+  [/^services\.a\.devices\.0\./, { source: '/dev/b', target: '/dev/b' }],
+  [/^services\.a\.depends_on\.b\./, { condition: 'service_started' }],
+  [/^services\.a\.deploy\.resources\.reservations\.devices\.0\./, { capabilities: ['gpu'] }],
   [/^services\.a\.env_file\.0\./, { path: 'b.env' }],
   [/^services\.a\.extends\./, { service: 'c' }],
   [/^services\.a\.ulimits\.a\./, { soft: 1, hard: 9 }],
@@ -220,7 +223,9 @@ test('every key of the specification has an effect, or is named in a message', a
     try {
       const after = await outcome(withValue(start, path, value));
       if (isNamed(after.warnings, ' is ignored: ')) continue;
-      const before = await outcome(path[0] === 'include' ? start : withValue(start, path, undefined));
+      const without = path[0] === 'include' ? start : withValue(start, path, undefined);
+      // A required key has another value at the start.
+      const before = await outcome(without).catch(() => outcome(start));
       if (after.effect === before.effect) silent.add(name);
     } catch (error) {
       const { message } = error as Error;
