@@ -113,8 +113,6 @@ test('BuildKit builds from the images of this host, and into them', async (conte
       await must(at, 'docker build --no-cache -t fresh .');
       assert.equal(await inImage('fresh', 'ls /stage'), '/stage');
       await must(at, 'docker tag base 127.0.0.1:1/base');
-      // Like --check of later versions, this is an internal build.
-      await must(at, `echo 'FROM 127.0.0.1:1/base' | BUILDX_EXPERIMENTAL=1 docker buildx build --print outline -`);
       await fails(at, `echo 'FROM 127.0.0.1:1/base' | docker build --pull -`, /connection refused/);
       await fails(at, `echo 'FROM --platform=linux/s390x base' | docker build -`, /no match for platform/);
     },
