@@ -95,7 +95,10 @@ test("Compose's refusals apply with --compose, and so does its patience with emp
     ['ports: null', /services.web.ports has no value/],
     ['extra_hosts: [db]', /extra_hosts is \["db"\]: write each as HOST=ADDRESS/],
     ['healthcheck: {test: [curl, a]}', /begin the list with CMD/],
-    ['volumes: [{type: volume, target: /a, volume: {subpth: a}}]', /volume.subpth is no option: use nocopy, subpath/],
+    [
+      'volumes: [{type: volume, target: /a, volume: {subpth: a}}]',
+      /volume.subpth is not a known option: use nocopy, subpath/,
+    ],
   ] as const)
     await assert.rejects(load(web(keys), compose), message);
   const { container } = await load(web('dns: ["", 192.0.2.1, 192.0.2.1], deploy: null'), compose);

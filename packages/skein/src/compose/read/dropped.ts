@@ -96,7 +96,8 @@ export function dropKeys(reading: Reading, name: string, source: JsonObject, isF
     for (const place of placesOf(source, `${pattern}.*`)) {
       if (place.isItem || known.includes(place.key) || place.key.startsWith('x-')) continue;
       drop(place, reading.compose ? undefined : 'stack files have no such option');
-      if (reading.compose) reading.refuse(name, `${place.path} is no option: use ${known.join(', ') || 'none'}`);
+      if (reading.compose)
+        reading.refuse(name, `${place.path} is not a known option: use ${known.join(', ') || 'none'}`);
     }
 }
 
