@@ -43,11 +43,13 @@ export {
 } from './host-access.ts';
 export { newHexId, newObjectId, objectIdLength, shortId } from './identifiers.ts';
 export { jsonText } from './json-text.ts';
+export { Limit } from './limit.ts';
 export { type Link, parseLink } from './link.ts';
 export { createAdjustableLogger, createLogger, type Logger, silentLogger } from './logger.ts';
 export { compileGlob, compilePattern, type TextMatcher } from './patterns.ts';
 export { printable, requirePrintable } from './printable.ts';
 export { makePrivateDirectory } from './private-directory.ts';
+export { readLine } from './read-line.ts';
 export { RepeatedMessages } from './repeats.ts';
 export { Backoff, backoffMs, type Pace, paces, retryMs } from './retry.ts';
 export { KeyedQueue, SerialQueue } from './serial-queue.ts';
@@ -56,3 +58,4 @@ export { decodeText } from './text-file.ts';
 export { everyTick, shortestTickMs, towardsTick, untilTick } from './ticks.ts';
 export { uniqueLocalSubnets } from './unique-local.ts';
 export { parseUserId } from './user-id.ts';
+export { waitUntil } from './wait.ts';

@@ -157,8 +157,7 @@ export async function openSwarm(
   );
   diagnosis.follow(swarm);
   serveImages({ ...sharing, swarm });
-  const isManager = (node: string) => swarm.status().remoteManagers.some(({ nodeId }) => nodeId === node);
-  serveExecs({ queries, execs: runtime.execs, isManager, logger });
+  serveExecs({ queries, execs: runtime.execs, mayOrder: (caller) => diagnosis.mayOrder(caller), logger });
   serveReach({ queries, runtime, network, mayOrder: (caller) => diagnosis.mayOrder(caller), logger });
   return {
     swarm,

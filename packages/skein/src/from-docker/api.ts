@@ -2,9 +2,8 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import * as z from 'zod';
-import { SkeinError } from '../base/index.ts';
+import { SkeinError, waitUntil } from '../base/index.ts';
 import { certificateDirectory, readMembership } from '../swarm/node/index.ts';
-import { waitUntil } from './host/wait.ts';
 import type { JournalRecord } from './journal.ts';
 import { bridgeNames, type Engine, infoShape, listContainers, networkShape, taskLabel } from './objects/index.ts';
 import { nodeOf } from './swarm/state.ts';

@@ -1,7 +1,7 @@
 /** The steps from Skein back to dockerd. They can follow any step of the way to Skein, complete or not. */
 import { existsSync, readFileSync, rmSync } from 'node:fs';
 import * as z from 'zod';
-import { errorText, SkeinError } from '../base/index.ts';
+import { errorText, SkeinError, waitUntil } from '../base/index.ts';
 import { namesIn, removeDurably, renameDurably, unfinishedSuffix, writeDurablySync } from '../base/state/index.ts';
 import { gatewayBridgeName } from '../net/links/index.ts';
 import { readMembership } from '../swarm/node/index.ts';
@@ -17,7 +17,6 @@ import {
 import { writeDockerTasks } from './docker-tasks.ts';
 import { gossips, startHeartbeats, stopHeartbeats } from './heartbeats.ts';
 import { removeDockerLeftovers, removeSkeinBridge } from './host/leftovers.ts';
-import { waitUntil } from './host/wait.ts';
 import type { Journal } from './journal.ts';
 import type { Migration, Step } from './migration.ts';
 import {

@@ -1,7 +1,7 @@
 /** The steps from dockerd to Skein. */
 import { existsSync, readFileSync, rmSync } from 'node:fs';
 import { dirname } from 'node:path';
-import { SkeinError } from '../base/index.ts';
+import { SkeinError, waitUntil } from '../base/index.ts';
 import { makeDirectoryDurably, renameDurably, writeDurablySync } from '../base/state/index.ts';
 import { configurationText } from '../daemon/configuration/index.ts';
 import { writeHandover } from '../swarm/agent/index.ts';
@@ -11,7 +11,6 @@ import { readGracePeriods } from './docker-tasks.ts';
 import { startHeartbeats, stopHeartbeats } from './heartbeats.ts';
 import { releaseDataRoot, removeDockerLeftovers } from './host/leftovers.ts';
 import { processesOf } from './host/processes.ts';
-import { waitUntil } from './host/wait.ts';
 import type { JournalRecord } from './journal.ts';
 import type { Migration, Step } from './migration.ts';
 import { copyImages, createObjects, moveVolumes, startContainers, stopContainers } from './objects/index.ts';

@@ -2,14 +2,15 @@
  * Gives dockerd's tasks their grace periods. A dockerd that stops signals them, but kills them after 10 s. Stopping them
  * through its API would make the managers replace them. So if a task needs longer, dockerd is killed before those 10 s are over.
  */
+
 import { constants, openSync, rmSync } from 'node:fs';
 import { Socket } from 'node:net';
 import { join } from 'node:path';
+import { waitUntil } from '../base/index.ts';
 import { hasEnded, signalProcess } from '../base/processes.ts';
 import { namesIn } from '../base/state/index.ts';
 import { findDaemon } from './host/daemon.ts';
 import { processesOf } from './host/processes.ts';
-import { waitUntil } from './host/wait.ts';
 import type { Migration } from './migration.ts';
 
 /** moby container: defaultStopTimeout. */

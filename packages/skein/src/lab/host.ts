@@ -1,9 +1,10 @@
 /** A host of a lab: a process that holds its namespaces, and the commands started in them. */
+
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
 import { closeSync, existsSync, mkdirSync, openSync, readFileSync, readlinkSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { SkeinError } from '../base/errors.ts';
+import { waitUntil } from '../base/index.ts';
 import { hostPaths, type LabPaths } from './paths.ts';
 import { isRunning, labMark } from './processes.ts';
 
@@ -98,13 +99,10 @@ export class Host {
     });
     await started(holder);
     writeFileSync(this.paths.holderPid, String(holder.pid));
-    const deadline = performance.now() + holderTimeoutMs;
-    while (!existsSync(join(this.paths.run, 'ready'))) {
-      if (holder.exitCode !== null || performance.now() > deadline)
-        throw new Error(`lab host ${this.name} did not start: ${complaint.trim() || 'timed out'}`);
-      await sleep(pollMs);
-    }
-    rmSync(join(this.paths.run, 'ready'));
+    const ready = join(this.paths.run, 'ready');
+    await waitUntil(() => existsSync(ready) || holder.exitCode !== null, holderTimeoutMs, pollMs);
+    if (!existsSync(ready)) throw new Error(`lab host ${this.name} did not start: ${complaint.trim() || 'timed out'}`);
+    rmSync(ready);
     holder.stderr.destroy();
     holder.unref();
   }

@@ -1,9 +1,8 @@
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { get } from 'node:http';
 import { join } from 'node:path';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { SkeinError } from '../base/errors.ts';
-import { ignoring, invalid } from '../base/index.ts';
+import { ignoring, invalid, waitUntil } from '../base/index.ts';
 import { hasEnded } from '../base/processes.ts';
 import { plainAddress } from '../net/links/index.ts';
 import { Host } from './host.ts';
@@ -155,16 +154,10 @@ export class Lab {
       throw new SkeinError('AlreadyExists', `skeind on ${name} is already running (pid ${host.daemon})`);
     const pid = await host.start([...this.#daemonCommand(host), ...flags], host.paths.log);
     writeFileSync(host.paths.daemonPid, String(pid));
-    const deadline = performance.now() + daemonTimeoutMs;
-    while (!(await answers(host.paths.socket))) {
-      if (!isRunning(pid) || performance.now() > deadline) {
-        throw new SkeinError(
-          'Unavailable',
-          `skeind on ${name} did not start. End of its log ${host.paths.log}:\n${tail(host.paths.log)}`,
-        );
-      }
-      await sleep(pollMs);
-    }
+    const isOver = async (): Promise<boolean> => !isRunning(pid) || (await answers(host.paths.socket));
+    if ((await waitUntil(isOver, daemonTimeoutMs, pollMs)) && isRunning(pid)) return;
+    const log = `End of its log ${host.paths.log}:\n${tail(host.paths.log)}`;
+    throw new SkeinError('Unavailable', `skeind on ${name} did not start. ${log}`);
   }
 
   /** Stops the host's skeind; its containers keep running. */
@@ -172,11 +165,8 @@ export class Lab {
     const { daemon: pid } = this.host(name);
     if (pid === undefined) return;
     process.kill(pid, signal);
-    const deadline = performance.now() + daemonStopTimeoutMs;
-    while (!hasEnded(pid)) {
-      if (performance.now() > deadline) throw new Error(`skeind on ${name} (pid ${pid}) did not exit after ${signal}`);
-      await sleep(pollMs);
-    }
+    if (!(await waitUntil(() => hasEnded(pid), daemonStopTimeoutMs, pollMs)))
+      throw new Error(`skeind on ${name} (pid ${pid}) did not exit after ${signal}`);
   }
 
   /** Makes the first hosts managers of a new swarm, and the others its workers. */
@@ -264,12 +254,9 @@ export class Lab {
       ['env', threads, ...this.#options.skein, 'lab', 'vpn', ...words],
       underlay.paths.log,
     );
-    const deadline = performance.now() + daemonTimeoutMs;
-    while (!members.every(({ host }) => hasLink(host, tunnelLink))) {
-      if (!isRunning(pid) || performance.now() > deadline)
-        throw new SkeinError('Unavailable', `the lab's VPN did not start:\n${tail(underlay.paths.log)}`);
-      await sleep(pollMs);
-    }
+    const isUp = (): boolean => members.every(({ host }) => hasLink(host, tunnelLink));
+    await waitUntil(() => isUp() || !isRunning(pid), daemonTimeoutMs, pollMs);
+    if (!isUp()) throw new SkeinError('Unavailable', `the lab's VPN did not start:\n${tail(underlay.paths.log)}`);
   }
 
   /** The file with the list is missing if `up` was killed early. */

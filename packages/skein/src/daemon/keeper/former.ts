@@ -3,10 +3,10 @@
 import { existsSync, lstatSync, realpathSync, statSync } from 'node:fs';
 import { connect, type Socket } from 'node:net';
 import { dirname } from 'node:path';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { copyDescriptor } from '@skein/netlink';
 import { allProcesses, fromProc, processLink, signalProcess } from '../../base/processes.ts';
 import { lockHolder } from '../../base/state/index.ts';
+import { waitUntil } from '../../base/wait.ts';
 import {
   descriptors,
   type KeeperRecord,
@@ -71,12 +71,9 @@ export class FormerKeeper implements Disposable {
   async end(signal: 'SIGTERM' | 'SIGKILL' = 'SIGTERM'): Promise<void> {
     if (!isKeeper(this.#pid, this.#execRoot)) return;
     signalProcess(this.#pid, signal);
-    const deadline = performance.now() + answerTimeoutMs;
-    while (isKeeper(this.#pid, this.#execRoot)) {
-      if (performance.now() < deadline) await sleep(pollMs);
-      else if (signal === 'SIGTERM') return this.end('SIGKILL');
-      else throw new Error(`the keeper (pid ${this.#pid}) does not exit`);
-    }
+    if (await waitUntil(() => !isKeeper(this.#pid, this.#execRoot), answerTimeoutMs, pollMs)) return;
+    if (signal === 'SIGKILL') throw new Error(`the keeper (pid ${this.#pid}) does not exit`);
+    await this.end('SIGKILL');
   }
 
   [Symbol.dispose](): void {

@@ -4,13 +4,12 @@ import { once } from 'node:events';
 import { closeSync, existsSync, openSync, statSync } from 'node:fs';
 import { basename, join, resolve } from 'node:path';
 import * as z from 'zod';
-import { errorText, SkeinError } from '../../base/index.ts';
+import { errorText, SkeinError, waitUntil } from '../../base/index.ts';
 import { skeinArguments } from '../../base/own-processes.ts';
 import { commandLineOf, hasEnded, parentOf, processLink, signalProcess } from '../../base/processes.ts';
 import { environmentOf, findProcesses } from './processes.ts';
 import { runProgram } from './programs.ts';
 import { hasFailed, serviceOf, startUnits, systemctl, unitProperty } from './systemd.ts';
-import { waitUntil } from './wait.ts';
 
 export type DaemonName = 'dockerd' | 'skeind';
 

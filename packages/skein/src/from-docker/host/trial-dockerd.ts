@@ -5,10 +5,9 @@ import { mkdtempDisposableSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import * as z from 'zod';
-import { SkeinError } from '../../base/index.ts';
+import { SkeinError, waitUntil } from '../../base/index.ts';
 import { Engine } from '../objects/engine.ts';
 import { copyOfHostNetwork } from './network-copy.ts';
-import { waitUntil } from './wait.ts';
 
 const startTimeoutMs = 60_000;
 

@@ -6,7 +6,6 @@
 export { auditReplication } from './audit.ts';
 export { noLeader } from './errors.ts';
 export { etcdRelease, etcdVersion, findEtcd, releaseBefore36 } from './etcd-program.ts';
-export { readLine } from './read-line.ts';
 export { killStrayEtcd, openReplication, storePath } from './replication.ts';
 export { hasVote, readSavedState } from './saved-state.ts';
 export { leaderTimeoutMs } from './timing.ts';

@@ -2,9 +2,8 @@ import { rmSync } from 'node:fs';
 import { connect, createServer, type Server } from 'node:net';
 import { join } from 'node:path';
 import type { Duplex } from 'node:stream';
-import { errorText, everyTick, type Logger, SkeinError } from '../../base/index.ts';
+import { errorText, everyTick, type Logger, readLine, SkeinError, unlessAborted } from '../../base/index.ts';
 import { peerSocket } from './etcd-client.ts';
-import { readLine } from './read-line.ts';
 import type { SocketDirectory } from './sockets.ts';
 import type { PeerNetwork } from './types.ts';
 
@@ -187,7 +186,7 @@ export class Peers implements Disposable {
     try {
       const waiting = AbortSignal.any([signal, AbortSignal.timeout(answerTimeoutMs)]);
       stream.write(`${JSON.stringify({ ...opening, incarnation: incarnation() } satisfies Opening)}\n`);
-      const answer = JSON.parse(await readLine(stream, waiting)) as Answer;
+      const answer = JSON.parse(await unlessAborted(readLine(stream), waiting)) as Answer;
       if ('answer' in answer) return { stream, answer: answer.answer };
       if (answer.incarnation > incarnation()) onSuperseded();
       throw new SkeinError('Unavailable', answer.refused);
@@ -200,7 +199,7 @@ export class Peers implements Disposable {
   async #accept(nodeId: string, stream: Duplex): Promise<void> {
     const { incarnation, sockets, nodeId: own, answer, onSuperseded } = this.#options;
     const waiting = AbortSignal.any([this.#ended.signal, AbortSignal.timeout(answerTimeoutMs)]);
-    const opening = JSON.parse(await readLine(stream, waiting)) as Opening;
+    const opening = JSON.parse(await unlessAborted(readLine(stream), waiting)) as Opening;
     const reply = (line: Answer) => stream.write(`${JSON.stringify(line)}\n`);
     if (opening.incarnation !== incarnation()) {
       reply({ refused: 'this manager belongs to another incarnation of the swarm', incarnation: incarnation() });

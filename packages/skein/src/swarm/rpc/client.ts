@@ -1,7 +1,7 @@
 /** Sends questions to other nodes. */
 import type { Socket } from 'node:net';
 import { connect, type TLSSocket } from 'node:tls';
-import { errorText, SkeinError, unlessAborted } from '../../base/index.ts';
+import { errorText, readLine, SkeinError, unlessAborted } from '../../base/index.ts';
 import type { Credentials } from '../../swarm/identity/index.ts';
 import { Channel } from './channel.ts';
 import {
@@ -12,7 +12,6 @@ import {
   peerOf,
   protocolName,
   type Question,
-  readLine,
   relayQuestion,
 } from './messages.ts';
 import type { JsonValue, QueriedNode } from './types.ts';

@@ -59,22 +59,6 @@ export function parseAnswer(line: string): JsonValue {
   throw new SkeinError(parsed.error.code as ErrorCode, parsed.error.message);
 }
 
-/** Reads one line, and leaves what follows it. @throws SkeinError if the peer ends first, or sends more than `limit` bytes. */
-export async function readLine(socket: TLSSocket, limit: number): Promise<string> {
-  const chunks: Buffer[] = [];
-  let size = 0;
-  for await (const chunk of socket.iterator({ destroyOnReturn: false }) as AsyncIterable<Buffer>) {
-    const length = chunk.indexOf(newline) + 1 || chunk.length;
-    size += length;
-    if (size > limit) throw new SkeinError('ResourceExhausted', `a message of more than ${limit} bytes`);
-    chunks.push(chunk.subarray(0, length));
-    if (length < chunk.length) socket.unshift(chunk.subarray(length));
-    if (chunk[length - 1] === newline) return Buffer.concat(chunks).toString();
-  }
-  throw new SkeinError('Unavailable', 'the connection ended early');
-}
-const newline = '\n'.charCodeAt(0);
-
 /** The owner of a certificate, and when it became valid, in milliseconds since the epoch. */
 export interface Peer extends CertificateSubject {
   readonly since: number;

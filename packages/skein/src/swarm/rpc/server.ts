@@ -1,7 +1,7 @@
 import { once } from 'node:events';
 import type { Socket } from 'node:net';
 import { createServer, type TLSSocket } from 'node:tls';
-import { errorText, type Logger, SkeinError } from '../../base/index.ts';
+import { errorText, type Logger, readLine, SkeinError } from '../../base/index.ts';
 import { type Credentials, managerRole, type NodeIdentity } from '../../swarm/identity/index.ts';
 import { Channel } from './channel.ts';
 import {
@@ -14,7 +14,6 @@ import {
   peerOf,
   protocolName,
   type Question,
-  readLine,
   relayQuestion,
 } from './messages.ts';
 import { RateLimit } from './rate-limit.ts';

@@ -1,49 +1,32 @@
 /** The side of the task's node: runs a manager's command, and hangs up on it when the manager has gone. */
 import { once } from 'node:events';
 import type { Readable, Writable } from 'node:stream';
-import { errorText, type Logger, SkeinError } from '../../base/index.ts';
+import { errorText, Limit, SkeinError } from '../../base/index.ts';
 import type { Execs, ProcessStreams } from '../../runtime/container/index.ts';
-import type { Caller, Channel, NodeChannels } from '../../swarm/rpc/index.ts';
+import { type Channel, type NodeChannels, type Orders, requireManager } from '../../swarm/rpc/index.ts';
 import { containerIdOf } from '../executor/index.ts';
 import { execChannel, frames, lostExitCode, requestShape, sizeShape, startShape } from './protocol.ts';
 
 /** Commands of managers at once on this node. */
 export const maximumCommands = 64;
 
-export interface ExecServerOptions {
+export interface ExecServerOptions extends Orders {
   readonly queries: Pick<NodeChannels, 'serve'>;
   readonly execs: Execs;
-  /** @returns whether the swarm lists the node as a manager now. */
-  readonly isManager: (nodeId: string) => boolean;
-  readonly logger: Logger;
 }
 
-export function serveExecs({ queries, execs, isManager, logger }: ExecServerOptions): void {
-  let running = 0;
-  // Other rights are granted to any new certificate of a manager. This one ends with a demotion.
-  const mayAsk = ({ manager, nodeId }: Caller): boolean => manager && isManager(nodeId);
+export function serveExecs({ queries, execs, mayOrder, logger }: ExecServerOptions): void {
+  const commands = new Limit('the node', maximumCommands, 'commands of managers');
   queries.serve(execChannel, async (request, caller, channel) => {
-    if (!mayAsk(caller)) {
-      logger.warn({ node: caller.nodeId }, 'refused a command from a node that is not a manager');
-      throw new SkeinError(
-        'PermissionDenied',
-        `only managers may run commands in tasks, and ${caller.nodeId} is not one`,
-      );
-    }
+    requireManager({ mayOrder, logger }, caller, 'run commands in tasks');
     const { taskId, ...spec } = requestShape.parse(request);
-    if (running >= maximumCommands)
-      throw new SkeinError('ResourceExhausted', `the node runs ${maximumCommands} commands of managers already`);
-    running += 1;
-    try {
-      // The ID is a hash of the task's ID, so no request reaches a container that is not a task.
-      const id = await execs.create(containerIdOf(taskId), { ...spec, Privileged: false });
-      logger.info({ manager: caller.nodeId, task: taskId, exec: id }, 'a manager runs a command in a task');
-      await run(execs, id, channel).finally(() =>
-        execs.hangUp(id).catch((error: unknown) => logger.warn({ exec: id, err: error }, 'could not end a command')),
-      );
-    } finally {
-      running -= 1;
-    }
+    using _place = commands.take();
+    // The ID is a hash of the task's ID, so no request reaches a container that is not a task.
+    const id = await execs.create(containerIdOf(taskId), { ...spec, Privileged: false });
+    logger.info({ manager: caller.nodeId, task: taskId, exec: id }, 'a manager runs a command in a task');
+    await run(execs, id, channel).finally(() =>
+      execs.hangUp(id).catch((error: unknown) => logger.warn({ exec: id, err: error }, 'could not end a command')),
+    );
   });
 }
 

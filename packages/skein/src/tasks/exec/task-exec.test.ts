@@ -21,8 +21,8 @@ test('only a node that has the certificate of a manager, and still is one, may r
   const [target, manager, worker, demoted] = await startSwarm(context, 71, roles);
   const execs = { create: mock.fn<Execs['create']>(async () => 'exec'), hangUp: mock.fn(async () => {}) };
   // The list has the worker, so its certificate alone is refused.
-  const isManager = (nodeId: string): boolean => nodeId !== demoted.nodeId;
-  serveExecs({ queries: target.queries, execs: partOf<Execs>(execs), isManager, logger: silentLogger() });
+  const mayOrder = ({ manager, nodeId }: { manager: boolean; nodeId: string }) => manager && nodeId !== demoted.nodeId;
+  serveExecs({ queries: target.queries, execs: partOf<Execs>(execs), mayOrder, logger: silentLogger() });
   const ask = async ({ queries }: TestNode): Promise<void> => {
     using channel = await queries.open(target.nodeId, execChannel, { ...request, Privileged: true }, context.signal);
     await channel.expect(frames.created);

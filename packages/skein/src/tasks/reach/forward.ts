@@ -3,11 +3,10 @@ import { setMaxListeners } from 'node:events';
 import { type IncomingHttpHeaders, performServerHandshake, type ServerHttp2Stream } from 'node:http2';
 import { addAbortSignal, type Duplex } from 'node:stream';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { errorText, hasCode, printable, retryMs, SkeinError } from '../../base/index.ts';
+import { errorText, hasCode, type Limit, printable, retryMs, SkeinError } from '../../base/index.ts';
 import { breakOff, superviseTunnel, tunnelOptions, tunnelPaths } from '../../base/tunnel.ts';
 import type { ChosenTask } from '../exec/index.ts';
 import { ForwardSocket } from './forward-socket.ts';
-import type { Limit } from './limit.ts';
 
 /** How long a connection waits while its service replaces a task. */
 const patienceMs = 30_000;

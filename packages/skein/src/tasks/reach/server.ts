@@ -1,10 +1,9 @@
 /** The side of the task's node: connects a manager with a task, or sends it the task's packets. */
 import { setImmediate, setTimeout as sleep } from 'node:timers/promises';
 import { PacketSocket } from '@skein/netlink';
-import { type Logger, SkeinError } from '../../base/index.ts';
-import type { Caller, Channel, NodeChannels } from '../../swarm/rpc/index.ts';
+import { Limit, SkeinError } from '../../base/index.ts';
+import { type Caller, type Channel, type NodeChannels, type Orders, requireManager } from '../../swarm/rpc/index.ts';
 import { onEthernetOnce } from './filter.ts';
-import { Limit } from './limit.ts';
 import { connectTask, isRunning, type LocalTasks, namespaceOf } from './local-tasks.ts';
 import { packetBlock } from './pcapng.ts';
 import { captureChannel, captureShape, connectChannel, connectShape, frames } from './protocol.ts';
@@ -19,20 +18,16 @@ const batch = { bytes: 256 * 1024, packets: 256 } as const;
 const pollMs = 10;
 const dropsMs = 1_000;
 
-export interface ReachServerOptions extends LocalTasks {
+export interface ReachServerOptions extends LocalTasks, Orders {
   readonly queries: Pick<NodeChannels, 'serve'>;
-  /** @returns whether the caller is a manager now. */
-  readonly mayOrder: (caller: Caller) => boolean;
-  readonly logger: Logger;
 }
 
 export function serveReach({ queries, mayOrder, logger, ...tasks }: ReachServerOptions): void {
   const connections = new Limit('the node', maximum.connections, 'forwarded connections');
   const captures = new Limit('the node', maximum.captures, 'captured tasks');
   const admit = (caller: Caller, limit: Limit): Disposable => {
-    if (mayOrder(caller)) return limit.take();
-    logger.warn({ node: caller.nodeId }, "refused access to a task's network for a node that is not a manager");
-    throw new SkeinError('PermissionDenied', `only managers may reach into tasks, and ${caller.nodeId} is not one`);
+    requireManager({ mayOrder, logger }, caller, 'reach into tasks');
+    return limit.take();
   };
 
   queries.serve(connectChannel, async (request, caller, channel) => {

@@ -1,13 +1,13 @@
 /** The manager's side: checks a client's wish, leaves an event, and opens the ways to tasks. */
+
 import type { Duplex } from 'node:stream';
-import { type EventBus, errorText, hasCode, SkeinError } from '../../base/index.ts';
+import { type EventBus, errorText, hasCode, Limit, SkeinError } from '../../base/index.ts';
 import type { SwarmNode } from '../../swarm/node/index.ts';
 import type { Channel, JsonValue, NodeChannels } from '../../swarm/rpc/index.ts';
 import { type ChosenTask, chooseTask, findTasks } from '../exec/index.ts';
 import { Capture, type CaptureOutput } from './capture.ts';
 import { compileFilter } from './filter.ts';
 import { type Carrier, Forward } from './forward.ts';
-import { Limit } from './limit.ts';
 import { connectTask, type LocalTasks } from './local-tasks.ts';
 import { captureChannel, connectChannel, frames } from './protocol.ts';
 import { relay, relayLocally } from './relay.ts';

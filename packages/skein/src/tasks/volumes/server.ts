@@ -1,7 +1,7 @@
 /** Carries out the managers' orders about volumes, and lets the target of a move read its source. */
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { ifCode, KeyedQueue, type Logger, loadExisting, newHexId, SkeinError } from '../../base/index.ts';
+import { ifCode, KeyedQueue, Limit, loadExisting, newHexId, SkeinError } from '../../base/index.ts';
 import { removeDurably, writeDurably } from '../../base/state/index.ts';
 import { isSameIdentity } from '../../base/volume-identity.ts';
 import { transientArrival, userFiles } from '../../runtime/container/index.ts';
@@ -9,9 +9,11 @@ import {
   type Caller,
   type Channel,
   type NodeChannels,
+  type Orders,
   pullChannel,
   pullRequest,
   readStream,
+  requireManager,
   sendStream,
   type VolumeOrder,
   volumeFrames,
@@ -34,12 +36,9 @@ const completeFile = 'complete';
 
 type Order<Op> = Extract<VolumeOrder, { op: Op }>;
 
-export interface VolumeServerOptions {
+export interface VolumeServerOptions extends Orders {
   readonly queries: NodeChannels;
   readonly runtime: VolumeRuntime;
-  /** @returns whether the caller is a manager now, or this host's own API. */
-  readonly mayOrder: (caller: Caller) => boolean;
-  readonly logger: Logger;
 }
 
 export function serveVolumes(options: VolumeServerOptions): void {
@@ -56,7 +55,7 @@ class VolumeServer {
   /** By move: the channel of the latest order. BOUNDED by `maximumOrders`. */
   readonly #latest = new Map<string, Channel>();
   readonly #moves = new KeyedQueue();
-  #orders = 0;
+  readonly #orders = new Limit('the node', maximumOrders, 'orders about volumes');
 
   constructor(options: VolumeServerOptions) {
     this.#options = options;
@@ -64,24 +63,17 @@ class VolumeServer {
   }
 
   async obey(request: unknown, caller: Caller, channel: Channel): Promise<void> {
-    const { mayOrder, runtime, logger } = this.#options;
-    if (!mayOrder(caller))
-      throw new SkeinError('PermissionDenied', `only managers may ask about volumes, and ${caller.nodeId} is not one`);
+    const { runtime, logger } = this.#options;
+    requireManager(this.#options, caller, 'ask about volumes');
     const order = volumeOrder.parse(request);
     if (order.op === 'list') {
       await adoptAll(runtime, order.donors ?? [], logger);
       return await sendInventory(runtime, order, channel);
     }
-    if (this.#orders >= maximumOrders)
-      throw new SkeinError('ResourceExhausted', `the node works on ${maximumOrders} volumes already`);
+    using _place = this.#orders.take();
     logger.info({ manager: caller.nodeId, ...order }, 'an order about volumes');
-    this.#orders += 1;
-    try {
-      await this.#carryOut(order, channel);
-      await channel.sendJson(volumeFrames.done, null);
-    } finally {
-      this.#orders -= 1;
-    }
+    await this.#carryOut(order, channel);
+    await channel.sendJson(volumeFrames.done, null);
   }
 
   async give(request: unknown, { nodeId }: Caller, channel: Channel): Promise<void> {

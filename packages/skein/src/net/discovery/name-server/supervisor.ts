@@ -3,8 +3,7 @@ import { spawn } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { closeSync, existsSync, readdirSync, readFileSync, realpathSync, rmSync, statSync } from 'node:fs';
 import { basename, join, resolve } from 'node:path';
-import { setTimeout as sleep } from 'node:timers/promises';
-import { errorText, ignoring, type Logger, makePrivateDirectory } from '../../../base/index.ts';
+import { errorText, ignoring, type Logger, makePrivateDirectory, waitUntil } from '../../../base/index.ts';
 import { hasEnded, processLink, signalProcess } from '../../../base/processes.ts';
 import { openLocked } from '../../../base/state/flock.ts';
 import { openProcessLog } from '../../../base/state/process-log.ts';
@@ -88,8 +87,7 @@ export class Supervisor {
     const ending = entries.filter((entry) => entry.isDirectory() && entry.name !== kept);
     const pids = ending.flatMap(({ name }) => processIn(join(directory, name)) ?? []);
     for (const { name } of ending) rmSync(join(directory, name), { recursive: true, force: true, maxRetries: 3 });
-    const deadline = performance.now() + formerWaitMs;
-    while (!pids.every(hasEnded) && performance.now() < deadline) await sleep(20);
+    await waitUntil(() => pids.every(hasEnded), formerWaitMs, 20);
   }
 }
 

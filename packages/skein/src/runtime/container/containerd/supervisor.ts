@@ -18,6 +18,7 @@ import {
   paces,
   SkeinError,
   untilTick,
+  waitUntil,
 } from '../../../base/index.ts';
 import { processFile, processLink, signalProcess } from '../../../base/processes.ts';
 import { writeDurably, writeDurablySync } from '../../../base/state/index.ts';
@@ -144,12 +145,8 @@ async function openLog(path: string): Promise<FileHandle> {
 }
 
 async function untilListening(socket: string, signal: AbortSignal): Promise<void> {
-  const deadline = performance.now() + startTimeoutMs;
-  while (!(await isListening(socket))) {
-    if (performance.now() > deadline)
-      throw new SkeinError('Unavailable', `containerd does not listen on ${socket} after ${startTimeoutMs / 1000} s`);
-    await sleep(pollMs, undefined, { signal });
-  }
+  if (!(await waitUntil(() => isListening(socket), startTimeoutMs, pollMs, signal)))
+    throw new SkeinError('Unavailable', `containerd does not listen on ${socket} after ${startTimeoutMs / 1000} s`);
 }
 
 /** Keeps a containerd running at `paths.socket` until disposal, which leaves it running. */

@@ -1,8 +1,7 @@
 import type { Duplex } from 'node:stream';
 import * as z from 'zod';
-import { errorText, type Logger } from '../../../base/index.ts';
+import { errorText, type Logger, readLine, unlessAborted } from '../../../base/index.ts';
 import { dataKeyId, type ManagerKeys } from '../../keys/index.ts';
-import { readLine } from '../../replication/index.ts';
 
 /** Time limit for one manager's answer. */
 const timeoutMs = 5_000;
@@ -73,7 +72,7 @@ export class KeyExchange {
     const limited = AbortSignal.any([signal, AbortSignal.timeout(timeoutMs)]);
     const stream = await this.#options.connect(nodeId, limited);
     try {
-      const line = await readLine(stream, limited);
+      const line = await unlessAborted(readLine(stream), limited);
       return messageSchema.parse(JSON.parse(line));
     } finally {
       stream.destroy();

@@ -1,4 +1,5 @@
 /** For tests: managers as processes, clients that write and read at all of them, and faults at random moments. */
+
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { connect } from 'node:net';
@@ -6,9 +7,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { ignoring } from '../../../base/errors.ts';
+import { readLine, unlessAborted } from '../../../base/index.ts';
 import { commandLineOf, signalProcess } from '../../../base/processes.ts';
 import { eventually } from '../../../base/testing.ts';
-import { readLine } from '../read-line.ts';
 import { defaultElectionMs } from '../timing.ts';
 import type { Invitation } from '../types.ts';
 import type { MemberRequest, MemberState } from './member.ts';
@@ -73,7 +74,7 @@ export class ChaosGroup implements AsyncDisposable {
     socket.on('error', () => {});
     try {
       socket.write(`${JSON.stringify(request)}\n`);
-      const { error, result } = JSON.parse(await readLine(socket, AbortSignal.timeout(timeoutMs))) as {
+      const { error, result } = JSON.parse(await unlessAborted(readLine(socket), AbortSignal.timeout(timeoutMs))) as {
         error?: string;
         result?: unknown;
       };

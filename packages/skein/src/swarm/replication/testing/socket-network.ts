@@ -1,9 +1,10 @@
 /** For tests: a network of managers on one machine, with a Unix socket in a common directory for each. */
+
 import { rmSync } from 'node:fs';
 import { connect, createServer, type Socket } from 'node:net';
 import { join } from 'node:path';
 import type { Duplex } from 'node:stream';
-import { readLine } from '../read-line.ts';
+import { readLine, unlessAborted } from '../../../base/index.ts';
 import type { PeerNetwork } from '../types.ts';
 
 export class SocketNetwork implements PeerNetwork, Disposable {
@@ -13,9 +14,9 @@ export class SocketNetwork implements PeerNetwork, Disposable {
   readonly #sockets = new Set<Socket>();
   readonly #server = createServer((socket) => {
     this.#keep(socket);
-    readLine(socket, AbortSignal.timeout(5_000)).then(
+    unlessAborted(readLine(socket), AbortSignal.timeout(5_000)).then(
       (nodeId) => {
-        for (const listener of this.#listeners) listener(nodeId, socket);
+        for (const listener of this.#listeners) listener(nodeId.trim(), socket);
         if (this.#listeners.size === 0) socket.destroy();
       },
       () => socket.destroy(),
