@@ -66,7 +66,9 @@ test(`${minutes} minutes of faults, from seed ${first}`, { timeout: (minutes + 1
     await Promise.all(plan.map((step) => scene.play(step))).finally(() => configs.stop());
     await writing;
     await untilAtRest();
-    assert.deepEqual([...configs.errors, ...(await configs.differences())], [], `seed ${seed}`);
+    await t.test(`seed ${seed} loses no config`, async () =>
+      assert.deepEqual([...configs.errors, ...(await configs.differences())], []),
+    );
     const writes = await application.assertWhole();
     sizes.push(watched.map((name) => largest(scene, name)));
     console.log(`  at rest, with ${writes} writes; ${watched}: ${JSON.stringify(sizes.at(-1))}`);

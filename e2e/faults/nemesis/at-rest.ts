@@ -38,6 +38,8 @@ export async function assertAtRest(scene: Scene): Promise<void> {
     ({ Status, Spec, ManagerStatus }) => `${Status?.State} ${Spec?.Availability} ${ManagerStatus?.Reachability}`,
   );
   assert.deepEqual(states, Array(hosts.length).fill('ready active reachable'), 'nodes');
+  // A node that is promoted during its demotion is listed as reachable before it answers again.
+  await Promise.all(hosts.map((host) => get(cluster, host, '/configs')));
   const { RootRotationInProgress } = await get<{ RootRotationInProgress: boolean }>(cluster, 'node1', '/swarm');
   assert.equal(RootRotationInProgress, false, 'the rotation of the root');
   const tasks = (await get<Task[]>(cluster, 'node1', '/tasks')).filter(
