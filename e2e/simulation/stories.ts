@@ -44,6 +44,19 @@ export const stories: Record<string, Plan> = {
     },
   },
 
+  'leader-dies-after-a-promotion': {
+    hosts: 2,
+    managers: 1,
+    async story(world, user) {
+      const [leader, host] = world.hosts as [Host, Host];
+      await user.updateNode('promote', host, { desiredRole: NodeRole.MANAGER });
+      for (const end = world.now + 60_000; !host.manager && world.now < end; ) await sleep(5);
+      world.check('the story goes as planned', !host.manager && 'node2 is not a manager');
+      leader.kill(1_000);
+      await sleep(15_000);
+    },
+  },
+
   'last-task-on-a-full-disk': {
     hosts: 3,
     managers: 1,

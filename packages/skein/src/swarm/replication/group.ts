@@ -99,7 +99,11 @@ export class Group implements AsyncDisposable {
       ...common,
       onHead: (head) => this.own.follow(head),
     });
-    this.membership = new Members({ ...common, journal: () => this.leadership.journal });
+    this.membership = new Members({
+      ...common,
+      journal: () => this.leadership.journal,
+      meet: (managers) => this.own.meet(managers),
+    });
     this.#election = new Election({ ...options, members: () => this.membership.list });
     this.#upkeep = new Upkeep({ ...common, others: () => this.own.others });
   }

@@ -22,6 +22,8 @@ export interface MembersOptions {
   readonly logger: Logger;
   /** @returns the journal, if this manager leads. */
   readonly journal: () => LeaderJournal | undefined;
+  /** Stores the managers whose connections this one accepts, also after a restart. */
+  readonly meet: (managers: readonly string[]) => void;
 }
 
 /** The managers as etcd knows them. The leader adds and removes them here. */
@@ -49,7 +51,7 @@ export class Members {
 
   /** Adds a manager that does not vote before `welcome`. One that is a member already begins again. */
   async add(nodeId: string, signal: AbortSignal): Promise<Invitation> {
-    const { client, incarnation, peers } = this.#options;
+    const { client, incarnation, meet, peers } = this.#options;
     const journal = this.#leaderJournal();
     const members = await this.refresh(signal);
     const joining = members.find((member) => member.isLearner && member.nodeId !== nodeId);
@@ -60,6 +62,8 @@ export class Members {
     const managers = [...new Set([...members.map((member) => member.nodeId), nodeId])];
     peers.setManagers(managers);
     await journal.writeHead({ managers });
+    // After a crash, this manager may need the new one's vote before it can read the head.
+    meet(managers);
     await client.addLearner(nodeId, signal);
     await this.refresh(signal);
     return { incarnation, managers };

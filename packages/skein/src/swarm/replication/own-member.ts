@@ -101,7 +101,7 @@ export class OwnMember implements AsyncDisposable {
   /** Connects to the managers that the leader has named. */
   follow(head: Head): void {
     this.#head = head;
-    this.#meet(head.managers);
+    this.meet(head.managers);
   }
 
   save(mode: SavedState['mode'], managers = this.#managers): void {
@@ -177,7 +177,7 @@ export class OwnMember implements AsyncDisposable {
     return new EtcdProcess({ ...this.#options, heartbeatMs: heartbeatFor(electionMs, others), onExit }, beginning);
   }
 
-  #meet(managers: readonly string[]): void {
+  meet(managers: readonly string[]): void {
     if (managers.join() === this.#managers.join()) return;
     this.#options.peers.setManagers(managers);
     this.save(this.#mode, managers);
@@ -195,7 +195,7 @@ export class OwnMember implements AsyncDisposable {
         | undefined;
       if (!answer) continue;
       if (!answer.managers.includes(own)) return onExpelled('this manager was removed from the swarm');
-      this.#meet(answer.managers);
+      this.meet(answer.managers);
       if (this.#isDamaged && (await this.#beginAgain(nodeId))) return;
     }
   }
