@@ -39,6 +39,7 @@ export {
   isEarlyNodeCertificate,
   verifyAuthority,
   verifyServer,
+  withOwnLink,
 } from './verification.ts';
 export { type ConnectionSecurity, connectTls, presentedChain } from './verified-session.ts';
 export { Wakeup } from './wakeup.ts';

@@ -12,6 +12,12 @@ import { silentLogger, systemClock } from '../../base/index.ts';
 import { CA } from '../../base/swarmkit/gen/ca_pb.js';
 import { eventually } from '../../base/testing.ts';
 import { TestClock } from '../../base/testing-clock.ts';
+import {
+  type CertificateAuthority,
+  createCertificateRequest,
+  crossSignRoot,
+  signNodeCertificate,
+} from './certificates.ts';
 import { connectManager, createRootCa, managerRole, NodeIdentity } from './index.ts';
 import { connectTls } from './verified-session.ts';
 
@@ -70,6 +76,26 @@ test('a joining node accepts no more than a megabyte from a server that it does 
   using connection = connectManager(address, { rootCa: undefined, serverName: managerRole });
   const call = createClient(CA, connection.transport).getRootCACertificate({}, { timeoutMs: 5_000 });
   assert.equal(connection.error(await call.catch((thrown: unknown) => thrown)).code, 'ResourceExhausted');
+});
+
+test('a node that has missed the end of a rotation trusts a manager of the new root, and no stranger', async (t) => {
+  const now = Date.now();
+  const [old, next, strange] = [await createRootCa(now), await createRootCa(now), await createRootCa(now)];
+  const issue = async (authority: CertificateAuthority) => {
+    const { csr, key } = await createCertificateRequest();
+    const subject = { organization: 'c', role: managerRole, nodeId: 'n' } as const;
+    return { key, certificate: await signNodeCertificate(authority, csr, subject, 86_400, now) };
+  };
+  const client = await issue({ ...next, crossSigned: await crossSignRoot(old, next.certificate) });
+  const call = async (authority: CertificateAuthority, security: object) => {
+    const port = Number((await serveRoot(t, await issue(authority), Buffer.alloc(0))).split(':')[1]);
+    const all = { rootCa: old.certificate, serverName: managerRole, ...security };
+    (await connectTls({ host: '127.0.0.1', port }, all, t.signal)).destroy();
+  };
+  await call(next, { client });
+  await call(old, { client });
+  await assert.rejects(call(next, { client: await issue(old) }), /unknown authority/);
+  await assert.rejects(call(strange, { client }), /unknown authority/);
 });
 
 test('a server with the wrong name or root in its certificate is refused', async (t) => {

@@ -82,6 +82,16 @@ export function verifyServer(
   }
 }
 
+/**
+ * A node that was off at the end of a root rotation trusts the old root, and its peers no longer show the new root as
+ * signed by the old one. Its own chain has that link. @returns the peer's chain, with the link if it fits.
+ */
+export function withOwnLink(chain: readonly X509Certificate[], ownChainPem: string | undefined): X509Certificate[] {
+  const last = chain.at(-1);
+  const links = ownChainPem === undefined ? [] : parseBundle(ownChainPem).slice(1);
+  return [...chain, ...links.filter((link) => last && isSignedBy(last, link))];
+}
+
 /** @returns whether a node's chain leads to one of the roots and has not expired, even if it has not begun. */
 export function isEarlyNodeCertificate(chain: readonly X509Certificate[], rootCaPem: string, now: number): boolean {
   try {

@@ -9,7 +9,7 @@ import {
 } from 'node:tls';
 import { Code, ConnectError } from '@connectrpc/connect';
 import { SessionManager } from '../../base/session-manager.ts';
-import { verifyServer } from './verification.ts';
+import { verifyServer, withOwnLink } from './verification.ts';
 
 /** The client's certificate, and what it trusts. */
 export interface ConnectionSecurity {
@@ -129,7 +129,8 @@ export function connectTls(
     });
     socket.once('secureConnect', () => {
       try {
-        if (rootCa !== undefined) verifyServer(presentedChain(socket), rootCa, serverName, Date.now());
+        if (rootCa !== undefined)
+          verifyServer(withOwnLink(presentedChain(socket), client?.certificate), rootCa, serverName, Date.now());
         settle();
         resolve(socket);
       } catch (error) {

@@ -11,6 +11,7 @@ import {
   certificateSubject,
   presentedChain,
   verifyServer,
+  withOwnLink,
 } from '../../swarm/identity/index.ts';
 import type { JsonValue } from './json-value.ts';
 
@@ -65,12 +66,12 @@ export interface Peer extends CertificateSubject {
 }
 
 /** @returns whose certificate the peer has shown. @throws SkeinError unless the swarm's root CA has signed it. */
-export function peerOf(socket: TLSSocket, { rootCa, organization }: Credentials): Peer {
+export function peerOf(socket: TLSSocket, { certificate, rootCa, organization }: Credentials): Peer {
   const chain = presentedChain(socket);
   const [leaf] = chain;
   if (leaf === undefined) throw new SkeinError('Unauthenticated', 'the peer has no certificate');
   const subject = certificateSubject(leaf);
-  verifyServer(chain, rootCa, subject.nodeId, Date.now());
+  verifyServer(withOwnLink(chain, certificate), rootCa, subject.nodeId, Date.now());
   if (subject.organization === organization) return { ...subject, since: leaf.validFromDate.getTime() };
   throw new SkeinError('PermissionDenied', `the certificate of ${subject.nodeId} belongs to another swarm`);
 }
