@@ -3302,6 +3302,24 @@ components:
                 type: number
               service:
                 type: string
+        plugins:
+          description: Volume plugins that do not work.
+          type: array
+          items:
+            type: object
+            required:
+              - name
+              - fault
+              - volumes
+            properties:
+              name:
+                type: string
+              fault:
+                type: string
+              volumes:
+                type: array
+                items:
+                  type: string
         failing:
           description: Standalone containers that are unhealthy, or that keep restarting.
           type: array

@@ -13,7 +13,7 @@ test('containers and volumes that are removed while they are measured are left o
     if (id === removed) throw new SkeinError('NotFound', `No such container: ${id}`);
     return await inspect(id, options);
   });
-  t.mock.method(runtime.volumes, 'list', async () => [{ Name: 'kept' }, { Name: 'removed' }]);
+  t.mock.method(runtime.volumes, 'list', async () => ['kept', 'removed'].map((Name) => ({ Name, Driver: 'local' })));
   t.mock.method(runtime.volumes, 'size', async (name: string) => {
     if (name === 'removed') throw new SkeinError('NotFound', `get ${name}: no such volume`);
     return 5;

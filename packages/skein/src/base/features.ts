@@ -62,3 +62,15 @@ export const builtInFeaturePlugins: readonly Plugin[] = builtIn.map(featurePlugi
 export function hasFeature({ description }: DescribedNode, feature: Feature): boolean {
   return description?.engine?.plugins.some(({ type, name }) => type === pluginType && name === feature) ?? false;
 }
+
+/** The name of a managed plugin may lack its tag. */
+export const hasPlugin = (plugins: readonly Plugin[], type: string, name: string): boolean =>
+  plugins.some((plugin) => plugin.type === type && (plugin.name === name || plugin.name === `${name}:latest`));
+
+export type VolumeScope = 'local' | 'global';
+
+/** Says the scope of a volume plugin, also while that does not work. */
+export const scopePlugin = (name: string, scope: VolumeScope): Plugin => ({
+  type: pluginType,
+  name: `${scope}-volumes-of-${name}`,
+});

@@ -7,6 +7,7 @@ export const groups: readonly (CommandGroup & { readonly section: 'management' |
   { section: 'management', name: 'context', summary: 'Manage contexts', load: () => context() },
   { section: 'management', name: 'image', summary: 'Manage images', load: () => image() },
   { section: 'management', name: 'network', summary: 'Manage networks', load: () => network() },
+  { section: 'management', name: 'plugin', summary: 'Manage volume plugins', load: () => plugin() },
   { section: 'management', name: 'system', summary: 'Manage Skein', load: () => system() },
   { section: 'management', name: 'volume', summary: 'Manage volumes', load: () => volume() },
   { section: 'swarm', name: 'cluster', summary: 'Install and upgrade a swarm over ssh', load: () => cluster() },
@@ -56,6 +57,7 @@ const policy = async () => (await import('./commands/policy.ts')).policyCommands
 const service = async () => (await import('./commands/service/index.ts')).serviceCommands;
 const stack = async () => (await import('./commands/stack/index.ts')).stackCommands;
 const swarm = async () => (await import('./commands/swarm/index.ts')).swarmCommands;
+const plugin = async () => (await import('./commands/plugin.ts')).pluginCommands;
 const volume = async () => (await import('./commands/volume.ts')).volumeCommands;
 const objects = async (kind: 'config' | 'secret') => (await import('./commands/objects.ts')).objectCommands(kind);
 

@@ -28,6 +28,8 @@ export async function removeObjects(parts: Parts): Promise<void> {
       await network.down(Id);
     }
   }
+  // The data that they keep elsewhere stays.
+  for (const { Id } of runtime.plugins.list()) await runtime.plugins.remove(Id, { force: true });
   // Tasks have used the gateway until now.
   await overlay.leaveCluster({ removeGateway: true });
   await overlay.removeGateway();

@@ -48,10 +48,10 @@ export const networkDisconnect: Fields = {
   Force: harmless('Docker removes endpoints that outlive their container; Skein has none', '--force'),
 };
 
-const clusterVolumes = 'cluster volumes need a CSI plugin, and Skein has no plugins';
+const clusterVolumes = 'cluster volumes need a CSI plugin: use a volume plugin instead';
 export const volumeCreate: Fields = {
   Name: supported(),
-  Driver: supported('--driver', 'the only volume driver is `local`'),
+  Driver: supported('--driver', '`local`, or a [plugin](../guides/plugins.md)'),
   DriverOpts: supported('--opt'),
   Labels: supported('--label'),
   'ClusterVolumeSpec.Group': rejected('group', clusterVolumes),

@@ -2,7 +2,7 @@
 import { endpointOptions, mountFields } from './container.ts';
 import { type Fields, harmless, rejected, supported, within } from './field.ts';
 
-const plugins = 'Skein has no plugins';
+const plugins = 'Skein has only volume plugins, which `plugin install` adds to each node';
 const windows = 'for Windows containers';
 const onlyDiscrete = 'reserve a number of resources, as in Docker';
 const noSelinux = 'labels have no effect in a dockerd without selinux-enabled either';

@@ -102,8 +102,8 @@ function namesFor(apiVersion: number, image: ImageSummary): ImageSummary {
   };
 }
 
-/** Image names contain slashes, so the action is the last part of the path. */
-function splitAction(call: Call): [name: string, action: string] {
+/** Names of images and plugins contain slashes, so the action is the last part of the path. */
+export function splitAction(call: Call): [name: string, action: string] {
   const rest = pathParameter(call, '*');
   const at = rest.lastIndexOf('/');
   return at < 0 ? ['', rest] : [rest.slice(0, at), rest.slice(at + 1)];
@@ -343,4 +343,5 @@ function errorLine(error: unknown): object {
   return { errorDetail: { ...(error instanceof StepFailure && { code: error.exitCode }), message }, error: message };
 }
 
-const registryAuth = (call: Call): RegistryAuth | undefined => decodeRegistryAuth(call.headers['x-registry-auth']);
+export const registryAuth = (call: Call): RegistryAuth | undefined =>
+  decodeRegistryAuth(call.headers['x-registry-auth']);

@@ -15,6 +15,7 @@ import { logRoutes } from './logs.ts';
 import { networkGrowthRoutes } from './network-growth.ts';
 import { networkRoutes } from './networks.ts';
 import { nodeRoutes } from './nodes.ts';
+import { pluginRoutes } from './plugins.ts';
 import { policyRoutes } from './policy.ts';
 import { reachRoutes } from './reach.ts';
 import { secretRoutes } from './secrets.ts';
@@ -46,6 +47,7 @@ export function allRoutes(engine: Engine): Route[] {
     ...buildRoutes(engine),
     ...buildKitRoutes(engine),
     ...volumeRoutes(engine),
+    ...pluginRoutes(engine),
     ...clusterVolumeRoutes(engine),
     ...clusterDiskRoutes(engine),
     ...diagnosisRoutes(engine),

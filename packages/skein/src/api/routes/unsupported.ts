@@ -1,11 +1,6 @@
-/** Endpoints that Skein does not support, each with an explanation, and lists that are always empty. */
-import { SkeinError } from '../../base/index.ts';
+/** Endpoints that Skein does not support, each with an explanation. */
 import { unsupportedError } from '../errors.ts';
-import { pathParameter } from '../parameters.ts';
-import { get, json } from '../reply.ts';
 import type { Route } from '../types.ts';
-
-const noPlugins = 'Skein does not support plugins.';
 
 /** Method, path and explanation. */
 const unsupported: readonly (readonly [Route['method'], string, string])[] = [
@@ -13,23 +8,14 @@ const unsupported: readonly (readonly [Route['method'], string, string])[] = [
   ['GET', '/containers/:id/checkpoints', 'Skein does not support checkpoints.'],
   ['POST', '/containers/:id/checkpoints', 'Skein does not support checkpoints.'],
   ['GET', '/images/search', 'Skein does not support searching registries.'],
-  ['GET', '/plugins/privileges', noPlugins],
-  ['POST', '/plugins/pull', noPlugins],
-  ['POST', '/plugins/create', noPlugins],
 ];
 
 export function unsupportedRoutes(): Route[] {
-  return [
-    ...unsupported.map(([method, path, sentence]) => ({
-      method,
-      path,
-      handler: () => {
-        throw unsupportedError(sentence);
-      },
-    })),
-    get('/plugins', () => json([])),
-    get('/plugins/:name/json', (call) => {
-      throw new SkeinError('NotFound', `plugin "${pathParameter(call, 'name')}" not found`);
-    }),
-  ];
+  return unsupported.map(([method, path, sentence]) => ({
+    method,
+    path,
+    handler: () => {
+      throw unsupportedError(sentence);
+    },
+  }));
 }

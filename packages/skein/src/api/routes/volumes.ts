@@ -2,9 +2,11 @@
 
 import * as z from 'zod';
 import type * as api from '../../base/engine-api/index.ts';
+import { errorText } from '../../base/index.ts';
 import type { Filters, Volume } from '../../runtime/container/types.ts';
 import { unsupportedError } from '../errors.ts';
 import { booleanFilter, matches, matchesLabels, nameMatcher, parseFilters } from '../filters.ts';
+import { isObject } from '../json.ts';
 import { flagParameter, pathParameter } from '../parameters.ts';
 import { failuresOf, isPrunable, pruneOne, publishPrune } from '../prune.ts';
 import { empty, get, json, post, remove } from '../reply.ts';
@@ -30,15 +32,17 @@ export function volumeRoutes(engine: Engine): Route[] {
     get('/volumes', async (call) => {
       const filters = parseFilters(call.query.get('filters'), volumeFilters);
       const isNamed = await nameMatcher(filters, 'name');
+      const warnings = await volumes.refresh();
       const shown = (await volumes.list()).filter(
         (volume) => isNamed(volume.Name) && volumeMatches(engine, volume, filters),
       );
-      return json({ Volumes: shown, Warnings: null });
+      return json({ Volumes: shown, Warnings: warnings.length > 0 ? warnings : null });
     }),
     post('/volumes/create', async (call) => {
       const body = decodeBody(createBody, await call.json(), 'CreateOptions');
       const { Name, Driver, DriverOpts, Labels, ClusterVolumeSpec } = body;
-      if (ClusterVolumeSpec) throw unsupportedError('Skein does not support cluster volumes: use the driver "local".');
+      if (ClusterVolumeSpec)
+        throw unsupportedError('Skein does not support cluster volumes (CSI): use a volume plugin.');
       return json(await volumes.create({ name: Name, driver: Driver, options: DriverOpts, labels: Labels }), 201);
     }),
     post('/volumes/prune', async ({ query, apiVersion, signal }) => {
@@ -46,12 +50,19 @@ export function volumeRoutes(engine: Engine): Route[] {
       // Since API 1.42 only anonymous volumes are pruned, unless `all` is set.
       return json(await pruneVolumes(engine, apiVersion < 42 ? { ...filters, all: ['true'] } : filters, signal));
     }),
-    get('/volumes/:name', async (call) => json(await volumes.inspect(pathParameter(call, 'name')))),
+    get('/volumes/:name', async (call) => json(await inspectVolume(engine, pathParameter(call, 'name')))),
     remove('/volumes/:name', async (call) => {
       await volumes.remove(pathParameter(call, 'name'), { force: flagParameter(call, 'force') });
       return empty(204);
     }),
   ];
+}
+
+async function inspectVolume({ runtime: { volumes } }: Engine, name: string): Promise<api.Volume> {
+  const volume = await volumes.find(name);
+  if (volume.Driver === 'local') return volume;
+  const status = await volumes.statusOf(volume).catch((error: unknown) => ({ Error: errorText(error) }));
+  return { ...volume, ...(isObject(status) && Object.keys(status).length > 0 && { Status: status }) };
 }
 
 function volumeMatches({ runtime }: Engine, volume: Volume, filters: Filters): boolean {
@@ -77,8 +88,9 @@ export async function pruneVolumes(
   // After one failure, each further question would wait in vain.
   const asking = new AbortController();
   for (const volume of await volumes.list()) {
-    const { Name, Labels, Status } = volume;
-    if (Status?.Error || isKept?.(volume)) continue;
+    const { Name, Driver, Labels, Status } = volume;
+    // Other hosts may use the volume of a plugin.
+    if (Driver !== 'local' || Status?.Error || isKept?.(volume)) continue;
     const labels = Labels ?? {};
     if (volumes.users(Name).length > 0 || !(all || anonymousLabel in labels)) continue;
     if (!isPrunable(filters, labels, 0, undefined)) continue;

@@ -5,6 +5,7 @@
 
 import { PassThrough, Readable } from 'node:stream';
 import { newHexId, SkeinError } from '../../base/index.ts';
+import { partOf } from '../../base/testing.ts';
 import { ArrivalStore } from '../../runtime/container/mounts/arrivals.ts';
 import { defaultHostConfig } from '../../runtime/container/testing/containers.ts';
 import type {
@@ -235,7 +236,18 @@ export class FakeRuntime implements ContainerRuntime {
   }
   publish(): void {}
   async resize(): Promise<void> {}
+  readonly plugins = partOf<ContainerRuntime['plugins']>({
+    list: () => [],
+    inspect: (name) => {
+      throw new SkeinError('NotFound', `plugin "${name}" not found`);
+    },
+  });
   readonly volumes: Volumes = {
+    find: (name) => this.volumes.inspect(name),
+    refresh: async () => [],
+    statusOf: async () => undefined,
+    pluginNames: () => [],
+    pluginStates: async () => [],
     create: async ({ name }) => {
       throw new SkeinError('Unimplemented', `the fake creates no volume ${name}`);
     },

@@ -84,7 +84,8 @@ async function containerUsage(engine: Engine, apiVersion: number): Promise<Usage
 }
 
 async function volumeUsage({ runtime: { volumes } }: Engine): Promise<Usage<api.Volume>> {
-  const items = await loadExisting(await volumes.list(), async (volume) => {
+  const local = (await volumes.list()).filter(({ Driver }) => Driver === 'local');
+  const items = await loadExisting(local, async (volume) => {
     const [RefCount, Size] = [volumes.users(volume.Name).length, await volumes.size(volume.Name)];
     return { json: { ...volume, UsageData: { RefCount, Size } }, isActive: RefCount > 0, size: Math.max(Size, 0) };
   });

@@ -48,7 +48,7 @@ export async function systemInfo(engine: Engine, eventListeners: number, reporte
     Driver: host.reportsAsDocker ? 'skein' : facts.snapshotter,
     DriverStatus: [['driver-type', 'io.containerd.snapshotter.v1'], ...(host.reportsAsDocker ? [ownVersion] : [])],
     Plugins: {
-      Volume: ['local'],
+      Volume: ['local', ...engine.runtime.volumes.pluginNames()],
       Network: ['bridge', 'host', 'ipvlan', 'macvlan', 'null', 'overlay'],
       Authorization: null,
       Log: [...logDrivers],

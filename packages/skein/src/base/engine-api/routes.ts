@@ -19,6 +19,8 @@ import type {
   ClusterVolumes,
   DrainPlan,
   NodeDrain,
+  Plugin,
+  PluginPrivilege,
   Rebalancing,
   Volume,
   VolumeAssignment,
@@ -66,7 +68,8 @@ export interface ListRoutes {
   '/nodes': SwarmNode;
   '/secrets': DataObject;
   '/configs': DataObject;
-  '/plugins': Sparse<{ Name: string; Enabled: boolean }>;
+  '/plugins': Plugin;
+  '/plugins/privileges': PluginPrivilege;
   '/skein/features': string;
   [path: `/containers/${string}/changes`]: Sparse<{ Path: string; Kind: number }>;
   [path: `/images/${string}/history`]: ImageLayer;

@@ -8,11 +8,22 @@ export type Volume = Sparse<{
   Mountpoint: string;
   Scope: string;
   CreatedAt: string;
-  Status: Labels;
+  Status: Record<string, unknown>;
   Labels: Labels;
   Options: Labels;
   UsageData: { Size: Int64; RefCount: number };
 }>;
+
+/** A managed plugin. `inspect` shows more. */
+export type Plugin = Sparse<{
+  Id: string;
+  Name: string;
+  Enabled: boolean;
+  PluginReference: string;
+  Config: { Description: string; Interface: { Types: string[] } };
+}>;
+
+export type PluginPrivilege = Sparse<{ Name: string; Description: string; Value: readonly string[] }>;
 
 /** A node's copy of a volume. */
 export interface ClusterVolume {

@@ -21,6 +21,7 @@ export function layoutOf(dataRoot: string) {
     containerd: at('containerd'),
     containers: at('containers'),
     volumes: at('volumes'),
+    plugins: at('plugins'),
     standalone: at('local'),
     names: at('names.json'),
     overlay: at('network'),

@@ -56,7 +56,9 @@ const list = command(
       return await listClusterVolumes(context, { format: flags.text('format'), quiet: flags.on('quiet') });
     }
     const query = { filters: filterQuery(flags.list('filter')) };
-    const volumes = (await context.client.get('/volumes', { query })).Volumes ?? [];
+    const answer = await context.client.get('/volumes', { query });
+    for (const warning of answer.Warnings ?? []) context.err.write(`WARNING: ${warning}\n`);
+    const volumes = answer.Volumes ?? [];
     volumes.sort((left, right) => naturalOrder(left.Name ?? '', right.Name ?? ''));
     printList(context.out, volumeListing, volumes, { format: flags.text('format'), quiet: flags.on('quiet') });
   },

@@ -29,7 +29,7 @@ export const deprecatedOptions: Readonly<Record<string, string>> = {
 /** Options that a service cannot run without, with the alternative (docker/cli: ForbiddenProperties). */
 export const forbiddenOptions: Readonly<Record<string, string>> = {
   models: 'Run the model server as a service, and pass its address in `environment`.',
-  provider: 'Skein has no plugins. Create the resource yourself, and pass its address in `environment`.',
+  provider: 'Skein runs no providers. Create the resource yourself, and pass its address in `environment`.',
   volume_driver:
     'Instead of setting the volume driver on the service, define a volume using the top-level `volumes` option and specify the driver there.',
   volumes_from:

@@ -13,7 +13,8 @@ const rejected = (note: string): DockerKey => ({ state: 'rejected', note });
 const only = (value: boolean | string | number, note: string): DockerKey =>
   harmless(z.literal(value, { error: `only ${JSON.stringify(value)} is supported: ${note}` }), note);
 
-const noPlugins = 'Skein has no plugins';
+const oneNamespace = "plugins share the containers' namespace";
+const noPlugins = 'Skein has only volume plugins';
 const defaultBridge =
   'create a network with this setting (`docker network create`) and use it instead of the default one';
 const realTime = 'common kernels have no real-time groups';
@@ -30,8 +31,8 @@ export const dockerKeys: Readonly<Record<string, DockerKey>> = {
   ),
   builder: rejected('BuildKit keeps its default limits; `docker builder prune` removes the cache of builds'),
   'containerd-namespace': rejected('Skein uses the namespace `skein`'),
-  'containerd-plugin-namespace': rejected(noPlugins),
-  'containerd-plugins-namespace': rejected(noPlugins),
+  'containerd-plugin-namespace': rejected(oneNamespace),
+  'containerd-plugins-namespace': rejected(oneNamespace),
   'cpu-rt-period': rejected(realTime),
   'cpu-rt-runtime': rejected(realTime),
   'cri-containerd': only(false, "run Kubernetes' containerd separately"),

@@ -11,6 +11,7 @@ import type { KernelLimits } from './oci/supported-limits.ts';
 import type { LogResources } from './process/log-file.ts';
 import type { OpenDatagrams } from './remote-logs/index.ts';
 import type { ContainerRecord, ContainerStore } from './state.ts';
+import type { OwnedPlugins } from './types.ts';
 
 export interface Context {
   readonly containerd: Containerd;
@@ -28,6 +29,7 @@ export interface Context {
   /** Pipes of processes, secrets and configs. Lost on reboot. */
   readonly runDirectory: string;
   readonly volumes: VolumeStore;
+  readonly plugins: OwnedPlugins;
   /** One directory per volume. */
   readonly volumeDirectory: string;
   /** Parent of the containers' cgroups, such as `/skein`. */

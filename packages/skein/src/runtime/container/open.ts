@@ -22,6 +22,8 @@ import { cgroupVersion, defaultCgroupParent } from './host.ts';
 import { settleUnrecorded } from './lifecycle/unrecorded.ts';
 import { VolumeStore } from './mounts/volume-store.ts';
 import { readKernelLimits } from './oci/supported-limits.ts';
+import { VolumeDrivers } from './plugins/drivers.ts';
+import { ManagedPlugins } from './plugins/managed.ts';
 import { LogResources } from './process/log-file.ts';
 import { defaultRegistrySettings, type RegistrySettings } from './registry/settings.ts';
 import type { OpenDatagrams } from './remote-logs/index.ts';
@@ -70,24 +72,42 @@ export async function openContainerRuntime(options: ContainerRuntimeOptions): Pr
     });
     const version = await cgroupVersion();
     const closing = new AbortController();
-    const context: Context = {
+    const registries = options.registries ?? (() => defaultRegistrySettings);
+    const common = {
       containerd,
+      events: options.events,
+      logger: options.logger,
+      volumeDirectory,
+      cgroupParent: options.cgroupParent ?? defaultCgroupParent,
+      cgroupVersion: version,
+      kernel: await readKernelLimits(version),
+      closed: closing.signal,
+    };
+    const drivers: VolumeDrivers = new VolumeDrivers(() => plugins.endpoints());
+    const volumes = new VolumeStore(volumeDirectory, options.events, (name) => runtime.volumeUsers(name), drivers);
+    const plugins = new ManagedPlugins({
+      ...common,
+      directory: join(dirname(volumeDirectory), 'plugins'),
+      runDirectory: join(dirname(options.runDirectory), 'plugins'),
+      registries,
+      volumesOf: async (plugin) =>
+        (await volumes.list())
+          .filter(({ Driver }) => Driver === plugin)
+          .map(({ Name }) => ({ name: Name, isMounted: volumes.isMounted(Name) })),
+      check: async (plugin) => void (await drivers.require(plugin).activate()),
+    });
+    const context: Context = {
+      ...common,
+      volumes,
+      plugins,
       shims,
       roots: new RootMounts(containerd),
       store: new ContainerStore(options.stateDirectory),
-      events: options.events,
-      logger: options.logger,
       logs: new LogResources(),
       defaults: options.defaults ?? (() => plainDefaults),
       openDatagrams: options.openDatagrams ?? noDatagrams,
       logProblems: new RepeatedMessages(options.logger),
       runDirectory: options.runDirectory,
-      volumeDirectory,
-      volumes: new VolumeStore(volumeDirectory, options.events, (name) => runtime.volumeUsers(name)),
-      cgroupParent: options.cgroupParent ?? defaultCgroupParent,
-      cgroupVersion: version,
-      kernel: await readKernelLimits(version),
-      closed: closing.signal,
     };
     const runtime: Runtime = new Runtime(
       context,
@@ -96,7 +116,7 @@ export async function openContainerRuntime(options: ContainerRuntimeOptions): Pr
         supervisor?.[Symbol.dispose]();
       },
       managed,
-      options.registries ?? (() => defaultRegistrySettings),
+      registries,
       {
         isManaged: managed !== undefined,
         ping: async () => void (await containerd.namespaces.list({}, { ...noTimeout, signal: closing.signal })),

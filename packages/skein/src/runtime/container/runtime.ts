@@ -52,6 +52,7 @@ import type {
   LogOptions,
   LogUsage,
   MountSpec,
+  Plugins,
   ProcessStreams,
   RestartPolicy,
   RunningContainer,
@@ -67,6 +68,7 @@ export class Runtime implements ContainerRuntime {
   readonly images: ImageStore;
   readonly execs: ContainerExecs;
   readonly volumes: VolumeStore;
+  readonly plugins: Plugins;
   readonly files: RootFiles;
   readonly containerd: ContainerdState;
   readonly #context: Context;
@@ -92,6 +94,7 @@ export class Runtime implements ContainerRuntime {
     this.execs = new ContainerExecs(context, (id) => this.#register.get(id));
     this.files = new RootFiles(context, (id) => this.#register.get(id));
     this.volumes = context.volumes;
+    this.plugins = context.plugins;
   }
 
   #usersOf(imageId: string): { id: string; running: boolean }[] {
@@ -121,6 +124,7 @@ export class Runtime implements ContainerRuntime {
     closed.addEventListener('abort', () => held[Symbol.dispose](), { once: true });
     await endStrayLeases(containerd);
     await endStrayShims(containerd, { address, containers: records, logger });
+    await this.#context.plugins.adopt();
     const containers = records.filter(({ phase }) => phase === 'ready').map((record) => this.#add(record));
     // Execs first: a shim that is blocked by one does not answer for any of its containers.
     for (const { id } of containers) await this.execs.adopt(id);
@@ -232,7 +236,11 @@ export class Runtime implements ContainerRuntime {
   reachMounts = (id: string, mounts: readonly MountSpec[], patienceMs: number): Promise<void> =>
     reachMounts(this.#context, id, this.#register.has(id) ? this.#register.get(id).record.mounts : mounts, patienceMs);
 
-  releaseMounts = (id: string): Promise<void> => this.volumes.release(id);
+  async releaseMounts(id: string): Promise<void> {
+    await this.volumes.release(id);
+    const records = this.#register.has(id) ? [this.#register.get(id).record] : [];
+    for (const name of volumesOf(records).get(id) ?? []) this.volumes.requireReleased(name);
+  }
 
   async start(id: string): Promise<void> {
     const container = this.#register.get(id);
@@ -415,11 +423,15 @@ export class Runtime implements ContainerRuntime {
     };
   }
 
-  /** Releases everything. Containers keep running, and so does a managed containerd while it has any. */
+  /** Releases everything. Containers keep running. So do plugins and a managed containerd, while any container does. */
   async [Symbol.asyncDispose](): Promise<void> {
     const running = this.#register.all().some(({ state }) => state.Running);
     await this.#close();
     await Promise.all(this.#register.all().map((container) => container.release()));
+    if (!running)
+      await this.#context.plugins.stopAll().catch((error: unknown) => {
+        this.#context.logger.warn({ err: error }, 'could not stop the plugins');
+      });
     this.#context.containerd[Symbol.dispose]();
     if (running) return;
     await removeEmptyCgroups(this.#context.cgroupParent, this.#context.cgroupVersion);

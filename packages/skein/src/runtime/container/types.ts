@@ -7,5 +7,6 @@ export type * from './types/files.ts';
 export type * from './types/images.ts';
 export type * from './types/inspect.ts';
 export type * from './types/mounts.ts';
+export type * from './types/plugins.ts';
 export type * from './types/process.ts';
 export type * from './types/runtime.ts';

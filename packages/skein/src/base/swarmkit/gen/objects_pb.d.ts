@@ -598,6 +598,13 @@ export declare type ExpectedVolume = Message<"docker.swarmkit.v1.ExpectedVolume"
    * @generated from field: bool is_exclusive = 7;
    */
   isExclusive: boolean;
+
+  /**
+   * The volume has to be one of this plugin, which the task's spec does not name.
+   *
+   * @generated from field: string plugin = 8;
+   */
+  plugin: string;
 };
 
 /**
@@ -1127,6 +1134,13 @@ export declare type VolumeClaim = Message<"docker.swarmkit.v1.VolumeClaim"> & {
    * @generated from field: repeated string beside = 14;
    */
   beside: string[];
+
+  /**
+   * The volume's plugin, as its node has named it.
+   *
+   * @generated from field: string plugin = 15;
+   */
+  plugin: string;
 };
 
 /**

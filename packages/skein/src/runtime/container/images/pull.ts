@@ -123,7 +123,7 @@ async function pull(containerd: Containerd, reference: Reference, options: Runni
   report({ status: `Status: ${outcome} ${familiarReference(reference)}` });
 }
 
-async function fetchDocuments(
+export async function fetchDocuments(
   client: RepositoryClient,
   reference: Reference,
   platform: Platform | undefined,

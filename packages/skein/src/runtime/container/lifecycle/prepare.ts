@@ -32,10 +32,10 @@ import type { ContainerFile, MountSpec } from '../types.ts';
 import { userFiles } from '../user-paths/index.ts';
 import { findInit, initPath } from './init.ts';
 
-const runtimeName = 'io.containerd.runc.v2';
+export const runtimeName = 'io.containerd.runc.v2';
 /** Of `--pid` and `--ipc`: the rest is a container's ID. */
 export const joinPrefix = 'container:';
-const specType = 'types.containerd.io/opencontainers/runtime-spec/1/Spec';
+export const specType = 'types.containerd.io/opencontainers/runtime-spec/1/Spec';
 const idLabel = 'skein.container';
 
 /** Files of the container itself: path inside → name in its directory. */

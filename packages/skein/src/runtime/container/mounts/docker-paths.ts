@@ -5,7 +5,7 @@ import type { ContainerMount } from './requested.ts';
 
 const dockerRoot = '/var/lib/docker';
 /** The parts of a data root that have dockerd's layout. '' is the root itself, which cAdvisor binds. */
-const sharedParts = ['', 'volumes', 'containers'];
+const sharedParts = ['', 'volumes', 'containers', 'plugins'];
 
 /** @returns the path below dockerd's data root, if Skein has a counterpart for that part of it. */
 function relativePath(source: string, root: string): string | undefined {

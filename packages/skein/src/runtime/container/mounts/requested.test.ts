@@ -44,14 +44,12 @@ test('invalid mounts are rejected in Docker’s words', () => {
   refused(mount({ Source: '../x' }), /invalid characters for a local volume name/);
   refused(mount({ Source: 'vol', BindOptions: {} }), /BindOptions must not be specified on mount type "volume"/);
   refused(mount({ Source: 'vol', VolumeOptions: { Subpath: '../x' } }), /relative path within the volume/);
-  refused(mount({ VolumeOptions: { DriverConfig: { Name: 'nosuch' } } }), /plugin "nosuch" not found/);
   refused(
     mount({ VolumeOptions: { DriverConfig: { Options: { type: 'nfs' } } } }),
     /missing required option: "device"/,
   );
   refused(mount({ Type: 'tmpfs', TmpfsOptions: { Options: [['device']] } }), /"tmpfs": invalid option: device/);
   refused({ Binds: ['vol:/a'], Tmpfs: { '/a/': '' } }, /Duplicate mount point: \/a/);
-  refused({ VolumeDriver: 'nosuch', Binds: ['vol:/a'] }, /plugin "nosuch" not found/);
 });
 
 test('volumes of other containers give way to the container’s own mounts, and replace anonymous ones', () => {

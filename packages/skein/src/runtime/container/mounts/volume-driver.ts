@@ -25,11 +25,13 @@ export function checkVolumeName(name: string): void {
   );
 }
 
-/** Checks the driver of a new volume and its options. @throws SkeinError InvalidArgument in Docker's words. */
+export const isLocal = (driver: string): boolean => ['', 'local'].includes(driver);
+
+/** Checks the options of a new volume. @throws SkeinError InvalidArgument in Docker's words. */
 export function checkDriver(driver: string, options: Readonly<Record<string, string>>, volume = ''): void {
   const rejected = (why: string): SkeinError => invalid(volume === '' ? why : `create ${volume}: ${why}`);
-  if (!['', 'local'].includes(driver))
-    throw rejected(`error looking up volume plugin ${driver}: plugin "${driver}" not found: use the driver "local"`);
+  // Only a plugin knows its options.
+  if (!isLocal(driver)) return;
   const names = Object.keys(options);
   if (names.length === 0) return;
   if (names.includes('size'))

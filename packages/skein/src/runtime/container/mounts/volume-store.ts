@@ -1,6 +1,6 @@
 /**
  * The volumes of this host: one directory each, with a record. What a volume's driver options name is mounted while
- * containers that use it run.
+ * containers that use it run, and so is the volume of a plugin.
  */
 
 import { existsSync } from 'node:fs';
@@ -21,12 +21,15 @@ import {
 } from '../../../base/state/index.ts';
 import { identityShape, isRetired, type VolumeIdentity, type VolumeRemoval } from '../../../base/volume-identity.ts';
 import { volumePath } from '../oci/mounts.ts';
-import type { Volume, Volumes } from '../types.ts';
+import { VolumeDrivers } from '../plugins/drivers.ts';
+import type { PluginState, Volume, VolumeRequest, Volumes } from '../types.ts';
 import { type Attempt, ifDeadMount, mountPatienceMs, reach, storageOf, within } from '../user-paths/index.ts';
 import { ArrivalStore, stagedName } from './arrivals.ts';
 import { isMountPoint, mountsBelow, unmount } from './mounts.ts';
+import { PluginMounts } from './plugin-mounts.ts';
+import { type Owner, ownerShape, PluginVolumes, requireDriver } from './plugin-volumes.ts';
 import { noteRemoval, readRemovals } from './removals.ts';
-import { checkDriver, checkVolumeName, mountVolume, volumeNameForm } from './volume-driver.ts';
+import { checkDriver, checkVolumeName, isLocal, mountVolume, volumeNameForm } from './volume-driver.ts';
 import { sizeCall } from './volume-size.ts';
 
 const recordFile = 'volume.json';
@@ -48,8 +51,15 @@ const recordShape = z.looseObject({
   Identity: identityShape.optional(),
   Labels: strings,
   Options: strings,
+  Plugin: ownerShape.optional(),
 });
 type VolumeRecord = z.infer<typeof recordShape>;
+
+/** An earlier release fails to mount these options. Without any, it would give containers the empty directory. */
+export const recordOfPlugin = (Plugin: Owner): VolumeRecord => ({
+  Plugin,
+  Options: { type: 'plugin', device: Plugin.Name },
+});
 
 export class VolumeStore implements Volumes {
   readonly arrivals: ArrivalStore;
@@ -65,43 +75,82 @@ export class VolumeStore implements Volumes {
   readonly #attempts = new Map<string, Attempt & { hasFailed?: true }>();
   readonly #listeners = new Set<(name: string) => void>();
 
-  constructor(directory: string, events: EventBus, usersOf: (name: string) => readonly string[]) {
+  readonly #drivers: VolumeDrivers;
+  readonly #plugins: PluginVolumes;
+  readonly #pluginMounts: PluginMounts;
+
+  constructor(
+    directory: string,
+    events: EventBus,
+    usersOf: (name: string) => readonly string[],
+    drivers = new VolumeDrivers(),
+  ) {
     this.arrivals = new ArrivalStore(directory);
     this.#directory = directory;
     this.#events = events;
     this.#usersOf = usersOf;
+    this.#drivers = drivers;
+    this.#pluginMounts = new PluginMounts(directory, drivers);
+    this.#plugins = new PluginVolumes(drivers, {
+      list: () => this.list(),
+      read: (name) => this.#read(name),
+      add: (name, owner, { labels, createdAt }) =>
+        this.#add(name, { CreatedAt: createdAt, Labels: labels, ...recordOfPlugin(owner) }),
+      drop: (name) =>
+        this.#queue.run(name, async () => {
+          if (this.users(name).length === 0 && !this.#pluginMounts.isMounted(name)) await this.#delete(name);
+        }),
+    });
   }
 
-  async create(request: {
-    name: string;
-    driver: string;
-    labels: Record<string, string>;
-    options: Record<string, string>;
-  }): Promise<Volume> {
-    const { driver, labels, options } = request;
+  async create(request: VolumeRequest): Promise<Volume> {
+    const { driver, options } = request;
     checkDriver(driver, options, request.name);
     const name = request.name || newHexId();
+    const labels = request.name ? request.labels : { ...request.labels, [anonymousLabel]: '' };
     checkVolumeName(name);
-    return await this.#queue.run(name, async () => {
+    if (!isLocal(driver)) {
+      const { volume, isNew } = await this.#plugins.create({ name, driver, labels, options });
+      if (isNew) this.#publish('create', name, volume.Driver);
+      return volume;
+    }
+    const Options = Object.keys(options).length > 0 ? options : null;
+    if (driver === '' && !Options && !(anonymousLabel in labels)) await this.find(name).catch(ifCode('NotFound'));
+    return requireDriver(await this.#add(name, { Labels: labels, Options }), driver);
+  }
+
+  #add(name: string, { CreatedAt = new Date().toISOString(), ...record }: VolumeRecord): Promise<Volume> {
+    return this.#queue.run(name, async () => {
       const known = await this.#read(name);
       if (known) return known;
-      const record: VolumeRecord = {
-        CreatedAt: new Date().toISOString(),
-        Labels: request.name ? labels : { ...labels, [anonymousLabel]: '' },
-        Options: Object.keys(options).length > 0 ? options : null,
-      };
       const creating = creatingPrefix + newHexId();
       try {
         await mkdir(volumePath(this.#directory, creating), { recursive: true, mode: 0o755 });
-        await writeDurably(this.#recordPath(creating), JSON.stringify(record));
+        await writeDurably(this.#recordPath(creating), JSON.stringify({ CreatedAt, ...record }));
         renameDurably(join(this.#directory, creating), join(this.#directory, name));
       } catch (error) {
         await rm(join(this.#directory, creating), { recursive: true, force: true });
         throw error;
       }
-      this.#publish('create', name);
+      if (!record.Plugin) this.#publish('create', name);
       return await this.inspect(name);
     });
+  }
+
+  async find(name: string): Promise<Volume> {
+    if (!(await this.#read(name))) await this.#plugins.lookUp();
+    return await this.inspect(name);
+  }
+
+  refresh = (): Promise<string[]> => this.#plugins.refresh();
+  statusOf = (volume: Volume): Promise<unknown> => this.#plugins.statusOf(volume);
+  pluginNames = (): string[] => this.#drivers.all().flatMap(({ name, isOther }) => (isOther ? [] : name));
+  isMounted = (name: string): boolean => this.#pluginMounts.isMounted(name);
+  requireReleased = (name: string): void => this.#pluginMounts.requireReleased(name);
+
+  async pluginStates(patienceMs: number): Promise<PluginState[]> {
+    const states = await this.#plugins.states(patienceMs);
+    return states.map((state) => ({ ...state, fault: state.fault ?? this.#pluginMounts.failureOf(state.name) }));
   }
 
   async keep(name: string, labels: Record<string, string>): Promise<void> {
@@ -175,10 +224,10 @@ export class VolumeStore implements Volumes {
    * Mounts what the volume's options name, unless it is mounted, and waits until the volume answers.
    * @param user a container, until `release`. @throws DeadMount. The mount goes on, and a later call waits for it again.
    */
-  async hold(name: string, user: string, patienceMs = mountPatienceMs): Promise<void> {
+  async hold(name: string, user: string, patienceMs?: number): Promise<void> {
     for (const listener of this.#listeners) listener(name);
     const attempt = await this.#queue.run(name, async () => {
-      const { Options, Mountpoint, Status } = await this.inspect(name);
+      const { Driver, Options, Mountpoint, Status } = await this.inspect(name);
       // The lost options may name a server, and the container would write to this disk instead.
       // Volumes of earlier releases may have no record at all.
       if (Status && existsSync(this.#recordPath(name))) throw new SkeinError('FailedPrecondition', Status.Error);
@@ -188,14 +237,16 @@ export class VolumeStore implements Volumes {
           'FailedPrecondition',
           `volume ${name} on this host is stale, because a copy on ${identity?.successor?.node} has replaced it: use that one. To look at the stale files, read ${Mountpoint}`,
         );
+      if (!isLocal(Driver)) return void this.#pluginMounts.claim(name, Driver, [user]);
       if (Options === null) return undefined;
       this.#holders.set(name, new Set([...(this.#holders.get(name) ?? []), user]));
       if (!this.#attempts.has(name) && !(await isMountPoint(Mountpoint))) this.#beginMount(name, Options);
       return this.#attempts.get(name);
     });
     // Outside of the queue: other calls for this volume must not wait for its server.
+    if (this.#pluginMounts.isMounted(name)) return await this.#pluginMounts.mount(name, patienceMs);
     if (attempt)
-      await within(patienceMs, attempt).finally(() => {
+      await within(patienceMs ?? mountPatienceMs, attempt).finally(() => {
         if (attempt.hasFailed && this.#attempts.get(name) === attempt) this.#attempts.delete(name);
       });
     await reach((await storageOf(volumePath(this.#directory, name))).needed, patienceMs);
@@ -224,6 +275,7 @@ export class VolumeStore implements Volumes {
 
   /** Unmounts the volumes that only this container held. Safe to repeat. */
   async release(user: string): Promise<void> {
+    await this.#pluginMounts.release(user);
     const held = [...this.#holders].filter(([, users]) => users.has(user));
     for (const [name] of held) {
       await this.#queue.run(name, async () => {
@@ -238,10 +290,14 @@ export class VolumeStore implements Volumes {
     for (const name of namesIn(this.#directory).filter((each) => each.startsWith(creatingPrefix)))
       await rm(join(this.#directory, name), { recursive: true });
     await this.arrivals.discardTransient();
-    for (const { Name, Options } of await this.list()) {
+    for (const { Name, Driver, Options } of await this.list()) {
       if (isVacant(join(this.#directory, Name), recordFile)) await this.#delete(Name);
-      if (Options === null) continue;
+      if (isLocal(Driver) && Options === null) continue;
       const users = [...running].filter(([, names]) => names.includes(Name)).map(([id]) => id);
+      if (!isLocal(Driver)) {
+        this.#pluginMounts.adopt(Name, Driver, users);
+        continue;
+      }
       await this.#queue.run(Name, async () => {
         this.#holders.set(Name, new Set(users));
         await this.#unmountUnused(Name);
@@ -273,7 +329,9 @@ export class VolumeStore implements Volumes {
 
   users(name: string): readonly string[] {
     // A task holds its volumes while it waits for them, before it has a container.
-    return [...new Set([...this.#usersOf(name), ...(this.#holders.get(name) ?? [])])];
+    return [
+      ...new Set([...this.#usersOf(name), ...(this.#holders.get(name) ?? []), ...this.#pluginMounts.holders(name)]),
+    ];
   }
 
   onUse(listener: (name: string) => void): Disposable {
@@ -282,32 +340,40 @@ export class VolumeStore implements Volumes {
   }
 
   async remove(name: string, { force }: { force: boolean }): Promise<void> {
-    // In its turn, because a new container may take the volume while this call waits.
-    await this.#queue.run(name, async () => {
-      if (!(await this.#read(name))) {
-        if (force) return;
-        throw new SkeinError('NotFound', `get ${name}: no such volume`);
-      }
+    const found = await this.find(name).catch(force ? ifCode('NotFound') : undefined);
+    if (!found) return;
+    // Only `force` forgets the volume of a plugin that is gone for good.
+    const forgets = force && !this.#drivers.find(found.Driver);
+    await this.#removeIf(found, forgets, () => {
       const users = this.users(name);
-      if (users.length > 0) {
-        throw new SkeinError('Conflict', `remove ${name}: volume is in use - [${users.join(', ')}]`);
-      }
-      const identity = this.identityOf(name);
-      await this.#delete(name);
-      this.#publish('destroy', name);
-      // Afterwards, because the disk may have been full. No volume has the empty name.
-      if (identity) await this.#queue.run('', () => noteRemoval(this.#directory, { ...identity, name }));
+      if (users.length === 0) return true;
+      throw new SkeinError('Conflict', `remove ${name}: volume is in use - [${users.join(', ')}]`);
     });
   }
 
   /** Removes a volume, unless it is kept, or another container than this one uses it. Safe to repeat. */
   async discard(name: string, user: string): Promise<void> {
-    await this.#queue.run(name, async () => {
-      if (!(await this.#read(name)) || this.users(name).some((id) => id !== user)) return;
-      if (this.#readRecord(name).record.IsKept) return;
-      await this.#delete(name);
-      this.#publish('destroy', name);
-    });
+    const found = await this.#read(name);
+    const isUnused = (): boolean =>
+      this.users(name).every((id) => id === user) && !this.#readRecord(name).record.IsKept;
+    if (found) await this.#removeIf(found, false, isUnused);
+  }
+
+  /** @param isDue is asked in the volume's turn, because a new container may take the volume while this call waits. */
+  async #removeIf(volume: Volume, forgets: boolean, isDue: () => boolean): Promise<void> {
+    const { Name: name, Driver: driver } = volume;
+    const remove = (inPlugin?: () => Promise<void>): Promise<void> =>
+      this.#queue.run(name, async () => {
+        if ((await this.#read(name))?.Driver !== driver || !isDue()) return;
+        const identity = this.identityOf(name);
+        this.#pluginMounts.requireReleased(name);
+        await inPlugin?.();
+        await this.#delete(name);
+        this.#publish('destroy', name, driver);
+        // Afterwards, because the disk may have been full. No volume has the empty name.
+        if (identity) await this.#queue.run('', () => noteRemoval(this.#directory, { ...identity, name }));
+      });
+    await (isLocal(driver) || forgets ? remove() : this.#plugins.remove(volume, remove));
   }
 
   async #delete(name: string): Promise<void> {
@@ -327,6 +393,7 @@ export class VolumeStore implements Volumes {
   }
 
   async size(name: string): Promise<number> {
+    if (volumeNameForm.test(name) && this.#readRecord(name).record.Plugin) return -1;
     const path = volumePath(this.#directory, name);
     const options = { patienceMs: sizePatienceMs };
     return (await sizeCall.run(await storageOf(path, 'below'), [name, path], options).catch(ifDeadMount)) ?? -1;
@@ -341,12 +408,12 @@ export class VolumeStore implements Volumes {
     const { record, error } = this.#readRecord(name);
     return {
       CreatedAt: record.CreatedAt ?? found.birthtime.toISOString(),
-      Driver: 'local',
+      Driver: record.Plugin?.Name ?? 'local',
       Labels: record.Labels ?? null,
       Mountpoint: path,
       Name: name,
-      Options: record.Options ?? null,
-      Scope: 'local',
+      Options: (record.Plugin ?? record).Options ?? null,
+      Scope: record.Plugin?.Scope ?? 'local',
       ...(error && { Status: { Error: error.message } }),
     };
   }
@@ -366,11 +433,11 @@ export class VolumeStore implements Volumes {
     return join(this.#directory, name, recordFile);
   }
 
-  #publish(action: string, name: string): void {
+  #publish(action: string, name: string, driver = 'local'): void {
     this.#events.publish({
       type: 'volume',
       action,
-      actor: { id: name, attributes: { driver: 'local' } },
+      actor: { id: name, attributes: { driver } },
       scope: 'local',
     });
   }

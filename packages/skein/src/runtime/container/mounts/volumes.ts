@@ -1,4 +1,5 @@
 /** The volumes of a container: created with it, filled from its image, and removed with it if they have no name. */
+
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 import { ifCode } from '../../../base/index.ts';
@@ -10,6 +11,7 @@ import type { MountSpec, Volume } from '../types.ts';
 import { reach, storageOf } from '../user-paths/index.ts';
 import type { ContainerMount } from './requested.ts';
 import { emptySubpathCall } from './subpath.ts';
+import { isLocal } from './volume-driver.ts';
 import { anonymousLabel } from './volume-store.ts';
 
 const run = promisify(execFile);
@@ -27,7 +29,7 @@ export async function prepareVolumes(context: Context, record: ContainerRecord):
   if (mounts.length === 0) return;
   await using root = await openStoppedRoot(context, record.id, { writable: false });
   try {
-    for (const mount of mounts) await prepareVolume(context, record.id, mount, root);
+    for (const mount of mounts) await prepareVolume(context, record, mount, root);
   } finally {
     await context.volumes.release(record.id);
   }
@@ -48,7 +50,8 @@ export async function reachMounts(
     if (!Source) continue;
     if (Type === 'bind') await reach((await storageOf(Source)).needed, patienceMs);
     if (Type !== 'volume') continue;
-    if (Object.keys(VolumeOptions?.DriverConfig?.Options ?? {}).length > 0) await createVolume(context, mount);
+    const { Name = '', Options = {} } = VolumeOptions?.DriverConfig ?? {};
+    if (!isLocal(Name) || Object.keys(Options).length > 0) await createVolume(context, mount);
     // A new volume without options is a directory in the data root.
     await context.volumes.hold(Source, containerId, patienceMs).catch(ifCode('NotFound'));
   }
@@ -69,14 +72,15 @@ function createVolume(
 
 async function prepareVolume(
   context: Context,
-  containerId: string,
+  record: ContainerRecord,
   mount: ContainerMount,
   root: RootDirectory,
 ): Promise<void> {
   const { NoCopy, Subpath = '' } = mount.VolumeOptions ?? {};
-  const { Name, Mountpoint } = await createVolume(context, mount);
+  const { Name, Driver, Mountpoint } = await createVolume(context, mount);
+  for (const point of record.mountPoints) if (point.Type === 'volume' && point.Name === Name) point.Driver = Driver;
   if (NoCopy) return;
-  await context.volumes.hold(Name, containerId);
+  await context.volumes.hold(Name, record.id);
   const empty = await emptySubpathCall.run(await storageOf(Mountpoint, 'below'), [Mountpoint, Subpath]);
   if (empty !== undefined) await copyFrom(root, mount.Target, Mountpoint, empty);
 }

@@ -2,6 +2,7 @@
 
 import type { Readable } from 'node:stream';
 import type { VolumeIdentity, VolumeRemoval } from '../../../base/volume-identity.ts';
+import type { PluginState } from './plugins.ts';
 
 /** Docker's Volume. */
 export interface Volume {
@@ -16,20 +17,35 @@ export interface Volume {
   Status?: { Error: string };
 }
 
+export interface VolumeRequest {
+  /** '' generates one. */
+  readonly name: string;
+  /** '' takes the volume of any plugin, and otherwise means `local`. */
+  readonly driver: string;
+  readonly labels: Record<string, string>;
+  readonly options: Record<string, string>;
+}
+
 /** Volumes of this host: directories that outlive containers. */
 export type IdentityChange = VolumeIdentity | 'set aside' | undefined;
 
 export interface Volumes {
-  /** @param request.name '' generates one. @returns the volume, which may have existed before. */
-  create(request: {
-    name: string;
-    driver: string;
-    labels: Record<string, string>;
-    options: Record<string, string>;
-  }): Promise<Volume>;
+  /** @returns the volume, which may have existed before. */
+  create(request: VolumeRequest): Promise<Volume>;
   /** @throws SkeinError NotFound `get X: no such volume`. */
   inspect(name: string): Promise<Volume>;
+  /** Asks no plugin. Their volumes are as they were last listed. */
   list(): Promise<Volume[]>;
+  /** Like `inspect`, but also asks the plugins. @throws DeadMount if a silent one may have the volume. */
+  find(name: string): Promise<Volume>;
+  /** Asks the plugins for their volumes. @returns why some may be missing. */
+  refresh(): Promise<string[]>;
+  /** @returns what a volume's plugin says about it. @throws DeadMount. */
+  statusOf(volume: Volume): Promise<unknown>;
+  /** @returns the volume drivers besides `local` that seem to work. Asks none. */
+  pluginNames(): string[];
+  /** Asks the plugins whether they work. */
+  pluginStates(patienceMs: number): Promise<PluginState[]>;
   /** Adds labels to an anonymous volume, and lets it outlive its container. @throws SkeinError NotFound, DamagedState. */
   keep(name: string, labels: Record<string, string>): Promise<void>;
   /** @returns undefined for a volume that no task has used, or whose record is damaged. */
@@ -53,7 +69,7 @@ export interface Volumes {
   onUse(listener: (name: string) => void): Disposable;
   /** @throws SkeinError Conflict while containers mount it. */
   remove(name: string, options: { force: boolean }): Promise<void>;
-  /** In bytes; -1 if a mount of the volume does not answer. */
+  /** In bytes; -1 if a mount of the volume does not answer, or a plugin has it. */
   size(name: string): Promise<number>;
   readonly arrivals: Arrivals;
   /** @returns whether the volume is the one that this arrival has brought. */

@@ -1,10 +1,12 @@
 /** The containers of this host. */
+
 import type { Evidence } from '../../../base/evidence.ts';
 import type { ContainerCreate, HostConfig, RestartPolicy } from './config.ts';
 import type { ContainerFiles, Volumes } from './files.ts';
 import type { CommitOptions, Images } from './images.ts';
 import type { CgroupCounters, ContainerInspect, ContainerState, ContainerStats } from './inspect.ts';
 import type { MountSpec } from './mounts.ts';
+import type { Plugins } from './plugins.ts';
 import type { Execs, LogEntry, LogOptions, LogUsage, ProcessStreams, TerminalSize } from './process.ts';
 
 /** The containerd below the runtime. */
@@ -48,6 +50,7 @@ export interface ContainerRuntime extends AsyncDisposable {
   readonly images: Images;
   readonly execs: Execs;
   readonly volumes: Volumes;
+  readonly plugins: Plugins;
   readonly files: ContainerFiles;
   info(): Promise<RuntimeInfo>;
   /**
@@ -63,7 +66,7 @@ export interface ContainerRuntime extends AsyncDisposable {
    * the container has been created or has run. @throws DeadMount after `patienceMs`.
    */
   reachMounts(id: string, mounts: readonly MountSpec[], patienceMs: number): Promise<void>;
-  /** For a container that does not run. Safe to repeat. */
+  /** For a container that does not run. Safe to repeat. @throws SkeinError Unavailable until plugins have unmounted. */
   releaseMounts(id: string): Promise<void>;
   start(id: string): Promise<void>;
   /** Shows in the container's state why its network could not be prepared. */

@@ -15,10 +15,13 @@ export const brokenMount = /Stale file handle|Transport endpoint is not connecte
 export class DeadMount extends SkeinError {
   /** Such as `the mount /mnt (nfs4, nas:/data), which does not answer`. */
   readonly subject: string;
+  /** It fails, and does not just hang. */
+  readonly isBroken: boolean;
 
   constructor(name: string, reason?: string) {
     const state = reason === undefined ? 'does not answer' : `fails (${reason})`;
     super('Unavailable', printable(`${name} ${state}: check its server or disk, and try again`));
+    this.isBroken = reason !== undefined;
     this.subject = printable(`${name}, which ${state}`);
   }
 }
