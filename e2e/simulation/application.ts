@@ -8,6 +8,8 @@ import {
 } from '../../packages/skein/src/base/swarmkit/gen/types_pb.js';
 
 export const volume = 'data';
+/** It is the same on all hosts, like a disk of a cloud. */
+export const [plugin, pluginVolume] = ['disks', 'disk'];
 
 interface Options {
   readonly mode?: NonNullable<Parameters<typeof create<typeof ServiceSpecSchema>>[1]>['mode'];
@@ -40,6 +42,19 @@ export const application = (startsFirst: boolean): ServiceSpec[] => [
   specOf('steady', 2),
   specOf('web', 3, { startsFirst, container: { healthcheck: { test: ['CMD', 'true'] } } }),
   specOf('db', 1, { container: { mounts: [{ type: Mount_Type.VOLUME, source: volume, target: '/data' }] } }),
+  specOf('ledger', 1, {
+    startsFirst,
+    container: {
+      mounts: [
+        {
+          type: Mount_Type.VOLUME,
+          source: pluginVolume,
+          target: '/data',
+          volumeOptions: { driverConfig: { name: plugin } },
+        },
+      ],
+    },
+  }),
   specOf('job', 0, {
     mode: { case: 'replicatedJob', value: { maxConcurrent: 1n, totalCompletions: 1n } },
     labels: { 'skein.schedule': '* * * * *' },

@@ -49,7 +49,7 @@ export class Commands extends User {
       await this.ask(`service rm ${name}`, (control) => control.removeService(control.findService(name).id));
     },
     'restart the database': () =>
-      this.updateService('update --force', 'db', ({ task }) =>
+      this.updateService('update --force', this.world.dice.chance(0.5) ? 'db' : 'ledger', ({ task }) =>
         Object.assign(task ?? {}, { forceUpdate: BigInt(++this.#number) }),
       ),
     drain: () =>

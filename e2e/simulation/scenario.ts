@@ -8,7 +8,7 @@ import { faults, inject } from './faults.ts';
 import { firstDifference } from './rules/at-rest.ts';
 import { reach } from './rules/reach.ts';
 import { addresses, keys, schedules } from './rules/store.ts';
-import { grace, updates, volumes } from './rules/tasks.ts';
+import { grace, pluginVolumes, updates, volumes } from './rules/tasks.ts';
 import { initRequest } from './user.ts';
 import type { World } from './world.ts';
 
@@ -89,11 +89,14 @@ const randomStory: Story = async (world, user) => {
 };
 
 export async function play(world: World, plan: Plan): Promise<void> {
-  world.observers.push(...[addresses, schedules, keys, grace, updates, volumes, reach].map((rule) => rule(world)), {
-    started: ({ name, kernel, namespace }) =>
-      world.history.note(`  ${name} starts on ${kernel.machine.name} at ${namespace?.links[0]?.address}`),
-    stopping: ({ name, kernel }) => world.history.note(`  ${name} stops on ${kernel.machine.name}`),
-  });
+  world.observers.push(
+    ...[addresses, schedules, keys, grace, updates, volumes, pluginVolumes, reach].map((rule) => rule(world)),
+    {
+      started: ({ name, kernel, namespace }) =>
+        world.history.note(`  ${name} starts on ${kernel.machine.name} at ${namespace?.links[0]?.address}`),
+      stopping: ({ name, kernel }) => world.history.note(`  ${name} stops on ${kernel.machine.name}`),
+    },
+  );
   setInterval(() => {
     for (const rule of world.observers) rule.everySecond?.();
   }, 1_000);

@@ -62,6 +62,7 @@ export interface Observer {
   started?(container: Container): void;
   /** The daemon has sent the signal, and the container still runs. */
   stopping?(container: Container): void;
+  mountsPluginVolume?(kernel: Kernel): void;
   virtualIpsChanged?(kernel: Kernel): void;
   gotKeys?(kernel: Kernel, newestLamportTime: bigint): void;
 }
@@ -75,6 +76,8 @@ export class Kernel {
   readonly namespaces = new Map<string, Namespace>();
   readonly containers = new Map<string, Container>();
   readonly volumes = new FakeNode();
+  /** The containers for which the plugin's volume is mounted. They need not exist yet, or run any more. */
+  readonly pluginHolders = new Set<string>();
   /** The ends at which probes of a new data path get answers. */
   readonly probed = new Set<TunnelEnd>();
   readonly observers: readonly Observer[];
@@ -102,6 +105,7 @@ export class Kernel {
     for (const container of this.running()) this.exit(container, 255);
     this.namespaces.clear();
     this.probed.clear();
+    this.pluginHolders.clear();
   }
 }
 

@@ -9,6 +9,7 @@ import type {
   Volume,
   Volumes,
 } from '../../../packages/skein/src/runtime/container/types.ts';
+import { plugin, pluginVolume } from '../application.ts';
 import { currentProcess } from '../platform/process.ts';
 import { type Container, inert, ownKernel } from './kernel.ts';
 import { NetworkNamespace } from './netlink.ts';
@@ -27,7 +28,7 @@ function slowly<T>(longestMs: number, work: () => T): Promise<T> {
 
 function create({ id, name, config, hostConfig, networkNamespace }: ContainerCreate): void {
   const [kernel, labels] = [ownKernel(), config.Labels ?? {}];
-  const volumes = hostConfig.Mounts.map(({ Source }) => Source ?? '');
+  const volumes = hostConfig.Mounts.map(({ Source }) => Source ?? '').filter((each) => each !== pluginVolume);
   for (const volume of volumes)
     if (!kernel.volumes.volumes.has(volume)) kernel.volumes.volumes.set(volume, { writes: [] });
   kernel.containers.set(id, {
@@ -77,6 +78,7 @@ async function stop(container: Container): Promise<void> {
 const volumes = partOf<Volumes>({
   users: (name) =>
     [...ownKernel().containers.values()].flatMap(({ id, volumes }) => (volumes.includes(name) ? id : [])),
+  pluginStates: async () => [{ name: plugin, scope: 'global', isFaulty: false, isMissing: false }],
   removals: () => ownKernel().volumes.disk.removals,
   async identify(name, decide) {
     const { volumes: node } = ownKernel();
@@ -102,6 +104,18 @@ export const runtime = inert<ContainerRuntime>({
     return partOf<ContainerState>({ Status: state, Running: state === 'running', Pid: 0, ExitCode, Health });
   },
   running: () => ownKernel().running(),
+  async reachMounts(id, mounts) {
+    if (!mounts.some(({ Source }) => Source === pluginVolume)) return;
+    const kernel = ownKernel();
+    for (const observer of kernel.observers) observer.mountsPluginVolume?.(kernel);
+    kernel.pluginHolders.add(id);
+    await slowly(2_000, () => {});
+  },
+  async releaseMounts(id) {
+    if (!ownKernel().pluginHolders.has(id)) return;
+    if (currentProcess().scheduler.dice.chance(0.3)) throw new SkeinError('Unavailable', 'the plugin is busy');
+    await slowly(10_000, () => ownKernel().pluginHolders.delete(id));
+  },
   create: (spec) => slowly(300, () => create(spec)),
   start: (id) => slowly(1_000, () => start(find(id))).then(() => slowly(100, () => {})),
   stop: async (id) => stop(find(id)),
@@ -112,6 +126,7 @@ export const runtime = inert<ContainerRuntime>({
   },
   async remove(id) {
     await stop(find(id));
+    ownKernel().pluginHolders.delete(id);
     await slowly(300, () => ownKernel().containers.delete(id));
   },
   evidence: () => Promise.reject(new SkeinError('NotFound', 'simulated containers print nothing')),

@@ -106,3 +106,19 @@ export function volumes(world: World): Rule {
     },
   };
 }
+
+export function pluginVolumes(world: World): Rule {
+  return {
+    mountsPluginVolume(kernel) {
+      // A user who drains or removes a silent node says that its host is off.
+      const rival = world.hosts.find(
+        (host) =>
+          host.kernel !== kernel && host.kernel.pluginHolders.size > 0 && host.troubledMs(memoryMs, 'user') === 0,
+      );
+      world.check(
+        "a plugin's volume is mounted on one host",
+        rival && `${kernel.machine.name} mounts it beside ${rival.name}`,
+      );
+    },
+  };
+}

@@ -2,6 +2,7 @@
  * Decides about tasks on nodes that the manager cannot reach. Their containers are probably still running, so a
  * replacement is a risk: a second copy may write to the same data, or start without it (ADR 0011).
  */
+
 import { rpcInvalid } from '../../base/index.ts';
 import type { Node, Service, Task } from '../../base/swarmkit/gen/objects_pb.js';
 import { NodeSpec_Availability, type ServiceSpec, type TaskSpec } from '../../base/swarmkit/gen/specs_pb.js';
@@ -11,6 +12,7 @@ import { messages } from './dispatcher/constants.ts';
 import { unmetNeed } from './needs.ts';
 import { isOnNode, isWanted, satisfiesPlacement } from './tasks.ts';
 import { hasData } from './volumes/data.ts';
+import { writesToPlugin } from './volumes/plugins.ts';
 
 /** Label of a service that chooses when a task on an unreachable node is replaced. */
 export const failoverLabel = 'skein.failover';
@@ -63,7 +65,7 @@ export function isUnreachable(tx: ReadTransaction, task: Task): boolean {
 /** @returns whether an unreachable task may be replaced now. */
 export function mayFailOver(tx: ReadTransaction, service: Service, task: Task): boolean {
   const policy = policyOf(service, task);
-  if (tx.get('node', task.nodeId)?.status?.hostAnswers && hasData(tx, task)) return false;
+  if (tx.get('node', task.nodeId)?.status?.hostAnswers && (hasData(tx, task) || writesToPlugin(tx, task))) return false;
   if (policy !== 'patient') return policy === 'fast';
   const couldRun = (node: Node) =>
     node.id !== task.nodeId &&
@@ -90,6 +92,16 @@ export function isGivenUp(tx: ReadTransaction, service: Service, task: Task): bo
   const node = tx.get('node', task.nodeId);
   if (node && node.status?.state !== NodeStatus_State.DOWN) return false;
   return policyOf(service, task) === 'fast' || hasMissedHeartbeats(tx, task);
+}
+
+/** @returns whether the user accepts that a task may still write, because its node cannot be told to stop it. */
+export function isWrittenOff(tx: ReadTransaction, service: Service | undefined, task: Task): boolean {
+  const node = tx.get('node', task.nodeId);
+  if (!node) return true;
+  if (node.status?.state !== NodeStatus_State.DOWN || node.status.hostAnswers) return false;
+  if (node.spec?.availability === NodeSpec_Availability.DRAIN) return true;
+  const label = service?.spec?.annotations?.labels[failoverLabel] ?? 'never';
+  return service !== undefined && label !== 'never' && isGivenUp(tx, service, task);
 }
 
 function hasMissedHeartbeats(tx: ReadTransaction, { nodeId }: Pick<Task, 'nodeId'>): boolean {

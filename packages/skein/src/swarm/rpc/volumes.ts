@@ -93,6 +93,7 @@ const volumeShape = z.object({
   name,
   kind: z.enum(['local', 'mounted', 'free']),
   options: strings,
+  plugin: z.string().optional(),
   isEmpty: z.boolean(),
   /** The label `skein.slot`. */
   slot: z.string().optional(),

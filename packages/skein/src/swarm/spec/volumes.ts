@@ -38,7 +38,9 @@ export const isSharedStorage = (type: string): boolean =>
   );
 const hasNoHome = (type: string): boolean => isSharedStorage(type) || /^(fuse|tmpfs|ramfs)/.test(type);
 
-export function volumeKind(options: Labels, labels: Labels): VolumeKind {
+/** @param scope of the volume's plugin, if it has one. */
+export function volumeKind(options: Labels, labels: Labels, scope?: string): VolumeKind {
+  if (scope !== undefined) return scope === 'global' || labels[cacheLabel] === 'true' ? 'free' : 'mounted';
   if (labels[cacheLabel] === 'true' || hasNoHome(options.type ?? '')) return 'free';
   if (Object.keys(options).length === 0) return 'local';
   return isSystemPath(options.device ?? '') && /(^|,)r?bind(,|$)/.test(options.o ?? '') ? 'free' : 'mounted';

@@ -5,6 +5,7 @@ import { mayFinish } from '../../base/compose-labels.ts';
 import { evidenceText, withEvidence } from '../../base/evidence.ts';
 import {
   errorText,
+  hasCode,
   ifCode,
   type Logger,
   type RepeatedMessages,
@@ -210,7 +211,10 @@ export class ContainerController implements TaskController {
       }
     }
     await this.#networkDown();
-    await this.#context.runtime.releaseMounts(this.containerId);
+    // The task's successor may mount its volumes on another node as soon as it has ended.
+    await this.#context.runtime.releaseMounts(this.containerId).catch((cause: unknown) => {
+      throw hasCode(cause, 'Unavailable') ? new TemporaryError(errorText(cause)) : cause;
+    });
   }
 
   async remove(_signal: AbortSignal): Promise<void> {

@@ -14,7 +14,7 @@ test('a node advertises each log driver that its containers can use', async () =
     engineLabels: () => ({}),
     morePlugins: () => [],
     genericResources: [],
-    runtime: { images: {} } as ContainerRuntime,
+    runtime: { images: {}, volumes: { pluginStates: async () => [] } } as unknown as ContainerRuntime,
     downloadImage: async () => {},
     network: {} as ContainerNetwork,
     cluster: {} as ClusterNetwork,

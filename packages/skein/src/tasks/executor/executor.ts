@@ -1,5 +1,6 @@
 import { arch, cpus, totalmem } from 'node:os';
 import { create } from '@bufbuild/protobuf';
+import { type Plugin, scopePlugin } from '../../base/features.ts';
 import {
   builtInFeaturePlugins,
   hostAccessOf,
@@ -45,6 +46,8 @@ const plugins = [
   // `policy` depends on the kernel, so it is among `morePlugins`.
   ...builtInFeaturePlugins.filter(({ name }) => name !== 'policy'),
 ];
+/** A silent plugin must not delay the node's session. */
+const pluginPatienceMs = 1_000;
 /** Node's architecture names → those of `uname -m`, which the swarm protocol uses. */
 const machineNames: Readonly<Record<string, string>> = { x64: 'x86_64', arm64: 'aarch64', ia32: 'i686' };
 
@@ -99,8 +102,13 @@ export class ContainerExecutor implements Executor, AsyncDisposable {
     this.#slots = new ExclusiveSlots(options.runtime, options.logger);
   }
 
-  describe(): Promise<NodeDescription> {
-    return Promise.resolve(this.#description());
+  async describe(): Promise<NodeDescription> {
+    const states = await this.#options.runtime.volumes.pluginStates(pluginPatienceMs);
+    return this.#description(
+      states.flatMap(({ name, scope, isFaulty }) =>
+        scope ? [scopePlugin(name, scope), ...(isFaulty ? [] : [{ type: 'Volume', name }])] : [],
+      ),
+    );
   }
 
   /** The part of the description that templates can show. */
@@ -109,7 +117,7 @@ export class ContainerExecutor implements Executor, AsyncDisposable {
     return { hostname: this.#options.hostname, platform };
   }
 
-  #description(): NodeDescription {
+  #description(volumePlugins: readonly Plugin[]): NodeDescription {
     const tlsInfo = this.#options.tlsInfo();
     const hostNetwork = this.#options.hostNetwork?.();
     return create(NodeDescriptionSchema, {
@@ -122,7 +130,7 @@ export class ContainerExecutor implements Executor, AsyncDisposable {
       engine: {
         engineVersion: this.#options.engineVersion,
         labels: { ...this.#options.engineLabels() },
-        plugins: [...plugins, ...this.#options.morePlugins()],
+        plugins: [...plugins, ...volumePlugins, ...this.#options.morePlugins()],
       },
       ...(tlsInfo ? { tlsInfo } : {}),
       ...(hostNetwork ? { hostNetwork } : {}),

@@ -1,5 +1,5 @@
 /** The node's check before each start: a task gets only the copies of its volumes that the manager has meant. */
-import { newObjectId } from '../../base/index.ts';
+import { ifCode, newObjectId } from '../../base/index.ts';
 import { type Task, VolumeClaim_Need } from '../../base/swarmkit/gen/objects_pb.js';
 import { userFiles } from '../../runtime/container/index.ts';
 import type { ContainerRuntime } from '../../runtime/container/types.ts';
@@ -15,7 +15,11 @@ export async function checkVolumes(
 ): Promise<void> {
   const { volumes } = runtime;
   for (const expected of task.expectedVolumes) {
-    const { volume: name, need, generation } = expected;
+    const { volume: name, need, generation, plugin } = expected;
+    if (plugin !== '' && (await volumes.find(name).catch(ifCode('NotFound')))?.Driver !== plugin)
+      throw new TemporaryError(
+        `this node has no volume ${name} of the plugin ${plugin}: create it there, or name its driver in the service`,
+      );
     // The files of such a mount are outside of the data root, and have no identity.
     if (need === VolumeClaim_Need.ANY && generation === 0) continue;
     if (name.startsWith('/')) {
@@ -25,7 +29,8 @@ export async function checkVolumes(
       );
     }
     await volumes.identify(name, (volume, identity) => {
-      if (volume && volumeKind(volume.Options ?? {}, volume.Labels ?? {}) !== 'local') return undefined;
+      if (volume && (volume.Driver !== 'local' || volumeKind(volume.Options ?? {}, volume.Labels ?? {}) !== 'local'))
+        return undefined;
       const users = volumes.users(name).filter((id) => id !== containerIdOf(task.id));
       const [isKnown, isBusy] = [users.length > 0, runtime.running().some(({ id }) => users.includes(id))];
       const facts = { exists: volume !== undefined, identity, removals: volumes.removals(), isKnown, isBusy };

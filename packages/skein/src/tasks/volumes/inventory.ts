@@ -26,17 +26,19 @@ export async function sendInventory(
   const { volumes } = runtime;
   for (const volume of await volumes.list()) {
     const { Name: name, Mountpoint: path, Options: options } = volume;
+    const plugin = volume.Driver === 'local' ? undefined : volume.Driver;
     const labels = volume.Labels ?? {};
     const isMeasured = measure === true || measure.includes(name);
     const identity = volumes.identityOf(name);
     const isAnonymous = anonymousLabel in labels && !(slotLabel in labels) && /^[0-9a-f]{64}$/.test(name);
     if (isAnonymous && !isMeasured && !identity) continue;
     // A volume with options may be on a server that does not answer. So may one that a user has mounted or linked.
-    const isEmpty = options ? undefined : await userFiles.isEmpty(path, patienceMs).catch(ifDeadMount);
+    const isEmpty = options || plugin ? undefined : await userFiles.isEmpty(path, patienceMs).catch(ifDeadMount);
     const bytes = isMeasured && isEmpty !== undefined ? await sizeOnDisk(path, channel.closed) : undefined;
     await channel.sendJson(volumeFrames.item, {
       name,
-      kind: volumeKind(options ?? {}, labels),
+      kind: volumeKind(options ?? {}, labels, plugin && volume.Scope),
+      plugin,
       options: options ?? {},
       isEmpty: isEmpty === true,
       slot: labels[slotLabel],

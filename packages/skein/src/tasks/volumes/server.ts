@@ -273,10 +273,10 @@ class VolumeServer {
   async #plainVolume(name: string) {
     const volume = await this.#volumes.inspect(name);
     if (volume.Status) throw new SkeinError('Conflict', volume.Status.Error);
-    if (volume.Options)
+    if (volume.Options || volume.Driver !== 'local')
       throw new SkeinError(
         'Conflict',
-        `volume ${name} has driver options, so its files are elsewhere: copy them there`,
+        `volume ${name} has ${volume.Driver === 'local' ? 'driver options' : `the plugin ${volume.Driver}`}, so its files are elsewhere: copy them there`,
       );
     return volume;
   }

@@ -1,3 +1,4 @@
+import { hasPlugin } from '../../../base/features.ts';
 import {
   allowDevices,
   allowPrivileges,
@@ -10,18 +11,13 @@ import {
 } from '../../../base/index.ts';
 import type { Network, Node, Task } from '../../../base/swarmkit/gen/objects_pb.js';
 import { NodeSpec_Availability } from '../../../base/swarmkit/gen/specs_pb.js';
-import {
-  type Mount,
-  Mount_Type,
-  NodeStatus_State,
-  type Platform,
-  type PluginDescription,
-} from '../../../base/swarmkit/gen/types_pb.js';
+import { NodeStatus_State, type Platform, type PluginDescription } from '../../../base/swarmkit/gen/types_pb.js';
 import type { ReadTransaction } from '../../store/index.ts';
 import { type AddressBook, attachedNetworks, knowsSubnet, overlayNetworks } from '../allocator/index.ts';
 import { isRestarting } from '../dispatcher/index.ts';
 import { meetsNeed, needs } from '../needs.ts';
 import { isAttachment, satisfiesPlacement } from '../tasks.ts';
+import { pluginIn } from '../volumes/data.ts';
 import { genericAmounts, type NodeLoad } from './node-load.ts';
 
 /** The data that filters can use besides the node. */
@@ -159,7 +155,10 @@ function hasResources(task: Task, load: NodeLoad): boolean {
 function hasPlugins(task: Task, { node }: NodeLoad): boolean {
   const plugins = node.description?.engine?.plugins;
   if (!plugins) return true;
-  const volumes = task.spec?.runtime.case === 'container' ? task.spec.runtime.value.mounts.flatMap(volumeDriver) : [];
+  const volumes =
+    task.spec?.runtime.case === 'container'
+      ? task.spec.runtime.value.mounts.flatMap((mount) => pluginIn(mount) || [])
+      : [];
   const networks = task.networks.flatMap(({ network }) => network?.driverState?.name || []);
   const log = task.spec?.logDriver?.name ?? '';
   const logs = log === '' || log === 'none' || !plugins.some(({ type }) => type === 'Log') ? [] : [log];
@@ -168,15 +167,6 @@ function hasPlugins(task: Task, { node }: NodeLoad): boolean {
     networks.every((name) => hasPlugin(plugins, 'Network', name)) &&
     logs.every((name) => hasPlugin(plugins, 'Log', name))
   );
-}
-
-function hasPlugin(plugins: readonly PluginDescription[], type: string, name: string): boolean {
-  return plugins.some((plugin) => plugin.type === type && (plugin.name === name || plugin.name === `${name}:latest`));
-}
-
-function volumeDriver(mount: Mount): string[] {
-  const name = mount.volumeOptions?.driverConfig?.name ?? '';
-  return mount.type === Mount_Type.VOLUME && name !== '' && name !== 'local' ? [name] : [];
 }
 
 /** Kernel names of architectures and their Go names. */

@@ -8,11 +8,11 @@ import { claimsIn, Role } from '../volumes/claims.ts';
 import { mountedBy, slotSpecOf } from '../volumes/data.ts';
 import { expectedOfGlobal } from '../volumes/expected.ts';
 import type { Survey } from '../volumes/survey.ts';
-import { chooseNode } from './choose.ts';
 import { claimResources } from './generic-resources.ts';
 import { NodeLoad } from './node-load.ts';
 import { blockingPredecessor, displacedNode } from './predecessor.ts';
 import { DataPlacement, type Questions } from './with-data.ts';
+import { PluginPlacement } from './with-plugins.ts';
 
 /** Messages of an assigned task (swarmkit manager/scheduler). */
 const assignedMessage = 'scheduler assigned task to node';
@@ -86,8 +86,9 @@ export class Scheduler implements LoopTask {
         : avoided
           ? loads.filter(({ node }) => node.id !== avoided)
           : loads;
-      const withData = placement.choose(task, this.#questions(tx, task));
-      const choice = withData ?? chooseNode(task, candidates, context);
+      const plugins = new PluginPlacement(context, task, (volume) => this.#survey?.pluginOf(volume));
+      const withData = placement.choose(task, this.#questions(tx, task), undefined, plugins.barred);
+      const choice = withData ?? plugins.choose(candidates);
       if ('isAsking' in choice) {
         next.add(now + answerPollMs);
         continue;
@@ -103,8 +104,13 @@ export class Scheduler implements LoopTask {
       }
       if (withData && 'predecessor' in withData && withData.predecessor)
         setDesiredState(tx, withData.predecessor.id, TaskState.SHUTDOWN);
-      const expectedVolumes = withData && 'expected' in withData ? withData.expected : expectedOfGlobal(tx, task, now);
-      const changed = { ...task, nodeId: choice.load.node.id, expectedVolumes: expectedVolumes ?? [] };
+      const handover = plugins.handOver(tx);
+      if (handover !== undefined) {
+        explainWait(tx, task, now, handover);
+        continue;
+      }
+      const expected = withData && 'expected' in withData ? withData.expected : expectedOfGlobal(tx, task, now);
+      const changed = { ...task, nodeId: choice.load.node.id, expectedVolumes: plugins.expected(expected ?? []) };
       changed.assignedGenericResources = claimResources(tx, changed, choice.load.node);
       setStatus(changed, now, TaskState.ASSIGNED, preassigned ? confirmedMessage : assignedMessage, choice.remark);
       tx.update('task', changed);

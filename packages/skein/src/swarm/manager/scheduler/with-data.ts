@@ -67,6 +67,8 @@ export class DataPlacement {
   readonly #now: number;
   /** By volume. */
   #placed: Map<string, User[]> | undefined;
+  /** Of the current task. */
+  #barred: ReadonlyMap<string, string> = new Map();
 
   constructor(context: FilterContext, loads: readonly NodeLoad[], now: number) {
     this.#context = context;
@@ -74,13 +76,15 @@ export class DataPlacement {
     this.#now = now;
   }
 
-  /** @returns undefined for a task without data. */
+  /** @param barred why the task cannot go to a node, by node. @returns undefined for a task without data. */
   choose(
     task: Task,
     questions: Questions | undefined,
     slot = slotSpecOf(this.#context.tx, task),
+    barred: ReadonlyMap<string, string> = new Map(),
   ): DataChoice | undefined {
     const { tx } = this.#context;
+    this.#barred = barred;
     // The answer turns the donor's anonymous volumes into claims.
     const donor = donorOf(tx, task);
     const node = donor && tx.get('node', donor.nodeId);
@@ -142,7 +146,7 @@ export class DataPlacement {
   #checked(task: Task, slot: SlotSpec, inventories: Situation['inventories']): Placement {
     const { tx } = this.#context;
     const situation = { tx, inventories, placed: this.#placedWith, now: this.#now };
-    const closed = otherWriters(tx, slot, inventories, this.#placedWith);
+    const closed = new Map([...this.#barred, ...otherWriters(tx, slot, inventories, this.#placedWith)]);
     const hosts = hostsOf(tx, slot, this.#placedWith);
     for (const { volume } of dataOf(tx, slot)) {
       const [nodeId = ''] = (hosts.find((host) => host.volume === volume) ?? ownHome(tx, slot, volume))?.nodeIds ?? [];

@@ -99,7 +99,7 @@ class Correction {
       return { ...stored, beside: stored.beside.filter((id) => id !== this.#nodeId) };
     }
     const userId = stored.userId || (this.#tx.findByName('service', stored.service)?.id ?? unknownUser);
-    const claim = changed(stored, { userId, ...(copy && { kind: kinds[copy.kind] }) });
+    const claim = changed(stored, { userId, ...(copy && { kind: kinds[copy.kind], plugin: copy.plugin ?? '' }) });
     if (isPath(volume))
       return this.#inventory.paths?.[volume] === 'shared' ? changed(claim, { kind: Kind.FREE }) : claim;
     if (claim.kind !== Kind.LOCAL) return copy || this.#isInUse(claim) ? claim : [];

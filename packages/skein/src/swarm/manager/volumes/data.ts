@@ -1,5 +1,7 @@
 /** The data that ties a slot to a node. */
+
 import { create } from '@bufbuild/protobuf';
+import { hasPlugin, scopePlugin, type VolumeScope } from '../../../base/features.ts';
 import { ignoring } from '../../../base/index.ts';
 import { type Service, type Task, TaskSchema, type VolumeClaim } from '../../../base/swarmkit/gen/objects_pb.js';
 import type { TaskSpec } from '../../../base/swarmkit/gen/specs_pb.js';
@@ -53,22 +55,41 @@ export function sourceOf({ source }: Mount, { service, slot }: SlotSpec): string
   return name?.includes('\0') ? undefined : name;
 }
 
-export function kindOf({ type, readOnly, source, volumeOptions }: Mount): Kind {
+/** @returns the scope of a volume plugin. Undefined if no node has told it: dockerd and earlier releases do not. */
+export function scopeOf(tx: ReadTransaction, plugin: string): VolumeScope | undefined {
+  return (['global', 'local'] as const).find((scope) => {
+    const { type, name } = scopePlugin(plugin, scope);
+    return tx.list('node').some(({ description }) => hasPlugin(description?.engine?.plugins ?? [], type, name));
+  });
+}
+
+/** @returns the plugin that a mount names; '' if none. */
+export function pluginIn({ type, volumeOptions }: Mount): string {
+  const name = volumeOptions?.driverConfig?.name ?? '';
+  return type === Mount_Type.VOLUME && name !== 'local' ? name : '';
+}
+
+export function kindOf(tx: ReadTransaction, mount: Mount): Kind {
+  const { type, readOnly, source, volumeOptions } = mount;
   if (type === Mount_Type.BIND) return readOnly || isSystemPath(source) ? Kind.FREE : Kind.MOUNTED;
-  const { name = '', options = {} } = volumeOptions?.driverConfig ?? {};
-  if (type !== Mount_Type.VOLUME || !['', 'local'].includes(name)) return Kind.FREE;
-  return kinds[volumeKind(options, volumeOptions?.labels ?? {})];
+  if (type !== Mount_Type.VOLUME) return Kind.FREE;
+  const scope = pluginIn(mount) === '' ? undefined : (scopeOf(tx, pluginIn(mount)) ?? 'global');
+  return kinds[volumeKind(volumeOptions?.driverConfig?.options ?? {}, volumeOptions?.labels ?? {}, scope)];
+}
+
+export function roleOf(mount: Mount, { service, spec }: SlotSpec): Role {
+  if (!mountsOf(spec).some(({ source, readOnly }) => source === mount.source && !readOnly)) return Role.READER;
+  return service.spec?.mode.case === 'replicatedJob' ? Role.JOB : Role.WRITER;
 }
 
 /** @returns what the spec mounts and could be data, and the slot's anonymous volumes. A node knows better what it has. */
 export function mountedBy(tx: ReadTransaction, slot: SlotSpec): Datum[] {
   const own = claimsIn(tx).ofSlot(serviceName(slot.service), slot.slot).filter(isCurrent);
   const mounts = mountsOf(slot.spec);
-  const writer = slot.service.spec?.mode.case === 'replicatedJob' ? Role.JOB : Role.WRITER;
   const named = mounts.flatMap((mount) => {
-    const kind = kindOf(mount);
+    const kind = kindOf(tx, mount);
     const volume = kind === Kind.FREE ? undefined : sourceOf(mount, slot);
-    const role = mounts.some(({ source, readOnly }) => source === mount.source && !readOnly) ? writer : Role.READER;
+    const role = roleOf(mount, slot);
     return volume ? { volume, kind: own.find((claim) => claim.volume === volume)?.kind ?? kind, role } : [];
   });
   const anonymous = own.filter(({ serviceId }) => serviceId === slot.service.id && shares(slot.service));

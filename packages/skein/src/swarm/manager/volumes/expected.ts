@@ -55,7 +55,7 @@ export function expectedOn(situation: Situation, slot: SlotSpec, nodeId: string)
 export function expectedOfGlobal(tx: ReadTransaction, { spec, serviceId }: Task, now: number): ExpectedVolume[] {
   if (!tx.list('cluster')[0]?.waitsForVolumes || tx.get('service', serviceId)?.spec?.mode.case !== 'global') return [];
   return mountsOf(spec)
-    .filter((mount) => kindOf(mount) === Kind.LOCAL && !mount.readOnly && /^[\w.-]+$/.test(mount.source))
+    .filter((mount) => kindOf(tx, mount) === Kind.LOCAL && !mount.readOnly && /^[\w.-]+$/.test(mount.source))
     .map(({ source: volume }) =>
       create(ExpectedVolumeSchema, { volume, need: Need.ANY, generation: nextGeneration(now, []) }),
     );

@@ -1,4 +1,5 @@
 /** Asks the nodes which volumes they have, and corrects the claims with their answers. */
+
 import { errorText, hasFeature, RepeatedMessages, withTimeout } from '../../../base/index.ts';
 import type { Node } from '../../../base/swarmkit/gen/objects_pb.js';
 import { NodeStatus_State } from '../../../base/swarmkit/gen/types_pb.js';
@@ -7,6 +8,7 @@ import type { ReadTransaction } from '../../store/index.ts';
 import type { LoopContext } from '../loop.ts';
 import { donorsOn } from './adoption.ts';
 import { claimsIn, isPath, isUnderWay, moveOf, movesIn } from './claims.ts';
+import { copyIn } from './copies.ts';
 import { correctClaims, type Mark } from './corrections.ts';
 import { slotSpecOf } from './data.ts';
 import { volumesOf } from './homes.ts';
@@ -51,6 +53,15 @@ export class Survey implements Disposable {
     const mayRetry = isFresh && 'error' in last.answer && this.#context.clock.elapsed() - last.answeredAt >= retryMs;
     if ((!isFresh || mayRetry) && !this.#asking.has(nodeId)) this.refresh(nodeId);
     return isFresh ? last.answer : undefined;
+  }
+
+  /** @returns the plugin that has a global volume of this name, by the nodes' last answers. */
+  pluginOf(volume: string): string | undefined {
+    for (const { answer } of this.#answers.values()) {
+      const copy = 'inventory' in answer ? copyIn(answer.inventory, volume) : undefined;
+      if (copy?.plugin && copy.kind === 'free') return copy.plugin;
+    }
+    return undefined;
   }
 
   /** A new leader's store may be a restored one. @returns whether the nodes have had their chance to contradict it. */
