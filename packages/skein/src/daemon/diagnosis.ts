@@ -25,6 +25,7 @@ import {
   membershipOf,
   type NetworkUsage,
   type NodeFacts,
+  pluginFaults,
   type ReadRecords,
   type RunningContainer,
   recordsOf,
@@ -83,12 +84,13 @@ export class DaemonDiagnosis implements Diagnosis, Disposable {
       cluster: () => this.#membership,
     };
     this.#facts = async (reached) => {
-      const [usage, diskContents, condition, confinement, failing, strains, swarm, etcd, connections, facts] =
+      const [usage, diskContents, condition, confinement, plugins, failing, strains, swarm, etcd, connections, facts] =
         await Promise.all([
           parts.watch.usage(),
           parts.watch.usage().then(({ disks }) => parts.survey.read(disks)),
           parts.watch.condition(),
           confinementOf(parts),
+          pluginFaults(parts.runtime),
           failingOf(parts.runtime),
           this.#strain.read(),
           this.#swarm && membershipOf(this.#swarm.status()),
@@ -104,6 +106,7 @@ export class DaemonDiagnosis implements Diagnosis, Disposable {
         condition,
         confinement,
         bpfRefusals: bpfRefusals(),
+        ...(plugins.length > 0 && { plugins }),
         failing,
         strains,
         ...(swarm && { swarm }),

@@ -1,4 +1,5 @@
 /** Runs the checks on a snapshot. Pure. */
+
 import { checkAddresses } from './checks/addresses.ts';
 import { checkBalancing } from './checks/balancing.ts';
 import { checkBpf } from './checks/bpf.ts';
@@ -14,6 +15,7 @@ import { checkLookups } from './checks/lookups.ts';
 import { checkMembers } from './checks/members.ts';
 import { checkNames } from './checks/names.ts';
 import { checkNodes } from './checks/nodes.ts';
+import { checkPlugins } from './checks/plugins.ts';
 import { checkDenials, checkEnforcement, checkPolicyNames } from './checks/policy.ts';
 import { checkPorts } from './checks/ports.ts';
 import { checkLoss, checkPublished } from './checks/probes.ts';
@@ -33,7 +35,13 @@ import { isProblem, verdictOf } from './verdict.ts';
 import { View } from './view.ts';
 
 const checks: Readonly<Partial<Record<CheckName, (view: View) => Finding[]>>> = {
-  host: (view) => [...checkCondition(view), ...checkHost(view), ...checkConfinement(view), ...checkBpf(view)],
+  host: (view) => [
+    ...checkCondition(view),
+    ...checkHost(view),
+    ...checkConfinement(view),
+    ...checkBpf(view),
+    ...checkPlugins(view),
+  ],
   control: checkControl,
   tunnel: (view) => [...checkWireguard(view), ...checkTunnel(view), ...checkEncryption(view)],
   mtu: checkMtu,

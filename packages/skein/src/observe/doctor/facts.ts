@@ -132,6 +132,8 @@ export type HostFacts = {
   readonly rivals?: readonly { readonly address: string; readonly mac: string }[];
   /** Published TCP ports of another node that did not answer its probes. */
   readonly silentPorts?: readonly { readonly address: string; readonly port: number; readonly service: string }[];
+  /** Volume plugins that do not work. */
+  readonly plugins?: readonly { readonly name: string; readonly fault: string; readonly volumes: readonly string[] }[];
   /** Standalone containers that are unhealthy, or that keep restarting. */
   readonly failing?: readonly {
     readonly name: string;

@@ -114,7 +114,8 @@ function faultOf(
     return { kind: 'broken', device, reason: `it has not answered for ${waits.hangsMs / 1000} s` };
   if (answer === 'hangs' || answer === undefined) return { kind: 'unknown' };
   const space = answer.spaces.get(path);
-  const lacks = space && lackOf(space, 'full');
+  // Programs such as rclone invent the numbers of inodes.
+  const lacks = space && lackOf(type.startsWith('fuse.') ? { ...space, inodes: 0 } : space, 'full');
   if (lacks) return { kind: 'full', lacks, space, isTmpfs: type === 'tmpfs' };
   const [reason] = (isAlone && brokenMount.exec(answer.errors)) || [];
   return reason === undefined ? undefined : { kind: 'broken', device, reason };

@@ -78,7 +78,7 @@ const total = (items: readonly { readonly bytes: number }[]): number =>
 async function consumersOf({ dataRoot, runtime }: DiskContentsSources, signal: AbortSignal): Promise<DiskConsumer[]> {
   const layout = layoutOf(dataRoot);
   // A volume with options is elsewhere, perhaps on a server that does not answer.
-  const plain = (await runtime.volumes.list()).filter(({ Options }) => !Options);
+  const plain = (await runtime.volumes.list()).filter(({ Driver, Options }) => Driver === 'local' && !Options);
   const entries = (await readdir(dataRoot)).filter((name) => name !== 'volumes');
   const paths = [...plain.map(({ Mountpoint }) => dirname(Mountpoint)), ...entries.map((name) => join(dataRoot, name))];
   const sizes = await sizesOnDisk(dataRoot, paths, signal);
