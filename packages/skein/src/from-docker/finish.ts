@@ -5,7 +5,7 @@ import { SkeinError } from '../base/index.ts';
 import { namesIn } from '../base/state/index.ts';
 import { isMountPoint, mountsBelow } from '../runtime/container/index.ts';
 import { type Migration, retiredName, type Step } from './migration.ts';
-import { finishObjects } from './objects/index.ts';
+import { finishObjects, pluginsIn } from './objects/index.ts';
 
 /**
  * The user may have other files in the data root. `volumes` has the links to the moved ones. The layers of btrfs and zfs need the
@@ -16,10 +16,12 @@ const dockerdNames = [
   ...['network', 'overlay2', 'plugins', 'rootfs', 'runtimes', 'tmp', 'trust', 'vfs'],
 ];
 
-export function pathsToDelete({ journal }: Migration): string[] {
+export function pathsToDelete({ journal, move }: Migration): string[] {
   const { dataRoot } = journal.record.dockerd;
+  // Some plugins bind that directory, and keep their state in it.
+  const kept = pluginsIn(move.skeinRoot).length > 0 ? 'plugins' : undefined;
   return namesIn(dataRoot)
-    .filter((name) => dockerdNames.includes(name))
+    .filter((name) => dockerdNames.includes(name) && name !== kept)
     .map((name) => join(dataRoot, name));
 }
 

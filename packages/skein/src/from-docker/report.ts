@@ -20,6 +20,7 @@ export function printPlan(terminal: Terminal, plan: Plan): void {
     [
       `${counted(inventory.images.length, 'image')} (${humanSize(inventory.layerBytes, 3)})`,
       counted(inventory.volumes.length, 'volume'),
+      ...(inventory.volumePlugins.length > 0 ? [counted(inventory.volumePlugins.length, 'volume plugin')] : []),
       counted(networks.length, 'local network'),
       counted(inventory.containers.length, 'standalone container'),
     ].join(', '),

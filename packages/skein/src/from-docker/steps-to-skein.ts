@@ -13,7 +13,7 @@ import { releaseDataRoot, removeDockerLeftovers } from './host/leftovers.ts';
 import { processesOf } from './host/processes.ts';
 import type { JournalRecord } from './journal.ts';
 import type { Migration, Step } from './migration.ts';
-import { copyImages, createObjects, moveVolumes, startContainers, stopContainers } from './objects/index.ts';
+import { copyImages, createObjects, moveVolumes, pluginsIn, startContainers, stopContainers } from './objects/index.ts';
 import { runtimesIn } from './settings.ts';
 import { writeSkeinSwarm } from './swarm/index.ts';
 import { swarmObjectsOf } from './swarm-comparison.ts';
@@ -114,7 +114,9 @@ export const stepsToSkein: readonly Step[] = [
       await removeDockerLeftovers(dockerd.execRoot, bridges);
       writeSettings(settings);
       // A container can only be created with a runtime that the daemon knows.
-      if (Object.keys(runtimesIn(settings.after)).length > 0) await migration.skeind.stop('SIGTERM');
+      // It reads its plugins at its start, too.
+      if (Object.keys(runtimesIn(settings.after)).length + pluginsIn(migration.move.skeinRoot).length > 0)
+        await migration.skeind.stop('SIGTERM');
       await migration.skeind.start();
       await createObjects(migration.move);
     },

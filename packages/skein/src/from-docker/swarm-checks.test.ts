@@ -46,7 +46,7 @@ test('each object that Skein would refuse is an obstacle with its name', () => {
   assert.ok(findings.every(({ blocks }) => blocks));
   assert.deepEqual(
     findings.map(({ text }) => text.split(':')[0]),
-    ['Skein has no external CAs', 'network weave', 'service twice', 'service cloud', 'service plugin', 'secret vault'],
+    ['Skein has no external CAs', 'network weave', 'service twice', 'service cloud', 'secret vault'],
   );
 });
 

@@ -133,7 +133,8 @@ function checkService(control: Control, { spec }: Service): Finding[] {
   if (!spec) return [];
   const subject = `service ${spec.annotations?.name}`;
   const { runtime, logDriver: log } = spec.task ?? {};
-  if (runtime?.case !== 'container') return [refusal(`${subject} installs a plugin, and Skein has none: remove it`)];
+  if (runtime?.case !== 'container')
+    return [refusal(`${subject} installs a plugin: remove it, and run "docker plugin install" on each node`)];
   return [
     ...refusalsOf(subject, () => {
       rejectUnsupportedFields('service create', serviceSpec.encode(spec));
@@ -144,13 +145,9 @@ function checkService(control: Control, { spec }: Service): Finding[] {
   ];
 }
 
-function checkMount(subject: string, { type, source, target, volumeOptions }: Mount): Finding[] {
-  if (type === Mount_Type.BIND || type === Mount_Type.TMPFS) return [];
-  if (type !== Mount_Type.VOLUME)
-    return [refusal(`${subject}: ${target} has the mount type ${Mount_Type[type]}: use bind, tmpfs or volume`)];
-  const driver = volumeOptions?.driverConfig?.name || 'local';
-  if (driver === 'local') return [];
-  return [refusal(`${subject}: volume ${source || target} needs the plugin ${driver}: use the driver local`)];
+function checkMount(subject: string, { type, target }: Mount): Finding[] {
+  if ([Mount_Type.BIND, Mount_Type.TMPFS, Mount_Type.VOLUME].includes(type)) return [];
+  return [refusal(`${subject}: ${target} has the mount type ${Mount_Type[type]}: use bind, tmpfs or volume`)];
 }
 
 const runsOnce = ({ spec }: Service): boolean =>

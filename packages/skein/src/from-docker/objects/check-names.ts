@@ -8,12 +8,18 @@ import { requireNoNamesake } from './volumes.ts';
 /** @param ofSkein undefined if skeind cannot be asked. */
 export function checkNames(
   roots: Pick<Move, 'dockerRoot' | 'skeinRoot'>,
-  { volumes, containers, networks }: Inventory,
+  { volumes, containers, networks, volumePlugins }: Inventory,
   ofSkein: Inventory | undefined,
 ): Finding[] {
   const conflict = (what: string): Finding => refusal(`both engines have a ${what}: remove it from one of them`);
   return [
     ...volumes.flatMap((volume) => refusalsOf(`volume ${volume.Name}`, () => requireNoNamesake(roots, volume))),
+    ...volumes
+      .filter((own) => ofSkein?.volumes.some(({ Name, Driver }) => Name === own.Name && Driver !== own.Driver))
+      .map(({ Name }) => conflict(`volume named ${Name}, with different drivers`)),
+    ...volumePlugins
+      .filter((name) => ofSkein?.volumePlugins.includes(name))
+      .map((name) => conflict(`plugin named ${name}`)),
     ...containers
       .filter(({ Name }) => ofSkein?.containers.some((each) => each.Name === Name))
       .map(({ Name }) => conflict(`container named ${Name}`)),

@@ -9,7 +9,7 @@ import { readMessages } from './image-archives.ts';
 import type { Container, Inventory } from './inventory.ts';
 import type { Move } from './move.ts';
 import { createNetwork, gatewayName, userNetworks } from './networks.ts';
-import { hasOptions, isEmpty, placesOf } from './volumes.ts';
+import { isElsewhere, isEmpty, isOfPlugin, placesOf } from './volumes.ts';
 
 /** It has no files, so dockerd mounts no volume to fill it. */
 const emptyImage = 'empty:latest';
@@ -34,9 +34,9 @@ export async function checkReturn(
   for (const volume of inventory.volumes) {
     const { Name, Labels, Options: DriverOpts } = volume;
     const { isAtDockerd, dockerData } = placesOf(move, Name);
-    if (!hasOptions(volume) && isAtDockerd && !isEmpty(dockerData))
+    if (!isElsewhere(volume) && isAtDockerd && !isEmpty(dockerData))
       refuse('volume', Name, `dockerd has other data of this name in ${dockerData}`);
-    else if (trial && hasOptions(volume))
+    else if (trial && isElsewhere(volume) && !isOfPlugin(volume))
       await ask('volume', Name, trial.post('/volumes/create', { body: { Name, Labels, DriverOpts } }));
   }
   if (!trial) return findings;
@@ -62,8 +62,13 @@ const hasSubpath = (container: Container | undefined): boolean =>
 
 function create(trial: Engine, container: Container, earlier: readonly Container[]): Promise<string> {
   const { HostConfig } = container;
-  const Mounts = HostConfig.Mounts.map((mount) => (mount.Type === 'image' ? { ...mount, Source: emptyImage } : mount));
-  const { body, endpoints } = containerRequest({ ...container, HostConfig: { ...HostConfig, Mounts } }, earlier);
+  const Mounts = HostConfig.Mounts.map((mount) => {
+    if (mount.Type === 'image') return { ...mount, Source: emptyImage };
+    // This dockerd has no plugins, and the options of local volumes are tried above.
+    return mount.VolumeOptions ? { ...mount, VolumeOptions: { ...mount.VolumeOptions, DriverConfig: null } } : mount;
+  });
+  const tried = { ...container, HostConfig: { ...HostConfig, Mounts, VolumeDriver: '' } };
+  const { body, endpoints } = containerRequest(tried, earlier);
   const NetworkingConfig = { EndpointsConfig: Object.fromEntries(endpoints.slice(0, 1)) };
   const query = { name: container.Name };
   return trial.create('/containers/create', { query, body: { ...body, Image: emptyImage, NetworkingConfig } });

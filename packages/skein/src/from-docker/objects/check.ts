@@ -1,4 +1,5 @@
 /** Finds what Skein would refuse or do differently, with the engine's own checks, and the disk space that a move needs. */
+
 import { execFile } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
@@ -13,7 +14,8 @@ import { inOrder, missingOwners } from './container-request.ts';
 import { deviceOf, linkTarget, mountIn } from './directories.ts';
 import type { Container, Inventory, Network, Volume } from './inventory.ts';
 import { logFiles, logPlace } from './logs.ts';
-import { hasOptions } from './volumes.ts';
+import { pluginsIn } from './plugins.ts';
+import { isElsewhere } from './volumes.ts';
 
 const run = promisify(execFile);
 const measureTimeoutMs = 3600_000;
@@ -26,7 +28,9 @@ export async function checkInventory(
 ): Promise<Finding[]> {
   const { plugins, volumes, networks, containers } = inventory;
   const findings = plugins.map((name) =>
-    refusal(`plugin ${name}: Skein has no plugins. Run "docker plugin disable ${name}" once nothing needs it`),
+    refusal(
+      `plugin ${name}: Skein runs volume plugins only. Run "docker plugin disable ${name}" once nothing needs it`,
+    ),
   );
   for (const volume of volumes) findings.push(...(await checkVolume(inventory, volume)));
   findings.push(...(await checkNetworks(networks, present)));
@@ -42,7 +46,7 @@ async function checkVolume(inventory: Inventory, volume: Volume): Promise<Findin
     checkVolumeName(volume.Name);
     checkDriver(volume.Driver, volume.Options);
   });
-  const mounted = findings.length > 0 || hasOptions(volume) ? undefined : await mountIn(dataOf(inventory, volume));
+  const mounted = findings.length > 0 || isElsewhere(volume) ? undefined : await mountIn(dataOf(inventory, volume));
   if (mounted === undefined) return findings;
   return [refusal(`${what}: ${mounted} is a mount point. Mount it elsewhere, and put a symbolic link in its place`)];
 }
@@ -85,8 +89,9 @@ export async function spaceNeeded(inventory: Inventory, skeinRoot: string): Prom
     const place = logPlace(dataRoot, Id);
     return logFiles(place).map((name) => join(place.directory, name));
   });
-  const data = volumes.filter((volume) => !hasOptions(volume)).map((volume) => dataOf(inventory, volume));
-  for (const path of [...data, ...logs])
+  const data = volumes.filter((volume) => !isElsewhere(volume)).map((volume) => dataOf(inventory, volume));
+  const plugins = pluginsIn(dataRoot).map((id) => join(dataRoot, 'plugins', id));
+  for (const path of [...data, ...logs, ...plugins])
     if (existsSync(path) && linkTarget(path) === undefined && deviceOf(path) !== device) bytes += await sizeOf(path);
   return bytes;
 }

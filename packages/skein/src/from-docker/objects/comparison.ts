@@ -23,7 +23,7 @@ import { type Move, type Transfer, toDockerd, toSkein } from './move.ts';
 import { gatewayName, userNetworks } from './networks.ts';
 import { returningContainers } from './returning-containers.ts';
 import { departed } from './to-skein.ts';
-import { dockerVolumes, hasOptions, placesOf } from './volumes.ts';
+import { dockerVolumes, isElsewhere, isOfPlugin, placesOf } from './volumes.ts';
 
 /** A program that cannot run under the new engine usually ends at once. */
 const steadyMs = 2_000;
@@ -58,7 +58,7 @@ export async function gapsInSkein(move: Move): Promise<Gap[]> {
     ...(await containerGaps(transfer, containers)),
     ...unknownContainers(transfer, containers),
     ...(await networkGaps(transfer, userNetworks(networks))),
-    ...(await volumeGaps(transfer, dockerVolumes(move, volumes))),
+    ...(await volumeGaps(transfer, [...dockerVolumes(move, volumes), ...volumes.filter(isOfPlugin)])),
     ...(await imageGaps(transfer, images)),
   ];
 }
@@ -143,7 +143,7 @@ async function volumeGaps(transfer: Transfer, volumes: readonly Volume[]): Promi
   return volumes.flatMap((volume) => {
     const { isAtDockerd, dockerData, skein } = placesOf(transfer, volume.Name);
     const [old, isLeft] = to.name === 'skeind' ? [dockerData, isAtDockerd] : [skein, isPresent(skein)];
-    if (isLeft && !hasOptions(volume))
+    if (isLeft && !isElsewhere(volume))
       return { ...absent('volume', volume.Name, to.name, `its data is still in ${old}`), isRecorded: true };
     return present.has(volume.Name) ? [] : absent('volume', volume.Name, to.name);
   });

@@ -40,6 +40,7 @@ export {
 } from './inventory.ts';
 export type { Move } from './move.ts';
 export { bridgeNames } from './networks.ts';
+export { pluginsIn } from './plugins.ts';
 export { restartContainers } from './returning-containers.ts';
 export {
   closeRecord,

@@ -1,6 +1,8 @@
 /** The objects of an engine, in the API's own words. The journal stores them in these shapes. Reading them changes nothing. */
+
 import * as z from 'zod';
 import { SkeinError } from '../../base/index.ts';
+import { kindRefusal } from '../../runtime/container/index.ts';
 import type { Engine } from './engine.ts';
 
 const list = <T>(item: z.ZodType<T>) =>
@@ -24,9 +26,16 @@ export const imageShape = z.object({ Id: z.string(), RepoTags: names, RepoDigest
 export const volumeShape = z.object({
   Name: z.string(),
   Driver: z.string().default('local'),
+  Scope: z.string().optional(),
   CreatedAt: z.string().optional(),
   Labels: map(z.string()),
   Options: map(z.string()),
+});
+
+export const pluginShape = z.object({
+  Name: text,
+  Enabled: flag,
+  Config: z.object({ Interface: z.object({ Types: texts }) }),
 });
 
 export const networkShape = z.object({
@@ -95,7 +104,9 @@ export const inventoryShape = z.object({
   dataRoot: z.string(),
   /** With containerd's image store, images get other IDs when they are saved. */
   usesContainerdStore: z.boolean(),
+  /** The enabled ones that Skein cannot run. */
   plugins: z.array(z.string()),
+  volumePlugins: texts,
   images: z.array(imageShape),
   volumes: z.array(volumeShape),
   /** Those of this host only, with `bridge` and `docker_gwbridge`. */
@@ -132,13 +143,17 @@ const usageShape = z.object({ LayersSize: z.number().default(0) });
 export async function readInventory(engine: Engine, { sizes = true } = {}): Promise<Inventory> {
   const info = await engine.get('/info', infoShape);
   const isDockerd = engine.name === 'dockerd';
-  const plugins = isDockerd ? await engine.get('/plugins', list(z.object({ Name: text, Enabled: flag }))) : [];
+  const plugins = await engine.get('/plugins', list(pluginShape));
+  const { own = [], other = [] } = Object.groupBy(plugins, ({ Config }) =>
+    kindRefusal(Config.Interface.Types) ? 'other' : 'own',
+  );
   const containers = await readContainers(engine, sizes);
   const usage = sizes ? await engine.get('/system/df', usageShape, { query: { type: 'image' } }) : null;
   return {
     dataRoot: info.DockerRootDir,
     usesContainerdStore: isDockerd && info.DriverStatus.some(([, type]) => type === 'io.containerd.snapshotter.v1'),
-    plugins: plugins.filter(({ Enabled }) => Enabled).map(({ Name }) => Name),
+    plugins: other.filter(({ Enabled }) => Enabled).map(({ Name }) => Name),
+    volumePlugins: own.map(({ Name }) => Name),
     images: await readImages(engine, containers),
     volumes: await readVolumes(engine),
     networks: await readNetworks(engine),

@@ -1,4 +1,5 @@
 /** The steps from Skein back to dockerd, with the objects as Skein has them by then. */
+
 import { createWriteStream } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -15,8 +16,9 @@ import { type Image, type Network, readInventory, readNetworks, type Volume, vol
 import { ObjectJournal } from './journal.ts';
 import { type Move, noteRefusal, noteSuccess, type Transfer, toDockerd, toSkein } from './move.ts';
 import { createNetwork, gatewayName, userNetworks } from './networks.ts';
+import { movePlugins } from './plugins.ts';
 import { restoreContainers, returningContainers } from './returning-containers.ts';
-import { dockerVolumes, dropLink, isEmpty, placesOf, returnVolume, skeinVolumes } from './volumes.ts';
+import { dockerVolumes, dropLink, isEmpty, isOfPlugin, placesOf, returnVolume, skeinVolumes } from './volumes.ts';
 
 /** @returns whether Skein may have networks or containers of this move. */
 export function needsSkeinToLeave(move: Move): boolean {
@@ -93,6 +95,7 @@ export async function returnVolumes(move: Move): Promise<void> {
   for (const volume of returnedVolumes)
     if (isPresent(placesOf(move, volume.Name).docker)) await returnVolume(move, volume);
   for (const { Name } of old) await dropLink(move, Name);
+  await movePlugins(move.skeinRoot, move.dockerRoot, move.progress);
 }
 
 /**
@@ -114,8 +117,13 @@ export async function restoreObjects(move: Move, { images = true } = {}): Promis
 }
 
 async function restoreVolume(move: Move, volume: Volume): Promise<void> {
-  const { Name, Labels, Options } = volume;
-  const body = { Name, Labels, DriverOpts: Options };
+  const { Name, Driver, Labels, Options } = volume;
+  const body = { Name, Driver, Labels, DriverOpts: Options };
+  if (isOfPlugin(volume))
+    return await move.dockerd.post('/volumes/create', { body }).then(
+      () => returnVolume(move, volume),
+      (error: unknown) => move.warn(`dockerd refuses volume ${Name}: ${refusal(error)}`),
+    );
   await move.dockerd.post('/volumes/create', { body });
   // For a volume that exists, the answer to that request lacks labels and options.
   const shown = await move.dockerd.get(`/volumes/${Name}`, volumeShape);

@@ -1,4 +1,5 @@
 /** The steps from dockerd to Skein. */
+
 import { rm } from 'node:fs/promises';
 import { SkeinError } from '../../base/index.ts';
 import { layoutOf, removeDurably } from '../../base/state/index.ts';
@@ -13,7 +14,8 @@ import { nameImages, returnTag, streamChanges, streamImages } from './images.ts'
 import { type Inventory, readInventory, readNetworks } from './inventory.ts';
 import { type Move, noteRefusal, noteSuccess, type Transfer, toSkein } from './move.ts';
 import { createNetwork, userNetworks } from './networks.ts';
-import { dockerVolumes, moveVolume, placesOf } from './volumes.ts';
+import { movePlugins } from './plugins.ts';
+import { dockerVolumes, isOfPlugin, moveVolume, placesOf, recordPluginVolume } from './volumes.ts';
 
 /** Copies all images while their containers run. @throws SkeinError Conflict if Skein has objects of the same names. */
 export async function copyImages(move: Move): Promise<void> {
@@ -61,6 +63,8 @@ export async function moveVolumes(move: Move): Promise<void> {
   const volumes = dockerVolumes(move, departed(transfer).volumes);
   if (volumes.length > 0) move.progress(`moving ${volumes.length} volumes`);
   for (const volume of volumes) await moveVolume(move, volume);
+  await movePlugins(move.dockerRoot, move.skeinRoot, move.progress);
+  for (const volume of departed(transfer).volumes.filter(isOfPlugin)) recordPluginVolume(move, volume);
   transfer.journal.reach('volumes moved');
 }
 

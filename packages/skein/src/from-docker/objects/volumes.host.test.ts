@@ -33,7 +33,7 @@ function host(context: TestContext, skeinParent = tmpdir()) {
   const { moved, journal } = toSkein(move);
   moved.inventory = {
     ...{ dataRoot: dockerRoot, usesContainerdStore: false, layerBytes: 0 },
-    ...{ plugins: [], images: [], networks: [], containers: [] },
+    ...{ plugins: [], volumePlugins: [], images: [], networks: [], containers: [] },
     volumes: [volumeShape.parse({ Name: 'rows', Labels: { kind: 'rows' } })],
   };
   journal.save();

@@ -2,6 +2,7 @@
  * Moves volumes between the data roots, without either engine. Only `volumes/NAME/_data` moves: dockerd keeps its records, and
  * gets a link in that place. Skein's directory has a hidden name while it is incomplete.
  */
+
 import { mkdirSync, statSync, symlinkSync } from 'node:fs';
 import { rm, rmdir } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
@@ -12,11 +13,13 @@ import {
   makeDirectoryDurably,
   namesIn,
   readStored,
+  removeDirectory,
   removeDurably,
   renameDurably,
   writeDurablySync,
 } from '../../base/state/index.ts';
 import { identityShape, type VolumeIdentity } from '../../base/volume-identity.ts';
+import { ownerShape, recordOfPlugin } from '../../runtime/container/index.ts';
 import {
   completeCopy,
   copiedSuffix,
@@ -35,6 +38,8 @@ const hiddenPrefix = '.moving-';
 const recordFile = 'volume.json';
 /** Beside the data while dockerd has it, because the managers expect this identity when the node returns. dockerd removes both. */
 const identityFile = 'skein-identity.json';
+
+const recordShape = volumeShape.omit({ Name: true }).extend({ Plugin: ownerShape.optional() });
 
 function identityIn(path: string): VolumeIdentity | undefined {
   const remedy = 'remove it, and choose the copy with "skein volume assign" if its tasks wait';
@@ -62,11 +67,12 @@ export function placesOf({ dockerRoot, skeinRoot }: Roots, name: string) {
 }
 
 /** The data of such a volume is elsewhere, and is mounted while containers use it. */
-export const hasOptions = ({ Options }: Volume): boolean => Object.keys(Options).length > 0;
+export const isElsewhere = (volume: Volume): boolean => isOfPlugin(volume) || Object.keys(volume.Options).length > 0;
+export const isOfPlugin = ({ Driver }: Volume): boolean => Driver !== 'local';
 
-/** @param known from dockerd's API. @returns them, with those that tasks have created since, and without removed ones. */
+/** @param known from dockerd's API. @returns the local ones, with those that tasks have created since, and without removed ones. */
 export function dockerVolumes(roots: Roots, known: readonly Volume[]): Volume[] {
-  const byName = new Map(known.map((volume) => [volume.Name, volume]));
+  const byName = new Map(known.filter((volume) => !isOfPlugin(volume)).map((volume) => [volume.Name, volume]));
   return namesIn(join(roots.dockerRoot, 'volumes')).flatMap((Name) => {
     const volume = byName.get(Name);
     if (volume) return [volume];
@@ -80,7 +86,7 @@ export function dockerVolumes(roots: Roots, known: readonly Volume[]): Volume[] 
 
 export function requireNoNamesake(roots: Roots, volume: Volume): void {
   const { skein, isAtDockerd } = placesOf(roots, volume.Name);
-  if (isAtDockerd && isPresent(skein) && !hasOptions(volume))
+  if (isAtDockerd && isPresent(skein) && !isElsewhere(volume))
     throw new SkeinError(
       'Conflict',
       `both engines have a volume named ${volume.Name}: remove one, or move ${skein} away`,
@@ -96,15 +102,26 @@ export async function moveVolume(move: Move, volume: Volume): Promise<void> {
     makeDirectoryDurably(join(move.skeinRoot, 'volumes'));
     makeDirectoryDurably(hidden, 0o755);
     const Identity = identityIn(join(docker, identityFile));
-    const record = { CreatedAt, Labels, Options: hasOptions(volume) ? Options : null, Identity };
+    const record = { CreatedAt, Labels, Options: isElsewhere(volume) ? Options : null, Identity };
     writeDurablySync(join(hidden, recordFile), JSON.stringify(record));
     const copying = () => move.progress(`copying volume ${Name} to another file system`);
-    if (!hasOptions(volume)) await moveDirectory(dockerData, hiddenData, copying);
+    if (!isElsewhere(volume)) await moveDirectory(dockerData, hiddenData, copying);
     if (!isPresent(hiddenData)) mkdirSync(hiddenData, { mode: 0o755 });
     renameDurably(hidden, skein);
   }
   removeDurably(join(docker, identityFile));
-  if (!hasOptions(volume)) symlinkSync(skeinData, dockerData);
+  if (!isElsewhere(volume)) symlinkSync(skeinData, dockerData);
+}
+
+/** Only the labels and options move. Skein may have listed the volume already, without them. */
+export function recordPluginVolume(roots: Roots, { Name, Driver, Scope, CreatedAt, Labels, Options }: Volume): void {
+  const { skein, hidden, hiddenData } = placesOf(roots, Name);
+  const owner = { Name: Driver, Scope: Scope === 'global' ? Scope : 'local', Options } as const;
+  const record = JSON.stringify({ CreatedAt, Labels, ...recordOfPlugin(owner) });
+  const isListed = isPresent(skein);
+  if (!isListed) makeDirectoryDurably(hiddenData, 0o755);
+  writeDurablySync(join(isListed ? skein : hidden, recordFile), record);
+  if (!isListed) renameDurably(hidden, skein);
 }
 
 /** @returns Skein's volumes, also those that are on their way. @throws DamagedState */
@@ -114,8 +131,9 @@ export function skeinVolumes(roots: Roots): Volume[] {
     const Name = entry.startsWith(hiddenPrefix) ? entry.slice(hiddenPrefix.length) : entry;
     if (Name.startsWith('.') || !isDirectory(join(root, entry))) return [];
     const remedy = 'write {} to it, which keeps the data but not the labels and driver options';
-    const record = readStored(join(root, entry, recordFile), json(volumeShape.omit({ Name: true })), remedy);
-    return [volumeShape.parse({ ...record, Name })];
+    const record = readStored(join(root, entry, recordFile), json(recordShape), remedy);
+    const owner = record?.Plugin && { Driver: record.Plugin.Name, Options: record.Plugin.Options };
+    return [volumeShape.parse({ ...record, ...owner, Name })];
   });
 }
 
@@ -125,13 +143,17 @@ export async function returnVolume(move: Move, volume: Volume): Promise<void> {
     move,
     volume.Name,
   );
+  if (isOfPlugin(volume)) {
+    await requireUnmounted(skeinData);
+    return await removeDirectory(skein, [recordFile]);
+  }
   const optionsFile = join(docker, 'opts.json');
   if (isPresent(skein)) {
     // dockerd's directory for a volume with options is only a mount point.
-    if (isAtDockerd && !hasOptions(volume) && !isEmpty(dockerData))
+    if (isAtDockerd && !isElsewhere(volume) && !isEmpty(dockerData))
       return move.warn(`dockerd has another volume named ${volume.Name}, so Skein's stays in ${skein}`);
     await requireUnmounted(skeinData);
-    if (isAtDockerd && !hasOptions(volume)) await rmdir(dockerData);
+    if (isAtDockerd && !isElsewhere(volume)) await rmdir(dockerData);
     renameDurably(skein, hidden);
   }
   if (!isPresent(hidden)) return;
@@ -140,14 +162,14 @@ export async function returnVolume(move: Move, volume: Volume): Promise<void> {
   if (Identity && !Identity.successor) writeDurablySync(join(docker, identityFile), JSON.stringify({ Identity }));
   completeCopy(dockerData, hiddenData);
   if (isLinked) await rm(dockerData);
-  if (hasOptions(volume)) {
+  if (isElsewhere(volume)) {
     const { type: MountType, o: MountOpts, device: MountDevice } = volume.Options;
     writeDurablySync(optionsFile, JSON.stringify({ MountType, MountOpts, MountDevice }));
     if (isPresent(dockerData) && isEmpty(hiddenData)) await rmdir(hiddenData);
   } else if (isPresent(hiddenData)) await rm(optionsFile, { force: true });
   const copying = () => move.progress(`copying volume ${volume.Name} to another file system`);
   // Files below a mount point are not the volume's data. If both engines have some, Skein's stay where they are.
-  if (hasOptions(volume) && isPresent(dockerData) && isPresent(hiddenData)) return renameDurably(hidden, skein);
+  if (isElsewhere(volume) && isPresent(dockerData) && isPresent(hiddenData)) return renameDurably(hidden, skein);
   await moveDirectory(hiddenData, dockerData, copying);
   if (!isPresent(dockerData)) return;
   // The current data is back, so earlier copies are of no use.
