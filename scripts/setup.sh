@@ -11,7 +11,7 @@ esac
 
 # Debian lacks these programs or versions, and micromamba, which installs them. Without it, e2e/support/conda.ts skips their tests.
 case "$purpose" in
-  --long) conda_packages="traefik=3 actionlint=1 docker-compose=5 tofu=1" ;;
+  --long) conda_packages="traefik=3 actionlint=1 docker-compose=5 tofu=1 rclone=1" ;;
   *) conda_packages="" ;;
 esac
 from_conda=""
@@ -84,6 +84,8 @@ fi
 if [ "$purpose" = "--full" ]; then
   need_file "/usr/lib/postgresql/*/bin/initdb" postgresql
   need_command restic restic
+  need_command fusermount3 fuse3
+  need_command rclone rclone
   need_command bindfs bindfs
   need_command keepalived keepalived
   need_command haproxy haproxy

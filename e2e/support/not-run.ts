@@ -10,6 +10,7 @@ export const notRun: ReadonlyArray<readonly [place: string, commands: RegExp, re
   ['docs/guides/dashboard.md', /^skein dashboard$/, "It runs until Ctrl-C. The dashboard's tests open its page"],
   ['docs/guides/encryption.md', /./, "This machine's kernel may lack WireGuard and ESP. A test machine has both"],
   ['docs/guides/lab.md', /^sh scripts\/setup/, 'It builds the checkout that is being tested'],
+  ['docs/guides/plugins.md', /./, "It stands for any provider's plugin. The tests install rclone in this way"],
   [
     'docs/operations/managers.md',
     /^apt install etcd|^systemctl disable/,
