@@ -42,7 +42,7 @@ export const commands: readonly Command[] = [
       '--no-resolve-image': client,
       '--quiet': client,
       '--with-registry-auth':
-        '`skein` reads `~/.docker/config.json` and asks its [credential helpers](../guides/client.md#registries)',
+        '`skein` reads `~/.docker/config.json` and asks its [credential helpers](client.md#registries)',
     },
   },
   { name: 'network create', request: 'network create', clientFlags: {} },

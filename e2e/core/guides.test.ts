@@ -92,7 +92,7 @@ test('the README and the short guides', { timeout: 540_000 }, async (context) =>
       together.test('building and api: a service without a registry, and commands in its tasks', async () => {
         const commands = commandsOf('docs/guides/building.md#services-without-a-registry', 4);
         const [build = '', create = '', update = '', rollBack = ''] = commands;
-        const [shell = '', second = '', onNode = ''] = commandsOf('docs/guides/exec.md#choose-a-task', 3);
+        const [shell = '', second = '', onNode = ''] = commandsOf('docs/guides/reach.md#run-a-command', 3);
         write('.dockerignore', '*');
         write('Dockerfile', 'FROM nginx\nENV WORD=first\n');
         for (const line of [build, create, 'docker service create -d --name agent --mode global nginx'])
@@ -138,7 +138,7 @@ test('the README and the short guides', { timeout: 540_000 }, async (context) =>
         await assert.rejects(type('outside', published), /curl: \(28\)/);
         await type('node1', 'iptables -D DOCKER-USER 1; docker rm -f filtered');
 
-        const [publish = ''] = commandsOf('docs/guides/publishing.md#publishing-on-one-address-or-some-nodes', 1);
+        const [publish = ''] = commandsOf('docs/guides/publishing.md#publish-on-one-address-or-some-nodes', 1);
         write('stack.yml', fileOf('docs/guides/publishing.md', 'yaml'));
         await type('node1', 'docker node update --label-add edge=true node2');
         await type('node1', publish);

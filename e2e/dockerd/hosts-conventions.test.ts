@@ -95,7 +95,7 @@ test('with jumbo frames, a network has the same MTU on Skein and dockerd', async
     docker(worker, `swarm join --token ${token} ${address}`);
     const network = `by-${manager}`;
     docker(manager, `network create -d overlay --attachable --subnet 10.9.0.0/24 ${network}`);
-    // A task comes first: a dockerd that joins two networks at once may need longer than `docker run` waits (docs/operations/interop.md).
+    // A task comes first: a dockerd that joins two networks at once may need longer than `docker run` waits (docs/internals/interop.md).
     const options = `--detach --no-resolve-image --mode global --stop-signal KILL --network ${network}`;
     docker(manager, `service create ${options} --name ${network} ubuntu sleep inf`);
     for (const host of [manager, worker]) {

@@ -136,7 +136,7 @@ export const endpointFields: Fields = {
   DriverOpts: supported('--network', `driver options of endpoints: ${endpointOptions}`),
   GwPriority: supported(
     '--network',
-    'priority and name decide [the order of networks](../guides/networks.md#the-order-of-networks)',
+    'priority and name decide [the order of networks](network-options.md#the-order-of-networks)',
   ),
   NetworkID: harmless(computed),
   EndpointID: harmless(computed),
@@ -183,7 +183,7 @@ const hostConfig: Fields = {
   ReadonlyRootfs: supported('--read-only'),
   SecurityOpt: supported(
     '--security-opt',
-    '`label` has no effect, as in a dockerd without `selinux-enabled`; see also [AppArmor](../operations/security.md#apparmor)',
+    '`label` has no effect, as in a dockerd without `selinux-enabled`; see also [AppArmor](threats.md#apparmor)',
   ),
   StorageOpt: rejected({ size: '1G' }, 'limit the size of a volume instead', '--storage-opt'),
   Tmpfs: supported('--tmpfs'),

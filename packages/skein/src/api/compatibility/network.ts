@@ -37,10 +37,7 @@ export const networkConnect: Fields = {
   ...within('EndpointConfig.', {
     ...endpointFields,
     DriverOpts: supported('--driver-opt', endpointOptions),
-    GwPriority: supported(
-      '--gw-priority',
-      'decides [the order of networks](../guides/networks.md#the-order-of-networks)',
-    ),
+    GwPriority: supported('--gw-priority', 'decides [the order of networks](network-options.md#the-order-of-networks)'),
   }),
 };
 export const networkDisconnect: Fields = {

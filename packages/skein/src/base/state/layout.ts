@@ -1,4 +1,4 @@
-/** The layout of the data root. docs/operations/state.md describes the files. */
+/** The layout of the data root. docs/reference/state.md describes the files. */
 import { join } from 'node:path';
 import { unfinishedSuffix } from './writer.ts';
 

@@ -1,4 +1,4 @@
-/** Skein's directory `swarm` (docs/operations/state.md). */
+/** Skein's directory `swarm` (docs/reference/state.md). */
 import { randomBytes } from 'node:crypto';
 import { copyFileSync, existsSync, mkdtempDisposableSync, rmSync, statSync } from 'node:fs';
 import { tmpdir } from 'node:os';

@@ -39,7 +39,7 @@ export interface ServerLimits {
 /** A node uses one or two connections. The rest allows for connections that a network outage left behind. */
 const nodeConnections = 16;
 
-/** docs/operations/security.md states these numbers. */
+/** docs/reference/threats.md states these numbers. */
 export const defaultLimits: ServerLimits = {
   // Several hundred nodes behind one NAT address may reconnect at once.
   handshakes: { total: 1_024, perParty: 512, deadlineMs: 10_000 },
