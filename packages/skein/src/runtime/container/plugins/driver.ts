@@ -70,7 +70,7 @@ export class VolumeDriver {
     });
     this.isOther = !Implements.includes('VolumeDriver');
     if (this.isOther)
-      throw new SkeinError('InvalidArgument', `plugin ${this.name} is no volume plugin, and Skein runs no others`);
+      throw new SkeinError('InvalidArgument', `plugin ${this.name} is not a volume plugin, and Skein runs only those`);
     const scope = goObject({ Capabilities: goObject({ Scope: z.string().optional() }).optional() });
     // The call is optional.
     const answer = await this.#send('VolumeDriver.Capabilities', {}, scope, 'question').catch((error: unknown) => {

@@ -25,7 +25,7 @@ export async function readRemote(client: RepositoryClient, reference: Reference)
   const { config, layers } = parseManifest(chosen.bytes);
   if (config.mediaType !== configType)
     throw invalid(
-      `did not find plugin config for specified reference ${familiarReference(reference)}: it is no plugin`,
+      `did not find plugin config for specified reference ${familiarReference(reference)}: it is not a plugin`,
     );
   return { config: parseConfig(configBytes), digest: topDigest, layers };
 }

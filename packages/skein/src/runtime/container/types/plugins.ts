@@ -31,7 +31,7 @@ export interface Plugins {
   remove(reference: string, options: { force: boolean }): Promise<void>;
 }
 
-/** What only the runtime does with them. */
+/** Only the runtime starts and stops the plugins. */
 export interface OwnedPlugins extends Plugins {
   /** Reads the records, and begins to start the enabled plugins. Calls to them wait for that. */
   adopt(): Promise<void>;
