@@ -143,8 +143,8 @@ export const bindDataRoot = (cluster: Cluster) =>
 
 /** Sets the keys that the page tells users to set after an upgrade, and removes those that it names for a downgrade. */
 export function prepareDowngrade(cluster: Cluster, release: Release): void {
-  const page = readFileSync(join(root, 'docs/operations/upgrades.md'), 'utf8');
-  const [upgrade = '', downgrade = ''] = page.split('\n## Downgrades\n');
+  const upgrade = readFileSync(join(root, 'docs/reference/older-releases.md'), 'utf8');
+  const [, downgrade = ''] = readFileSync(join(root, 'docs/operations/upgrades.md'), 'utf8').split('\n## Downgrades\n');
   const keysIn = (text = ''): string[] => text.match(/(?<=`)[a-z][a-z-]+(?=`)/g) ?? [];
   const advised = [...upgrade.matchAll(/until you set (\[.*?\])/g)].flatMap(([, link]) => keysIn(link));
   assert.deepEqual(advised, ['flow-cache', 'disk-cleanup', 'log-rotation']);
