@@ -44,9 +44,5 @@ function commandLine(name: string): string {
   const console = 'systemd.show_status=no systemd.getty_auto=no';
   // apt's own timers would lock its database.
   const timers = 'systemd.mask=apt-daily.timer systemd.mask=apt-daily-upgrade.timer';
-  // QEMU translates a program again for each address at which it is loaded.
-  const cheap = 'norandmaps init_on_alloc=0 cryptomgr.notests';
-  // If this machine is busy, the server stands still at times.
-  const patient = 'no_timer_check nowatchdog tsc=reliable';
-  return `root=/dev/vda rw systemd.hostname=${name} ${console} ${timers} ${cheap} ${patient}`;
+  return `root=/dev/vda rw systemd.hostname=${name} ${console} ${timers}`;
 }

@@ -10,7 +10,13 @@ const architectures = {
   arm64: { command: ['qemu-system-aarch64', '-machine', 'virt', '-cpu', 'neoverse-n1'], console: 'ttyAMA0' },
 } as const;
 const hardware = ['-m', '2048', '-nodefaults', '-display', 'none'];
-const commonParameters = 'mitigations=off net.ifnames=0 loglevel=1 panic=-1';
+const commonParameters = [
+  'net.ifnames=0 loglevel=1 panic=-1',
+  // QEMU translates a program again for each address at which it is loaded.
+  'norandmaps mitigations=off init_on_alloc=0 cryptomgr.notests',
+  // If this machine is busy, the emulated one stands still at times.
+  'no_timer_check nowatchdog tsc=reliable',
+].join(' ');
 
 interface QemuOptions {
   /** Also the name of the tap device. */

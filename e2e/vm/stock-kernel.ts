@@ -19,8 +19,6 @@ export class StockKernelMachine extends Machine {
       `checkout="${root}"`,
       `modules="${join(folder, 'usr/lib/modules')}"`,
       `path="${join(root, 'packages/skein/bin')}:${systemPath}"`,
-      // The check of the timer fails if this machine is busy.
-      'no_timer_check',
     ].join(' ');
     super(name, address, ethernet, (share) => [
       ...qemu({ name, address, share, folder, parameters }),

@@ -26,8 +26,6 @@ export class Arm64Machine extends Machine {
       'checkout=/',
       'modules=/kernel/usr/lib/modules',
       `path=${systemPath}`,
-      // QEMU translates a program again for each address at which it is loaded.
-      'norandmaps',
     ].join(' ');
     super(name, address, ethernet, (share) => [
       ...qemu({ name, address, share, folder: join(root, 'kernel'), parameters, architecture: 'arm64' }),
