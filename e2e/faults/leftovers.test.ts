@@ -12,7 +12,8 @@ import { Kills } from './leftovers/kills.ts';
 import { rememberRemains } from './leftovers/remains.ts';
 import { countingSkein, soak } from './leftovers/soak.ts';
 
-const containers = isLong ? 1000 : 12;
+/** many-containers.long.ts has more. */
+const containers = 12;
 const tasks = isLong ? 40 : 8;
 /** Each has seven kills, one for each kind of request. */
 const rounds = isLong ? 15 : 1;
