@@ -5,7 +5,7 @@ import { type Container, deliver, type Kernel } from '../kernel/kernel.ts';
 import type { Rule, World } from '../world.ts';
 
 const rule = 'a running task stays reachable';
-const memoryMs = 180_000;
+const [memoryMs, detectionMs] = [180_000, 15_000];
 
 /** @returns the containers of a service to which its virtual IP leads. */
 export function reached({ namespace }: Container, service: string, virtualIp: string): Container[] {
@@ -24,19 +24,27 @@ const isWell = (host: Host): boolean =>
 export function reach(world: World): Rule {
   const pairs = new Map<string, { client: Container; server: Container; virtualIp: string }>();
   const unwanted = new Set<string>();
+  /** By the address of a task. */
+  const hosts = new Map<string, Host>();
   const counts = (container: Container): boolean =>
     container.state === 'running' && !unwanted.has(container.taskId) && isWell(world.hostOf(container.kernel));
+
+  /** A task without a daemon is only the last resort. So the virtual IP may lead to a lost host until gossip has noticed. */
+  const awaitsDetection = (server: Container, addresses: readonly string[]): boolean =>
+    addresses.length > 0 &&
+    world.hostOf(server.kernel).troubledMs(detectionMs, 'away', 'restart') > 0 &&
+    addresses.every((address) => (hosts.get(address)?.troubledMs(detectionMs, 'host') ?? 0) > 0);
 
   function check(kernel?: Kernel): void {
     for (const [key, { client, server, virtualIp }] of pairs) {
       if (kernel && client.kernel !== kernel) continue;
-      const isLed = reached(client, server.service, virtualIp).length > 0;
+      const addresses = client.namespace?.virtualIps.get(virtualIp) ?? [];
+      const isLed = reached(client, server.service, virtualIp).length > 0 || awaitsDetection(server, addresses);
       const isNamed = kernel !== undefined || (client.namespace?.resolve?.(server.service).includes(virtualIp) ?? true);
       if (!(counts(client) && counts(server))) pairs.delete(key);
       else if (isLed && isNamed) world.check(rule, false);
       else {
-        const tasks = client.namespace?.virtualIps.get(virtualIp)?.join() || 'no task';
-        const how = isLed ? 'its name is unknown' : `its virtual IP leads to ${tasks}`;
+        const how = isLed ? 'its name is unknown' : `its virtual IP leads to ${addresses.join() || 'no task'}`;
         world.check(
           rule,
           `${client.kernel.machine.name} has lost ${server.name} on ${server.kernel.machine.name}: ${how}`,
@@ -52,6 +60,7 @@ export function reach(world: World): Rule {
         if (task !== false && (task?.desiredState ?? Infinity) > TaskState.RUNNING) unwanted.add(object.id);
       }
     },
+    started: ({ namespace, kernel }) => void hosts.set(namespace?.links[0]?.address ?? '', world.hostOf(kernel)),
     virtualIpsChanged: check,
     everySecond() {
       check();
