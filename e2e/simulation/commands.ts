@@ -9,7 +9,11 @@ import {
   ConfigSpecSchema,
   NodeSpec_Availability,
 } from '../../packages/skein/src/base/swarmkit/gen/specs_pb.js';
-import { CAConfigSchema, NodeRole } from '../../packages/skein/src/base/swarmkit/gen/types_pb.js';
+import {
+  CAConfigSchema,
+  EncryptionConfigSchema,
+  NodeRole,
+} from '../../packages/skein/src/base/swarmkit/gen/types_pb.js';
 import { setImage } from '../../packages/skein/src/swarm/manager/testing/cluster.ts';
 import { specOf, volume } from './application.ts';
 import type { Host } from './host.ts';
@@ -62,6 +66,7 @@ export class Commands extends User {
     'change a role': () => this.#withNode((host) => this.#changeRole(host)),
     'leave and join': () => this.#withNode((host) => this.#leaveAndJoin(host)),
     'rotate the root': () => this.#rotate(),
+    'change the lock': () => this.#changeLock(),
     'move the volume': () =>
       this.#withNode(async ({ name, nodeId: Node }) => {
         await this.ask(`volume move ${volume} ${name}`, ({ volumes }, signal) =>
@@ -149,6 +154,23 @@ export class Commands extends User {
         }
       }),
     );
+  }
+
+  /** Turns autolock off, or gives it a new key, with the steps of `api/routes/swarm.ts`. */
+  async #changeLock(): Promise<void> {
+    const autoLockManagers = this.world.dice.chance(0.8);
+    await this.ask(`swarm update --autolock=${autoLockManagers}`, async (control) => {
+      const { spec, meta } = control.cluster();
+      const next = clone(ClusterSpecSchema, spec as ClusterSpec);
+      next.encryptionConfig = create(EncryptionConfigSchema, { autoLockManagers });
+      const rotation = { workerToken: false, managerToken: false, unlockKey: true };
+      await control.updateCluster(meta?.version?.index ?? 0n, next, rotation);
+      const key = control.unlockKey();
+      if (key === '') return;
+      const workers = control.store.view((tx) => tx.list('node')).filter(({ role }) => role === NodeRole.WORKER);
+      this.world.unlockKeys.set(key, new Set(workers.map(({ id }) => id)));
+      control.confirmUnlockKey(key);
+    });
   }
 
   async #rotate(): Promise<void> {

@@ -5,7 +5,9 @@ import { NetworkSpecSchema } from '../../packages/skein/src/base/swarmkit/gen/sp
 import { application } from './application.ts';
 import { Commands } from './commands.ts';
 import { faults, inject } from './faults.ts';
+import { restoreBackup } from './restore.ts';
 import { firstDifference } from './rules/at-rest.ts';
+import { autolock } from './rules/autolock.ts';
 import { reach } from './rules/reach.ts';
 import { addresses, keys, schedules } from './rules/store.ts';
 import { grace, pluginVolumes, updates, volumes } from './rules/tasks.ts';
@@ -88,9 +90,17 @@ const randomStory: Story = async (world, user) => {
   return given;
 };
 
+/** After other commands, a restore needs further steps of the user, such as a new join. */
+export async function changeServices({ dice }: World, { all }: Commands): Promise<void> {
+  for (let left = dice.between(1, 4); left > 0; left--) {
+    await dice.pick([all.update, all.scale, all.drain, all['restart the database']])?.();
+    await sleep(dice.span(100, 20_000));
+  }
+}
+
 export async function play(world: World, plan: Plan): Promise<void> {
   world.observers.push(
-    ...[addresses, schedules, keys, grace, updates, volumes, pluginVolumes, reach].map((rule) => rule(world)),
+    ...[addresses, schedules, keys, grace, updates, volumes, pluginVolumes, reach, autolock].map((rule) => rule(world)),
     {
       started: ({ name, kernel, namespace }) =>
         world.history.note(`  ${name} starts on ${kernel.machine.name} at ${namespace?.links[0]?.address}`),
@@ -113,5 +123,9 @@ export async function play(world: World, plan: Plan): Promise<void> {
   });
   world.check(rule, await world.until(() => !hasEnded && 'a command does not end', settleMs));
   world.check(rule, await world.until(() => firstDifference(world), settleMs));
+  if (plan.story === undefined && world.dice.chance(0.25)) {
+    await restoreBackup(world, user, () => changeServices(world, user));
+    world.check(rule, await world.until(() => firstDifference(world), settleMs));
+  }
   world.check(rule, !(await user.readConfigs()) && 'no manager answers');
 }

@@ -17,6 +17,8 @@ export interface Rule extends Observer {
   committed?(events: readonly StoreEvent[], leader: Manager): void;
   managerStarted?(manager: Manager): void;
   everySecond?(): void;
+  /** The store has gone back to a backup. */
+  restored?(): void;
 }
 
 /** Orders about volumes reach a node if its daemon runs and the wires are whole. */
@@ -54,6 +56,8 @@ export class World {
   readonly observers: Rule[] = [];
   /** How often each rule has been put to the test, and each fault and command has happened. */
   readonly counts = new Map<string, number>();
+  /** Each unlock key that a user has read → the nodes that have been workers ever since. */
+  readonly unlockKeys = new Map<string, Set<string>>();
   /** The first broken rule ends the run. */
   failure: { readonly rule: string; readonly text: string } | undefined;
 

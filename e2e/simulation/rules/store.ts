@@ -11,13 +11,20 @@ export function addresses(world: World): Rule {
   // A removed node cannot know that its addresses are free.
   const isMember = ({ labels }: Container) =>
     world.read((tx) => tx.get('node', labels['com.docker.swarm.node.id'] ?? ''));
+  /** A backup does not know the later tasks. So their addresses count as free while their nodes stop them. */
+  let beforeRestore = new Set<Container>();
+  const isForgotten = (container: Container): boolean =>
+    beforeRestore.has(container) && !world.read((tx) => tx.get('task', container.taskId));
   return {
+    restored() {
+      beforeRestore = new Set(world.hosts.flatMap(({ kernel }) => [...kernel.containers.values()]));
+    },
     managerStarted: ({ control: { store } }) => watchSafety({ store, failures }),
     everySecond: () => failures.length > 0 && world.check(rule, errorText(failures[0])),
     started(container) {
       const address = container.namespace?.links[0]?.address;
       const rival = world.running().find((each) => each !== container && each.namespace?.links[0]?.address === address);
-      const isWrong = rival && isMember(rival) && isMember(container);
+      const isWrong = rival && isMember(rival) && isMember(container) && !isForgotten(rival);
       world.check(rule, isWrong && `${container.name} and ${rival.name} both have ${address}`);
     },
   };
@@ -40,6 +47,10 @@ export function schedules(world: World): Rule {
         world.check(rule, (runs.get(due) ?? run) !== run && `runs ${runs.get(due)} and ${run} have the same time`);
         runs.set(due, run);
       }
+    },
+    // The runs since the backup are forgotten, and their numbers are used again.
+    restored() {
+      for (const known of [runs, containers]) known.clear();
     },
     started(container) {
       if (container.service !== 'job') return;

@@ -1,0 +1,53 @@
+/** The only manager goes back to a backup, as docs/operations/managers.md says. The services have changed since. */
+import { execFileSync } from 'node:child_process';
+import { rmSync } from 'node:fs';
+import { join } from 'node:path';
+import { buffer } from 'node:stream/consumers';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { NodeRole } from '../../packages/skein/src/base/swarmkit/gen/types_pb.js';
+import type { Commands } from './commands.ts';
+import { as } from './platform/process.ts';
+import { firstDifference } from './rules/at-rest.ts';
+import { initRequest } from './user.ts';
+import type { World } from './world.ts';
+
+const rule = 'a backup can be restored';
+
+/** The backup does not know where the plugin's volume is mounted now, so the user stops its containers. */
+function stopPluginUsers(world: World): string | false {
+  for (const container of world.running('ledger')) container.kernel.exit(container, 143);
+  return world.hosts.some(({ kernel }) => kernel.pluginHolders.size > 0) && "the plugin's volume stays mounted";
+}
+
+/** @param change runs between the backup and the restore. */
+export async function restoreBackup(world: World, user: Commands, change: () => Promise<void>): Promise<void> {
+  const [host, ...others] = world.hosts;
+  if (host === undefined) throw new Error('the swarm has no host');
+  for (const other of others.filter(({ manager }) => manager))
+    await user.insist(() => user.updateNode('demote', other, { desiredRole: NodeRole.WORKER }));
+  world.check(rule, await world.until(() => firstDifference(world), 60_000));
+  const backup = await user.attempt('swarm backup', () =>
+    host.call(async (node) => buffer(await node.backup(AbortSignal.timeout(60_000)))),
+  );
+  if (backup === undefined) return world.check(rule, 'the backup has failed');
+  await change();
+
+  // Each host loses the tasks that the backup does not know.
+  using troubles = new DisposableStack();
+  for (const each of world.hosts) troubles.use(each.trouble('host'));
+  await user.insist(() => user.attempt(`${host.name} leaves`, () => host.call((node) => node.leave(true))));
+  world.check(rule, await world.until(() => stopPluginUsers(world), 120_000));
+  world.history.note(`${host.name} goes back to the backup`);
+  host.kill(world.dice.span(1_000, 30_000));
+  as(undefined, () => {
+    rmSync(join(host.disk.directory, 'swarm'), { recursive: true, force: true });
+    execFileSync('tar', ['-x', '-C', host.disk.directory], { input: backup.result });
+  });
+  for (const each of world.observers) each.restored?.();
+  world.check(rule, await world.until(() => !host.manager && `${host.name} is not a manager`, 60_000));
+  await sleep(world.dice.span(1, 10_000));
+  const forced = await user.attempt('swarm init --force-new-cluster', () =>
+    host.call((node) => node.init({ ...initRequest, forceNewCluster: true })),
+  );
+  world.check(rule, !forced && '--force-new-cluster has failed');
+}
